@@ -3,8 +3,8 @@ import { join } from 'node:path';
 import { describeError, isListening, UserError } from '../base/core/index.ts';
 import { loadAtBoot } from '../features/block/index.ts';
 import { contentOf, FirewallTable, readSaved, type SavedFirewall } from '../features/firewall/index.ts';
-import { type AgentConfig, loadConfig } from './config/config.ts';
-import { SETTINGS } from './config/settings.ts';
+import { loadConfig } from './config/config.ts';
+import { type AgentConfig, SETTINGS } from './config/settings.ts';
 
 const USAGE = `Usage: weir firewall-table load|remove [options of weir agent]
 
@@ -22,9 +22,9 @@ function foldersOf(argv: string[]): Folders | undefined {
     if (argv.length > 0) throw error;
     process.stderr.write(`weir firewall-table: using the default folders: ${describeError(error)}\n`);
     return {
-      stateDir: String(SETTINGS.stateDir.fallback),
-      runDir: String(SETTINGS.runDir.fallback),
-      bpffs: String(SETTINGS.bpffs.fallback),
+      stateDir: String(SETTINGS['stateDir']?.fallback),
+      runDir: String(SETTINGS['runDir']?.fallback),
+      bpffs: String(SETTINGS['bpffs']?.fallback),
     };
   }
 }

@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import test from 'node:test';
 import { silentLog } from '../base/core/index.ts';
 import { sketchOf } from '../base/core/sketch.test-support.ts';
+import { type CommonInputs, defineSubsystem, type SubsystemDefinition } from '../base/feature/index.ts';
 import { Lifecycle } from './lifecycle.ts';
-import { type CommonInputs, defineSubsystem, type SubsystemDefinition } from './subsystem.ts';
 
 const COMMON = sketchOf<CommonInputs>({ log: silentLog });
 const CLOSE_MS = 60_000;
@@ -44,11 +44,16 @@ test('a subsystem gets what its needs provide, but neither their steps nor what 
   const { inputs } = await new Lifecycle(silentLog).open(c, COMMON);
   // @ts-expect-error: the compiler refuses what is not declared
   assert.equal(inputs.one, undefined);
-  assert.deepEqual(inputs, { log: silentLog, checks: {}, drift: inputs.drift, two: 2 });
+  assert.deepEqual(inputs, {
+    log: silentLog,
+    all: { checks: {}, routes: {}, sharedRoutes: {}, metrics: [] },
+    drift: inputs.drift,
+    two: 2,
+  });
 });
 
 test('the checks include the status of subsystems that are opened later', async () => {
-  const first = defineSubsystem({ name: 'first', needs: [], open: ({ checks }) => ({ checks }) });
+  const first = defineSubsystem({ name: 'first', needs: [], open: ({ all }) => ({ checks: all.checks }) });
   const status = { last: () => ({ state: 'ok' as const, message: '' }) };
   const lifecycle = new Lifecycle(silentLog);
   const { checks } = await lifecycle.open(first, COMMON);

@@ -1,16 +1,38 @@
 /** Opens subsystems after those that they need. Restores and serves them in that order, and closes them in reverse. */
-import { type Checks, Drift, type Log, type Subsystem } from '../base/core/index.ts';
+import { Drift, type Log, type Subsystem } from '../base/core/index.ts';
+import type { CommonInputs, SubsystemDefinition } from '../base/feature/index.ts';
 import { ShutdownHooks } from './shutdown-hooks.ts';
-import type { CommonInputs, SubsystemDefinition } from './subsystem.ts';
+
+/** What a subsystem returns to the agent, and not to those that need it. */
+const STEPS: Record<keyof Subsystem, true> = {
+  status: true,
+  comparisons: true,
+  routes: true,
+  sharedRoutes: true,
+  metrics: true,
+  restore: true,
+  serve: true,
+  close: true,
+};
+
+/** Returns the subsystems with all their needs, direct or not. */
+export function withNeeds(subsystems: readonly SubsystemDefinition[]): Set<SubsystemDefinition> {
+  const all = new Set(subsystems);
+  for (const { needs } of all) for (const need of needs) all.add(need);
+  return all;
+}
 
 export class Lifecycle {
   readonly #provided = new Map<SubsystemDefinition, unknown>();
   readonly #opened: Subsystem[] = [];
-  readonly #checks: Checks = {};
+  readonly #all: CommonInputs['all'] = { checks: {}, routes: {}, sharedRoutes: {}, metrics: [] };
+  readonly #subsystems: ReadonlySet<SubsystemDefinition>;
   readonly #drift: Drift;
   readonly #hooks: ShutdownHooks;
 
-  constructor(log: Log) {
+  /** `subsystems` are opened only when asked for, or before one that they precede. */
+  constructor(log: Log, subsystems: readonly SubsystemDefinition[] = []) {
+    this.#subsystems = withNeeds(subsystems);
     this.#drift = new Drift(log.child('drift'));
     this.#hooks = new ShutdownHooks(log);
   }
@@ -18,29 +40,32 @@ export class Lifecycle {
   /** Opens a subsystem and its needs, each at most once, and returns what it provides. Calls must not overlap. */
   async open<Provided>(
     definition: SubsystemDefinition<Provided>,
-    common: Omit<CommonInputs, 'checks' | 'drift'>,
+    common: Omit<CommonInputs, 'all' | 'drift'>,
   ): Promise<Provided> {
     if (this.#provided.has(definition)) return this.#provided.get(definition) as Provided;
-    const inputs = { ...common, checks: this.#checks, drift: this.#drift };
+    const inputs = { ...common, all: this.#all, drift: this.#drift };
     for (const need of definition.needs) Object.assign(inputs, await this.open(need, common));
+    for (const other of this.#subsystems)
+      if (other.precedes?.includes(definition)) await this.open(other, common);
     const subsystem = await definition.open(inputs as never);
-    const {
-      status,
-      comparisons: _comparisons,
-      restore: _restore,
-      serve: _serve,
-      close: _close,
-      ...provided
-    } = subsystem;
+    const provided = Object.fromEntries(
+      Object.entries(subsystem).filter(([key]) => !Object.hasOwn(STEPS, key)),
+    );
     this.#provided.set(definition, provided);
     this.#opened.push(subsystem);
-    Object.assign(this.#checks, status);
+    Object.assign(this.#all.checks, subsystem.status);
+    Object.assign(this.#all.routes, subsystem.routes);
+    Object.assign(this.#all.sharedRoutes, subsystem.sharedRoutes);
+    if (subsystem.metrics !== undefined) this.#all.metrics.push(subsystem.metrics);
     this.#hooks.add(definition.name, () => subsystem.close?.());
     return provided as Provided;
   }
 
-  /** For simulations: gives `provided` to those that need a subsystem. Neither it nor its needs are opened for them. */
-  replace<Provided>(definition: SubsystemDefinition<Provided>, provided: NoInfer<Provided>): void {
+  /** Gives `provided` to those that need a subsystem. Neither it nor its needs are opened for them. */
+  replace<Provided>(
+    definition: SubsystemDefinition<Provided>,
+    provided: NoInfer<Omit<Provided, 'config'>>,
+  ): void {
     this.#provided.set(definition, provided);
   }
 

@@ -1,14 +1,11 @@
 /** Entry point of `weir agent`: runs the daemon in the foreground until SIGTERM or SIGINT. */
 import { setFlagsFromString } from 'node:v8';
-import { createLog, describeError, Supervisor, UserError } from '../base/core/index.ts';
-import type { Log } from '../base/core/index.ts';
-import { loadEarly } from '../bpf/index.ts';
-import type { EarlyLoad } from '../bpf/index.ts';
+import { createLog, describeError, type Log, readBuild, Supervisor, UserError } from '../base/core/index.ts';
 import { requireHost } from '../base/kernel/index.ts';
+import { type EarlyLoad, loadEarly } from '../bpf/index.ts';
+import { mapSizesOf } from '../network/settings.ts';
 import { loadConfig } from './config/config.ts';
-import type { AgentConfig } from './config/config.ts';
-import { mapSizesOf } from './config/map-sizes.ts';
-import { VERSION } from './version.ts';
+import type { AgentConfig } from './config/settings.ts';
 
 const USAGE = 2;
 
@@ -80,7 +77,7 @@ async function run(argv: string[]): Promise<void> {
     });
   }
   process.stdout.write(
-    `weir agent ${VERSION} is ready: plugin ${config.pluginSocket}, API ${config.runDir}/weir.sock\n`,
+    `weir agent ${readBuild().version} is ready: plugin ${config.pluginSocket}, API ${config.runDir}/weir.sock\n`,
   );
 }
 

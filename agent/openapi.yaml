@@ -5,8 +5,8 @@ info:
   license: { name: Apache-2.0, identifier: Apache-2.0 }
   description: |
     HTTP and JSON on the unix socket /run/weir/weir.sock. Every response that is not 2xx contains an Error.
-    The components below are the source of base/core/api.gen.ts (scripts/generate-api); tests compare the
-    paths with the routes of agent/api/api.ts, and responses with the schemas.
+    scripts/generate-api writes the types, the paths and the checks of requests from this file. `x-checks` has further
+    keywords for these checks, or ones that replace those beside it.
 servers:
   - url: http://localhost
 
@@ -139,6 +139,7 @@ paths:
       responses:
         '200': { $ref: '#/components/responses/Import' }
         default: { $ref: '#/components/responses/Error' }
+      x-checks: { bodyBytes: 16777216 }
     delete:
       operationId: deletePolicy
       summary: Delete the rules that have all given labels, or all rules
@@ -235,6 +236,7 @@ paths:
       responses:
         '200': { $ref: '#/components/responses/Validation' }
         default: { $ref: '#/components/responses/Error' }
+      x-checks: { bodyBytes: 16777216 }
   /v1/policy/preview:
     post:
       operationId: previewPolicy
@@ -247,6 +249,7 @@ paths:
       responses:
         '200': { $ref: '#/components/responses/Preview' }
         default: { $ref: '#/components/responses/Error' }
+      x-checks: { bodyBytes: 16777216 }
   /v1/policy/trace:
     post:
       operationId: tracePolicy
@@ -273,7 +276,7 @@ paths:
           }
         - name: seconds
           in: query
-          schema: { type: integer, minimum: 1, default: 3600 }
+          schema: { type: integer, minimum: 1, default: 3600, x-checks: { maximum: 31622400 } }
           description: Only connections that are open or began in the last seconds
       responses:
         '200': { $ref: '#/components/responses/PolicySuggestions' }
@@ -285,7 +288,7 @@ paths:
       parameters:
         - name: seconds
           in: query
-          schema: { type: integer, minimum: 1, default: 3600 }
+          schema: { type: integer, minimum: 1, default: 3600, x-checks: { maximum: 31622400 } }
           description: Only clients of the last seconds
       responses:
         '200': { $ref: '#/components/responses/HostSuggestion' }
@@ -488,6 +491,7 @@ paths:
       responses:
         '200': { $ref: '#/components/responses/JoinToken' }
         default: { $ref: '#/components/responses/Error' }
+      x-checks: { bodyBytes: 16777216 }
   /v1/cluster/recovery:
     post:
       operationId: recoverCluster
@@ -708,6 +712,7 @@ paths:
           description: The secret
           content: { application/json: { schema: { $ref: '#/components/schemas/SecretChange' } } }
         default: { $ref: '#/components/responses/Error' }
+      x-checks: { bodyBytes: 16777216, isSecret: true }
     delete:
       operationId: deleteSecret
       summary: Delete a secret
@@ -897,7 +902,12 @@ paths:
           description: >-
             Event types, separated by commas or repeated; the default is all. Denied requests also match drop and
             policy-verdict, and audited ones policy-verdict.
-          schema: { type: string, examples: ['drop,policy-verdict'] }
+          schema:
+            {
+              type: string,
+              examples: ['drop,policy-verdict'],
+              x-checks: { type: array, items: { type: string } },
+            }
         - name: from
           in: query
           description: Source endpoint number; repeat it to match any of several
@@ -946,7 +956,12 @@ paths:
       summary: Replace a block list by the entries of a file
       parameters:
         - { name: id, in: path, required: true, description: Name of the list, schema: { type: string } }
-        - { name: seconds, in: query, description: How long new entries last, schema: { type: integer } }
+        - {
+            name: seconds,
+            in: query,
+            description: How long new entries last,
+            schema: { type: integer, x-checks: { minimum: 1, maximum: 315360000 } },
+          }
         - { name: force, in: query, description: Also cut open SSH connections, schema: { type: boolean } }
         - {
             name: allowEmpty,
@@ -970,7 +985,12 @@ paths:
       summary: Add entries to a block list, or delete some
       parameters:
         - { name: id, in: path, required: true, description: Name of the list, schema: { type: string } }
-        - { name: seconds, in: query, description: How long new entries last, schema: { type: integer } }
+        - {
+            name: seconds,
+            in: query,
+            description: How long new entries last,
+            schema: { type: integer, x-checks: { minimum: 1, maximum: 315360000 } },
+          }
         - { name: force, in: query, description: Also cut open SSH connections, schema: { type: boolean } }
       requestBody:
         required: true
@@ -982,6 +1002,7 @@ paths:
             application/json:
               schema: { $ref: '#/components/schemas/BlockChange' }
         default: { $ref: '#/components/responses/Error' }
+      x-checks: { bodyBytes: 16777216 }
     delete:
       operationId: deleteBlockList
       summary: Delete all entries of a block list
@@ -999,7 +1020,12 @@ paths:
       operationId: checkBlock
       summary: Find the entries that contain an address
       parameters:
-        - { name: address, in: query, required: true, schema: { type: string } }
+        - {
+            name: address,
+            in: query,
+            required: true,
+            schema: { type: string, x-checks: { minLength: 1, maxLength: 64 } },
+          }
       responses:
         '200':
           description: Result
@@ -1101,7 +1127,7 @@ paths:
       parameters:
         - name: seconds
           in: query
-          schema: { type: integer, minimum: 1, default: 3600 }
+          schema: { type: integer, minimum: 1, default: 3600, x-checks: { maximum: 31622400 } }
           description: Only edges that were used in the last seconds
       responses:
         '200':
@@ -1128,7 +1154,13 @@ components:
       name: labels
       in: query
       description: Only items with this label; repeat it to require several labels.
-      schema: { type: array, items: { type: string, maxLength: 512 }, maxItems: 64 }
+      schema:
+        {
+          type: array,
+          items: { type: string, maxLength: 512 },
+          maxItems: 64,
+          x-checks: { items: { minLength: 1 } },
+        }
       explode: true
     Force:
       name: force
@@ -1354,8 +1386,9 @@ components:
       type: object
       additionalProperties: false
       properties:
-        add: { type: array, items: { type: string } }
-        delete: { type: array, items: { type: string } }
+        add: { type: array, items: { type: string }, x-checks: { maxItems: 4096, items: { maxLength: 256 } } }
+        delete:
+          { type: array, items: { type: string }, x-checks: { maxItems: 4096, items: { maxLength: 256 } } }
     BlockChange:
       type: object
       additionalProperties: false
@@ -1940,15 +1973,33 @@ components:
       description: An HTTP request, a Kafka request or a TLS handshake on the TCP ports of a trace
       additionalProperties: false
       properties:
-        method: { type: string, maxLength: 8192, description: 'Default: GET' }
-        path: { type: string, maxLength: 8192, description: 'With the query. Default: /' }
-        host: { type: string, maxLength: 8192 }
+        method: { type: string, maxLength: 8192, description: 'Default: GET', x-checks: { minLength: 0 } }
+        path:
+          {
+            type: string,
+            maxLength: 8192,
+            description: 'With the query. Default: /',
+            x-checks: { minLength: 0 },
+          }
+        host: { type: string, maxLength: 8192, x-checks: { minLength: 0 } }
         headers:
           { type: array, maxItems: 64, items: { type: string, maxLength: 8192 }, description: 'Name: value' }
-        serverName: { type: string, maxLength: 8192, description: Empty for a handshake without a name }
-        kafkaApiKey: { type: string, maxLength: 8192, description: 'A name such as produce, or a number' }
+        serverName:
+          {
+            type: string,
+            maxLength: 8192,
+            description: Empty for a handshake without a name,
+            x-checks: { minLength: 0 },
+          }
+        kafkaApiKey:
+          {
+            type: string,
+            maxLength: 8192,
+            description: 'A name such as produce, or a number',
+            x-checks: { minLength: 0 },
+          }
         kafkaApiVersion: { type: integer, minimum: 0, maximum: 32767, description: 'Default: 0' }
-        kafkaClientId: { type: string, maxLength: 8192 }
+        kafkaClientId: { type: string, maxLength: 8192, x-checks: { minLength: 0 } }
         kafkaTopics: { type: array, maxItems: 64, items: { type: string, maxLength: 8192 } }
     DirectionVerdict:
       type: string
@@ -2090,16 +2141,28 @@ components:
       additionalProperties: false
       required: [name]
       properties:
-        name: { type: string }
+        name: { type: string, x-checks: { maxLength: 256 } }
         subnets:
           {
             type: array,
             items: { type: string },
             description: 'At most one of each family. Default: free ones',
+            x-checks: { maxItems: 64, items: { maxLength: 256 } },
           }
         gateways:
-          { type: array, items: { type: string }, description: Each belongs to the subnet that contains it }
-        ipRanges: { type: array, items: { type: string }, description: Parts of the subnets for containers }
+          {
+            type: array,
+            items: { type: string },
+            description: Each belongs to the subnet that contains it,
+            x-checks: { maxItems: 64, items: { maxLength: 256 } },
+          }
+        ipRanges:
+          {
+            type: array,
+            items: { type: string },
+            description: Parts of the subnets for containers,
+            x-checks: { maxItems: 64, items: { maxLength: 256 } },
+          }
         ipv6: { type: boolean }
         internal: { type: boolean }
         options:
@@ -2110,12 +2173,13 @@ components:
       type: object
       additionalProperties: false
       properties:
-        networks: { type: array, items: { type: string } }
+        networks:
+          { type: array, items: { type: string }, x-checks: { maxItems: 256, items: { maxLength: 256 } } }
         default: { type: boolean, description: Makes the first network the default }
         cniVersion: { type: string, enum: ['0.4.0', '1.0.0', '1.1.0'] }
-        binDir: { type: string }
-        netavarkDir: { type: string }
-        confDir: { type: string }
+        binDir: { type: string, x-checks: { maxLength: 1024 } }
+        netavarkDir: { type: string, x-checks: { maxLength: 1024 } }
+        confDir: { type: string, x-checks: { maxLength: 1024 } }
     CniFile:
       type: object
       additionalProperties: false
@@ -2157,15 +2221,19 @@ components:
       additionalProperties: false
       properties:
         kubeconfig:
-          { type: string, description: "A path on the agent's host, in place of server, ca and token" }
-        server: { type: string }
-        ca: { type: string, description: PEM }
-        token: { type: string }
+          {
+            type: string,
+            description: "A path on the agent's host, in place of server, ca and token",
+            x-checks: { maxLength: 1024 },
+          }
+        server: { type: string, x-checks: { maxLength: 32768 } }
+        ca: { type: string, description: PEM, x-checks: { maxLength: 32768 } }
+        token: { type: string, x-checks: { maxLength: 32768 } }
         servicesOnly: { type: boolean }
-        nodeName: { type: string }
-        subnets: { type: array, items: { type: string } }
-        binDir: { type: string }
-        confDir: { type: string }
+        nodeName: { type: string, x-checks: { maxLength: 253 } }
+        subnets: { type: array, items: { type: string }, x-checks: { maxItems: 2, items: { maxLength: 64 } } }
+        binDir: { type: string, x-checks: { maxLength: 1024 } }
+        confDir: { type: string, x-checks: { maxLength: 1024 } }
     KubernetesInstallation:
       type: object
       additionalProperties: false
@@ -2420,10 +2488,17 @@ components:
             type: string,
             maxLength: 256,
             description: Name or id of a Docker network. Required to create a service; to change one if several have the name,
+            x-checks: { maxLength: 1024 },
           }
         port:
           { type: integer, description: Required to create a port; to change one if the service has several }
-        protocol: { type: string, maxLength: 16, description: 'tcp (default), udp or sctp' }
+        protocol:
+          {
+            type: string,
+            maxLength: 16,
+            description: 'tcp (default), udp or sctp',
+            x-checks: { maxLength: 1024 },
+          }
         targetPort:
           { type: integer, description: Port of the containers; the default is the port of the service }
         selector:
@@ -2439,13 +2514,20 @@ components:
             maxItems: 1000,
             items: { type: string, maxLength: 64 },
             description: 'Backends outside of Docker: ADDRESS:PORT or ADDRESS:PORT/WEIGHT',
+            x-checks: { items: { maxLength: 512 } },
           }
         publish:
           type: array
           maxItems: 64
           items: { type: [integer, string] }
           description: 'Ports of this host as numbers, and RANGE:PORT or ADDRESS:PORT'
-        affinity: { type: string, maxLength: 16, description: 'Time such as 30s, 10m or 1h; 0 for none' }
+        affinity:
+          {
+            type: string,
+            maxLength: 16,
+            description: 'Time such as 30s, 10m or 1h; 0 for none',
+            x-checks: { maxLength: 1024 },
+          }
         check:
           { type: string, maxLength: 1024, description: 'Check of fixed backends: tcp, http:/PATH or none' }
     JoinToken:
@@ -2464,8 +2546,8 @@ components:
       additionalProperties: false
       required: [name, cidr]
       properties:
-        name: { type: string }
-        cidr: { type: string, description: IPv4 range of its mesh networks }
+        name: { type: string, x-checks: { maxLength: 256 } }
+        cidr: { type: string, description: IPv4 range of its mesh networks, x-checks: { maxLength: 256 } }
     UncheckedHosts:
       type: array
       description: Hosts of this cluster that did not answer
@@ -2587,14 +2669,14 @@ components:
       required: [cluster, entries]
       properties:
         version: { type: integer, description: 'Format version. Absent means 1; a newer one is refused.' }
-        cluster: { type: string }
+        cluster: { type: string, x-checks: { maxLength: 256 } }
         entries:
           type: array
           items:
             type: object
             additionalProperties: false
             required: [key, value]
-            properties: { key: { type: string }, value: {} }
+            properties: { key: { type: string, x-checks: { maxLength: 512 } }, value: {} }
     StoreEntry:
       type: object
       additionalProperties: false
@@ -2607,12 +2689,31 @@ components:
       type: object
       additionalProperties: false
       properties:
-        allow: { type: array, items: { type: string }, description: Items of weir.egress }
-        ingress: { type: array, items: { type: string }, description: Items of weir.ingress }
-        secrets: { type: array, items: { type: string } }
-        noInspect: { type: array, items: { type: string }, description: 'DNS names and patterns, or all' }
-        network: { type: string, description: 'Default: weir-sandbox' }
-        image: { type: string }
+        allow:
+          {
+            type: array,
+            items: { type: string },
+            description: Items of weir.egress,
+            x-checks: { maxItems: 1000, items: { maxLength: 60000 } },
+          }
+        ingress:
+          {
+            type: array,
+            items: { type: string },
+            description: Items of weir.ingress,
+            x-checks: { maxItems: 1000, items: { maxLength: 60000 } },
+          }
+        secrets:
+          { type: array, items: { type: string }, x-checks: { maxItems: 1000, items: { maxLength: 60000 } } }
+        noInspect:
+          {
+            type: array,
+            items: { type: string },
+            description: 'DNS names and patterns, or all',
+            x-checks: { maxItems: 1000, items: { maxLength: 60000 } },
+          }
+        network: { type: string, description: 'Default: weir-sandbox', x-checks: { maxLength: 1024 } }
+        image: { type: string, x-checks: { maxLength: 1024 } }
         proxies:
           type: object
           additionalProperties: { type: string }
@@ -2761,7 +2862,12 @@ components:
       additionalProperties: false
       description: A value, optionally with names and header; or certificate and key, authority, or all three
       properties:
-        value: { type: string, description: One line of ASCII. Spaces around it are removed. }
+        value:
+          {
+            type: string,
+            description: One line of ASCII. Spaces around it are removed.,
+            x-checks: { minLength: 0, maxLength: 1048576 },
+          }
         names:
           {
             type: array,
@@ -2769,12 +2875,27 @@ components:
             description: 'The only places that may get the value, as NAME[:PORT][/PATH]',
           }
         command:
-          { type: string, description: 'In place of value: a shell command that prints it. Only for root.' }
+          {
+            type: string,
+            description: 'In place of value: a shell command that prints it. Only for root.',
+            x-checks: { minLength: 0, maxLength: 1048576 },
+          }
         everySeconds: { type: number, description: Time after which the command runs again }
-        header: { type: string, description: 'Such as "Authorization: Bearer {}"' }
-        certificate: { type: string, description: 'PEM, with its chain' }
-        key: { type: string, description: PEM }
-        authority: { type: string, description: PEM of the authorities of servers }
+        header:
+          {
+            type: string,
+            description: 'Such as "Authorization: Bearer {}"',
+            x-checks: { minLength: 0, maxLength: 1048576 },
+          }
+        certificate:
+          { type: string, description: 'PEM, with its chain', x-checks: { minLength: 0, maxLength: 1048576 } }
+        key: { type: string, description: PEM, x-checks: { minLength: 0, maxLength: 1048576 } }
+        authority:
+          {
+            type: string,
+            description: PEM of the authorities of servers,
+            x-checks: { minLength: 0, maxLength: 1048576 },
+          }
     Preset:
       type: object
       additionalProperties: false
@@ -2931,8 +3052,20 @@ components:
       additionalProperties: false
       required: [rules]
       properties:
-        rules: { type: array, items: { type: string }, description: Items of weir.egress }
-        seconds: { type: integer, minimum: 1, description: 'Default: until the container stops' }
+        rules:
+          {
+            type: array,
+            items: { type: string },
+            description: Items of weir.egress,
+            x-checks: { minItems: 1, maxItems: 200, items: { maxLength: 4096 } },
+          }
+        seconds:
+          {
+            type: integer,
+            minimum: 1,
+            description: 'Default: until the container stops',
+            x-checks: { maximum: 31536000 },
+          }
     Allow:
       type: object
       additionalProperties: false

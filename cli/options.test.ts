@@ -1,7 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { type Answers, fakeAgent } from './fake-agent.test-support.ts';
-import { prints } from './golden.test-support.ts';
+import { type Answers, withProgram } from '../base/command/fake-agent.test-support.ts';
+import { run } from './program.ts';
+
+const { fakeAgent, prints } = withProgram(run);
 
 const ANSWERS: Answers = {
   'GET /v1/endpoints/app1/config': { policyAuditMode: 'disable' },

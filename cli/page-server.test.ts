@@ -3,9 +3,12 @@ import { once } from 'node:events';
 import { type IncomingMessage, request, type RequestOptions, type ServerResponse } from 'node:http';
 import { text } from 'node:stream/consumers';
 import { test, type TestContext } from 'node:test';
-import { Client } from './client.ts';
-import { type Answers, type FakeAgent, fakeAgent, runWeir } from './fake-agent.test-support.ts';
+import { type Answers, type FakeAgent, withProgram } from '../base/command/fake-agent.test-support.ts';
+import { Client } from '../base/command/index.ts';
 import { type PageServer, servePage } from './page-server.ts';
+import { run } from './program.ts';
+
+const { fakeAgent, runWeir } = withProgram(run);
 
 async function serve(
   context: TestContext,

@@ -9,11 +9,9 @@ import { once } from 'node:events';
 import { readFile } from 'node:fs/promises';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import type { api } from '../base/core/index.ts';
-import type { Client } from './client.ts';
-import { CommandError } from './command-error.ts';
-import { coverageLines, suggestionCoverage } from './coverage.ts';
-import { readHistory } from './history.ts';
+import { type Client, CommandError } from '../base/command/index.ts';
+import type { api, OperationId } from '../base/core/index.ts';
+import { coverageLines, readHistory, suggestionCoverage } from '../observe/cli.ts';
 
 /** scripts/runtime-files finds the files by these paths. */
 const FILES = new Map([
@@ -23,28 +21,31 @@ const FILES = new Map([
   ['licenses.txt', { path: '../page/licenses.txt', type: 'text/plain' }],
 ]);
 
-type Answer = (client: Client, path: string, seconds: number) => Promise<unknown>;
+type Answer = (client: Client, seconds: number) => Promise<unknown>;
 
-const passed: Answer = (client, path) => client.get(path);
+const passed =
+  (operation: OperationId): Answer =>
+  (client) =>
+    client.call(operation);
 
 /** The page gets the same words on the covered time as the commands print. */
-const history: Answer = async (client, _, seconds) => {
+const history: Answer = async (client, seconds) => {
   const found = await readHistory(client, seconds);
   return { ...found, coverage: coverageLines(found, seconds) };
 };
 
 /** The calls. Of the browser's query, only `seconds` reaches the agent. */
 const CALLS = new Map<string, Answer>([
-  ['v1/connections', passed],
-  ['v1/endpoints', (client, path) => client.get(path, { scope: 'cluster' })],
-  ['v1/flows/hosts', passed],
+  ['v1/connections', passed('listOpenConnections')],
+  ['v1/endpoints', (client) => client.call('listEndpoints', { query: { scope: 'cluster' } })],
+  ['v1/flows/hosts', passed('flowHosts')],
   ['v1/history', history],
-  ['v1/nodes', passed],
-  ['v1/policy', passed],
-  ['v1/policy/suggestions', (client, path, seconds) => client.get(path, { seconds })],
-  ['v1/policy/suggestions/coverage', (client, _, seconds) => suggestionCoverage(client, seconds)],
-  ['v1/services', passed],
-  ['v1/status', passed],
+  ['v1/nodes', passed('listNodes')],
+  ['v1/policy', passed('getPolicy')],
+  ['v1/policy/suggestions', (client, seconds) => client.call('suggestPolicy', { query: { seconds } })],
+  ['v1/policy/suggestions/coverage', (client, seconds) => suggestionCoverage(client, seconds)],
+  ['v1/services', passed('listServices')],
+  ['v1/status', passed('getStatus')],
 ]);
 const FLOWS: api.FlowQuery = { follow: true, last: 5000 };
 const DENIALS: api.FlowQuery = { allow: [{ verdict: ['DROPPED', 'AUDIT'] }], last: 5000 };
@@ -78,7 +79,7 @@ const isFlow = (record: api.FlowRecord): record is api.Flow =>
 /** Yields the older denials, and then all flows. */
 async function* pageRecords(client: Client, signal: AbortSignal): AsyncGenerator<object[]> {
   const query = (body: api.FlowQuery): AsyncGenerator<api.FlowRecord[]> =>
-    client.batches('/v1/flows', { method: 'POST', body }, signal);
+    client.batches('flows', { body }, signal);
   let hasBegun = false;
   for await (const records of query(FLOWS)) {
     const time: string | undefined = hasBegun ? undefined : records.find(isFlow)?.time;
@@ -95,7 +96,7 @@ async function* pageRecords(client: Client, signal: AbortSignal): AsyncGenerator
 async function streamFlows(client: Client, response: ServerResponse): Promise<void> {
   const closed = new AbortController();
   response.once('close', () => closed.abort());
-  await client.get('/v1/version'); // without an agent, the page gets the reason instead of an empty stream
+  await client.call('getVersion'); // without an agent, the page gets the reason instead of an empty stream
   response.writeHead(200, { ...HEADERS, 'content-type': 'application/x-ndjson', 'weir-time': Date.now() });
   response.flushHeaders();
   for await (const records of pageRecords(client, closed.signal)) {
@@ -111,7 +112,7 @@ async function serve(client: Client, path: string, query: string, response: Serv
   if (file !== undefined)
     return send(response, 200, await readFile(new URL(file.path, import.meta.url)), file.type);
   if (call === undefined) return send(response, 404, 'weir ui does not serve this path\n');
-  const answer = await call(client, `/${path}`, Number(new URLSearchParams(query).get('seconds') ?? 3600));
+  const answer = await call(client, Number(new URLSearchParams(query).get('seconds') ?? 3600));
   send(response, 200, JSON.stringify(answer), 'application/json');
 }
 

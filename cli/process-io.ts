@@ -1,6 +1,5 @@
 /** Connects commands with the streams and signals of this process. */
-import type { Io } from './io.ts';
-import { openScreen } from './screen.ts';
+import { type Io, openScreen } from '../base/command/index.ts';
 
 async function readStdin(): Promise<string> {
   let text = '';

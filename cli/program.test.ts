@@ -3,8 +3,11 @@ import { chmod, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { fakeAgent, runWeir } from './fake-agent.test-support.ts';
-import { status } from './sample.test-support.ts';
+import { withProgram } from '../base/command/fake-agent.test-support.ts';
+import { status } from '../base/command/sample.test-support.ts';
+import { run } from './program.ts';
+
+const { fakeAgent, runWeir } = withProgram(run);
 
 for (const line of [
   'nonsense',

@@ -1,38 +1,34 @@
-/** The commands. */
+/** The commands of all folders, in the order of the help. */
 import type { Command } from 'commander';
-import { addBlock } from './commands/block.ts';
-import { addBpf } from './commands/bpf.ts';
-import { addCa } from './commands/ca.ts';
-import { addCluster } from './commands/cluster.ts';
-import { addCni } from './commands/cni.ts';
-import { addCompletion } from './commands/completion.ts';
-import { usage } from './command-error.ts';
-import type { Context } from './context.ts';
-import { addHostOption, emptyProgram, execute } from './execute.ts';
-import { addEndpoint } from './commands/endpoint.ts';
-import { addFirewall } from './commands/firewall.ts';
-import { addFloating } from './commands/floating.ts';
-import { addHealth } from './commands/health.ts';
-import { addIdentity } from './commands/identity.ts';
-import { addInventory } from './commands/inventory.ts';
-import type { Io } from './io.ts';
-import { addKubernetes } from './commands/kubernetes.ts';
-import { addKvstore } from './commands/kvstore.ts';
-import { addMesh } from './commands/mesh.ts';
-import { addMonitor } from './commands/monitor.ts';
-import { addBugtool } from './commands/bugtool.ts';
-import { addMetrics } from './commands/metrics.ts';
-import { addObserve } from './commands/observe.ts';
-import { addTop } from './commands/top.ts';
-import { addUi } from './commands/ui.ts';
-import { addPolicy } from './commands/policy.ts';
-import { addAllow } from './commands/allow.ts';
-import { addRun } from './commands/run.ts';
-import { addPreset } from './commands/preset.ts';
-import { addSecret } from './commands/secret.ts';
-import { addService } from './commands/service.ts';
-import { addStatus } from './commands/status.ts';
+import { addHostOption, type Context, emptyProgram, execute, type Io, usage } from '../base/command/index.ts';
+import { addKvstore } from '../cluster/cli.ts';
+import { addBlock } from '../features/block/cli.ts';
+import { addCni } from '../features/cni/cli.ts';
+import { addFirewall } from '../features/firewall/cli.ts';
+import { addFloating } from '../features/floating/cli.ts';
+import { addKubernetes } from '../features/kubernetes/cli.ts';
+import { addMesh } from '../features/mesh/cli.ts';
+import { addFqdn } from '../features/names/cli.ts';
+import { addAllow, addRun } from '../features/sandbox/cli.ts';
+import { addCa, addSecret } from '../features/secrets/cli.ts';
+import { addCluster, addHealth, addNode } from '../features/span/cli.ts';
+import { addSuggest } from '../features/suggest/cli.ts';
+import { addTrace } from '../features/trace/cli.ts';
+import {
+  addBpf,
+  addEndpoint,
+  addIdentity,
+  addInventory,
+  addPolicy,
+  addPreset,
+  addService,
+} from '../network/cli.ts';
+import { addMetrics, addMonitor, addObserve, addTop } from '../observe/cli.ts';
 import { clientVersion } from './client-version.ts';
+import { addBugtool } from './commands/bugtool.ts';
+import { addCompletion } from './commands/completion.ts';
+import { addStatus } from './commands/status.ts';
+import { addUi } from './commands/ui.ts';
 import { addVersion } from './commands/version.ts';
 
 /** Lists the commands that bin/weir starts without this program in help and completion. */
@@ -68,6 +64,8 @@ export function createProgram(context: Context): Command {
   addEndpoint(program, context);
   addIdentity(program, context);
   addPolicy(program, context);
+  addTrace(program, context);
+  addSuggest(program, context);
   addFirewall(program, context);
   addAllow(program, context);
   addBlock(program, context);
@@ -83,6 +81,8 @@ export function createProgram(context: Context): Command {
   addMonitor(program, context);
   addMetrics(program, context);
   addInventory(program, context);
+  addNode(program, context);
+  addFqdn(program, context);
   addCni(program, context);
   addKubernetes(program, context);
   addCluster(program, context);

@@ -1,8 +1,9 @@
 /** Entry point of `weir run`. Its start delays the container, so it loads no other command. */
 import type { Command } from 'commander';
-import { addRun } from './commands/run.ts';
-import type { Context } from './context.ts';
-import { addHostOption, emptyProgram, execute } from './execute.ts';
+// past the index: it has other commands too
+import { addRun } from '../features/sandbox/cli/run-command.ts';
+import type { Context } from '../base/command/context.ts';
+import { addHostOption, emptyProgram, execute } from '../base/command/execute.ts';
 import { processIo } from './process-io.ts';
 
 function createProgram(context: Context): Command {

@@ -1,20 +1,21 @@
 import assert from 'node:assert/strict';
-import { readdirSync, readFileSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
 
-const here = new URL('.', import.meta.url);
-const modules = readdirSync(here, { recursive: true, encoding: 'utf8' }).filter(
-  (name) => name.endsWith('.js') && !/\.test(-support)?\.js$/.test(name),
-);
-
-test('commands load only types and drop reasons from base/, and load rarely used modules on demand', () => {
-  assert.ok(modules.includes('main.js') && modules.includes('commands/monitor.js'));
-  for (const name of modules) {
-    const text = readFileSync(new URL(name, here), 'utf8');
-    assert.doesNotMatch(
-      text,
-      /^import .* from '((\.\.\/)+base\/(?!core\/drop-reasons\.)|node:http|jsonpath-plus)/m,
-      name,
+test("commands load none of the agent's code, and rarely used modules only on demand", () => {
+  const modules = new Set([new URL('main.js', import.meta.url).href]);
+  for (const module of modules) {
+    const imports = readFileSync(new URL(module), 'utf8').matchAll(
+      /^(?:import|export) .* from ['"](.*)['"];$/gm,
     );
+    for (const [, name = ''] of imports) {
+      assert.doesNotMatch(
+        name,
+        /^(node:http|jsonpath-plus)$|\/core\/(?!drop-reasons|operations)|\/kernel\/|feature\.js$/,
+        module,
+      );
+      if (name.startsWith('.')) modules.add(new URL(name, module).href);
+    }
   }
+  assert.ok([...modules].some((module) => module.endsWith('/observe/cli/monitor.js')));
 });

@@ -4,7 +4,7 @@
  * also while the store is not reachable.
  */
 export { BACKED_UP } from './backup.ts';
-export { checkFormat, FORMAT_VERSION, formatProblem, markFormat, watchFormat } from './format.ts';
+export { FORMAT_VERSION, formatProblem } from './format.ts';
 export { ProbedHost, type ProbeReply, type Reachability } from './health/probed-host.ts';
 export { Prober, type ProbeTransport } from './health/prober.ts';
 export { Rotation } from './health/rotation.ts';
@@ -44,7 +44,6 @@ export { addressIn, closedPorts, obstacleOf } from './managed/member-checks.ts';
 export { expiryOf, MESH_PREFIX as MESH_TOKEN_PREFIX } from './managed/token.ts';
 export { Turn } from './managed/turn.ts';
 export type { Membership, Place } from './managed/membership.ts';
-export { CERTIFICATE_FILES } from './managed/membership.ts';
 export { hasBlock, IdentityBlocks } from './slots/identity-blocks.ts';
 export { Nodes } from './nodes/nodes.ts';
 export type { Node, NodeFacts } from './nodes/nodes.ts';
@@ -55,3 +54,15 @@ export type { Access, Certificates, Cluster } from './cluster.ts';
 export { ClusterMembers } from './managed/members.ts';
 export { watchHosts } from './slots/watch-hosts.ts';
 export { type ForeignRange, MeshPrefixes } from './mesh-prefixes.ts';
+export { type Question, Questions } from './questions.ts';
+export {
+  withMembership,
+  isUnreadable,
+  openShared,
+  prefixOf,
+  prepare,
+  repeated,
+  SERVER_NAME,
+  type JoinedAddress,
+} from './open-cluster.ts';
+export { storeRoutes } from './store-routes.ts';

@@ -28,4 +28,5 @@ export * from './socket/index.ts';
 export { compareDockerPorts, compareDockerRules } from './comparisons.ts';
 export { DockerRuntime } from './runtime.ts';
 export { dockerStatus } from './status.ts';
-export { poolUse } from './plugin/pool-use.ts';
+export { NetworkCommands, driverName } from './network-routes.ts';
+export { unprotected } from './subsystems/client.ts';

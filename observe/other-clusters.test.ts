@@ -11,7 +11,7 @@ import { Host, MINUTE } from './history/history.test-support.ts';
 import { fixedSource, serve } from './hubble.test-support.ts';
 import { queryOf } from './hubble/request.ts';
 import { FlowMetrics } from './metrics/flow-metrics.ts';
-import { samplesOf } from './metrics/metric.ts';
+import { samplesOf } from './metrics/formats.ts';
 import { MAX_SERIES } from './metrics/series.ts';
 import { compileFlowFilters } from './query/filter.ts';
 import { parseFilterFlags } from './query/flags.ts';

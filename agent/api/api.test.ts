@@ -2,16 +2,11 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import request from 'supertest';
 import { HostError, silentLog } from '../../base/core/index.ts';
-import { createApi } from './api.ts';
-import { FIREWALL_CASES } from './firewall.test-support.ts';
-import { FLOATING_CASES } from './floating.test-support.ts';
-import { KUBERNETES_CASES } from './kubernetes.test-support.ts';
-import { MESH_CASES } from './mesh.test-support.ts';
-import { NETWORK_CASES } from './networks.test-support.ts';
-import { sampleState } from './sample.test-support.ts';
-import type { AgentState } from './state.ts';
-import { describedRoutes, responseSchema, routesOf, schemaErrors } from './schema.test-support.ts';
+import { responseSchema, schemaErrors } from '../../base/core/schema.test-support.ts';
+import { createRouter } from './router.ts';
+import { sampleApi } from './sample.test-support.ts';
 
+import { OPERATIONS } from '../../base/core/index.ts';
 const trace = {
   source: { labels: ['id=app2'] },
   destination: { endpoint: 'app1' },
@@ -31,298 +26,215 @@ const WEB = {
   affinity: '10m',
 };
 
-/** One request per response of the API. `want` is a part of the expected response. */
-const CASES: { method: Method; path: string; url?: string; body?: object; status?: number; want?: object }[] =
-  [
-    { method: 'get', path: '/v1/status', want: { state: 'ok' } },
-    { method: 'get', path: '/v1/version' },
-    { method: 'get', path: '/v1/config' },
-    { method: 'patch', path: '/v1/config', body: audit, want: { length: 1 } },
-    { method: 'patch', path: '/v1/config', body: { policyAuditMode: 'on' }, status: 400 },
-    { method: 'patch', path: '/v1/config', body: { colour: 'red' }, status: 400 },
-    ...(['get', 'patch'] as const).map((method) => ({
-      ...{ method, path: '/v1/endpoints/{id}/config', url: '/v1/endpoints/app1/config' },
-      ...(method === 'patch' && { body: audit }),
-      want: { policyAuditMode: method === 'patch' ? 'enable' : 'disable' },
-    })),
-    {
-      method: 'patch',
-      path: '/v1/endpoints/{id}/config',
-      url: '/v1/endpoints/9/config',
-      body: audit,
-      status: 404,
-    },
-    ...FIREWALL_CASES,
-    ...FLOATING_CASES,
-    ...NETWORK_CASES,
-    ...KUBERNETES_CASES,
-    ...MESH_CASES,
-    { method: 'get', path: '/v1/presets' },
-    { method: 'get', path: '/v1/presets/{id}', url: '/v1/presets/npm' },
-    { method: 'get', path: '/v1/secrets' },
-    { method: 'put', path: '/v1/secrets/{id}', url: '/v1/secrets/openai', body: { value: 'x' } },
-    { method: 'delete', path: '/v1/secrets/{id}', url: '/v1/secrets/openai' },
-    ...['/v1/allows', '/v1/allows/{id}'].map((path) => ({ method: 'get' as const, path })),
-    // a client that is not on a Unix socket counts as a container
-    ...(['post', 'delete'] as const).map((method) => ({ method, path: '/v1/allows/{id}', status: 400 })),
-    ...['/v1/block/lists', '/v1/block/lists/{id}'].map((path) => ({ method: 'get' as const, path })),
-    ...(['put', 'patch', 'delete'] as const).map((method) => ({
-      method,
-      path: '/v1/block/lists/{id}',
-      body: { add: ['::2'] },
-    })),
-    { method: 'get', path: '/v1/block/check', url: '/v1/block/check?address=203.0.113.7' },
-    ...['/v1/networks', '/v1/ipam', '/v1/nodes'].map((path) => ({ method: 'get' as const, path })),
-    { method: 'get', path: '/v1/health' },
-    { method: 'get', path: '/v1/ips' },
-    { method: 'get', path: '/v1/names' },
-    { method: 'post', path: '/v1/cluster' },
-    { method: 'delete', path: '/v1/cluster' },
-    { method: 'post', path: '/v1/cluster/members', body: { token: 'weir1-abc' }, want: { name: 'shop' } },
-    { method: 'post', path: '/v1/cluster/members', body: {}, status: 400 },
-    { method: 'post', path: '/v1/cluster/recovery', want: { formerHosts: ['host1'] } },
-    { method: 'post', path: '/v1/cluster/tokens' },
-    { method: 'get', path: '/v1/cluster/encryption', want: { state: 'off' } },
-    { method: 'post', path: '/v1/cluster/encryption', want: { state: 'starting' } },
-    { method: 'delete', path: '/v1/cluster/encryption', want: { state: 'stopping' } },
-    { method: 'post', path: '/v1/cluster/encryption/keys', want: { state: 'rotating' } },
-    { method: 'get', path: '/v1/cluster', want: { name: 'shop' } },
-    { method: 'delete', path: '/v1/cluster', url: '/v1/cluster?force=yes', status: 400 },
-    { method: 'delete', path: '/v1/cluster/members/{id}', url: '/v1/cluster/members/host3' },
-    { method: 'get', path: '/v1/cluster/backup', want: { cluster: 'shop' } },
-    {
-      ...{ method: 'post', path: '/v1/cluster/backup' },
-      body: { cluster: 'shop', entries: [{ key: 'networks/shop', value: {} }] },
-    },
-    ...[{}, { cluster: 'shop', entries: [{ key: 'trust/authority', value: {} }] }].map((body) => {
-      return { method: 'post' as const, path: '/v1/cluster/backup', body, status: 400 };
-    }),
-    ...(['get', 'post'] as const).map((method) => ({ method, path: '/v1/ca' })),
-    { method: 'post', path: '/v1/sandbox', body: { allow: ['@npm'], proxies: { https_proxy: '' } } },
-    { method: 'post', path: '/v1/sandbox', body: { allow: '@npm' }, status: 400 },
-    { method: 'get', path: '/v1/kvstore', want: { length: 2 } },
-    {
-      method: 'get',
-      path: '/v1/kvstore',
-      url: '/v1/kvstore?prefix=networks/&local=true',
-      want: { length: 1 },
-    },
-    { method: 'get', path: '/v1/kvstore', url: '/v1/kvstore?local=1', status: 400 },
-    { method: 'get', path: '/v1/kvstore/watch', url: '/v1/kvstore/watch?local=1', status: 400 },
-    { method: 'get', path: '/v1/services', want: { length: 2 } },
-    {
-      method: 'get',
-      path: '/v1/services',
-      url: '/v1/services?name=web&network=app-net',
-      want: { length: 1 },
-    },
-    ...(['post', 'patch'] as const).flatMap((method) => [
-      { method, path: '/v1/services', body: WEB, want: { length: 1 } },
-      { method, path: '/v1/services', body: { ...WEB, colour: 'red' }, status: 400 },
-      { method, path: '/v1/services', body: { ...WEB, port: '80' }, status: 400 },
-      { method, path: '/v1/services', body: { network: 'app-net' }, status: 400 },
-    ]),
-    { method: 'delete', path: '/v1/services', url: '/v1/services?name=web&port=80', want: { count: 1 } },
-    { method: 'delete', path: '/v1/services', url: '/v1/services?name=db', want: { count: 0 } },
-    { method: 'delete', path: '/v1/services', status: 400 },
-    {
-      method: 'get',
-      path: '/v1/services',
-      url: '/v1/services?project=shop&service=web',
-      want: { length: 1 },
-    },
-    { method: 'get', path: '/v1/services', url: '/v1/services?project=shop&service=db', want: { length: 0 } },
-    { method: 'get', path: '/v1/services', url: '/v1/services?project=other', want: { length: 0 } },
-    { method: 'get', path: '/v1/services/{id}', url: '/v1/services/1', want: { containerName: 'app1' } },
-    {
-      method: 'get',
-      path: '/v1/services/{id}',
-      url: '/v1/services/9',
-      status: 404,
-      want: { code: 'SERVICE_NOT_FOUND' },
-    },
-    { method: 'get', path: '/v1/endpoints', want: { length: 3 } },
-    { method: 'get', path: '/v1/endpoints', url: '/v1/endpoints?labels=id=app1', want: { length: 1 } },
-    {
-      method: 'get',
-      path: '/v1/endpoints',
-      url: '/v1/endpoints?labels=container:id&labels=id=app9',
-      want: { length: 0 },
-    },
-    { method: 'get', path: '/v1/endpoints', url: '/v1/endpoints?labels=', status: 400 },
-    { method: 'get', path: '/v1/endpoints', url: '/v1/endpoints?colour=red', status: 400 },
-    { method: 'get', path: '/v1/endpoints/{id}', url: '/v1/endpoints/1', want: { containerName: 'app1' } },
-    { method: 'get', path: '/v1/endpoints/{id}', url: '/v1/endpoints/app1', want: { id: 1 } },
-    ...['container-id:c0ffee1', 'c0ffee1', 'c0ffee10'].map((id) => {
-      return {
-        method: 'get' as const,
-        path: '/v1/endpoints/{id}',
-        url: `/v1/endpoints/${id}`,
-        want: { id: 1 },
-      };
-    }),
-    ...['app2', 'container-name:app2', 'c0ffee2', 'container-id:c0ffee2'].map((id) => {
-      const url = `/v1/endpoints?id=${id}`;
-      return { method: 'get' as const, path: '/v1/endpoints', url, want: { length: 2 } };
-    }),
-    { method: 'get', path: '/v1/endpoints', url: '/v1/endpoints?id=app9', status: 404 },
-    {
-      method: 'get',
-      path: '/v1/endpoints',
-      url: '/v1/endpoints?id=c0ffee',
-      status: 400,
-      want: { code: 'ENDPOINT_AMBIGUOUS' },
-    },
-    { method: 'get', path: '/v1/endpoints/{id}', url: '/v1/endpoints/ipv6:fd00::3', want: { id: 3 } },
-    {
-      method: 'get',
-      path: '/v1/endpoints/{id}',
-      url: '/v1/endpoints/app2',
-      status: 400,
-      want: { code: 'ENDPOINT_AMBIGUOUS' },
-    },
-    {
-      method: 'get',
-      path: '/v1/endpoints/{id}',
-      url: '/v1/endpoints/9',
-      status: 404,
-      want: { code: 'ENDPOINT_NOT_FOUND' },
-    },
-    { method: 'get', path: '/v1/endpoints/{id}', url: '/v1/endpoints/__proto__:x', status: 404 },
-    { method: 'get', path: '/v1/identities', want: { length: 2 } },
-    {
-      method: 'get',
-      path: '/v1/identities',
-      url: '/v1/identities?labels=reserved:host',
-      want: { length: 1 },
-    },
-    { method: 'get', path: '/v1/identities/{id}', url: '/v1/identities/257', want: { endpoints: 1 } },
-    { method: 'get', path: '/v1/identities/{id}', url: '/v1/identities/999', status: 404 },
-    { method: 'get', path: '/v1/identities/{id}', url: '/v1/identities/0x1', status: 400 },
-    { method: 'get', path: '/v1/policy', want: { revision: 1 } },
-    { method: 'put', path: '/v1/policy', body: files, want: { revision: 2, count: 1 } },
-    { method: 'put', path: '/v1/policy', body: [{ endpointSelector: {} }], want: { revision: 2 } },
-    {
-      method: 'put',
-      path: '/v1/policy',
-      body: [{ wrong: 1 }],
-      status: 400,
-      want: { code: 'POLICY_INVALID' },
-    },
-    { method: 'put', path: '/v1/policy', body: { files: [] }, status: 400 },
-    { method: 'put', path: '/v1/policy', body: { files: [{ name: 'a' }] }, status: 400 },
-    { method: 'put', path: '/v1/policy', body: { ...files, replaceall: true }, status: 400 },
-    { method: 'delete', path: '/v1/policy', url: '/v1/policy?labels=name=a', want: { revision: 3 } },
-    { method: 'delete', path: '/v1/policy', url: '/v1/policy?all=true', want: { count: 1 } },
-    { method: 'delete', path: '/v1/policy', status: 400 },
-    { method: 'delete', path: '/v1/policy', url: '/v1/policy?all=true&labels=a', status: 400 },
-    { method: 'delete', path: '/v1/policy', url: '/v1/policy?all=yes', status: 400 },
-    { method: 'post', path: '/v1/policy/validate', body: files, want: { valid: true } },
-    { method: 'post', path: '/v1/policy/preview', body: files, want: { revision: 1 } },
-    { method: 'post', path: '/v1/policy/preview', body: { ...files, dry: true }, status: 400 },
-    { method: 'post', path: '/v1/policy/trace', body: trace, want: { verdict: 'allowed' } },
+type Case = [request: string, want: number | object, body?: unknown];
+const refused = (request: string, ...bodies: unknown[]): Case[] => bodies.map((body) => [request, 400, body]);
+const AMBIGUOUS = { code: 'ENDPOINT_AMBIGUOUS' };
+
+/** `want` is the status, or a part of the response. */
+const CASES: Case[] = [
+  ['PATCH /v1/config', { length: 1 }, audit],
+  ...refused('PATCH /v1/config', { policyAuditMode: 'on' }, { colour: 'red' }),
+  ['GET /v1/endpoints/app1/config', { policyAuditMode: 'disable' }],
+  ['PATCH /v1/endpoints/app1/config', audit, audit],
+  ['PATCH /v1/endpoints/9/config', 404, audit],
+  ['PUT /v1/firewall/mode', { mode: 'audit' }, { mode: 'audit' }],
+  ...refused('PUT /v1/firewall/mode', { mode: 'on' }),
+  ...refused('PUT /v1/firewall/rule', { entries: ['all:443'] }),
+  ['DELETE /v1/firewall/rule?rollbackSeconds=0', 400],
+  ...refused('PUT /v1/floating/ranges/edge', { announce: 'arp' }, { addresses: '192.0.2.1', hosts: 'a' }),
+  ...refused('POST /v1/networks', { name: '' }, { name: 'x'.repeat(257) }, { name: 'shop', ipv6: 'yes' }),
+  ...refused(
+    'POST /v1/networks',
+    { name: 'shop', options: { 'weir.mtu': 1400 } },
+    { name: 'shop', options: 'weir.mtu' },
+  ),
+  ...refused('PUT /v1/cni', { cniVersion: '0.3.1' }),
+  ['GET /v1/kubernetes', { role: 'none' }],
+  ...refused(
+    'PUT /v1/kubernetes',
+    { kubeconfig: 'k' },
+    { kubeconfig: '/k', confDir: '/etc/a\nb' },
+    { server: 'https://api', token: 't' },
+    { kubeconfig: '/k', token: 't' },
+    { kubeconfig: '/k', servicesOnly: true, nodeName: 'a' },
+  ),
+  ...refused('PUT /v1/mesh', { name: 'eu' }),
+  ...refused('POST /v1/mesh/peers', { token: 1 }),
+  // a client that is not on a Unix socket counts as a container
+  ['POST /v1/allows/app1', { code: 'ALLOW_REFUSED' }],
+  ['DELETE /v1/allows/app1', { code: 'ALLOW_REFUSED' }],
+  ['PUT /v1/block/lists/a', { added: 1 }, '::2'],
+  ['PATCH /v1/block/lists/a', { added: 1 }, { add: ['::2'] }],
+  ...refused('PATCH /v1/block/lists/a', {}, { add: [], delete: [] }, { add: Array(4097).fill('::2') }),
+  ['GET /v1/block/check', 400],
+  ...refused('POST /v1/cluster/members', {}),
+  ['DELETE /v1/cluster?force=yes', 400],
+  ...refused(
+    'POST /v1/cluster/backup',
+    {},
+    { cluster: 'shop', entries: [{ key: 'trust/authority', value: {} }] },
+  ),
+  ['POST /v1/cluster/backup', { code: 'STORE_VERSION' }, { version: 99, other: 1 }],
+  ...refused('POST /v1/sandbox', { allow: '@npm' }),
+  ['GET /v1/kvstore', { length: 2 }],
+  ['GET /v1/kvstore?prefix=networks/&local=true', { length: 1 }],
+  ['GET /v1/kvstore?local=1', 400],
+  ['GET /v1/kvstore/watch?local=1', 400],
+  ['GET /v1/services', { length: 2 }],
+  ['GET /v1/services?name=web&network=app-net', { length: 1 }],
+  ['GET /v1/services?project=shop&service=web', { length: 1 }],
+  ['GET /v1/services?project=shop&service=db', { length: 0 }],
+  ['GET /v1/services?project=other', { length: 0 }],
+  ['GET /v1/services/1', { containerName: 'app1' }],
+  ['GET /v1/services/9', { code: 'SERVICE_NOT_FOUND' }],
+  ...['POST /v1/services', 'PATCH /v1/services'].flatMap((request): Case[] => [
+    [request, { length: 1 }, WEB],
+    ...refused(request, { ...WEB, colour: 'red' }, { ...WEB, port: '80' }, { network: 'app-net' }),
+  ]),
+  ['DELETE /v1/services?name=web&port=80', { count: 1 }],
+  ['DELETE /v1/services?name=db', { count: 0 }],
+  ['DELETE /v1/services', 400],
+  ['GET /v1/endpoints', { length: 3 }],
+  ['GET /v1/endpoints?labels=id=app1', { length: 1 }],
+  ['GET /v1/endpoints?labels=container:id&labels=id=app9', { length: 0 }],
+  ['GET /v1/endpoints?labels=', 400],
+  ['GET /v1/endpoints?scope=world', 400],
+  ['GET /v1/endpoints?scope=cluster', { unavailable: [] }],
+  ['GET /v1/endpoints/1', { containerName: 'app1' }],
+  ...['app1', 'container-id:c0ffee1', 'c0ffee1', 'c0ffee10'].map((id): Case => [
+    `GET /v1/endpoints/${id}`,
+    { id: 1 },
+  ]),
+  ...['app2', 'container-name:app2', 'c0ffee2', 'container-id:c0ffee2'].map((id): Case => [
+    `GET /v1/endpoints?id=${id}`,
+    { length: 2 },
+  ]),
+  ['GET /v1/endpoints?id=app9', 404],
+  ['GET /v1/endpoints?id=c0ffee', AMBIGUOUS],
+  ['GET /v1/endpoints/ipv6:fd00::3', { id: 3 }],
+  ['GET /v1/endpoints/app2', AMBIGUOUS],
+  ['GET /v1/endpoints/9', { code: 'ENDPOINT_NOT_FOUND' }],
+  ['GET /v1/endpoints/__proto__:x', 404],
+  ['GET /v1/identities', { length: 2 }],
+  ['GET /v1/identities?labels=reserved:host', { length: 1 }],
+  ['GET /v1/identities/257', { endpoints: 1 }],
+  ['GET /v1/identities/999', 404],
+  ['GET /v1/identities/0x1', 400],
+  ['GET /v1/policy', { revision: 1 }],
+  ['PUT /v1/policy', { revision: 2, count: 1 }, files],
+  ['PUT /v1/policy', { revision: 2 }, [{ endpointSelector: {} }]],
+  ['PUT /v1/policy', { code: 'POLICY_INVALID' }, [{ wrong: 1 }]],
+  ...refused('PUT /v1/policy', { files: [] }, { files: [{ name: 'a' }] }, { ...files, replaceall: true }),
+  ['DELETE /v1/policy?labels=name=a', { revision: 3 }],
+  ['DELETE /v1/policy?all=true', { count: 1 }],
+  ...['', '?all=true&labels=a', '?all=yes'].map((query): Case => [`DELETE /v1/policy${query}`, 400]),
+  ['POST /v1/policy/validate', { valid: true }, files],
+  ...refused('POST /v1/policy/preview', { ...files, dry: true }),
+  ...refused(
+    'POST /v1/policy/trace',
     ...[
       ...[{}, { labels: ['a'], endpoint: 'b' }, { labels: [] }, { identity: 0 }, { identity: '300' }],
       ...[{ address: '' }, { colour: 'red' }],
-    ].map((source) => {
-      const body = { ...trace, source };
-      return { method: 'post' as const, path: '/v1/policy/trace', body, status: 400 };
-    }),
-    {
-      method: 'post',
-      path: '/v1/policy/trace',
-      body: { ...trace, dports: [{ port: 80, protocol: 'tcp' }] },
-      status: 400,
-    },
-    {
-      method: 'post',
-      path: '/v1/policy/trace',
-      body: { ...trace, request: { path: '/', headers: ['A: 1'] } },
-    },
-    ...[{ path: 1 }, { headers: 'A' }, { kafkaApiVersion: -1 }, { url: '/' }].map((request) => {
-      return { method: 'post' as const, path: '/v1/policy/trace', body: { ...trace, request }, status: 400 };
-    }),
-    { method: 'get', path: '/v1/policy/suggestions/coverage', want: { length: 1 } },
-    { method: 'get', path: '/v1/policy/suggestions', want: { length: 1 } },
-    { method: 'get', path: '/v1/policy/suggestions/host', want: { name: 'one' } },
-    {
-      method: 'get',
-      path: '/v1/policy/suggestions',
-      url: '/v1/policy/suggestions?seconds=0',
-      status: 400,
-    },
-    { method: 'get', path: '/v1/policy/wait', url: '/v1/policy/wait?revision=1', want: { reached: true } },
-    {
-      method: 'get',
-      path: '/v1/policy/wait',
-      url: '/v1/policy/wait?revision=7&timeoutMs=5',
-      want: { reached: false },
-    },
-    { method: 'get', path: '/v1/policy/wait', url: '/v1/policy/wait', status: 400 },
-    { method: 'get', path: '/v1/policy/wait', url: '/v1/policy/wait?revision=1&revision=2', status: 400 },
-    { method: 'get', path: '/v1/bpf/policy' },
-    { method: 'get', path: '/v1/bpf/policy', url: '/v1/bpf/policy?endpoint=app2', want: { length: 1 } },
-    {
-      method: 'get',
-      path: '/v1/bpf/policy',
-      url: '/v1/bpf/policy?endpoint=container-id:c0ff',
-      status: 400,
-      want: { code: 'ENDPOINT_AMBIGUOUS' },
-    },
-    { method: 'get', path: '/v1/bpf/ct' },
-    { method: 'get', path: '/v1/bpf/ipcache' },
-    { method: 'get', path: '/v1/bpf/endpoint' },
-    { method: 'get', path: '/v1/bpf/lb' },
-    { method: 'get', path: '/v1/bpf/metrics' },
-    { method: 'get', path: '/v1/metrics' },
-    { method: 'get', path: '/v1/connections', want: { unavailable: [] } },
-    { method: 'get', path: '/v1/history', want: { unavailable: [] } },
-    { method: 'get', path: '/v1/flows/hosts', want: { length: 1 } },
-    ...[{ last: -1 }, { colour: 'red' }, { allow: [{ verdict: ['maybe'] }] }, { deny: {} }, []].map(
-      (body) => {
-        return { method: 'post' as const, path: '/v1/flows', body, status: 400 };
-      },
-    ),
-    { method: 'get', path: '/v1/monitor', url: '/v1/monitor?type=dorp', status: 400 },
-    { method: 'get', path: '/v1/monitor', url: '/v1/monitor?from=0', status: 400 },
-    { method: 'get', path: '/v1/monitor', url: '/v1/monitor?relatedTo=1&relatedTo=x', status: 400 },
-  ];
+    ].map((source) => ({ ...trace, source })),
+    { ...trace, dports: [{ port: 80, protocol: 'tcp' }] },
+    ...[{ path: 1 }, { headers: 'A' }, { kafkaApiVersion: -1 }, { url: '/' }].map((request) => ({
+      ...trace,
+      request,
+    })),
+  ),
+  ['GET /v1/policy/suggestions?seconds=0', 400],
+  ['GET /v1/policy/wait?revision=1', { reached: true }],
+  ['GET /v1/policy/wait?revision=7&timeoutMs=5', { reached: false }],
+  ['GET /v1/policy/wait', 400],
+  ['GET /v1/policy/wait?revision=1&revision=2', 400],
+  ['GET /v1/bpf/policy?endpoint=app2', { length: 1 }],
+  ['GET /v1/bpf/policy?endpoint=app1', { length: 0 }],
+  ['GET /v1/bpf/policy?endpoint=container-id:c0ff', AMBIGUOUS],
+  ['GET /v1/flows/hosts', { length: 1 }],
+  ...refused(
+    'POST /v1/flows',
+    { last: -1 },
+    { colour: 'red' },
+    { allow: [{ verdict: ['maybe'] }] },
+    { deny: {} },
+    [],
+  ),
+  ...['type=dorp', 'from=0', 'relatedTo=1&relatedTo=x'].map((query): Case => [
+    `GET /v1/monitor?${query}`,
+    400,
+  ]),
+];
 
-test('the routes of the app match the paths of openapi.yaml', () => {
-  assert.deepEqual(
-    routesOf(createApi(sampleState(), { log: silentLog })).toSorted(),
-    describedRoutes().toSorted(),
-  );
-});
+function expectedStatus(want: Case[1]): number {
+  if (typeof want === 'number') return want;
+  return 'code' in want ? (String(want.code).endsWith('_NOT_FOUND') ? 404 : 400) : 200;
+}
 
-test('the cases below cover every route', () => {
-  const covered = new Set(CASES.map(({ method, path }) => `${method.toUpperCase()} ${path}`));
-  assert.deepEqual([...covered].toSorted(), describedRoutes().toSorted());
-});
-
-for (const { method, path, url = path, body, status = 200, want = {} } of CASES) {
-  test(`${method.toUpperCase()} ${url}${body === undefined ? '' : ` ${JSON.stringify(body)}`} is ${status}`, async () => {
-    const app = request(createApi(sampleState(), { log: silentLog }));
-    const response = await app[method](url).send(body);
+for (const [line, want, body] of CASES) {
+  const [method, url] = [line.split(' ')[0]!.toLowerCase() as Method, line.split(' ')[1]!];
+  const status = expectedStatus(want);
+  test(`${line} ${JSON.stringify(body ?? '').slice(0, 200)} is ${status}`, async () => {
+    const client = request(sampleApi().app);
+    const response = await client[method](url).send(body as object);
     assert.equal(response.status, status, response.text);
+    const [, path] = Object.values(OPERATIONS).find(
+      ([each, pattern]) =>
+        each === method && new RegExp(`^${pattern.replace('{id}', '[^/]+')}(\\?|$)`).test(url),
+    )!;
     assert.deepEqual(schemaErrors(responseSchema(method, path, status), response.body), []);
     for (const [key, value] of Object.entries(want)) assert.deepEqual(response.body[key], value);
   });
 }
 
-test('options of a container are set on all of its endpoints in one call', async () => {
-  const calls: string[][] = [];
-  const setEndpointOptions: AgentState['setEndpointOptions'] = (keys, options) => {
-    calls.push(keys);
-    return options;
-  };
-  const app = createApi(sampleState({ setEndpointOptions }), { log: silentLog });
+test('every operation refuses a parameter that it does not have', async () => {
+  const { app } = sampleApi();
+  for (const [method, path] of Object.values(OPERATIONS)) {
+    const { body } = await request(app)[method](`${path.replace('{id}', '1')}?colour=red`);
+    assert.match(`${path} ${body.message}`, / unknown parameter "(colour|…)"$/);
+  }
+});
+
+test('null stands for a missing list, map or flag', async () => {
+  const body = { name: 'shop', subnets: null, options: null, ipv6: null };
+  await request(sampleApi().app).post('/v1/networks').send(body).expect(200, { name: 'shop' });
+});
+
+test("the socket of Docker's users refuses all but its own routes", async () => {
+  const app = createRouter(
+    { listNetworks: () => [] },
+    { log: silentLog, auditLog: { write: () => {} }, isShared: true },
+  );
+  await request(app).get('/v1/networks').expect(200, []);
+  for (const refusal of [request(app).post('/v1/networks'), request(app).get('/v1/status')])
+    assert.equal((await refusal.expect(403)).body.code, 'ROOT_ONLY');
+});
+
+test('a change is in the audit log, and a refused one is not', async () => {
+  const { app, audited } = sampleApi();
+  await request(app)
+    .patch('/v1/block/lists/a?seconds=0')
+    .send({ add: ['::2'] })
+    .expect(400);
+  await request(app)
+    .patch('/v1/block/lists/a?seconds=60')
+    .send({ add: ['::2'] })
+    .expect(200);
+  assert.deepEqual(JSON.parse(JSON.stringify(audited)), [
+    { event: 'block.add', list: 'manual', entries: ['::2'], added: 1, removed: 0, seconds: 60 },
+  ]);
+});
+
+test('options of a container are set on all of its  endpoints', async () => {
+  const { app, calls } = sampleApi();
   await request(app).patch('/v1/endpoints/app2/config').send(audit).expect(200);
-  assert.deepEqual(calls, [['e2'.padEnd(64, '0'), 'e3'.padEnd(64, '0')]]);
+  assert.deepEqual(
+    calls,
+    ['e2', 'e3'].map((key) => ['audit', key.padEnd(64, '0')]),
+  );
 });
 
 test('an import passes all files and the replaceAll option in one call', async () => {
-  const state = sampleState();
+  const state = sampleApi();
   const sent = {
     files: [
       { name: 'a.json', text: '[1]' },
@@ -330,27 +242,21 @@ test('an import passes all files and the replaceAll option in one call', async (
     ],
     replaceAll: true,
   };
-  await request(createApi(state, { log: silentLog }))
-    .put('/v1/policy')
-    .send(sent)
-    .expect(200);
+  await request(state.app).put('/v1/policy').send(sent).expect(200);
   assert.deepEqual(state.calls, [['import', sent.files, { replaceAll: true }]]);
 });
 
 test('a bare array is passed on as written, including spaces', async () => {
-  const state = sampleState();
-  await request(createApi(state, { log: silentLog }))
-    .put('/v1/policy')
-    .send('[ {"a":1} ]')
-    .expect(200);
+  const state = sampleApi();
+  await request(state.app).put('/v1/policy').send('[ {"a":1} ]').expect(200);
   assert.deepEqual(state.calls, [
     ['import', [{ name: 'request', text: '[ {"a":1} ]' }], { replaceAll: false }],
   ]);
 });
 
 test('a trace request is passed on unchanged, with or without ports', async () => {
-  const state = sampleState();
-  const app = createApi(state, { log: silentLog });
+  const state = sampleApi();
+  const app = state.app;
   const parties = { source: { identity: 300 }, destination: { address: '192.0.2.1' } };
   for (const body of [trace, parties]) {
     const { status } = await request(app).post('/v1/policy/trace').send(body);
@@ -366,7 +272,7 @@ for (const { name, thrown, status, code } of [
   { name: 'a bug', thrown: new TypeError('x is undefined\n  at y'), status: 500, code: 'INTERNAL' },
 ]) {
   test(`${name} returns ${status} with a one-line message, and the next request succeeds`, async () => {
-    const app = createApi(sampleState({ status: () => { throw thrown; } }), { log: silentLog }); // oxfmt-ignore
+    const app = sampleApi({ getStatus: () => { throw thrown; } }).app; // oxfmt-ignore
     const response = await request(app).get('/v1/status');
     assert.equal(response.status, status);
     assert.equal(response.body.code, code);
@@ -403,7 +309,7 @@ for (const { name, path, headers, body, status } of [
   { name: 'a path with an invalid escape', path: '/v1/endpoints/%zz', headers: {}, body: '{}', status: 400 },
 ]) {
   test(`${name} returns ${status} with a one-line message`, async () => {
-    const app = createApi(sampleState(), { log: silentLog });
+    const app = sampleApi().app;
     const response = await request(app)
       .post(path)
       .set(headers)

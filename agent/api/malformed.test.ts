@@ -1,12 +1,10 @@
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
 import { createServer, request as send } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import { silentLog } from '../../base/core/index.ts';
+import { test } from 'node:test';
 import { sized } from '../../base/core/long.test-support.ts';
 import * as fc from '../../base/core/random.test-support.ts';
-import { createApi } from './api.ts';
-import { sampleState } from './sample.test-support.ts';
+import { sampleApi } from './sample.test-support.ts';
 
 const BODIES = [
   {
@@ -58,8 +56,8 @@ function exchange(
 }
 
 test('mutated bodies get a valid response, and rejected ones do not reach the agent', async () => {
-  const state = sampleState();
-  const server = createServer(createApi(state, { log: silentLog })).listen(0, '127.0.0.1');
+  const state = sampleApi();
+  const server = createServer(state.app).listen(0, '127.0.0.1');
   await new Promise((resolve) => server.on('listening', resolve));
   const { port } = server.address() as AddressInfo;
   let refused = 0;

@@ -3,13 +3,12 @@ import { mkdtemp, rm, stat, writeFile } from 'node:fs/promises';
 import { get, type IncomingMessage } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { test } from 'node:test';
-import { type api, listenOnSocket, silentLog } from '../../base/core/index.ts';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { type api, listenOnSocket } from '../../base/core/index.ts';
 import { eventually } from '../../base/core/wait.test-support.ts';
-import { Monitor, type FlowEvent } from '../../observe/index.ts';
-import { createApi } from './api.ts';
-import { sampleState } from './sample.test-support.ts';
+import { type FlowEvent, Monitor, monitorRoutes } from '../../observe/index.ts';
+import { sampleApi } from './sample.test-support.ts';
 
 const event = {
   type: 1,
@@ -69,8 +68,10 @@ async function startServer(): Promise<TestServer> {
     dropReason: () => 'Policy denied',
     wallTime: () => BigInt(Date.UTC(2026, 0, 2, 3, 4, 5)) * 1_000_000n,
   });
-  const state = sampleState({ flows: (filter, sink) => monitor.subscribe(filter, sink, 10) });
-  const listener = await listenOnSocket(createApi(state, { log: silentLog }), path);
+  const state = sampleApi(
+    monitorRoutes({ subscribe: (filter, sink) => monitor.subscribe(filter, sink, 10) }),
+  );
+  const listener = await listenOnSocket(state.app, path);
   return {
     path,
     monitor,

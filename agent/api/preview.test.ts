@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { connection, preview, WEB_FOR_TWO } from '../../features/trace/preview.test-support.ts';
-import { schemaErrors, schemaOf } from './schema.test-support.ts';
+import { schemaErrors, schemaOf } from '../../base/core/schema.test-support.ts';
 
 test('a preview with entries in each list has the format of the API', async () => {
   const withRequests = WEB_FOR_TWO.replace('TCP}]', 'TCP}], rules: {http: [{path: /a}]}');

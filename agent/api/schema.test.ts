@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { sampleFlow } from './sample.test-support.ts';
-import { responseSchema, schemaErrors, schemaOf } from './schema.test-support.ts';
+import { responseSchema, schemaErrors, schemaOf } from '../../base/core/schema.test-support.ts';
 
 test('a flow and a lost record match the schema of a monitor record', () => {
   assert.deepEqual(schemaErrors(schemaOf('Flow'), sampleFlow), []);

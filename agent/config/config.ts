@@ -4,35 +4,12 @@
  */
 import { readFileSync } from 'node:fs';
 import { Command, CommanderError, Option } from 'commander';
-import { cidrsOverlap, parseCidr, UserError, WeirError, type api } from '../../base/core/index.ts';
-import { LabelFilter } from '../../base/identity/index.ts';
-import { parseConfigFile, type FileValue } from './file.ts';
-import { flagOf, UNSUPPORTED, SETTINGS, variableOf, type Setting, type SettingName } from './settings.ts';
-import { checkCrowdsec } from './block.ts';
-import { withoutCredentials } from './upstream-proxy.ts';
-import { invalid } from './value.ts';
-import { parseLabelPrefixFile } from './label-prefix-file.ts';
+import { type api, UserError } from '../../base/core/index.ts';
+import { invalid, readAt, type Setting } from '../../base/feature/index.ts';
+import { type FileValue, parseConfigFile } from './file.ts';
+import { type AgentConfig, ALL_SETTINGS, flagOf, SETTINGS, UNSUPPORTED, variableOf } from './settings.ts';
 
 const CONFIG_FILE = '/etc/weir/weir.yaml';
-
-/** Name of the store's file in the state folder. Its journal is in the same folder. */
-export const STORE_FILE = 'store.json';
-/** The files of `weir secret`, in the state folder. */
-export const SECRETS_FOLDER = 'secrets';
-
-/** Name of the folder in the run folder that records unanswered calls from Docker. */
-export const CALLS_FOLDER = 'calls';
-/** Folder in the run folder with the files of the proxies for requests. */
-export const PROXY_FOLDER = 'proxy';
-/** Folder in the run folder with the files of the connector to the upstream proxy. */
-export const CONNECTOR_FOLDER = `${PROXY_FOLDER}/connector`;
-/** In the state folder: the private keys of WireGuard. */
-export const KEY_FOLDER = 'wireguard';
-/** File in the run folder with the addresses of DNS names. */
-export const NAMES_FILE = 'dns-names.jsonl';
-
-/** The parsed value of every setting. `labels` also contains the items of the label prefix file. */
-export type AgentConfig = { -readonly [K in SettingName]: ReturnType<(typeof SETTINGS)[K]['read']> };
 
 export interface ConfigSources {
   env: Record<string, string | undefined>;
@@ -54,8 +31,7 @@ interface RawValue {
 }
 
 const host: ConfigSources = { env: process.env, readFile: (path) => readFileSync(path, 'utf8') };
-const NAMES = Object.keys(SETTINGS) as SettingName[];
-const FLAGS = [...NAMES.map(flagOf), ...UNSUPPORTED];
+const FLAGS = [...Object.keys(SETTINGS).map(flagOf), ...UNSUPPORTED];
 
 function defaultOf({ fallback }: Setting<unknown>): string {
   return typeof fallback === 'string' ? fallback : fallback();
@@ -75,9 +51,9 @@ function command(): Command {
     .allowExcessArguments(false)
     .exitOverride()
     .configureOutput({ writeOut: () => {}, writeErr: () => {} });
-  for (const name of NAMES) {
-    const { placeholder, help } = SETTINGS[name];
-    const fallback = defaultOf(SETTINGS[name]);
+  for (const [name, setting] of Object.entries(SETTINGS)) {
+    const { placeholder, help } = setting;
+    const fallback = defaultOf(setting);
     const option = new Option(
       `--${flagOf(name)} ${placeholder}`,
       fallback === '' ? help : `${help} (default: ${fallback})`,
@@ -147,77 +123,22 @@ function rejectUnsupported(lookup: Lookup): void {
   }
 }
 
-/** Calls `read`. If it fails, rethrows the error with the place in front of its message. */
-function readAt<T>(place: string, read: () => T): T {
-  try {
-    return read();
-  } catch (error) {
-    if (!(error instanceof WeirError)) throw error;
-    const options =
-      error.hint === undefined ? { cause: error.cause } : { cause: error.cause, hint: error.hint };
-    throw new UserError('CONFIG_INVALID', `${place}: ${error.message}`, options);
-  }
-}
-
 function collect(lookup: Lookup): Loaded {
   const settings: api.Setting[] = [];
-  const values = NAMES.map((name) => {
+  const values = Object.entries(SETTINGS).map(([name, setting]) => {
     const flag = flagOf(name);
     const found: RawValue = lookup(flag) ?? {
-      text: defaultOf(SETTINGS[name]),
+      text: defaultOf(setting),
       source: 'default',
       place: `--${flag}`,
     };
-    const shown = name === 'upstreamProxy' ? withoutCredentials(found.text) : found.text;
+    const shown = setting.credentials?.hide(found.text) ?? found.text;
     if (shown !== found.text && found.source === 'flag')
-      throw invalid(
-        `--${flag}: every user can read a command line`,
-        'put the credentials into the file of --upstream-proxy-credentials',
-      );
+      throw invalid(`--${flag}: every user can read a command line`, setting.credentials?.hint);
     settings.push({ name: flag, value: shown, source: found.source });
-    return [name, readAt(found.place, () => SETTINGS[name].read(found.text))] as const;
+    return [name, readAt(found.place, () => setting.read(found.text))] as const;
   });
-  return { config: Object.fromEntries(values) as AgentConfig, settings };
-}
-
-function checkUpstreamProxy({
-  upstreamProxy: proxy,
-  upstreamProxyCredentials: file,
-  ...config
-}: AgentConfig): void {
-  if (file !== undefined && proxy === undefined)
-    throw invalid(
-      '--upstream-proxy-credentials has no effect without --upstream-proxy',
-      'add it, or remove both',
-    );
-  if (file !== undefined && proxy?.credentials !== undefined)
-    throw invalid(
-      '--upstream-proxy has credentials besides --upstream-proxy-credentials',
-      'remove them from the URL',
-    );
-  if (
-    proxy !== undefined &&
-    cidrsOverlap(parseCidr(config.upstreamProxyRange), parseCidr(config.clusterCidr))
-  )
-    throw invalid('--upstream-proxy-range overlaps --cluster-cidr', 'write a range that nothing else uses');
-}
-
-function checkCombination(config: AgentConfig): void {
-  const { clusterCidr, nodePrefixLength, runDir, kvstore, etcd, etcdCertificates } = config;
-  if ((kvstore === 'etcd') !== etcd.length > 0)
-    throw invalid('--kvstore etcd and --etcd need each other', 'add the other one, or remove both');
-  if (kvstore === 'embedded' && etcdCertificates !== undefined)
-    throw invalid('--etcd-certificates has no effect without --kvstore etcd', 'add it, or remove both');
-  const { length } = parseCidr(clusterCidr);
-  if (nodePrefixLength < length) {
-    throw invalid(
-      `--node-prefix-length: /${nodePrefixLength} is larger than --cluster-cidr ${clusterCidr}`,
-      `write ${length} to 30`,
-    );
-  }
-  checkUpstreamProxy(config);
-  checkCrowdsec(config);
-  readAt('--run-dir', () => SETTINGS.pluginSocket.read(`${runDir}/weir.sock`));
+  return { config: Object.fromEntries(values) as unknown as AgentConfig, settings };
 }
 
 /**
@@ -230,23 +151,6 @@ export function loadConfig(argv: string[], sources: ConfigSources = host): Loade
   const lookup = lookupIn(flags, sources);
   rejectUnsupported(lookup);
   const loaded = collect(lookup);
-  checkCombination(loaded.config);
-  const { labelPrefixFile: file } = loaded.config;
-  if (file !== undefined) {
-    const items = readAt('--label-prefix-file', () => labelItems(file, sources));
-    loaded.config.labels = `${items} ${loaded.config.labels}`.trim();
-  }
+  for (const { check } of ALL_SETTINGS) check?.(loaded.config, sources.readFile);
   return loaded;
-}
-
-function labelItems(file: string, sources: ConfigSources): string {
-  let text: string;
-  try {
-    text = sources.readFile(file);
-  } catch (error) {
-    throw new UserError('CONFIG_INVALID', `read ${file}`, { cause: error });
-  }
-  const items = parseLabelPrefixFile(text, file);
-  LabelFilter.parse(items);
-  return items;
 }

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { describeError } from '../../base/core/index.ts';
 import { loadConfig, type Loaded } from './config.ts';
-import { parseCredentials, proxyExceptions, proxyUrl } from './upstream-proxy.ts';
+import { parseCredentials, proxyExceptions, proxyUrl } from '../../features/l7/settings.ts';
 
 function load(argv: string[], file = ''): Loaded {
   return loadConfig(argv, { env: {}, readFile: () => file }) as Loaded;

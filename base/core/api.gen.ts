@@ -1509,3 +1509,609 @@ export interface MetricSample {
   };
   value: number;
 }
+/** By `operationId`. `id` is the variable part of the path, and `record` a line of a stream. */
+export interface Operations {
+  getStatus: {
+    id: undefined;
+    query: Record<string, never>;
+    body: undefined;
+    result: Status;
+  };
+  getVersion: {
+    id: undefined;
+    query: Record<string, never>;
+    body: undefined;
+    result: Version;
+  };
+  getConfig: {
+    id: undefined;
+    query: Record<string, never>;
+    body: undefined;
+    result: Setting[];
+  };
+  setConfig: {
+    id: undefined;
+    query: Record<string, never>;
+    body: Options;
+    result: Setting[];
+  };
+  listEndpoints: {
+    id: undefined;
+    query: { labels?: string[]; id?: string; scope: 'host' | 'cluster' };
+    body: undefined;
+    result: Endpoint[] | ClusterEndpoints;
+  };
+  getEndpoint: {
+    id: string;
+    query: Record<string, never>;
+    body: undefined;
+    result: Endpoint;
+  };
+  getEndpointConfig: {
+    id: string;
+    query: Record<string, never>;
+    body: undefined;
+    result: EndpointOptions;
+  };
+  setEndpointConfig: {
+    id: string;
+    query: Record<string, never>;
+    body: Options;
+    result: EndpointOptions;
+  };
+  listIdentities: {
+    id: undefined;
+    query: { labels?: string[] };
+    body: undefined;
+    result: Identity[];
+  };
+  getIdentity: {
+    id: number;
+    query: Record<string, never>;
+    body: undefined;
+    result: Identity;
+  };
+  getPolicy: {
+    id: undefined;
+    query: { labels?: string[] };
+    body: undefined;
+    result: Policy;
+  };
+  importPolicy: {
+    id: undefined;
+    query: { force?: boolean; rollbackSeconds?: number };
+    body: ImportRequest;
+    result: Import;
+  };
+  deletePolicy: {
+    id: undefined;
+    query: { labels?: string[]; all?: boolean; force?: boolean; rollbackSeconds?: number };
+    body: undefined;
+    result: Revision;
+  };
+  confirmPolicy: {
+    id: undefined;
+    query: Record<string, never>;
+    body: undefined;
+    result: Revision;
+  };
+  rollBackPolicy: {
+    id: undefined;
+    query: Record<string, never>;
+    body: undefined;
+    result: Revision;
+  };
+  getFirewall: {
+    id: undefined;
+    query: Record<string, never>;
+    body: undefined;
+    result: FirewallStatus;
+  };
+  getFirewallMode: {
+    id: undefined;
+    query: Record<string, never>;
+    body: undefined;
+    result: FirewallModeSetting;
+  };
+  setFirewallMode: {
+    id: undefined;
+    query: { force?: boolean };
+    body: FirewallModeSetting;
+    result: FirewallModeSetting;
+  };
+  setFirewallRule: {
+    id: undefined;
+    query: { allHosts?: boolean; force?: boolean; rollbackSeconds?: number };
+    body: FirewallEntries;
+    result: FirewallChange;
+  };
+  deleteFirewallRule: {
+    id: undefined;
+    query: { allHosts?: boolean; force?: boolean; rollbackSeconds?: number };
+    body: undefined;
+    result: FirewallChange;
+  };
+  validatePolicy: {
+    id: undefined;
+    query: Record<string, never>;
+    body: ImportRequest;
+    result: Validation;
+  };
+  previewPolicy: {
+    id: undefined;
+    query: Record<string, never>;
+    body: ImportRequest;
+    result: PolicyPreview;
+  };
+  tracePolicy: {
+    id: undefined;
+    query: Record<string, never>;
+    body: TraceRequest;
+    result: TraceResult;
+  };
+  suggestPolicy: {
+    id: undefined;
+    query: { network?: string; project?: string; seconds: number };
+    body: undefined;
+    result: PolicySuggestion[];
+  };
+  suggestHostPolicy: {
+    id: undefined;
+    query: { seconds: number };
+    body: undefined;
+    result: PolicySuggestion;
+  };
+  getSuggestionCoverage: {
+    id: undefined;
+    query: Record<string, never>;
+    body: undefined;
+    result: ObservedTime[];
+  };
+  waitPolicy: {
+    id: undefined;
+    query: { revision: number; timeoutMs?: number };
+    body: undefined;
+    result: Wait;
+  };
+  listNetworks: {
+    id: undefined;
+    query: Record<string, never>;
+    body: undefined;
+    result: Network[];
+  };
+  createNetwork: {
+    id: undefined;
+    query: Record<string, never>;
+    body: NetworkSpec;
+    result: Network;
+  };
+  deleteNetwork: {
+    id: string;
+    query: Record<string, never>;
+    body: undefined;
+    result: Network;
+  };
+  installCni: {
+    id: undefined;
+    query: Record<string, never>;
+    body: CniInstallRequest;
+    result: CniInstallation;
+  };
+  getKubernetes: {
+    id: undefined;
+    query: Record<string, never>;
+    body: undefined;
+    result: KubernetesState;
+  };
+  installKubernetes: {
+    id: undefined;
+    query: Record<string, never>;
+    body: KubernetesInstallRequest;
+    result: KubernetesInstallation;
+  };
+  uninstallKubernetes: {
+    id: undefined;
+    query: Record<string, never>;
+    body: undefined;
+    result: KubernetesRemoval;
+  };
+  getKubernetesManifest: {
+    id: undefined;
+    query: { servicesOnly?: boolean };
+    body: undefined;
+    result: KubernetesManifest;
+  };
+  listPools: {
+    id: undefined;
+    query: Record<string, never>;
+    body: undefined;
+    result: Pool[];
+  };
+  listNodes: {
+    id: undefined;
+    query: Record<string, never>;
+    body: undefined;
+    result: Node[];
+  };
+  getClusterHealth: {
+    id: undefined;
+    query: Record<string, never>;
+    body: undefined;
+    result: ClusterHealth;
+  };
+  getCluster: {
+    id: undefined;
+    query: Record<string, never>;
+    body: undefined;
+    result: ClusterStatus;
+  };
+  createCluster: {
+    id: undefined;
+    query: { address?: string };
+    body: undefined;
+    result: JoinToken;
+  };
+  leaveCluster: {
+    id: undefined;
+    query: { force?: boolean };
+    body: undefined;
+    result: JoinedCluster;
+  };
+  joinCluster: {
+    id: undefined;
+    query: Record<string, never>;
+    body: JoinRequest;
+    result: JoinedCluster;
+  };
+  evictMember: {
+    id: string;
+    query: Record<string, never>;
+    body: undefined;
+    result: Eviction;
+  };
+  backUpCluster: {
+    id: undefined;
+    query: Record<string, never>;
+    body: undefined;
+    result: ClusterBackup;
+  };
+  restoreCluster: {
+    id: undefined;
+    query: { force?: boolean; address?: string };
+    body: ClusterBackup;
+    result: JoinToken;
+  };
+  recoverCluster: {
+    id: undefined;
+    query: { address?: string };
+    body: undefined;
+    result: JoinToken;
+  };
+  getEncryption: {
+    id: undefined;
+    query: Record<string, never>;
+    body: undefined;
+    result: Encryption;
+  };
+  startEncryption: {
+    id: undefined;
+    query: Record<string, never>;
+    body: undefined;
+    result: Encryption;
+  };
+  stopEncryption: {
+    id: undefined;
+    query: Record<string, never>;
+    body: undefined;
+    result: Encryption;
+  };
+  rotateKeys: {
+    id: undefined;
+    query: Record<string, never>;
+    body: undefined;
+    result: Encryption;
+  };
+  getMesh: {
+    id: undefined;
+    query: Record<string, never>;
+    body: undefined;
+    result: MeshStatus;
+  };
+  initMesh: {
+    id: undefined;
+    query: Record<string, never>;
+    body: MeshMember;
+    result: MeshToken;
+  };
+  createMeshToken: {
+    id: undefined;
+    query: { rotate?: boolean };
+    body: undefined;
+    result: MeshToken;
+  };
+  connectCluster: {
+    id: undefined;
+    query: Record<string, never>;
+    body: MeshConnectRequest;
+    result: MeshConnection;
+  };
+  disconnectCluster: {
+    id: string;
+    query: Record<string, never>;
+    body: undefined;
+    result: MeshDisconnection;
+  };
+  planSandbox: {
+    id: undefined;
+    query: Record<string, never>;
+    body: SandboxSpec;
+    result: SandboxPlan;
+  };
+  getAuthority: {
+    id: undefined;
+    query: Record<string, never>;
+    body: undefined;
+    result: Authority;
+  };
+  rotateAuthority: {
+    id: undefined;
+    query: Record<string, never>;
+    body: undefined;
+    result: Authority;
+  };
+  createToken: {
+    id: undefined;
+    query: { rotate?: boolean };
+    body: undefined;
+    result: JoinToken;
+  };
+  listKeys: {
+    id: undefined;
+    query: { prefix?: string; local?: boolean };
+    body: undefined;
+    result: StoreEntry[];
+  };
+  watchKeys: {
+    id: undefined;
+    query: { prefix?: string; local?: boolean };
+    body: undefined;
+    result: void;
+    record: StoreChange;
+  };
+  listAddresses: {
+    id: undefined;
+    query: Record<string, never>;
+    body: undefined;
+    result: Address[];
+  };
+  listNames: {
+    id: undefined;
+    query: Record<string, never>;
+    body: undefined;
+    result: ResolvedName[];
+  };
+  listPresets: {
+    id: undefined;
+    query: Record<string, never>;
+    body: undefined;
+    result: Preset[];
+  };
+  getPreset: {
+    id: string;
+    query: Record<string, never>;
+    body: undefined;
+    result: Preset;
+  };
+  listSecrets: {
+    id: undefined;
+    query: Record<string, never>;
+    body: undefined;
+    result: Secret[];
+  };
+  setSecret: {
+    id: string;
+    query: Record<string, never>;
+    body: SecretSpec;
+    result: SecretChange;
+  };
+  deleteSecret: {
+    id: string;
+    query: Record<string, never>;
+    body: undefined;
+    result: SecretUsers;
+  };
+  listFloatingAddresses: {
+    id: undefined;
+    query: Record<string, never>;
+    body: undefined;
+    result: FloatingAddress[];
+  };
+  releaseFloatingAddress: {
+    id: string;
+    query: Record<string, never>;
+    body: undefined;
+    result: FloatingRelease;
+  };
+  listFloatingRanges: {
+    id: undefined;
+    query: Record<string, never>;
+    body: undefined;
+    result: FloatingRange[];
+  };
+  addFloatingRange: {
+    id: string;
+    query: Record<string, never>;
+    body: FloatingRangeSpec;
+    result: FloatingRangeChange;
+  };
+  deleteFloatingRange: {
+    id: string;
+    query: Record<string, never>;
+    body: undefined;
+    result: FloatingRange;
+  };
+  listServices: {
+    id: undefined;
+    query: { project?: string; service?: string; name?: string; network?: string };
+    body: undefined;
+    result: Service[];
+  };
+  createService: {
+    id: undefined;
+    query: Record<string, never>;
+    body: ServiceSpec;
+    result: Service[];
+  };
+  updateService: {
+    id: undefined;
+    query: Record<string, never>;
+    body: ServiceSpec;
+    result: Service[];
+  };
+  deleteService: {
+    id: undefined;
+    query: { name?: string; network?: string; port?: number };
+    body: undefined;
+    result: Deletion;
+  };
+  getService: {
+    id: number;
+    query: Record<string, never>;
+    body: undefined;
+    result: Service;
+  };
+  listBpfPolicy: {
+    id: undefined;
+    query: { endpoint?: string };
+    body: undefined;
+    result: BpfPolicyEntry[];
+  };
+  listBpfConnections: {
+    id: undefined;
+    query: Record<string, never>;
+    body: undefined;
+    result: BpfConnection[];
+  };
+  listBpfIpcache: {
+    id: undefined;
+    query: Record<string, never>;
+    body: undefined;
+    result: BpfIpcacheEntry[];
+  };
+  listBpfEndpoints: {
+    id: undefined;
+    query: Record<string, never>;
+    body: undefined;
+    result: BpfEndpoint[];
+  };
+  listBpfServices: {
+    id: undefined;
+    query: Record<string, never>;
+    body: undefined;
+    result: BpfService[];
+  };
+  listBpfMetrics: {
+    id: undefined;
+    query: Record<string, never>;
+    body: undefined;
+    result: BpfMetric[];
+  };
+  monitor: {
+    id: undefined;
+    query: { type?: string[]; from?: EndpointId[]; to?: EndpointId[]; relatedTo?: EndpointId[] };
+    body: undefined;
+    result: void;
+    record: MonitorRecord;
+  };
+  listBlockLists: {
+    id: undefined;
+    query: Record<string, never>;
+    body: undefined;
+    result: BlockList[];
+  };
+  getBlockList: {
+    id: string;
+    query: Record<string, never>;
+    body: undefined;
+    result: BlockEntry[];
+  };
+  importBlockList: {
+    id: string;
+    query: { seconds?: number; force?: boolean; allowEmpty?: boolean; name?: string };
+    body: Uint8Array;
+    result: BlockChange;
+  };
+  editBlockList: {
+    id: string;
+    query: { seconds?: number; force?: boolean };
+    body: BlockEdit;
+    result: BlockChange;
+  };
+  deleteBlockList: {
+    id: string;
+    query: Record<string, never>;
+    body: undefined;
+    result: BlockChange;
+  };
+  checkBlock: {
+    id: undefined;
+    query: { address: string };
+    body: undefined;
+    result: BlockCheck;
+  };
+  listAllows: {
+    id: undefined;
+    query: Record<string, never>;
+    body: undefined;
+    result: ContainerAllows[];
+  };
+  getAllows: {
+    id: string;
+    query: Record<string, never>;
+    body: undefined;
+    result: ContainerAllows;
+  };
+  addAllows: {
+    id: string;
+    query: Record<string, never>;
+    body: AllowRequest;
+    result: ContainerAllows;
+  };
+  removeAllows: {
+    id: string;
+    query: { rule?: string[] };
+    body: undefined;
+    result: ContainerAllows;
+  };
+  flows: {
+    id: undefined;
+    query: Record<string, never>;
+    body: FlowQuery;
+    result: void;
+    record: FlowRecord;
+  };
+  flowHosts: {
+    id: undefined;
+    query: Record<string, never>;
+    body: undefined;
+    result: FlowHost[];
+  };
+  listOpenConnections: {
+    id: undefined;
+    query: Record<string, never>;
+    body: undefined;
+    result: OpenConnections;
+  };
+  getHistory: {
+    id: undefined;
+    query: { seconds: number };
+    body: undefined;
+    result: History;
+  };
+  metrics: {
+    id: undefined;
+    query: Record<string, never>;
+    body: undefined;
+    result: MetricSample[];
+  };
+}

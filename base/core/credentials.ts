@@ -75,3 +75,10 @@ export function labelWithoutCredentials(label: string): string {
     );
   return `container:${key}=${hidden}`;
 }
+
+/** Returns a copy of a response that has labels of containers, without their credentials. Filters and rules need those. */
+export function withoutLabelCredentials<T>(response: T): T {
+  const hide = (_key: string, value: unknown): unknown =>
+    typeof value === 'string' ? labelWithoutCredentials(value) : value;
+  return JSON.parse(JSON.stringify(response, hide)) as T;
+}

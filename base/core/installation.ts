@@ -8,8 +8,14 @@ export function installedPath(path: string): string {
   return fileURLToPath(new URL(path, url.slice(0, url.lastIndexOf('/dist/') + 1)));
 }
 
-/** Returns the version of package.json, and the commit that scripts/build has noted. */
+let build: { version: string; commit: string } | undefined;
+
+/** Returns the version and the commit as they were at the first call: an upgrade replaces the files of a running agent. */
 export function readBuild(): { version: string; commit: string } {
-  const { version } = JSON.parse(readFileSync(installedPath('package.json'), 'utf8')) as { version: string };
-  return { version, commit: readFileSync(installedPath('dist/commit'), 'utf8').trim() };
+  const read = (path: string): string => readFileSync(installedPath(path), 'utf8');
+  build ??= {
+    version: (JSON.parse(read('package.json')) as { version: string }).version,
+    commit: read('dist/commit').trim(),
+  };
+  return build;
 }

@@ -1,6 +1,8 @@
 /** A part of the agent with a life cycle. Each step runs for all subsystems before the next one begins. */
 import type { Component } from './api.gen.ts';
 import type { Comparison } from './drift.ts';
+import type { Metric } from './metric.ts';
+import type { Routes } from './routes.ts';
 import type { Supervisor, Task, TaskOptions } from './supervisor.ts';
 
 /** Functions that return the health of components, by the name of their line in `weir status`; undefined for no line. */
@@ -10,6 +12,11 @@ export interface Subsystem {
   status?: Checks;
   /** They run from the end of `serve` on: every 30 s, and for each `weir status`. */
   comparisons?: readonly Comparison[];
+  routes?: Routes;
+  /** Routes that everyone may call who may use Docker's socket. */
+  sharedRoutes?: Routes;
+  /** Reads the current values. */
+  metrics?: () => Metric[] | Promise<Metric[]>;
   /** Restores the state from before a restart. Docker and users cannot connect yet. */
   restore?: () => void | Promise<void>;
   /** Starts to serve requests and to watch for changes. */

@@ -2,7 +2,7 @@
 import { spawn } from 'node:child_process';
 import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import type { Io } from '../io.ts';
+import type { Io } from '../../base/command/index.ts';
 import { MAX_BYTES, parseLines, type Source } from './source.ts';
 
 const COMMANDS: Record<string, string> = {

@@ -5,7 +5,10 @@ import type { ServerResponse } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
-import { fakeAgent, runWeir } from '../fake-agent.test-support.ts';
+import { withProgram } from '../../base/command/fake-agent.test-support.ts';
+import { run } from '../program.ts';
+
+const { fakeAgent, runWeir } = withProgram(run);
 
 /** Returns a host in a folder. Its only programs are these shell scripts. */
 function hostWith(t: TestContext, programs: Record<string, string>) {

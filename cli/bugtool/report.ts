@@ -1,10 +1,9 @@
 /** Collects all sources, hides their secrets, and writes the archive. */
 import { type FileHandle, open, rm } from 'node:fs/promises';
 import { resolve } from 'node:path';
+import { CommandError, type Io, printable } from '../../base/command/index.ts';
 import type { api } from '../../base/core/index.ts';
 import { clientCommit, clientVersion } from '../client-version.ts';
-import { CommandError } from '../command-error.ts';
-import { type Io, printable } from '../io.ts';
 import { agentSources } from './agent-sources.ts';
 import { archiveOf } from './archive.ts';
 import { auditSource, hostSources } from './host-sources.ts';

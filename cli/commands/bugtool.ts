@@ -1,8 +1,6 @@
 /** weir bugtool: one archive with what a maintainer needs. */
 import type { Command } from 'commander';
-import { DEFAULT_HOST, socketOf } from '../client.ts';
-import { usage } from '../command-error.ts';
-import type { Context } from '../context.ts';
+import { type Context, DEFAULT_HOST, socketOf, usage } from '../../base/command/index.ts';
 
 interface Options {
   timeout: string;

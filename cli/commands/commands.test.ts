@@ -1,10 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { type Answers, refuse, withProgram } from '../../base/command/fake-agent.test-support.ts';
+import { status } from '../../base/command/sample.test-support.ts';
 import type { api } from '../../base/core/index.ts';
 import { clientCommit, clientVersion } from '../client-version.ts';
-import { type Answers, fakeAgent, refuse } from '../fake-agent.test-support.ts';
-import { prints, printsJson } from '../golden.test-support.ts';
-import { status } from '../sample.test-support.ts';
+import { run } from '../program.ts';
+
+const { fakeAgent, prints, printsJson } = withProgram(run);
 
 const daemon: api.Version = {
   version: '0.1.0',

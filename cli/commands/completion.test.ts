@@ -1,7 +1,10 @@
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { test } from 'node:test';
-import { runWeir } from '../fake-agent.test-support.ts';
+import { withProgram } from '../../base/command/fake-agent.test-support.ts';
+import { run } from '../program.ts';
+
+const { runWeir } = withProgram(run);
 
 const { out: script } = await runWeir(['completion', 'bash']);
 

@@ -1,6 +1,6 @@
 /** weir completion: a completion script for bash, generated from the commands. */
 import type { Command } from 'commander';
-import type { Context } from '../context.ts';
+import type { Context } from '../../base/command/index.ts';
 
 interface CommandWords {
   /** The words of the command, with a space before each. */

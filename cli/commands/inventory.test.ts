@@ -1,8 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { type Answers, withProgram } from '../../base/command/fake-agent.test-support.ts';
 import type { api } from '../../base/core/index.ts';
-import { type Answers, fakeAgent } from '../fake-agent.test-support.ts';
-import { prints, printsJson } from '../golden.test-support.ts';
+import { run } from '../program.ts';
+
+const { fakeAgent, prints, printsJson } = withProgram(run);
 
 const network: api.Network = {
   id: 'a1b2c3d4e5f6a1b2c3d4',

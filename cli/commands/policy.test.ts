@@ -1,8 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { type Answers, fakeAgent } from '../fake-agent.test-support.ts';
-import { prints, printsJson } from '../golden.test-support.ts';
-import { policy, preview, reports } from '../sample.test-support.ts';
+import { type Answers, withProgram } from '../../base/command/fake-agent.test-support.ts';
+import { policy, preview, reports } from '../../base/command/sample.test-support.ts';
+import { run } from '../program.ts';
+
+const { fakeAgent, prints, printsJson } = withProgram(run);
 
 const ANSWERS: Answers = {
   'GET /v1/policy': policy,

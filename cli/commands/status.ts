@@ -1,10 +1,15 @@
 /** weir status: the health of the agent and its components. */
 import type { Command } from 'commander';
+import {
+  type Context,
+  facts,
+  FAILED,
+  type OutputOptions,
+  show,
+  table,
+  withOutput,
+} from '../../base/command/index.ts';
 import type { api } from '../../base/core/index.ts';
-import { FAILED } from '../command-error.ts';
-import type { Context } from '../context.ts';
-import { show, withOutput, type OutputOptions } from '../output/output.ts';
-import { facts, table } from '../output/table.ts';
 
 interface Options extends OutputOptions {
   brief?: boolean;
@@ -37,7 +42,7 @@ export function addStatus(program: Command, context: Context): void {
     .option('--brief', 'print one line')
     .option('-v, --verbose', 'show the details of all components')
     .action(async (options: Options, command: Command) => {
-      const status = await context.client(command).get<api.Status>('/v1/status');
+      const status = await context.client(command).call('getStatus');
       await show(context.io, options, status, (value) =>
         options.brief === true ? brief(value) : human(value, options),
       );

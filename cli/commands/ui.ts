@@ -1,7 +1,7 @@
 /** weir ui: serves the page with the live map until it is interrupted. */
 import { once } from 'node:events';
-import { InvalidArgumentError, type Command } from 'commander';
-import type { Context } from '../context.ts';
+import { type Command, InvalidArgumentError } from 'commander';
+import type { Context } from '../../base/command/index.ts';
 
 function portOf(text: string): number {
   if (/^\d{1,5}$/.test(text) && Number(text) <= 65_535) return Number(text);
@@ -16,7 +16,7 @@ export function addUi(program: Command, context: Context): void {
     .action(async (options: { port?: number }, command: Command) => {
       const { io } = context;
       const client = context.client(command);
-      await client.get('/v1/version');
+      await client.call('getVersion');
       const { servePage } = await import('../page-server.ts');
       const { url, port, close } = await servePage(client, options.port ?? 0);
       io.out(`${url}\n`);

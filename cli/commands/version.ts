@@ -1,11 +1,15 @@
 /** weir version: the versions of this command and of the agent. */
 import type { Command } from 'commander';
+import {
+  type Context,
+  facts,
+  NotRunning,
+  type OutputOptions,
+  show,
+  withOutput,
+} from '../../base/command/index.ts';
 import type { api } from '../../base/core/index.ts';
-import { NotRunning } from '../client.ts';
-import type { Context } from '../context.ts';
 import { clientCommit, clientVersion } from '../client-version.ts';
-import { show, withOutput, type OutputOptions } from '../output/output.ts';
-import { facts } from '../output/table.ts';
 
 interface Versions {
   client: { version: string; commit: string; node: string };
@@ -26,7 +30,7 @@ function human({ client, daemon }: Versions): string {
 
 async function daemonVersion(context: Context, command: Command): Promise<api.Version | null> {
   try {
-    return await context.client(command).get<api.Version>('/v1/version');
+    return await context.client(command).call('getVersion');
   } catch (error) {
     if (error instanceof NotRunning) return null;
     throw error;

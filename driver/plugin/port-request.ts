@@ -3,7 +3,7 @@
  * ProgramExternalConnectivity.
  */
 import { bodyObject, type PluginBody, tryAddress, UserError } from '../../base/core/index.ts';
-import type { PortRequest } from '../../network/endpoint/index.ts';
+import type { PortRequest } from '../../network/datapath/index.ts';
 
 const PORTMAP = 'com.docker.network.portmap';
 const PROTOCOLS: ReadonlyMap<unknown, 'tcp' | 'udp'> = new Map([

@@ -1,5 +1,5 @@
 /** Converts ports to the two formats of Docker's API, with the values and the order that the bridge gives them. */
-import type { PublishedPort } from '../../network/endpoint/index.ts';
+import type { PublishedPort } from '../../network/datapath/index.ts';
 
 /** A port in a list of containers. A port that is only exposed has no `IP` and no `PublicPort`. */
 export interface ListedPort {

@@ -5,7 +5,5 @@
  * Note: lists belong to one host. A relayed client is checked by the host that it has contacted.
  */
 export { BlockLists } from './block-lists.ts';
-export { Bouncer } from './crowdsec/bouncer.ts';
 export { Dropper } from './dropper/dropper.ts';
-export { BLOCK_FOLDER } from './list-files.ts';
 export { loadAtBoot } from './load-at-boot.ts';

@@ -6,16 +6,11 @@
  * network/datapath/ writes from the same rules.
  */
 export { ClientRecorder } from './clients/client-recorder.ts';
-export { removeClientTables } from './clients/client-tables.ts';
 export { openHostConnections } from './clients/open-connections.ts';
 export type { HostConnection } from './clients/translated-connections.ts';
-export { eventOf } from './flows/logged-event.ts';
 export { FirewallTable } from './firewall-table.ts';
 export { HostFirewall } from './host-firewall.ts';
-export { NFLOG_GROUP } from './nflog-group.ts';
-export { contentOf, FIREWALL_FILE, FIREWALL_MODES, type FirewallMode, readSaved } from './saved-firewall.ts';
+export { contentOf, type FirewallMode, readSaved } from './saved-firewall.ts';
 export type { SavedFirewall } from './saved-firewall.ts';
-export { firewallMetrics, firewallStatus, guardComparison } from './status.ts';
-export { exposureOf, otherFirewalls } from './exposure.ts';
-export { cutConnections, type FirewallState } from './lockout.ts';
-export { isLoopback, type PortSources, type UsedPort, usedPorts } from './ports.ts';
+export { type FirewallState } from './lockout.ts';
+export { type PortSources, type UsedPort } from './ports.ts';

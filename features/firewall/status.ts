@@ -1,7 +1,5 @@
 /** The host firewall in `weir status` and in the metrics. */
-import type { api, Comparison } from '../../base/core/index.ts';
-import { counter, gauge } from '../../observe/index.ts';
-import type { Metric } from '../../observe/index.ts';
+import { type api, type Comparison, counter, gauge, type Metric } from '../../base/core/index.ts';
 import type { HostFirewall } from './host-firewall.ts';
 import { FIREWALL_MODES } from './saved-firewall.ts';
 import { COUNTING_CHAINS } from './table-content.ts';

@@ -35,12 +35,14 @@ function choiceOf({ proxyEngine: name, envoyPath }: ProxySettings): Choice {
 }
 
 export class ProxyCheck {
+  readonly isLimited: boolean;
   readonly #choice: Choice;
   /** The rules of running containers depend on it, so it does not change before the next start of the agent. */
   #first: Program | undefined;
 
   constructor(settings: ProxySettings) {
     this.#choice = choiceOf(settings);
+    this.isLimited = settings.proxyEngine === 'envoy';
   }
 
   get engine(): HttpEngine {

@@ -1,7 +1,6 @@
 /** Decides whether this cluster can have a name and range in a mesh, and whether it can connect with another one. */
 import { cidrsOverlap, HostError, parseCidr, UserError } from '../../base/core/index.ts';
-import { type MeshMember, meshRanges } from '../../cluster/index.ts';
-import type { Questions } from '../span/index.ts';
+import { type MeshMember, meshRanges, type Questions } from '../../cluster/index.ts';
 import type { Registered } from './registry.ts';
 
 const ANSWER_MS = 5_000;

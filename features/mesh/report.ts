@@ -1,7 +1,6 @@
 /** The state of the other clusters, as all hosts of this one see it. */
 import type { api } from '../../base/core/index.ts';
-import type { MeshMember } from '../../cluster/index.ts';
-import type { Questions } from '../span/index.ts';
+import type { MeshMember, Questions } from '../../cluster/index.ts';
 import type { PeerState } from './peer-view.ts';
 
 const ANSWER_MS = 2_000;

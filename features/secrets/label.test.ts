@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { checkSecretsLabel, labelledSecrets, usableSecrets } from './label.ts';
+import { labelledSecrets } from '../../policy/index.ts';
+import { checkSecretsLabel, usableSecrets } from './label.ts';
 import type { Secret } from './secret.ts';
 
 function bound(name: string, pattern: string, header = 'Authorization'): Secret {

@@ -1,17 +1,17 @@
 /** The label `weir.secrets`: the secrets that the proxy adds to the requests of a container. */
-import { type LabelKey, splitList, UserError } from '../../base/core/index.ts';
-import { exampleOf, mayShareAPath, secretTarget, selectsName } from '../../policy/index.ts';
-import { isSecretName, type Secret } from './secret.ts';
+import { splitList, UserError } from '../../base/core/index.ts';
+import {
+  exampleOf,
+  isSecretName,
+  mayShareAPath,
+  SECRETS_KEY,
+  secretTarget,
+  selectsName,
+} from '../../policy/index.ts';
+import type { Secret } from './secret.ts';
 import type { Secrets } from './secrets.ts';
 
-export const SECRETS_KEY = 'weir.secrets' satisfies LabelKey;
-
 type Labels = Readonly<Record<string, string>>;
-
-/** Returns the valid names in the label of a container, without duplicates. */
-export function labelledSecrets(labels: Labels): string[] {
-  return [...new Set(splitList(labels[SECRETS_KEY] ?? '').filter(isSecretName))];
-}
 
 /** Throws UserError POLICY_LABEL_INVALID for an item that is no name. An empty label is valid. */
 export function checkSecretsLabel(labels: Labels): void {

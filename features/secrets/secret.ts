@@ -42,10 +42,6 @@ export function headerValueOf({ header, value }: Secret): string | undefined {
   return header.template.replace(PLACEHOLDER, () => value);
 }
 
-export function isSecretName(text: string): boolean {
-  return /^([a-z\d][\w.-]{0,62}\/)?[a-z\d][\w.-]{0,62}$/i.test(text);
-}
-
 export const NAME_HINT = 'write up to 63 letters, digits, dots, dashes and underscores, such as openai';
 
 /** The message must not quote input, which may be a value in the wrong place. */

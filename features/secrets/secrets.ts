@@ -1,7 +1,7 @@
 import { describeError, HostError, KeyedLock, Listeners, UserError } from '../../base/core/index.ts';
-import { invalidSecret, isSecretName, NAME_HINT } from './secret.ts';
-import type { Secret, SecretName, StoredSecret } from './secret.ts';
+import { isSecretName } from '../../policy/index.ts';
 import { readSecrets, removeSecret, secretFile, writeSecret } from './secret-files.ts';
+import { invalidSecret, NAME_HINT, type Secret, type SecretName, type StoredSecret } from './secret.ts';
 
 /** The secrets of this host. */
 export class Secrets {

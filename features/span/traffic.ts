@@ -92,15 +92,6 @@ function backendOf(
   return { backend: defined === undefined ? backend : { ...backend, defined } };
 }
 
-/** Whether this host has addresses in all subnets of a network. Only on a cluster-wide network it may have none. */
-export function hasSubnets(
-  { cluster, networks }: Pick<SpanOptions, 'cluster' | 'networks'>,
-  networkId: string,
-): boolean {
-  const { isSpanned, isOfSwarm, pools = [] } = networks.find(networkId) ?? {};
-  return !isSpanned || isOfSwarm === true || pools.every((subnet) => cluster.slices.of(subnet).length > 0);
-}
-
 /** Removes the hosts and containers of a former cluster from the datapath. */
 export function disconnect({ hosts, overlay }: Datapath): Promise<void> {
   hosts.set(new Map());

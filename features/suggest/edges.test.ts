@@ -1,9 +1,8 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import type { Named, SeenConnection } from '../../observe/index.ts';
+import { type Named, namedBy, type SeenConnection } from '../../observe/index.ts';
 import { checkPolicyLabels } from '../../policy/index.ts';
 import { confirmed } from './edges.ts';
-import { namedBy } from './named-by.ts';
 import { shortPeer } from './peers.ts';
 import { suggestionsFor } from './suggestions.ts';
 

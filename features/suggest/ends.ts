@@ -1,11 +1,18 @@
 /** Names the ends of a connection, a DNS query or a request as rules would. */
 import { familyOf } from '../../base/core/index.ts';
-import type { Endpoint } from '../../network/datapath/index.ts';
 import { isEndpointIdentity, RESERVED } from '../../base/identity/index.ts';
-import type { ConnectionEnds, FlowEvent, Named, RequestEvent, SeenConnection } from '../../observe/index.ts';
+import type { Endpoint } from '../../network/datapath/index.ts';
+import {
+  type ConnectionEnds,
+  type FlowEvent,
+  isWritable,
+  type Named,
+  namedBy,
+  type RequestEvent,
+  type SeenConnection,
+} from '../../observe/index.ts';
 import { type Distance, type RequestFilter, TCP } from '../../policy/index.ts';
 import type { ConnectionFlow } from './filters.ts';
-import { isWritable, namedBy } from './named-by.ts';
 import { shortPeer } from './peers.ts';
 import { allowsHost } from './requests.ts';
 

@@ -1,10 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { api } from '../../base/core/index.ts';
-import type { HostClient, SeenConnection } from '../../observe/index.ts';
+import { type HostClient, namedBy, type SeenConnection } from '../../observe/index.ts';
 import { decideHost, hostPolicyOf, parsePolicy } from '../../policy/index.ts';
 import { hostSuggestionFor } from './host.ts';
-import { namedBy } from './named-by.ts';
 
 const CLUSTER_HOST = '192.168.1.2';
 

@@ -6,13 +6,6 @@
  * observe/ records and stores them, with the other consumers of flows. `suggestionsOf` collects the records of all hosts,
  * and rejects if one of them does not answer.
  */
-export { observedTimesOf, suggestionsOf } from './all-hosts.ts';
-export { withAllNames } from './all-names.ts';
-export { endNamesOf, namesNow } from './end-names.ts';
-export { endsOf, endsOfQuery, endsOfRequest } from './ends.ts';
-export { answerEntry, isOutsideAnswer } from './lookups.ts';
-export { namedBy } from './named-by.ts';
-export { type ObservationQuery, observationsOf, openConnections } from './observations.ts';
+export { suggestionsOf } from './all-hosts.ts';
+export { type ObservationQuery } from './observations.ts';
 export type { NameSources, ObservationSources, SuggestSources } from './sources.ts';
-export { suggestionsFor } from './suggestions.ts';
-export { hostSuggestionOf } from './this-host.ts';

@@ -1,11 +1,10 @@
 /** Collects the connections and containers of this host, for which rules are suggested. */
 import type { api } from '../../base/core/index.ts';
-import type { Named, SeenConnection } from '../../observe/index.ts';
+import { type Named, namedBy, type SeenConnection } from '../../observe/index.ts';
 import { isOutside } from '../../policy/index.ts';
 import { endNamesOf, namesNow } from './end-names.ts';
 import { endsOf } from './ends.ts';
 import { withoutVainLookups } from './lookups.ts';
-import { namedBy } from './named-by.ts';
 import type { NameSources, ObservationSources } from './sources.ts';
 
 /** IANA numbers of TCP, UDP and SCTP. */

@@ -1,10 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { api } from '../../base/core/index.ts';
-import type { Named } from '../../observe/index.ts';
+import { isWritable, type Named, namedBy } from '../../observe/index.ts';
 import { parsePolicy } from '../../policy/index.ts';
 import { confirmed } from './edges.ts';
-import { isWritable, namedBy } from './named-by.ts';
 import { shortPeer } from './peers.ts';
 import { suggestionsFor } from './suggestions.ts';
 

@@ -5,9 +5,8 @@ import {
   POD_NAMESPACE_LABEL,
   WORKLOAD_LABEL,
 } from '../../base/identity/index.ts';
-import type { Named } from '../../observe/index.ts';
+import { isPod, type Named } from '../../observe/index.ts';
 import { SERVICE_LABELS, STACK_LABEL } from '../../policy/index.ts';
-import { isPod } from './named-by.ts';
 
 /** Is the same for the containers of one service. */
 export function keyOf(named: Named): string {

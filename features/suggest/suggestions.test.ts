@@ -1,13 +1,12 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { sketchOf } from '../../base/core/sketch.test-support.ts';
-import type { Endpoint } from '../../network/datapath/index.ts';
 import { RESERVED } from '../../base/identity/index.ts';
-import type { ConnectionEnds, FlowEvent, SeenConnection } from '../../observe/index.ts';
+import type { Endpoint } from '../../network/datapath/index.ts';
+import { type ConnectionEnds, type FlowEvent, namedBy, type SeenConnection } from '../../observe/index.ts';
 import { withAllNames } from './all-names.ts';
 import { endNamesOf } from './end-names.ts';
 import { endsOf, endsOfQuery } from './ends.ts';
-import { namedBy } from './named-by.ts';
 import type { NameSources } from './sources.ts';
 import { suggestionsFor } from './suggestions.ts';
 

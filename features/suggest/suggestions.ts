@@ -1,9 +1,8 @@
 /** Suggests rules that allow exactly the observed connections and requests. */
 import type { api } from '../../base/core/index.ts';
-import type { Named, SeenConnection } from '../../observe/index.ts';
+import { isPod, type Named, type SeenConnection } from '../../observe/index.ts';
 import { isPeerName, type Rule, ruleOfTexts, STACK_LABEL } from '../../policy/index.ts';
 import { isUnnamed, withUnseenLookups } from './lookups.ts';
-import { isPod } from './named-by.ts';
 import { goneAmong, notesOn } from './notes.ts';
 import { clearPeers, exactPeer, keyOf, shortPeer } from './peers.ts';
 import { labelItemsOf, type RequestRules, requestRulesOf } from './requests.ts';

@@ -1,8 +1,8 @@
 /** Collects what this host knows about the clients of its ports. */
 import type { api } from '../../base/core/index.ts';
+import { namedBy } from '../../observe/index.ts';
 import { decideHost, firewallRuleOf } from '../../policy/index.ts';
 import { hostSuggestionFor } from './host.ts';
-import { namedBy } from './named-by.ts';
 import { openConnections } from './observations.ts';
 import type { HostSources } from './sources.ts';
 

@@ -8,11 +8,8 @@
  * Some pure parts are in policy/, because lower layers need them: `ProxyLimits` (features/l7/), `denialHint` and `defaultDenyOf`
  * (flows), and policy/report, whose checks also serve the labels of containers.
  */
-export { answerOf, TRACE_QUESTION } from './cluster/trace-policy.ts';
-export { HOST_TRACE_QUESTION, tracePolicy, traceToHost } from './firewall/trace-policy.ts';
+export { tracePolicy } from './firewall/trace-policy.ts';
 export { type HostQuery, traceHere } from './host/trace-here.ts';
-export { previewOf } from './preview/preview.ts';
-export { reportInSteps } from './preview/report.ts';
 export type {
   EdgeSources,
   MeshTraceSources,
@@ -21,5 +18,3 @@ export type {
   ReportSources,
   TraceSources,
 } from './sources.ts';
-export type { TracePort, TraceResult } from './verdict/query.ts';
-export { trace } from './verdict/trace.ts';

@@ -1,15 +1,16 @@
 /** What this folder reads of a running agent. */
 import type { api } from '../../base/core/index.ts';
-import type { BlockLists } from '../block/index.ts';
+import type { IdentityAllocator } from '../../base/identity/index.ts';
 import type { MeshSettings } from '../../cluster/index.ts';
 import type { Datapath } from '../../network/datapath/index.ts';
 import type { Endpoints, Networks } from '../../network/endpoint/index.ts';
-import type { HostConnection, HostFirewall } from '../firewall/index.ts';
-import type { IdentityAllocator } from '../../base/identity/index.ts';
-import type { LearnedNames } from '../names/index.ts';
-import type { ProxyLimits, SecretLookup } from '../../policy/index.ts';
+import type { AddressSources, EndpointSources } from '../../network/index.ts';
 import type { ServiceRegistry } from '../../network/service/index.ts';
-import type { AddressSources, ClusterContainers, ClusterHosts, EndpointSources } from '../span/index.ts';
+import type { ProxyLimits, SecretLookup } from '../../policy/index.ts';
+import type { BlockLists } from '../block/index.ts';
+import type { HostConnection, HostFirewall } from '../firewall/index.ts';
+import type { LearnedNames } from '../names/index.ts';
+import type { ClusterContainers, ClusterHosts } from '../span/index.ts';
 
 /** An empty `dports` means any port. */
 export interface ParsedTrace extends api.TraceRequest {

@@ -11,16 +11,20 @@
  * the shared subnet. They exclude the container's own addresses, because dockerd rejects an address that a route
  * covers.
  */
-import { addressFromNumber, addressNumber, cidrContains, cidrSize } from '../../base/core/index.ts';
 import {
   addressBits,
+  addressFromNumber,
+  addressNumber,
+  cidrContains,
+  cidrSize,
   describeError,
   type Family,
   familyOf,
   type Log,
   parseCidr,
 } from '../../base/core/index.ts';
-import type { SandboxRoutesBy, SandboxRouting } from './contract.ts';
+import type { SandboxRoutesBy } from '../datapath/index.ts';
+import type { SandboxRouting } from './contract.ts';
 import { addressesOf, type Endpoint } from './endpoint.ts';
 import type { Networks } from './networks.ts';
 

@@ -1,7 +1,8 @@
 /** An endpoint connects a container to one weir network. */
 import { UserError } from '../../base/core/index.ts';
 import { POD_NAMESPACE_KEY, POD_SOURCE, RESERVED, WORKLOAD_KEY } from '../../base/identity/index.ts';
-import type { Attachment, Container, EndpointSpec, Owner, PublishedPort } from './contract.ts';
+import type { Attachment, EndpointSpec, Owner, PublishedPort } from '../datapath/index.ts';
+import type { Container } from './contract.ts';
 import type { EndpointRequest, Owned } from './requests.ts';
 
 export interface Endpoint extends Owned {

@@ -2,8 +2,9 @@
  * Manages endpoints: create, join, leave, remove and restore. Every call can be repeated. A failed call is rolled back.
  */
 import { BugError, describeError, KeyedLock, Listeners, type Log, UserError } from '../../base/core/index.ts';
+import type { Attachment } from '../datapath/index.ts';
+import { ContainerRoutes, type FamilyRouting } from './container-routes.ts';
 import type {
-  Attachment,
   Container,
   EndpointDatapath,
   EndpointFacts,
@@ -15,16 +16,24 @@ import type {
   Runtime,
   SandboxRouting,
 } from './contract.ts';
-import { addressesOf, namesOf, sameEndpoint, setAudit, setNetwork, specOf, viewOf } from './endpoint.ts';
-import type { Endpoint, EndpointView } from './endpoint.ts';
-import { EndpointTable } from './table.ts';
-import { ContainerRoutes, type FamilyRouting } from './container-routes.ts';
+import {
+  addressesOf,
+  type Endpoint,
+  type EndpointView,
+  namesOf,
+  sameEndpoint,
+  setAudit,
+  setNetwork,
+  specOf,
+  viewOf,
+} from './endpoint.ts';
 import type { Networks } from './networks.ts';
 import { portsOn, PublishedPorts } from './published-ports.ts';
 import type { EndpointRequest, JoinRequest, PublishRequest } from './requests.ts';
-import { formerHolder, requireSpace, type SandboxOptions, Sandboxes, sandboxesOf } from './sandboxes.ts';
+import { formerHolder, requireSpace, Sandboxes, sandboxesOf, type SandboxOptions } from './sandboxes.ts';
 import { ServiceMembership } from './service-membership.ts';
 import { allFinished, Steps } from './steps.ts';
+import { EndpointTable } from './table.ts';
 
 export interface EndpointsOptions extends Pick<SandboxOptions, 'allowIn' | 'addressLabels' | 'guestLabels'> {
   runtime: Pick<Runtime, 'containerIn' | 'identify'>;

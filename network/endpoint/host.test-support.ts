@@ -2,16 +2,18 @@
 import { prefixAround, silentLog } from '../../base/core/index.ts';
 import type {
   Attachment,
-  EndpointDatapath,
-  EndpointFacts,
   EndpointSpec,
-  IdentitySource,
-  Membership,
   Owner,
   PortRequest,
   PublishedPort,
-  Records,
   SandboxRoutesBy,
+} from '../datapath/index.ts';
+import type {
+  EndpointDatapath,
+  EndpointFacts,
+  IdentitySource,
+  Membership,
+  Records,
   SandboxRouting,
 } from './contract.ts';
 import { Endpoints } from './endpoints.ts';

@@ -5,20 +5,15 @@
  * can be repeated. A container whose labels are unknown has the identity `init`.
  */
 export type {
-  Attachment,
   Container,
   EndpointDatapath,
   EndpointFacts,
-  EndpointSpec,
   IdentitySource,
   LabelFilter,
   Member,
   Membership,
   NetworkSpec,
-  Owner,
   PodFacts,
-  PortRequest,
-  PublishedPort,
   Records,
   Runtime,
 } from './contract.ts';
@@ -33,10 +28,10 @@ export * from './missing-ports.ts';
 export * from './network-options.ts';
 export { OwnNetworks } from './own-networks.ts';
 export { isOfDocker } from './requests.ts';
-export { RuntimeNetworks } from './runtime-networks.ts';
+export { RuntimeNetworks, type ConfiguredContainers } from './runtime-networks.ts';
 export type { DockerNetworkSpec, NetworkSpecs } from './network-specs.ts';
 export { type Network, Networks } from './networks.ts';
-export { PolicyLabels } from './policy-labels.ts';
+export { PolicyLabels, type RequestProxy } from './policy-labels.ts';
 export type {
   EndpointAddresses,
   EndpointRequest,
@@ -44,7 +39,6 @@ export type {
   NetworkOptions,
   NetworkRequest,
 } from './requests.ts';
-export { withSecretLabel } from './secret-label.ts';
 export { withoutTasks } from './service-membership.ts';
 export { withSourceLabel } from './source-label.ts';
 export * from './unenforced-rules.ts';

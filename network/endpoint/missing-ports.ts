@@ -1,5 +1,5 @@
 /** Compares the ports that a runtime has asked for with those of the container's endpoints. */
-import type { PortRequest, PublishedPort } from './contract.ts';
+import type { PortRequest, PublishedPort } from '../datapath/index.ts';
 import type { EndpointView } from './endpoint.ts';
 import type { Networks } from './networks.ts';
 

@@ -1,7 +1,6 @@
 /** The effect of gateway modes and trusted devices on the subnets and published ports of a network. */
 import { type Family, familyOf } from '../../base/core/index.ts';
-import type { Outside } from '../datapath/index.ts';
-import type { PortRequest } from './contract.ts';
+import type { Outside, PortRequest } from '../datapath/index.ts';
 import type { NetworkOptions } from './requests.ts';
 
 export type OutsideOptions = Pick<NetworkOptions, 'gatewayModes' | 'hostAddresses' | 'trustedDevices'>;

@@ -9,12 +9,9 @@ import {
   KeyedLock,
   knownKeys,
   Listeners,
+  type Log,
   UserError,
 } from '../../base/core/index.ts';
-import type { Log } from '../../base/core/index.ts';
-import type { Member, Membership } from './contract.ts';
-import { LabelMistakes } from './label-mistakes.ts';
-import type { Networks } from './networks.ts';
 import { formatLabel, networkLabel } from '../../base/identity/index.ts';
 import {
   checkExemptNames,
@@ -27,13 +24,18 @@ import {
   imageRuleLabels,
   INSPECT_KEY,
   inspectLabels,
+  labelledSecrets,
   POLICY_KEYS,
+  type PolicyLabelsMode,
   policyTextsOf,
+  type Presets,
   presetsIn,
+  type Rule,
   secretLabels,
 } from '../../policy/index.ts';
-import { labelledSecrets } from '../../features/secrets/index.ts';
-import type { PolicyLabelsMode, Presets, Rule } from '../../policy/index.ts';
+import type { Member, Membership } from './contract.ts';
+import { LabelMistakes } from './label-mistakes.ts';
+import type { Networks } from './networks.ts';
 
 export interface PolicyLabelsSettings {
   policyLabels: PolicyLabelsMode;
@@ -47,6 +49,8 @@ export interface PolicyLabelsSettings {
 /** The proxy that rules on requests need. */
 export interface RequestProxy {
   readonly checksServerNames: boolean;
+  /** Set if its engine lacks some kinds of rules. */
+  readonly isLimited?: boolean;
   /** Throws if it cannot enforce the rules. */
   require(rules: readonly Rule[]): void;
 }

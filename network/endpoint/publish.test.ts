@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { PortRequest } from './contract.ts';
+import type { PortRequest } from '../datapath/index.ts';
 import { type FakeHost, fakeHost } from './host.test-support.ts';
 
 const web: PortRequest = { protocol: 'tcp', port: 80, hostAddress: '', hostPort: 8080, hostPortEnd: 8080 };

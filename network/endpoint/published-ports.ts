@@ -1,5 +1,6 @@
 /** The ports of the host that lead to an endpoint. */
-import type { EndpointDatapath, PortRequest } from './contract.ts';
+import type { PortRequest } from '../datapath/index.ts';
+import type { EndpointDatapath } from './contract.ts';
 import type { Endpoint } from './endpoint.ts';
 import type { Network } from './networks.ts';
 import { type OutsideOptions, withDirectPorts } from './outside.ts';

@@ -1,8 +1,8 @@
 /** What a container runtime asks for: networks, endpoints and published ports. */
 import type { Family } from '../../base/core/index.ts';
-import type { GatewayMode } from '../datapath/index.ts';
 import type { PolicyTexts } from '../../policy/index.ts';
-import type { Container, EndpointSpec, PortRequest } from './contract.ts';
+import type { EndpointSpec, GatewayMode, PortRequest } from '../datapath/index.ts';
+import type { Container } from './contract.ts';
 import type { DockerNetworkSpec } from './network-specs.ts';
 
 /** A network or an endpoint. Only the runtime that owns it cleans it up. */

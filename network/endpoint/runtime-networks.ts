@@ -2,7 +2,7 @@
  * Reads, creates and removes the networks of any runtime. A host with Docker creates them there: containers of other
  * runtimes can join Docker's networks, but not the reverse.
  */
-import { cidrsOverlap, parseCidr } from '../../base/core/index.ts';
+import { cidrsOverlap, type Listeners, parseCidr } from '../../base/core/index.ts';
 import type { ExpectedNetworks } from './expected-networks.ts';
 import { asksForMesh, spanOf } from './network-options.ts';
 import type { DockerNetworkSpec, NetworkSpecs } from './network-specs.ts';
@@ -83,4 +83,11 @@ function specOfLeft(network: Network): DockerNetworkSpec {
     Options: isSpanned === true ? { 'weir.span': spanOf(network) } : {},
     Labels: {},
   };
+}
+
+/** The containers of this host, also stopped ones. */
+export interface ConfiguredContainers {
+  /** Returns the IDs of their networks, or names before a container's first start; undefined if they are not known. */
+  networks(): ReadonlySet<string> | undefined;
+  onRemoved: Listeners;
 }

@@ -8,12 +8,13 @@ import { NAME_LABEL, networkLabel, podIdentityLabels, RESERVED } from '../../bas
 import {
   imageRuleLabels,
   inspectLabels,
+  labelledSecrets,
   onlyLabels,
   rejectsDenied,
   secretLabels,
 } from '../../policy/index.ts';
-import { labelledSecrets } from '../../features/secrets/index.ts';
-import type { Container, EndpointDatapath, IdentitySource, LabelFilter, Owner } from './contract.ts';
+import type { Owner } from '../datapath/index.ts';
+import type { Container, EndpointDatapath, IdentitySource, LabelFilter } from './contract.ts';
 import { addressesOf, type Endpoint } from './endpoint.ts';
 import type { Network, Networks } from './networks.ts';
 import { isOfDocker } from './requests.ts';

@@ -1,3 +1,2 @@
-export { History, HISTORY_FOLDER } from './history.ts';
+export { History } from './history.ts';
 export type { HostHistory } from './host-history.ts';
-export { mergeEdges } from './merge-edges.ts';

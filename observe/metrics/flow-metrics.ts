@@ -1,9 +1,14 @@
 /** Counts flows by source and destination service, under the names of Hubble's metrics. */
-import { type api, HOST_DROP_REASONS, POLICY_DROP_REASONS } from '../../base/core/index.ts';
+import {
+  type api,
+  counter,
+  HOST_DROP_REASONS,
+  type Metric,
+  POLICY_DROP_REASONS,
+} from '../../base/core/index.ts';
 import type { FlowNames } from '../flow.ts';
 import type { FlowKind } from '../occurrence.ts';
 import * as label from './label-values.ts';
-import { counter, type Metric } from './metric.ts';
 import { isWorld, Peers } from './peers.ts';
 import { Series } from './series.ts';
 import { type Events, Tally } from './tally.ts';

@@ -1,6 +1,6 @@
 /** Counts the requests that the proxies have decided on. */
+import type { Metric } from '../../base/core/index.ts';
 import type { RequestEvent } from '../event.ts';
-import type { Metric } from './metric.ts';
 import { Series } from './series.ts';
 import { type Events, Tally } from './tally.ts';
 

@@ -1,5 +1,5 @@
 /** Counters and histograms whose number of series is limited, whatever their labels are. */
-import type { Labels, Metric } from './metric.ts';
+import type { Labels, Metric } from '../../base/core/index.ts';
 
 /** Replaces a label value that is not known or exceeds a limit. */
 export const OTHER = 'other';

@@ -1,10 +1,9 @@
 /** Serves /metrics and /healthz over TCP. */
 import { once } from 'node:events';
 import type { IncomingMessage, Server } from 'node:http';
-import { describeError, http, monotonicClock } from '../../base/core/index.ts';
-import type { api } from '../../base/core/index.ts';
+import { type api, describeError, http, type Metric, monotonicClock } from '../../base/core/index.ts';
 import { hostPort } from '../summary.ts';
-import { expositionOf, type Metric } from './metric.ts';
+import { expositionOf } from './formats.ts';
 
 /** Clients are not authenticated, so each answer is computed at most once in this time. */
 const KEPT_MS = 1_000;

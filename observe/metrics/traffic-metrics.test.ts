@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { FlowNames } from '../flow.ts';
 import { FlowMetrics } from './flow-metrics.ts';
-import { samplesOf } from './metric.ts';
+import { samplesOf } from './formats.ts';
 import { MAX_SERIES } from './series.ts';
 import type { EdgeTraffic } from './traffic-metrics.ts';
 

@@ -1,8 +1,7 @@
 /** Writes flows to files as JSON lines. If the disk is slow or full, flows are skipped and counted. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { type api, describeError, type Log } from '../../base/core/index.ts';
+import { type api, describeError, LineFile, type Log } from '../../base/core/index.ts';
 import { toHubbleFlow } from '../hubble/flow.ts';
-import { LineFile } from './line-file.ts';
 
 const FLUSH_MS = 100;
 const RETRY_MS = 1_000;

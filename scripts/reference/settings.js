@@ -1,4 +1,4 @@
-// docs/reference/settings.md, from the table in agent/config/settings.ts.
+// docs/reference/settings.md, from the tables that agent/config/settings.ts lists.
 /* oxlint-disable no-restricted-imports -- reads the compiled files, which no index exports */
 import { flagOf, SETTINGS, TOPICS, variableOf } from '../../dist/agent/config/settings.js';
 import { sentence } from '../help-pages.js';

@@ -1,19 +1,21 @@
 /** A network driver with everything in memory, for use with supertest. Docker knows the container of every endpoint. */
 import { Router } from 'express';
 import { silentLog } from '../../base/core/index.ts';
+import { IdentityAllocator, LabelFilter } from '../../base/identity/index.ts';
 import { createNetworkDriver, createPluginApp } from '../../driver/index.ts';
+import type {
+  Attachment,
+  EndpointSpec,
+  Owner,
+  PortRequest,
+  PublishedPort,
+} from '../../network/datapath/index.ts';
 import {
-  type Attachment,
   type EndpointDatapath,
   type EndpointFacts,
   Endpoints,
-  type EndpointSpec,
   Networks,
-  type Owner,
-  type PortRequest,
-  type PublishedPort,
 } from '../../network/endpoint/index.ts';
-import { IdentityAllocator, LabelFilter } from '../../base/identity/index.ts';
 
 export class MemoryRecords {
   readonly kept = new Map<string, unknown>();

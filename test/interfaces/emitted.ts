@@ -112,7 +112,7 @@ function documentedEvents(): string[] {
 
 /** Returns the values of `event:`, and the documented events that the sources name in another way. */
 export function auditEvents(): Entry[] {
-  const written = search(nodesInFiles(/\bAudit(Log|Change)\b/), {
+  const written = search(nodesInFiles(/\bAudit(Log|Change)\b|\baudit(ed)?\(/), {
     read: ({ type, key, value }, bindings) =>
       type === 'Property' && key.name === 'event' ? texts(value, bindings) : undefined,
     isHelper: ({ params }) => params.some(({ name }) => name === 'event' || name === 'change'),

@@ -50,7 +50,7 @@ const lastPart = (reference: string): string => reference.split('/').at(-1)!;
 /** Returns the type with its limits, such as "string maxLength=256". */
 function typeText(schema: Schema): string {
   const { $ref, type, enum: choices, oneOf, ...others } = schema;
-  const structure = /^(description|examples|required|properties|additionalProperties|items)$/;
+  const structure = /^(description|examples|required|properties|additionalProperties|items|x-checks)$/;
   const limits = Object.entries(others).filter(([key]) => !structure.test(key));
   const name = $ref === undefined ? [type ?? (oneOf ? 'oneOf' : 'any')].flat().join('|') : lastPart($ref);
   const texts = limits.map(([key, value]) => `${key}=${JSON.stringify(value)}`).sort();

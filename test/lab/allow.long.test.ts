@@ -3,8 +3,8 @@ import assert from 'node:assert/strict';
 import type { api } from '../../base/core/index.ts';
 import { eventually } from '../../base/core/wait.test-support.ts';
 // past the index: cli/ has no index
-import { Client } from '../../cli/client.ts';
-import { formatReport, watchSandbox } from '../../cli/sandbox/report.ts';
+import { Client } from '../../base/command/client.ts';
+import { formatReport, watchSandbox } from '../../features/sandbox/cli/report.ts';
 import { setPolicy } from './api.ts';
 import { IMAGE, remove } from './containers.ts';
 import { DRIVERS } from './driver.ts';

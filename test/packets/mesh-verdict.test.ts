@@ -2,12 +2,11 @@
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
 import * as fc from 'fast-check';
-import { EndpointFlag } from '../../bpf/index.ts';
 import { meshIdentity } from '../../base/identity/index.ts';
-import { type EgressItem, type LabelSelector, parsePolicy, type Rule } from '../../policy/index.ts';
+import { EndpointFlag } from '../../bpf/index.ts';
+import { type EgressItem, type LabelSelector, parsePolicy, type Rule, trace } from '../../policy/index.ts';
 import type { ModelPeer } from '../../policy/resolve/model.test-support.ts';
 import * as random from '../../policy/resolve/random-policy.test-support.ts';
-import { trace } from '../../features/trace/index.ts';
 import { CASTS } from '../support/cast.ts';
 import { isLong } from '../support/long.ts';
 import { needsLinux } from '../support/needs.ts';

@@ -7,16 +7,21 @@ import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
 import * as fc from 'fast-check';
 import type { Event } from '../../bpf/index.ts';
-import { parsePolicy } from '../../policy/index.ts';
-import { trace, type TracePort, type TraceResult } from '../../features/trace/index.ts';
-import type { Rule } from '../../policy/index.ts';
-import { type ModelContext, type ModelPeer, model } from '../../policy/resolve/model.test-support.ts';
+import { parsePolicy, type Rule, trace, type TracePort, type TraceResult } from '../../policy/index.ts';
+import { model, type ModelContext, type ModelPeer } from '../../policy/resolve/model.test-support.ts';
 import * as random from '../../policy/resolve/random-policy.test-support.ts';
-import { CASTS } from '../support/cast.ts';
-import type { Cast, Role } from '../support/cast.ts';
+import { type Cast, CASTS, type Role } from '../support/cast.ts';
 import { Packet } from '../support/packet.ts';
-import { arriving, entering, forwarded, leaving, packetFrom, packetTo, translated } from './case.ts';
-import type { Where } from './case.ts';
+import {
+  arriving,
+  entering,
+  forwarded,
+  leaving,
+  packetFrom,
+  packetTo,
+  translated,
+  type Where,
+} from './case.ts';
 import { EnforcedRig, PLACES } from './enforced-rig.ts';
 import { placeAway, setPath } from './other-host.ts';
 import { sharedRig } from './rig.ts';

@@ -1,38 +1,37 @@
 /** A host of a cluster: the agent's subsystems that share something, without Docker and without a kernel datapath. */
 import { randomBytes } from 'node:crypto';
 import { join } from 'node:path';
-import { Listeners, silentLog, Supervisor } from '../../base/core/index.ts';
-import { sketchOf } from '../../base/core/sketch.test-support.ts';
-import { repeated } from '../../agent/cluster/cluster.ts';
 import { loadConfig } from '../../agent/config/config.ts';
 import { Lifecycle } from '../../agent/lifecycle.ts';
-import type { Environment, InputsOf, SubsystemDefinition } from '../../agent/subsystem.ts';
-import { authoritySubsystem } from '../../agent/subsystems/authority.ts';
-import { clusterSyncSubsystem, probesSubsystem } from '../../agent/subsystems/cluster-tasks.ts';
-import { datapathSubsystem } from '../../agent/subsystems/datapath.ts';
-import { dockerSubsystem } from '../../agent/subsystems/docker.ts';
-import { dockerPluginSubsystem } from '../../agent/subsystems/docker-plugin.ts';
-import { endpointsSubsystem } from '../../agent/subsystems/endpoints.ts';
-import { identitiesSubsystem } from '../../agent/subsystems/identities.ts';
-import { learnedNamesSubsystem } from '../../agent/subsystems/learned-names.ts';
-import { networksSubsystem } from '../../agent/subsystems/networks.ts';
-import { ownNetworksSubsystem } from '../../agent/subsystems/own-networks.ts';
-import { peerChannelSubsystem } from '../../agent/subsystems/peer-channel.ts';
-import { policySubsystem } from '../../agent/subsystems/policy.ts';
-import { encryptionSubsystem } from '../../agent/subsystems/encryption.ts';
-import { presetsSubsystem } from '../../agent/subsystems/presets.ts';
-import { recordsSubsystem } from '../../agent/subsystems/records.ts';
-import { runtimeSubsystem } from '../../agent/subsystems/runtime.ts';
-import { secretsSubsystem } from '../../agent/subsystems/secrets.ts';
-import { spanSubsystem } from '../../agent/subsystems/span.ts';
-import type { AttachmentTable } from '../../features/cni/index.ts';
+import { Listeners, silentLog, Supervisor } from '../../base/core/index.ts';
+import { sketchOf } from '../../base/core/sketch.test-support.ts';
+import type { Environment, InputsOf, SubsystemDefinition } from '../../base/feature/subsystem.ts';
+import { networkLabel } from '../../base/identity/index.ts';
+import { repeated } from '../../cluster/open-cluster.ts';
+import { dockerPluginSubsystem, ownNetworksSubsystem } from '../../driver/feature.ts';
+import {
+  clusterSyncSubsystem,
+  encryptionSubsystem,
+  peerChannelSubsystem,
+  probesSubsystem,
+  spanSubsystem,
+} from '../../features/span/feature.ts';
 import type {
   EndpointDatapath,
   OwnNetworks,
   Runtime,
   RuntimeNetworks,
 } from '../../network/endpoint/index.ts';
-import { networkLabel } from '../../base/identity/index.ts';
+import {
+  networkApiSubsystem,
+  policySubsystem,
+  presetsSubsystem,
+  runtimeSubsystem,
+} from '../../network/feature.ts';
+import { datapathSubsystem } from '../../network/subsystems/datapath.ts';
+import { endpointsSubsystem } from '../../network/subsystems/endpoints.ts';
+import { identitiesSubsystem } from '../../network/subsystems/identities.ts';
+import { networksSubsystem } from '../../network/subsystems/networks.ts';
 import { simulateDatapath } from './datapath.ts';
 import { NETWORK, SimulatedNetworks, spanned } from './networks.ts';
 
@@ -154,14 +153,10 @@ export class SimulatedHost {
 /** Replaces the subsystems that use Docker, the kernel or files of the host. */
 function leaveOutTheHost(lifecycle: Lifecycle): void {
   const unused: SubsystemDefinition[] = [
-    authoritySubsystem,
-    secretsSubsystem,
     presetsSubsystem,
-    learnedNamesSubsystem,
     encryptionSubsystem,
     endpointsSubsystem,
-    recordsSubsystem,
-    dockerSubsystem,
+    networkApiSubsystem,
     dockerPluginSubsystem,
     peerChannelSubsystem,
     probesSubsystem,
@@ -169,7 +164,6 @@ function leaveOutTheHost(lifecycle: Lifecycle): void {
   for (const subsystem of unused) lifecycle.replace(subsystem, {});
   lifecycle.replace(runtimeSubsystem, {
     runtime: sketchOf<Runtime>({ aliasesOf: () => [] }),
-    attachmentTable: sketchOf<AttachmentTable>({}),
   });
 }
 

@@ -2,9 +2,16 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { api } from '../../base/core/index.ts';
-import { checkPolicyLabels, compile, DeclaredRules, parsePolicy } from '../../policy/index.ts';
-import { trace, type TracePort } from '../../features/trace/index.ts';
-import type { Request, Rule } from '../../policy/index.ts';
+import {
+  checkPolicyLabels,
+  compile,
+  DeclaredRules,
+  parsePolicy,
+  type Request,
+  type Rule,
+  trace,
+  type TracePort,
+} from '../../policy/index.ts';
 import { adviceFor } from './advice.ts';
 import { allowanceOf } from './allowance.ts';
 import { detailOf } from './flow-text.ts';

@@ -8,13 +8,24 @@ import {
   type Log,
   UserError,
 } from '../../../base/core/index.ts';
-import { type Datapath, type Endpoint, SandboxLink } from '../../../network/datapath/index.ts';
-import type { Endpoints, Network, OwnNetworks, PortRequest } from '../../../network/endpoint/index.ts';
-import type { Ipam } from '../../../ipam/index.ts';
 import type { Netlink } from '../../../base/kernel/index.ts';
+import type { Ipam } from '../../../ipam/index.ts';
+import {
+  type Datapath,
+  type Endpoint,
+  type PortRequest,
+  SandboxLink,
+} from '../../../network/datapath/index.ts';
+import type { Endpoints, Network, OwnNetworks } from '../../../network/endpoint/index.ts';
 import { allocate, withPrefixes } from './addresses.ts';
-import type { Attached, AttachmentName, AttachmentRecord, AttachRequest } from './contract.ts';
-import { hashOf, keyOf } from './contract.ts';
+import {
+  type Attached,
+  type AttachmentName,
+  type AttachmentRecord,
+  type AttachRequest,
+  hashOf,
+  keyOf,
+} from './contract.ts';
 import { containerNamespace } from './namespace.ts';
 import { hostResolver } from './resolver.ts';
 import { type AttachmentTable, namespaceOf } from './table.ts';

@@ -1,7 +1,7 @@
 /** An attachment is one interface of a container on a network, as CNI and netavark name it. */
 import { createHash } from 'node:crypto';
-import type { LinkRoute } from '../../../network/datapath/index.ts';
-import type { Container, PortRequest } from '../../../network/endpoint/index.ts';
+import type { LinkRoute, PortRequest } from '../../../network/datapath/index.ts';
+import type { Container } from '../../../network/endpoint/index.ts';
 
 /** What a runtime sends in each call about an attachment. */
 export interface AttachmentName {

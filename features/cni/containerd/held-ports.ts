@@ -1,7 +1,7 @@
 /** nerdctl binds the published ports before it calls the plugin, and keeps them in a process of its own. */
 import { readFileSync } from 'node:fs';
-import type { PortRequest } from '../../../network/endpoint/index.ts';
 import { hasPort } from '../../../base/kernel/index.ts';
+import type { PortRequest } from '../../../network/datapath/index.ts';
 import type { CniRequest } from '../protocol/cni-request.ts';
 
 const NERDCTL_ID = /^(.+)-([0-9a-f]{64})$/;

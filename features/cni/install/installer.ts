@@ -1,7 +1,7 @@
 /** Installs the relay and the configurations of networks where runtimes look for them. */
 import { existsSync, readFileSync, realpathSync, statSync } from 'node:fs';
 import { basename, join, resolve } from 'node:path';
-import { type api, HostError, KeyedLock, UserError } from '../../../base/core/index.ts';
+import { type api, badRequest, HostError, KeyedLock, UserError } from '../../../base/core/index.ts';
 import { START_HOOK } from '../podman/start-hook.ts';
 import { RELAY_MARK, RELAY_RUN_DIR } from '../relay-program.ts';
 import {
@@ -182,4 +182,13 @@ function requireRelay(path: string): void {
     throw new UserError('CNI_FILE_CONFLICT', `${path} exists, and is not the CNI plugin of weir`, {
       hint: 'remove it, or choose another folder',
     });
+}
+
+/** Throws UserError REQUEST_INVALID unless these fields of a request are paths or missing. */
+export function requireAbsolutePaths<Key extends string>(
+  request: Partial<Record<Key, string>>,
+  keys: readonly Key[],
+): void {
+  const wrong = keys.find((key) => !/^\/[^\p{Cc}\u2028\u2029]*$/u.test(request[key] ?? '/'));
+  if (wrong !== undefined) throw badRequest(`$.${wrong} must be an absolute path without control characters`);
 }

@@ -1,6 +1,7 @@
 /** Parses the input of netavark's `setup` and `teardown`. Throws UserError. */
 import { familyOf } from '../../../base/core/index.ts';
-import { parseMac, type PortRequest } from '../../../network/endpoint/index.ts';
+import type { PortRequest } from '../../../network/datapath/index.ts';
+import { parseMac } from '../../../network/endpoint/index.ts';
 import type { AttachmentName, AttachRequest } from '../attachments/contract.ts';
 import { INTERFACE, portOf } from '../protocol/cni-request.ts';
 import { Field } from '../protocol/fields.ts';

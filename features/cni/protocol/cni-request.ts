@@ -1,6 +1,7 @@
 /** Parses the variables and the configuration of a CNI call. Throws UserError with a code of `cni-error.ts`. */
 import { familyOf, UserError } from '../../../base/core/index.ts';
-import { parseMac, type PortRequest } from '../../../network/endpoint/index.ts';
+import type { PortRequest } from '../../../network/datapath/index.ts';
+import { parseMac } from '../../../network/endpoint/index.ts';
 import type { AttachmentName, AttachRequest, DnsSettings } from '../attachments/contract.ts';
 import { type Call, splitPair } from './call.ts';
 import { Field } from './fields.ts';

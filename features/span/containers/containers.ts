@@ -5,7 +5,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { describeError, Listeners } from '../../../base/core/index.ts';
 import { CONTAINERS as PREFIX, SharedRecords } from '../../../cluster/index.ts';
-import type { Datapath } from '../../../network/datapath/index.ts';
 import type { EndpointDatapath } from '../../../network/endpoint/index.ts';
 import type { ServiceView } from '../../../network/service/index.ts';
 import { Announcements } from './announcements.ts';
@@ -199,13 +198,14 @@ export class ClusterContainers {
   }
 
   /** Returns the datapath for the driver. Other hosts can reach a container before its process starts. */
-  publishing(datapath: Datapath): EndpointDatapath {
+  publishing(datapath: EndpointDatapath): EndpointDatapath {
+    const { endpoints } = this.#options.datapath;
     return {
       createEndpoint: (spec) => datapath.createEndpoint(spec),
       activateEndpoint: async (key, owner) => {
-        if (datapath.endpoints.get(key)?.owner === undefined) await this.#caughtUp?.();
+        if (endpoints.get(key)?.owner === undefined) await this.#caughtUp?.();
         await datapath.activateEndpoint(key, owner);
-        if (!this.#isOpen || !this.own.isShared(datapath.endpoints.get(key)?.networkId)) return;
+        if (!this.#isOpen || !this.own.isShared(endpoints.get(key)?.networkId)) return;
         void this.updateBackends(); // the first container of a network needs its services
         await this.announcements.announce();
         const prepared = Promise.allSettled(this.beforeStart.map(async (prepare) => prepare()));
@@ -215,7 +215,7 @@ export class ClusterContainers {
       restorePorts: (key, ports) => datapath.restorePorts(key, ports),
       unpublishPorts: (key) => datapath.unpublishPorts(key),
       removeEndpoint: async (key) => {
-        const isShared = this.own.isShared(datapath.endpoints.get(key)?.networkId);
+        const isShared = this.own.isShared(endpoints.get(key)?.networkId);
         await datapath.removeEndpoint(key);
         if (isShared) this.publishSoon();
       },

@@ -1,12 +1,12 @@
 /** Background tasks that compare the networks and services of this host with those of the cluster. */
 import type { Subsystem, Task } from '../../../base/core/index.ts';
-import type { NetworkSpecs } from '../../../network/endpoint/index.ts';
 import type { IdentityAllocator } from '../../../base/identity/index.ts';
+import type { ConfiguredContainers, NetworkSpecs } from '../../../network/endpoint/index.ts';
 import type { ServiceCommands } from '../../../network/service/index.ts';
+import type { ClusterContainers } from '../containers/containers.ts';
 import type { SpanOptions } from '../options.ts';
 import { claimAddresses, claimInAdvance, confirmClaims, releaseUnused } from './claims.ts';
-import type { ClusterContainers } from '../containers/containers.ts';
-import { type ConfiguredContainers, hostsUsing, NetworkUsers } from './network-users.ts';
+import { hostsUsing, NetworkUsers } from './network-users.ts';
 import { ClusterNetworks, type ClusterNetworksOptions } from './networks.ts';
 import { ClusterServices } from './services.ts';
 

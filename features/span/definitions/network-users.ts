@@ -2,19 +2,12 @@
  * Which hosts have containers on a network of the cluster, running or not. Each of them has a claim, which stays while the
  * host is switched off.
  */
-import type { Listeners } from '../../../base/core/index.ts';
 import type { Claims } from '../../../cluster/index.ts';
+import type { ConfiguredContainers } from '../../../network/endpoint/index.ts';
 import type { ClusterContainers } from '../containers/containers.ts';
 
 /** The network's name follows. */
 const RANGE = 'network ';
-
-/** The containers of this host, also stopped ones. */
-export interface ConfiguredContainers {
-  /** Returns the IDs of their networks, or names before a container's first start; undefined if they are not known. */
-  networks(): ReadonlySet<string> | undefined;
-  onRemoved: Listeners;
-}
 
 interface Network {
   id: string;

@@ -1,8 +1,8 @@
 /** Finds the containers for which the source or destination of a trace stands, on this host and on others. */
 import { type api, HostError, parseCidr, UserError } from '../../../base/core/index.ts';
-import { selectEndpoints } from '../../../network/endpoint/index.ts';
 import { clusterOf, isEndpointIdentity } from '../../../base/identity/index.ts';
-import { askForEndpoints, hostEndpoints, type HostEndpoints } from '../../span/index.ts';
+import { selectEndpoints } from '../../../network/endpoint/index.ts';
+import { askForEndpoints, hostEndpoints, type HostEndpoints } from '../../../network/index.ts';
 import type { TraceSources } from '../sources.ts';
 
 /** A container, with those of its endpoints that are meant. */

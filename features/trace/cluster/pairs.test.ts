@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import test from 'node:test';
 import type { api } from '../../../base/core/index.ts';
 import { sketchOf } from '../../../base/core/sketch.test-support.ts';
-import type { HostEndpoints } from '../../span/index.ts';
+import type { HostEndpoints } from '../../../network/index.ts';
 import type { End } from './ends.ts';
 import { pairsOf } from './pairs.ts';
 

@@ -1,8 +1,8 @@
 /** Traces a connection with a container of another cluster. That cluster is not asked. */
 import type { api } from '../../../base/core/index.ts';
 import { NETWORK_LABEL } from '../../../base/identity/index.ts';
+import { bothElsewhere } from '../../../policy/index.ts';
 import type { MeshTraceSources, ParsedTrace } from '../sources.ts';
-import { bothElsewhere } from '../verdict/trace-peers.ts';
 import { EndFinder } from './ends.ts';
 import { strictness, withNote } from './merge.ts';
 import { type MeshEnd, meshEndsOf } from './mesh-ends.ts';

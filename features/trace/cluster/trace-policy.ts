@@ -1,6 +1,6 @@
 /** Traces a connection in the cluster. The host of each container decides on its side, as it does for packets. */
 import { type api, describeError, UserError } from '../../../base/core/index.ts';
-import { addressOfNode } from '../../span/index.ts';
+import { addressOfNode } from '../../../network/index.ts';
 import { labelsOfParty } from '../host/party.ts';
 import { type HostQuery, traceHere } from '../host/trace-here.ts';
 import type { ParsedTrace, TraceSources } from '../sources.ts';

@@ -1,12 +1,10 @@
 /** Explains the verdict of the host firewall on one port. Pure. */
 import { type api, parseCidr } from '../../../base/core/index.ts';
 import { RESERVED } from '../../../base/identity/index.ts';
-import type { HostVerdict, PolicyContext } from '../../../policy/index.ts';
-import { tracePeersOf } from '../verdict/trace-peers.ts';
-import { PROTOCOLS } from '../verdict/trace.ts';
+import { type HostVerdict, type PolicyContext, PROTOCOLS, tracePeersOf } from '../../../policy/index.ts';
 import { type Client, type HostRules, judgeOf } from './host-judge.ts';
-import type { Step } from './steps.ts';
 import { cidrsOf, sampleAddress } from './sample-address.ts';
+import type { Step } from './steps.ts';
 
 export interface FirewallState extends HostRules {
   mode: 'enforce' | 'audit' | 'off';

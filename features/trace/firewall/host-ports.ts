@@ -1,8 +1,8 @@
 /** The published ports of this host, as a client finds them. */
 import { type api, type Cidr, type Family, familyOf, parseCidr } from '../../../base/core/index.ts';
 import type { Frontend } from '../../../network/datapath/index.ts';
+import { PROTOCOLS } from '../../../policy/index.ts';
 import type { TraceSources } from '../sources.ts';
-import { PROTOCOLS } from '../verdict/trace.ts';
 
 export const isWildcard = (address: string): boolean => address === '0.0.0.0' || address === '::';
 export const isLoopback = (address: string): boolean => /^(127\.|::1$)/.test(address);

@@ -1,8 +1,8 @@
 /** Traces any connection. One to the address of a host is traced by that host, which knows its ports and its firewall. */
 import { type api, UserError } from '../../../base/core/index.ts';
 import { RESERVED } from '../../../base/identity/index.ts';
+import { addressOfNode } from '../../../network/index.ts';
 import { isHostRule } from '../../../policy/index.ts';
-import { addressOfNode } from '../../span/index.ts';
 import { type End, EndFinder } from '../cluster/ends.ts';
 import { withNote } from '../cluster/merge.ts';
 import { unknownLabelOf, withName, withoutOwnCluster } from '../cluster/own-ends.ts';

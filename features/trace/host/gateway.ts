@@ -1,8 +1,8 @@
 /** The effect of gateway modes on a trace. */
 import { type api, familyOf } from '../../../base/core/index.ts';
 import type { GatewayMode } from '../../../network/datapath/index.ts';
+import type { TraceQuery } from '../../../policy/index.ts';
 import type { ParsedTrace, TraceSources } from '../sources.ts';
-import type { TraceQuery } from '../verdict/query.ts';
 import { endpointsOf } from './party.ts';
 
 type GatewayFacts = Pick<TraceQuery, 'isIsolated' | 'isUnprotected' | 'isRouted'>;

@@ -6,8 +6,8 @@ import {
   isAuthenticated,
   isEncryptedPath,
 } from '../../../network/datapath/index.ts';
+import type { TraceQuery } from '../../../policy/index.ts';
 import type { TraceSources } from '../sources.ts';
-import type { TraceQuery } from '../verdict/query.ts';
 
 /** Returns the addresses of the other hosts to which the path is not encrypted. */
 export function clearHostsOf(datapath: Pick<Datapath, 'ipcache' | 'object'>): string[] {

@@ -1,12 +1,11 @@
 /** Traces a connection with the rules, settings and endpoints of this host. */
 import type { api } from '../../../base/core/index.ts';
-import { selectEndpoints } from '../../../network/endpoint/index.ts';
 import { NETWORK_LABEL } from '../../../base/identity/index.ts';
-import { endpointViews } from '../../span/index.ts';
+import { selectEndpoints } from '../../../network/endpoint/index.ts';
+import { endpointViews } from '../../../network/index.ts';
+import { trace, type TraceQuery } from '../../../policy/index.ts';
 import { withEdge } from '../firewall/edge.ts';
 import type { ParsedTrace, TraceSources } from '../sources.ts';
-import type { TraceQuery } from '../verdict/query.ts';
-import { trace } from '../verdict/trace.ts';
 import { gatewayFactsOf } from './gateway.ts';
 import {
   endpointsOf,

@@ -7,9 +7,9 @@ import {
   type PolicyContext,
   reportRules,
   resolvableNames,
+  trace,
+  type TraceQuery,
 } from '../../../policy/index.ts';
-import type { TraceQuery } from '../verdict/query.ts';
-import { trace } from '../verdict/trace.ts';
 
 const CONTEXT: PolicyContext = { mode: 'default', groupOf: () => 2 };
 const [REQUIRED, DISABLED, FAIL] = ['required', 'disabled', 'test-always-fail'].map(

@@ -6,9 +6,7 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { UserError } from '../../../base/core/index.ts';
-import { compile, parsePolicy, type PolicyContext } from '../../../policy/index.ts';
-import type { TracePort } from '../verdict/query.ts';
-import { trace } from '../verdict/trace.ts';
+import { compile, parsePolicy, type PolicyContext, trace, type TracePort } from '../../../policy/index.ts';
 
 const GROUPS: Record<string, number> = { ns1: 2, ns2: 3, 'kube-system': 4 };
 const CONTEXT: PolicyContext = { mode: 'default', groupOf: (network) => GROUPS[network] ?? 0 };

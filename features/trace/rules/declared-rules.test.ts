@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { compile, DeclaredRules, type PolicyContext } from '../../../policy/index.ts';
-import { trace } from '../verdict/trace.ts';
+import { compile, DeclaredRules, type PolicyContext, trace } from '../../../policy/index.ts';
 
 test('a port of the world also allows DNS, without which no site would be found', () => {
   const declared = new DeclaredRules({ mode: 'on', optionsOf: () => ({}) });

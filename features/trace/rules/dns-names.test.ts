@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { compile, parsePolicy, type PolicyContext, type Rule } from '../../../policy/index.ts';
-import { trace } from '../verdict/trace.ts';
+import { compile, parsePolicy, type PolicyContext, type Rule, trace } from '../../../policy/index.ts';
 
 const CONTEXT: PolicyContext = { mode: 'default', groupOf: () => 0 };
 

@@ -1,9 +1,7 @@
 import assert from 'node:assert/strict';
-import { readFileSync, readdirSync } from 'node:fs';
+import { readdirSync, readFileSync } from 'node:fs';
 import test from 'node:test';
-import { compile, parsePolicy, type PolicyContext } from '../../../policy/index.ts';
-import type { TracePort } from '../verdict/query.ts';
-import { trace } from '../verdict/trace.ts';
+import { compile, parsePolicy, type PolicyContext, trace, type TracePort } from '../../../policy/index.ts';
 
 const FOLDER = new URL('../../../../examples/', import.meta.url);
 const FILES = readdirSync(new URL('policies/', FOLDER)).filter((name) => !name.endsWith('.md'));

@@ -2,10 +2,9 @@ import assert from 'node:assert/strict';
 import test from 'node:test';
 import { sized } from '../../../base/core/long.test-support.ts';
 import * as fc from '../../../base/core/random.test-support.ts';
-import { compile } from '../../../policy/index.ts';
+import { compile, trace } from '../../../policy/index.ts';
 import { allow, declare, get, list, NAMES } from '../../../policy/resolve/egress-lists.test-support.ts';
 import { contextOf } from '../../../policy/resolve/identities.test-support.ts';
-import { trace } from '../verdict/trace.ts';
 
 test('a traced request needs an item for its name in each list', () => {
   const context = contextOf({ mode: 'default' });

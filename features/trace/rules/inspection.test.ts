@@ -1,8 +1,6 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { compile, DeclaredRules } from '../../../policy/index.ts';
-import type { TraceQuery } from '../verdict/query.ts';
-import { trace } from '../verdict/trace.ts';
+import { compile, DeclaredRules, trace, type TraceQuery } from '../../../policy/index.ts';
 
 const INSPECT = 'weir:inspect=all except pin.b.io,*.c.io';
 const declared = new DeclaredRules({ mode: 'on', checksServerNames: true, optionsOf: () => ({}) });

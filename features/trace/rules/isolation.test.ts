@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { compile, parsePolicy, type PolicyContext } from '../../../policy/index.ts';
-import { trace } from '../verdict/trace.ts';
+import { compile, parsePolicy, type PolicyContext, trace } from '../../../policy/index.ts';
 import { RULES } from './isolation-rules.test-support.ts';
 import { ROWS } from './isolation-table.test-support.ts';
 

@@ -12,10 +12,11 @@ import {
   type PolicyContext,
   projectClash,
   reportRules,
+  trace,
+  type TraceQuery,
+  type TraceResult,
 } from '../../../policy/index.ts';
 import { PolicyComparison } from '../preview/verdict-change.ts';
-import type { TraceQuery, TraceResult } from '../verdict/query.ts';
-import { trace } from '../verdict/trace.ts';
 
 const CONTEXT: PolicyContext = {
   mode: 'default',

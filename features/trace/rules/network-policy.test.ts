@@ -2,10 +2,8 @@ import assert from 'node:assert/strict';
 import test from 'node:test';
 import { sized } from '../../../base/core/long.test-support.ts';
 import * as fc from '../../../base/core/random.test-support.ts';
-import { compile, parsePolicy, type PolicyContext } from '../../../policy/index.ts';
+import { compile, parsePolicy, type PolicyContext, trace, type TraceQuery } from '../../../policy/index.ts';
 import * as kubernetes from '../../../policy/parse/network-policy-model.test-support.ts';
-import type { TraceQuery } from '../verdict/query.ts';
-import { trace } from '../verdict/trace.ts';
 
 const GROUPS: Record<string, number> = { front: 2, back: 3 };
 const CONTEXT: PolicyContext = { mode: 'default', groupOf: (network) => GROUPS[network] ?? 0 };

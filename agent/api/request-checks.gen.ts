@@ -1,0 +1,440 @@
+// Generated from agent/openapi.yaml by scripts/generate-api. Do not edit.
+/* oxlint-disable */
+import * as c from './checks.ts';
+
+const Options = c.object({
+  policyAuditMode: c.oneOf('enable', 'disable'),
+}, ['policyAuditMode']);
+const PolicySource = c.object({
+  name: c.text(1, 4096),
+  text: c.text(),
+}, ['name', 'text']);
+const ImportRequest = c.object({
+  files: c.list(PolicySource, 1, 10000),
+  replaceAll: c.orNull(c.boolean),
+}, ['files']);
+const FirewallModeSetting = c.object({
+  mode: c.oneOf('enforce', 'audit', 'off'),
+}, ['mode']);
+const FirewallEntries = c.object({
+  entries: c.text(),
+}, ['entries']);
+const TraceParty = c.object({
+  labels: c.orNull(c.list(c.text(1, 512), 1, 64)),
+  endpoint: c.text(1, 256),
+  identity: c.integer(1, 4294967295),
+  address: c.text(1, 64),
+}, []);
+const TracePort = c.object({
+  port: c.integer(0, 65535),
+  protocol: c.oneOf('TCP', 'UDP', 'SCTP', 'ICMP', 'ICMPv6', 'ANY'),
+}, ['port', 'protocol']);
+const TracedRequest = c.object({
+  method: c.text(0, 8192),
+  path: c.text(0, 8192),
+  host: c.text(0, 8192),
+  headers: c.orNull(c.list(c.text(1, 8192), undefined, 64)),
+  serverName: c.text(0, 8192),
+  kafkaApiKey: c.text(0, 8192),
+  kafkaApiVersion: c.integer(0, 32767),
+  kafkaClientId: c.text(0, 8192),
+  kafkaTopics: c.orNull(c.list(c.text(1, 8192), undefined, 64)),
+}, []);
+const TraceRequest = c.object({
+  source: TraceParty,
+  destination: TraceParty,
+  dports: c.orNull(c.list(TracePort, undefined, 64)),
+  request: TracedRequest,
+}, ['source', 'destination']);
+const NetworkSpec = c.object({
+  name: c.text(1, 256),
+  subnets: c.orNull(c.list(c.text(1, 256), undefined, 64)),
+  gateways: c.orNull(c.list(c.text(1, 256), undefined, 64)),
+  ipRanges: c.orNull(c.list(c.text(1, 256), undefined, 64)),
+  ipv6: c.orNull(c.boolean),
+  internal: c.orNull(c.boolean),
+  options: c.orNull(c.object({
+}, [], c.text())),
+}, ['name']);
+const CniInstallRequest = c.object({
+  networks: c.orNull(c.list(c.text(1, 256), undefined, 256)),
+  default: c.orNull(c.boolean),
+  cniVersion: c.oneOf('0.4.0', '1.0.0', '1.1.0'),
+  binDir: c.text(1, 1024),
+  netavarkDir: c.text(1, 1024),
+  confDir: c.text(1, 1024),
+}, []);
+const KubernetesInstallRequest = c.object({
+  kubeconfig: c.text(1, 1024),
+  server: c.text(1, 32768),
+  ca: c.text(1, 32768),
+  token: c.text(1, 32768),
+  servicesOnly: c.orNull(c.boolean),
+  nodeName: c.text(1, 253),
+  subnets: c.orNull(c.list(c.text(1, 64), undefined, 2)),
+  binDir: c.text(1, 1024),
+  confDir: c.text(1, 1024),
+}, []);
+const JoinRequest = c.object({
+  token: c.text(1, 4096),
+  host: c.text(1, 300),
+  address: c.text(1, 64),
+  skipCheck: c.orNull(c.boolean),
+  force: c.orNull(c.boolean),
+}, ['token']);
+const ClusterBackup = c.object({
+  version: c.number,
+  cluster: c.text(1, 256),
+  entries: c.list(c.object({
+  key: c.text(1, 512),
+  value: c.anything,
+}, ['key', 'value'])),
+}, ['cluster', 'entries']);
+const MeshMember = c.object({
+  name: c.text(1, 256),
+  cidr: c.text(1, 256),
+}, ['name', 'cidr']);
+const MeshConnectRequest = c.object({
+  token: c.text(1, 8192),
+}, ['token']);
+const SandboxSpec = c.object({
+  allow: c.orNull(c.list(c.text(1, 60000), undefined, 1000)),
+  ingress: c.orNull(c.list(c.text(1, 60000), undefined, 1000)),
+  secrets: c.orNull(c.list(c.text(1, 60000), undefined, 1000)),
+  noInspect: c.orNull(c.list(c.text(1, 60000), undefined, 1000)),
+  network: c.text(1, 1024),
+  image: c.text(1, 1024),
+  proxies: c.orNull(c.object({
+}, [], c.text())),
+}, []);
+const SecretSpec = c.object({
+  value: c.text(0, 1048576),
+  names: c.orNull(c.list(c.text())),
+  command: c.text(0, 1048576),
+  everySeconds: c.number,
+  header: c.text(0, 1048576),
+  certificate: c.text(0, 1048576),
+  key: c.text(0, 1048576),
+  authority: c.text(0, 1048576),
+}, []);
+const FloatingRangeSpec = c.object({
+  addresses: c.text(1, 256),
+  announce: c.text(1, 256),
+  hosts: c.orNull(c.list(c.text(1, 256), undefined, 256)),
+}, ['addresses']);
+const ServiceSpec = c.object({
+  name: c.text(1, 256),
+  network: c.text(1, 1024),
+  port: c.number,
+  protocol: c.text(1, 1024),
+  targetPort: c.number,
+  selector: c.orNull(c.list(c.text(1, 512), undefined, 64)),
+  backends: c.orNull(c.list(c.text(1, 512), undefined, 1000)),
+  publish: c.orNull(c.list(c.numberOrText, undefined, 64)),
+  affinity: c.text(1, 1024),
+  check: c.text(1, 1024),
+}, ['name']);
+const BlockEdit = c.object({
+  add: c.orNull(c.list(c.text(1, 256), undefined, 4096)),
+  delete: c.orNull(c.list(c.text(1, 256), undefined, 4096)),
+}, []);
+const AllowRequest = c.object({
+  rules: c.list(c.text(1, 4096), 1, 200),
+  seconds: c.integer(1, 31536000),
+}, ['rules']);
+const FlowFilter = c.object({
+  sourceIp: c.orNull(c.list(c.text())),
+  sourcePod: c.orNull(c.list(c.text())),
+  sourceFqdn: c.orNull(c.list(c.text())),
+  sourceLabel: c.orNull(c.list(c.text())),
+  sourceService: c.orNull(c.list(c.text())),
+  sourcePort: c.orNull(c.list(c.text())),
+  sourceWorkload: c.orNull(c.list(c.text())),
+  sourceIdentity: c.orNull(c.list(c.text())),
+  sourceClusterName: c.orNull(c.list(c.text())),
+  destinationClusterName: c.orNull(c.list(c.text())),
+  destinationIp: c.orNull(c.list(c.text())),
+  destinationPod: c.orNull(c.list(c.text())),
+  destinationFqdn: c.orNull(c.list(c.text())),
+  destinationLabel: c.orNull(c.list(c.text())),
+  destinationService: c.orNull(c.list(c.text())),
+  destinationPort: c.orNull(c.list(c.text())),
+  destinationWorkload: c.orNull(c.list(c.text())),
+  destinationIdentity: c.orNull(c.list(c.text())),
+  verdict: c.orNull(c.list(c.text())),
+  eventType: c.orNull(c.list(c.text())),
+  protocol: c.orNull(c.list(c.text())),
+  encrypted: c.orNull(c.list(c.text())),
+  reply: c.orNull(c.list(c.text())),
+  dnsQuery: c.orNull(c.list(c.text())),
+  httpStatusCode: c.orNull(c.list(c.text())),
+  httpMethod: c.orNull(c.list(c.text())),
+  httpPath: c.orNull(c.list(c.text())),
+  httpUrl: c.orNull(c.list(c.text())),
+  httpHeader: c.orNull(c.list(c.text())),
+  tcpFlags: c.orNull(c.list(c.text())),
+  nodeName: c.orNull(c.list(c.text())),
+  ipVersion: c.orNull(c.list(c.text())),
+  trafficDirection: c.orNull(c.list(c.text())),
+  dropReasonDesc: c.orNull(c.list(c.text())),
+  interface: c.orNull(c.list(c.text())),
+  process: c.orNull(c.list(c.text())),
+}, []);
+const FlowQuery = c.object({
+  allow: c.orNull(c.list(FlowFilter)),
+  deny: c.orNull(c.list(FlowFilter)),
+  since: c.text(),
+  until: c.text(),
+  last: c.integer(0),
+  first: c.integer(0),
+  follow: c.orNull(c.boolean),
+  scope: c.oneOf('cluster', 'local'),
+}, []);
+
+export const REQUEST_CHECKS: Partial<Record<string, c.RequestChecks>> = {
+  setConfig: {
+    body: Options,
+  },
+  listEndpoints: {
+    query: {
+      labels: c.repeated(c.checked(c.text(1, 512)), 64),
+      id: c.single(c.checked(c.text(1, 256))),
+      scope: c.single(c.checked(c.oneOf('host', 'cluster')), { value: 'host' }),
+    },
+  },
+  setEndpointConfig: {
+    body: Options,
+  },
+  listIdentities: {
+    query: {
+      labels: c.repeated(c.checked(c.text(1, 512)), 64),
+    },
+  },
+  getIdentity: {
+    id: c.single(c.decimal(0, 4294967295)),
+  },
+  getPolicy: {
+    query: {
+      labels: c.repeated(c.checked(c.text(1, 512)), 64),
+    },
+  },
+  importPolicy: {
+    query: {
+      force: c.single(c.flag),
+      rollbackSeconds: c.single(c.decimal(1, 86400)),
+    },
+    body: ImportRequest,
+    bodyBytes: 16777216,
+  },
+  deletePolicy: {
+    query: {
+      labels: c.repeated(c.checked(c.text(1, 512)), 64),
+      all: c.single(c.flag),
+      force: c.single(c.flag),
+      rollbackSeconds: c.single(c.decimal(1, 86400)),
+    },
+  },
+  setFirewallMode: {
+    query: {
+      force: c.single(c.flag),
+    },
+    body: FirewallModeSetting,
+  },
+  setFirewallRule: {
+    query: {
+      allHosts: c.single(c.flag),
+      force: c.single(c.flag),
+      rollbackSeconds: c.single(c.decimal(1, 86400)),
+    },
+    body: FirewallEntries,
+  },
+  deleteFirewallRule: {
+    query: {
+      allHosts: c.single(c.flag),
+      force: c.single(c.flag),
+      rollbackSeconds: c.single(c.decimal(1, 86400)),
+    },
+  },
+  validatePolicy: {
+    body: ImportRequest,
+    bodyBytes: 16777216,
+  },
+  previewPolicy: {
+    body: ImportRequest,
+    bodyBytes: 16777216,
+  },
+  tracePolicy: {
+    body: TraceRequest,
+  },
+  suggestPolicy: {
+    query: {
+      network: c.single(c.checked(c.text(0))),
+      project: c.single(c.checked(c.text(0))),
+      seconds: c.single(c.decimal(1, 31622400), { value: 3600 }),
+    },
+  },
+  suggestHostPolicy: {
+    query: {
+      seconds: c.single(c.decimal(1, 31622400), { value: 3600 }),
+    },
+  },
+  waitPolicy: {
+    query: {
+      revision: c.single(c.decimal(0, 9007199254740991), 'required'),
+      timeoutMs: c.single(c.decimal(0, 3600000)),
+    },
+  },
+  createNetwork: {
+    body: NetworkSpec,
+  },
+  installCni: {
+    body: CniInstallRequest,
+  },
+  installKubernetes: {
+    body: KubernetesInstallRequest,
+  },
+  getKubernetesManifest: {
+    query: {
+      servicesOnly: c.single(c.flag),
+    },
+  },
+  createCluster: {
+    query: {
+      address: c.single(c.checked(c.text(0))),
+    },
+  },
+  leaveCluster: {
+    query: {
+      force: c.single(c.flag),
+    },
+  },
+  joinCluster: {
+    body: JoinRequest,
+  },
+  restoreCluster: {
+    query: {
+      force: c.single(c.flag),
+      address: c.single(c.checked(c.text(0))),
+    },
+    body: ClusterBackup,
+    bodyBytes: 16777216,
+  },
+  recoverCluster: {
+    query: {
+      address: c.single(c.checked(c.text(0))),
+    },
+  },
+  initMesh: {
+    body: MeshMember,
+  },
+  createMeshToken: {
+    query: {
+      rotate: c.single(c.flag),
+    },
+  },
+  connectCluster: {
+    body: MeshConnectRequest,
+  },
+  planSandbox: {
+    body: SandboxSpec,
+  },
+  createToken: {
+    query: {
+      rotate: c.single(c.flag),
+    },
+  },
+  listKeys: {
+    query: {
+      prefix: c.single(c.checked(c.text(0, 512))),
+      local: c.single(c.flag),
+    },
+  },
+  watchKeys: {
+    query: {
+      prefix: c.single(c.checked(c.text(0, 512))),
+      local: c.single(c.flag),
+    },
+  },
+  setSecret: {
+    body: SecretSpec,
+    bodyBytes: 16777216,
+    isSecret: true,
+  },
+  addFloatingRange: {
+    body: FloatingRangeSpec,
+  },
+  listServices: {
+    query: {
+      project: c.single(c.checked(c.text(1, 256))),
+      service: c.single(c.checked(c.text(1, 256))),
+      name: c.single(c.checked(c.text(1, 256))),
+      network: c.single(c.checked(c.text(1, 256))),
+    },
+  },
+  createService: {
+    body: ServiceSpec,
+  },
+  updateService: {
+    body: ServiceSpec,
+  },
+  deleteService: {
+    query: {
+      name: c.single(c.checked(c.text(1, 256))),
+      network: c.single(c.checked(c.text(1, 256))),
+      port: c.single(c.decimal(1, 65535)),
+    },
+  },
+  getService: {
+    id: c.single(c.decimal(0, 4294967295)),
+  },
+  listBpfPolicy: {
+    query: {
+      endpoint: c.single(c.checked(c.text(0, 256))),
+    },
+  },
+  monitor: {
+    query: {
+      type: c.repeated(c.checked(c.text(0))),
+      from: c.repeated(c.decimal(1, 65535)),
+      to: c.repeated(c.decimal(1, 65535)),
+      relatedTo: c.repeated(c.decimal(1, 65535)),
+    },
+  },
+  importBlockList: {
+    query: {
+      seconds: c.single(c.decimal(1, 315360000)),
+      force: c.single(c.flag),
+      allowEmpty: c.single(c.flag),
+      name: c.single(c.checked(c.text(0))),
+    },
+  },
+  editBlockList: {
+    query: {
+      seconds: c.single(c.decimal(1, 315360000)),
+      force: c.single(c.flag),
+    },
+    body: BlockEdit,
+    bodyBytes: 16777216,
+  },
+  checkBlock: {
+    query: {
+      address: c.single(c.checked(c.text(1, 64)), 'required'),
+    },
+  },
+  addAllows: {
+    body: AllowRequest,
+  },
+  removeAllows: {
+    query: {
+      rule: c.repeated(c.checked(c.text(0))),
+    },
+  },
+  flows: {
+    body: FlowQuery,
+  },
+  getHistory: {
+    query: {
+      seconds: c.single(c.decimal(1, 31622400), { value: 3600 }),
+    },
+  },
+};

@@ -1,0 +1,38 @@
+/** Serves the part of the API that `weir run` needs to everyone who may use Docker's socket. */
+import type { RequestListener } from 'node:http';
+import type { Socket } from 'node:net';
+import { join } from 'node:path';
+import { http, listenOn, type Subsystem } from '../../base/core/index.ts';
+import type { Environment } from '../../base/feature/index.ts';
+import { SharedSocket } from '../../driver/index.ts';
+import type { DockerConfig } from '../../driver/settings.ts';
+
+/** In the run folder. The client knows the name too. */
+export const USER_SOCKET = 'user.sock';
+
+export function openUserSocket(
+  { config, supervisor }: Environment<DockerConfig>,
+  createRouter: () => RequestListener,
+): Subsystem {
+  const clients = new Set<Socket>();
+
+  const track = (client: Socket): void => {
+    clients.add(client.on('close', () => clients.delete(client)));
+  };
+  const path = join(config.runDir, USER_SOCKET);
+  const socket = new SharedSocket(
+    { path, dockerSocket: config.dockerSocket, listen: listenOn, supervisor },
+    {
+      name: "serve Docker's users",
+      hint: 'choose another --run-dir',
+      createServer: () => http.createServer(createRouter()).on('connection', track),
+    },
+  );
+  return {
+    serve: () => socket.start(),
+    close: async () => {
+      await socket.stop();
+      for (const client of clients) client.destroy();
+    },
+  };
+}

@@ -1,0 +1,191 @@
+/** A client of the agent's API: HTTP over a unix socket. */
+import { accessSync, constants } from 'node:fs';
+import type { IncomingMessage, RequestOptions } from 'node:http';
+import { basename, dirname, join } from 'node:path';
+import type { api, OperationId } from '../core/index.ts';
+import { OPERATIONS } from '../core/operations.gen.ts';
+import { CommandError, usage } from './command-error.ts';
+import { printable } from './io.ts';
+
+// past the index: it would load the log
+
+export const DEFAULT_HOST = 'unix:///run/weir/weir.sock';
+const RESPONSE_TIMEOUT_MS = 60_000;
+
+type Operation<Id extends OperationId> = api.Operations[Id];
+/** Lets a command pass an option that was not given. */
+type Loose<T> = { [Key in keyof T]: T[Key] | (undefined extends T[Key] ? undefined : never) };
+export type Result<Id extends OperationId> = Operation<Id>['result'];
+type StreamId = { [Id in OperationId]: Operation<Id> extends { record: unknown } ? Id : never }[OperationId];
+
+export interface ApiRequest<Id extends OperationId = OperationId> {
+  /** The variable part of the path. */
+  id?: string;
+  /** Parameters that are undefined or false are omitted; an array becomes a repeated parameter. */
+  query?: Loose<Partial<Operation<Id>['query']>>;
+  /** A Buffer is sent as it is, anything else as JSON. */
+  body?: Loose<Operation<Id>['body']>;
+  /** Longest time without data; 0 for a stream. */
+  timeoutMs?: number;
+  /** For a change: how to learn whether it took effect if no response arrives. */
+  outcomeHint?: string;
+  /** Ends the request, which then fails. */
+  signal?: AbortSignal;
+}
+
+/** Returns the socket path of an address: unix:///path or /path. */
+export function socketOf(host: string): string {
+  const path = host.startsWith('unix://') ? host.slice('unix://'.length) : host;
+  if (path.startsWith('/')) return path;
+  throw usage(`"${host}" is not a socket address`, `write ${DEFAULT_HOST}`);
+}
+
+/** Users of Docker who cannot open the agent's socket have one beside it, with a part of the API. */
+function permitted(socket: string): string {
+  const shared = join(dirname(socket), 'user.sock');
+  return basename(socket) === 'weir.sock' && !canOpen(socket) && canOpen(shared) ? shared : socket;
+}
+
+function canOpen(socket: string): boolean {
+  try {
+    accessSync(socket, constants.W_OK);
+    return true;
+  } catch {
+    return false;
+  }
+}
+
+/** Returns a path with its query string. */
+function target(path: string, query: object = {}): string {
+  const parameters = new URLSearchParams();
+  for (const [name, value] of Object.entries(query)) {
+    for (const item of Array.isArray(value) ? (value as string[]) : [value]) {
+      if (item !== undefined && item !== false) parameters.append(name, String(item));
+    }
+  }
+  return parameters.size === 0 ? path : `${path}?${parameters.toString()}`;
+}
+
+export class Client {
+  readonly #socketPath: string;
+
+  constructor(host: string) {
+    this.#socketPath = permitted(socketOf(host));
+  }
+
+  /** Sends a request and returns the parsed response. Throws CommandError with the agent's message if it fails. */
+  async call<Id extends OperationId>(operation: Id, call: ApiRequest<Id> = {}): Promise<Result<Id>> {
+    const response = await this.#open(operation, call, call.signal);
+    const text = await textOf(response);
+    if (response.statusCode !== 200) throw this.#errorOf(response, text);
+    return this.#parse(text) as Result<Id>;
+  }
+
+  /** Yields the records of a stream until `signal` is aborted. Throws CommandError if the agent ends the stream. */
+  async *lines<Id extends StreamId>(
+    operation: Id,
+    call: ApiRequest<Id>,
+    signal: AbortSignal,
+  ): AsyncGenerator<Operation<Id>['record']> {
+    for await (const records of this.batches(operation, call, signal)) yield* records;
+    if (!signal.aborted) throw this.#stopped();
+  }
+
+  /** Yields the records of a stream as they arrive, until its end or `signal`. Throws CommandError if it breaks off. */
+  async *batches<Id extends StreamId>(
+    operation: Id,
+    call: ApiRequest<Id>,
+    signal: AbortSignal,
+  ): AsyncGenerator<Operation<Id>['record'][]> {
+    const response = await this.#open(operation, { ...call, timeoutMs: 0 }, signal);
+    if (response.statusCode !== 200) throw this.#errorOf(response, await textOf(response));
+    let rest = '';
+    try {
+      for await (const chunk of response.setEncoding('utf8')) {
+        const lines = (rest + String(chunk)).split('\n');
+        rest = lines.pop() ?? '';
+        yield lines.map((line) => this.#parse(line) as Operation<Id>['record']);
+      }
+    } catch (error) {
+      if (signal.aborted) return;
+      throw (error as NodeJS.ErrnoException).code === 'ECONNRESET' ? this.#stopped() : error;
+    }
+  }
+
+  #stopped(): CommandError {
+    return new CommandError(`weir agent at ${this.#socketPath} has stopped`);
+  }
+
+  async #open<Id extends OperationId>(
+    operation: Id,
+    call: ApiRequest<Id>,
+    signal?: AbortSignal,
+  ): Promise<IncomingMessage> {
+    const { request } = process.getBuiltinModule('node:http'); // see base/core/http.ts
+    const [method, path] = OPERATIONS[operation];
+    const { id = '', query, body, timeoutMs = RESPONSE_TIMEOUT_MS, outcomeHint: hint } = call;
+    const options: RequestOptions = {
+      socketPath: this.#socketPath,
+      agent: false,
+      method: method.toUpperCase(),
+      path: target(
+        path.replace('{id}', () => encodeURIComponent(id)),
+        query,
+      ),
+      timeout: timeoutMs,
+    };
+    return new Promise((resolve, reject) => {
+      const outgoing = request(signal === undefined ? options : { ...options, signal }, resolve);
+      outgoing.on('timeout', () =>
+        outgoing.destroy(new CommandError(`weir agent at ${this.#socketPath} does not respond`, { hint })),
+      );
+      outgoing.on('error', (error) => reject(this.#unreachable(error, hint)));
+      const isRaw = Buffer.isBuffer(body);
+      if (body !== undefined) outgoing.setHeader('content-type', isRaw ? 'text/plain' : 'application/json');
+      outgoing.end(isRaw || body === undefined ? body : JSON.stringify(body));
+    });
+  }
+
+  #parse(text: string): unknown {
+    try {
+      return JSON.parse(text);
+    } catch {
+      throw new CommandError(`the response from ${this.#socketPath} is not from a weir agent`);
+    }
+  }
+
+  #errorOf(response: IncomingMessage, text: string): CommandError {
+    const { code, message, hint } = this.#parse(text) as api.Error;
+    if (typeof message !== 'string')
+      return new CommandError(`weir agent responded with status ${response.statusCode}`);
+    return new CommandError(printable(message), {
+      code,
+      hint: hint === undefined ? undefined : printable(hint),
+    });
+  }
+
+  #unreachable(error: Error, outcomeHint: string | undefined): Error {
+    if (error instanceof CommandError) return error;
+    const { code } = error as NodeJS.ErrnoException;
+    if (code === 'ENOENT' || code === 'ECONNREFUSED') {
+      const hint = 'start it with "sudo weir agent" or "sudo systemctl start weir"';
+      return new NotRunning(`weir agent is not running at ${this.#socketPath}`, { hint });
+    }
+    if (code === 'EACCES')
+      return new CommandError(`no permission to open ${this.#socketPath}`, { hint: 'run it as root' });
+    if (code === 'ECONNRESET' && outcomeHint !== undefined)
+      return new CommandError(`weir agent at ${this.#socketPath} has stopped before it responded`, {
+        hint: outcomeHint,
+      });
+    return new CommandError(`cannot connect to weir agent at ${this.#socketPath}: ${error.message}`);
+  }
+}
+
+/** No agent listens on the socket. */
+export class NotRunning extends CommandError {}
+
+async function textOf(response: IncomingMessage): Promise<string> {
+  let text = '';
+  for await (const chunk of response.setEncoding('utf8')) text += String(chunk);
+  return text;
+}

@@ -1,0 +1,28 @@
+/** What all commands share. */
+import type { Command } from 'commander';
+import { Client, DEFAULT_HOST } from './client.ts';
+import type { Io } from './io.ts';
+
+export interface Context {
+  io: Io;
+  /** Set by a command that succeeded but reports a problem. */
+  exitCode: number;
+  /** Returns a client for the socket in -H or WEIR_SOCK. Throws a usage error if the address is not valid. */
+  client(command: Command): Client;
+}
+
+export function createContext(io: Io): Context {
+  const host = (command: Command): string =>
+    (command.optsWithGlobals<{ host?: string }>().host ?? io.env['WEIR_SOCK']) || DEFAULT_HOST;
+  return { io, exitCode: 0, client: (command) => new Client(host(command)) };
+}
+
+/** Option parser of commander for options that may be repeated. */
+export function collect(value: string, before: string[] | undefined): string[] {
+  return [...(before ?? []), value];
+}
+
+/** Returns a group of commands that an earlier folder has added. */
+export function groupNamed(program: Command, name: string): Command {
+  return program.commands.find((command) => command.name() === name)!;
+}

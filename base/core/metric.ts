@@ -1,0 +1,23 @@
+/** The values of a metric at one moment. */
+
+export type Labels = Record<string, string>;
+
+/** Has the shape of prom-client's JSON. */
+export interface Metric {
+  name: string;
+  help: string;
+  type: 'counter' | 'gauge' | 'histogram';
+  /** `metricName` is the name with the suffix of a histogram. */
+  values: { metricName?: string; labels: Labels; value: number }[];
+}
+
+type Values = number | readonly (readonly [Labels, number])[];
+
+export function gauge(name: string, help: string, values: Values): Metric {
+  const all = typeof values === 'number' ? [[{}, values] as const] : values;
+  return { name, help, type: 'gauge', values: all.map(([labels, value]) => ({ labels, value })) };
+}
+
+export function counter(name: string, help: string, values: Values): Metric {
+  return { ...gauge(name, help, values), type: 'counter' };
+}

@@ -1,0 +1,53 @@
+/** The routes of the agent's API, by the `operationId` of agent/openapi.yaml. */
+import type { IncomingMessage, ServerResponse } from 'node:http';
+import type { Operations } from './api.gen.ts';
+import { UserError } from './errors.ts';
+
+export type OperationId = keyof Operations;
+
+/** A line of the audit log. */
+export interface AuditChange {
+  /** Such as "policy.import". */
+  event: string;
+  [detail: string]: unknown;
+}
+
+/** A request. Its parameters are as openapi.yaml describes them. */
+export interface Call<Id extends OperationId = OperationId> {
+  /** The variable part of the path. */
+  id: Operations[Id]['id'];
+  query: Operations[Id]['query'];
+  /** Returns the body. Throws UserError REQUEST_INVALID unless it is as described. */
+  body(): Operations[Id]['body'];
+  /** Returns the body without that check. */
+  json(): { text: string; value: unknown };
+  /** Writes a line to the audit log, with the user who has called. */
+  audit(change: AuditChange): void;
+  request: IncomingMessage;
+  /** Only the route of a stream writes to it. */
+  response: ServerResponse;
+}
+
+/**
+ * A route returns the body of the response. Its errors reach the client as one line: UserError with status 400, or 404 if
+ * the code ends in _NOT_FOUND; HostError and retryable errors with 503; all others with 500, and they are logged.
+ */
+export type Routes = {
+  [Id in OperationId]?: (call: Call<Id>) => Operations[Id]['result'] | Promise<Operations[Id]['result']>;
+};
+
+/** Returns an error about an invalid parameter or body. */
+export function badRequest(message: string, hint?: string): UserError {
+  return new UserError('REQUEST_INVALID', message, hint === undefined ? {} : { hint });
+}
+
+/** Shortens a client's text for a message. */
+export function clip(text: string): string {
+  return text.length > 60 ? `${text.slice(0, 57)}...` : text;
+}
+
+/** Sends the head of a response that has one JSON value in each line. */
+export function beginStream(response: ServerResponse): void {
+  response.setHeader('content-type', 'application/x-ndjson');
+  response.flushHeaders();
+}

@@ -1,0 +1,86 @@
+/** The audit log: one JSON line for each change, with its time and who has made it. */
+import {
+  closeSync,
+  existsSync,
+  fdatasyncSync,
+  fstatSync,
+  openSync,
+  readSync,
+  renameSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs';
+import { join } from 'node:path';
+import { type api, APPEND, type AuditChange, describeError, type Log, rotationOf } from '../core/index.ts';
+import type { Caller } from './caller.ts';
+
+/** Name of the file in the state folder. Rotated files start with it too. */
+export const AUDIT_FILE = 'audit.log';
+const FILE_BYTES = 4_000_000;
+
+/** api: a request to this host. cluster: another host, whose log has the user. agent: a result of another change. */
+export type AuditSource = { origin: 'api'; user: Caller | undefined } | { origin: 'cluster' | 'agent' };
+
+export interface AuditLogOptions {
+  folder: string;
+  /** Name of this host. */
+  node: string;
+  log: Log;
+  fileBytes?: number;
+}
+
+export class AuditLog {
+  readonly #options: AuditLogOptions;
+  readonly #path: string;
+  #missed = 0;
+  #problem: string | undefined;
+
+  constructor(options: AuditLogOptions) {
+    this.#options = options;
+    this.#path = join(options.folder, AUDIT_FILE);
+  }
+
+  /**
+   * The line is on disk when it returns, because the agent restarts right after some changes. Never throws: the change
+   * is made. A line that cannot be written goes to the agent's log.
+   */
+  write(source: AuditSource, { event, ...details }: AuditChange): void {
+    const { node, log } = this.#options;
+    const line = JSON.stringify({ time: new Date().toISOString(), node, event, ...source, ...details });
+    try {
+      this.#rotateIfFull();
+      this.#append(`${line}\n`);
+      this.#problem = undefined;
+    } catch (error) {
+      this.#missed++;
+      this.#problem = describeError(error);
+      log.error('cannot write the audit log', { reason: this.#problem, line });
+    }
+  }
+
+  status(): api.Component {
+    const missed = `${this.#missed} changes are only in the agent's log`;
+    if (this.#problem !== undefined)
+      return { state: 'warning', message: `cannot write ${this.#path}, ${missed}: ${this.#problem}` };
+    return { state: 'ok', message: `audit log in ${this.#path}${this.#missed === 0 ? '' : `, ${missed}`}` };
+  }
+
+  #rotateIfFull(): void {
+    const size = statSync(this.#path, { throwIfNoEntry: false })?.size ?? 0;
+    if (size < (this.#options.fileBytes ?? FILE_BYTES)) return;
+    for (const [from, to] of rotationOf(this.#path)) if (existsSync(from)) renameSync(from, to);
+  }
+
+  #append(line: string): void {
+    const fd = openSync(this.#path, APPEND, 0o600);
+    try {
+      const { size } = fstatSync(fd);
+      const last = Buffer.from('\n');
+      if (size > 0) readSync(fd, last, 0, 1, size - 1);
+      writeFileSync(fd, last.toString() === '\n' ? line : `\n${line}`); // a crash may have cut the last line
+      fdatasyncSync(fd);
+    } finally {
+      closeSync(fd);
+    }
+  }
+}

@@ -1,0 +1,52 @@
+/** Collects the status that the subsystems report. */
+import { describeError } from '../core/index.ts';
+import type { api, Checks, Supervisor } from '../core/index.ts';
+
+/** Order of the lines of `weir status`. Other components follow. */
+const ORDER = `
+  node kvstore health docker datapath maps uplink firewall host-firewall services floating ipam endpoints policy requests monitor
+  ca secrets presets history upstream-proxy metrics audit-log flow-file encryption mesh`
+  .trim()
+  .split(/\s+/);
+const RANK = { ok: 0, warning: 1, failure: 2 } as const;
+/** So many failed runs in a row are no accident, such as a device that disappears during a repair. */
+const LASTING = 3;
+
+export async function statusOf(checks: Checks, supervisor: Supervisor): Promise<api.Status> {
+  const all: Checks = { ...checks, tasks: () => tasks(supervisor) };
+  const results = [...new Set([...ORDER, ...Object.keys(all)])].flatMap((name) => {
+    const check = all[name];
+    return check === undefined
+      ? []
+      : checked(check).then((component) => (component ? [[name, component] as const] : []));
+  });
+  const components = Object.fromEntries((await Promise.all(results)).flat());
+  const worst = Object.values(components).reduce<api.Health>(
+    (state, item) => (RANK[item.state] > RANK[state] ? item.state : state),
+    'ok',
+  );
+  return { state: worst, components };
+}
+
+/** A check that throws an error has failed itself. The others are still shown. */
+async function checked(check: Checks[string]): Promise<api.Component | undefined> {
+  try {
+    return await check();
+  } catch (error) {
+    return { state: 'failure', message: `cannot be checked: ${describeError(error)}` };
+  }
+}
+
+/** Reports failing background tasks and unhandled promise rejections. */
+function tasks(supervisor: Supervisor): api.Component {
+  const { failing, rejections } = supervisor;
+  const details = { failing: failing.length, unhandledRejections: rejections };
+  if (failing.length > 0) {
+    const reasons = failing.map(({ name, reason }) => `cannot ${name}, trying again: ${reason}`);
+    const isBroken = failing.some(({ isVital, failures }) => isVital === true && failures >= LASTING);
+    return { state: isBroken ? 'failure' : 'warning', message: reasons.join('; '), details };
+  }
+  if (rejections === 0) return { state: 'ok', message: 'all background tasks work', details };
+  const message = `${rejections} unhandled rejections: a bug, please report the log`;
+  return { state: 'warning', message, details };
+}

@@ -1,0 +1,83 @@
+/** The subsystems that keep files in the state folder for all others: the store, and the audit log. */
+import { chmodSync, mkdirSync } from 'node:fs';
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { HostError, monotonicClock } from '../core/index.ts';
+import { lockFolder } from '../kernel/index.ts';
+import { openEmbeddedStore } from '../kvstore/index.ts';
+import { AUDIT_FILE, AuditLog } from './audit-log.ts';
+import { defineSubsystem, type Feature } from './subsystem.ts';
+
+/** Name of the store's file in the state folder. Its journal is in the same folder. */
+export const STORE_FILE = 'store.json';
+
+/**
+ * The store in the state folder. Only one agent at a time can use it. Throws HostError STORE_LOCKED if another agent uses
+ * the state folder.
+ */
+export const storeSubsystem = defineSubsystem({
+  name: 'store',
+  needs: [],
+  open: async ({ config, log }) => {
+    mkdirSync(config.stateDir, { recursive: true });
+    chmodSync(config.stateDir, 0o700);
+    const lock = await afterPredecessor(() => lockState(config.stateDir));
+    try {
+      const file = join(config.stateDir, STORE_FILE);
+      const store = await openEmbeddedStore({ file, log: log.child('kvstore') });
+      const close = async (): Promise<void> => {
+        await store.close();
+        lock[Symbol.dispose]();
+      };
+      return { store, close };
+    } catch (error) {
+      lock[Symbol.dispose]();
+      throw error;
+    }
+  },
+});
+
+/** Locks the folder in the kernel: this needs no disk space, and the lock is released when the process ends. */
+function lockState(folder: string): Disposable {
+  const lock = lockFolder(folder);
+  if (lock !== undefined) return lock;
+  throw new HostError('STORE_LOCKED', `another weir agent uses the state in ${folder}`, {
+    hint: 'stop it first, or start this one with another --state-dir',
+  });
+}
+
+const TIMEOUT_MS = 3_000;
+const RETRY_MS = 50;
+const IN_USE = new Set(['STORE_LOCKED', 'SOCKET_IN_USE', 'DATAPATH_IN_USE']);
+
+/** Waits for the previous agent, which may still be stopping: calls `open` again for up to three seconds while another agent uses the resource. */
+export async function afterPredecessor<T>(open: () => T | Promise<T>): Promise<T> {
+  const deadline = monotonicClock.now() + TIMEOUT_MS;
+  for (;;) {
+    try {
+      return await open();
+    } catch (error) {
+      const isInUse = error instanceof HostError && IN_USE.has(error.code);
+      if (!isInUse || monotonicClock.now() > deadline) throw error;
+      await sleep(RETRY_MS);
+    }
+  }
+}
+
+export const auditLogSubsystem = defineSubsystem({
+  name: 'audit log',
+  needs: [storeSubsystem],
+  open: ({ config, log }) => {
+    const auditLog = new AuditLog({
+      folder: config.stateDir,
+      node: config.nodeName,
+      log: log.child('records'),
+    });
+    return { auditLog, status: { 'audit-log': () => auditLog.status() } };
+  },
+});
+
+export const baseFeature: Feature = {
+  subsystems: [storeSubsystem, auditLogSubsystem],
+  stateFiles: [`${STORE_FILE}*`, `${AUDIT_FILE}*`],
+};

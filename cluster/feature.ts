@@ -1,0 +1,71 @@
+/** What every subsystem may know of the cluster: its store, its mesh, and how to ask its other hosts. */
+import { createLog, type Subsystem, type Task } from '../base/core/index.ts';
+import { defineSubsystem, type Feature, storeSubsystem } from '../base/feature/index.ts';
+import { ManagedCluster } from './managed/managed-cluster.ts';
+import { MeshSettings } from './mesh-settings.ts';
+import { openCluster } from './open-cluster.ts';
+import { Questions } from './questions.ts';
+import { type ClusterConfig, clusterSettings } from './settings.ts';
+import { storeRoutes } from './store-routes.ts';
+
+/** The shared store of the cluster. `cluster` is undefined on a single host. */
+export const clusterSubsystem = defineSubsystem({
+  name: 'store of the cluster',
+  needs: [storeSubsystem, clusterSettings],
+  open: (inputs) => openCluster(inputs, inputs.store),
+});
+
+/** Whether this cluster is in a mesh, and with which others. `meshSettings` is undefined on a single host. */
+export const meshSettingsSubsystem = defineSubsystem({
+  name: 'settings of the mesh',
+  needs: [storeSubsystem, clusterSubsystem],
+  open: async (inputs): Promise<Subsystem & { meshSettings: MeshSettings | undefined }> => {
+    const { supervisor, store, cluster } = inputs;
+    if (cluster === undefined) return { meshSettings: undefined };
+    const meshSettings = new MeshSettings({ shared: cluster.store, local: store });
+    await meshSettings.load();
+    let copying: Task | undefined;
+    meshSettings.onChange.add(() => copying?.wake());
+    const serve = (): void => {
+      copying = supervisor.start({
+        name: 'store the settings of the mesh',
+        run: () => meshSettings.keepCopy(),
+      });
+      meshSettings.open();
+    };
+    const close = async (): Promise<void> => {
+      meshSettings.close();
+      await copying?.stop();
+    };
+    return { meshSettings, serve, close };
+  },
+});
+
+/** Questions to other hosts. On a single host there is nobody to ask. */
+export const questionsSubsystem = defineSubsystem({
+  name: 'questions to other hosts',
+  needs: [storeSubsystem, clusterSubsystem],
+  open: ({ store, cluster }) => ({ questions: new Questions(), routes: storeRoutes(store, cluster?.store) }),
+});
+
+/** Ends etcd on this host, and removes its data and certificates. Other hosts still list this one. */
+async function leaveCluster({
+  stateDir,
+  nodeName: node,
+  logLevel,
+  logFormat,
+}: ClusterConfig): Promise<string[]> {
+  const log = createLog({ level: logLevel, format: logFormat });
+  const managed = new ManagedCluster({ stateDir, node, log });
+  const { membership } = managed;
+  if (membership === undefined) return [];
+  await managed.leave();
+  return [
+    `${managed.folder.path} removed: run \`weir cluster evict ${membership.node}\` on another host of cluster ${membership.cluster}`,
+  ];
+}
+
+export const clusterFeature: Feature<ClusterConfig> = {
+  subsystems: [clusterSubsystem, meshSettingsSubsystem, questionsSubsystem],
+  cleanUp: leaveCluster,
+};

@@ -1,0 +1,37 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { silentLog } from '../base/core/index.ts';
+import { sketchOf } from '../base/core/sketch.test-support.ts';
+import type { Entry } from '../base/kvstore/index.ts';
+import { memoryStore } from '../base/kvstore/memory-store.test-support.ts';
+import { openClaims } from './open-cluster.ts';
+import type { ClusterConfig } from './settings.ts';
+
+function open(nodeName: string, disk: Map<string, Entry>): ReturnType<typeof openClaims> {
+  const config = sketchOf<ClusterConfig>({ nodeName });
+  return openClaims({ config, log: silentLog }, { local: memoryStore(disk), shared: memoryStore() });
+}
+
+test('a copy of a host that has left a cluster joins with a new id, and the host itself with its former one', async () => {
+  const disk = new Map<string, Entry>();
+  const { id } = await open('template', disk);
+  assert.notEqual((await open('copy', new Map(disk))).id, id);
+  assert.equal((await open('template', disk)).id, id);
+});
+
+test('a host that has claims keeps its id when its name changes', async () => {
+  const disk = new Map<string, Entry>();
+  const { id, blocks } = await open('before', disk);
+  await blocks.extend();
+  assert.equal((await open('after', disk)).id, id);
+});
+
+test('a host that has joined with an earlier version keeps its id when it leaves and joins again', async () => {
+  const disk = new Map<string, Entry>();
+  const { id, blocks, claims } = await open('node', disk);
+  await blocks.extend();
+  disk.delete('node/name');
+  await open('node', disk);
+  await claims.releaseAll();
+  assert.equal((await open('node', disk)).id, id);
+});

@@ -1,0 +1,42 @@
+/** Docker as a container runtime, and the commands on networks, which Docker may own. */
+import { rmSync } from 'node:fs';
+import { defineSubsystem, type Feature } from '../base/feature/index.ts';
+import {
+  datapathSubsystem,
+  endpointsSubsystem,
+  extensionsSubsystem,
+  networksSubsystem,
+} from '../network/feature.ts';
+import { NetworkCommands } from './network-routes.ts';
+import type { DockerConfig } from './settings.ts';
+import { ownNetworksSubsystem } from './subsystems/client.ts';
+import { dockerEventsSubsystem } from './subsystems/events.ts';
+import { CALLS_FOLDER, removeDockerSocket } from './subsystems/sockets.ts';
+
+export { ownNetworksSubsystem, dockerSubsystem } from './subsystems/client.ts';
+export { dockerPluginSubsystem } from './subsystems/sockets.ts';
+
+export const networkCommandsSubsystem = defineSubsystem({
+  name: 'commands on networks',
+  needs: [
+    extensionsSubsystem,
+    networksSubsystem,
+    datapathSubsystem,
+    endpointsSubsystem,
+    ownNetworksSubsystem,
+  ],
+  open: (inputs) => {
+    const networkCommands = new NetworkCommands(inputs);
+    return { networkCommands, routes: networkCommands.routes() };
+  },
+});
+
+export const dockerFeature: Feature<DockerConfig> = {
+  subsystems: [networkCommandsSubsystem, dockerEventsSubsystem],
+  cleanUp: async (config) => {
+    rmSync(config.pluginSocket, { recursive: true, force: true });
+    await removeDockerSocket(config);
+    return [`${config.pluginSocket} removed`];
+  },
+  runFiles: [CALLS_FOLDER],
+};

@@ -1,0 +1,140 @@
+/** Creates and deletes the networks of all runtimes. */
+import {
+  type api,
+  describeError,
+  HostError,
+  KeyedLock,
+  type Routes,
+  UserError,
+  WeirError,
+} from '../base/core/index.ts';
+import { isContained } from '../base/kernel/index.ts';
+import type { Datapath } from '../network/datapath/index.ts';
+import {
+  asksForSpan,
+  type ConfiguredContainers,
+  type Endpoints,
+  isOfDocker,
+  type Network,
+  type Networks,
+  type NetworkSpecs,
+  type OwnNetworks,
+  requestedSpec,
+} from '../network/endpoint/index.ts';
+import { type Extensions, networkView } from '../network/index.ts';
+
+interface Sources {
+  networks: Networks;
+  endpoints: Endpoints;
+  datapath: Datapath;
+  extensions: Extensions;
+  ownNetworks: OwnNetworks;
+  networkSpecs: NetworkSpecs;
+  networkUsers: ConfiguredContainers;
+}
+
+/** Changes run one after the other, and resolve when they are stored. */
+export class NetworkCommands {
+  readonly #parts: Sources;
+  readonly #changes = new KeyedLock();
+
+  constructor(parts: Sources) {
+    this.#parts = parts;
+  }
+
+  /** Runs `work` between changes, when all networks have their names. */
+  alone<T>(work: () => Promise<T>): Promise<T> {
+    return this.#changes.run('', () => learnNames(this.#parts).then(work));
+  }
+
+  create(spec: api.NetworkSpec): Promise<api.Network> {
+    return this.alone(() => create(this.#parts, spec));
+  }
+
+  routes(): Routes {
+    return {
+      createNetwork: async (call) => {
+        const spec = call.body();
+        const created = await this.create(spec);
+        const { name: network, subnets, internal } = created;
+        call.audit({ event: 'network.create', network, subnets, internal, options: spec.options });
+        return created;
+      },
+      deleteNetwork: async ({ id, audit }) => {
+        const former = await this.alone(() => remove(this.#parts, id));
+        audit({ event: 'network.delete', network: former.name, subnets: former.subnets });
+        return former;
+      },
+    };
+  }
+}
+
+/** Docker does not send the name of a new network. One that it does not return now stays without a name. */
+async function learnNames({ networks, networkSpecs, endpoints }: Sources): Promise<void> {
+  for (const { id } of networks.list().filter(({ name }) => name === undefined)) {
+    const spec = await networkSpecs.read(id).catch(() => undefined);
+    if (spec !== undefined) await endpoints.setNetworkName(id, spec.Name);
+  }
+}
+
+/** Docker gets a network that spans the cluster, as it gets those of other hosts. */
+async function create(parts: Sources, request: api.NetworkSpec): Promise<api.Network> {
+  const { ownNetworks, networkSpecs, networks, endpoints } = parts;
+  const spec = requestedSpec(request, driverName());
+  if (!asksForSpan(spec.Options)) return networkView(parts, await ownNetworks.create(spec));
+  await ownNetworks.check(spec);
+  const id = await explained(`create network ${spec.Name}`, networkSpecs.create(spec));
+  await endpoints.setNetworkName(id, spec.Name);
+  return networkView(parts, networks.get(id));
+}
+
+async function remove(parts: Sources, text: string): Promise<api.Network> {
+  const { ownNetworks, networkSpecs } = parts;
+  const network = find(parts, text);
+  const view = networkView(parts, network);
+  ownNetworks.requireUnused(network.id);
+  if (isOfDocker(network)) requireNoStopped(parts, view);
+  if (network.isSpanned === true) for (const check of parts.extensions.networkChecks) await check(view.name);
+  await explained(`delete network ${text}`, networkSpecs.remove(network.id));
+  return view;
+}
+
+/** Accepts an ID as `weir network list` shows it, but no shorter one: that may be a mistyped name. */
+function find({ ownNetworks, networks }: Sources, text: string): Network {
+  const found =
+    ownNetworks.named(text) ?? networks.list().find(({ id }) => text.length >= 12 && id.startsWith(text));
+  if (found !== undefined) return found;
+  throw new UserError('NETWORK_NOT_FOUND', `weir has no network ${JSON.stringify(text)}`, {
+    hint: 'weir network list shows all',
+  });
+}
+
+/** Docker would remove the network, and its stopped containers could not start again. */
+function requireNoStopped({ networkUsers }: Sources, { id, name }: api.Network): void {
+  const used = networkUsers.networks();
+  if (used?.has(id) === true || used?.has(name) === true)
+    throw new UserError('NETWORK_IN_USE', `network ${name} has stopped containers of Docker`, {
+      hint: `remove them first: docker ps -a --filter network=${name}`,
+    });
+}
+
+/** Turns the errors of Docker's client into those of the API. */
+async function explained<T>(action: string, call: Promise<T>): Promise<T> {
+  try {
+    return await call;
+  } catch (error) {
+    if (error instanceof WeirError || !(error instanceof Error)) throw error;
+    const reason = describeError(error).trim();
+    if ('statusCode' in error)
+      throw new UserError('DOCKER_REFUSED', `${action} in Docker: ${reason.replace(/^\(HTTP.*? - /, '')}`);
+    if (!('syscall' in error && error.syscall === 'connect')) throw error;
+    throw new HostError('DOCKER_UNREACHABLE', `${action} in Docker: ${reason}`, {
+      hint: 'start Docker first',
+    });
+  }
+}
+
+/** Returns the name of weir's drivers in Docker. */
+export function driverName(): string {
+  return isContained() ? 'weir:latest' : 'weir';
+}

@@ -1,0 +1,171 @@
+/** What the agent knows of Docker: its API and files, and its containers' labels, addresses and networks. */
+import { existsSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { type Checks, describeError, Listeners } from '../../base/core/index.ts';
+import { defineSubsystem, storeSubsystem } from '../../base/feature/index.ts';
+import { clusterSubsystem } from '../../cluster/feature.ts';
+import type { AddressClaims } from '../../ipam/index.ts';
+import {
+  type ConfiguredContainers,
+  isOfDocker,
+  type Networks,
+  OwnNetworks,
+  RuntimeNetworks,
+} from '../../network/endpoint/index.ts';
+import {
+  endpointsSubsystem,
+  extensionsSubsystem,
+  networksSubsystem,
+  presetsSubsystem,
+  runtimeSubsystem,
+} from '../../network/feature.ts';
+import type { NetworkConfig } from '../../network/settings.ts';
+import { DockerClient } from '../client/docker-client.ts';
+import { withinMs } from '../client/time-limit.ts';
+import { AddressClaimants } from '../files/address-claimants.ts';
+import { DockerFiles } from '../files/docker-files.ts';
+import { containerdFolder, dockerFolder } from '../files/find-folders.ts';
+import { DockerImageFiles } from '../files/image-files.ts';
+import { OwnLabels } from '../labels/own-labels.ts';
+import { DockerRuntime } from '../runtime.ts';
+import { DOCKER_SOCKET, dockerSettings } from '../settings.ts';
+import { dockerStatus } from '../status.ts';
+
+/** Docker's API and Docker's files. */
+export const dockerSubsystem = defineSubsystem({
+  name: "Docker's API and files",
+  needs: [storeSubsystem, dockerSettings, extensionsSubsystem, networksSubsystem],
+  precedes: [runtimeSubsystem],
+  open: ({ config, log, store, extensions, networks }) => {
+    const images = new DockerImageFiles({ folder: dockerFolder, containerdFolder });
+    const labels = new OwnLabels({
+      records: store,
+      files: images,
+      mode: config.imageLabels,
+      log: log.child('driver'),
+    });
+    const docker = new DockerClient({ socketPath: config.dockerSocket, labels });
+    const files = new DockerFiles({ folder: dockerFolder, labels });
+    const { dockerSocket } = config;
+    const namespaces = join(dirname(dockerSocket), 'docker/netns');
+    extensions.defaultRuntimes.push(new DockerRuntime({ docker, files, namespaces }));
+    extensions.policyWarnings.push(() => [unprotected({ files, networks, config })]);
+    /** Called while a container starts, before Docker gets its endpoint. */
+    const onStarting = new Listeners();
+    // a socket that the user has named must answer, and so must the owner of a network
+    const hasDocker = (): boolean =>
+      dockerSocket !== DOCKER_SOCKET || networks.list().some(isOfDocker) || existsSync(dockerSocket);
+    const status: Checks = {
+      docker: () =>
+        hasDocker()
+          ? dockerStatus(docker, dockerSocket)
+          : { state: 'ok', message: `not in use: ${dockerSocket} does not exist` },
+    };
+    return { docker, files, hasDocker, onStarting, status };
+  },
+});
+
+/** Restores which labels of Docker's containers are their own, and which are those of their images. */
+export const dockerLabelsSubsystem = defineSubsystem({
+  name: "labels of Docker's containers",
+  needs: [dockerSubsystem, endpointsSubsystem],
+  open: ({ docker, endpoints }) => ({ restore: () => docker.labels.load(endpoints.containers()) }),
+});
+
+const VERSION_MS = 5_000;
+const NO_CLAIMS: AddressClaims = { existing: new Set(), configured: new Set() };
+
+/** Tells IPAM for which container Docker requests an address. */
+export const dockerAddressesSubsystem = defineSubsystem({
+  name: "addresses of Docker's containers",
+  needs: [networksSubsystem, dockerSubsystem, endpointsSubsystem],
+  open: ({ networks, addressEvents, docker, hasDocker, endpoints }) => {
+    const claimants = new AddressClaimants({
+      docker,
+      folder: dockerFolder,
+      networks,
+      endpoints: { list: () => endpoints.list().filter(isOfDocker) },
+    });
+    addressEvents.onRequest.add(async (subnet, containerName) =>
+      hasDocker() ? claimants.find(subnet, containerName) : NO_CLAIMS,
+    );
+    addressEvents.onSizedSubnet.add(() => withinMs(VERSION_MS, (signal) => docker.majorVersion(signal)));
+    return { claimants };
+  },
+});
+
+/** Networks without Docker, and what the cluster needs to know about the networks of all runtimes. */
+export const ownNetworksSubsystem = defineSubsystem({
+  name: 'own networks',
+  needs: [
+    clusterSubsystem,
+    networksSubsystem,
+    presetsSubsystem,
+    dockerSubsystem,
+    dockerAddressesSubsystem,
+    endpointsSubsystem,
+  ],
+  open: ({
+    log,
+    cluster,
+    networks,
+    expectedNetworks,
+    ipam,
+    addressEvents,
+    presets,
+    docker,
+    hasDocker,
+    claimants,
+    endpoints,
+  }) => {
+    const own = new OwnNetworks({
+      networks,
+      endpoints,
+      ipam,
+      isClustered: cluster !== undefined,
+      presets: () => presets.refresh().then(() => presets.current),
+      log: log.child('driver'),
+    });
+    addressEvents.onRelease.add((subnet) => own.keeps(subnet));
+    const isDockerRunning = (): boolean => docker.isWatching;
+    const networkSpecs = new RuntimeNetworks({
+      networks,
+      own,
+      docker: docker.networkSpecs,
+      expected: expectedNetworks,
+      hasDocker,
+      isDockerRunning,
+    });
+    const networkUsers: ConfiguredContainers = {
+      onRemoved: claimants.onRemoved,
+      networks: () => {
+        const ofDocker = hasDocker() ? claimants.networks() : [];
+        const others = endpoints.list().filter((endpoint) => !isOfDocker(endpoint));
+        return ofDocker && new Set([...ofDocker, ...others.map(({ networkId }) => networkId)]);
+      },
+    };
+    const status: Checks = {
+      networks: () => {
+        const message = networks.nameConflicts().map(describeError).join('; ');
+        return message === '' ? undefined : { state: 'warning', message };
+      },
+    };
+    return { ownNetworks: own, networkSpecs, networkUsers, status };
+  },
+});
+
+/** Warns about rules in labels of containers that can bypass them through another network. */
+export function unprotected({
+  files,
+  networks,
+  config,
+}: {
+  files: DockerFiles;
+  networks: Networks;
+  config: NetworkConfig;
+}): string | undefined {
+  if (config.policyLabels === 'off') return undefined;
+  const names = files.unprotected((id) => networks.find(id) !== undefined);
+  if (names.length === 0) return undefined;
+  return `rules in labels do not apply on networks of other drivers: disconnect ${names.join(', ')} from them`;
+}

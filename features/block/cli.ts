@@ -1,0 +1,181 @@
+/** weir block: source addresses whose packets this host drops. */
+import { createReadStream } from 'node:fs';
+import type { Command } from 'commander';
+import {
+  type ApiRequest,
+  CommandError,
+  type Context,
+  durationText,
+  FAILED,
+  forSeconds,
+  type Io,
+  type OutputOptions,
+  printable,
+  show,
+  table,
+  usage,
+  withOutput,
+} from '../../base/command/index.ts';
+import type { api } from '../../base/core/index.ts';
+import { readError } from '../../network/cli.ts';
+
+const MIB = 1024 * 1024;
+/** @limit block lists | size of an imported file | The import is refused. */
+const MAX_BYTES = 64 * MIB;
+/** @limit block lists | lines of an imported file | The import is refused. */
+const MAX_LINES = 600_000;
+const LINE_FEED = 0x0a;
+const FORCE = 'also block the client of an open SSH connection';
+
+interface Options extends OutputOptions {
+  list: string;
+  for?: number;
+  force?: true;
+  all?: true;
+  allowEmpty?: true;
+}
+
+function requireList(list: string): string {
+  if (/^\.*$/.test(list)) throw usage('--list: the name is missing', 'write --list spamhaus');
+  return list;
+}
+
+function queryOf(options: Options): NonNullable<ApiRequest<'importBlockList'>['query']> {
+  return { seconds: options.for, force: options.force, allowEmpty: options.allowEmpty };
+}
+
+function changeText({ list, entries, added, removed }: api.BlockChange): string {
+  return `List ${list}: ${entries} ${entries === 1 ? 'entry' : 'entries'} (${added} added, ${removed} removed)\n`;
+}
+
+function listsText(lists: api.BlockList[]): string {
+  const rows = lists.map(({ name, addresses, prefixes }) => [name, addresses, prefixes]);
+  return table(['LIST', 'ADDRESSES', 'PREFIXES'], rows);
+}
+
+function entriesText(entries: api.BlockEntry[]): string {
+  const left = (time: string): string =>
+    `in ${durationText(Math.max(0, Math.round((Date.parse(time) - Date.now()) / 1_000)))}`;
+  const rows = entries.map(({ list, entry, expiresAt }) => [
+    entry,
+    list,
+    expiresAt === undefined ? 'never' : left(expiresAt),
+  ]);
+  return table(['ENTRY', 'LIST', 'EXPIRES'], rows);
+}
+
+function checkText({ address, blocked, entries, exemption }: api.BlockCheck): string {
+  if (entries.length === 0) return `${address} is on no block list\n`;
+  return `${address} is ${blocked ? 'blocked' : `not blocked: ${printable(exemption ?? '')}`}\n${entriesText(entries)}`;
+}
+
+function lineEndsIn(bytes: Buffer): number {
+  let count = 0;
+  for (let at = bytes.indexOf(LINE_FEED); at >= 0; at = bytes.indexOf(LINE_FEED, at + 1)) count++;
+  return count;
+}
+
+/** Reads all of the input first, so that a slow download does not keep the agent waiting. */
+async function readInput(path: string, io: Io): Promise<Buffer> {
+  const chunks: Buffer[] = [];
+  let [size, lines] = [0, 0];
+  try {
+    const input: AsyncIterable<Buffer> =
+      path === '-' ? io.openStdin() : createReadStream(path, { highWaterMark: MIB });
+    for await (const chunk of input) {
+      chunks.push(chunk);
+      size += chunk.length;
+      lines += lineEndsIn(chunk);
+      if (size > MAX_BYTES || lines > MAX_LINES) break;
+    }
+  } catch (error) {
+    throw readError(path, error);
+  }
+  if (size <= MAX_BYTES && lines <= MAX_LINES) return Buffer.concat(chunks);
+  const limit = lines > MAX_LINES ? `${MAX_LINES} lines` : `${MAX_BYTES / MIB} MiB`;
+  throw new CommandError(`${nameOf(path)} is larger than the limit of ${limit}`, {
+    hint: 'use a smaller list',
+  });
+}
+
+function nameOf(path: string): string {
+  return path === '-' ? 'stdin' : path;
+}
+
+async function change<Id extends 'importBlockList' | 'editBlockList' | 'deleteBlockList'>(
+  context: Context,
+  command: Command,
+  operation: Id,
+  call: ApiRequest<Id> = {},
+): Promise<void> {
+  const options = command.opts<Options>();
+  const outcomeHint = 'weir block list shows whether the list has changed';
+  const result: api.BlockChange = await context
+    .client(command)
+    .call(operation, { ...call, id: requireList(options.list), outcomeHint });
+  for (const warning of result.warnings) context.io.err(`Warning: ${printable(warning)}\n`);
+  await show(context.io, options, result, changeText);
+}
+
+function addChanges(group: Command, context: Context): void {
+  withOutput(group.command('add'))
+    .description('drop all packets from these sources, also those of open connections')
+    .argument('<entries...>', 'addresses, CIDRs, or ranges as FIRST-LAST')
+    .option('--list <name>', 'the list', 'manual')
+    .option('--for <time>', 'unblock them after this time, such as 4h', forSeconds(3_650))
+    .option('--force', FORCE)
+    .action((add: string[], options: Options, command: Command) =>
+      change(context, command, 'editBlockList', { query: queryOf(options), body: { add } }),
+    );
+  withOutput(group.command('delete'))
+    .description('delete entries from a list')
+    .argument('[entries...]', 'as they were added')
+    .option('--list <name>', 'the list', 'manual')
+    .option('--all', 'delete the whole list')
+    .action((entries: string[], { all }: Options, command: Command) => {
+      if ((all === true) === entries.length > 0) throw usage('give either entries or --all');
+      if (all) return change(context, command, 'deleteBlockList');
+      return change(context, command, 'editBlockList', { body: { delete: entries } });
+    });
+  withOutput(group.command('import'))
+    .description('replace a list by the entries of a file')
+    .argument('<file>', 'one entry in a line; - is standard input')
+    .requiredOption('--list <name>', 'the list')
+    .option('--for <time>', 'unblock them after this time, such as 2d', forSeconds(3_650))
+    .option('--allow-empty', 'accept a file without entries')
+    .option('--force', FORCE)
+    .action(async (path: string, options: Options, command: Command) => {
+      const query = { ...queryOf(options), name: nameOf(path) };
+      await change(context, command, 'importBlockList', { query, body: await readInput(path, context.io) });
+    });
+}
+
+export function addBlock(program: Command, context: Context): void {
+  const group = program
+    .command('block')
+    .description('block source addresses for this host and all its containers');
+  addChanges(group, context);
+  withOutput(group.command('list'))
+    .description('show the lists with their sizes, or the entries of one')
+    .option('--list <name>', 'show the entries of this list')
+    .action(async (options: Partial<Options>, command: Command) => {
+      const client = context.client(command);
+      if (options.list === undefined)
+        await show(context.io, options, await client.call('listBlockLists'), listsText);
+      else
+        await show(
+          context.io,
+          options,
+          await client.call('getBlockList', { id: requireList(options.list) }),
+          entriesText,
+        );
+    });
+  withOutput(group.command('check'))
+    .description('show the entries that contain an address; exit with 1 if it is not blocked')
+    .argument('<address>', 'IPv4 or IPv6 address')
+    .action(async (address: string, options: OutputOptions, command: Command) => {
+      const result = await context.client(command).call('checkBlock', { query: { address } });
+      await show(context.io, options, result, checkText);
+      if (!result.blocked) context.exitCode = FAILED;
+    });
+}

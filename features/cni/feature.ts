@@ -1,0 +1,185 @@
+/** Other container runtimes than Docker: the plugin for CNI and netavark, and its files. */
+import { backgroundTasks, type Comparison, type Log, type Routes, type Task } from '../../base/core/index.ts';
+import { defineSubsystem, type Feature, type InputsOf, storeSubsystem } from '../../base/feature/index.ts';
+import { isContained, Netlink } from '../../base/kernel/index.ts';
+import { networkCommandsSubsystem, ownNetworksSubsystem } from '../../driver/feature.ts';
+import {
+  datapathSubsystem,
+  endpointsSubsystem,
+  extensionsSubsystem,
+  guestsSubsystem,
+  networksSubsystem,
+  readySubsystem,
+  runtimeSubsystem,
+  servicesSubsystem,
+} from '../../network/feature.ts';
+import { Attachments } from './attachments/attachments.ts';
+import { attachmentsStatus } from './attachments/status.ts';
+import { AttachmentTable } from './attachments/table.ts';
+import { compareOtherPorts, compareOtherRules } from './comparisons.ts';
+import { GuestSync } from './guest-sync.ts';
+import { InstalledFiles } from './install/installed-files.ts';
+import { Installer, requireAbsolutePaths } from './install/installer.ts';
+import { findWorkload } from './labels/sources.ts';
+import { NetavarkCalls } from './podman/netavark-calls.ts';
+import { PodmanNetworks } from './podman/networks.ts';
+import { QuadletUnits } from './podman/quadlet.ts';
+import { PodmanContainers } from './podman/running.ts';
+import { START_HOOK, StartHook } from './podman/start-hook.ts';
+import { CniCalls } from './protocol/cni-calls.ts';
+import { RELAY_FILES, RelaySocket } from './protocol/relay-socket.ts';
+import { RELAY_PROGRAM } from './relay-program.ts';
+import { Unreported } from './unreported.ts';
+
+/** The stored interfaces of these runtimes' containers. Kubernetes adds to `podSources`. */
+export const attachmentsSubsystem = defineSubsystem({
+  name: 'attachments',
+  needs: [storeSubsystem, extensionsSubsystem],
+  precedes: [runtimeSubsystem],
+  open: async ({ store, extensions }) => {
+    const attachmentTable = new AttachmentTable(store);
+    await attachmentTable.load();
+    extensions.otherRuntimes.push(attachmentTable);
+    const podSources: NonNullable<Parameters<typeof findWorkload>[2]>[] = [];
+    return { attachmentTable, podSources };
+  },
+});
+
+/** The files of `weir cni install`. The copies of the relay follow an upgrade when the agent starts. */
+export const cniFilesSubsystem = defineSubsystem({
+  name: 'files for CNI',
+  needs: [ownNetworksSubsystem, networkCommandsSubsystem],
+  open: ({ config, supervisor, ownNetworks, networkCommands }) => {
+    const cniInstaller = new Installer({
+      program: RELAY_PROGRAM,
+      stateDir: config.stateDir,
+      runDir: config.runDir,
+      isManagedPlugin: isContained(),
+      hasNetwork: (name) => ownNetworks.named(name) !== undefined,
+    });
+    const task = { name: 'update the installed CNI plugin', run: () => cniInstaller.refresh() };
+    const routes: Routes = {
+      installCni: async ({ body, audit }) => {
+        const request = body();
+        requireAbsolutePaths(request, ['binDir', 'netavarkDir', 'confDir']);
+        const result = await networkCommands.alone(() => cniInstaller.install(request));
+        const files = result.files.flatMap(({ path, change, from }) =>
+          change === 'written' || from !== undefined ? path : [],
+        );
+        if (files.length > 0) audit({ event: 'cni.install', files });
+        return result;
+      },
+    };
+    return { cniInstaller, routes, ...backgroundTasks(supervisor, [task]) };
+  },
+});
+
+/** The end of a container wakes the task earlier. */
+const COLLECT_MS = 10_000;
+
+const NEEDS = [
+  networksSubsystem,
+  datapathSubsystem,
+  servicesSubsystem,
+  runtimeSubsystem,
+  endpointsSubsystem,
+  guestsSubsystem,
+  ownNetworksSubsystem,
+  attachmentsSubsystem,
+  readySubsystem,
+] as const;
+
+/** Serves the plugin for CNI and netavark, and removes what their containers leave. */
+export const cniSubsystem = defineSubsystem({
+  name: 'CNI',
+  needs: NEEDS,
+  open: (inputs) => {
+    const { config, supervisor, datapath, attachmentTable, ownNetworks } = inputs;
+    const log = inputs.log.child('cni');
+    const netlink = Netlink.open();
+    const attachments = new Attachments({ ...inputs, netlink, log });
+    const unreported = new Unreported(inputs);
+    const guests = new GuestSync(inputs);
+    attachments.onAttached.add(() => guests.wake());
+    const podman = openPodman(inputs, { attachments, syncGuests: () => guests.sync(), log });
+    const calls = new CniCalls({
+      attachments,
+      workloadOf: (request) => findWorkload(request, config.imageLabels, inputs.podSources[0]),
+      log,
+    });
+    const socket = new RelaySocket({
+      runDir: config.runDir,
+      handle: (call, obstacle) => (call.args.length > 0 ? podman : calls).handle(call, obstacle),
+      log,
+    });
+    const useBackends = followBackends(inputs, attachments);
+    let task: Task | undefined;
+    const run = async (): Promise<number | undefined> => {
+      await socket.drain();
+      await attachments.collect();
+      await ownNetworks.collect();
+      await unreported.check();
+      return attachmentTable.all().length > 0 ? COLLECT_MS : undefined;
+    };
+    attachments.onRemoved.add(() => task?.wake());
+    datapath.onLinkChange.add(() => attachmentTable.all().length > 0 && task?.wake());
+    return {
+      status: {
+        cni: () => attachmentsStatus(inputs),
+        podman: () => unreported.status('podman'),
+        containerd: () => unreported.status('containerd'),
+      },
+      comparisons: [...podman.comparisons, compareOtherPorts(attachments, inputs)],
+      serve: async () => {
+        useBackends();
+        // before new containers ask for the ports and addresses of those that have ended; the task reports a failure
+        await run().catch(() => {});
+        guests.wake();
+        await socket.listen();
+        task = supervisor.start({ name: 'remove the endpoints of ended containers', run });
+      },
+      close: async () => {
+        await Promise.all([socket.close(), task?.stop(), guests.stop()]);
+        netlink.close();
+      },
+    };
+  },
+});
+
+/** Returns the handler of netavark's calls and of the OCI hook, and the comparisons of rules in labels. */
+function openPodman(
+  inputs: InputsOf<typeof NEEDS>,
+  own: { attachments: Attachments; syncGuests: () => Promise<void>; log: Log },
+): Pick<NetavarkCalls, 'handle'> & { comparisons: Comparison[] } {
+  const { imageLabels, policyLabels } = inputs.config;
+  const [podman, quadlet] = [new PodmanContainers(inputs.attachmentTable), new QuadletUnits()];
+  const netavark = new NetavarkCalls({ ...own, networks: new PodmanNetworks(inputs), quadlet, imageLabels });
+  const hook = new StartHook({ ...inputs, ...own, podman });
+  const hasRules = policyLabels !== 'off';
+  return {
+    handle: async (call, obstacle) => {
+      if (call.args[0] !== START_HOOK) return netavark.handle(call, obstacle);
+      return hasRules ? hook.handle(call) : { isFailure: false };
+    },
+    comparisons: hasRules ? compareOtherRules({ ...inputs, ...own, podman, quadlet }) : [],
+  };
+}
+
+/** These runtimes report no health, so a container takes connections while it has an interface. Returns the update of all. */
+function followBackends(
+  { services, attachmentTable }: InputsOf<typeof NEEDS>,
+  attachments: Attachments,
+): () => void {
+  const use = (ids: readonly string[]): void => {
+    for (const id of ids) if (attachmentTable.hasContainer(id)) services.setContainerState(id, 'healthy');
+  };
+  attachments.onAttached.add(({ owner }) => use([owner]));
+  services.onNewBackends.add(async (ids) => use(ids));
+  return () => use(services.containers());
+}
+
+export const cniFeature: Feature = {
+  subsystems: [cniFilesSubsystem, cniSubsystem],
+  cleanUp: async ({ stateDir }) => new InstalledFiles(stateDir).removeAll(),
+  runFiles: [`${RELAY_FILES.socket}*`, `${RELAY_FILES.spool}*`],
+};

@@ -1,0 +1,2 @@
+/** The commands for the host firewall. */
+export { addFirewall } from './cli/firewall.ts';

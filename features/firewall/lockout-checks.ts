@@ -1,0 +1,143 @@
+/** Refuses changes that would cut an open SSH connection. Each check throws UserError HOST_LOCKOUT. */
+import { isDeepStrictEqual } from 'node:util';
+import { type api, describeError, type Log, UserError } from '../../base/core/index.ts';
+import { lockoutError, type SshConnection, sshConnections } from '../../base/kernel/index.ts';
+import type { Store } from '../../base/kvstore/index.ts';
+import { HOSTS, type Questions } from '../../cluster/index.ts';
+import { type Datapath, type HostFacts, masqueradeRanges } from '../../network/datapath/index.ts';
+import { POLICY_KEY, readState } from '../../network/index.ts';
+import type { NetworkConfig } from '../../network/settings.ts';
+import { isHostRule, type Peer, type Rule } from '../../policy/index.ts';
+import type { HostFirewall } from './host-firewall.ts';
+import { cutConnections, type FirewallState } from './lockout.ts';
+
+export const LOCKOUT_QUESTION = 'ssh-lockout';
+const ANSWER_MS = 3_000;
+const HINT = 'allow this client, or add --force';
+
+interface Sources {
+  config: Pick<NetworkConfig, 'masqueradePorts'>;
+  log: Log;
+  datapath: Pick<Datapath, 'endpoints'>;
+  hostFirewall: HostFirewall;
+  questions: Questions;
+  labelsOf: (identity: number) => string[];
+}
+
+export class Lockout {
+  readonly #parts: Sources;
+
+  constructor(parts: Sources) {
+    this.#parts = parts;
+  }
+
+  /** Checks an import or a deletion, on all hosts that answer. */
+  async checkRules(before: readonly Rule[], after: readonly Rule[]): Promise<void> {
+    const rules = after.filter(isHostRule);
+    if (isDeepStrictEqual(before.filter(isHostRule), rules)) return;
+    refuse('the change', this.cutBy(rules));
+    const elsewhere = await Promise.all(this.#parts.questions.others.map((host) => this.#ask(host, rules)));
+    refuse('the change', elsewhere.flat());
+  }
+
+  /** Returns the connections to this host that these rules would cut. Other hosts ask for them. */
+  cutBy(rules: readonly Rule[]): SshConnection[] {
+    return this.#cut({ policy: this.#parts.hostFirewall.policyOf(rules) });
+  }
+
+  checkEnforce(): void {
+    const { hostFirewall } = this.#parts;
+    if (hostFirewall.mode === 'enforce') return;
+    const after = this.#present();
+    refuse('the mode enforce', this.#compare({ ...after, policy: hostFirewall.policyOf([]) }, after));
+  }
+
+  /** Checks the policy of the cluster with this store, whose hosts will be `remote-node`. Also throws FIREWALL_LOST. */
+  async checkJoin(shared: Store): Promise<void> {
+    const [entry, hosts] = await Promise.all([shared.get(POLICY_KEY), shared.list(HOSTS)]);
+    const rules = readState(entry?.value)?.rules;
+    const addresses = hosts.flatMap(({ value }) => {
+      const { address, addresses: further = [] } = (value ?? {}) as Partial<HostFacts>;
+      return [address, ...further];
+    });
+    const cut = this.#cut({
+      ...(rules && { policy: this.#parts.hostFirewall.policyOf(rules) }),
+      isClusterHost: (address) => addresses.includes(address),
+    });
+    refuse('the policy of the cluster', cut);
+    if (rules !== undefined) this.#requireFirewall(rules);
+  }
+
+  #requireFirewall(rules: readonly Rule[]): void {
+    const { hostFirewall } = this.#parts;
+    const isClosed = hostFirewall.mode === 'enforce' && hostFirewall.policy.isEnforced;
+    if (!isClosed || hostFirewall.policyOf(rules).isEnforced) return;
+    throw new UserError('FIREWALL_LOST', 'the policy of the cluster would open all ports of this host', {
+      hint: 'run `weir firewall set --all-hosts` in the cluster first, or add --force and set the list again',
+    });
+  }
+
+  checkRestore({ entries }: api.ClusterBackup): void {
+    const rules = readState(entries.find(({ key }) => key === POLICY_KEY)?.value)?.rules;
+    if (rules !== undefined) refuse('the policy of the backup', this.cutBy(rules));
+  }
+
+  /** The rules stay, but the other hosts become `world`. */
+  checkLeave(): void {
+    refuse('leaving the cluster', this.#cut({ isClusterHost: () => false }));
+  }
+
+  /** A host that does not answer must not keep the others from changing the policy. */
+  async #ask(host: string, rules: readonly Rule[]): Promise<(SshConnection & { host: string })[]> {
+    try {
+      const cut = (await this.#parts.questions.ask(
+        host,
+        LOCKOUT_QUESTION,
+        rules,
+        ANSWER_MS,
+      )) as SshConnection[];
+      return cut.map((connection) => ({ ...connection, host }));
+    } catch (error) {
+      this.#parts.log.warn('cannot check the SSH connections of another host', {
+        host,
+        reason: describeError(error),
+      });
+      return [];
+    }
+  }
+
+  #cut(change: Partial<FirewallState>): SshConnection[] {
+    const before = this.#present();
+    return this.#parts.hostFirewall.mode === 'enforce' ? this.#compare(before, { ...before, ...change }) : [];
+  }
+
+  #compare(before: FirewallState, after: FirewallState): SshConnection[] {
+    if (!after.policy.isEnforced) return [];
+    const { config, hostFirewall } = this.#parts;
+    return cutConnections(
+      sshConnections(),
+      { before, after },
+      {
+        host: hostFirewall.host,
+        masqueradePorts: masqueradeRanges(config.masqueradePorts),
+        containerAt: (address) => this.#containerAt(address),
+      },
+    );
+  }
+
+  #present(): FirewallState {
+    const { hostFirewall } = this.#parts;
+    return { policy: hostFirewall.policy, isClusterHost: (address) => hostFirewall.isClusterHost(address) };
+  }
+
+  #containerAt(address: string): Peer | undefined {
+    const { datapath, labelsOf } = this.#parts;
+    const id = datapath.endpoints.list().find(({ addresses }) => addresses.includes(address))
+      ?.owner?.identity;
+    return id === undefined ? undefined : { id, labels: labelsOf(id) };
+  }
+}
+
+function refuse(change: string, cut: Parameters<typeof lockoutError>[1]): void {
+  if (cut.length > 0) throw lockoutError(change, cut, HINT);
+}

@@ -1,0 +1,220 @@
+/**
+ * Floating addresses: addresses of services in the LAN, and the hosts that announce them. The datapath forwards their
+ * packets; this folder decides which service has an address, and which host has it in its kernel.
+ *
+ * Guarantees: an address of a range is reserved for one service. Only changes of ranges and new addresses of a range need
+ * the shared store. The kernel gets an address only after the datapath has closed its other ports. Hosts that cannot hear
+ * each other both hold an address rather than neither.
+ */
+import {
+  type Listeners,
+  monotonicClock,
+  monotonicClock as clock,
+  type Subsystem,
+} from '../../base/core/index.ts';
+import { defineSubsystem, type Feature, type InputsOf, storeSubsystem } from '../../base/feature/index.ts';
+import { isContained, Netlink } from '../../base/kernel/index.ts';
+import { clusterSubsystem, questionsSubsystem } from '../../cluster/feature.ts';
+import { Handover, restoreTcpTracking } from '../../network/datapath/index.ts';
+import {
+  datapathSubsystem,
+  enforcementSubsystem,
+  extensionsSubsystem,
+  networksSubsystem,
+  readySubsystem,
+  servicesSubsystem,
+} from '../../network/feature.ts';
+import { clusterRanges } from '../../network/index.ts';
+import type { FloatingPorts } from '../../network/service/index.ts';
+import { hostHealthSubsystem, spanSubsystem } from '../span/feature.ts';
+import { FloatingCommands, RANGE_QUESTION } from './commands.ts';
+import { AddressView, Devices, removeFloatingAddresses } from './devices.ts';
+import { type Ask, REPORT_QUESTION } from './exchange.ts';
+import { Floating } from './floating.ts';
+import { requireJoinable, shareRanges } from './join.ts';
+import { RangeCheck } from './range-check.ts';
+import { type OtherHosts, Reports } from './reports.ts';
+import { keepReservations } from './reservations.ts';
+import { deleteService, floatingMetrics, floatingRoutes } from './routes.ts';
+import { ServiceAddresses } from './service-addresses.ts';
+import { floatingSettings } from './settings.ts';
+import { FloatingTable } from './table.ts';
+
+/** Longer than a restart of an agent takes, and shorter than the lifetime that its floating addresses have left. */
+const STOPPED_SECONDS = 20;
+
+/** Ports on floating addresses that are not of weir's own services. Their subsystem precedes `floatingSubsystem`. */
+interface OtherFrontends {
+  list: FloatingPorts['list'];
+  onChange: Listeners;
+}
+
+/** The ranges of floating addresses, from which services get theirs. `floatingSubsystem` holds and announces them. */
+export const floatingTableSubsystem = defineSubsystem({
+  name: 'ranges of floating addresses',
+  needs: [storeSubsystem, clusterSubsystem, extensionsSubsystem, datapathSubsystem, hostHealthSubsystem],
+  precedes: [servicesSubsystem],
+  open: ({ store, cluster, extensions, datapath, health, log }) => {
+    const netlink = Netlink.open();
+    const table = new FloatingTable(store, cluster?.store);
+    const hosts: OtherHosts = {
+      names: () => [...(datapath.hosts.facts?.keys() ?? [])],
+      isLive: (name, boot) =>
+        health?.isLost(name, boot) === false && (health.of(name)?.reply?.idleSeconds ?? 0) < STOPPED_SECONDS,
+      addresses: () =>
+        [...(datapath.hosts.facts ?? [])].flatMap(([name, { address, addresses = [] }]) =>
+          [address, ...addresses].map((each): [string, string] => [name, each]),
+        ),
+    };
+    const reports = new Reports(hosts, monotonicClock);
+    const ownAddresses = (): string[] => new AddressView(netlink).ordinary.map(({ address }) => address);
+    const addresses = new ServiceAddresses({
+      table,
+      reports,
+      hosts,
+      ownAddresses,
+      log: log.child('floating'),
+    });
+    extensions.floatingAddresses.push(addresses);
+    const otherFrontends: OtherFrontends[] = [];
+    return {
+      otherFrontends,
+      floatingRanges: { table, reports, hosts, addresses, netlink },
+      restore: () => table.load(),
+      close: () => netlink.close(),
+    };
+  },
+});
+
+const NEEDS = [
+  clusterSubsystem,
+  networksSubsystem,
+  datapathSubsystem,
+  hostHealthSubsystem,
+  floatingTableSubsystem,
+  servicesSubsystem,
+  floatingSettings,
+  extensionsSubsystem,
+  questionsSubsystem,
+  spanSubsystem,
+] as const;
+type Inputs = InputsOf<typeof NEEDS>;
+
+/** Holds and announces floating addresses. They stay on their devices when the agent stops. */
+export const floatingSubsystem = defineSubsystem({
+  name: 'floating addresses',
+  needs: NEEDS,
+  precedes: [enforcementSubsystem], // addresses on devices stay closed when the services are written
+  open: (inputs) => {
+    const { config, supervisor, datapath, networks, health, services, questions, floatingRanges } = inputs;
+    const { table, reports, netlink } = floatingRanges;
+    const ask: Ask = (...question) => questions.askIfKnown(...question);
+    const devices = new Devices({ netlink, uplinks: () => datapath.uplinks.current });
+    const hook = isContained() ? undefined : config.floatingHook;
+    const common = {
+      ...floatingRanges,
+      node: config.nodeName,
+      ports: portsOf(inputs),
+      devices,
+      ask,
+      supervisor,
+      clock,
+    };
+    const floating = new Floating({
+      ...common,
+      hook,
+      protect: (addresses) => datapath.floating.set(addresses),
+      boot: () => health?.boot,
+      log: inputs.log.child('floating'),
+    });
+    const check = new RangeCheck({
+      ...common,
+      hasHook: hook !== undefined,
+      containerCidrs: () => containerCidrs(inputs),
+    });
+    const floatingCommands = new FloatingCommands({
+      ...common,
+      check,
+      uses: () => floating.uses(),
+      isSpanned: (network) => networks.isSpanned(network),
+    });
+    const reservations = keepReservations({ ...common, shared: inputs.cluster?.store });
+    questions.handle(REPORT_QUESTION, floating.exchange.answer.bind(floating.exchange));
+    questions.handle(RANGE_QUESTION, check.inspect.bind(check));
+    table.onChange.add(() => services.floating.refresh());
+    for (const event of [
+      services.floating.onChange,
+      ...inputs.otherFrontends.map(({ onChange }) => onChange),
+    ])
+      event.add(() => floating.notePorts());
+    for (const event of [table.onChange, reports.onChange, health?.onChange])
+      event?.add(() => floating.wake());
+    return {
+      ...addToAgent(inputs, floating, floatingCommands),
+      status: { floating: () => (floating.isInUse ? floating.status() : undefined) },
+      restore: () => floating.restore(),
+      serve: async () => {
+        floating.serve();
+        await reservations.serve();
+      },
+      close: async () => {
+        await floating.close();
+        await reservations.close();
+      },
+    };
+  },
+});
+
+function addToAgent(
+  { config, services, extensions, membershipHooks }: Inputs,
+  floating: Floating,
+  floatingCommands: FloatingCommands,
+): Pick<Subsystem, 'routes' | 'metrics'> {
+  const parts = { config, services, floating, floatingCommands };
+  extensions.serviceDeleters.push(
+    (remove) =>
+      (...service) =>
+        deleteService(parts, remove, ...service),
+  );
+  membershipHooks.data.push({ requireJoinable, share: shareRanges });
+  return { routes: floatingRoutes(parts), metrics: () => floatingMetrics(parts) };
+}
+
+function portsOf({ services, otherFrontends }: Inputs): Pick<FloatingPorts, 'list' | 'declared'> {
+  return {
+    list: () => [...services.floating.list(), ...otherFrontends.flatMap(({ list }) => list())],
+    declared: () => services.floating.declared(),
+  };
+}
+
+function containerCidrs({ config, networks }: Inputs): string[] {
+  return [...clusterRanges(config).map(({ cidr }) => cidr), ...networks.list().flatMap(({ pools }) => pools)];
+}
+
+/** Keeps connections to floating addresses open when they move between the hosts of a cluster. */
+export const handoverSubsystem = defineSubsystem({
+  name: 'handover of connections',
+  needs: [datapathSubsystem, hostHealthSubsystem, readySubsystem],
+  open: ({ config: { runDir }, log, supervisor, datapath, health }) => {
+    const isLost = (node: string): boolean => health?.isLost(node) ?? true;
+    const handover = new Handover({ datapath, isLost, runDir, log, supervisor });
+    return {
+      serve: () => {
+        if (health === undefined) return restoreTcpTracking(runDir);
+        datapath.floating.onChange.add(() => handover.update());
+        health.onChange.add(() => handover.update());
+        handover.update();
+      },
+      close: () => handover.close(),
+    };
+  },
+});
+
+export const floatingFeature: Feature = {
+  subsystems: [floatingSubsystem, handoverSubsystem],
+  // before the datapath goes: without it, they would lead to all ports of the host
+  cleanUp: async () => {
+    const netlink = Netlink.open();
+    await removeFloatingAddresses(netlink).finally(() => netlink.close());
+  },
+};

@@ -1,0 +1,166 @@
+/** This host as a part of Kubernetes. Its subsystems import only types of the folder; `kubernetesSubsystem` loads the code. */
+import { rmSync } from 'node:fs';
+import type { Checks, Subsystem, Task } from '../../base/core/index.ts';
+import { defineSubsystem, type Feature } from '../../base/feature/index.ts';
+import { POD_NETWORK } from '../../base/identity/index.ts';
+import { clusterSubsystem } from '../../cluster/feature.ts';
+import { networkCommandsSubsystem, ownNetworksSubsystem } from '../../driver/feature.ts';
+import type { Endpoints } from '../../network/endpoint/index.ts';
+import {
+  datapathSubsystem,
+  endpointsSubsystem,
+  enforcementSubsystem,
+  extensionsSubsystem,
+  networksSubsystem,
+  policyLabelsSubsystem,
+  policySubsystem,
+  presetsSubsystem,
+} from '../../network/feature.ts';
+import { attachmentsSubsystem, cniFilesSubsystem } from '../cni/feature.ts';
+import type { HostFacts } from './install/status.ts';
+import type { Policies } from './policy/policies.ts';
+import { kubernetesRoutes } from './routes.ts';
+import { kubernetesServicesSubsystem } from './services/subsystem.ts';
+import { kubernetesFolder, kubernetesSubsystem } from './view-subsystem.ts';
+
+export { kubernetesRoutes } from './routes.ts';
+
+/** The policy objects of Kubernetes, on a host that is a node. */
+export const kubernetesPolicySubsystem = defineSubsystem({
+  name: 'policy of Kubernetes',
+  needs: [
+    kubernetesSubsystem,
+    networksSubsystem,
+    policyLabelsSubsystem,
+    datapathSubsystem,
+    extensionsSubsystem,
+    policySubsystem, // imported rules have the first numbers
+  ],
+  precedes: [endpointsSubsystem],
+  open: (inputs): Subsystem & { kubernetesPolicy: Policies | undefined } => {
+    const { kubernetes, supervisor, networks, datapath, policyLabels, extensions } = inputs;
+    if (kubernetes?.nodeName === undefined) return { kubernetesPolicy: undefined };
+    const policies = new kubernetes.code.Policies({
+      view: kubernetes.view,
+      enforcement: datapath.enforcement,
+      capacity: datapath.policyMap.capacity,
+      podSubnets: () => networks.list().flatMap(({ name, pools }) => (name === POD_NETWORK ? pools : [])),
+      hostAddresses: () => datapath.ipcache.sources.host,
+      requireProxy: (rules) => extensions.requestProxies[0]?.require(rules),
+      useLabels: (rules) => policyLabels.follow(rules),
+    });
+    extensions.addressLabels.push((labels, addresses) => policies.addressLabels(labels, addresses));
+    extensions.beforeCommit.push(() => policies.review());
+    networks.onChange.add(() => policies.wake());
+    datapath.ipcache.onHost.add(() => policies.wake());
+    return {
+      kubernetesPolicy: policies,
+      status: { 'kubernetes-policy': () => policies.status() },
+      restore: () => policies.update(),
+      serve: () => policies.start(supervisor),
+      close: () => policies.stop(),
+    };
+  },
+});
+
+const MAX_RETRY_MS = 5_000;
+
+/** The pods of a Kubernetes node: their labels for the CNI plugin, and later changes of them. */
+export const kubernetesPodsSubsystem = defineSubsystem({
+  name: 'pods of Kubernetes',
+  needs: [
+    kubernetesSubsystem,
+    kubernetesPolicySubsystem,
+    presetsSubsystem,
+    datapathSubsystem,
+    endpointsSubsystem,
+    enforcementSubsystem,
+    attachmentsSubsystem,
+  ],
+  open: (inputs): Subsystem => {
+    const { kubernetes, supervisor, datapath, endpoints, presets } = inputs;
+    if (kubernetes?.nodeName === undefined) return {};
+    const { code, view, nodeName } = kubernetes;
+    const hasPolicy = (): boolean => inputs.kubernetesPolicy?.isKnown === true;
+    const pods = new code.Pods({
+      view,
+      nodeName,
+      endpoints,
+      presets,
+      hasPolicy,
+      ignoresRules: inputs.config.policyLabels === 'off',
+    });
+    let task: Task | undefined;
+    pods.onChange.add(() => task?.wake());
+    // an object may change while its pod starts
+    datapath.onActivated.add(async () => task?.wake());
+    datapath.onRemoving.add(() => task?.wake());
+    inputs.podSources.push(pods);
+    return {
+      restore: () => inputs.kubernetesPolicy?.onBlocks.add(() => updatePods(endpoints)),
+      status: { 'kubernetes-pods': () => pods.status() },
+      serve: () => {
+        const run = (): Promise<void> => pods.update();
+        task = supervisor.start({
+          name: 'update the labels of pods',
+          run,
+          maxRetryMs: MAX_RETRY_MS,
+          isVital: true,
+        });
+      },
+      close: () => task?.stop(),
+    };
+  },
+});
+
+/** Installs Kubernetes, and checks that this host can work as a part of it. */
+export const kubernetesNodeSubsystem = defineSubsystem({
+  name: 'node of Kubernetes',
+  needs: [
+    kubernetesSubsystem,
+    clusterSubsystem,
+    endpointsSubsystem,
+    ownNetworksSubsystem,
+    networkCommandsSubsystem,
+    cniFilesSubsystem,
+  ],
+  open: (inputs) => {
+    const { config, kubernetes, cluster, ownNetworks, cniInstaller } = inputs;
+    const kubernetesFacts = (confDir?: string): HostFacts => ({
+      hosts: cluster && (cluster.nodes.isKnown ? cluster.nodes.list() : 'unknown'),
+      network: ownNetworks.named(POD_NETWORK),
+      configuration:
+        confDir === undefined ? undefined : (cniInstaller.defaultIn(confDir, POD_NETWORK) ?? 'none'),
+    });
+    const status: Checks = {};
+    if (kubernetes !== undefined) {
+      const { view, code, nodeName, confDir } = kubernetes;
+      const watched = nodeName === undefined ? undefined : view.watch(code.NODES);
+      status['kubernetes-node'] = () => {
+        const nodes = watched?.isKnown === true ? [...watched.entries()].map(([, node]) => node) : undefined;
+        return code.nodeStatus({
+          ...kubernetesFacts(confDir),
+          nodeName,
+          nodes,
+          kubeProxy: code.findKubeProxy(),
+        });
+      };
+    }
+    return {
+      routes: kubernetesRoutes({ ...inputs, folder: kubernetesFolder(config), kubernetesFacts }),
+      status,
+    };
+  },
+});
+
+/** Updates the identities of all pods. One that fails does not hold up the others. */
+async function updatePods(endpoints: Endpoints): Promise<void> {
+  const pods = endpoints.list().filter(({ network }) => network === POD_NETWORK);
+  const sandboxes = pods.flatMap(({ ipv4, ipv6 }) => endpoints.sandboxOf(ipv4 || ipv6) ?? []);
+  await Promise.all(sandboxes.map((sandbox) => endpoints.updateSandbox(sandbox)));
+}
+
+export const kubernetesFeature: Feature = {
+  subsystems: [kubernetesServicesSubsystem, kubernetesPodsSubsystem, kubernetesNodeSubsystem],
+  cleanUp: async (config) => rmSync(kubernetesFolder(config), { recursive: true, force: true }),
+};

@@ -1,0 +1,177 @@
+/** Serves the Services of Kubernetes, in place of kube-proxy. They stay in force when the agent stops. */
+import { prefixAround, type Subsystem, type Task, UserError } from '../../../base/core/index.ts';
+import { defineSubsystem, type InputsOf } from '../../../base/feature/index.ts';
+import { POD_NETWORK } from '../../../base/identity/index.ts';
+import { holdPort, MapFullError } from '../../../base/kernel/index.ts';
+import { SIZABLE } from '../../../bpf/index.ts';
+import {
+  datapathSubsystem,
+  endpointsSubsystem,
+  enforcementSubsystem,
+  extensionsSubsystem,
+  networksSubsystem,
+} from '../../../network/feature.ts';
+import { floatingSubsystem, floatingTableSubsystem } from '../../floating/feature.ts';
+import { spanSubsystem } from '../../span/feature.ts';
+import { type Kubernetes, kubernetesSubsystem } from '../view-subsystem.ts';
+import type { AddressFacts } from './addresses.ts';
+import type { Services } from './services.ts';
+
+const CHECK_MS = 2_000;
+const FLOATING_RETRY_MS = 5_000;
+/** Each host waits this much longer than the one before it, so that usually only the first one writes. */
+const TURN_MS = 500;
+const MAX_TURNS = 10;
+
+const NEEDS = [
+  extensionsSubsystem,
+  kubernetesSubsystem,
+  networksSubsystem,
+  datapathSubsystem,
+  floatingTableSubsystem,
+  endpointsSubsystem, // containers keep their published ports
+  spanSubsystem, // the addresses of other hosts are known
+] as const;
+type Inputs = InputsOf<typeof NEEDS>;
+
+export const kubernetesServicesSubsystem = defineSubsystem({
+  name: 'Services of Kubernetes',
+  needs: NEEDS,
+  precedes: [floatingSubsystem, enforcementSubsystem],
+  open: (inputs): Subsystem => {
+    const { kubernetes, datapath, networks, floatingRanges, supervisor } = inputs;
+    if (kubernetes === undefined) return {};
+    const services = new kubernetes.code.Services({
+      ...kubernetes,
+      balancer: datapath.balancer,
+      floating: floatingRanges,
+      hasContainer: (address) => datapath.object.maps.endpoint.get(address) !== undefined,
+      isFree: (address, { port, protocol }) => protocol === 'sctp' || canBind({ address, port, protocol }),
+      log: inputs.log.child('kubernetes'),
+    });
+    let [known, tasks] = ['', [] as Task[]];
+    const trusted = followTrusted(kubernetes);
+    const facts = (): Omit<AddressFacts, 'bridges'> => ({
+      ...factsOf(inputs, kubernetes),
+      server: kubernetes.view.server,
+      trustedNamespaces: trusted(),
+    });
+    const stateOf = (): string => JSON.stringify([facts(), floatingRanges.table.ranges]);
+    const allFacts = (): AddressFacts => ({ ...facts(), bridges: bridgesOf(inputs) });
+    const check = (): void => {
+      const state = stateOf();
+      if (state === known) return services.retry();
+      services.review(allFacts());
+      known = state;
+    };
+    const restore = (): void => {
+      known = stateOf();
+      // the agent starts again with a larger map
+      const full = services.restore(allFacts()).find(isSizableMapFull);
+      if (full !== undefined) throw full;
+    };
+    const serve = (): void => {
+      const checking = supervisor.start({
+        name: 'check the Services of Kubernetes',
+        everyMs: CHECK_MS,
+        run: check,
+      });
+      for (const event of [networks.onChange, datapath.ipcache.onNodes]) event.add(() => checking.wake());
+      tasks = kubernetes.nodeName === undefined ? [checking] : [checking, keepFloating(inputs, services)];
+    };
+    const close = async (): Promise<void> => {
+      services.close();
+      await Promise.all(tasks.map((task) => task.stop()));
+    };
+    const status = { 'kubernetes-services': () => services.status() };
+    addToHost(inputs, services);
+    return { status, restore, serve, close };
+  },
+});
+
+/** The API lists the Services, and refuses to change them. */
+function addToHost({ extensions, otherFrontends }: Inputs, services: Services): void {
+  otherFrontends.push({ list: () => services.floatingFrontends(), onChange: services.onFloating });
+  extensions.otherServices.push({
+    list: () => services.list(),
+    serviceAt: (address) => services.serviceAt(address),
+    requireOwn: (key, verb) => {
+      if (!services.has(key)) return;
+      const [namespace, name] = key.split('/');
+      throw new UserError('SERVICE_IN_USE', `Kubernetes declares service ${key}`, {
+        hint: `use \`kubectl ${verb} service --namespace ${namespace} ${name}\``,
+      });
+    },
+  });
+}
+
+function keepFloating({ config, supervisor, floatingRanges }: Inputs, services: Services): Task {
+  const { table, hosts } = floatingRanges;
+  let since: number | undefined;
+  const run = async (): Promise<number | undefined> => {
+    const pending = services.isKnown ? services.floating.pending() : [];
+    if (pending.length === 0) return (since = undefined);
+    const before = hosts.names().filter((name) => name < config.nodeName && hosts.isLive(name));
+    const wait =
+      (since ??= performance.now()) + Math.min(before.length, MAX_TURNS) * TURN_MS - performance.now();
+    if (wait > 0) return wait;
+    for (const key of pending) await services.floating.settle(key);
+    return FLOATING_RETRY_MS;
+  };
+  const task = supervisor.start({ name: 'give floating addresses to LoadBalancers', run });
+  table.onChange.add(() => {
+    services.reviewFloating();
+    task.wake();
+  });
+  services.onFloating.add(() => task.wake());
+  return task;
+}
+
+/** Returns a function that lists the namespaces that may use `externalIPs`. Only nodes serve those. */
+function followTrusted({ view, code, nodeName }: Kubernetes): () => string[] {
+  const namespaces = nodeName === undefined ? undefined : view.watch(code.NAMESPACES);
+  return () =>
+    [...(namespaces?.entries() ?? [])].flatMap(([name, { labels }]) =>
+      labels[code.EXTERNAL_IPS_LABEL] === 'allow' ? name : [],
+    );
+}
+
+/** Leaves out link-local addresses, which come and go with containers. */
+function factsOf(
+  { datapath, networks }: Inputs,
+  { code }: Kubernetes,
+): Omit<AddressFacts, 'bridges' | 'trustedNamespaces'> {
+  const { host, nodes, cluster, external } = datapath.ipcache.sources;
+  return {
+    host: host.filter((address) => code.specialKindOf(address) === undefined),
+    nodes: nodes.map(({ address }) => address),
+    cluster,
+    external,
+    otherNetworks: networks.list().flatMap(({ name, pools }) => (name === POD_NETWORK ? [] : pools)),
+  };
+}
+
+/** They change only together with the addresses of the host. */
+function bridgesOf({ datapath, floatingRanges: { netlink } }: Inputs): string[] {
+  const uplinks = datapath.uplinks.current.map(({ ifindex }) => ifindex);
+  const bridges = netlink
+    .links()
+    .flatMap(({ index, kind }) => (kind === 'bridge' && !uplinks.includes(index) ? index : []));
+  return netlink
+    .addresses()
+    .filter(({ ifindex, scope }) => scope === 'global' && bridges.includes(ifindex))
+    .map(({ address, length }) => prefixAround(address, length).text);
+}
+
+function canBind(port: Parameters<typeof holdPort>[0]): boolean {
+  try {
+    holdPort(port)[Symbol.dispose]();
+    return true;
+  } catch {
+    return false;
+  }
+}
+
+function isSizableMapFull(error: unknown): error is MapFullError {
+  return error instanceof MapFullError && SIZABLE.some((name) => error.map === `weir_${name}`);
+}

@@ -1,0 +1,138 @@
+/** Rules on requests: connects their proxies with the monitor, and reports what does not work with this host's engine. */
+import { join } from 'node:path';
+import type { api } from '../../base/core/index.ts';
+import { auditLogSubsystem, defineSubsystem, type Feature, type InputsOf } from '../../base/feature/index.ts';
+import {
+  datapathSubsystem,
+  enforcementSubsystem,
+  extensionsSubsystem,
+  policyLabelsSubsystem,
+  policySubsystem,
+} from '../../network/feature.ts';
+import { metricsSubsystem, monitorSubsystem } from '../../observe/feature.ts';
+import { ProxyMetrics } from '../../observe/index.ts';
+import type { Rule } from '../../policy/index.ts';
+import { dnsSubsystem, learnedNamesSubsystem } from '../names/feature.ts';
+import { authoritySubsystem, secretsSubsystem } from '../secrets/feature.ts';
+import { trustFolderOf } from '../secrets/index.ts';
+import { ProxyCheck } from './proxy-check.ts';
+import { requestPublisher } from './request-events.ts';
+import { Requests, stopProxies } from './requests.ts';
+import { auditSecretUses } from './secret-uses.ts';
+import { CONNECTOR_FOLDER, PROXY_FOLDER, proxySettings } from './settings.ts';
+import { upstreamProxySubsystem } from './upstream/subsystem.ts';
+import { removeConnector } from './upstream/upstream-proxy.ts';
+
+const proxyCheckSubsystem = defineSubsystem({
+  name: 'engine of the proxy',
+  needs: [proxySettings, extensionsSubsystem],
+  precedes: [policyLabelsSubsystem, datapathSubsystem],
+  open: ({ config, extensions }) => {
+    const proxyCheck = new ProxyCheck(config);
+    extensions.requestProxies.push(proxyCheck);
+    // the connector has to know its clients
+    if (config.upstreamProxy) extensions.nativeCidrs.push(config.upstreamProxyRange);
+    return { proxyCheck };
+  },
+});
+
+const NEEDS = [
+  authoritySubsystem,
+  secretsSubsystem,
+  proxyCheckSubsystem,
+  datapathSubsystem,
+  learnedNamesSubsystem,
+  policySubsystem,
+  enforcementSubsystem, // the proxies get the rules that are in force
+  monitorSubsystem,
+] as const;
+type Inputs = InputsOf<typeof NEEDS>;
+
+function opensTls({ egress = [], secret, inspect }: Rule): boolean {
+  if ((secret ?? inspect) !== undefined) return true;
+  return egress.some(({ toFQDNs, toPorts }) => toFQDNs && toPorts?.some(({ rules }) => rules?.http));
+}
+
+/** The rules of a name reach the datapath only when it has resolved. */
+function expectsSites({ datapath: { enforcement, endpoints } }: Inputs): boolean {
+  if (!enforcement.rules.some(opensTls)) return false;
+  return endpoints.list().some(({ owner }) => owner && enforcement.hasNames(owner.identity));
+}
+
+/**
+ * The first signature loads a library. So whatever brings the first intercepted name waits for one: the start of a
+ * container or of the agent, or a command. No DNS answer has to then. Returns the function for that.
+ */
+function prepareSigning({ datapath, policy, secrets, authority }: Inputs): () => Promise<void> {
+  const isNeeded = (): boolean =>
+    datapath.enforcement.rules.some(opensTls) || secrets.list().some(({ names }) => names);
+  let prepared: Promise<void> | undefined;
+  const prepare = async (): Promise<void> => (prepared ??= isNeeded() ? authority.prepare() : undefined);
+  datapath.enforcement.onDeclared.add(() => void prepare());
+  for (const listeners of [datapath.onActivated, policy.onApplied, secrets.onChanged]) listeners.add(prepare);
+  return prepare;
+}
+
+export const requestsSubsystem = defineSubsystem({
+  name: 'requests',
+  needs: NEEDS,
+  precedes: [dnsSubsystem], // an answer waits until the proxies know the name
+  open: (inputs) => {
+    const { config, log, supervisor, datapath, monitor, learnedNames: names } = inputs;
+    const { policy, proxyCheck, secrets, authority } = inputs;
+    const requests = new Requests({
+      datapath,
+      names,
+      secrets,
+      authority,
+      supervisor,
+      log: log.child('requests'),
+      folder: join(config.runDir, PROXY_FOLDER),
+      bundle: join(trustFolderOf(config), 'bundle.crt'),
+      http: proxyCheck.engine,
+      recordsValues: config.requestValues === 'show',
+      expectsSites: () => expectsSites(inputs),
+      ignoresItems: config.policyLabels !== 'on',
+    });
+    requests.onRequest.add(requestPublisher(inputs, config.requestValues === 'show'));
+    requests.onLost.add((count) => monitor.lost(count));
+    for (const listeners of [policy.onApplied, inputs.onSettle]) listeners.add(() => requests.settled());
+    const prepare = prepareSigning(inputs);
+    const status = async (): Promise<api.Component> => {
+      const own = await requests.status();
+      const warning =
+        own.state === 'ok' ? proxyCheck.warningFor(policy.rules, datapath.enforcement.declared) : undefined;
+      return warning === undefined ? own : { ...own, state: 'warning', message: warning };
+    };
+    return {
+      requests,
+      status: { requests: status },
+      comparisons: requests.comparisons(),
+      restore: async () => void (await Promise.all([requests.start(), prepare()])),
+      close: () => requests.close(),
+    };
+  },
+});
+
+const requestRecordsSubsystem = defineSubsystem({
+  name: 'records of requests',
+  needs: [auditLogSubsystem, monitorSubsystem, metricsSubsystem, requestsSubsystem],
+  open: (inputs) => {
+    const { requests, lostSources, auditLog } = inputs;
+    const proxies = new ProxyMetrics();
+    let lost = 0;
+    requests.onRequest.add((record) => proxies.add(record));
+    requests.onLost.add((count) => void (lost += count));
+    lostSources.set('proxy', () => lost);
+    return { metrics: () => proxies.read(), ...auditSecretUses(inputs, auditLog) };
+  },
+});
+
+export const l7Feature: Feature = {
+  subsystems: [requestsSubsystem, upstreamProxySubsystem, requestRecordsSubsystem],
+  cleanUp: async ({ runDir }) => {
+    await removeConnector(join(runDir, CONNECTOR_FOLDER));
+    await stopProxies(join(runDir, PROXY_FOLDER));
+  },
+  runFiles: [PROXY_FOLDER],
+};

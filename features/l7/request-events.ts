@@ -1,0 +1,55 @@
+/** Publishes the requests that the proxies have decided on, and records them for suggestions. */
+import { pathWithoutTokens } from '../../base/core/index.ts';
+import type { PolicyRepository } from '../../network/index.ts';
+import type { ConnectionLog, Monitor, RequestEvent } from '../../observe/index.ts';
+import type { RequestRecord } from './engine.ts';
+
+interface Sources {
+  policy: PolicyRepository;
+  monitor: Monitor;
+  connections: ConnectionLog;
+}
+
+function withoutTokens(request: RequestRecord['request']): RequestRecord['request'] {
+  if (request.kind !== 'http') return request;
+  const path = pathWithoutTokens(request.path);
+  return path === request.path ? request : { ...request, path };
+}
+
+/** Returns the function to call for each request. */
+export function requestPublisher(parts: Sources, showsValues = false): (record: RequestRecord) => void {
+  const { names } = parts.monitor;
+  const eventOf = (record: RequestRecord): RequestEvent => {
+    const { client, server } = record;
+    const [from, to] = [names.partyAt(client.address), names.partyAt(server.address)];
+    // One literal is several times as fast as spreads or Object.assign.
+    return {
+      source: client.address,
+      sourcePort: client.port,
+      sourceEndpoint: from.endpoint,
+      sourceIdentity: from.identity,
+      destination: server.address,
+      destinationPort: server.port,
+      destinationEndpoint: to.endpoint,
+      destinationIdentity: to.identity,
+      revision: parts.policy.revision,
+      time: record.time,
+      request: showsValues ? record.request : withoutTokens(record.request),
+      verdict: record.verdict,
+      direction: record.direction,
+      rule: record.rule,
+      protocol: record.protocol,
+      status: record.status,
+      latencyMs: record.latencyMs,
+      serverName: record.serverName,
+      secrets: record.secrets,
+      mismatches: record.mismatches,
+      reason: record.reason,
+    };
+  };
+  return (record) => {
+    const event = eventOf(record);
+    parts.connections.requests.add(event);
+    parts.monitor.publish(event);
+  };
+}

@@ -1,0 +1,133 @@
+/** Limits the lines about uses of secrets, so that a container cannot push other lines out of the audit log. */
+import { type AuditChange, backgroundTasks, type Supervisor } from '../../base/core/index.ts';
+import type { AuditLog } from '../../base/feature/index.ts';
+import { cachedForBatch, type Monitor } from '../../observe/index.ts';
+import type { Requests } from './requests.ts';
+
+/** A container can choose any number of names that match a pattern. */
+const MAX_NAMES = 16;
+const OTHER_NAMES = '*';
+
+export interface SecretUse {
+  secret: string;
+  /** The container, or else the address of the client. */
+  client: { container: string } | { address: string };
+  /** The DNS name to which it was sent. */
+  name: string;
+  /** Milliseconds since 1970. */
+  time: number;
+}
+
+/** The uses of one secret by one client, until it has made none between two calls of `flush`. */
+interface Series extends Pick<SecretUse, 'secret' | 'client'> {
+  /** Uses that are not written yet, by name. */
+  counts: Map<string, number>;
+  first: number | undefined;
+  last: number;
+  isIdle: boolean;
+}
+
+function timeText(ms: number): string {
+  return new Date(ms).toISOString();
+}
+
+export class SecretUses {
+  readonly #write: (change: AuditChange) => void;
+  readonly #series = new Map<string, Series>();
+
+  constructor(write: (change: AuditChange) => void) {
+    this.#write = write;
+  }
+
+  /** Writes the first use for a name at once, and counts the others. */
+  add({ secret, client, name, time }: SecretUse): void {
+    const key = `${secret} ${'container' in client ? client.container : client.address}`;
+    const series = this.#series.get(key) ?? {
+      secret,
+      client,
+      counts: new Map(),
+      first: undefined,
+      last: 0,
+      isIdle: false,
+    };
+    this.#series.set(key, series);
+    series.isIdle = false;
+    const { counts } = series;
+    if (!counts.has(name) && counts.size < MAX_NAMES) {
+      counts.set(name, 0);
+      this.#write({
+        event: 'secret.use',
+        secret,
+        ...client,
+        requests: { [name]: 1 },
+        first: timeText(time),
+        last: timeText(time),
+      });
+      return;
+    }
+    const counted = counts.has(name) ? name : OTHER_NAMES;
+    counts.set(counted, (counts.get(counted) ?? 0) + 1);
+    series.first ??= time;
+    series.last = time;
+  }
+
+  /** Writes one line for each secret and client with counted uses. */
+  flush(): void {
+    for (const [key, series] of this.#series) {
+      const { secret, client, counts, last, first = last } = series;
+      const used = [...counts].filter(([, count]) => count > 0);
+      if (used.length > 0)
+        this.#write({
+          event: 'secret.use',
+          secret,
+          ...client,
+          requests: Object.fromEntries(used),
+          first: timeText(first),
+          last: timeText(last),
+        });
+      for (const [name] of used) counts.set(name, 0);
+      if (series.isIdle) this.#series.delete(key);
+      Object.assign(series, { first: undefined, isIdle: true });
+    }
+  }
+}
+
+const FLUSH_MS = 5 * 60_000;
+
+interface Sources {
+  supervisor: Supervisor;
+  requests: Requests;
+  monitor: Monitor;
+}
+
+/** Writes the uses of secrets by containers to the audit log. */
+export function auditSecretUses(parts: Sources, log: AuditLog): ReturnType<typeof backgroundTasks> {
+  const uses = new SecretUses((change) => log.write({ origin: 'agent' }, change));
+  const clientOf = cachedForBatch((address: string) => clientAt(parts, address));
+  parts.requests.onRequest.add(({ secrets, client, request, time }) => {
+    if (secrets === undefined || request.kind !== 'http') return;
+    const name = request.host.slice(0, 260).toLowerCase().replace(/:\d+$/, '');
+    for (const secret of secrets) uses.add({ secret, client: clientOf(client.address), name, time });
+  });
+  const task = {
+    name: 'log the uses of secrets',
+    afterMs: FLUSH_MS,
+    everyMs: FLUSH_MS,
+    run: () => uses.flush(),
+  };
+  const { serve, close } = backgroundTasks(parts.supervisor, [task]);
+  return {
+    serve,
+    close: async () => {
+      await close();
+      uses.flush();
+    },
+  };
+}
+
+/** The record of a container's last request can arrive after the container has ended. */
+function clientAt({ monitor: { names } }: Sources, address: string): SecretUse['client'] {
+  const { endpoint, identity } = names.partyAt(address);
+  const found = names.container(endpoint, address, identity) ?? names.lastContainer(address);
+  return found === undefined ? { address } : { container: found.name };
+}

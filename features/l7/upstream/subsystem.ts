@@ -1,0 +1,88 @@
+/** Leads the names that rules allow through the proxy of the setting `upstream-proxy`. */
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { cidrContains, parseCidr, type Subsystem, UserError } from '../../../base/core/index.ts';
+import { defineSubsystem, type InputsOf } from '../../../base/feature/index.ts';
+import {
+  datapathSubsystem,
+  enforcementSubsystem,
+  networksSubsystem,
+  policySubsystem,
+} from '../../../network/feature.ts';
+import { monitorSubsystem } from '../../../observe/feature.ts';
+import { dnsSubsystem, learnedNamesSubsystem, proxiedNamesSubsystem } from '../../names/feature.ts';
+import { ProxiedNames } from '../../names/index.ts';
+import { requestPublisher } from '../request-events.ts';
+import { CONNECTOR_FOLDER, parseCredentials, proxySettings } from '../settings.ts';
+import type { ProxyAccess } from './control.ts';
+import { removeConnector, UpstreamProxy } from './upstream-proxy.ts';
+
+const NEEDS = [
+  proxySettings,
+  proxiedNamesSubsystem,
+  networksSubsystem,
+  datapathSubsystem,
+  learnedNamesSubsystem,
+  policySubsystem,
+  enforcementSubsystem,
+  monitorSubsystem,
+] as const;
+type Inputs = InputsOf<typeof NEEDS>;
+
+/** Throws UserError CONFIG_INVALID for a bad file of credentials. */
+export const upstreamProxySubsystem = defineSubsystem({
+  name: 'upstream proxy',
+  needs: NEEDS,
+  precedes: [dnsSubsystem],
+  open: (inputs): Subsystem => {
+    const { config, datapath, learnedNames: names, log, monitor, supervisor } = inputs;
+    const { upstreamProxy: url, upstreamProxyCredentials: file, upstreamProxyRange: range } = config;
+    const folder = join(config.runDir, CONNECTOR_FOLDER);
+    if (url === undefined) return { restore: () => removeConnector(folder) };
+    const proxy = new UpstreamProxy({
+      datapath,
+      names,
+      folder,
+      range,
+      supervisor,
+      log: log.child('upstream-proxy'),
+      access: (): ProxyAccess => (file === undefined ? url : { ...url, credentials: readCredentials(file) }),
+    });
+    proxy.onFailure.add(requestPublisher(inputs));
+    proxy.onLost.add((count) => monitor.lost(count));
+    inputs.proxied.push(
+      new ProxiedNames({
+        exceptions: config.upstreamProxyExceptions,
+        isInside: (address) => isInside(inputs, address),
+        addressOf: (name) => proxy.addressOf(name),
+      }),
+    );
+    return {
+      status: { 'upstream-proxy': () => proxy.status() },
+      comparisons: proxy.comparisons(),
+      restore: () => proxy.start(),
+      close: () => proxy.close(),
+    };
+  },
+});
+
+function readCredentials(file: string): string {
+  let text: string;
+  try {
+    text = readFileSync(file, 'utf8');
+  } catch (error) {
+    throw new UserError('CONFIG_INVALID', `--upstream-proxy-credentials: read ${file}`, { cause: error });
+  }
+  return parseCredentials(text, file);
+}
+
+function isInside({ config, datapath, networks }: Inputs, address: string): boolean {
+  const { host, nodes } = datapath.ipcache.sources;
+  const subnets = [config.clusterCidr, config.clusterCidr6, ...networks.subnets().map(({ cidr }) => cidr)];
+  return (
+    subnets.some((subnet) => cidrContains(parseCidr(subnet), address)) ||
+    [...host, ...nodes.map((node) => node.address)].includes(address) ||
+    datapath.overlay.list().has(address) ||
+    datapath.uplinks.leadsInside(address)
+  );
+}

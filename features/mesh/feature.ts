@@ -1,0 +1,176 @@
+/** The connections with other clusters. Their code is loaded as soon as this cluster has a name in a mesh. */
+import { existsSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
+import { KeyedLock, Listeners, type Subsystem, type Task } from '../../base/core/index.ts';
+import {
+  auditLogSubsystem,
+  defineSubsystem,
+  type Feature,
+  storeSubsystem,
+} from '../../base/feature/index.ts';
+import { clusterSubsystem, meshSettingsSubsystem, questionsSubsystem } from '../../cluster/feature.ts';
+import { removeMeshDevice } from '../../network/datapath/index.ts';
+import {
+  datapathSubsystem,
+  endpointsSubsystem,
+  enforcementSubsystem,
+  networksSubsystem,
+  policyLabelsSubsystem,
+  servicesSubsystem,
+} from '../../network/feature.ts';
+import { addressOfNode } from '../../network/index.ts';
+import { encryptionSubsystem, spanSubsystem } from '../span/feature.ts';
+import type { HostQuery } from './admission.ts';
+import { meshNetworksSubsystem } from './follow-ranges.ts';
+import type { Mesh } from './mesh.ts';
+import type { MeshOptions } from './options.ts';
+import {
+  auditPeers,
+  CHECK_QUESTION,
+  checkHost,
+  commandsOptions,
+  meshRoutes,
+  STATES_QUESTION,
+} from './routes.ts';
+import { meshAddressSettings } from './settings.ts';
+import { meshMetrics, meshStatus } from './status-line.ts';
+
+/** Folder of the private key, in the state folder. */
+const MESH_FOLDER = 'mesh';
+
+export interface MeshAccess {
+  /** Undefined until this cluster has a name in a mesh. */
+  current: Mesh | undefined;
+  /** The same, but waits for the start if `meshSettings` has a name. */
+  started(): Promise<Mesh | undefined>;
+  /** Called with the restored mesh, which serves when the listeners have resolved. */
+  readonly onStart: Listeners<[Mesh], Promise<void>>;
+}
+
+export const meshSubsystem = defineSubsystem({
+  name: 'other clusters',
+  needs: [
+    storeSubsystem,
+    clusterSubsystem,
+    meshSettingsSubsystem,
+    networksSubsystem,
+    policyLabelsSubsystem,
+    datapathSubsystem,
+    servicesSubsystem,
+    spanSubsystem,
+    endpointsSubsystem, // the names of this host's containers are restored, too
+    meshAddressSettings,
+  ],
+  precedes: [enforcementSubsystem],
+  open: (inputs): Subsystem & { mesh: MeshAccess } => {
+    const { config, datapath, meshSettings: settings, cluster, containers, hosts } = inputs;
+    const folder = join(config.stateDir, MESH_FOLDER);
+    if (settings === undefined || cluster === undefined || containers === undefined || hosts === undefined)
+      return {
+        mesh: { current: undefined, started: async () => undefined, onStart: new Listeners() },
+        restore: () => removeFormer({ datapath, folder }),
+      };
+    const address = (): string | undefined => config.meshAddress ?? addressOfNode({ config, datapath });
+    return openMesh({
+      ...inputs,
+      settings,
+      cluster,
+      containers,
+      hosts,
+      folder,
+      address,
+      log: inputs.log.child('mesh'),
+    });
+  },
+});
+
+/** Removes the device and the key of a host that has left its cluster. */
+async function removeFormer({ datapath, folder }: Pick<MeshOptions, 'datapath' | 'folder'>): Promise<void> {
+  if (!existsSync(folder)) return;
+  await removeMeshDevice(datapath.object);
+  rmSync(folder, { recursive: true });
+}
+
+function openMesh(options: MeshOptions): Subsystem & { mesh: MeshAccess } {
+  const { settings, supervisor } = options;
+  const starts = new KeyedLock();
+  let phase: 'restoring' | 'serving' | 'closed' = 'restoring';
+  let task: Task | undefined;
+  const start = async (): Promise<Mesh | undefined> => {
+    if (mesh.current !== undefined || settings.self === undefined || phase === 'closed') return mesh.current;
+    const opened = await (await import('./index.ts')).Mesh.restore(options);
+    await Promise.all(mesh.onStart.emit(opened));
+    mesh.current = opened;
+    if (phase === 'serving') opened.serve();
+    return opened;
+  };
+  const mesh: MeshAccess = {
+    current: undefined,
+    started: () => starts.run('', start),
+    onStart: new Listeners(),
+  };
+  settings.onChange.add(() => task?.wake());
+  return {
+    mesh,
+    restore: async () => {
+      if ((await mesh.started()) === undefined) await removeFormer(options);
+    },
+    serve: () => {
+      phase = 'serving';
+      mesh.current?.serve();
+      task = supervisor.start({ name: 'start the mesh', run: async () => void (await mesh.started()) });
+    },
+    close: async () => {
+      phase = 'closed';
+      await task?.stop();
+      await (await mesh.started())?.close();
+    },
+  };
+}
+
+const EXPIRE_MS = 3_600_000;
+
+/** The commands and the status of the mesh, and the reception of clusters that have a token. */
+export const meshCommandsSubsystem = defineSubsystem({
+  name: 'commands of the mesh',
+  needs: [
+    auditLogSubsystem,
+    questionsSubsystem,
+    clusterSubsystem,
+    meshSettingsSubsystem,
+    networksSubsystem,
+    policyLabelsSubsystem,
+    datapathSubsystem,
+    encryptionSubsystem,
+    spanSubsystem,
+    meshSubsystem,
+  ],
+  open: (inputs) => {
+    const { mesh, meshSettings, questions, supervisor } = inputs;
+    let expiry: Task | undefined;
+    questions.handle(CHECK_QUESTION, (query: HostQuery) => checkHost(inputs, query));
+    questions.handle(STATES_QUESTION, () => mesh.current?.states() ?? []);
+    mesh.onStart.add(async (started) => {
+      const options = await commandsOptions(inputs);
+      started.joining = new (await import('./index.ts')).Joining(options);
+      expiry ??= supervisor.start({
+        name: 'delete expired tokens of the mesh',
+        afterMs: EXPIRE_MS,
+        everyMs: EXPIRE_MS,
+        run: async () => void (await options.registry.validTokens()),
+      });
+    });
+    return {
+      routes: meshRoutes(inputs),
+      metrics: () => meshMetrics(mesh.current?.states() ?? []),
+      restore: () => meshSettings && auditPeers(meshSettings, inputs.auditLog),
+      status: { mesh: () => meshStatus(meshSettings?.self, mesh.current?.states() ?? []) },
+      close: () => expiry?.stop(),
+    };
+  },
+});
+
+export const meshFeature: Feature = {
+  subsystems: [meshCommandsSubsystem, meshNetworksSubsystem],
+  stateFiles: [MESH_FOLDER],
+};

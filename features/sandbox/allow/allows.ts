@@ -1,0 +1,250 @@
+/**
+ * Adds to the egress of one running container, and takes that back.
+ *
+ * The datapath resets a connection whose set of rules on requests gets another number. So the container first gets an
+ * identity of its own with the same rules and sets. Only then do its rules change, under which a set keeps its number.
+ * A set that other containers have too cannot change: connections from before keep it by the former identity.
+ */
+import { type api, describeError, KeyedLock, Listeners, UserError } from '../../../base/core/index.ts';
+import type { Questions } from '../../../cluster/index.ts';
+import type { DockerFiles } from '../../../driver/index.ts';
+import type { Datapath, Owner } from '../../../network/datapath/index.ts';
+import type { Endpoints, Networks, PolicyLabels, Runtime } from '../../../network/endpoint/index.ts';
+import type { HostPresets, PolicyRepository } from '../../../network/index.ts';
+import type { ServiceRegistry } from '../../../network/service/index.ts';
+import type { NetworkConfig } from '../../../network/settings.ts';
+import type { Requests } from '../../l7/index.ts';
+import type { LearnedNames } from '../../names/index.ts';
+import type { Secrets } from '../../secrets/index.ts';
+import type { ClusterContainers } from '../../span/index.ts';
+import type { EdgeSources } from '../../trace/index.ts';
+import { type Allow, type AllowRecord, type AllowTable, isExpired, labelValueOf } from './allow-table.ts';
+import { checkedItems, expanded, itemsIn, requireAddable, warningsAbout } from './checks.ts';
+import { OpenRequests } from './open-requests.ts';
+import { ownersIn, type RunningContainer, runningContainer } from './running-container.ts';
+
+/** @limit policy | entries of `weir allow` for one container | The command fails (ALLOW_REFUSED). */
+const MAX_ALLOWS = 200;
+
+interface Sources extends EdgeSources {
+  config: NetworkConfig;
+  secrets: Secrets;
+  datapath: Datapath;
+  policy: PolicyRepository;
+  policyLabels: PolicyLabels;
+  presets: HostPresets;
+  learnedNames: LearnedNames;
+  networks: Networks;
+  questions: Questions;
+  services: ServiceRegistry;
+  endpoints: Endpoints;
+  runtime: Runtime;
+  files: DockerFiles;
+  requests: Requests;
+  labelsOf: (identity: number) => string[];
+  containers: ClusterContainers | undefined;
+}
+
+/** Changes resolve to the allows that they have added or removed, when that is in effect. */
+export class Allows {
+  /** Called with the allows that have ended without a request. */
+  readonly onEnded = new Listeners<[cause: 'expire' | 'end', ended: api.ContainerAllows]>();
+  readonly #parts: Sources;
+  readonly #table: AllowTable;
+  readonly #open: OpenRequests;
+  readonly #lock = new KeyedLock();
+  /** Those whose last removal is in force, but not stored. */
+  readonly #unsaved = new Set<AllowRecord>();
+
+  constructor(parts: Sources, table: AllowTable) {
+    this.#parts = parts;
+    this.#table = table;
+    this.#open = new OpenRequests(
+      parts,
+      (address) => table.find(parts.endpoints.sandboxOf(address)) !== undefined,
+    );
+  }
+
+  list(): api.ContainerAllows[] {
+    const live = this.#table.all().filter((record) => record.allows.length > 0 && this.#isRunning(record));
+    return live.map((record) => this.#viewOf(record, record.allows));
+  }
+
+  get(id: string): api.ContainerAllows {
+    const container = runningContainer(this.#parts, id);
+    return this.#viewOf(container, this.#table.find(container.sandbox)?.allows ?? []);
+  }
+
+  add(id: string, { rules, seconds }: api.AllowRequest): Promise<api.ContainerAllows> {
+    return this.#lock.run('', async () => {
+      const items = await checkedItems(this.#parts, rules);
+      const container = runningContainer(this.#parts, id);
+      await requireAddable(this.#parts, container, items);
+      const known = this.#table.find(container.sandbox);
+      const addedAt = Date.now();
+      const expiry = seconds === undefined ? {} : { expiresAt: addedAt + seconds * 1_000 };
+      const added = items.map((rule): Allow => ({ rule, addedAt, ...expiry }));
+      const allows = [...(known?.allows ?? []).filter(({ rule }) => !items.includes(rule)), ...added];
+      if (allows.length > MAX_ALLOWS) throw tooMany(container);
+      const record = known ?? (await this.#separate(container));
+      await this.#widen(record, allows);
+      const warnings = warningsAbout(this.#parts, container, items);
+      if (record.keepsFormer) warnings.push(...this.#open.endRefused(record, expanded(this.#parts, items)));
+      return { ...this.#viewOf(container, added), warnings };
+    });
+  }
+
+  remove(id: string, rules: readonly string[]): Promise<api.ContainerAllows> {
+    return this.#lock.run('', async () => {
+      const container = runningContainer(this.#parts, id);
+      const record = this.#table.find(container.sandbox);
+      const [items, allows] = [itemsIn(rules), record?.allows ?? []];
+      const missing = items.find((item) => !allows.some(({ rule }) => rule === item));
+      if (missing !== undefined) throw notFound(container, missing);
+      const removed = allows.filter(({ rule }) => rules.length === 0 || items.includes(rule));
+      const view = this.#viewOf(container, removed);
+      if (record === undefined || removed.length === 0) return view;
+      await this.#narrow(record, removed);
+      await this.#save(record).catch((error: unknown) =>
+        view.warnings.push(`a restart of the agent would bring it back: ${describeError(error)}`),
+      );
+      return view;
+    });
+  }
+
+  /** Ends the allows that have expired, and those of containers that have ended. */
+  review(): Promise<void> {
+    return this.#lock.run('', async () => {
+      const failures: unknown[] = [];
+      for (const record of this.#table.all())
+        await this.#review(record).catch((error) => failures.push(error));
+      if (failures.length > 0) throw failures[0];
+    });
+  }
+
+  async #review(record: AllowRecord): Promise<void> {
+    if (!this.#isRunning(record)) return this.#forget(record);
+    const expired = record.allows.filter(isExpired);
+    if (expired.length > 0) {
+      await this.#narrow(record, expired);
+      this.onEnded.emit('expire', this.#viewOf(record, expired));
+    }
+    if (this.#unsaved.has(record)) await this.#save(record);
+  }
+
+  async #forget(record: AllowRecord): Promise<void> {
+    const ended = record.allows.splice(0);
+    this.#parts.policyLabels.allows.delete(labelValueOf(record));
+    if (ended.length > 0) this.onEnded.emit('end', this.#viewOf(record, ended));
+    this.#unsaved.delete(record);
+    await this.#table.forget(record);
+  }
+
+  /** Gives a container an identity of its own. */
+  async #separate(container: RunningContainer): Promise<AllowRecord> {
+    const { containerId, containerName, sandbox } = container;
+    for (const old of this.#table.all()) if (old.containerId === containerId) await this.#forget(old);
+    const record = {
+      containerId,
+      containerName,
+      sandbox,
+      keepsFormer: this.#sharesSets(container),
+      allows: [],
+    };
+    await this.#table.persist(record);
+    this.#table.add(record);
+    this.#open.noteExisting(record);
+    return record;
+  }
+
+  #sharesSets({ containerId, identity }: RunningContainer): boolean {
+    const { endpoints, enforcement } = this.#parts.datapath;
+    const setsOf = (owner: Owner): number[] =>
+      [owner, owner.former ?? owner].flatMap((each) => enforcement.requests.setsOf(each.identity));
+    const own = new Set(enforcement.requests.setsOf(identity));
+    return endpoints
+      .list()
+      .some(
+        ({ owner }) =>
+          owner && owner.containerId !== containerId && setsOf(owner).some((set) => own.has(set)),
+      );
+  }
+
+  /** If it rejects, the allows are those from before. */
+  async #widen(record: AllowRecord, allows: Allow[]): Promise<void> {
+    const before = record.allows;
+    await this.#parts.endpoints.updateSandbox(record.sandbox);
+    await this.#table.persist({ ...record, allows });
+    try {
+      this.#enforce(record, allows);
+    } catch (error) {
+      this.#unsaved.add(record);
+      this.#enforce(record, before);
+      await this.#save(record);
+      throw error;
+    }
+    await this.#parts.requests.settled();
+  }
+
+  /** Does not wait for the store, so that a full disk cannot keep an allow. */
+  async #narrow(record: AllowRecord, removed: readonly Allow[]): Promise<void> {
+    this.#enforce(
+      record,
+      record.allows.filter((allow) => !removed.includes(allow)),
+    );
+    this.#unsaved.add(record);
+    await this.#parts.requests.settled();
+    this.#open.endDenied(
+      record,
+      expanded(
+        this.#parts,
+        removed.map(({ rule }) => rule),
+      ),
+    );
+  }
+
+  #enforce(record: AllowRecord, allows: Allow[]): void {
+    const { policyLabels, datapath } = this.#parts;
+    policyLabels.allows.set(
+      labelValueOf(record),
+      allows.filter((allow) => !isExpired(allow)).map(({ rule }) => rule),
+    );
+    datapath.enforcement.redeclare();
+    record.allows = allows;
+  }
+
+  async #save(record: AllowRecord): Promise<void> {
+    await this.#table.persist(record);
+    this.#unsaved.delete(record);
+  }
+
+  #isRunning({ sandbox }: AllowRecord): boolean {
+    return ownersIn(this.#parts, sandbox).length > 0;
+  }
+
+  #viewOf(container: Omit<RunningContainer, 'identity'>, allows: readonly Allow[]): api.ContainerAllows {
+    const time = (ms: number): string => new Date(ms).toISOString();
+    return {
+      container: ownersIn(this.#parts, container.sandbox)[0]?.containerName ?? container.containerName,
+      containerId: container.containerId,
+      allows: allows.map(({ rule, addedAt, expiresAt }) => ({
+        rule,
+        addedAt: time(addedAt),
+        ...(expiresAt !== undefined && { expiresAt: time(expiresAt) }),
+      })),
+      warnings: [],
+    };
+  }
+}
+
+function tooMany({ containerName }: RunningContainer): UserError {
+  return new UserError('ALLOW_REFUSED', `${containerName} would have more than ${MAX_ALLOWS} allows`, {
+    hint: 'remove some, or write a pattern such as *.example.com:443',
+  });
+}
+
+function notFound({ containerName }: RunningContainer, item: string): UserError {
+  return new UserError('ALLOW_NOT_FOUND', `${containerName} has no allow ${JSON.stringify(item)}`, {
+    hint: `write it as "weir allow --list ${containerName}" shows it; the items of a label cannot be removed`,
+  });
+}

@@ -1,0 +1,178 @@
+/**
+ * Ends connections through the proxy after a change of allows. The proxy checks only new handshakes and requests, and the
+ * datapath only addresses, which sites share. So a stream of a removed allow would go on beside the allowed ones.
+ */
+import { type api, UserError } from '../../../base/core/index.ts';
+import {
+  type ConnectionEnd as End,
+  inNetworkNamespace,
+  selectConnections,
+} from '../../../base/kernel/index.ts';
+import type { Questions } from '../../../cluster/index.ts';
+import type { Datapath } from '../../../network/datapath/index.ts';
+import type { Endpoints, Networks, Runtime } from '../../../network/endpoint/index.ts';
+import type { PolicyRepository } from '../../../network/index.ts';
+import type { ServiceRegistry } from '../../../network/service/index.ts';
+import type { NetworkConfig } from '../../../network/settings.ts';
+import { cachedForBatch } from '../../../observe/index.ts';
+import { mayCover } from '../../../policy/index.ts';
+import type { RequestRecord, Requests } from '../../l7/index.ts';
+import type { LearnedNames } from '../../names/index.ts';
+import type { Secrets } from '../../secrets/index.ts';
+import type { ClusterContainers } from '../../span/index.ts';
+import { type EdgeSources, traceHere } from '../../trace/index.ts';
+import type { AllowRecord } from './allow-table.ts';
+import { ownersIn } from './running-container.ts';
+
+const MAX_CONNECTIONS = 10_000;
+/** Of one HTTP/2 connection, any of which may still be in progress. */
+const MAX_REQUESTS = 32;
+
+interface Sources extends EdgeSources {
+  config: NetworkConfig;
+  secrets: Secrets;
+  datapath: Datapath;
+  policy: PolicyRepository;
+  learnedNames: LearnedNames;
+  networks: Networks;
+  questions: Questions;
+  services: ServiceRegistry;
+  endpoints: Endpoints;
+  runtime: Runtime;
+  requests: Requests;
+  labelsOf: (identity: number) => string[];
+  containers: ClusterContainers | undefined;
+}
+
+/** What a connection may be busy with. Undefined if that is not known. */
+type Activity = readonly RequestRecord[] | undefined;
+
+function keyOf(client: End, server: End): string {
+  return `${client.address} ${client.port} ${server.address} ${server.port}`;
+}
+
+function remember<T>(map: Map<string, T>, key: string, value: T): void {
+  map.delete(key);
+  if (map.set(key, value).size > MAX_CONNECTIONS) map.delete(map.keys().next().value!);
+}
+
+function isMultiplexed({ protocol }: RequestRecord): boolean {
+  return protocol === 'HTTP/2' || protocol === 'gRPC';
+}
+
+function tracedOf({ request, serverName }: RequestRecord): api.TracedRequest | undefined {
+  if (request.kind === 'kafka') return undefined;
+  if (request.kind === 'tls') return { serverName: request.serverName };
+  const { method, path, host } = request;
+  return { method, path, host, ...(serverName !== undefined && { serverName }) };
+}
+
+export class OpenRequests {
+  readonly #parts: Sources;
+  /** By connection of a container with allows. */
+  readonly #activities = new Map<string, Activity>();
+  /** The connections of any container that are idle after a 403. */
+  readonly #refused = new Map<string, true>();
+
+  constructor(parts: Sources, hasAllows: (address: string) => boolean) {
+    this.#parts = parts;
+    const isWatched = cachedForBatch(hasAllows);
+    parts.requests.onRequest.add((record) => {
+      const { client, server, verdict } = record;
+      if (verdict === 'denied' && !isMultiplexed(record))
+        remember(this.#refused, keyOf(client, server), true);
+      else if (this.#refused.size > 0) this.#refused.delete(keyOf(client, server));
+      if (isWatched(client.address)) this.#note(record);
+    });
+  }
+
+  /** Call it before the first allow. The connections that are open then owe nothing to one. */
+  noteExisting(container: AllowRecord): void {
+    this.#endWhere(container, (key) => (remember(this.#activities, key, []), false));
+  }
+
+  /** Ends the connections that only the removed items have allowed, or may have. */
+  endDenied(container: AllowRecord, removed: readonly string[]): void {
+    const covers = this.#coverageOf(removed);
+    this.#endWhere(container, (key, server) => {
+      if (!covers(server.address)) return false;
+      return this.#activities.get(key)?.some((record) => this.#isDenied(container, record)) ?? true;
+    });
+  }
+
+  /**
+   * For a container whose older connections keep their rules: ends those on which the client would repeat a denied
+   * request. Returns a warning if other connections to the added sites are open.
+   */
+  endRefused(container: AllowRecord, added: readonly string[]): string[] {
+    const covers = this.#coverageOf(added);
+    let isOpen = false;
+    this.#endWhere(container, (key, server) => {
+      if (!covers(server.address)) return false;
+      isOpen ||= !this.#refused.has(key);
+      return this.#refused.has(key);
+    });
+    return isOpen
+      ? [
+          'connections from before the first allow keep their rules on requests, which another container shares',
+        ]
+      : [];
+  }
+
+  #note(record: RequestRecord): void {
+    const key = keyOf(record.client, record.server);
+    const isKnown = this.#activities.has(key);
+    const earlier = isKnown && isMultiplexed(record) ? this.#activities.get(key) : [];
+    const text = JSON.stringify(record.request);
+    const others = earlier?.filter(({ request }) => JSON.stringify(request) !== text);
+    const all = record.verdict === 'denied' ? others : others && [...others, record];
+    remember(this.#activities, key, (all?.length ?? 0) > MAX_REQUESTS ? undefined : all);
+  }
+
+  /** Returns a test of whether one of the items may allow connections to an address. */
+  #coverageOf(items: readonly string[]): (address: string) => boolean {
+    const learned = this.#parts.learnedNames.list();
+    return cachedForBatch((address: string) => {
+      const names = learned.flatMap((each) => (each.address === address ? each.name : []));
+      return names.length === 0 || items.some((item) => mayCover(item, names));
+    });
+  }
+
+  #isDenied({ containerId }: AllowRecord, record: RequestRecord): boolean {
+    const request = tracedOf(record);
+    if (request === undefined) return false; // the proxy checks each request of Kafka
+    const { address, port } = record.server;
+    try {
+      const ends = { source: { endpoint: `container-id:${containerId}` }, destination: { address } };
+      return (
+        traceHere(this.#parts, { ...ends, dports: [{ port, protocol: 'TCP' }], request }).verdict === 'denied'
+      );
+    } catch (error) {
+      if (error instanceof UserError) return true;
+      throw error;
+    }
+  }
+
+  /** Also ends the container's own socket, because the datapath may drop the proxy's reset. */
+  #endWhere({ sandbox }: AllowRecord, shouldEnd: (key: string, server: End) => boolean): void {
+    const { datapath, runtime } = this.#parts;
+    const [proxy, own] = [datapath.redirect.path, runtime.namespaceOf(sandbox)];
+    if (proxy === undefined) return;
+    const addresses = new Set(ownersIn(this.#parts, sandbox).flatMap(({ ipv4, ipv6 }) => [ipv4, ipv6]));
+    const open: [client: End, server: End][] = [];
+    inNetworkNamespace(proxy, () =>
+      selectConnections(
+        (server, client) => (addresses.has(client.address) && open.push([client, server]), false),
+      ),
+    );
+    const ended = new Set(
+      open.flatMap(([client, server]) =>
+        shouldEnd(keyOf(client, server), server) ? keyOf(client, server) : [],
+      ),
+    );
+    if (ended.size === 0) return;
+    inNetworkNamespace(proxy, () => selectConnections((server, client) => ended.has(keyOf(client, server))));
+    if (own !== undefined)
+      inNetworkNamespace(own, () => selectConnections((client, server) => ended.has(keyOf(client, server))));
+  }
+}

@@ -1,0 +1,50 @@
+/** Finds the running containers of this host. */
+import { UserError } from '../../../base/core/index.ts';
+import type { EndpointView, Endpoints } from '../../../network/endpoint/index.ts';
+
+export interface RunningContainer {
+  containerId: string;
+  containerName: string;
+  sandbox: string;
+  identity: number;
+}
+
+interface Sources {
+  endpoints: Endpoints;
+}
+
+const SHORTEST_ID = 4;
+
+function sandboxOf({ endpoints }: Sources, { ipv4, ipv6, state }: EndpointView): string | undefined {
+  return state === 'creating' || state === 'disconnecting' ? undefined : endpoints.sandboxOf(ipv4 || ipv6);
+}
+
+/** Returns the endpoints that have joined a network namespace. */
+export function ownersIn(parts: Sources, sandbox: string): EndpointView[] {
+  return parts.endpoints.list().filter((endpoint) => sandboxOf(parts, endpoint) === sandbox);
+}
+
+/** Takes a name, or the start of an ID. Throws UserError ENDPOINT_NOT_FOUND or ENDPOINT_AMBIGUOUS. */
+export function runningContainer(parts: Sources, id: string): RunningContainer {
+  const ready = parts.endpoints.list().filter(({ state }) => state === 'ready');
+  const named = ready.filter(({ containerName }) => containerName === id);
+  const [found, ...others] =
+    named.length > 0
+      ? named
+      : ready.filter(({ containerId }) => id.length >= SHORTEST_ID && containerId.startsWith(id));
+  const sandbox = found && sandboxOf(parts, found);
+  if (found === undefined || sandbox === undefined)
+    throw new UserError(
+      'ENDPOINT_NOT_FOUND',
+      `no container ${JSON.stringify(id)} runs on a weir network of this host`,
+      {
+        hint: 'write its name or ID, as "docker ps" shows it',
+      },
+    );
+  const { containerId, containerName, identity } = found;
+  if (others.some((other) => other.containerId !== containerId))
+    throw new UserError('ENDPOINT_AMBIGUOUS', `"${id}" is the start of several IDs`, {
+      hint: 'write more of it',
+    });
+  return { containerId, containerName, sandbox, identity };
+}

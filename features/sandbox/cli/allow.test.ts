@@ -1,0 +1,77 @@
+import assert from 'node:assert/strict';
+import type { ServerResponse } from 'node:http';
+import { PassThrough } from 'node:stream';
+import { test } from 'node:test';
+import { withCommands } from '../../../base/command/fake-agent.test-support.ts';
+import type { api } from '../../../base/core/index.ts';
+import { eventually } from '../../../base/core/wait.test-support.ts';
+import { addAllow } from './allow.ts';
+import { dropped, lookup, resolved } from './flows.test-support.ts';
+
+const { fakeAgent, runWeir } = withCommands(addAllow);
+
+const BOX: api.ContainerAllows = {
+  ...{ container: 'box', containerId: 'c0ffee', warnings: [] },
+  allows: [{ rule: 'a.test:443', addedAt: '2026-01-02T03:04:05.000Z' }],
+};
+
+test('weir allow sends its rules and time, and prints warnings', async () => {
+  await using agent = await fakeAgent({ 'POST /v1/allows/box': { ...BOX, warnings: ['no effect'] } });
+  assert.deepEqual(await agent.weir('allow box a.test:443 --for 1h'), {
+    code: 0,
+    out: 'Added to box for 1h: a.test:443\n',
+    err: 'warning: no effect\n',
+  });
+  assert.deepEqual(agent.requests[0]?.body, { rules: ['a.test:443'], seconds: 3_600 });
+});
+
+test('weir allow refuses a request without quotes, which would allow the whole site', async () => {
+  await using agent = await fakeAgent({});
+  for (const rest of ['GET /a', 'get', 'GET|HEAD', '/a'])
+    assert.match(
+      (await agent.weir(`allow box a.test:443 ${rest}`)).err,
+      /put a rule with a request in quotes/,
+    );
+  assert.match((await agent.weir('allow box a.test:443 --for 5')).err, /not a length of time/);
+  assert.deepEqual(agent.requests, []);
+});
+
+test('weir allow --ask offers each denial once, and adds only what the user accepts', async () => {
+  const flows = [
+    lookup('a.test'),
+    lookup('a.test'),
+    lookup('a.test.corp.test', 'corp.test'),
+    resolved(),
+    dropped(1, 22),
+    dropped(2, 25),
+  ];
+  await using agent = await fakeAgent({
+    'GET /v1/allows/box': BOX,
+    'POST /v1/allows/c0ffee': BOX,
+    'POST /v1/flows': (response: ServerResponse) =>
+      response.write(flows.map((flow) => `${JSON.stringify(flow)}\n`).join('')),
+  });
+  const input = Object.assign(new PassThrough(), { isTTY: true });
+  let out = '';
+  const io = {
+    env: { WEIR_SOCK: agent.socket },
+    openStdin: () => input,
+    out: (text: string) => void (out += text),
+  };
+  input.write('y\ny\n'); // typed before any question
+  const running = runWeir(['allow', '--ask', 'box'], io);
+  for (const [item, answer] of [
+    ['a.test:443', 'y'],
+    ['api.test:22/tcp', ''],
+    ['api.test:25/tcp', 'mail.test:587'],
+  ]) {
+    await eventually(() => assert.ok(out.endsWith(`allow '${item}'? [y/N, or another rule] `), out));
+    input.write(`${answer}\n`);
+  }
+  input.end();
+  assert.equal((await running).code, 0);
+  assert.deepEqual(
+    agent.requests.flatMap(({ line, body }) => (line === 'POST /v1/allows/c0ffee' ? [body] : [])),
+    [{ rules: ['a.test:443'] }, { rules: ['mail.test:587'] }],
+  );
+});

@@ -1,0 +1,141 @@
+/** weir allow --ask: offers each new denial once. */
+import { createInterface } from 'node:readline';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { type Client, CommandError, type Io } from '../../../base/command/index.ts';
+import type { api } from '../../../base/core/index.ts';
+import { addAllows, addedText, requireContainer } from './allow-calls.ts';
+import { denialText, inert, shellWord } from './denial-text.ts';
+import { type Denial, denialOf } from './denial.ts';
+import { FlowFollower } from './follow-flows.ts';
+import { Lookups } from './lookups.ts';
+
+/** Also the time in which the other queries of a lookup arrive. */
+const POLL_MS = 100;
+/** For each container. A denial that finds no room is offered when it occurs again. */
+const MAX_WAITING = 50;
+const MAX_OFFERED = 10_000;
+
+interface Offer {
+  container: string;
+  denial: Denial;
+}
+
+/** The denials that have not been offered yet. */
+class Offers {
+  readonly #waiting: Offer[] = [];
+  readonly #offered = new Set<string>();
+  readonly #lookups = new Lookups();
+
+  add(flow: api.Flow): void {
+    this.#lookups.add(flow);
+    const [denial, container] = [denialOf(this.#lookups.withOwnNames(flow)), flow.source.containerName];
+    if (denial === undefined || container === undefined || flow.source.cluster !== undefined) return;
+    const key = `${container} ${flow.source.endpointId} ${denial.allow ?? JSON.stringify(denial)}`;
+    if (this.#offered.has(key)) return;
+    if (this.#waiting.filter((offer) => offer.container === container).length >= MAX_WAITING) return;
+    if (this.#offered.add(key).size > MAX_OFFERED) this.#offered.delete(this.#offered.values().next().value!);
+    this.#waiting.push({ container, denial });
+  }
+
+  take(): Offer | undefined {
+    const offer = this.#waiting.shift();
+    return offer?.denial.kind === 'dns' && this.#lookups.isVariant(offer.denial.name) ? this.take() : offer;
+  }
+}
+
+/** The lines of standard input. */
+class Answers implements Disposable {
+  readonly #lines: string[] = [];
+  readonly #io: Io;
+  readonly #isTerminal: boolean;
+  readonly #close: () => void;
+  #hasEnded = false;
+
+  constructor(io: Io) {
+    const input = io.openStdin();
+    const reader = createInterface({ input, terminal: false });
+    reader.on('line', (line) => this.#lines.push(line.trim())).on('close', () => (this.#hasEnded = true));
+    [this.#io, this.#isTerminal, this.#close] = [io, input.isTTY === true, () => reader.close()];
+  }
+
+  get isOver(): boolean {
+    return this.#io.interrupted.aborted || (this.#hasEnded && this.#lines.length === 0);
+  }
+
+  /** In a terminal, a line from before the question is no answer: a container chooses what is asked next. */
+  async to(question: string): Promise<string> {
+    if (this.#isTerminal) this.#lines.length = 0;
+    this.#io.out(question);
+    while (this.#lines.length === 0 && !this.isOver) await sleep(POLL_MS);
+    if (!this.#isTerminal || this.isOver) this.#io.out('\n');
+    return this.#lines.shift() ?? '';
+  }
+
+  [Symbol.dispose](): void {
+    this.#close();
+  }
+}
+
+/** Resolves to the rule to add, or to undefined to keep denying. */
+async function ruleFor(answers: Answers, item: string): Promise<string | undefined> {
+  for (;;) {
+    const answer = await answers.to(`  allow ${shellWord(item)}? [y/N, or another rule] `);
+    if (/^y(es)?$/i.test(answer)) return item;
+    if (/^(no?)?$/i.test(answer)) return undefined;
+    if (/^@|[.:]\w/.test(answer)) return answer.replace(/^(['"])(.*)\1$/, '$2');
+  }
+}
+
+/** Asks again after a rule that is refused. */
+async function offer(
+  io: Io,
+  answers: Answers,
+  { container, denial }: Offer,
+  add: (rule: string) => Promise<void>,
+): Promise<void> {
+  io.out(`${inert(container)}: denied ${denialText(denial)}\n`);
+  if (denial.hint !== undefined) io.out(`  hint: ${inert(denial.hint)}\n`);
+  if (denial.allow === undefined) return io.out(`  no allow helps: ${inert(denial.reason ?? '')}\n`);
+  for (let rule; (rule = await ruleFor(answers, denial.allow)) !== undefined;) {
+    try {
+      return await add(rule);
+    } catch (error) {
+      if (!(error instanceof CommandError)) throw error;
+      io.err(`  not added: ${error.message}\n`);
+      if (rule === denial.allow) return;
+    }
+  }
+}
+
+/** Runs until the user interrupts it, or standard input ends. */
+export async function ask(io: Io, client: Client, id: string | undefined, seconds?: number): Promise<void> {
+  // without a container, the call only shows that the agent has allows
+  const found: Partial<api.ContainerAllows> =
+    id === undefined
+      ? await client.call('listAllows').then(() => ({}))
+      : await client.call('getAllows', { id: requireContainer(id) });
+  const offers = new Offers();
+  let lastGap = '';
+  const follower = new FlowFollower(client, found.container, {
+    onFlow: (flow) => (offers.add(flow), void (lastGap = '')),
+    onGap: (reason) => {
+      if (reason !== lastGap) io.err(`warning: denials may be missing: ${inert((lastGap = reason))}\n`);
+    },
+  });
+  const add = async (container: string, rule: string): Promise<void> => {
+    const added = await addAllows(client, found.containerId ?? container, [rule], seconds);
+    io.out(`  ${addedText(added, seconds)}`);
+    for (const warning of added.warnings) io.err(`  warning: ${inert(warning)}\n`);
+  };
+  io.out(`Waiting for denials of ${inert(found.container ?? 'all containers')}; Ctrl-C ends it\n`);
+  using answers = new Answers(io);
+  try {
+    while (!answers.isOver) {
+      await sleep(POLL_MS);
+      const next = offers.take();
+      if (next !== undefined) await offer(io, answers, next, (rule) => add(next.container, rule));
+    }
+  } finally {
+    follower.stop();
+  }
+}

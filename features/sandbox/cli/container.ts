@@ -1,0 +1,22 @@
+/** The container of a sandbox: the user's arguments, and what weir adds to them. */
+import type { api } from '../../../base/core/index.ts';
+import type { DockerArguments } from './docker-arguments.ts';
+
+export interface SandboxContainer extends api.SandboxPlan {
+  docker: DockerArguments;
+}
+
+/** Returns the arguments of `docker run` in groups of an option and its value. `network` is a name or an ID. */
+export function argumentsOf(container: SandboxContainer, network: string): string[][] {
+  const { labels, mounts, variables, docker } = container;
+  const pairs = (option: string, values: Record<string, string>): string[][] =>
+    Object.entries(values).map(([name, value]) => [option, `${name}=${value}`]);
+  return [
+    ...(docker.words.length > 0 ? [docker.words] : []),
+    ['--network', network],
+    ...pairs('--label', labels),
+    ...mounts.map((mount) => ['--volume', mount]),
+    ...pairs('--env', variables),
+    [docker.image, ...docker.command],
+  ];
+}

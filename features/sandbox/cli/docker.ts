@@ -1,0 +1,75 @@
+/** Runs Docker's own command, so that contexts, credentials and all options work as the user knows them. */
+import { spawn, spawnSync } from 'node:child_process';
+import { existsSync } from 'node:fs';
+import { constants } from 'node:os';
+import { isatty } from 'node:tty';
+import { CommandError } from '../../../base/command/index.ts';
+
+const SIGNALS: NodeJS.Signals[] = [
+  'SIGINT',
+  'SIGTERM',
+  'SIGHUP',
+  'SIGQUIT',
+  'SIGUSR1',
+  'SIGUSR2',
+  'SIGWINCH',
+  'SIGTSTP',
+  'SIGCONT',
+];
+/** With `-t`, these keys are input instead. */
+const TYPED_SIGNALS = ['SIGINT', 'SIGQUIT', 'SIGTSTP'];
+const BY_SIGNAL = 128;
+const SETPRIV = '/usr/bin/setpriv';
+
+interface Streams {
+  /** The options `-i` and `-t`. */
+  interactive?: boolean;
+  tty?: boolean;
+  /** It gets no input, and its output goes to standard error. */
+  isAside?: boolean;
+}
+
+/** Returns the output of a short command. Throws CommandError with Docker's message. */
+export function askDocker(...words: string[]): string {
+  const { error, status, stdout, stderr } = spawnSync('docker', words, { encoding: 'utf8' });
+  if (error !== undefined) throw notStarted(error);
+  if (status !== 0)
+    throw new CommandError(`docker ${words.slice(0, 2).join(' ')} has failed: ${stderr.trim()}`);
+  return stdout.trim();
+}
+
+/**
+ * Runs Docker with this process's input and output, and resolves to its exit code as a shell reports it.
+ *
+ * Docker gets a session of its own. Else it would get a signal from the terminal twice, directly and from here. But if it
+ * reads from the terminal, it stays in this job, so that it cannot do so in the background.
+ */
+export async function runDocker(
+  words: string[],
+  { interactive = false, tty = false, isAside = false }: Streams,
+): Promise<number> {
+  const sharesJob = interactive && isatty(0);
+  const isSentByTerminal = (signal: string): boolean => sharesJob && !tty && TYPED_SIGNALS.includes(signal);
+  // a SIGKILL cannot be passed on, and Docker's command would keep the caller's pipes open
+  const [program = '', ...before] = existsSync(SETPRIV)
+    ? [SETPRIV, '--pdeathsig', 'KILL', 'docker']
+    : ['docker'];
+  const child = spawn(program, [...before, ...words], {
+    stdio: isAside ? ['ignore', 2, 2] : 'inherit',
+    detached: !sharesJob,
+  });
+  const pass = (signal: NodeJS.Signals): void => void (isSentByTerminal(signal) || child.kill(signal));
+  for (const signal of SIGNALS) process.on(signal, pass);
+  try {
+    return await new Promise((resolve, reject) => {
+      child.on('error', (error) => reject(notStarted(error)));
+      child.on('exit', (code, signal) => resolve(code ?? BY_SIGNAL + constants.signals[signal ?? 'SIGKILL']));
+    });
+  } finally {
+    for (const signal of SIGNALS) process.off(signal, pass);
+  }
+}
+
+function notStarted(error: Error): CommandError {
+  return new CommandError(`cannot start docker: ${error.message}`, { hint: "install Docker's command" });
+}

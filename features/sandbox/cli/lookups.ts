@@ -1,0 +1,40 @@
+/** Knows which names were looked up, and which queries a resolver has added to those of its program. */
+import type { api } from '../../../base/core/index.ts';
+
+const MAX_NAMES = 2_000;
+
+export class Lookups {
+  /** The names that were looked up, each with its search domain if it ends with one. */
+  readonly #names = new Map<string, string | undefined>();
+  /** Names without a dot that were tried with a search domain. */
+  readonly #completed = new Set<string>();
+
+  add({ dns, dnsName, searchDomain }: api.Flow): void {
+    const name = dnsName ?? dns?.query;
+    if (name === undefined) return;
+    if (this.#names.size >= MAX_NAMES && !this.#names.has(name)) return;
+    this.#names.set(name, searchDomain ?? this.#names.get(name));
+    if (searchDomain !== undefined || dns !== undefined) this.#completed.add(name.split('.', 1)[0]!);
+  }
+
+  /** A flow also has the names that other containers have resolved to its address. Returns it without these. */
+  withOwnNames(flow: api.Flow): api.Flow {
+    const { dnsNames } = flow.destination;
+    if (dnsNames === undefined || flow.type === 'l7' || this.#names.size >= MAX_NAMES) return flow;
+    const own = dnsNames.filter((name) => this.#names.has(name));
+    return { ...flow, destination: { ...flow.destination, dnsNames: own } };
+  }
+
+  /** Whether a denied name only repeats another lookup: with or without a search domain, or for an SRV record. */
+  isVariant(name: string): boolean {
+    if (!name.includes('.')) return this.#completed.has(name);
+    const domain = this.#names.get(name);
+    const bare = domain === undefined ? name : name.slice(0, -domain.length - 1);
+    const site = bare.replace(/^_[-\w]+\._(tcp|udp)\./, '');
+    return (
+      site !== name &&
+      site.includes('.') &&
+      (this.#names.has(site) || (bare !== name && this.#names.has(bare)))
+    );
+  }
+}

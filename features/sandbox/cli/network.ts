@@ -1,0 +1,55 @@
+/** The network of sandboxes, while the agent does not know its name: it learns that with the first container. */
+import { once } from 'node:events';
+import { createServer } from 'node:net';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { type Client, CommandError } from '../../../base/command/index.ts';
+import type { api } from '../../../base/core/index.ts';
+import { askDocker } from './docker.ts';
+
+type Network = api.SandboxPlan['network'];
+
+/** An abstract socket, which the kernel releases with its process. */
+const LOCK = '\0weir-sandbox-network';
+const LOCK_MS = 20;
+const LOCK_ATTEMPTS = 1500;
+
+/** Returns the arguments of `docker` that create the network. */
+export function creationOf({ name, driver }: Network): string[] {
+  return ['network', 'create', '--driver', driver, '--ipam-driver', driver, name];
+}
+
+/** Resolves to the ID. Rejects with CommandError unless the network belongs to the agent. */
+export async function findNetwork(client: Client, network: Network, mayCreate: boolean): Promise<string> {
+  const create = (): string => idOf(network) ?? askDocker(...creationOf(network));
+  const id = mayCreate ? await exclusively(create) : idOf(network);
+  const hint = `create it with docker ${creationOf(network).join(' ')}`;
+  if (id === undefined) throw new CommandError(`Docker has no network ${network.name}`, { hint });
+  if ((await client.call('listNetworks')).some((each) => each.id === id)) return id;
+  if (askDocker('network', 'inspect', '--format', '{{.Scope}}', id) === 'swarm')
+    throw new CommandError(`weir run cannot use the Swarm network ${network.name}`, {
+      hint: 'it must be an attachable network of weir that has a container on this node',
+    });
+  throw new CommandError(
+    `the network ${network.name} is not one of this weir agent, and would restrict nothing`,
+    {
+      hint: 'check its driver with docker network ls, and that DOCKER_HOST and the context name this host',
+    },
+  );
+}
+
+function idOf({ name }: Network): string | undefined {
+  const lines = askDocker('network', 'ls', '--no-trunc', '--format', '{{.ID}} {{.Name}}').split('\n');
+  return lines.map((line) => line.split(' ')).find((words) => words.includes(name))?.[0];
+}
+
+/** Docker before 25 creates a network twice if two commands ask for it at once. */
+async function exclusively<T>(run: () => T): Promise<T> {
+  const lock = createServer();
+  for (let attempt = 0; attempt < LOCK_ATTEMPTS && !lock.listening; attempt++)
+    await once(lock.listen(LOCK), 'listening').catch(() => sleep(LOCK_MS));
+  try {
+    return run();
+  } finally {
+    lock.close();
+  }
+}

@@ -1,0 +1,90 @@
+/** Finds arguments of `docker run` that would undo the sandbox. */
+import { readFileSync, realpathSync, statSync } from 'node:fs';
+import { resolve } from 'node:path';
+import { usage } from '../../../base/command/index.ts';
+import { type DockerArguments, isOn, valuesOf } from './docker-arguments.ts';
+
+/** The labels that `weir run` sets, with the option for each. */
+const OPTION_OF: Record<string, string> = {
+  'weir.egress': '--allow',
+  'weir.ingress': '--ingress',
+  'weir.secrets': '--secret',
+  'weir.inspect': '--no-inspect',
+  'weir.no-inspect': '--no-inspect',
+  'weir.only-labels': '--allow',
+};
+/** Whoever reaches one of these controls the host, or reads the secrets. */
+const KEYS_TO_HOST = [
+  '/run/docker.sock',
+  '/run/containerd/containerd.sock',
+  '/run/weir/weir.sock',
+  '/run/weir/docker.sock',
+  '/run/weir/user.sock',
+  '/var/lib/weir/secrets',
+  '/var/lib/weir/authority.pem',
+];
+const CAPABILITIES = /^(CAP_)?(ALL|SYS_ADMIN|SYS_MODULE|SYS_RAWIO|BPF|DAC_READ_SEARCH)$/i;
+
+/** Throws a usage error for arguments that replace the network or the rules. */
+export function refuseOpenings(docker: DockerArguments): void {
+  if (valuesOf(docker, 'network', 'net').length > 0)
+    throw usage(
+      '--network after -- would take the container out of the sandbox',
+      'for a network of weir, write it before --',
+    );
+  const labels = [...valuesOf(docker, 'label'), ...valuesOf(docker, 'label-file').flatMap(linesOf)];
+  for (const label of labels) {
+    const [key = ''] = label.trim().split('=');
+    if (Object.hasOwn(OPTION_OF, key))
+      throw usage(`the label ${key} would replace that of the sandbox`, `write ${OPTION_OF[key]} before --`);
+  }
+}
+
+/** Returns a line for each argument with which the container can leave the sandbox. */
+export function warningsAbout(docker: DockerArguments): string[] {
+  const ways = [
+    ...['privileged', 'use-api-socket'].filter((name) => isOn(docker, name)).map((name) => `--${name}`),
+    ...valuesOf(docker, 'pid')
+      .filter((mode) => mode === 'host')
+      .map(() => '--pid host'),
+    ...valuesOf(docker, 'cap-add')
+      .filter((name) => CAPABILITIES.test(name))
+      .map((name) => `--cap-add ${name}`),
+    ...sourcesOf(docker)
+      .filter(containsKey)
+      .map((source) => `the mount of ${source}`),
+  ];
+  return ways.map((way) => `with ${way}, the container can leave the sandbox`);
+}
+
+/** Returns the lines of a file of labels or variables. Throws a usage error for a pipe, which only Docker may read. */
+export function linesOf(file: string): string[] {
+  try {
+    if (statSync(file).isFile()) return readFileSync(file, 'utf8').split(/\r?\n/);
+  } catch (error) {
+    throw usage(`cannot read ${file}: ${(error as Error).message}`);
+  }
+  throw usage(`${file} is not a regular file, so weir cannot check it`, 'write its lines as options');
+}
+
+function sourcesOf(docker: DockerArguments): string[] {
+  return [
+    ...valuesOf(docker, 'volume').flatMap((volume) => /^([/.][^:]*):/.exec(volume)?.[1] ?? []),
+    ...valuesOf(docker, 'mount').flatMap(
+      (mount) => /(?:^|,)(?:source|src)=([/.][^,]*)/i.exec(mount)?.[1] ?? [],
+    ),
+  ];
+}
+
+function containsKey(source: string): boolean {
+  const folder = `${realPathOf(source).replace(/\/$/, '')}/`;
+  return KEYS_TO_HOST.some((key) => `${key}/`.startsWith(folder));
+}
+
+function realPathOf(path: string): string {
+  try {
+    return realpathSync(path);
+  } catch {
+    return resolve(path);
+  }
+}

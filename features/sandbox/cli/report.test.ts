@@ -1,0 +1,133 @@
+import assert from 'node:assert/strict';
+import { execFileSync } from 'node:child_process';
+import type { ServerResponse } from 'node:http';
+import { test } from 'node:test';
+import { withCommands } from '../../../base/command/fake-agent.test-support.ts';
+import { Client } from '../../../base/command/index.ts';
+import type { api } from '../../../base/core/index.ts';
+import { eventually } from '../../../base/core/wait.test-support.ts';
+import { connected, dropped, lookup, request, resolved } from './flows.test-support.ts';
+import { formatReport, type Report, watchSandbox } from './report.ts';
+import { addRun } from './run-command.ts';
+
+const { fakeAgent } = withCommands(addRun);
+
+function lines(records: api.FlowRecord[]): string {
+  return records.map((record) => `${JSON.stringify(record)}\n`).join('');
+}
+
+/** The stream gets its records only after `finish` has asked for the last one. */
+async function reportOf(flows: api.FlowRecord[], first = resolved()): Promise<Report> {
+  const records = [first, ...flows];
+  let stream: ServerResponse | undefined;
+  await using agent = await fakeAgent({
+    'GET /v1/presets': [{ name: 'reads', items: ['api.test:443 GET|HEAD /v1/.*', '*.cdn.test:443'] }],
+    'POST /v1/flows': (response: ServerResponse) => {
+      if (stream === undefined) return void (stream = response);
+      const isFirst = agent.requests.length === 2;
+      response.end(lines(records.slice(-1)), () => isFirst && stream?.write(lines(records)));
+    },
+  });
+  const watch = await watchSandbox(new Client(agent.socket), 'box');
+  await eventually(() => assert.ok(stream));
+  return await watch.finish();
+}
+
+test('a report counts the requests, connections and secrets of each site, and of no other container', async () => {
+  const other = connected(3);
+  other.source.containerName = 'box2';
+  const allowed = { verdict: 'allowed', reason: 'L7' } as const;
+  const report = await reportOf([
+    ...[connected(1), request(1, { secrets: ['key'] }, allowed), request(1, {}, allowed)],
+    ...[other, connected(2, 22)],
+  ]);
+  assert.equal(report.isComplete, true);
+  assert.deepEqual(report.reached, [
+    { name: 'api.test', port: 443, protocol: 'tcp', connections: 1, requests: 2, secrets: ['key'] },
+    { name: 'api.test', port: 22, protocol: 'tcp', connections: 1, requests: 0, secrets: [] },
+  ]);
+});
+
+test('a denial has the narrowest item, or the reason why none helps', async () => {
+  const { reached, denied } = await reportOf([
+    ...[connected(1), request(1, { method: 'POST', path: '/a.b/[secret]/c,d?token=x' })],
+    ...[dropped(2, 22), dropped(2, 22), dropped(3, 22)],
+    dropped(4, 25, { reasonCode: 181, ruleLabels: ['no-mail'] }),
+    request(5, { status: 421 }, { reason: 'the host of the request is not the server name' }),
+  ]);
+  assert.deepEqual(reached, []);
+  assert.deepEqual(
+    denied.map(({ allow, reason, count }) => [allow ?? reason, count]),
+    [
+      [String.raw`api.test:443 POST /a\.b/[^/?]+/c\x2cd`, 1],
+      ['api.test:22/tcp', 2],
+      ['a deny rule matches no-mail', 1],
+      ['the host of the request is not the server name', 1],
+    ],
+  );
+});
+
+test('a denial names a preset only if that allows it', async () => {
+  const report = await reportOf([
+    ...[lookup('a.cdn.test'), request(1, { path: '/v1/a' })],
+    ...[request(2, { path: '/v1/a', method: 'PUT' }), request(3, {}), lookup('a.b.cdn.test'), dropped(4, 22)],
+  ]);
+  assert.deepEqual(
+    report.denied.map(({ presets }) => presets?.join() ?? ''),
+    ['@reads', '@reads', '', '', '', ''],
+  );
+  assert.match(formatReport(report), /--allow 'api.test:443 GET \/v1\/a' {2}# or --allow '@reads'\n/);
+});
+
+test('the queries of one lookup are one denial, and a name that only looks like a search is another', async () => {
+  const { denied } = await reportOf([
+    ...[lookup('a.test'), lookup('a.test'), lookup('a.test.corp.test', 'corp.test')],
+    ...[lookup('_http._tcp.a.test'), lookup('a.test.evil.test')],
+    ...[lookup('git'), lookup('git.corp.test', 'corp.test')],
+  ]);
+  assert.deepEqual(
+    denied.map(({ allow, count }) => `${allow} ${count}`),
+    ['a.test:443 1', 'a.test.evil.test:443 1', 'git.corp.test:443 1'],
+  );
+});
+
+test('what a container sends stays text on the terminal and in the option', async () => {
+  const text = formatReport(
+    await reportOf([
+      lookup('a.test, world\n\u001b[2J\u202e'),
+      request(1, { serverName: 'world' }),
+      request(2, { path: "/'$(id)`id`,world" }),
+    ]),
+  );
+  assert.match(text, /^[ -~\n]+$/);
+  const options = text.split('\n').filter((line) => line.includes('--allow'));
+  assert.equal(
+    execFileSync('sh', ['-c', `printf '%s\\n' ${options.join(' ')}`], { encoding: 'utf8' }),
+    '--allow\napi.test:443 GET /\\x27\\x24\\x28id\\x29\\x60id\\x60\\x2cworld\n',
+  );
+});
+
+test('a flood of lookups leaves room for other denials, and makes the report incomplete', async () => {
+  const flood = Array.from({ length: 1_500 }, (_, at) => lookup(`n${at}.test`));
+  const report = await reportOf([...flood, dropped(1, 22)]);
+  assert.deepEqual([report.denied.length, report.omitted, report.isComplete], [101, 1_400, false]);
+  assert.ok(formatReport(report).split('\n').length < 50);
+});
+
+test('a report is incomplete if flows were lost, or the agent is not running', async () => {
+  const lost = await reportOf([{ type: 'lost', count: 1 }, dropped(1, 22)]);
+  assert.match(formatReport(lost), /incomplete: the host had more flows/);
+  const watch = await watchSandbox(new Client('/nonexistent/weir.sock'), 'box');
+  assert.match(
+    formatReport(await watch.finish()),
+    /^weir: this report is incomplete: weir agent is not running/,
+  );
+});
+
+test('an address that only other containers have resolved is reported as an address', async () => {
+  const { denied } = await reportOf([dropped(1, 443)], resolved('other.test'));
+  assert.deepEqual(
+    denied.map(({ allow }) => allow),
+    ['192.0.2.1:443/tcp'],
+  );
+});

@@ -1,0 +1,56 @@
+/** weir run: the options. The work is in cli/sandbox/. */
+import { type Command, Option } from 'commander';
+import { collect, type Context, usage } from '../../../base/command/index.ts';
+import type { RunOptions } from './run.ts';
+
+function listed(flags: string, description: string): Option {
+  const option = new Option(flags, description);
+  option.negate = false; // --no-inspect has a value, and is no opposite of --inspect
+  return option.argParser((value, before: string[] | undefined) => {
+    if (value.trim() === '' || value.startsWith('-'))
+      throw usage(`${option.long} has no value`, `write ${flags}`);
+    return collect(value, before);
+  });
+}
+
+export function addRun(program: Command, context: Context): void {
+  program
+    .command('run')
+    .description('start a container that reaches only the given domains, and never holds its API keys')
+    .usage('[options] -- [options of docker run] IMAGE [COMMAND...]')
+    .argument('[arguments...]', 'the arguments of docker run, after --')
+    .addOption(
+      listed(
+        '--allow <rule>',
+        "allow a domain, a request or a preset: pypi.org:443, 'a.com:443 GET /v1/.*', @npm",
+      ),
+    )
+    .addOption(
+      listed(
+        '--secret <name>',
+        'add this secret to requests; allows its domains unless --allow names one of them',
+      ),
+    )
+    .option('--inspect', 'intercept TLS to each allowed name; this is the default')
+    .addOption(
+      listed(
+        '--no-inspect <name>',
+        'do not intercept this name, for a client that pins certificates; or all',
+      ),
+    )
+    .addOption(listed('--ingress <rule>', 'accept connections, as in host:3000 (default: none)'))
+    .option('--network <name>', 'use this network of weir (default: weir-sandbox, which is created)')
+    .option('--report <file>', 'write what was reached and denied as JSON')
+    .option('--quiet', 'print no report')
+    .addOption(
+      new Option('--print [form]', 'start nothing; show the container as a command and for Compose').choices([
+        'docker',
+        'compose',
+      ]),
+    )
+    .showHelpAfterError('(options of docker run belong after --)')
+    .action(async (words: string[], options: RunOptions, command: Command) => {
+      const { runSandbox } = await import('./run.ts');
+      context.exitCode = await runSandbox(context.io, context.client(command), options, words);
+    });
+}

@@ -1,0 +1,117 @@
+/** Secrets, and the certificate authority for rules inside TLS. */
+import { join } from 'node:path';
+import { backgroundTasks, Listeners, type Task } from '../../base/core/index.ts';
+import { defineSubsystem, type Feature, storeSubsystem } from '../../base/feature/index.ts';
+import { clusterSubsystem } from '../../cluster/feature.ts';
+import { dockerSubsystem } from '../../driver/feature.ts';
+import {
+  datapathSubsystem,
+  endpointsSubsystem,
+  extensionsSubsystem,
+  networksSubsystem,
+  policyLabelsSubsystem,
+  policySubsystem,
+} from '../../network/feature.ts';
+import { Authority, AUTHORITY_FILE, BUNDLE_FOLDER } from './authority/authority.ts';
+import { commandFailed, type CommandRunner, runCommand } from './command.ts';
+import { Renewals } from './renewals.ts';
+import { authorityRoutes, secretRoutes } from './routes.ts';
+import { withSecretLabel } from './secret-label.ts';
+import { Secrets } from './secrets.ts';
+import { authoritySettings } from './settings.ts';
+import { secretsStatus } from './status.ts';
+
+/** The files of `weir secret`, in the state folder. */
+const SECRETS_FOLDER = 'secrets';
+
+const REFRESH_MS = 10_000;
+
+/**
+ * The certificate authority for rules inside TLS. Its bundle exists before the agent answers Docker. Throws UserError
+ * CONFIG_INVALID for a bad --upstream-ca.
+ */
+export const authoritySubsystem = defineSubsystem({
+  name: 'certificate authority',
+  needs: [
+    storeSubsystem, // locks the state folder
+    authoritySettings,
+  ],
+  precedes: [clusterSubsystem], // a wrong upstream-ca stops the agent before it starts etcd
+  open: async ({ config, log, supervisor }) => {
+    const { stateDir, runDir, upstreamCa } = config;
+    const authority = await Authority.open({ stateDir, runDir, upstreamCa, log: log.child('ca') });
+    const refresh = { name: 'refresh certificates', run: () => authority.refresh() };
+    return {
+      authority,
+      routes: authorityRoutes(authority),
+      status: { ca: () => authority.status() },
+      ...backgroundTasks(supervisor, [{ ...refresh, afterMs: REFRESH_MS, everyMs: REFRESH_MS }]),
+    };
+  },
+});
+
+/** Timers stand still while the host is suspended, and tokens expire by the clock. */
+const CHECK_MS = 1_000;
+
+const refuseInPlugin: CommandRunner = () =>
+  Promise.reject(
+    commandFailed(
+      "the managed plugin cannot run the host's programs, so it has no --from-command",
+      'pipe the command into weir secret set from a timer of the host, or install the package',
+    ),
+  );
+
+/** The secrets of `weir secret`. */
+export const secretsSubsystem = defineSubsystem({
+  name: 'secrets',
+  needs: [extensionsSubsystem, policyLabelsSubsystem, datapathSubsystem],
+  precedes: [endpointsSubsystem],
+  open: async ({ config, log, supervisor, extensions, policyLabels, datapath }) => {
+    const secrets = await Secrets.open(join(config.stateDir, SECRETS_FOLDER));
+    for (const reason of secrets.problems)
+      log.child('secrets').error('a secret is not available', { reason });
+    const isPlugin = config.runDir.startsWith('/host/run/');
+    const renewals = new Renewals(secrets, isPlugin ? refuseInPlugin : runCommand, log.child('secrets'));
+    let task: Task | undefined;
+    secrets.onChanged.add(() => task?.wake());
+    secrets.onChanged.add(() => datapath.enforcement.redeclare());
+    extensions.secretNames.push((name) => secrets.get({ name })?.names);
+    extensions.memberships.push((next) => withSecretLabel({ secrets, policyLabels }, next));
+    /** Called after a change. A listener resolves when its proxy has the secrets. */
+    const onSettle = new Listeners<[], Promise<void>>();
+    const run = (): number | undefined => {
+      void renewals.renewDue(); // a slow command must not delay the others
+      return renewals.isNeeded ? CHECK_MS : undefined;
+    };
+    return {
+      secrets,
+      renewals,
+      onSettle,
+      serve: () => void (task = supervisor.start({ name: 'renew secrets', run })),
+      close: async () => {
+        await task?.stop();
+        await renewals.close();
+      },
+    };
+  },
+});
+
+const secretRoutesSubsystem = defineSubsystem({
+  name: 'routes of secrets',
+  needs: [
+    secretsSubsystem,
+    networksSubsystem,
+    policyLabelsSubsystem,
+    datapathSubsystem,
+    policySubsystem,
+    endpointsSubsystem,
+    dockerSubsystem,
+  ],
+  open: (inputs) => ({ routes: secretRoutes(inputs), status: { secrets: () => secretsStatus(inputs) } }),
+});
+
+export const secretsFeature: Feature = {
+  subsystems: [authoritySubsystem, secretRoutesSubsystem],
+  runFiles: [BUNDLE_FOLDER],
+  stateFiles: [`${AUTHORITY_FILE}*`, SECRETS_FOLDER],
+};

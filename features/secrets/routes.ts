@@ -1,0 +1,117 @@
+/** The routes of secrets and of the authority. They show what a secret is for and who uses it, never a value or a key. */
+import { X509Certificate } from 'node:crypto';
+import type { IncomingMessage } from 'node:http';
+import { type api, badRequest, type Listeners, type Routes } from '../../base/core/index.ts';
+import { peerCredentials } from '../../base/kernel/index.ts';
+import type { DockerFiles } from '../../driver/index.ts';
+import type { Datapath } from '../../network/datapath/index.ts';
+import type { Endpoints, Networks, PolicyLabels } from '../../network/endpoint/index.ts';
+import type { PolicyRepository } from '../../network/index.ts';
+import { labelledSecrets, type Rule } from '../../policy/index.ts';
+import type { Authority } from './authority/authority.ts';
+import { doubtsAbout } from './change.ts';
+import { expiryOf } from './pem.ts';
+import type { Renewals } from './renewals.ts';
+import type { Secret, SecretName, StoredSecret } from './secret.ts';
+import type { Secrets } from './secrets.ts';
+import { expiryWarning, labelWarnings } from './status.ts';
+
+interface Sources {
+  secrets: Secrets;
+  renewals: Renewals;
+  datapath: Datapath;
+  policy: PolicyRepository;
+  networks: Networks;
+  policyLabels: PolicyLabels;
+  endpoints: Endpoints;
+  files: DockerFiles;
+  onSettle: Listeners<[], Promise<void>>;
+}
+
+export function secretRoutes(parts: Sources): Routes {
+  const { secrets, renewals, onSettle } = parts;
+  return {
+    listSecrets: () => secrets.list().map((secret) => viewOf(parts, secret)),
+    setSecret: async ({ id: name, body, request, audit }) => {
+      const spec = body();
+      if (spec.command !== undefined || spec.everySeconds !== undefined) requireOwnUser(request);
+      const wasRenewed = secrets.get({ name })?.renewal !== undefined;
+      const secret = await renewals.set(name, spec);
+      await Promise.all(onSettle.emit());
+      const warnings = [...doubtsAbout(secret), ...expiryWarning(secret), ...labelWarnings(parts, name)];
+      if (wasRenewed && secret.renewal === undefined)
+        warnings.push('this value replaces --from-command, so the secret is no longer renewed');
+      const view = viewOf(parts, secret);
+      const { kind, names, header, everySeconds } = view;
+      audit({ event: 'secret.set', secret: name, kind, names, header, everySeconds });
+      return { secret: view, warnings };
+    },
+    deleteSecret: async ({ id: name, audit }) => {
+      const users = usersOf(parts, name);
+      await secrets.delete(name);
+      await Promise.all(onSettle.emit());
+      audit({ event: 'secret.delete', secret: name, ...users });
+      return users;
+    },
+  };
+}
+
+function viewOf(parts: Sources, secret: StoredSecret): api.Secret {
+  const { name, names = [], header, renewal, certificate, setAt } = secret;
+  return {
+    name,
+    kind: kindOf(secret),
+    names,
+    ...(header && { header: header.name }),
+    setAt,
+    ...(certificate !== undefined && { expires: expiryOf(certificate).toISOString() }),
+    ...(renewal && { everySeconds: renewal.everySeconds }),
+    ...usersOf(parts, name),
+  };
+}
+
+function kindOf({ value, certificate, authority }: Secret): api.Secret['kind'] {
+  if (value !== undefined) return 'value';
+  if (certificate === undefined) return 'ca';
+  return authority === undefined ? 'certificate' : 'certificate+ca';
+}
+
+function usersOf({ endpoints, policy, secrets }: Sources, name: string): api.SecretUsers {
+  const containers = endpoints.containers().filter(({ labels }) => labelledSecrets(labels).includes(name));
+  const rules = policy.select([]).flatMap((rule, at) => {
+    if (!secretsOf(rule).some((each) => secrets.get(each)?.name === name)) return [];
+    return rule.labels?.join(',') || `rule ${at + 1}`;
+  });
+  return { containers: [...new Set(containers.map((each) => each.name))].sort(), rules: [...new Set(rules)] };
+}
+
+function secretsOf({ ingress = [], egress = [] }: Rule): SecretName[] {
+  return [...ingress, ...egress]
+    .flatMap(({ toPorts = [] }) => toPorts)
+    .flatMap(({ terminatingTLS, originatingTLS, rules }) => {
+      const matches = rules?.http?.flatMap(({ headerMatches = [] }) => headerMatches) ?? [];
+      return [terminatingTLS, originatingTLS, ...matches].flatMap((user) => user?.secret ?? []);
+    });
+}
+
+/** The command runs as the agent's user, also if others were given access to the socket. */
+function requireOwnUser({ socket }: IncomingMessage): void {
+  if (peerCredentials(socket)?.uid !== process.getuid?.())
+    throw badRequest('only root can set a secret with a command', 'use sudo');
+}
+
+export function authorityRoutes(authority: Pick<Authority, 'certificate' | 'rotate'>): Routes {
+  const getAuthority = (): api.Authority => {
+    const certificate = authority.certificate();
+    return { certificate, fingerprint: new X509Certificate(certificate).fingerprint256 };
+  };
+  return {
+    getAuthority,
+    rotateAuthority: async ({ audit }) => {
+      await authority.rotate();
+      const rotated = getAuthority();
+      audit({ event: 'ca.rotate', fingerprint: rotated.fingerprint });
+      return rotated;
+    },
+  };
+}

@@ -1,0 +1,39 @@
+/** Keeps a container from starting without the secrets of its label `weir.secrets`. */
+import { UserError } from '../../base/core/index.ts';
+import type { Member, Membership, PolicyLabels } from '../../network/endpoint/index.ts';
+import { labelledSecrets, secretLabels, SECRETS_KEY } from '../../policy/index.ts';
+import { checkSecretsLabel, usableSecrets } from './label.ts';
+import type { Secrets } from './secrets.ts';
+
+export interface SecretLabelOptions {
+  secrets: Pick<Secrets, 'require'>;
+  policyLabels: Pick<PolicyLabels, 'isRestoring' | 'requireProxy'>;
+}
+
+/** Returns `next` with a check of the label before a container starts. Containers that run are never refused. */
+export function withSecretLabel(options: SecretLabelOptions, next: Membership): Membership {
+  const running = new Set<string>();
+  return {
+    join: async (member) => {
+      if (!options.policyLabels.isRestoring && !running.has(member.key)) check(member, options);
+      await next.join(member);
+      running.add(member.key);
+    },
+    leave: (key) => {
+      running.delete(key);
+      return next.leave(key);
+    },
+  };
+}
+
+function check({ labels }: Member, { secrets, policyLabels }: SecretLabelOptions): void {
+  checkSecretsLabel(labels);
+  const names = labelledSecrets(labels);
+  if (names.length === 0) return;
+  try {
+    usableSecrets(names, secrets);
+    policyLabels.requireProxy(secretLabels(names));
+  } catch (cause) {
+    throw cause instanceof UserError ? new UserError(cause.code, `label ${SECRETS_KEY}`, { cause }) : cause;
+  }
+}

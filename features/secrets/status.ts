@@ -1,0 +1,124 @@
+/** What is wrong with secrets, and with the running containers that have them in their label. */
+import { type api, describeError } from '../../base/core/index.ts';
+import type { DockerFiles } from '../../driver/index.ts';
+import type { Datapath, Owner } from '../../network/datapath/index.ts';
+import type { Endpoints, Networks, PolicyLabels } from '../../network/endpoint/index.ts';
+import {
+  exampleOf,
+  labelledSecrets,
+  SECRET_PORT,
+  secretNames,
+  SECRETS_KEY,
+  type SecretTarget,
+  secretTarget,
+  trace,
+} from '../../policy/index.ts';
+import { matchesOtherOwners } from './binding.ts';
+import { usableSecrets } from './label.ts';
+import { expiryOf } from './pem.ts';
+import type { Renewals } from './renewals.ts';
+import type { Secret } from './secret.ts';
+import type { Secrets } from './secrets.ts';
+
+interface Sources {
+  secrets: Secrets;
+  renewals: Renewals;
+  datapath: Datapath;
+  networks: Networks;
+  policyLabels: PolicyLabels;
+  endpoints: Endpoints;
+  files: DockerFiles;
+}
+
+export function secretsStatus(parts: Sources): api.Component {
+  const all = parts.secrets.list();
+  const warnings = [
+    ...parts.secrets.problems,
+    ...parts.renewals.problems,
+    ...all.flatMap(expiryWarning),
+    ...all.flatMap(ownerWarnings),
+    ...labelWarnings(parts),
+    ...foreignNetworks(parts),
+  ];
+  if (warnings.length > 0) return { state: 'warning', message: warnings.join('; ') };
+  return { state: 'ok', message: `${all.length} ${all.length === 1 ? 'secret' : 'secrets'}` };
+}
+
+export function expiryWarning({ name, certificate }: Secret): string[] {
+  const hasExpired = certificate !== undefined && expiryOf(certificate).getTime() < Date.now();
+  return hasExpired ? [`the certificate of secret ${name} has expired`] : [];
+}
+
+/** Such a secret can be older than the entry in the list of public suffixes. */
+function ownerWarnings({ name, names = [] }: Secret): string[] {
+  return secretNames(names)
+    .filter(matchesOtherOwners)
+    .map(
+      (each) =>
+        `secret ${name} is for ${each}, which matches the sites of other owners: set it with another --for`,
+    );
+}
+
+/** Returns one line for each problem, with its containers. `secret` selects the containers that have it. */
+export function labelWarnings(parts: Sources, secret?: string): string[] {
+  const affected = new Map<string, Set<string>>();
+  const owners = new Map(parts.datapath.endpoints.list().map(({ owner }) => [owner?.containerId, owner]));
+  const ofIdentity = new Map<number, string[]>(); // a trace is slow with many rules, and replicas have the same one
+  for (const { id, name, labels } of parts.endpoints.containers()) {
+    const [names, owner] = [labelledSecrets(labels), owners.get(id)];
+    const isWanted = secret === undefined ? names.length > 0 : names.includes(secret);
+    if (!isWanted || owner === undefined) continue;
+    const problems = ofIdentity.get(owner.identity) ?? problemsOf(parts, owner, labels);
+    ofIdentity.set(owner.identity, problems);
+    for (const problem of problems)
+      affected.set(problem, (affected.get(problem) ?? new Set<string>()).add(name));
+  }
+  return [...affected].map(([problem, containers]) => `${[...containers].join(', ')}: ${problem}`);
+}
+
+function problemsOf(parts: Sources, owner: Owner, labels: Record<string, string>): string[] {
+  let secrets: Secret[];
+  try {
+    secrets = usableSecrets(labelledSecrets(labels), parts.secrets);
+    parts.policyLabels.checkInspection(labels, []);
+  } catch (error) {
+    return [`cannot start again: ${describeError(error)}`];
+  }
+  const { compiled, context } = parts.datapath.enforcement;
+  const source = { source: owner.labels, sourceInternal: owner.noWorld };
+  const traced = ({ name, port }: SecretTarget): ReturnType<typeof trace> =>
+    trace(
+      compiled,
+      { ...source, destination: [`fqdn:${exampleOf(name)}`], dports: [{ port, protocol: 'TCP' }] },
+      context,
+    );
+  // of a pattern, policy may allow some names
+  const isDenied = (target: SecretTarget): boolean =>
+    !target.name.includes('*') && traced(target).verdict === 'denied';
+  const isPlain = (target: SecretTarget): boolean =>
+    target.port !== SECRET_PORT &&
+    traced(target).requestRules?.some(({ direction, kind }) => direction === 'egress' && kind !== 'tls') ===
+      true;
+  return secrets.flatMap(({ name, names = [] }) => {
+    const targets = names.map(secretTarget);
+    const start = (target: SecretTarget): string => `secret ${name} is for ${target.name}:${target.port}`;
+    if (targets.every(isDenied))
+      return targets.slice(0, 1).map((first) => `${start(first)}, which no rule allows`);
+    return targets
+      .filter(isPlain)
+      .map(
+        (target) =>
+          `${start(target)}, whose rules on requests allow no TLS: allow that port without a method or path`,
+      );
+  });
+}
+
+function foreignNetworks({ files, networks }: Sources): string[] {
+  const names = files.unprotected(
+    (id) => networks.find(id) !== undefined,
+    (key) => key === SECRETS_KEY,
+  );
+  return names.length === 0
+    ? []
+    : [`${names.join(', ')}: ${SECRETS_KEY} has no effect on networks of other drivers`];
+}

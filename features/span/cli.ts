@@ -1,0 +1,3 @@
+/** The commands for the cluster. */
+export { addCluster } from './cli/cluster.ts';
+export { addHealth, addNode } from './cli/health.ts';

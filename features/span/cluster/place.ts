@@ -1,0 +1,43 @@
+/** Chooses the address with which this host creates or joins a cluster. */
+import { HostError, parseAddress, UserError } from '../../../base/core/index.ts';
+import type { Place } from '../../../cluster/index.ts';
+import type { Datapath } from '../../../network/datapath/index.ts';
+import { addressOfNode, hasAddress } from '../../../network/index.ts';
+import type { NetworkConfig } from '../../../network/settings.ts';
+
+interface Sources {
+  config: NetworkConfig;
+  datapath: Datapath;
+}
+
+interface Wishes {
+  /** The address that the user has given. */
+  address?: string | undefined;
+  /** The address that leads to a host of the cluster. */
+  source?: string;
+}
+
+/** Throws NO_ADDRESS if this host has none, or not the given one. */
+export function choosePlace(parts: Sources, { address: given, source }: Wishes): Place {
+  const leading = source !== undefined && hasAddress(parts, source) ? source : undefined;
+  const address =
+    given === undefined
+      ? (parts.config.nodeAddress ?? leading ?? addressOfNode(parts))
+      : checked(parts, parseAddress(given));
+  if (address !== undefined) return { address, card: parts.datapath.hosts.cardOf(address).name };
+  throw new HostError('NO_ADDRESS', 'this host has no address that others could reach', {
+    hint: 'set one with --node-address',
+  });
+}
+
+function checked(parts: Sources, address: string): string {
+  const { nodeAddress } = parts.config;
+  if (nodeAddress !== undefined && nodeAddress !== address)
+    throw new UserError('NO_ADDRESS', `the setting node-address is ${nodeAddress}, not ${address}`, {
+      hint: 'omit --address, or change the setting',
+    });
+  if (nodeAddress !== undefined || hasAddress(parts, address)) return address;
+  throw new UserError('NO_ADDRESS', `no network card of this host has the address ${address}`, {
+    hint: `it has ${parts.datapath.uplinks.addresses().join(', ') || 'none'}`,
+  });
+}

@@ -1,0 +1,2 @@
+/** The commands for suggested rules. */
+export { addSuggest } from './cli/suggest.ts';

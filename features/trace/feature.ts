@@ -1,0 +1,77 @@
+/** Explains verdicts and imports: to the API, and to the other hosts, which decide on their own containers. */
+import { type api, badRequest, type Routes, withoutLabelCredentials } from '../../base/core/index.ts';
+import { defineSubsystem, type Feature } from '../../base/feature/index.ts';
+import { clusterSubsystem, meshSettingsSubsystem, questionsSubsystem } from '../../cluster/feature.ts';
+import {
+  datapathSubsystem,
+  endpointsSubsystem,
+  extensionsSubsystem,
+  identitiesSubsystem,
+  identityLabelsSubsystem,
+  networksSubsystem,
+  policySubsystem,
+  servicesSubsystem,
+} from '../../network/feature.ts';
+import { readImport } from '../../network/index.ts';
+import { blockSubsystem } from '../block/feature.ts';
+import { hostFirewallSubsystem } from '../firewall/feature.ts';
+import { openHostConnections } from '../firewall/index.ts';
+import { requestsSubsystem } from '../l7/feature.ts';
+import { meshSubsystem } from '../mesh/feature.ts';
+import { learnedNamesSubsystem } from '../names/feature.ts';
+import { secretsSubsystem } from '../secrets/feature.ts';
+import { spanSubsystem } from '../span/feature.ts';
+import { answerOf, TRACE_QUESTION } from './cluster/trace-policy.ts';
+import { HOST_TRACE_QUESTION, tracePolicy, traceToHost } from './firewall/trace-policy.ts';
+import { type HostQuery, traceHere } from './host/trace-here.ts';
+import { previewOf } from './preview/preview.ts';
+import { reportInSteps } from './preview/report.ts';
+import type { ParsedTrace } from './sources.ts';
+
+/** What a verdict depends on. */
+export const TRACE_NEEDS = [
+  clusterSubsystem,
+  questionsSubsystem,
+  networksSubsystem,
+  datapathSubsystem,
+  identityLabelsSubsystem,
+  policySubsystem,
+  servicesSubsystem,
+  endpointsSubsystem,
+  secretsSubsystem,
+  spanSubsystem,
+  learnedNamesSubsystem,
+  requestsSubsystem,
+  hostFirewallSubsystem,
+  blockSubsystem,
+] as const;
+
+const traceSubsystem = defineSubsystem({
+  name: 'traces',
+  needs: [...TRACE_NEEDS, extensionsSubsystem, identitiesSubsystem, meshSettingsSubsystem, meshSubsystem],
+  open: (inputs) => {
+    const { questions, extensions, policy, datapath } = inputs;
+    questions.handle(TRACE_QUESTION, (query: HostQuery) => answerOf(() => traceHere(inputs, query)));
+    questions.handle(HOST_TRACE_QUESTION, (query: HostQuery) => answerOf(() => traceToHost(inputs, query)));
+    extensions.ruleReports.push((compiled, rules) => reportInSteps(inputs, compiled, rules));
+    const routes: Routes = {
+      tracePolicy: async ({ body }) => withoutLabelCredentials(await tracePolicy(inputs, parseTrace(body()))),
+      previewPolicy: async (call) => {
+        const { files, replaceAll } = await readImport(call);
+        const sources = { ...inputs, hostConnections: () => openHostConnections(datapath) };
+        return previewOf(sources, policy.plan(files, { replaceAll }));
+      },
+    };
+    return { routes };
+  },
+});
+
+/** Throws UserError REQUEST_INVALID unless each end is given in one way. */
+export function parseTrace(request: api.TraceRequest): ParsedTrace {
+  for (const end of ['source', 'destination'] as const)
+    if (Object.keys(request[end]).length !== 1)
+      throw badRequest(`$.${end} must have exactly one of labels, endpoint, identity, address`);
+  return { dports: [], ...request };
+}
+
+export const traceFeature: Feature = { subsystems: [traceSubsystem] };

@@ -1,0 +1,177 @@
+/** Reads the maps of the datapath for `weir bpf … list`. Shows what the kernel has, not what the agent expects. */
+import { type api, labelWithoutCredentials, type Routes } from '../../base/core/index.ts';
+import { clusterOf, isMeshIdentity } from '../../base/identity/index.ts';
+import {
+  dropReason,
+  EndpointFlag,
+  PolicyDirection,
+  type PolicyEntry,
+  type PolicyKey,
+  PolicyVerdict,
+} from '../../bpf/index.ts';
+import { authenticationModeOf } from '../../policy/index.ts';
+import { type Connection, type Datapath, prefixText } from '../datapath/index.ts';
+import { selectIdentity } from '../endpoint/index.ts';
+import { type EndpointSources, endpointViews } from './endpoint-views.ts';
+
+const PROTOCOLS: Record<number, string> = {
+  0: 'any',
+  1: 'ICMP',
+  6: 'TCP',
+  17: 'UDP',
+  58: 'ICMPv6',
+  132: 'SCTP',
+};
+const PEER_NETWORK = 0xffff_ffff;
+/** Length of a policy key before the port, in bits. */
+const BITS_BEFORE_PORT = 112;
+const FLAGS = { 'no-world': EndpointFlag.ENDPOINT_NO_WORLD, audit: EndpointFlag.ENDPOINT_AUDIT };
+const DIRECTIONS = ['unknown', 'ingress', 'egress'] as const;
+const METRIC_DIRECTIONS = 4;
+const METRIC_LOST = 255;
+
+function protocolOf(number: number): string {
+  return PROTOCOLS[number] ?? String(number);
+}
+
+/** Returns "any", "80" or "8080-8087", depending on how many leading bits of the port are matched. */
+function portOf({ prefixLength, port }: PolicyKey): string {
+  const bits = prefixLength - BITS_BEFORE_PORT;
+  if (bits <= 0) return 'any';
+  return bits >= 16 ? String(port) : `${port}-${port + 2 ** (16 - bits) - 1}`;
+}
+
+function verdictOf({ verdict }: PolicyEntry): api.BpfPolicyEntry['verdict'] {
+  if (verdict === PolicyVerdict.VERDICT_ALLOW) return 'allow';
+  if (verdict === PolicyVerdict.VERDICT_PUBLISHED) return 'published';
+  return verdict & PolicyVerdict.VERDICT_SOME ? 'limited' : 'deny';
+}
+
+function policyEntry(
+  key: PolicyKey,
+  entry: PolicyEntry,
+  labelsOf: (id: number) => string[],
+): api.BpfPolicyEntry {
+  const { peer } = key;
+  const authentication = authenticationModeOf(entry.authentication);
+  return {
+    identity: key.subject,
+    direction: key.direction === PolicyDirection.DIRECTION_INGRESS ? 'ingress' : 'egress',
+    peer,
+    peerName:
+      peer === 0
+        ? 'any'
+        : peer === PEER_NETWORK
+          ? 'same-network'
+          : labelsOf(peer).map(labelWithoutCredentials).join(' '),
+    protocol: protocolOf(key.protocol),
+    port: portOf(key),
+    verdict: verdictOf(entry),
+    ...(authentication && { authentication }),
+    rule: entry.rule,
+    generation: key.generation,
+  };
+}
+
+function connection(item: Connection): api.BpfConnection {
+  const {
+    source,
+    sourcePort,
+    destination,
+    destinationPort,
+    sourceIdentity,
+    destinationIdentity,
+    generation,
+  } = item;
+  return {
+    protocol: protocolOf(item.protocol),
+    source,
+    sourcePort,
+    destination,
+    destinationPort,
+    sourceIdentity,
+    destinationIdentity,
+    state: item.closing ? 'closing' : item.replied ? 'established' : 'new',
+    generation,
+    expiresInSeconds: item.expiresSeconds,
+  };
+}
+
+/** Returns functions that read each map. `labelsOf` returns the labels of an identity. Nothing is cached. */
+export function bpfViews(datapath: Datapath, labelsOf: (id: number) => string[]) {
+  const { maps } = datapath.object;
+  return {
+    policy: (subject?: number): api.BpfPolicyEntry[] =>
+      [...maps.policy.entries()]
+        .filter(([key]) => key.generation === datapath.policyMap.generation)
+        .filter(([key]) => subject === undefined || key.subject === subject)
+        .map(([key, entry]) => policyEntry(key, entry, labelsOf)),
+    ct: async (): Promise<api.BpfConnection[]> => (await datapath.conntrack.list()).map(connection),
+    ipcache: (): api.BpfIpcacheEntry[] =>
+      [...maps.ipcache.entries()].map(([key, { identity, tunnel }]) => {
+        // the address of a host in another cluster is derived from its key, and means nothing to users
+        const tunnelEndpoint = tunnel === '::' || isMeshIdentity(identity) ? '' : tunnel;
+        const cluster = isMeshIdentity(identity) ? clusterOf(labelsOf(identity)) : undefined;
+        return { cidr: prefixText(key), identity, tunnelEndpoint, ...(cluster !== undefined && { cluster }) };
+      }),
+    endpoint: (): api.BpfEndpoint[] => endpointEntries(datapath),
+    lb: (): api.BpfService[] =>
+      [...maps.service.entries()].map(([key, service]) => ({
+        id: service.id,
+        protocol: protocolOf(key.protocol),
+        address: key.address,
+        port: key.port,
+        backendAddress: service.address,
+        backendPort: service.port,
+      })),
+    metrics: (): api.BpfMetric[] => metricEntries(datapath),
+  };
+}
+
+export function bpfRoutes(parts: EndpointSources & { datapath: Datapath }): Routes {
+  const views = bpfViews(parts.datapath, parts.labelsOf);
+  return {
+    listBpfPolicy: ({ query: { endpoint } }) =>
+      views.policy(endpoint === undefined ? undefined : selectIdentity(endpointViews(parts), endpoint).id),
+    listBpfConnections: views.ct,
+    listBpfIpcache: views.ipcache,
+    listBpfEndpoints: views.endpoint,
+    listBpfServices: views.lb,
+    listBpfMetrics: views.metrics,
+  };
+}
+
+function endpointEntries(datapath: Datapath): api.BpfEndpoint[] {
+  const names = new Map(
+    datapath.endpoints.list().map((endpoint) => [endpoint.ifindex, endpoint.hostInterface]),
+  );
+  return [...datapath.object.maps.endpoint.entries()].map(([address, entry]) => ({
+    address,
+    endpoint: entry.id,
+    identity: entry.identity,
+    interface: names.get(entry.ifindex) ?? '',
+    ifindex: entry.ifindex,
+    mac: entry.mac,
+    flags: Object.entries(FLAGS).flatMap(([name, flag]) => (entry.flags & flag ? [name] : [])),
+  }));
+}
+
+function metricEntries(datapath: Datapath): api.BpfMetric[] {
+  return [...datapath.object.maps.metrics.entries()]
+    .filter(([index, { packets }]) => packets > 0n && Math.floor(index / METRIC_DIRECTIONS) !== METRIC_LOST)
+    .map(([index, { packets, bytes }]) => {
+      const code = Math.floor(index / METRIC_DIRECTIONS);
+      return {
+        reason: code === 0 ? 'Forwarded' : dropReason(code),
+        reasonCode: code,
+        direction: DIRECTIONS[index % METRIC_DIRECTIONS] ?? 'unknown',
+        packets: Number(packets),
+        bytes: Number(bytes),
+      };
+    });
+}
+
+/** Returns the total number of events that were lost because the ring buffer was full. */
+export function lostEvents(datapath: Datapath): number {
+  return Number(datapath.object.maps.metrics.get(METRIC_LOST * METRIC_DIRECTIONS)?.packets ?? 0n);
+}

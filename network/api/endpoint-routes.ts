@@ -1,0 +1,148 @@
+/** The routes of endpoints, their identities and their addresses. */
+import {
+  addressBits,
+  type api,
+  badRequest,
+  type Call,
+  familyOf,
+  type Routes,
+  UserError,
+  withoutLabelCredentials,
+} from '../../base/core/index.ts';
+import { clusterOf as otherClusterOf, type IdentityAllocator } from '../../base/identity/index.ts';
+import type { Datapath } from '../datapath/index.ts';
+import { type Endpoints, selectEndpoint, selectEndpoints } from '../endpoint/index.ts';
+import type { Extensions } from '../extensions.ts';
+import { bpfViews } from './bpf.ts';
+import { optionsOf, setAudit } from './endpoint-options.ts';
+import { clusterEndpoints, type EndpointSources, endpointViews } from './endpoint-views.ts';
+
+interface Sources extends EndpointSources {
+  extensions: Extensions;
+  datapath: Datapath;
+  endpoints: Endpoints;
+  identities: IdentityAllocator;
+}
+
+export function endpointRoutes(parts: Sources): Routes {
+  const { endpoints } = parts;
+  const keysOf = (id: string): string[] =>
+    selectEndpoints(endpointViews(parts), id).map(({ endpointId }) => endpointId);
+  const identities = (): api.Identity[] => withNodes(parts, identityViews(parts));
+  return {
+    listEndpoints: async ({ query }) => withoutLabelCredentials(await listEndpoints(parts, query)),
+    getEndpoint: ({ id }) => withoutLabelCredentials(selectEndpoint(endpointViews(parts), id)),
+    getEndpointConfig: ({ id }) => optionsOf(endpoints, keysOf(id)),
+    setEndpointConfig: async (call) => {
+      const keys = keysOf(call.id);
+      const before = new Map(endpoints.list().map(({ key, audit }) => [key, audit]));
+      await setAudit(endpoints, keys, call.body().policyAuditMode === 'enable');
+      const options = optionsOf(endpoints, keys);
+      const changed = endpoints.list().filter(({ key, audit }) => audit !== (before.get(key) ?? audit));
+      const containers = [...new Set(changed.map(({ containerName }) => containerName))];
+      if (containers.length > 0) call.audit({ event: 'audit-mode.change', ...options, containers });
+      return options;
+    },
+    listIdentities: ({ query: { labels = [] } }) =>
+      withoutLabelCredentials(withLabels(identities(), (identity) => identity.labels, labels)),
+    getIdentity: ({ id }) => {
+      const found = identities().find((identity) => identity.id === id);
+      if (found === undefined) throw new UserError('IDENTITY_NOT_FOUND', `no identity ${id} on this host`);
+      return withoutLabelCredentials(found);
+    },
+    listAddresses: () => withoutLabelCredentials(withNode(parts, addressViews(parts))),
+  };
+}
+
+async function listEndpoints(
+  parts: Sources,
+  { id, scope, labels = [] }: Call<'listEndpoints'>['query'],
+): Promise<api.Endpoint[] | api.ClusterEndpoints> {
+  const labelled = (all: api.Endpoint[]): api.Endpoint[] =>
+    withLabels(all, ({ identity }) => identity.labels, labels);
+  if (scope === 'host') {
+    const all = endpointViews(parts);
+    return labelled(id === undefined ? all : selectEndpoints(all, id));
+  }
+  if (id !== undefined) throw badRequest('parameter "id" is only for the endpoints of this host');
+  const found = await clusterEndpoints(parts);
+  return { ...found, endpoints: labelled(found.endpoints) };
+}
+
+const withoutValue = (label: string): string => label.split('=', 1)[0]!;
+
+/** Returns all forms in which a user can write a label, for example "container:id=app1", "id=app1" and "id". */
+function spellings(label: string): string[] {
+  const bare = label.slice(label.indexOf(':') + 1);
+  return [label, bare, withoutValue(label), withoutValue(bare)];
+}
+
+/** Returns the items that have all given labels. A given label can omit its source or its value. */
+function withLabels<T>(items: T[], labelsOf: (item: T) => string[], wanted: readonly string[]): T[] {
+  return items.filter((item) => {
+    const known = new Set(labelsOf(item).flatMap(spellings));
+    return wanted.every((label) => known.has(label));
+  });
+}
+
+/** Returns the identities of this host, and those of containers on other hosts. */
+function identityViews({ identities, datapath }: Sources): api.Identity[] {
+  const remote = new Map<number, { labels: string[]; endpoints: Set<string> }>();
+  for (const { identity, labels, name, network, host } of datapath.overlay.list().values()) {
+    const found = remote.get(identity) ?? { labels: [...labels], endpoints: new Set() };
+    found.endpoints.add(`${host} ${name} ${network}`);
+    remote.set(identity, found);
+  }
+  const all = new Map<number, api.Identity>(identities.list().map((identity) => [identity.id, identity]));
+  for (const [id, { labels, endpoints }] of remote) {
+    const [count, cluster] = [endpoints.size + (all.get(id)?.endpoints ?? 0), otherClusterOf(labels)];
+    all.set(id, { id, labels, endpoints: count, ...(cluster !== undefined && { cluster }) });
+  }
+  return [...all.values()].toSorted((a, b) => a.id - b.id);
+}
+
+function addressViews({ datapath, labelsOf }: Sources): api.Address[] {
+  const local = datapath.endpoints.list().flatMap(({ addresses, owner, endpointId }) =>
+    addresses.map((address) => ({
+      cidr: `${address}/${addressBits(familyOf(address))}`,
+      identity: owner?.identity ?? 0,
+      labels: owner === undefined ? [] : labelsOf(owner.identity),
+      containerName: owner?.containerName ?? '',
+      endpoint: endpointId,
+    })),
+  );
+  const others = bpfViews(datapath, labelsOf)
+    .ipcache()
+    .map(({ cidr, identity, cluster }) => ({
+      cidr,
+      identity,
+      labels: labelsOf(identity),
+      containerName: datapath.overlay.list().get(cidr.replace(/\/.*/, ''))?.name ?? '',
+      endpoint: 0,
+      ...(cluster !== undefined && { cluster }),
+    }));
+  return [...local, ...others];
+}
+
+function remoteContainers({ extensions }: Sources): { node: string; address: string; identity: number }[] {
+  return extensions.remoteContainers.flatMap((list) => list());
+}
+
+function withNode(parts: Sources, addresses: api.Address[]): api.Address[] {
+  if (parts.extensions.remoteContainers.length === 0) return addresses;
+  const nodes = new Map(remoteContainers(parts).map(({ address, node }) => [address, node]));
+  return addresses.map((item) => {
+    const remote = item.containerName === '' ? undefined : nodes.get(item.cidr.replace(/\/.*/, ''));
+    const node = item.endpoint === 0 ? remote : parts.config.nodeName;
+    return node === undefined ? item : { ...item, node };
+  });
+}
+
+function withNodes(parts: Sources, identities: api.Identity[]): api.Identity[] {
+  if (parts.extensions.remoteContainers.length === 0) return identities;
+  const own = parts.endpoints.list().map(({ identity }) => ({ identity, node: parts.config.nodeName }));
+  const nodes = new Map<number, Set<string>>();
+  for (const { identity, node } of [...own, ...remoteContainers(parts)])
+    nodes.set(identity, (nodes.get(identity) ?? new Set<string>()).add(node));
+  return identities.map((item) => ({ ...item, nodes: [...(nodes.get(item.id) ?? [])].toSorted() }));
+}

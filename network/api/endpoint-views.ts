@@ -1,0 +1,88 @@
+/** The endpoints of this host and of the other hosts, in the format of the API. */
+import { type api, describeError } from '../../base/core/index.ts';
+import type { Questions } from '../../cluster/index.ts';
+import type { Datapath } from '../datapath/index.ts';
+import { DOCKER_RUNTIME, type Endpoints, type Networks } from '../endpoint/index.ts';
+
+export const ENDPOINTS_QUESTION = 'endpoints';
+const ANSWER_MS = 5_000;
+
+/** The answer of a host to ENDPOINTS_QUESTION. */
+export interface HostEndpoints {
+  node: string;
+  endpoints: api.Endpoint[];
+  /** Names of its networks that span hosts. */
+  spanned: string[];
+}
+
+export interface EndpointSources {
+  config: { nodeName: string };
+  endpoints: Pick<Endpoints, 'list'>;
+  networks: Pick<Networks, 'list'>;
+  datapath: Pick<Datapath, 'enforcement' | 'audit'>;
+  policy: { readonly revision: number };
+  labelsOf: (identity: number) => string[];
+  questions: Pick<Questions, 'others' | 'ask'>;
+}
+
+export function endpointViews({ endpoints, datapath, policy, labelsOf }: EndpointSources): api.Endpoint[] {
+  return endpoints.list().map((view) => {
+    const enforced = datapath.enforcement.enforced(view.identity);
+    return {
+      id: view.endpointId ?? 0,
+      network: view.network,
+      runtime: view.runtime ?? DOCKER_RUNTIME,
+      containerId: view.containerId,
+      containerName: view.containerName,
+      endpointId: view.key,
+      ipv4: view.ipv4,
+      ipv6: view.ipv6,
+      mac: view.mac,
+      identity: { id: view.identity, labels: labelsOf(view.identity) },
+      state: view.state,
+      policy: {
+        ingress: enforced.ingress,
+        egress: enforced.egress,
+        revision: policy.revision,
+        audit: view.audit || datapath.audit,
+      },
+      interface: view.hostInterface ?? '',
+    };
+  });
+}
+
+export function hostEndpoints(sources: EndpointSources): HostEndpoints {
+  return {
+    node: sources.config.nodeName,
+    endpoints: endpointViews(sources),
+    spanned: sources.networks.list().flatMap(({ name, isSpanned }) => (isSpanned === true && name) || []),
+  };
+}
+
+/** Asks all other hosts at once. Returns those that have answered, sorted by name, and the rest. */
+export async function askForEndpoints({ questions }: Pick<EndpointSources, 'questions'>): Promise<{
+  hosts: HostEndpoints[];
+  unavailable: api.UnavailableHost[];
+}> {
+  const answers = await Promise.all(
+    questions.others.toSorted().map((node) =>
+      questions.ask(node, ENDPOINTS_QUESTION, {}, ANSWER_MS).then(
+        (answer) => ({ ...(answer as HostEndpoints), node }),
+        (error: unknown) => ({ node, reason: describeError(error) }),
+      ),
+    ),
+  );
+  return {
+    hosts: answers.filter((answer) => 'endpoints' in answer),
+    unavailable: answers.filter((answer) => 'reason' in answer),
+  };
+}
+
+/** Returns the endpoints of this host, then those of the others. */
+export async function clusterEndpoints(sources: EndpointSources): Promise<api.ClusterEndpoints> {
+  const { hosts, unavailable } = await askForEndpoints(sources);
+  const endpoints = [hostEndpoints(sources), ...hosts].flatMap(({ node, endpoints: own }) =>
+    own.map((endpoint) => ({ runtime: DOCKER_RUNTIME, ...endpoint, node })),
+  );
+  return { endpoints, unavailable };
+}

@@ -1,0 +1,94 @@
+/** The routes that read and change the imported policy. */
+import { type api, badRequest, type Call, type Routes } from '../../base/core/index.ts';
+import type { Cluster, Questions } from '../../cluster/index.ts';
+import { compile, type CompiledPolicy, type Rule, selectRules } from '../../policy/index.ts';
+import type { Datapath } from '../datapath/index.ts';
+import type { PolicyLabels } from '../endpoint/index.ts';
+import type { Extensions } from '../extensions.ts';
+import { parseIfLarge, type PolicyFile } from '../policy/large-files.ts';
+import type { PolicyRepository } from '../policy/repository.ts';
+import type { Rollback } from '../policy/rollback.ts';
+import type { NetworkConfig } from '../settings.ts';
+import type { AuditedChange } from './policy-audit.ts';
+import { waitForPolicy } from './policy-wait.ts';
+
+const DEFAULT_WAIT_MS = 360_000;
+
+interface Sources {
+  config: NetworkConfig;
+  cluster: Cluster | undefined;
+  questions: Questions;
+  extensions: Extensions;
+  datapath: Datapath;
+  policy: PolicyRepository;
+  policyLabels: PolicyLabels;
+  rollback: Rollback;
+  audited: AuditedChange;
+}
+
+export function policyRoutes(parts: Sources): Routes {
+  const { policy, rollback, audited } = parts;
+  return {
+    getPolicy: ({ query: { labels = [] } }) => ({
+      revision: policy.revision,
+      rules: [...policy.select(labels), ...selectRules(shownRules(parts), labels)].map(
+        ({ layer: _layer, ...rule }) => rule,
+      ),
+    }),
+    importPolicy: (call) => audited(call, 'policy.import', () => importPolicy(parts, call)),
+    deletePolicy: (call) => {
+      const { labels = [], all = false, ...options } = call.query;
+      if (all === labels.length > 0) throw badRequest('select the rules: labels, or all=true');
+      return audited(call, 'policy.delete', () => policy.delete(all ? 'all' : { labels }, options));
+    },
+    confirmPolicy: (call) => audited(call, 'policy.confirm', () => rollback.confirm()),
+    rollBackPolicy: (call) => audited(call, 'policy.rollback', () => rollback.undo()),
+    validatePolicy: async (call) => {
+      const { after, imported } = policy.plan((await readImport(call)).files, { replaceAll: false });
+      const compiled = compile(after, parts.datapath.enforcement.context.cluster?.());
+      return { valid: true, count: imported.length, rules: await report(parts, compiled, imported) };
+    },
+    waitPolicy: ({ query: { revision, timeoutMs = DEFAULT_WAIT_MS }, response }) => {
+      const aborted = new AbortController();
+      response.on('close', () => aborted.abort());
+      return waitForPolicy(parts, revision, timeoutMs, aborted.signal);
+    },
+  };
+}
+
+/** Returns the files of an ImportRequest. A bare array is the content of one policy file. */
+export async function readImport(
+  call: Pick<Call<'importPolicy'>, 'body' | 'json'>,
+): Promise<{ files: PolicyFile[]; replaceAll: boolean }> {
+  const { text, value } = call.json();
+  const request: api.ImportRequest = Array.isArray(value)
+    ? { files: [{ name: 'request', text }] }
+    : call.body();
+  return { files: await parseIfLarge(request.files), replaceAll: request.replaceAll ?? false };
+}
+
+async function importPolicy(parts: Sources, call: Call<'importPolicy'>): Promise<api.Import> {
+  const { files, replaceAll } = await readImport(call);
+  const { revision, imported } = await parts.policy.import(files, { ...call.query, replaceAll });
+  await parts.policyLabels.follow(imported); // the report needs the identities with container names
+  return {
+    revision,
+    count: imported.length,
+    rules: await report(parts, parts.datapath.enforcement.compiled, imported),
+  };
+}
+
+async function report(
+  { extensions }: Sources,
+  compiled: CompiledPolicy,
+  rules: readonly Rule[],
+): Promise<api.RuleReport[]> {
+  return (await extensions.ruleReports[0]?.(compiled, rules)) ?? [];
+}
+
+/** Returns the rules that containers and networks declare. Those of the agent's own settings and of secrets are not shown. */
+function shownRules({ datapath }: Sources): Rule[] {
+  return datapath.enforcement.declared.filter(
+    ({ isDefault, secret, inspect, onlyLabels }) => !(isDefault ?? secret ?? inspect ?? onlyLabels),
+  );
+}

@@ -1,0 +1,103 @@
+/** Logs changes of the services that commands define, on this host or on another one. */
+import { isDeepStrictEqual } from 'node:util';
+import type { AuditChange, Call } from '../../base/core/index.ts';
+import type { AuditLog } from '../../base/feature/index.ts';
+import type { Cluster } from '../../cluster/index.ts';
+import type { Networks } from '../endpoint/index.ts';
+import type { Definition, ServiceRegistry } from '../service/index.ts';
+
+interface Sources {
+  networks: Networks;
+  services: ServiceRegistry;
+  cluster: Cluster | undefined;
+  auditLog: AuditLog;
+}
+type Port = Definition & { network: string };
+
+/** Runs a request's change of services. `changed` returns the name of the service whose change is logged as the caller's. */
+export type AuditedServiceChange = <Result>(
+  call: Pick<Call, 'audit'>,
+  change: () => Promise<Result>,
+  changed: (result: Result) => string | undefined,
+) => Promise<Result>;
+
+type Write = (change: AuditChange) => void;
+
+/** Logs the changes from the services that are loaded now. */
+export function auditServices(parts: Sources): AuditedServiceChange {
+  const logged = portsOf(parts);
+  let running = 0;
+  /** `writerFor` returns undefined for a port whose change is logged later. */
+  const compare = (writerFor: (port: Port) => Write | undefined): void => {
+    const current = portsOf(parts);
+    for (const key of new Set([...logged.keys(), ...current.keys()])) {
+      const [before, after] = [logged.get(key), current.get(key)];
+      const port = (after ?? before)!;
+      const write = writerFor(port);
+      if (write === undefined) continue;
+      if (after === undefined) logged.delete(key);
+      else logged.set(key, after);
+      const change = { before: settingsOf(before), after: settingsOf(after) };
+      if (isDeepStrictEqual(change.before, change.after)) continue;
+      const { name: service, network, protocol } = port;
+      const event = eventOf(before, after);
+      write({ event, service, network, port: port.port, protocol, ...withoutQueries(change) });
+    }
+  };
+  const compareOthers = (): void => {
+    if (running > 0) return;
+    compare(({ networkId }) => (change) => {
+      const isOwn = parts.cluster === undefined || parts.networks.find(networkId) === undefined;
+      parts.auditLog.write({ origin: isOwn ? 'agent' : 'cluster' }, change);
+    });
+  };
+  parts.services.onChange.add(compareOthers);
+  parts.networks.onChange.add(compareOthers);
+  return async (call, change, changed) => {
+    running++;
+    try {
+      const result = await change();
+      compare((port) => (port.name === changed(result) ? call.audit : undefined));
+      return result;
+    } finally {
+      running--;
+      compareOthers();
+    }
+  };
+}
+
+/** The services of a removed network count as deleted. */
+function portsOf({ services, networks }: Sources): Map<string, Port> {
+  const ports = new Map<string, Port>();
+  for (const definition of services.definitions()) {
+    const { networkId, name, port, protocol } = definition;
+    const network = networks.find(networkId);
+    if (network !== undefined)
+      ports.set(`${networkId}/${name}:${port}/${protocol}`, {
+        ...definition,
+        network: network.name ?? networkId,
+      });
+  }
+  return ports;
+}
+
+function eventOf(before: Port | undefined, after: Port | undefined): string {
+  if (before === undefined) return 'service.create';
+  return after === undefined ? 'service.delete' : 'service.update';
+}
+
+function settingsOf(port: Port | undefined): { check: string; [name: string]: unknown } | undefined {
+  if (port === undefined) return undefined;
+  const { targetPort, selector, backends, publish, floating, affinitySeconds, check } = port;
+  return { targetPort, selector, backends, publish, ...(floating && { floating }), affinitySeconds, check };
+}
+
+/** The query of a health check may contain a token. */
+function withoutQueries(change: Record<string, { check: string } | undefined>): object {
+  return Object.fromEntries(
+    Object.entries(change).map(([when, settings]) => [
+      when,
+      settings && { ...settings, check: settings.check.replace(/\?.*/, '?') },
+    ]),
+  );
+}

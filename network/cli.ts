@@ -1,0 +1,10 @@
+/** The commands for the network. */
+export { addBpf } from './cli/bpf.ts';
+export { addEndpoint } from './cli/endpoint.ts';
+export { addIdentity } from './cli/identity.ts';
+export { addInventory } from './cli/inventory.ts';
+export { addPolicy } from './cli/policy.ts';
+export { addPreset } from './cli/preset.ts';
+export { addService } from './cli/service.ts';
+export { readError } from './cli/policy-files.ts';
+export { revisionLine, change, FORCE_HELP, withChangeOptions } from './cli/policy-change.ts';

@@ -1,0 +1,102 @@
+/** weir network create and delete. */
+import { type Command, Option } from 'commander';
+import {
+  collect,
+  type Context,
+  type OutputOptions,
+  show,
+  usage,
+  withOutput,
+} from '../../base/command/index.ts';
+import type { api } from '../../base/core/index.ts';
+
+const SPAN = 'weir.span';
+const outcomeHint = 'see weir network list';
+
+interface CreateOptions extends OutputOptions {
+  subnet?: string[];
+  gateway?: string[];
+  ipRange?: string[];
+  ipv6?: true;
+  internal?: true;
+  opt?: string[];
+  span?: string;
+}
+
+export function ignoredOptions({ name, ignoredOptions: options }: api.Network): string[] {
+  return options.map((option) => `Warning: network ${name}: option ${option} has no effect\n`);
+}
+
+function optionsOf({ opt = [], span }: CreateOptions): Record<string, string> {
+  const options = new Map<string, string>(span === undefined ? [] : [[SPAN, span]]);
+  for (const text of opt) {
+    const [, key, value = ''] = /^([^=]+)=(.*)$/s.exec(text) ?? [];
+    if (key === undefined)
+      throw usage(
+        `--opt ${JSON.stringify(text)} is not KEY=VALUE`,
+        'write, for example, --opt weir.mtu=1400',
+      );
+    if ((options.get(key) ?? value) !== value) throw usage(`option ${key} has two values`, 'give it once');
+    options.set(key, value);
+  }
+  return Object.fromEntries(options);
+}
+
+function specOf(name: string, options: CreateOptions): api.NetworkSpec {
+  const { subnet = [], gateway = [], ipRange = [], ipv6 = false, internal = false } = options;
+  return {
+    name,
+    subnets: subnet,
+    gateways: gateway,
+    ipRanges: ipRange,
+    ipv6,
+    internal,
+    options: optionsOf(options),
+  };
+}
+
+function createdText(network: api.Network): string {
+  return `Created network ${network.name}: ${network.subnets.join(', ')}\n${ignoredOptions(network).join('')}`;
+}
+
+function requireName(name: string): string {
+  if (/^\.*$/.test(name)) throw usage('the name of the network is missing', 'write a name such as shop');
+  return name;
+}
+
+export function addNetworkChanges(group: Command, context: Context): void {
+  withOutput(group.command('create'))
+    .description(
+      'create a network for containerd, Podman and Nomad; Docker can use it only with --span cluster or mesh',
+    )
+    .argument('<name>', 'name of the network')
+    .option('--subnet <cidr>', 'its subnet; once for IPv4 and once for IPv6 (default: a free one)', collect)
+    .option('--gateway <address>', 'gateway of a --subnet (default: its first address)', collect)
+    .option('--ip-range <cidr>', 'part of a --subnet from which containers get addresses', collect)
+    .option('--ipv6', 'give it an IPv6 subnet too')
+    .option('--internal', 'no traffic to or from the outside')
+    .option('--opt <key=value>', 'network option, such as weir.egress=none; can be repeated', collect)
+    .addOption(
+      new Option(
+        '--span <scope>',
+        'cluster creates it on all hosts; mesh also shows it to other clusters',
+      ).choices(['host', 'cluster', 'mesh']),
+    )
+    .action(async (name: string, options: CreateOptions, command: Command) => {
+      const body = specOf(requireName(name), options);
+      const client = context.client(command);
+      const network = await client.call('createNetwork', { body, outcomeHint });
+      await show(context.io, options, network, createdText);
+    });
+  group
+    .command('delete')
+    .alias('rm')
+    .description('delete networks, also those of Docker; fails while one has containers on any host')
+    .argument('<name...>', 'name or ID of a network')
+    .action(async (names: string[], _options: object, command: Command) => {
+      for (const name of new Set(names.map(requireName))) {
+        await context.client(command).call('deleteNetwork', { id: name, outcomeHint });
+        context.io.out(`Deleted network ${name}\n`);
+      }
+    });
+}

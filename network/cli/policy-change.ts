@@ -1,0 +1,86 @@
+/** What the commands that change the policy share: --force, --rollback, and the commands that end a pending change. */
+import type { Command } from 'commander';
+import {
+  type ApiRequest,
+  type Context,
+  durationText,
+  type OutputOptions,
+  parseDuration,
+  type Result,
+  show,
+  usage,
+  withOutput,
+} from '../../base/command/index.ts';
+import type { OperationId } from '../../base/core/index.ts';
+
+/** A large policy takes minutes on a busy host, and a preview compares all pairs of identities. */
+export const POLICY_MS = 30 * 60_000;
+export const FORCE_HELP = 'make the change although it cuts an open SSH connection';
+const NOTICE_MS = 20_000;
+const OUTCOME = 'the change may still take effect: `weir policy get` shows the rules and their revision';
+/** @limit policy | seconds of `--rollback` | The command is refused. */
+const MAX_ROLLBACK_SECONDS = 86_400;
+
+export const revisionLine = ({ revision }: { revision: number }): string => `Revision: ${revision}\n`;
+
+function rollbackSeconds(text: string): number {
+  const seconds = /^\d+$/.test(text) ? Number(text) : parseDuration(text);
+  if (seconds === undefined) throw usage(`--rollback: "${text}" is not a length of time`, 'write 60s or 5m');
+  if (seconds < 1 || seconds > MAX_ROLLBACK_SECONDS)
+    throw usage(`--rollback: "${text}" is not between 1s and 24h`);
+  return Math.round(seconds);
+}
+
+export function withChangeOptions(command: Command): Command {
+  return command
+    .option('--force', FORCE_HELP)
+    .option(
+      '--rollback <time>',
+      'undo the change after this time, such as 60s, unless weir policy confirm follows',
+      rollbackSeconds,
+    );
+}
+
+/** Changes the policy, with the command's --force and --rollback. If that takes long, says that an interruption does not undo it. */
+export async function change<Id extends OperationId>(
+  context: Context,
+  command: Command,
+  operation: Id,
+  call: ApiRequest<Id> = {},
+): Promise<Result<Id>> {
+  const { force, rollback } = command.opts<{ force?: true; rollback?: number }>();
+  const query = { ...call.query, force, rollbackSeconds: rollback } as NonNullable<typeof call.query>;
+  const notice = setTimeout(
+    () => context.io.err(`Waiting for the agent. If you interrupt, ${OUTCOME}\n`),
+    NOTICE_MS,
+  );
+  try {
+    const answer = await context
+      .client(command)
+      .call(operation, { ...call, query, timeoutMs: POLICY_MS, outcomeHint: OUTCOME });
+    if (rollback !== undefined)
+      context.io.err(
+        `The change is rolled back in ${durationText(rollback)} unless you run \`weir policy confirm\`.\n`,
+      );
+    return answer;
+  } finally {
+    clearTimeout(notice);
+  }
+}
+
+export function addPendingCommands(group: Command, context: Context): void {
+  const add = (name: string, description: string, outcome: string): void => {
+    withOutput(group.command(name))
+      .description(description)
+      .action(async (options: OutputOptions, command: Command) => {
+        const answer = await change(
+          context,
+          command,
+          name === 'confirm' ? 'confirmPolicy' : 'rollBackPolicy',
+        );
+        await show(context.io, options, answer, (now) => `${outcome}. ${revisionLine(now)}`);
+      });
+  };
+  add('confirm', 'keep the change that was made with --rollback', 'Confirmed');
+  add('rollback', 'undo the change that was made with --rollback now', 'Rolled back');
+}

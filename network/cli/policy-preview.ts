@@ -1,0 +1,103 @@
+/** Formats the result of weir policy import --dry-run. */
+import { inCluster, table } from '../../base/command/index.ts';
+import type { api } from '../../base/core/index.ts';
+import { reportText } from './policy-report.ts';
+
+/** Number of container names to print for a peer. */
+const MAX_NAMES = 3;
+
+const rules = (count: number): string => `${count} ${count === 1 ? 'rule' : 'rules'}`;
+
+/** Returns the container names, the name of a reserved identity, the CIDR, or the DNS names. */
+function nameOf({ containers, labels }: api.PreviewPeer): string {
+  if (containers.length === 0)
+    return labels.map((label) => label.replace(/^(reserved|cidr|fqdn):/, '')).join(' ');
+  const more = containers.length - MAX_NAMES;
+  const named = containers.slice(0, MAX_NAMES).join(', ');
+  return more > 0 ? `${named} and ${more} more` : named;
+}
+
+function portsOf({
+  protocol,
+  ports,
+  except,
+}: Pick<api.VerdictChange, 'protocol' | 'ports' | 'except'>): string {
+  const all = protocol === 'any' ? 'all' : `all ${protocol}`;
+  const traffic = ports === 'any' ? all : `${ports}/${protocol}`;
+  return except.length === 0 ? traffic : `${traffic} except ${except.join(', ')}`;
+}
+
+function endOf({ ip, port, containerName, cluster }: api.FlowPeer): string {
+  const address = ip.includes(':') && port !== undefined ? `[${ip}]` : ip;
+  const place = port === undefined ? address : `${address}:${port}`;
+  return containerName === undefined ? place : `${place} (${inCluster(containerName, { cluster })})`;
+}
+
+/** Returns a table with a last column for the labels of the rules, if there are any. */
+function tableOf(headers: string[], rows: string[][], changes: readonly { ruleLabels?: string[] }[]): string {
+  const labels = changes.map(({ ruleLabels = [] }) => ruleLabels);
+  if (labels.flat().length === 0) return table(headers, rows);
+  return table(
+    [...headers, 'RULES'],
+    rows.map((row, at) => [...row, labels[at] ?? []]),
+  );
+}
+
+function moreText(count: number): string {
+  return count === 0 ? '' : `… and ${count} more\n`;
+}
+
+function connectionsText({ connections, moreConnections }: api.PolicyPreview): string {
+  if (connections.length === 0) return 'No verdict changes for open connections.\n';
+  const rows = connections.map(({ protocol, source, destination, after }) => [
+    after,
+    endOf(source),
+    endOf(destination),
+    protocol,
+  ]);
+  return `Changes for open connections, from their next packet on:\n${tableOf(['VERDICT', 'FROM', 'TO', 'PROTOCOL'], rows, connections)}${moreText(moreConnections)}`;
+}
+
+function changesText({ changes, moreChanges }: api.PolicyPreview): string {
+  if (changes.length === 0) return 'No verdict changes for new connections.\n';
+  const rows = changes.map((change) => [
+    change.after,
+    nameOf(change.source),
+    nameOf(change.destination),
+    portsOf(change),
+  ]);
+  return `Changes for new connections:\n${tableOf(['VERDICT', 'FROM', 'TO', 'TRAFFIC'], rows, changes)}${moreText(moreChanges)}`;
+}
+
+function requestsText({ requestChanges = [], moreRequestChanges = 0 }: api.PolicyPreview): string[] {
+  if (requestChanges.length === 0) return [];
+  const rows = requestChanges.map(({ change, source, destination, ports }) => [
+    change,
+    nameOf(source),
+    nameOf(destination),
+    portsOf({ protocol: 'TCP', ports, except: [] }),
+  ]);
+  const list = tableOf(['CHANGE', 'FROM', 'TO', 'TRAFFIC'], rows, requestChanges);
+  const isAdded = requestChanges.some(({ change }) => change === 'added');
+  const note = isAdded ? 'Where rules on requests are added, open connections are reset.\n' : '';
+  return [`Changes of rules on requests:\n${list}${moreText(moreRequestChanges)}${note}`];
+}
+
+function resetsText({ resets = [], moreResets = 0 }: api.PolicyPreview): string[] {
+  if (resets.length === 0) return [];
+  const rows = resets.map(({ source, destination }) => [endOf(source), endOf(destination)]);
+  return [
+    `Open connections that are reset:\n${tableOf(['FROM', 'TO'], rows, resets)}${moreText(moreResets)}`,
+  ];
+}
+
+export function previewText(preview: api.PolicyPreview): string {
+  const { revision, count, added, removed } = preview;
+  return [
+    `Dry run: ${rules(count)} in the files, ${added} to add, ${removed} to delete; policy revision ${revision} is unchanged\n${reportText(preview.rules)}`,
+    changesText(preview),
+    connectionsText(preview),
+    ...requestsText(preview),
+    ...resetsText(preview),
+  ].join('\n');
+}

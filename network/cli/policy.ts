@@ -1,0 +1,127 @@
+/** weir policy: shows and changes the policy. */
+import { type Command, InvalidArgumentError } from 'commander';
+import {
+  type Context,
+  FAILED,
+  type OutputOptions,
+  show,
+  usage,
+  withOutput,
+} from '../../base/command/index.ts';
+import type { api } from '../../base/core/index.ts';
+import { addPendingCommands, change, POLICY_MS, revisionLine, withChangeOptions } from './policy-change.ts';
+import { readPolicyFiles } from './policy-files.ts';
+import { previewText } from './policy-preview.ts';
+import { reportText } from './policy-report.ts';
+
+const SOURCES = 'file, backup of a cluster, folder with .json, .yaml and .yml files, or - for standard input';
+const GRACE_MS = 10_000;
+
+interface ImportOptions extends OutputOptions {
+  replaceAll?: boolean;
+  dryRun?: boolean;
+}
+
+function wholeNumber(text: string): number {
+  if (!/^\d{1,15}$/.test(text)) throw new InvalidArgumentError('It must be a whole number.');
+  return Number(text);
+}
+
+function addImport(group: Command, context: Context): void {
+  withChangeOptions(withOutput(group.command('import')))
+    .description('import the rules of all files as one policy revision, and show what they select')
+    .argument('<source...>', SOURCES)
+    .option('--replace-all', 'replace the whole policy, except the lists of weir firewall set')
+    .option(
+      '--dry-run',
+      'change nothing, and show for which containers and connections the verdict would change',
+    )
+    .action(async (paths: string[], options: ImportOptions, command: Command) => {
+      const files = await readPolicyFiles(paths, context.io);
+      const body: api.ImportRequest = { files, replaceAll: options.replaceAll === true };
+      if (options.dryRun === true) {
+        const preview = await context.client(command).call('previewPolicy', { body, timeoutMs: POLICY_MS });
+        return show(context.io, options, preview, previewText);
+      }
+      const answer = await change(context, command, 'importPolicy', { body });
+      return show(context.io, options, answer, (now) => revisionLine(now) + reportText(now.rules));
+    });
+}
+
+function addValidate(group: Command, context: Context): void {
+  withOutput(group.command('validate'))
+    .description('check policy files without importing them')
+    .argument('<source...>', SOURCES)
+    .action(async (paths: string[], options: OutputOptions, command: Command) => {
+      const body: api.ImportRequest = { files: await readPolicyFiles(paths, context.io) };
+      const answer = await context.client(command).call('validatePolicy', { body, timeoutMs: POLICY_MS });
+      await show(
+        context.io,
+        options,
+        answer,
+        ({ count, rules }) => `Valid: ${count} ${count === 1 ? 'rule' : 'rules'}\n${reportText(rules)}`,
+      );
+    });
+}
+
+function addGet(group: Command, context: Context): void {
+  withOutput(group.command('get'))
+    .description('show all rules, or those with all the given rule labels')
+    .argument('[labels...]', 'rule labels')
+    .action(async (labels: string[], options: OutputOptions, command: Command) => {
+      const policy = await context.client(command).call('getPolicy', { query: { labels } });
+      const human = ({ rules }: api.Policy): string =>
+        `${JSON.stringify(rules, null, 2)}\n${revisionLine(policy)}`;
+      await show(context.io, options, policy, human);
+    });
+}
+
+function addDelete(group: Command, context: Context): void {
+  withChangeOptions(withOutput(group.command('delete')))
+    .description('delete the rules with all the given rule labels')
+    .argument('[labels...]', 'rule labels')
+    .option('--all', 'delete every rule')
+    .action(async (labels: string[], options: OutputOptions & { all?: boolean }, command: Command) => {
+      if (labels.length > 0 === (options.all === true)) throw usage('give either rule labels or --all');
+      const query = options.all === true ? { all: true } : { labels };
+      const revision = await change(context, command, 'deletePolicy', { query });
+      await show(context.io, options, revision, revisionLine);
+    });
+}
+
+function timeoutText(wanted: number, { revision, missing, unreachable = [] }: api.Wait): string {
+  const hints = unreachable.map(
+    (name) =>
+      `${name} is unreachable: start its agent and check its connection to etcd, or run \`weir cluster evict ${name}\`\n`,
+  );
+  return `Revision ${wanted} is not enforced on ${missing.join(', ')} yet; the current revision is ${revision}\n${hints.join('')}`;
+}
+
+function addWait(group: Command, context: Context): void {
+  withOutput(group.command('wait'))
+    .description(
+      'wait until a policy revision is enforced on all endpoints of all hosts; exit with 1 after a timeout',
+    )
+    .argument('<revision>', 'policy revision, as printed by weir policy import', wholeNumber)
+    .option('--max-wait-time <seconds>', 'timeout', wholeNumber, 360)
+    .action(async (revision: number, options: OutputOptions & { maxWaitTime: number }, command: Command) => {
+      const timeoutMs = options.maxWaitTime * 1000;
+      const call = { query: { revision, timeoutMs }, timeoutMs: timeoutMs + GRACE_MS };
+      const answer = await context.client(command).call('waitPolicy', call);
+      await show(context.io, options, answer, (now) =>
+        now.reached ? revisionLine(now) : timeoutText(revision, now),
+      );
+      if (!answer.reached) context.exitCode = FAILED;
+    });
+}
+
+export function addPolicy(program: Command, context: Context): void {
+  const group = program.command('policy').description('show and change the policy');
+  addImport(group, context);
+  addGet(group, context);
+  addDelete(group, context);
+  addPendingCommands(group, context);
+  addValidate(group, context);
+
+  addWait(group, context);
+}

@@ -1,0 +1,139 @@
+/** The subsystems of the network, with its routes, its metrics and the status of its rules. */
+import { rmSync } from 'node:fs';
+import { join } from 'node:path';
+import { backgroundTasks } from '../base/core/index.ts';
+import { auditLogSubsystem, defineSubsystem, type Feature, storeSubsystem } from '../base/feature/index.ts';
+import { Netlink } from '../base/kernel/index.ts';
+import { clusterSubsystem, meshSettingsSubsystem, questionsSubsystem } from '../cluster/feature.ts';
+import { bpfRoutes } from './api/bpf.ts';
+import { endpointRoutes } from './api/endpoint-routes.ts';
+import { ENDPOINTS_QUESTION, hostEndpoints } from './api/endpoint-views.ts';
+import { configRoutes, networkView } from './api/host-routes.ts';
+import { agentMetrics, countPolicyChanges } from './api/metrics.ts';
+import { type AuditedChange, auditPolicy } from './api/policy-audit.ts';
+import { policyRoutes } from './api/policy-routes.ts';
+import { type AuditedServiceChange, auditServices } from './api/service-audit.ts';
+import { serviceRoutes } from './api/services.ts';
+import { releasePorts, restoreTcpTracking, tearDownHost } from './datapath/index.ts';
+import { guestsStatus } from './endpoint/index.ts';
+import { extensionsSubsystem } from './extensions.ts';
+import { policyStatus } from './policy/status.ts';
+import { presetRoutes, presetsStatus } from './presets/views.ts';
+import { checkBackends } from './service/index.ts';
+import type { NetworkConfig } from './settings.ts';
+import { datapathSubsystem, identityLabelsSubsystem } from './subsystems/datapath.ts';
+import { guestsSubsystem, policyLabelsSubsystem, presetsSubsystem } from './subsystems/declared-rules.ts';
+import { endpointsSubsystem } from './subsystems/endpoints.ts';
+import { enforcementSubsystem, readySubsystem } from './subsystems/enforcement.ts';
+import { identitiesSubsystem } from './subsystems/identities.ts';
+import { networksSubsystem } from './subsystems/networks.ts';
+import { policySubsystem, rollbackSubsystem } from './subsystems/policy.ts';
+import { servicesSubsystem } from './subsystems/services.ts';
+
+export { datapathSubsystem, identityLabelsSubsystem, earlyLoadSubsystem } from './subsystems/datapath.ts';
+export { endpointsSubsystem, runtimeSubsystem } from './subsystems/endpoints.ts';
+export { guestsSubsystem, policyLabelsSubsystem, presetsSubsystem } from './subsystems/declared-rules.ts';
+export { networksSubsystem } from './subsystems/networks.ts';
+export { readySubsystem, enforcementSubsystem } from './subsystems/enforcement.ts';
+export { servicesSubsystem } from './subsystems/services.ts';
+export { extensionsSubsystem } from './extensions.ts';
+export { policySubsystem, rollbackSubsystem } from './subsystems/policy.ts';
+export { identitiesSubsystem } from './subsystems/identities.ts';
+
+const DEVICE = /^weir(?:\d+c?|l7|sum|up)$/;
+
+/** `audited` is for other routes that change the policy. */
+export const networkApiSubsystem = defineSubsystem({
+  name: 'routes of the network',
+  needs: [
+    storeSubsystem,
+    auditLogSubsystem,
+    clusterSubsystem,
+    meshSettingsSubsystem,
+    questionsSubsystem,
+    extensionsSubsystem,
+    identitiesSubsystem,
+    networksSubsystem,
+    presetsSubsystem,
+    policyLabelsSubsystem,
+    guestsSubsystem,
+    datapathSubsystem,
+    identityLabelsSubsystem,
+    policySubsystem,
+    rollbackSubsystem, // it knows before the audit log whether a change is a rollback
+    servicesSubsystem,
+    endpointsSubsystem,
+    enforcementSubsystem,
+  ],
+  open: (inputs) => {
+    const { config, networks, guests, endpoints, presets } = inputs;
+    // the audit log begins with the restored state
+    let changes: { policy: AuditedChange; services: AuditedServiceChange };
+    const audited: AuditedChange = (...change) => changes.policy(...change);
+    inputs.questions.handle(ENDPOINTS_QUESTION, () => hostEndpoints(inputs));
+    const readCounters = countPolicyChanges(inputs);
+    return {
+      audited,
+      routes: {
+        ...configRoutes(inputs),
+        ...endpointRoutes(inputs),
+        ...policyRoutes({ ...inputs, audited }),
+        ...serviceRoutes(inputs, (...change) => changes.services(...change)),
+        ...bpfRoutes(inputs),
+      },
+      sharedRoutes: {
+        listNetworks: () => networks.list().map((network) => networkView(inputs, network)),
+        ...presetRoutes(inputs),
+      },
+      status: {
+        presets: () => presetsStatus(inputs),
+        policy: () => policyStatus(inputs),
+        guests: () =>
+          config.policyLabels === 'off'
+            ? undefined
+            : guestsStatus(guests, endpoints.containers(), presets.current),
+      },
+      metrics: async () => [...(await agentMetrics(inputs, inputs.all.checks)), ...readCounters()],
+      restore: () => {
+        changes = { policy: auditPolicy(inputs), services: auditServices(inputs) };
+      },
+    };
+  },
+});
+
+async function removeDatapath(config: NetworkConfig): Promise<string[]> {
+  const netlink = Netlink.open();
+  try {
+    const devices = netlink.links().filter((link) => DEVICE.test(link.name) && link.kind === 'veth');
+    for (const device of devices) await netlink.deleteLink(device.index);
+    await tearDownHost(netlink);
+    releasePorts(config.masqueradePorts);
+    restoreTcpTracking(config.runDir);
+    const pins = join(config.bpffs, 'weir');
+    rmSync(pins, { recursive: true, force: true });
+    return [`${devices.length} devices removed`, `${pins} removed`];
+  } finally {
+    netlink.close();
+  }
+}
+
+/** Time between attempts to publish a port of the host that another process has. */
+const PUBLISH_MS = 5_000;
+const COLLECT_MS = 600_000;
+
+/** Checks the backends of services, publishes their ports again, and removes unused services. */
+const serviceTasksSubsystem = defineSubsystem({
+  name: 'tasks of services',
+  needs: [servicesSubsystem, readySubsystem],
+  open: ({ supervisor, services }) =>
+    backgroundTasks(supervisor, [
+      checkBackends(services),
+      { name: 'publish ports of services', everyMs: PUBLISH_MS, run: () => services.publishAgain() },
+      { name: 'remove unused services', everyMs: COLLECT_MS, run: () => services.removeUnused() },
+    ]),
+});
+
+export const networkFeature: Feature<NetworkConfig> = {
+  subsystems: [networkApiSubsystem, readySubsystem, serviceTasksSubsystem],
+  cleanUp: removeDatapath,
+};

@@ -1,0 +1,60 @@
+/** The data that this host publishes for others. */
+import { readBuild } from '../base/core/index.ts';
+import { hasIpv6 } from '../base/kernel/index.ts';
+import { hasEtcd, type JoinedAddress, type NodeFacts } from '../cluster/index.ts';
+import type { Datapath, DatapathOptions } from './datapath/index.ts';
+import type { Networks } from './endpoint/index.ts';
+import { addressOfNode, hasAddress } from './node-address.ts';
+import type { NetworkConfig } from './settings.ts';
+import { uniqueLocalAddress } from './unique-local.ts';
+
+interface Sources {
+  config: NetworkConfig;
+  datapath: Datapath;
+  networks: Networks;
+}
+
+/** The settings, with the address that this host has in a cluster that weir manages. */
+export type NodeConfig = NetworkConfig & JoinedAddress;
+
+/** Returns the address and the card with which this host has joined its cluster, if it lacks that address now. */
+export function missingPlace(parts: Pick<Sources, 'config' | 'datapath'>): NodeConfig['joined'] {
+  const { nodeAddress, joined }: NodeConfig = parts.config;
+  if (joined === undefined || hasAddress(parts, joined.address)) return undefined;
+  if (nodeAddress === undefined) return joined;
+  // a configured address may be that of a router in front of the card
+  const card = parts.datapath.uplinks.current.find(({ name }) => name === joined.card);
+  const isBare =
+    joined.card !== undefined && card?.[nodeAddress.includes(':') ? 'ipv6' : 'ipv4'] === undefined;
+  return nodeAddress === joined.address && isBare ? joined : undefined;
+}
+
+/** Returns this host's IPv4 address on each of its networks. */
+function addressesOfNetworks({ datapath }: Pick<Sources, 'datapath'>): string[] {
+  return datapath.uplinks.current.flatMap(({ ipv4 }) => ipv4 ?? []);
+}
+
+/** Returns the addresses from which this host uses mDNS. */
+export function mdnsAddresses(parts: Pick<Sources, 'config' | 'datapath'>): string[] {
+  return parts.config.noMdns === 'true' ? [] : addressesOfNetworks(parts);
+}
+
+/** Returns the source addresses of this host's connections to containers on other hosts. */
+export function tunnelSources(
+  parts: Pick<Sources, 'config' | 'datapath'>,
+  hostId: string,
+): ReturnType<NonNullable<DatapathOptions['tunnelSources']>> {
+  const candidates = addressesOfNetworks(parts);
+  const ipv4 = candidates.find((address) => address === addressOfNode(parts)) ?? candidates[0];
+  return { ...(ipv4 !== undefined && { ipv4 }), ...(hasIpv6() && { ipv6: uniqueLocalAddress(hostId) }) };
+}
+
+export function nodeFacts(parts: Sources): NodeFacts {
+  return {
+    address: addressOfNode(parts) ?? '',
+    version: readBuild().version,
+    labels: parts.config.nodeLabels,
+    canStore: hasEtcd(),
+    subnets: parts.networks.list().flatMap(({ pools }) => pools),
+  };
+}

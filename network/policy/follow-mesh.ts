@@ -1,0 +1,32 @@
+/** Rules depend on the name of this cluster, and the default isolation on which networks other clusters see. */
+import type { Supervisor } from '../../base/core/index.ts';
+import type { MeshSettings } from '../../cluster/index.ts';
+import type { Datapath } from '../datapath/index.ts';
+import type { Networks } from '../endpoint/index.ts';
+
+interface Sources {
+  supervisor: Supervisor;
+  networks: Pick<Networks, 'list' | 'onChange'>;
+  meshSettings: Pick<MeshSettings, 'self' | 'onChange'> | undefined;
+}
+
+/** Computes the policy again when one of them changes. A failure is in the status until a retry succeeds. */
+export function followMesh(
+  { enforcement }: Pick<Datapath, 'enforcement'>,
+  { supervisor, networks, meshSettings }: Sources,
+): void {
+  if (meshSettings === undefined) return;
+  const current = (): string =>
+    JSON.stringify([
+      meshSettings.self?.name,
+      networks.list().flatMap(({ name, isMesh }) => (isMesh && name) ?? []),
+    ]);
+  let applied = current();
+  const run = (): void => {
+    if (current() === applied) return;
+    enforcement.refresh();
+    applied = current();
+  };
+  const task = supervisor.start({ name: 'apply the settings of the mesh to the policy', run, isVital: true });
+  for (const { onChange } of [networks, meshSettings]) onChange.add(() => task.wake());
+}

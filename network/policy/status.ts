@@ -1,0 +1,46 @@
+import type { api } from '../../base/core/index.ts';
+import type { MeshSettings } from '../../cluster/index.ts';
+import type { Datapath } from '../datapath/index.ts';
+import type { Endpoints, Networks, PolicyLabels } from '../endpoint/index.ts';
+import type { Extensions } from '../extensions.ts';
+import type { NetworkConfig } from '../settings.ts';
+import { excludedLabels } from './excluded-labels.ts';
+import { ambiguousClusters } from './project-clashes.ts';
+import type { PolicyRepository } from './repository.ts';
+import type { Rollback } from './rollback.ts';
+
+interface Sources {
+  config: NetworkConfig;
+  datapath: Datapath;
+  policy: PolicyRepository;
+  rollback: Rollback;
+  networks: Networks;
+  policyLabels: PolicyLabels;
+  extensions: Extensions;
+  endpoints: Endpoints;
+
+  meshSettings: MeshSettings | undefined;
+}
+
+export function policyStatus(parts: Sources): api.Component {
+  const { policy, config } = parts;
+  const { undone } = parts.rollback;
+  const origin = undone === undefined ? '' : ` (rollback of revision ${undone})`;
+  const message = `revision ${policy.revision}${origin}, ${policy.rules.length} rules, mode ${config.policyMode}`;
+  const excluded = excludedLabels(policy.rules, config.labels);
+  const warnings = [
+    policy.problem,
+    unconfirmed(parts),
+    parts.policyLabels.problem,
+    ...parts.policyLabels.mistakes,
+    ...ambiguousClusters(parts),
+    excluded,
+    ...parts.extensions.policyWarnings.flatMap((list) => list()),
+  ].filter((warning) => warning !== undefined);
+  return { state: warnings.length > 0 ? 'warning' : 'ok', message: [message, ...warnings].join('; ') };
+}
+
+function unconfirmed({ rollback: { waiting } }: Sources): string | undefined {
+  if (waiting === undefined) return undefined;
+  return `pending rollback to the rules of revision ${waiting.previous} in ${waiting.seconds} s: keep the change with \`weir policy confirm\``;
+}

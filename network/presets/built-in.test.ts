@@ -1,0 +1,30 @@
+import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
+import { test } from 'node:test';
+import { Presets, presetVersion } from '../../policy/index.ts';
+import { BUILT_IN_PRESETS } from './built-in.ts';
+import { readFolder } from './read-folder.ts';
+
+const presets = new Presets(readFolder(BUILT_IN_PRESETS).files).list();
+
+test('all built-in presets are valid, and have a description', () => {
+  assert.deepEqual(
+    presets
+      .filter(({ problem, description }) => problem === undefined && description !== '')
+      .map(({ name }) => name),
+    'anthropic apk apt cargo github go huggingface maven npm openai pypi'.split(' '),
+  );
+});
+
+test('presets of registries allow only GET, HEAD, and POST to named paths', () => {
+  for (const { name, items } of presets.filter((each) => !['openai', 'anthropic'].includes(each.name)))
+    for (const item of items) assert.match(item, /^\S+:(80|443) (GET\|HEAD( \/\S+)?|POST \/\S+)$/, name);
+});
+
+test('CHANGELOG.md mentions the present version of each built-in preset', () => {
+  const notes = readFileSync(`${BUILT_IN_PRESETS}/../../CHANGELOG.md`, 'utf8');
+  const missing = presets
+    .map((each) => `\`@${each.name}\` ${presetVersion(each)}`)
+    .filter((text) => !notes.replaceAll(/\s+/g, ' ').includes(text));
+  assert.deepEqual(missing, [], `say under "Presets" what has changed, with: ${missing.join(', ')}`);
+});

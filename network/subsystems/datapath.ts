@@ -1,0 +1,130 @@
+/** The datapath in the kernel. It stays active after the agent has stopped. */
+import type { Subsystem } from '../../base/core/index.ts';
+import { afterPredecessor, defineSubsystem, storeSubsystem } from '../../base/feature/index.ts';
+import { type IdentityAllocator, isCidrIdentity } from '../../base/identity/index.ts';
+import type { EarlyLoad, SizableMap } from '../../bpf/index.ts';
+import { clusterSubsystem, meshSettingsSubsystem } from '../../cluster/feature.ts';
+import { Datapath, datapathChecks, hostRulesComparison, type NetworkOwners } from '../datapath/index.ts';
+import { isOfDocker } from '../endpoint/index.ts';
+import { extensionsSubsystem } from '../extensions.ts';
+import { addressOfNode } from '../node-address.ts';
+import { tunnelSources } from '../node.ts';
+import { followMesh } from '../policy/follow-mesh.ts';
+import { clusterRanges } from '../prefixes.ts';
+import { describeService } from '../service/index.ts';
+import { mapSizesOf } from '../settings.ts';
+import { policyLabelsSubsystem, presetsSubsystem } from './declared-rules.ts';
+import { identitiesSubsystem } from './identities.ts';
+import { networksSubsystem } from './networks.ts';
+
+interface EarlyStart {
+  /** The datapath's programs, if the process loads them already. */
+  loading?: Promise<EarlyLoad | undefined> | undefined;
+  /** Maps that are larger than configured, because the stored state needs more space. */
+  enlargedMaps?: readonly SizableMap[] | undefined;
+}
+
+/** The agent replaces this with what it has done before it opens its subsystems. */
+export const earlyLoadSubsystem = defineSubsystem({
+  name: 'early load',
+  needs: [storeSubsystem],
+  open: (): Subsystem & EarlyStart => ({}),
+});
+
+/** Throws HostError DATAPATH_IN_USE if another agent uses the datapath. */
+export const datapathSubsystem = defineSubsystem({
+  name: 'datapath',
+  needs: [
+    clusterSubsystem,
+    meshSettingsSubsystem,
+    policyLabelsSubsystem,
+    earlyLoadSubsystem,
+    extensionsSubsystem,
+    networksSubsystem,
+    presetsSubsystem,
+  ],
+  open: async (inputs) => {
+    const { config, log, supervisor, enlargedMaps, loading } = inputs;
+    const { cluster, policyLabels, networks, ipam, presets, meshSettings } = inputs;
+    const clusterCidrs = clusterRanges(config).map(({ cidr }) => cidr);
+    const subnetsInUse = (): string[] => networks.list().flatMap((network) => network.pools);
+    const early = await loading;
+    const open = (): Datapath =>
+      new Datapath({
+        bpffs: config.bpffs,
+        early,
+        log: log.child('datapath'),
+        supervisor,
+        uplinks: config.uplink === undefined ? [] : [config.uplink],
+        masqueradePorts: config.masqueradePorts,
+        mapSizes: mapSizesOf(config),
+        localSegments: config.localSegments === 'on',
+        routing: config.routing,
+        tunnel: config.tunnel,
+        hostRouting: config.hostRouting,
+        clusterCidrs: () => [...new Set([...clusterCidrs, ...subnetsInUse()])],
+        mesh: inputs.meshPrefixes,
+        nativeCidrs: [...config.nativeCidr, ...inputs.extensions.nativeCidrs],
+        nodeAddresses: ipam.nodeAddresses,
+        subnets: () => networks.subnets(),
+        owners: () => ownersOf(networks.list(), datapath),
+        ...(cluster && { tunnelSources: () => tunnelSources({ config, datapath }, cluster.id) }),
+        hostAddress: () => addressOfNode({ config, datapath }),
+        context: {
+          mode: config.policyMode,
+          groupOf: (name) => networks.groupOf(name) ?? 0,
+          isClosed: (name) => networks.isClosed(name),
+          isSpanned: (name) => networks.isSpanned(name),
+          isMesh: (name) => networks.isMesh(name),
+          cluster: () => meshSettings?.self?.name,
+        },
+        declaredRules: (labels) => policyLabels.rulesOf(labels),
+        serviceOf: (key) => describeService(key, networks),
+        audit: config.policyAuditMode === 'enable',
+        denyIcmp: config.policyDenyResponse === 'icmp',
+      });
+    const datapath: Datapath = await afterPredecessor(open);
+    networks.onChange.add(() => datapath.updateNetworks());
+    followMesh(datapath, inputs);
+
+    presets.onChanged.add(() => {
+      datapath.enforcement.redeclare();
+      void policyLabels.follow(datapath.enforcement.declared);
+    });
+    const status = datapathChecks(datapath, enlargedMaps);
+    const comparisons = [hostRulesComparison(datapath.hostRouting)];
+    return { datapath, status, comparisons, restore: () => datapath.start(), close: () => datapath.close() };
+  },
+});
+
+function ownersOf(networks: Parameters<typeof isOfDocker>[0][], datapath: Datapath): NetworkOwners {
+  return {
+    docker: networks.some(isOfDocker),
+    others: !networks.every(isOfDocker),
+    // only Docker has a resolver in its containers
+    otherAddresses: () =>
+      datapath.endpoints.list().flatMap(({ owner, addresses }) => (owner?.lacksResolver ? addresses : [])),
+  };
+}
+
+/** Finds the labels of any identity: of this host, of another one, or of a CIDR. */
+export const identityLabelsSubsystem = defineSubsystem({
+  name: 'labels of identities',
+  needs: [identitiesSubsystem, datapathSubsystem],
+  open: (inputs) => ({ labelsOf: (identity: number): string[] => labelsOfIdentity(inputs, identity) }),
+});
+
+/** Returns the labels of an identity; for a CIDR identity, a `cidr:` label. Empty if it is unknown. */
+export function labelsOfIdentity(
+  { identities, datapath }: { identities: Pick<IdentityAllocator, 'get'>; datapath: Datapath },
+  identity: number,
+): string[] {
+  if (!isCidrIdentity(identity)) {
+    const own = identities.get(identity)?.labels;
+    return own ?? [...(datapath.overlay.labelsOf(identity) ?? [])];
+  }
+  const named = datapath.enforcement.labelsOfNamed(identity);
+  if (named !== undefined) return [...named];
+  const range = datapath.ipcache.rangeOf(identity);
+  return range === undefined ? [] : [`cidr:${range}`];
+}

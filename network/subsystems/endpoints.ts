@@ -1,0 +1,103 @@
+/** The endpoints of containers, of any runtime. */
+import { BugError, type Comparison, monotonicClock } from '../../base/core/index.ts';
+import { defineSubsystem, storeSubsystem } from '../../base/feature/index.ts';
+import { LabelFilter } from '../../base/identity/index.ts';
+import { Claims, type Datapath, SandboxRoutes } from '../datapath/index.ts';
+import {
+  type EndpointDatapath,
+  Endpoints,
+  endpointsStatus,
+  guestLabels,
+  withoutTasks,
+  withSourceLabel,
+} from '../endpoint/index.ts';
+import { extensionsSubsystem, wrapped } from '../extensions.ts';
+import { datapathSubsystem } from './datapath.ts';
+import { guestsSubsystem, policyLabelsSubsystem } from './declared-rules.ts';
+import { identitiesSubsystem } from './identities.ts';
+import { networksSubsystem } from './networks.ts';
+import { policySubsystem } from './policy.ts';
+import { servicesSubsystem } from './services.ts';
+
+/** Knows the containers of all runtimes. Subsystems that need only this one work with any of them. */
+export const runtimeSubsystem = defineSubsystem({
+  name: 'container runtime',
+  needs: [extensionsSubsystem],
+  open: ({ extensions: { defaultRuntimes, otherRuntimes } }) => {
+    const [first] = defaultRuntimes;
+    if (first === undefined) throw new BugError('the agent has no container runtime');
+    return { runtime: otherRuntimes.reduce((inner, other) => other.before(inner), first) };
+  },
+});
+
+export const endpointsSubsystem = defineSubsystem({
+  name: 'endpoints',
+  needs: [
+    storeSubsystem,
+    extensionsSubsystem,
+    identitiesSubsystem,
+    networksSubsystem,
+    policyLabelsSubsystem,
+    datapathSubsystem,
+    policySubsystem, // restored containers get the stored rules
+    servicesSubsystem,
+    guestsSubsystem,
+    runtimeSubsystem,
+  ],
+  open: (inputs) => {
+    const { config, store, networks, ipam, identities, datapath, services } = inputs;
+    const { policyLabels, extensions, runtime, guests } = inputs;
+    const log = inputs.log.child('driver');
+    const sourceClaims = new Claims(datapath.object.maps.claim);
+    const ifindexOf = (key: string): number | undefined => datapath.endpoints.get(key)?.ifindex;
+    const endpoints = new Endpoints({
+      records: store,
+      networks,
+      datapath: wrapped<EndpointDatapath>(datapath, extensions.endpointDatapaths),
+      identities,
+      filter: LabelFilter.parse(config.labels),
+      runtime,
+      routing: new SandboxRoutes((sandbox) => runtime.namespaceOf(sandbox), datapath.localSegments),
+      meshRanges: () => inputs.meshPrefixes.foreign.map(({ cidr }) => cidr),
+      membership: withSourceLabel(
+        { claims: sourceClaims, networks, ifindexOf, log },
+        wrapped(policyLabels.before(withoutTasks(services)), extensions.memberships),
+      ),
+      hasName: (name) => policyLabels.hasName(name),
+      allowIn: (sandbox) => extensions.allows[0]?.(sandbox),
+      addressLabels: (labels, addresses) =>
+        extensions.addressLabels.flatMap((find) => find(labels, addresses)),
+      guestLabels: (container) => guestLabels(guests.rulesOn(container)),
+      onOwner: (address, container) => ipam.assign(address, container),
+      log,
+      now: () => monotonicClock.now(),
+    });
+    datapath.onLinkChange.add(() => endpoints.completeRoutes());
+    guests.onChange.add((owners) => updateContainers(endpoints, owners));
+    return {
+      endpoints,
+      sourceClaims,
+      status: { endpoints: () => endpointsStatus(endpoints) },
+      comparisons: compareMaps(datapath),
+      restore: () => endpoints.restore(),
+    };
+  },
+});
+
+/** Compares the endpoints with the BPF maps. `HostRouting` does the same for netfilter at each change there. */
+function compareMaps({ services, endpoints }: Datapath): Comparison[] {
+  const identities = (): string[] =>
+    endpoints
+      .misidentified()
+      .map(({ owner }) => `the datapath lacks the identity of ${owner?.containerName}: restart the agent`);
+  return [
+    { name: 'published ports', differences: () => services.differences(), repair: () => services.repair() },
+    { name: 'the identities of endpoints', differences: identities, repair: () => endpoints.rewrite() },
+  ];
+}
+
+async function updateContainers(endpoints: Endpoints, ids: ReadonlySet<string>): Promise<void> {
+  const changed = endpoints.list().filter(({ containerId }) => ids.has(containerId));
+  const sandboxes = new Set(changed.flatMap(({ ipv4, ipv6 }) => endpoints.sandboxOf(ipv4 || ipv6) ?? []));
+  await Promise.all([...sandboxes].map((sandbox) => endpoints.updateSandbox(sandbox)));
+}

@@ -1,0 +1,116 @@
+/** The networks of weir, with their subnets and addresses. */
+import { Listeners, monotonicClock } from '../../base/core/index.ts';
+import { defineSubsystem, storeSubsystem } from '../../base/feature/index.ts';
+import { argumentsOfProgram, Netlink } from '../../base/kernel/index.ts';
+import { clusterSubsystem, meshSettingsSubsystem } from '../../cluster/feature.ts';
+import { type Cluster, MeshPrefixes } from '../../cluster/index.ts';
+import { type ClaimsSource, type Ipam, type IpamOptions, ipamStatus } from '../../ipam/index.ts';
+import { asksForMesh, ExpectedNetworks, Networks, requireMeshSubnets } from '../endpoint/index.ts';
+import { overlapOf, type OverlapSources } from '../mesh-overlap.ts';
+import { poolUse } from '../pool-use.ts';
+import { clusterRanges, hostRoutes, openIpam } from '../prefixes.ts';
+import { networkSettings } from '../settings.ts';
+
+/** What IPAM asks the subsystems that use it. The first listener answers. */
+export class AddressEvents {
+  /** Called when an address is requested. A listener finds the container, and the addresses that others have. */
+  readonly onRequest = new Listeners<Parameters<ClaimsSource>, ReturnType<ClaimsSource>>();
+  /** Called when a subnet is full. A listener resolves to whether it has released an address. */
+  readonly onFull = new Listeners<[subnet: string], Promise<boolean>>();
+  /** Called before Docker releases a pool. A listener resolves to whether another runtime needs it. */
+  readonly onRelease = new Listeners<[subnet: string], Promise<boolean>>();
+  /** Called when a subnet is requested by its size. A listener resolves to the major version of dockerd. */
+  readonly onSizedSubnet = new Listeners<[], Promise<number>>();
+}
+
+export const networksSubsystem = defineSubsystem({
+  name: 'networks',
+  needs: [storeSubsystem, networkSettings, clusterSubsystem, meshSettingsSubsystem],
+  open: async ({ config, log, store, cluster, meshSettings }) => {
+    const addressEvents = new AddressEvents();
+    const networks = new Networks({ records: store, now: () => monotonicClock.now() });
+    await networks.load();
+    const meshPrefixes = new MeshPrefixes({ settings: meshSettings, local: store });
+    await meshPrefixes.load();
+    const expectedNetworks = new ExpectedNetworks(monotonicClock, () => meshPrefixes.own.length > 0);
+    const netlink = Netlink.open();
+    try {
+      const ipam = await openIpam({
+        store,
+        clusters: clusterRanges(config),
+        hostRoutes: () => hostRoutes(netlink),
+        legacySubnets: networks.legacySubnets(),
+        log: log.child('ipam'),
+        claims: async (subnet, container) => addressEvents.onRequest.emit(subnet, container)[0],
+        reclaim: async (subnet) => addressEvents.onFull.emit(subnet)[0] ?? false,
+        isNeeded: async (subnet) => addressEvents.onRelease.emit(subnet)[0] ?? false,
+        dockerVersion: async () => addressEvents.onSizedSubnet.emit()[0] ?? 0,
+        mesh: meshPrefixes,
+        useOfPool: () => poolUse(expectedNetworks, () => argumentsOfProgram('docker')),
+        ...(cluster && sharedSubnets(cluster, networks)),
+      });
+      checkMeshSubnets(networks, ipam, meshPrefixes);
+      const overlapSources = (): OverlapSources => ({
+        config,
+        networks: networks.list(),
+        elsewhere: subnetsElsewhere(cluster),
+        routes: ipam.hostRoutes(),
+      });
+      /** Names what a range overlaps on this host, other than the ranges of the mesh. */
+      const meshOverlap = (range: string): string | undefined => overlapOf(range, overlapSources());
+      return {
+        networks,
+        expectedNetworks,
+        meshPrefixes,
+        meshOverlap,
+        overlapSources,
+        ipam,
+        addressEvents,
+        status: { ipam: () => ipamStatus(ipam) },
+        close: () => netlink.close(),
+      };
+    } catch (error) {
+      netlink.close();
+      throw error;
+    }
+  },
+});
+
+/** The host that has created a network has checked it. This one may not know the range yet. */
+function checkMeshSubnets(networks: Networks, ipam: Ipam, prefixes: MeshPrefixes): void {
+  networks.onRequest.add((request) => {
+    if (networks.onCopyCheck.emit(request).includes(true)) return;
+    requireMeshSubnets(
+      { pools: request.pools, isMesh: asksForMesh(request.options) },
+      { ranges: prefixes.own, isAutomatic: (subnet) => ipam.isAutomatic(subnet) },
+    );
+  });
+}
+
+function subnetsElsewhere(cluster: Cluster | undefined): string[] {
+  return cluster?.nodes.others().flatMap(({ subnets }) => subnets) ?? [];
+}
+
+/**
+ * On networks that span several hosts, containers get addresses of this host's slices. The managers of a swarm allocate those
+ * of its networks.
+ */
+function sharedSubnets(cluster: Cluster, networks: Networks): Pick<IpamOptions, 'slices' | 'elsewhere'> {
+  const { slices } = cluster;
+  const hasSlices = (subnet: string): boolean =>
+    networks
+      .list()
+      .some(
+        ({ isSpanned, isOfSwarm, pools }) =>
+          isSpanned === true && isOfSwarm !== true && pools.includes(subnet),
+      );
+  return {
+    slices: {
+      of: (subnet) => (hasSlices(subnet) ? slices.of(subnet) : undefined),
+      extend: (subnet, range) => slices.extend(subnet, range),
+      extendTo: (subnet, address) => slices.extendTo(subnet, address),
+      otherOwners: (subnet) => slices.otherOwners(subnet),
+    },
+    elsewhere: () => subnetsElsewhere(cluster),
+  };
+}

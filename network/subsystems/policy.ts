@@ -1,0 +1,79 @@
+/** The imported policy: its rules in force, and the rollback of changes that are not confirmed. */
+import type { Task } from '../../base/core/index.ts';
+import { defineSubsystem, storeSubsystem } from '../../base/feature/index.ts';
+import type { Rule } from '../../policy/index.ts';
+import { extensionsSubsystem, wrapped } from '../extensions.ts';
+import { excludedLabels } from '../policy/excluded-labels.ts';
+import { PolicyRepository } from '../policy/repository.ts';
+import { PolicyRevisions } from '../policy/revisions.ts';
+import { Rollback } from '../policy/rollback.ts';
+import { datapathSubsystem } from './datapath.ts';
+import { policyLabelsSubsystem } from './declared-rules.ts';
+
+/** The policy of this host: stores it and applies it to the datapath. */
+export const policySubsystem = defineSubsystem({
+  name: 'policy',
+  needs: [storeSubsystem, extensionsSubsystem, policyLabelsSubsystem, datapathSubsystem],
+  open: ({ config, log, store, extensions, datapath, policyLabels }) => {
+    const revisions = new PolicyRevisions();
+    const policy = new PolicyRepository({
+      records: store,
+      log: log.child('policy'),
+      target: {
+        accept: (rules) => {
+          for (const proxy of extensions.requestProxies) proxy.require(rules);
+          for (const check of extensions.ruleChecks) check(rules);
+        },
+        check: (rules) => datapath.enforcement.check(rules),
+        apply: (rules, revision) => {
+          wrapped(
+            (all: readonly Rule[]): void => datapath.enforcement.apply(all),
+            extensions.ruleWriters,
+          )(rules);
+          revisions.add(datapath.policyMap.generation, revision, datapath.enforcement.rules);
+          void policyLabels.follow(rules);
+        },
+      },
+    });
+
+    datapath.enforcement.onDeclared.add(() =>
+      revisions.add(datapath.policyMap.generation, policy.revision, datapath.enforcement.rules),
+    );
+    const restore = async (): Promise<void> => {
+      policyLabels.isRestoring = true;
+      await wrapped((stored: PolicyRepository) => stored.load(), extensions.ruleLoaders)(policy);
+      if (policy.problem !== undefined) log.warn(policy.problem);
+      const excluded = excludedLabels(policy.rules, config.labels);
+      if (excluded !== undefined) log.warn(excluded);
+    };
+    const serve = (): void => {
+      policyLabels.isRestoring = false;
+    };
+    return { policy, revisions, restore, serve };
+  },
+});
+
+const MAX_RETRY_MS = 1_000;
+
+/** Rolls back changes of the policy that are not confirmed in time. */
+export const rollbackSubsystem = defineSubsystem({
+  name: 'rollback',
+  needs: [policySubsystem],
+  open: ({ policy, supervisor, log }) => {
+    const rollback = new Rollback({ policy, log: log.child('policy') });
+    let task: Task | undefined;
+    policy.pending.onDeadline.add(() => task?.wake());
+    return {
+      rollback,
+      serve: () => {
+        task = supervisor.start({
+          name: 'roll back an unconfirmed change of the policy',
+          run: () => rollback.expire(),
+          maxRetryMs: MAX_RETRY_MS,
+          isVital: true,
+        });
+      },
+      close: () => task?.stop(),
+    };
+  },
+});

@@ -1,0 +1,63 @@
+/** The subsystem of services. */
+import { BugError, type Checks } from '../../base/core/index.ts';
+import { defineSubsystem, storeSubsystem } from '../../base/feature/index.ts';
+import { clusterSubsystem } from '../../cluster/feature.ts';
+import type { Cluster } from '../../cluster/index.ts';
+import type { Networks } from '../endpoint/index.ts';
+import { extensionsSubsystem } from '../extensions.ts';
+import {
+  type FloatingAddresses,
+  ServiceCommands,
+  ServiceRegistry,
+  servicesStatus,
+} from '../service/index.ts';
+import { datapathSubsystem } from './datapath.ts';
+import { networksSubsystem } from './networks.ts';
+
+/** For an agent without that feature. */
+const NO_FLOATING: FloatingAddresses = {
+  find: () => undefined,
+  check: () => {
+    throw new BugError('the agent has no floating addresses');
+  },
+  assign: async () => {},
+  isOfOtherHost: () => false,
+};
+
+/** The registry of services. `enforcementSubsystem` writes them to the datapath. */
+export const servicesSubsystem = defineSubsystem({
+  name: 'services',
+  needs: [storeSubsystem, clusterSubsystem, networksSubsystem, datapathSubsystem, extensionsSubsystem],
+  open: ({ log, store, cluster, networks, ipam, addressEvents, datapath, extensions }) => {
+    const addresses = {
+      reserve: (subnet: string, service: string) => ipam.reserveService(subnet, service),
+      release: (address: string) => ipam.releaseService(address),
+    };
+    const { balancer, names } = datapath;
+    const services = new ServiceRegistry({
+      records: store,
+      networks,
+      addresses,
+      balancer,
+      names,
+      floating: extensions.floatingAddresses[0] ?? NO_FLOATING,
+      ...(cluster && { hasSubnets: (id) => hasSubnets({ cluster, networks }, id) }),
+      log: log.child('service'),
+    });
+    networks.onChange.add(() => services.networksChanged());
+    addressEvents.onFull.add((subnet) => services.reclaim(subnet));
+    datapath.services.onWanted.add((port, protocol) => services.releasePort(port, protocol));
+    const serviceCommands = new ServiceCommands(services, networks);
+    const status: Checks = { services: () => servicesStatus(services, datapath) };
+    return { services, serviceCommands, status, restore: () => services.load() };
+  },
+});
+
+/** Whether this host has addresses in all subnets of a network. Only on a cluster-wide network it may have none. */
+function hasSubnets(
+  { cluster, networks }: { cluster: Cluster; networks: Networks },
+  networkId: string,
+): boolean {
+  const { isSpanned, isOfSwarm, pools = [] } = networks.find(networkId) ?? {};
+  return !isSpanned || isOfSwarm === true || pools.every((subnet) => cluster.slices.of(subnet).length > 0);
+}

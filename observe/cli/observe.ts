@@ -1,0 +1,77 @@
+/** weir observe: gets flows from the agent or a file, and prints them. */
+import type { Client, Context, Io } from '../../base/command/index.ts';
+import type { api } from '../../base/core/index.ts';
+import { createFormat, jsonLine, visible } from './formats.ts';
+import { isFlow, readFlows } from './input-file.ts';
+import { type ObserveOptions, queryOf } from './options.ts';
+
+type Batches = AsyncIterable<api.FlowRecord[]>;
+
+function noticeOf(record: api.Lost | api.HostEvent): string {
+  if (record.type === 'lost')
+    return `${record.count} ${record.count === 1 ? 'event was' : 'events were'} lost, so flows may be missing`;
+  if (record.state === 'connected') return `host ${record.node} answers again`;
+  const reason = record.reason === undefined || record.reason === 'no answer' ? '' : ` (${record.reason})`;
+  return `host ${record.node} does not answer, so its flows are missing${reason}`;
+}
+
+function printNotices(records: api.FlowRecord[], io: Io): void {
+  for (const record of records) if (!isFlow(record)) io.err(`weir: ${visible(noticeOf(record))}\n`);
+}
+
+async function printJson(batches: Batches, io: Io): Promise<void> {
+  for await (const records of batches) {
+    printNotices(records, io);
+    io.out(records.map((record) => (record.type === 'host' ? '' : jsonLine(record))).join(''));
+  }
+}
+
+/** The flows of a file show their host once there is a second one. */
+async function printText(batches: Batches, options: ObserveOptions, io: Io): Promise<void> {
+  const { output, numeric = false, printNodeName = false } = options;
+  const format = createFormat(output === 'dict' || output === 'table' ? output : 'compact');
+  const hosts = new Set<string | undefined>();
+  for await (const records of batches) {
+    printNotices(records, io);
+    const flows = records.filter(isFlow);
+    for (const { node } of flows) hosts.add(node);
+    io.out(format(flows, { numeric, showsHost: printNodeName || hosts.size > 1 }));
+  }
+}
+
+/** Asks no other host. If the agent cannot tell, the host is shown; the query itself reports errors. */
+function isInCluster(client: Client): Promise<boolean> {
+  return client.call('listNodes', { timeoutMs: 500 }).then(
+    (nodes) => nodes.length > 1,
+    () => true,
+  );
+}
+
+/** Names the hosts whose flows begin later than the query asks. The query itself reports errors. */
+async function printGaps(client: Client, { since, scope }: api.FlowQuery, io: Io): Promise<void> {
+  if (since === undefined) return;
+  const hosts = await client.call('flowHosts').catch(() => []);
+  for (const { node, local, keptSince = since } of hosts)
+    if ((local || scope !== 'local') && Date.parse(keptSince) > Date.parse(since))
+      io.err(`weir: host ${visible(node)} has flows only since ${visible(keptSince.slice(0, 19))}Z\n`);
+}
+
+export async function observe(
+  options: ObserveOptions,
+  client: () => Client,
+  context: Context,
+): Promise<void> {
+  const { io } = context;
+  const { inputFile, output } = options;
+  const query = queryOf(options);
+  const batches =
+    inputFile === undefined
+      ? client().batches('flows', { body: query }, io.interrupted)
+      : readFlows(inputFile, query, context);
+  const print = async (): Promise<void> => {
+    if (output === 'json' || output === 'jsonpb') return printJson(batches, io);
+    const printNodeName = options.printNodeName ?? (inputFile === undefined && (await isInCluster(client())));
+    return printText(batches, { ...options, printNodeName }, io);
+  };
+  await Promise.all([print(), inputFile === undefined && printGaps(client(), query, io)]);
+}

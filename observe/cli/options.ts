@@ -1,0 +1,66 @@
+/** Turns the options of `weir observe` into a query. */
+import { parseDuration, usage } from '../../base/command/index.ts';
+import type { api } from '../../base/core/index.ts';
+import { flowTime } from '../query/filter.ts';
+import { filtersOfFlags, type GivenFlag } from '../query/flags.ts';
+
+export type { GivenFlag };
+
+export interface ObserveOptions {
+  filters: GivenFlag[];
+  follow?: boolean;
+  last?: number;
+  first?: number;
+  all?: boolean;
+  since?: string;
+  until?: string;
+  local?: boolean;
+  inputFile?: string[];
+  output?: 'compact' | 'dict' | 'table' | 'json' | 'jsonpb';
+  numeric?: boolean;
+  printNodeName?: boolean;
+}
+
+const DEFAULT_LAST = 20;
+
+/** Accepts a time before now, or a date with an optional time. Without a zone it is in UTC, like the output. */
+function timeOf(flag: string, original: string): string {
+  const text = original.trim().toLowerCase();
+  try {
+    const seconds = parseDuration(text);
+    if (seconds !== undefined)
+      return flowTime(new Date(Math.max(0, Date.now() - seconds * 1000)).toISOString());
+    const [, date, minute = '00:00', second = ':00', zone = 'z'] =
+      /^([\d-]{10})(?:[t ](\d\d:\d\d)(:[\d.]+)?(z|[+-][\d:]+)?)?$/.exec(text) ?? [];
+    return flowTime(`${date}T${minute}${second}${zone}`.toUpperCase());
+  } catch {
+    throw usage(`${flag}: "${original}" is not a time`, 'write 5m, 1h30m or 2026-01-31T12:00:00Z');
+  }
+}
+
+function countOf({ first, last, all, since, inputFile, follow }: ObserveOptions): api.FlowQuery {
+  if (first !== undefined) return { first };
+  if (last !== undefined) return { last };
+  if (all === true || since !== undefined || inputFile !== undefined) return {};
+  return { last: follow === true ? 0 : DEFAULT_LAST };
+}
+
+function filtersOf(given: GivenFlag[]): api.FlowQuery {
+  try {
+    return filtersOfFlags(given);
+  } catch (error) {
+    const { message, hint } = error as Error & { hint?: string };
+    throw usage(message, hint);
+  }
+}
+
+export function queryOf(options: ObserveOptions): api.FlowQuery {
+  const query = { ...filtersOf(options.filters), ...countOf(options) };
+  if (options.since !== undefined) query.since = timeOf('--since', options.since);
+  if (options.until !== undefined) query.until = timeOf('--until', options.until);
+  if (query.until !== undefined && query.until < (query.since ?? ''))
+    throw usage('--until is before --since', 'write --since 10m --until 5m');
+  if (options.follow === true) query.follow = true;
+  if (options.local === true) query.scope = 'local';
+  return query;
+}

@@ -1,0 +1,82 @@
+/** The columns of `weir top`: their texts, and the order that each gives. */
+import { durationText, inCluster, printable } from '../../../base/command/index.ts';
+import type { api } from '../../../base/core/index.ts';
+
+export interface View {
+  /** For rates, the seconds by which totals are divided. */
+  per: number | undefined;
+  nowMs: number;
+}
+
+export interface Column {
+  /** As in --sort. */
+  name: string;
+  /** Empty if the edge has nothing to say. */
+  text(edge: api.Edge, view: View): string;
+  compare(a: api.Edge, b: api.Edge): number;
+  isNumber?: true;
+}
+
+const BYTE_UNITS = ['B', 'kB', 'MB', 'GB', 'TB', 'PB'];
+
+export function titleOf(end: api.EdgeEnd): string {
+  const { kind, name, project } = end;
+  if (kind === 'host') return printable(`host:${name}`);
+  return printable(inCluster(project === undefined ? name : `${project}/${name}`, end));
+}
+
+const rounded = (value: number): string => (value < 9.95 ? value.toFixed(1) : value.toFixed(0));
+
+function bytesText(bytes: number): string {
+  let [value, unit] = [bytes, 0];
+  for (; value >= 999.5 && unit < BYTE_UNITS.length - 1; unit++) value /= 1000;
+  return `${unit === 0 ? Math.max(1, Math.round(value)) : rounded(value)} ${BYTE_UNITS[unit]}`;
+}
+
+function latencyText({ meanLatencyMs: ms }: api.Edge): string {
+  if (ms === undefined) return '';
+  return ms < 999.5 ? `${rounded(ms)} ms` : `${rounded(ms / 1000)} s`;
+}
+
+function portText({ port, protocol }: api.Edge): string {
+  return printable(port === undefined ? protocol : `${port}/${protocol}`).toLowerCase();
+}
+
+function words(name: string, text: (edge: api.Edge) => string): Column {
+  return { name, text, compare: (a, b) => Number(text(a) > text(b)) - Number(text(a) < text(b)) };
+}
+
+/** The largest comes first. */
+function number(name: string, valueOf: (edge: api.Edge) => number, text: Column['text']): Column {
+  return { name, text, isNumber: true, compare: (a, b) => valueOf(b) - valueOf(a) };
+}
+
+function total(name: string, valueOf: (edge: api.Edge) => number, format?: typeof bytesText): Column {
+  return number(name, valueOf, (edge, { per }) => {
+    const value = valueOf(edge);
+    if (value === 0) return '';
+    return per === undefined ? (format ?? String)(value) : `${(format ?? rounded)(value / per)}/s`;
+  });
+}
+
+const lastMs = ({ lastSeen }: api.Edge): number => Date.parse(lastSeen);
+
+function ageText(edge: api.Edge, { per, nowMs }: View): string {
+  return per === undefined
+    ? `${durationText(Math.max(0, Math.round((nowMs - lastMs(edge)) / 1000)))} ago`
+    : '';
+}
+
+export const COLUMNS: readonly Column[] = [
+  words('client', ({ client }) => titleOf(client)),
+  words('server', ({ server }) => titleOf(server)),
+  { name: 'port', text: portText, compare: (a, b) => (a.port ?? 0) - (b.port ?? 0) },
+  words('verdict', ({ verdict }) => verdict),
+  total('sent', ({ sentBytes }) => sentBytes, bytesText),
+  total('received', ({ receivedBytes }) => receivedBytes, bytesText),
+  ...(['connections', 'refused', 'unanswered', 'drops', 'requests', 'errors'] as const).map((name) =>
+    total(name, (edge) => edge[name]),
+  ),
+  number('latency', ({ meanLatencyMs = -1 }) => meanLatencyMs, latencyText),
+  number('last-seen', lastMs, ageText),
+];

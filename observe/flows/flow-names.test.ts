@@ -1,0 +1,69 @@
+import assert from 'node:assert/strict';
+import test from 'node:test';
+import { PolicyRevisions } from '../../network/index.ts';
+import type { Rule } from '../../policy/index.ts';
+import { FlowContainers } from './flow-containers.ts';
+import { flowNames } from './flow-names.ts';
+import { ResolvedNames } from './resolved-names.ts';
+
+function rules(...names: string[]): Rule[] {
+  return names.map((name) => ({ labels: [`name=${name}`], endpointSelector: {} }));
+}
+
+const sources = {
+  containers: new FlowContainers({
+    endpoints: { list: () => [], get: () => undefined },
+    remotes: () => new Map(),
+    node: 'one',
+    nodeAt: () => undefined,
+  }),
+  identityAt: () => 2,
+  resolved: new ResolvedNames(),
+  labelsOf: (identity: number) => [`container:id=${identity}`],
+  interfaceName: (ifindex: number) => `eth${ifindex}`,
+  dnsNames: () => [],
+  defaultDeny: () => [],
+  serviceAt: () => undefined,
+  isEncrypted: () => false,
+  lastOwner: (address: string) =>
+    address === '10.210.0.9' ? { id: 'c9', name: 'old', freedAt: 1_000 } : undefined,
+};
+
+test('returns the last container of an address that is not in use', () => {
+  const names = flowNames(sources, new PolicyRevisions());
+  assert.deepEqual(names.lastContainer('10.210.0.9'), { name: 'old', stoppedAt: '1970-01-01T00:00:01.000Z' });
+  assert.equal(names.lastContainer('10.210.0.7'), undefined);
+});
+
+test('returns the labels of a rule in the revision of its event', () => {
+  const revisions = new PolicyRevisions();
+  revisions.add(4, 2, rules('a'));
+  revisions.add(5, 3, rules('b', 'c'));
+  const names = flowNames(sources, revisions);
+  assert.deepEqual(names.ruleLabels(1, revisions.revisionOf(4)), ['name=a']);
+  assert.deepEqual(names.ruleLabels(2, revisions.revisionOf(5)), ['name=c']);
+  assert.deepEqual(names.ruleLabels(0, 3), []);
+  assert.deepEqual(names.ruleLabels(9, 3), []);
+  assert.equal(names.ruleLog(1, 3), undefined);
+  revisions.add(6, 4, [{ endpointSelector: {}, log: { value: 'audit-7' } }]);
+  assert.equal(names.ruleLog(1, revisions.revisionOf(6)), 'audit-7');
+  assert.equal(names.ruleLog(2, 4), undefined);
+});
+
+test('maps a recalculated generation to the revision before it, and an unknown one to 0', () => {
+  const revisions = new PolicyRevisions();
+  revisions.add(4, 2, rules('a'));
+  revisions.add(7, 3, rules('b'));
+  assert.deepEqual(
+    [3, 4, 6, 7, 9].map((generation) => revisions.revisionOf(generation)),
+    [0, 2, 2, 3, 3],
+  );
+});
+
+test('removes old revisions', () => {
+  const revisions = new PolicyRevisions();
+  for (let number = 1; number <= 40; number++) revisions.add(number, number, rules(`r${number}`));
+  assert.equal(revisions.revisionOf(20), 0);
+  assert.deepEqual(revisions.ruleLabels(1, 20), []);
+  assert.deepEqual(revisions.ruleLabels(1, revisions.revisionOf(30)), ['name=r30']);
+});

@@ -1,0 +1,87 @@
+/** Converts the numbers in flow events to names, according to the current state of this host. */
+import { labelWithoutCredentials, systemClock } from '../../base/core/index.ts';
+import { dropReason } from '../../bpf/index.ts';
+import type { Ipam } from '../../ipam/index.ts';
+import type { PolicyRevisions } from '../../network/index.ts';
+import type { ServiceRegistry } from '../../network/service/index.ts';
+import type { FlowNames } from '../flow.ts';
+import { WallClock } from '../wall-clock.ts';
+import type { FlowContainers } from './flow-containers.ts';
+import type { ResolvedNames } from './resolved-names.ts';
+
+const MAX_DNS_NAMES = 10;
+
+export interface FlowNameSources {
+  containers: FlowContainers;
+  /** Returns the identity of an address that no endpoint has. */
+  identityAt: (address: string) => number;
+  isEncrypted: FlowNames['isEncrypted'];
+  labelsOf: (identity: number) => string[];
+  interfaceName: (ifindex: number) => string;
+  lastOwner: Ipam['lastOwner'];
+  serviceAt: ServiceRegistry['serviceAt'];
+  resolved: ResolvedNames;
+  /** Returns the names that DNS rules have learned for an address. */
+  dnsNames: (address: string) => readonly string[];
+  defaultDeny: FlowNames['defaultDeny'];
+}
+
+/** Keeps the results of `lookUp` until the running task ends. Events are read in batches, within which nothing changes. */
+export function cachedForBatch<K, V>(lookUp: (key: K) => V): (key: K) => V {
+  const results = new Map<K, V>();
+  return (key) => {
+    const known = results.get(key);
+    if (known !== undefined || results.has(key)) return known as V;
+    const result = lookUp(key);
+    if (results.size === 0) queueMicrotask(() => results.clear());
+    results.set(key, result);
+    return result;
+  };
+}
+
+function dnsNamesOf({ containers, resolved, dnsNames }: FlowNameSources): FlowNames['dnsNames'] {
+  const learnedFor = cachedForBatch((address: string) => [...dnsNames(address)]);
+  return (address, client) => {
+    const own = resolved.namesOf(containers.endpoint(client)?.owner?.containerId ?? '', address);
+    const learned = learnedFor(address);
+    if (own.length === 0) return learned;
+    const others = learned.filter((name) => !own.includes(name));
+    return others.length === 0 ? own : [...own, ...others].slice(0, MAX_DNS_NAMES);
+  };
+}
+
+export function flowNames(sources: FlowNameSources, revisions: PolicyRevisions): FlowNames {
+  const { containers } = sources;
+  const clock = new WallClock(systemClock);
+  const defaultDeny = {
+    ingress: cachedForBatch((identity: number) => sources.defaultDeny(identity, 'ingress')),
+    egress: cachedForBatch((identity: number) => sources.defaultDeny(identity, 'egress')),
+  };
+  return {
+    container: (number, address, identity) => containers.find(number, address, identity),
+    partyAt: cachedForBatch((address: string) => {
+      const local = containers.endpointAt(address);
+      if (local === undefined) return { endpoint: 0, identity: sources.identityAt(address) };
+      return { endpoint: local.endpointId, identity: local.owner?.identity ?? 0 };
+    }),
+    isEncrypted: cachedForBatch(sources.isEncrypted),
+    serviceName: sources.serviceAt,
+    dnsNames: dnsNamesOf(sources),
+    lastContainer: (address) => {
+      const last = sources.lastOwner(address);
+      return last && { name: last.name, stoppedAt: new Date(last.freedAt).toISOString() };
+    },
+    identityLabels: cachedForBatch((identity: number) =>
+      sources.labelsOf(identity).map(labelWithoutCredentials),
+    ),
+    ruleLabels: (rule, revision) => revisions.ruleLabels(rule, revision),
+    defaultDeny: (identity, direction) => defaultDeny[direction](identity),
+    ruleLog: (rule, revision) => revisions.ruleLog(rule, revision),
+    // Most packets are seen at an endpoint's device; the names of other devices come from the kernel.
+    interfaceName: cachedForBatch(
+      (ifindex) => containers.deviceName(ifindex) ?? sources.interfaceName(ifindex),
+    ),
+    dropReason,
+    wallTime: (ns) => clock.convert(ns),
+  };
+}

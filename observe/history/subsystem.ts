@@ -1,0 +1,113 @@
+/** Keeps the history of this host, and answers the questions of other hosts about it. */
+import { join } from 'node:path';
+import { type api, backgroundTasks, describeError } from '../../base/core/index.ts';
+import { defineSubsystem, type HostConfig } from '../../base/feature/index.ts';
+import { clusterOf } from '../../base/identity/index.ts';
+import { clusterSubsystem, questionsSubsystem } from '../../cluster/feature.ts';
+import type { Questions } from '../../cluster/index.ts';
+import type { Datapath, TrafficCount } from '../../network/datapath/index.ts';
+import { datapathSubsystem, enforcementSubsystem } from '../../network/feature.ts';
+import { monitorSubsystem } from '../monitor/subsystem.ts';
+import { inCluster } from '../peer-names.ts';
+import { History, HISTORY_FOLDER } from './history.ts';
+import type { HostHistory } from './host-history.ts';
+import { mergeEdges } from './merge-edges.ts';
+
+const HISTORY_QUESTION = 'history';
+const ANSWER_MS = 10_000;
+const MEGABYTE = 1_000_000;
+/** Containers that have ended keep their names a little longer. */
+const COLLECT_MS = 2_000;
+/** The shortest period has so many of these. */
+const COLLECTS = 3;
+const SAVE_MS = 5_000;
+/** A connection that stays open has no further events. */
+const OPEN_MS = 600_000;
+
+export const historySubsystem = defineSubsystem({
+  name: 'history',
+  needs: [clusterSubsystem, datapathSubsystem, questionsSubsystem, enforcementSubsystem, monitorSubsystem],
+  open: (inputs) => {
+    const { config, connections, datapath, namers } = inputs;
+    const takeTraffic = (): TrafficCount[] => {
+      const missed = datapath.traffic.missed();
+      const counts = datapath.traffic.take();
+      if (datapath.traffic.missed() > missed) history.missed();
+      return counts;
+    };
+    const history = new History({
+      folder: join(config.stateDir, HISTORY_FOLDER),
+      days: config.historyDays,
+      limitBytes: config.historySize * MEGABYTE,
+      node: config.nodeName,
+      nodeAt: (host) => inputs.cluster?.nodes.list().find(({ address }) => address === host)?.name,
+      names: inputs.monitor.names,
+      connections,
+      withNames: () => namers[0]?.withNames() ?? ((seen) => [seen]),
+      takeTraffic,
+      now: Date.now,
+      log: inputs.log.child('history'),
+    });
+    inputs.flowLog.onFlow.add((kind, occurrence) => history.counter.addFlow(kind, occurrence));
+    inputs.questions.handle(HISTORY_QUESTION, (seconds: number) => history.totals(seconds));
+    let collects = 0;
+    const collect = (): void => (++collects % COLLECTS === 0 ? history.turn() : history.collect());
+    const keepOpen = async (): Promise<void> => {
+      for (const seen of (await namers[0]?.listOpen()) ?? []) connections.store(seen);
+    };
+    const tasks = backgroundTasks(inputs.supervisor, [
+      { name: 'count traffic', afterMs: COLLECT_MS, everyMs: COLLECT_MS, run: collect },
+      { name: 'note the open connections', afterMs: OPEN_MS, everyMs: OPEN_MS, run: keepOpen },
+      { name: 'save the history', everyMs: SAVE_MS, run: () => (history.isDue ? history.save() : undefined) },
+    ]);
+    let isServing = false;
+    return {
+      history,
+      routes: { getHistory: ({ query }) => clusterHistory({ ...inputs, history }, query.seconds) },
+      status: { history: () => history.status() },
+      restore: () => history.open(),
+      serve: () => ((isServing = true), tasks.serve()),
+      close: async () => {
+        await tasks.close();
+        if (isServing) await history.save(true);
+      },
+    };
+  },
+});
+
+interface Sources {
+  config: HostConfig;
+  datapath: Datapath;
+  questions: Questions;
+  history: History;
+}
+
+/** Joins the histories of all hosts. */
+async function clusterHistory(parts: Sources, seconds: number): Promise<api.History> {
+  const { questions, config, history } = parts;
+  const own = history.totals(seconds).then((found) => ({ node: config.nodeName, found }));
+  const others = questions.others.toSorted().map((node) =>
+    questions.ask(node, HISTORY_QUESTION, seconds, ANSWER_MS).then(
+      (answer) => ({ node, found: answer as HostHistory }),
+      (error: unknown) => ({ node, reason: describeError(error) }),
+    ),
+  );
+  const answers = await Promise.all([own, ...others]);
+  const hosts = answers.filter((answer) => 'found' in answer);
+  return {
+    edges: mergeEdges(
+      hosts.map(({ found }) => found),
+      containerNames(parts),
+    ),
+    hosts: hosts.map(({ node, found }) => ({ node, ...found.coverage })),
+    unavailable: answers.filter((answer) => 'reason' in answer),
+  };
+}
+
+/** Returns the names of the containers on all hosts, and those of other clusters as NAME@CLUSTER. */
+export function containerNames({ datapath }: Pick<Sources, 'datapath'>): Set<string> {
+  return new Set([
+    ...datapath.endpoints.list().flatMap(({ owner }) => owner?.containerName ?? []),
+    ...Array.from(datapath.overlay.list().values(), ({ name, labels }) => inCluster(name, clusterOf(labels))),
+  ]);
+}

@@ -1,2 +1,0 @@
-export { HubbleServer } from './server.ts';
-export { tcpAccessOf } from './tcp-access.ts';

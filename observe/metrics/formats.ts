@@ -1,0 +1,30 @@
+/** The formats of metrics: for the API, and for Prometheus. */
+import { setImmediate } from 'node:timers/promises';
+import type { Counter } from 'prom-client';
+import type { api, Metric } from '../../base/core/index.ts';
+
+/** After formatting a metric with more values, the agent reads its events before it goes on. */
+const MANY_VALUES = 200;
+
+/** Returns all series, sorted by the name of their metric. */
+export function samplesOf(metrics: readonly Metric[]): api.MetricSample[] {
+  return metrics
+    .toSorted((a, b) => (a.name < b.name ? -1 : 1))
+    .flatMap(({ name, values }) =>
+      values.map(({ metricName = name, labels, value }) => ({ name: metricName, labels, value })),
+    );
+}
+
+/** Returns the text format of Prometheus. The first call loads prom-client. */
+export async function expositionOf(metrics: readonly Metric[]): Promise<{ type: string; text: string }> {
+  const { default: client } = await import('prom-client');
+  const registry = new client.Registry();
+  const texts: string[] = [];
+  for (const metric of metrics) {
+    // a registry uses only these two members; its own counters would keep a second copy of each series
+    registry.registerMetric({ name: metric.name, get: () => metric } as unknown as Counter);
+    texts.push(await registry.getSingleMetricAsString(metric.name));
+    if (metric.values.length > MANY_VALUES) await setImmediate();
+  }
+  return { type: registry.contentType, text: `${texts.join('\n')}\n` };
+}

@@ -1,0 +1,235 @@
+/** Reads the datapath's events: for the log of flows, for suggested rules, and for `weir monitor`. */
+import { backgroundTasks, type Checks } from '../../base/core/index.ts';
+import { defineSubsystem, type InputsOf } from '../../base/feature/index.ts';
+import { RESERVED } from '../../base/identity/index.ts';
+import { Netlink } from '../../base/kernel/index.ts';
+import { type Event, EventStream, EventType, type RawEvent } from '../../bpf/index.ts';
+import { clusterSubsystem, meshSettingsSubsystem } from '../../cluster/feature.ts';
+import { isEncryptedPath } from '../../network/datapath/index.ts';
+import {
+  datapathSubsystem,
+  enforcementSubsystem,
+  extensionsSubsystem,
+  identityLabelsSubsystem,
+  networksSubsystem,
+  policySubsystem,
+  runtimeSubsystem,
+  servicesSubsystem,
+} from '../../network/feature.ts';
+import { lostEvents } from '../../network/index.ts';
+import { defaultDenyOf } from '../../policy/index.ts';
+import { ConnectionLog, type ConnectionLogOptions } from '../connections.ts';
+import type { FlowEvent } from '../event.ts';
+import type { FlowNames } from '../flow.ts';
+import { FlowContainers } from '../flows/flow-containers.ts';
+import { FlowLog } from '../flows/flow-log.ts';
+import { cachedForBatch, flowNames } from '../flows/flow-names.ts';
+import { FlowRecorder } from '../flows/recorder.ts';
+import { ResolvedNames } from '../flows/resolved-names.ts';
+import { strangerLimit } from '../flows/stranger-limit.ts';
+import type { SeenConnection, WithNames } from '../seen-connection.ts';
+import { observeSettings } from '../settings.ts';
+import { monitorStatus } from '../status.ts';
+import { Monitor } from './monitor.ts';
+
+/** Interval at which lost events are counted, and containers that have ended are forgotten. */
+const TICK_MS = 1_000;
+/** The connections of a container are deleted soon after it has ended. */
+const ANSWERS_MS = 200;
+/** Kinds of connections for suggestions, by the size of the history. They are all in memory. */
+const CONNECTIONS_PER_MB = 200;
+const MAX_CONNECTIONS = 100_000;
+
+const NEEDS = [
+  observeSettings,
+  clusterSubsystem,
+  meshSettingsSubsystem,
+  extensionsSubsystem,
+  networksSubsystem,
+  datapathSubsystem,
+  policySubsystem,
+  identityLabelsSubsystem,
+  servicesSubsystem,
+  runtimeSubsystem,
+  enforcementSubsystem, // the events that have waited get the names of restored containers
+] as const;
+type Inputs = InputsOf<typeof NEEDS>;
+
+/** Says which rule would describe the ends of a connection. The feature that suggests rules adds one. */
+export interface ConnectionNamer {
+  describe: ConnectionLogOptions['describe'];
+  describeRequest: ConnectionLogOptions['describeRequest'];
+  /** Returns a function that adds the DNS names that an address has now. */
+  withNames: () => WithNames;
+  /** Returns one of each kind of the connections that are open. */
+  listOpen: () => Promise<SeenConnection[]>;
+}
+
+export const monitorSubsystem = defineSubsystem({
+  name: 'monitor',
+  needs: NEEDS,
+  open: (inputs) => {
+    const { config, supervisor, datapath, revisions } = inputs;
+    const netlink = Netlink.open();
+    const containers = containersOf(inputs, config.nodeName);
+    const resolved = new ResolvedNames();
+    const names = namesOf(inputs, { containers, resolved, netlink });
+    const flowLog = new FlowLog();
+    const recorder = new FlowRecorder({
+      log: flowLog,
+      names,
+      node: config.nodeName,
+      cluster: () => inputs.meshSettings?.self?.name,
+      revision: () => revisions.revisionOf(Infinity),
+      onQuery: ({ client, dns }) => {
+        const owner = containers.endpointAt(client.address)?.owner;
+        if (owner !== undefined) resolved.add(owner.containerId, dns.query, dns.addresses);
+      },
+    });
+    const monitor = new Monitor(names, recorder, searchDomains(inputs));
+    const namers: ConnectionNamer[] = [];
+    const connections = createConnectionLog(inputs, namers, resolved);
+    const lostBefore = lostEvents(datapath);
+    let lost = lostBefore;
+    const countLost = (): void => {
+      const before = lost;
+      lost = lostEvents(datapath);
+      monitor.lost(lost - before);
+      if (lost > before) connections.onMissed.emit();
+    };
+    const tick = (): void => {
+      countLost();
+      recorder.tick();
+      containers.tick();
+    };
+    const tasks = backgroundTasks(supervisor, [
+      { name: 'count lost events', everyMs: TICK_MS, run: tick },
+      { name: 'follow new connections', everyMs: ANSWERS_MS, run: () => connections.checkAnswers() },
+    ]);
+    let stream: EventStream | undefined;
+    const readNow = readBeforeRemovals(datapath, connections, () => (stream?.read(), countLost()));
+    // from then on, the events that have waited for the agent get names
+    const serve = async (): Promise<void> => {
+      containers.update();
+      const publish = publisher(inputs, monitor, connections);
+      stream = new EventStream(datapath.object.maps.events, publish, supervisor);
+      await tasks.serve?.();
+    };
+    const close = async (): Promise<void> => {
+      await tasks.close();
+      readNow();
+      const stopped = stream?.stop();
+      stream = undefined;
+      await stopped;
+      netlink.close();
+    };
+    const status: Checks = {
+      monitor: () => (countLost(), monitorStatus(monitor, lostBefore + flowLog.lost)),
+    };
+    return { monitor, connections, namers, flowContainers: containers, flowLog, status, serve, close };
+  },
+});
+
+/** The last connections of a short job would be read after it has gone. Returns the function that reads them. */
+function readBeforeRemovals(
+  datapath: Inputs['datapath'],
+  connections: ConnectionLog,
+  read: () => unknown,
+): () => void {
+  const readNow = (): void => {
+    try {
+      read();
+      connections.settle();
+    } catch {
+      connections.onMissed.emit();
+    }
+  };
+  const readOnce = cachedForBatch(readNow);
+  for (const { onRemoving } of [datapath, datapath.overlay]) onRemoving.add(() => readOnce(undefined));
+  return readNow;
+}
+
+function searchDomains({ datapath, runtime }: Inputs): (event: FlowEvent) => readonly string[] {
+  const ofEndpoint = cachedForBatch((id: number) => {
+    const owner = datapath.endpoints.list().find(({ endpointId }) => endpointId === id)?.owner;
+    return owner === undefined ? [] : runtime.searchDomainsOf(owner.containerId);
+  });
+  return ({ sourceEndpoint }) => ofEndpoint(sourceEndpoint);
+}
+
+function containersOf({ datapath, cluster }: Inputs, node: string): FlowContainers {
+  const containers = new FlowContainers({
+    endpoints: datapath.endpoints,
+    remotes: () => datapath.overlay.list(),
+    node,
+    nodeAt: cachedForBatch((host) => cluster?.nodes.list().find(({ address }) => address === host)?.name),
+  });
+  datapath.onActivated.add(async () => containers.update());
+  return containers;
+}
+
+function namesOf(
+  { datapath, labelsOf, ipam, services, extensions, revisions }: Inputs,
+  { netlink, ...known }: { containers: FlowContainers; resolved: ResolvedNames; netlink: Netlink },
+): FlowNames {
+  return flowNames(
+    {
+      ...known,
+      labelsOf,
+      identityAt: (address) =>
+        address.startsWith('127.') // Docker's DNS server
+          ? RESERVED.host
+          : (datapath.object.maps.ipcache.get({ prefixLength: 128, address })?.identity ?? RESERVED.world),
+      interfaceName: (ifindex) => netlink.link(ifindex)?.name ?? String(ifindex),
+      isEncrypted: (address) => isEncryptedPath(datapath.object.maps, address),
+      lastOwner: (address) => ipam.lastOwner(address),
+      serviceAt: (address) =>
+        extensions.otherServices.reduce(
+          (found, other) => found ?? other.serviceAt?.(address),
+          services.serviceAt(address),
+        ),
+      dnsNames: (address) => datapath.enforcement.namesOf(address),
+      defaultDeny: (id, direction) => {
+        const { compiled, context } = datapath.enforcement;
+        return defaultDenyOf(compiled, { id, labels: labelsOf(id) }, direction, context);
+      },
+    },
+    revisions,
+  );
+}
+
+function createConnectionLog(
+  inputs: Inputs,
+  namers: readonly ConnectionNamer[],
+  resolved: ResolvedNames,
+): ConnectionLog {
+  return new ConnectionLog(
+    {
+      describe: (event, direction) => namers[0]?.describe(event, direction),
+      describeRequest: (event) => namers[0]?.describeRequest(event) ?? [],
+      answerOf: (sockets) => inputs.datapath.conntrack.answerOf(sockets),
+      now: Date.now,
+      capacity: Math.min(inputs.config.historySize * CONNECTIONS_PER_MB, MAX_CONNECTIONS),
+    },
+    resolved,
+  );
+}
+
+function publisher(
+  { revisions }: Inputs,
+  monitor: Monitor,
+  connections: ConnectionLog,
+): (raw: RawEvent) => void {
+  const revisionOf = cachedForBatch((generation: number) => revisions.revisionOf(generation));
+  const beginBatch = cachedForBatch(() => monitor.onBatch.emit());
+  const admits = strangerLimit();
+  return ({ type, decode }) => {
+    if (type === EventType.EVENT_TRACE && monitor.readers === 0) return;
+    beginBatch(undefined);
+    const event = decode() as Event & FlowEvent;
+    if (!admits(event)) return;
+    event.revision = revisionOf(event.generation);
+    connections.add(event);
+    monitor.publish(event);
+  };
+}

@@ -1,0 +1,84 @@
+/** Reduces the connection tables of all hosts to what the map of `weir ui` draws. */
+import { type api, describeError, labelWithoutCredentials } from '../base/core/index.ts';
+import { clusterOf, isCidrIdentity } from '../base/identity/index.ts';
+import type { Questions } from '../cluster/index.ts';
+import type { Datapath } from '../network/datapath/index.ts';
+import { bpfViews } from '../network/index.ts';
+import type { NetworkConfig } from '../network/settings.ts';
+
+export const OPEN_QUESTION = 'open-connections';
+const ANSWER_MS = 5_000;
+/** More than the map has edges. */
+const MAX_CONNECTIONS = 5_000;
+
+const WORLD = 'reserved:world';
+/** By identity; see base/identity/reserved.ts. */
+const ENTITIES = new Map([
+  [1, 'reserved:host'],
+  [2, WORLD],
+  [6, 'reserved:remote-node'],
+  [9, WORLD],
+  [10, WORLD],
+]);
+const WITH_PORTS = new Set(['TCP', 'UDP', 'SCTP']);
+
+interface Sources {
+  config: NetworkConfig;
+  datapath: Datapath;
+  questions: Questions;
+  labelsOf: (identity: number) => string[];
+}
+
+/** The containers of other hosts, by address. */
+type Remotes = ReadonlyMap<string, { name: string; labels: readonly string[] }>;
+
+function endOf(ip: string, identity: number, remotes: Remotes): api.OpenEnd {
+  const { name: containerName = '', labels = [] } = remotes.get(ip) ?? {};
+  const cluster = clusterOf(labels);
+  // the page has no list of their endpoints
+  if (cluster !== undefined)
+    return { ip, labels: labels.map(labelWithoutCredentials), containerName, cluster };
+  const entity = isCidrIdentity(identity) ? WORLD : ENTITIES.get(identity);
+  return { ip, labels: entity === undefined ? [] : [entity] };
+}
+
+/** Returns one for each client, server and port. All outside clients count as one. */
+export function openConnections(
+  table: readonly api.BpfConnection[],
+  remotes: Remotes = new Map(),
+): api.OpenConnection[] {
+  const found = new Map<string, api.OpenConnection>();
+  for (const entry of table) {
+    const [protocol, port] = [entry.protocol.toUpperCase(), entry.destinationPort];
+    if (entry.state !== 'established' || !WITH_PORTS.has(protocol)) continue;
+    const source = endOf(entry.source, entry.sourceIdentity, remotes);
+    const destination = endOf(entry.destination, entry.destinationIdentity, remotes);
+    const client = source.labels.includes(WORLD) ? WORLD : source.ip;
+    found.set(`${client} ${destination.ip} ${protocol} ${port}`, { source, destination, protocol, port });
+  }
+  // neither a client of many sites nor another cluster may displace the connections between containers
+  const rank = ({ source, destination }: api.OpenConnection): number =>
+    Number(destination.labels.includes(WORLD) || source.cluster !== undefined);
+  return [...found.values()].toSorted((a, b) => rank(a) - rank(b)).slice(0, MAX_CONNECTIONS);
+}
+
+export async function hostConnections({ datapath, labelsOf }: Sources): Promise<api.OpenConnection[]> {
+  return openConnections(await bpfViews(datapath, labelsOf).ct(), datapath.overlay.list());
+}
+
+/** Returns those of this host, then those of the others. */
+export async function clusterConnections(parts: Sources): Promise<api.OpenConnections> {
+  const { questions, config } = parts;
+  const own = hostConnections(parts).then((connections) => ({ node: config.nodeName, connections }));
+  const others = questions.others.toSorted().map((node) =>
+    questions.ask(node, OPEN_QUESTION, {}, ANSWER_MS).then(
+      (answer) => ({ node, connections: answer as api.OpenConnection[] }),
+      (error: unknown) => ({ node, reason: describeError(error) }),
+    ),
+  );
+  const answers = await Promise.all([own, ...others]);
+  return {
+    hosts: answers.filter((answer) => 'connections' in answer),
+    unavailable: answers.filter((answer) => 'reason' in answer),
+  };
+}

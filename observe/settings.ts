@@ -1,0 +1,63 @@
+/** The settings of metrics, flows and the history. */
+import {
+  defineSettings,
+  directory,
+  type HostConfig,
+  integerIn,
+  listenAddress,
+  optional,
+  setting,
+  type ValuesOf,
+} from '../base/feature/index.ts';
+
+const OBSERVATION = {
+  metricsListen: setting(
+    '<address:port>',
+    'where to serve /metrics for Prometheus, and /healthz (default: nowhere)',
+    '',
+    optional(listenAddress),
+  ),
+  hubbleListen: setting(
+    '<address:port>',
+    "where to serve Hubble's API besides hubble.sock; needs TLS unless it is a loopback address",
+    '',
+    optional(listenAddress),
+  ),
+  hubbleTlsCert: setting('<path>', 'TLS certificate for --hubble-listen', '', optional(directory)),
+  hubbleTlsKey: setting('<path>', 'private key of --hubble-tls-cert', '', optional(directory)),
+  hubbleTlsClientCa: setting(
+    '<path>',
+    'CA that must have signed the certificates of the clients of --hubble-listen',
+    '',
+    optional(directory),
+  ),
+  flowFile: setting(
+    '<path>',
+    'file to which flows are written as JSON lines (default: none)',
+    '',
+    optional(directory),
+  ),
+  flowFileSize: setting(
+    '<MB>',
+    'size limit of --flow-file, together with its rotated files',
+    '100',
+    integerIn(1, 1_000_000),
+  ),
+  flowFileFilter: setting(
+    '<flags>',
+    'filters of weir observe for --flow-file, such as "--verdict DROPPED"',
+    '',
+    (text) => text,
+  ),
+  historyDays: setting(
+    '<days>',
+    'days for which the history keeps totals of connections',
+    '30',
+    integerIn(1, 366),
+  ),
+  historySize: setting('<MB>', 'size limit of the history', '100', integerIn(1, 10_000)),
+};
+
+export interface ObserveConfig extends HostConfig, ValuesOf<typeof OBSERVATION> {}
+
+export const observeSettings = defineSettings<ObserveConfig>({ 'Metrics and flows': OBSERVATION });

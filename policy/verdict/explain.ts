@@ -1,0 +1,233 @@
+import { clusterOf, RESERVED } from '../../base/identity/index.ts';
+import type { CompiledItem, CompiledPolicy, CompiledRule } from '../resolve/compile.ts';
+import { entryCovers, PEER_ANY, PEER_DNS } from '../resolve/entry.ts';
+import { classOf, hasPolicy, isOtherMachine, type PolicyContext } from '../resolve/isolation.ts';
+import { SubjectPolicy } from '../resolve/resolve.ts';
+import { hintFor } from './hint.ts';
+import type { NetworkVerdict, Probe, SideDecision, SideTrace, TraceQuery, TraceResult } from './query.ts';
+import { requestReason } from './request-trace.ts';
+import { formatLabels } from './trace-peers.ts';
+
+export interface Outcome {
+  verdict: TraceResult['verdict'];
+  probes: readonly Probe[];
+  /** Egress of the source, ingress of the destination, or one of them. */
+  sides: readonly SideTrace[];
+}
+
+/** Returns one line with the reasons for the verdict: each deny, or the allow of each side. */
+export function reasonFor({ verdict, probes, sides }: Outcome): string {
+  const parts: string[] = [];
+  for (const side of sides) {
+    for (const [at, decision] of side.decisions.entries()) {
+      const isDenied = decision.verdict === 'deny' || side.deniedAsInternal || side.isOutsideMesh;
+      if (isDenied !== (verdict === 'denied' || verdict === 'audited')) continue;
+      const hint = side.isOutsideMesh ? '' : hintFor(side, decision, probes[at]?.port);
+      parts.push(`${side.direction} ${probes[at]?.text}: ${reasonOf(side, decision)}${hint}`);
+    }
+  }
+  return [...new Set(parts)].join('; ');
+}
+
+/** Returns the cluster of the side that this one does not decide on. */
+export function otherClusterOf(sides: readonly SideTrace[]): TraceResult['otherCluster'] {
+  return sides.flatMap(({ subject, direction }) => {
+    const name = clusterOf(subject.labels);
+    return name === undefined ? [] : { name, direction };
+  })[0];
+}
+
+function withoutPolicy({ subject }: SideTrace): string | undefined {
+  const cluster = clusterOf(subject.labels);
+  return cluster && `cluster ${cluster} decides too, by its own policy; the path is encrypted`;
+}
+
+function outsideMeshReason({ subject, direction }: SideTrace): string {
+  if (!hasPolicy(subject))
+    return 'only containers on mesh networks exchange packets with other clusters (NOT_IN_MESH)';
+  const party = direction === 'egress' ? 'the source' : 'the address of the destination';
+  return `${party} is on no network with the option weir.span=mesh (NOT_IN_MESH)`;
+}
+
+function reasonOf(side: SideTrace, decision: SideDecision): string {
+  if (side.isOutsideMesh) return outsideMeshReason(side);
+  if (side.deniedAsInternal) {
+    if (side.peer.id === RESERVED.host)
+      return 'the network has the gateway mode isolated: no traffic from or to the host';
+    const party = side.direction === 'egress' ? 'source' : 'destination';
+    return `all networks of the ${party} are internal: no traffic from or to the world`;
+  }
+  if (side.resolution === undefined) return withoutPolicy(side) ?? 'no policy on this side';
+  if (decision.redirected) return 'the agent forwards DNS queries for the names that rules allow';
+  return decision.requests?.refusal ?? ruleReason(side, decision);
+}
+
+function ruleReason(side: SideTrace, decision: SideDecision): string {
+  const audited = side.audited ? '; allowed because PolicyAuditMode is on' : '';
+  const { requests } = decision;
+  if (requests?.asked !== undefined)
+    return requestReason(requests) + (requests.asked.isAllowed || requests.asked.isFinal ? '' : audited);
+  return decision.verdict === 'deny' ? denyReason(side, decision) + audited : provenReason(side, decision);
+}
+
+function denyReason(side: SideTrace, decision: SideDecision): string {
+  if (decision.match === 'none') return unmatchedReason(side);
+  if (decision.reason === 189) return unauthenticatedReason(side, decision);
+  return `rule ${decision.rule} denies it (Policy denied by denylist)`;
+}
+
+/** Adds why the peer is authenticated, if a rule requires that. */
+function provenReason(side: SideTrace, decision: SideDecision): string {
+  if (decision.authentication === undefined) return allowReason(decision);
+  const proof = side.path === undefined ? 'it is on the same host' : 'the path to its host is encrypted';
+  return `${allowReason(decision)}; the peer is authenticated: ${proof}`;
+}
+
+function unauthenticatedReason(
+  { direction, peer }: SideTrace,
+  { rule, authentication }: SideDecision,
+): string {
+  const start = `rule ${rule} requires authentication`;
+  if (authentication === 'test-always-fail')
+    return `${start} with the mode test-always-fail, which no peer passes`;
+  const isClient = peer.id === RESERVED['remote-node'] && direction === 'ingress';
+  if (isOtherMachine(peer.id) && !isClient)
+    return `${start}, which a peer outside the networks of the cluster never has`;
+  const fix = 'run `weir cluster encryption on`' + (isClient ? ', and use the address of the container' : '');
+  return `${start}, but the path between the hosts is not encrypted: ${fix}`;
+}
+
+function unmatchedReason(side: SideTrace): string {
+  return isEnforced(side)
+    ? `no rule allows it (Policy denied)${defaultDenyHint(side)}`
+    : `the default isolation does not allow it (Policy denied)${publishedPortHint(side)}`;
+}
+
+function allowReason(decision: SideDecision): string {
+  const { requests } = decision;
+  const checked = requests === undefined ? '' : `, and ${requestReason(requests)}`;
+  if (decision.published) return `the default isolation allows published ports${checked}`;
+  const allower = decision.rule === 0 ? 'the default isolation' : `rule ${decision.rule}`;
+  return `${allower} allows it (${decision.match})${checked}`;
+}
+
+function defaultDenyHint({ defaultDeny }: SideTrace): string {
+  return defaultDeny.length === 0 ? '' : `; default deny by ${defaultDeny.join(' and ')}`;
+}
+
+/** Explains to an external client why the port is not reachable. */
+function publishedPortHint({ direction, peer, published }: SideTrace): string {
+  if (direction !== 'ingress' || !isOtherMachine(peer.id)) return '';
+  return published.size === 0 ? '; the container has no published port' : '; this port is not published';
+}
+
+function isEnforced({ direction, resolution }: SideTrace): boolean {
+  return (direction === 'ingress' ? resolution?.ingressEnforced : resolution?.egressEnforced) ?? false;
+}
+
+interface TraceInput {
+  query: TraceQuery;
+  context: PolicyContext;
+  networkVerdicts: readonly NetworkVerdict[];
+}
+
+/** Returns the detailed explanation of a trace: every rule for egress and ingress, and the verdict. */
+export function explain(
+  policy: CompiledPolicy,
+  outcome: Outcome,
+  { query, context, networkVerdicts }: TraceInput,
+): string[] {
+  const ports = outcome.probes.map((probe) => probe.text).join(', ');
+  return [
+    '-'.repeat(72),
+    `Tracing From: ${formatLabels(query.source)} => To: ${formatLabels(query.destination)} Ports: [${ports}]`,
+    ...outcome.sides.flatMap((side) => ['', ...explainSide(policy, side, outcome.probes, context)]),
+    '',
+    `Reason: ${reasonFor(outcome)}`,
+    ...(networkVerdicts.length > 1 ? networkVerdicts.map(networkLine) : []),
+    `Final verdict: ${outcome.verdict.toUpperCase()}`,
+  ];
+}
+
+function networkLine({ network, verdict, reason }: NetworkVerdict): string {
+  return `Destination address on network ${network}: ${verdict} (${reason})`;
+}
+
+function explainSide(
+  policy: CompiledPolicy,
+  side: SideTrace,
+  probes: readonly Probe[],
+  context: PolicyContext,
+): string[] {
+  const title = `Resolving ${side.direction} policy for ${formatLabels(side.subject.labels)}`;
+  const verdict = `${side.direction === 'ingress' ? 'Ingress' : 'Egress'} verdict: ${side.verdict}`;
+  if (side.resolution === undefined) return [title, withoutPolicy(side) ?? 'No policy applies', verdict];
+  const subjectPolicy = new SubjectPolicy(policy, side.subject, [side.peer], context);
+  const selected = new Set(subjectPolicy.rules);
+  const rules = policy.rules.flatMap((rule) =>
+    rule.isRetired === true
+      ? []
+      : selected.has(rule)
+        ? explainRule(rule, side, { subjectPolicy, probes })
+        : [`${titleOf(rule)}: not selected`],
+  );
+  return [title, ...rules, ...summary(policy, selected.size, side), ...decisionLines(side, probes), verdict];
+}
+
+function titleOf({ number, rule, subject }: CompiledRule): string {
+  const labels = rule.labels === undefined ? '' : ` ${formatLabels(rule.labels)}`;
+  return `* Rule ${number} ${subject.text}${labels}`;
+}
+
+function summary(policy: CompiledPolicy, selected: number, side: SideTrace): string[] {
+  const enforced = isEnforced(side) ? 'enforced' : 'not enforced, the default isolation applies';
+  return [`${selected}/${policy.rules.length} rules selected; ${side.direction} is ${enforced}`];
+}
+
+function decisionLines(side: SideTrace, probes: readonly Probe[]): string[] {
+  return side.decisions.map((decision, at) => `${probes[at]?.text}: ${reasonOf(side, decision)}`);
+}
+
+interface RuleContext {
+  subjectPolicy: SubjectPolicy;
+  probes: readonly Probe[];
+}
+
+function explainRule(rule: CompiledRule, side: SideTrace, context: RuleContext): string[] {
+  const items = rule.items[side.direction];
+  if (items.length === 0) return [`${titleOf(rule)}: selected, has no ${side.direction} items`];
+  const unmet = rule.requires[side.direction].filter((selector) => !selector.matches(side.peer));
+  return [
+    `${titleOf(rule)}: selected`,
+    ...unmet.map(({ text }) => `    Found unsatisfied ${REQUIRES[side.direction]} constraint ${text}`),
+    ...items.flatMap((item) => explainItem(item, rule, side, context)),
+  ];
+}
+
+const REQUIRES = { ingress: 'FromRequires', egress: 'ToRequires' };
+
+function explainItem(
+  item: CompiledItem,
+  rule: CompiledRule,
+  side: SideTrace,
+  { subjectPolicy, probes }: RuleContext,
+): string[] {
+  const peers = subjectPolicy.peersOf(side.direction, item, rule);
+  const isPeer = [side.peer.id, classOf(side.peer, side.sameNetwork), PEER_ANY].some((peer) =>
+    peers.has(peer),
+  );
+  const covered = probes.filter((probe) => coversProbe(item, probe)).map((probe) => probe.text);
+  const ports = covered.length === 0 ? 'none of the ports' : covered.join(', ');
+  const verb = item.verdict === 'allow' ? 'Allows' : 'Denies';
+  if (peers.has(PEER_DNS)) return [`      the peer also stands for the container's DNS servers, on port 53`];
+  return [
+    `    ${verb} ${item.text}`,
+    `      the peer ${isPeer ? 'matches' : 'does not match'}; covers ${ports}`,
+  ];
+}
+
+function coversProbe(item: CompiledItem, { port, protocols }: Probe): boolean {
+  return protocols.some((protocol) => {
+    return item.ports.some((ports) => entryCovers(ports, { protocol, port, portBits: 16 }));
+  });
+}

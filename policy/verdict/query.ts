@@ -1,0 +1,167 @@
+/** The question and the result of a trace. */
+import type { RequestFilter, RequestKind } from '../requests/filter.ts';
+import type { ProxyLimits } from '../requests/proxy-limits.ts';
+import type { Request, RequestVerdict } from '../requests/request.ts';
+import type { Decision } from '../resolve/decide.ts';
+import type { Direction, Verdict } from '../resolve/entry.ts';
+import type { Peer } from '../resolve/isolation.ts';
+import type { Resolution } from '../resolve/resolve.ts';
+import type { SecretLookup } from '../secret-use.ts';
+
+export interface TracePort {
+  /** Destination port, or ICMP type. */
+  port: number;
+  /** ANY: allowed if TCP, UDP or SCTP is allowed. */
+  protocol: 'TCP' | 'UDP' | 'SCTP' | 'ICMP' | 'ICMPv6' | 'ANY';
+}
+
+export type Path = 'encrypted' | 'clear';
+
+export interface TraceQuery {
+  /**
+   * Labels of a container (default source: `container:`), one reserved label such as `reserved:host`, or
+   * `cidr:<address>`. Without `weir:network=<name>` the container is on the networks of the other side.
+   */
+  source: readonly string[];
+  destination: readonly string[];
+  /** All of these ports must be allowed. Empty: all ports of all protocols must be allowed. */
+  dports: readonly TracePort[];
+  /** A request on these ports, which must be TCP ports then. */
+  request?: Request;
+  /** Of the TLS around an HTTP request. Default: the name of the destination, or else the request's host. */
+  serverName?: string;
+  /** Default: there are no secrets. */
+  secretOf?: SecretLookup;
+  /** Default: the proxies enforce every rule. */
+  proxyLimits?: ProxyLimits;
+  /** Network of the destination address. Default: a network that both sides are on, if there is one. */
+  destinationNetwork?: string;
+  /** Whether all networks of the source are `--internal`. */
+  sourceInternal?: boolean;
+  /** Whether all networks of the destination are `--internal`. */
+  destinationInternal?: boolean;
+  /** Whether one side has the gateway mode `isolated`: no connections with hosts. */
+  isIsolated?: boolean;
+  /** Whether the destination has the gateway mode `nat-unprotected`: all ports count as published. */
+  isUnprotected?: boolean;
+  /** Whether the destination has the gateway mode `routed`: other networks reach its published ports directly. */
+  isRouted?: boolean;
+  /** Container ports of the destination that are published on the host. */
+  publishedPorts?: readonly TracePort[];
+  /** Whether PolicyAuditMode is on for the source: denied traffic is logged and allowed. */
+  sourceAudited?: boolean;
+  destinationAudited?: boolean;
+  /** The only side to evaluate, because another host decides on the other. Default: both. */
+  side?: Direction;
+  /** The path to the host of one side. Default: containers are on this host, and other hosts connect in the clear. */
+  path?: Path;
+}
+
+/**
+ * The verdict of egress or ingress policy. "audited": policy denies it, but PolicyAuditMode lets it pass. "none": no
+ * rule applies and the default isolation allows it, or this side has no policy (the host, the world).
+ */
+export type SideVerdict = 'allowed' | 'denied' | 'audited' | 'none';
+
+export interface TraceMatch {
+  direction: Direction;
+  /** 1-based position of the rule; 0 for the default isolation. */
+  rule: number;
+  labels: string[];
+  verdict: Verdict;
+}
+
+/** A clause of the rules on requests. A request passes a side if a clause of each of its layers matches. */
+export interface RequestRule {
+  direction: Direction;
+  port: number;
+  kind: RequestKind;
+  /** Counted from 0. */
+  layer: number;
+  rule: number;
+  /** The clause as JSON. */
+  match: string;
+}
+
+export interface TraceResult {
+  /** "redirected": the agent's DNS proxy or the proxy for requests decides on what is sent. */
+  verdict: 'allowed' | 'denied' | 'audited' | 'redirected';
+  ingress: SideVerdict;
+  egress: SideVerdict;
+  matched: TraceMatch[];
+  /** The rules on requests that apply, if there are any. */
+  requestRules?: RequestRule[];
+  reason: string;
+  /** Set if one end is in another cluster, which decides on this direction. */
+  otherCluster?: { name: string; direction: Direction };
+  /** The verdict for each address of the destination, if it is on several networks. */
+  networks?: NetworkVerdict[];
+  /** A detailed explanation that lists every rule. */
+  lines: string[];
+}
+
+export interface NetworkVerdict {
+  network: string;
+  verdict: TraceResult['verdict'];
+  reason: string;
+}
+
+export interface RequestAnswer extends RequestVerdict {
+  /** That of the query, or its handshake if the proxy sees no more of it. */
+  request: Request;
+  /** Why it is denied, if not because of its rules alone. */
+  cause?: string;
+  /** Audit mode does not let it pass. */
+  isFinal?: boolean;
+  /** What the proxy does with it. Each continues "The proxy …". */
+  effects?: string[];
+}
+
+export interface RequestDecision {
+  filter: RequestFilter;
+  /** Set if the proxy opens the TLS. `secrets` are those of the client's label for this name. */
+  opened?: { serverName: string; secrets: string[]; problem: string | undefined };
+  /** Why this host lets no such connection pass, also in audit mode. */
+  refusal?: string;
+  /** The request of the query, with its verdict. */
+  asked?: RequestAnswer;
+}
+
+/** With a request that rules on requests decide on, `verdict` and `rule` are theirs. */
+export interface SideDecision extends Decision {
+  /** Set if the connection is allowed, and has rules on requests. */
+  requests?: RequestDecision;
+}
+
+/** The evaluation of egress policy (subject: the source) or ingress policy (subject: the destination). */
+export interface SideTrace {
+  direction: Direction;
+  subject: Peer;
+  peer: Peer;
+  /** Undefined if the subject has no policy: the host, the world. */
+  resolution: Resolution | undefined;
+  /** The labels and network options that turn on default deny. */
+  defaultDeny: string[];
+  /** One decision for each port of the query. */
+  decisions: SideDecision[];
+  verdict: SideVerdict;
+  /** Whether the source is on the network of the destination address. */
+  sameNetwork: boolean;
+  /** Whether the traffic is denied because the subject has only `--internal` networks and the peer is external. */
+  deniedAsInternal: boolean;
+  /** Whether the traffic is denied because the peer is in another cluster, and the subject on no mesh network. */
+  isOutsideMesh: boolean;
+  /** Published ports, as "<protocol number> <port>". Empty if the source is not another machine. */
+  published: ReadonlySet<string>;
+  /** Whether PolicyAuditMode is on for the subject. */
+  audited: boolean;
+  /** Undefined if the peer is on this host. */
+  path: Path | undefined;
+}
+
+/** A port of the query with the IANA protocol numbers to check. */
+export interface Probe {
+  text: string;
+  port: number;
+  protocols: number[];
+}

@@ -1,0 +1,263 @@
+import { isMeshIdentity, RESERVED } from '../../base/identity/index.ts';
+import { defaultDenyOf } from '../declared/default-deny.ts';
+import type { CompiledPolicy } from '../resolve/compile.ts';
+import { decide, type Decision } from '../resolve/decide.ts';
+import type { Direction } from '../resolve/entry.ts';
+import {
+  hasPolicy,
+  isOnNetwork,
+  isOtherMachine,
+  isOutside,
+  type Peer,
+  type PolicyContext,
+} from '../resolve/isolation.ts';
+import { LabelIndex } from '../resolve/label-index.ts';
+import { resolve } from '../resolve/resolve.ts';
+import { explain, otherClusterOf, type Outcome, reasonFor } from './explain.ts';
+import type {
+  Path,
+  Probe,
+  RequestDecision,
+  SideDecision,
+  SideTrace,
+  SideVerdict,
+  TraceMatch,
+  TracePort,
+  TraceQuery,
+  TraceResult,
+} from './query.ts';
+import { decideRequests, portsOf, requestRulesOf } from './request-trace.ts';
+import { type TracePeers, tracePeersOf } from './trace-peers.ts';
+
+export const PROTOCOLS = { TCP: [6], UDP: [17], SCTP: [132], ICMP: [1], ICMPv6: [58], ANY: [6, 17, 132] };
+
+/**
+ * Returns whether policy allows a connection, and why. Uses the same map entries and lookups as the datapath. Throws
+ * UserError TRACE_INVALID or LABEL_INVALID for invalid labels.
+ */
+export function trace(policy: CompiledPolicy, query: TraceQuery, context: PolicyContext): TraceResult {
+  const peers = tracePeersOf(policy, query, context);
+  const probes = portsOf(query).map(probeOf);
+  if (probes.length === 0) probes.push({ text: 'any port', port: 0, protocols: [0] });
+  const at = (sameNetwork: boolean, network = query.destinationNetwork): Outcome => {
+    const sides = evaluate(policy, peers, { probes, query, sameNetwork, network });
+    return { verdict: verdictOf(...sides), probes, sides };
+  };
+  const networks = networksOf(peers, query);
+  const result = at(networks.some(({ isShared }) => isShared));
+  const verdictOn = (side: Direction): SideVerdict =>
+    result.sides.find(({ direction }) => direction === side)?.verdict ?? 'none';
+  const networkVerdicts = networks.map(({ network, isShared }) => {
+    const outcome = at(isShared, network);
+    return { network, verdict: outcome.verdict, reason: reasonFor(outcome) };
+  });
+  const requestRules = result.sides.flatMap((side) => requestRulesOf(side, probes));
+  const otherCluster = otherClusterOf(result.sides);
+  return {
+    verdict: result.verdict,
+    ingress: verdictOn('ingress'),
+    egress: verdictOn('egress'),
+    matched: result.sides.flatMap((side) => matchesOf(policy, side)),
+    ...(requestRules.length > 0 && { requestRules }),
+    reason: reasonFor(result),
+    ...(otherCluster && { otherCluster }),
+    ...(networkVerdicts.length > 1 && { networks: networkVerdicts }),
+    lines: explain(policy, result, { query, context: peers.context, networkVerdicts }),
+  };
+}
+
+/** Returns the networks of the possible destination addresses, and whether the source is on each of them. */
+function networksOf(
+  { source, destination, context }: TracePeers,
+  { destinationNetwork }: TraceQuery,
+): { network: string; isShared: boolean }[] {
+  if (isMeshIdentity(destination.id)) return [];
+  const all = [...LabelIndex.of(destination.labels).networks];
+  const selected = destinationNetwork === undefined ? all : [destinationNetwork];
+  return selected.map((network) => ({ network, isShared: isOnNetwork(source, network, context) }));
+}
+
+function verdictOf(...sides: SideTrace[]): TraceResult['verdict'] {
+  const verdicts = sides.map(({ verdict }) => verdict);
+  if (verdicts.includes('denied')) return 'denied';
+  if (verdicts.includes('audited')) return 'audited';
+  return sides.some(({ decisions }) => decisions.some(isRedirected)) ? 'redirected' : 'allowed';
+}
+
+function isRedirected({ redirected, requests }: SideDecision): boolean {
+  return redirected === true || (requests !== undefined && requests.asked === undefined);
+}
+
+function probeOf({ port, protocol }: TracePort): Probe {
+  return { text: `${port}/${protocol}`, port, protocols: PROTOCOLS[protocol] };
+}
+
+interface Evaluation {
+  probes: Probe[];
+  query: TraceQuery;
+  sameNetwork: boolean;
+  /** Of the destination address, if it is known. */
+  network: string | undefined;
+}
+
+function evaluate(policy: CompiledPolicy, peers: TracePeers, evaluation: Evaluation): SideTrace[] {
+  const { source, destination, context } = peers;
+  const { probes, query, sameNetwork } = evaluation;
+  const published = usesPublishedPorts(source, evaluation) ? publishedOf(query) : new Set<string>();
+  const egress = sideOf('egress', source, destination, published);
+  const ingress = sideOf('ingress', destination, source, published);
+  const sides = [egress, ingress].filter(({ direction }) => direction === (query.side ?? direction));
+  for (const side of sides) {
+    side.sameNetwork = sameNetwork;
+    side.path = pathOf(side, query);
+    side.defaultDeny = defaultDenyOf(policy, side.subject, side.direction, context);
+    if (hasPolicy(side.subject)) side.resolution = resolve(policy, side.subject, [side.peer], context);
+  }
+  for (const probe of probes) {
+    const each = probe.protocols.map((protocol) => decideSides(sides, { port: probe.port, protocol }, query));
+    // Protocol ANY is allowed if one protocol is allowed on both sides.
+    const best = each.find((pair) => pair.every((decision) => decision.verdict === 'allow')) ?? each[0] ?? [];
+    for (const [at, side] of sides.entries()) side.decisions.push(...best.slice(at, at + 1));
+  }
+  egress.deniedAsInternal = isKeptInside(egress, query);
+  ingress.deniedAsInternal = isKeptInside(ingress, query);
+  egress.isOutsideMesh = isOutsideMesh(egress, undefined, context);
+  ingress.isOutsideMesh = isOutsideMesh(ingress, evaluation.network, context);
+  egress.audited = query.sourceAudited === true;
+  ingress.audited = query.destinationAudited === true;
+  for (const side of sides) side.verdict = sideVerdictOf(side);
+  return sides;
+}
+
+/** Connections to another host's own address, and to the world, never use the encrypted path. */
+function pathOf({ direction, peer }: SideTrace, { path }: TraceQuery): Path | undefined {
+  if (peer.id === RESERVED['remote-node'] && direction === 'ingress') return path ?? 'clear';
+  if (isMeshIdentity(peer.id)) return 'encrypted';
+  return isOtherMachine(peer.id) ? 'clear' : path;
+}
+
+function isOutsideMesh(
+  { subject, peer }: SideTrace,
+  network: string | undefined,
+  context: PolicyContext,
+): boolean {
+  const networks = network === undefined ? [...LabelIndex.of(subject.labels).networks] : [network];
+  return isMeshIdentity(peer.id) && !networks.some((each) => context.isMesh?.(each));
+}
+
+function isKeptInside({ direction, peer: { id } }: SideTrace, query: TraceQuery): boolean {
+  if (query.isIsolated === true && (id === RESERVED.host || isOtherMachine(id))) return true;
+  return direction === 'egress'
+    ? query.sourceInternal === true && isOtherMachine(id)
+    : query.destinationInternal === true && isOutside(id);
+}
+
+function usesPublishedPorts(source: Peer, { query, sameNetwork }: Evaluation): boolean {
+  return (
+    isOtherMachine(source.id) || (query.isRouted === true && !sameNetwork && query.sourceInternal !== true)
+  );
+}
+
+function publishedOf({ publishedPorts: given = [], isUnprotected, dports }: TraceQuery): Set<string> {
+  const publishedPorts = isUnprotected === true ? dports : given;
+  return new Set(
+    publishedPorts.flatMap(({ port, protocol }) => PROTOCOLS[protocol].map((number) => `${number} ${port}`)),
+  );
+}
+
+function sideOf(direction: Direction, subject: Peer, peer: Peer, published: ReadonlySet<string>): SideTrace {
+  return {
+    direction,
+    subject,
+    peer,
+    resolution: undefined,
+    defaultDeny: [],
+    decisions: [],
+    verdict: 'none',
+    sameNetwork: false,
+    deniedAsInternal: false,
+    isOutsideMesh: false,
+    published,
+    audited: false,
+    path: undefined,
+  };
+}
+
+const NO_POLICY: Decision = { verdict: 'allow', reason: 0, rule: 0, match: 'none' };
+
+interface Destination {
+  port: number;
+  protocol: number;
+}
+
+/** What the client's rules do to a request decides how it reaches the server's. */
+function decideSides(sides: readonly SideTrace[], to: Destination, query: TraceQuery): SideDecision[] {
+  const decisions: SideDecision[] = [];
+  for (const side of sides) decisions.push(decideProbe(side, to, query, decisions[0]));
+  return decisions;
+}
+
+function decideProbe(
+  { direction, peer, sameNetwork, resolution, published, path }: SideTrace,
+  { port, protocol }: Destination,
+  asked: TraceQuery,
+  client: SideDecision | undefined,
+): SideDecision {
+  if (resolution === undefined) return NO_POLICY;
+  const query = {
+    direction,
+    peer,
+    sameNetwork,
+    protocol,
+    port,
+    published: published.has(`${protocol} ${port}`),
+    isAuthenticated: path !== 'clear',
+  };
+  const decision = decide(resolution.entries, query);
+  if (decision.verdict === 'deny' || decision.redirected) return decision;
+  const requests = decideRequests(resolution.requests, query, asked, client?.requests);
+  return requests === undefined ? decision : withRequests(decision, requests);
+}
+
+function withRequests(decision: Decision, requests: RequestDecision): SideDecision {
+  if (requests.refusal !== undefined) return { ...decision, requests, verdict: 'deny' };
+  const { isAllowed = true, rule = decision.rule } = requests.asked ?? {};
+  if (isAllowed && rule === 0) return { ...decision, requests };
+  return { ...decision, requests, rule, verdict: isAllowed ? 'allow' : 'deny' };
+}
+
+function sideVerdictOf({
+  deniedAsInternal,
+  isOutsideMesh: isDropped,
+  decisions,
+  resolution,
+  direction,
+  audited,
+}: SideTrace): SideVerdict {
+  const isFinal = ({ requests }: SideDecision): boolean =>
+    requests?.refusal !== undefined || requests?.asked?.isFinal === true;
+  if (deniedAsInternal || isDropped || decisions.some(isFinal)) return 'denied';
+  if (decisions.some((decision) => decision.verdict === 'deny')) return audited ? 'audited' : 'denied';
+  if (resolution === undefined) return 'none';
+  const enforced = direction === 'ingress' ? resolution.ingressEnforced : resolution.egressEnforced;
+  return enforced || decisions.some(({ rule, requests }) => rule > 0 || requests !== undefined)
+    ? 'allowed'
+    : 'none';
+}
+
+function matchesOf(policy: CompiledPolicy, side: SideTrace): TraceMatch[] {
+  const { direction, decisions } = side;
+  if (side.isOutsideMesh) return [];
+  const matches = new Map<number, TraceMatch>();
+  for (const { rule, verdict, match, requests } of decisions) {
+    if (match === 'none' || (rule === 0 && requests?.asked !== undefined)) continue;
+    const labels = policy.rules[rule - 1]?.rule.labels ?? [];
+    matches.set(rule, {
+      direction,
+      rule,
+      labels,
+      verdict: requests?.refusal === undefined ? verdict : 'allow',
+    });
+  }
+  return [...matches.values()];
+}
