@@ -36,7 +36,7 @@ need_node() {
 }
 
 # has_static_libc: whether features/cni/relay.c can be linked. Debian has the library in a folder for the architecture.
-has_static_libc() { [[ -e /usr/lib/$(uname -m)-linux-gnu/libc.a || -e /usr/lib64/libc.a || -e /usr/lib/libc.a ]]; }
+has_static_libc() { [[ -e /usr/lib/$HOSTTYPE-linux-gnu/libc.a || -e /usr/lib64/libc.a || -e /usr/lib/libc.a ]]; }
 
 # need_compiler: sets `clang`. Fails with one line that names all packages that are missing to compile the BPF programs.
 need_compiler() {

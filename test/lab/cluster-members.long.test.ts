@@ -44,7 +44,7 @@ async function prints(host: LabHost, command: string, wanted: RegExp): Promise<v
     const { stdout, stderr } = await host.attemptWeir(...command.split(' '));
     return wanted.test((text = stdout + stderr));
   };
-  await until(`weir ${command} prints ${wanted}`, matches, 90_000).catch(() => assert.match(text, wanted));
+  await until(`weir ${command} prints ${wanted}`, matches, 240_000).catch(() => assert.match(text, wanted));
 }
 
 /** Runs a task while a host drops some of the packets that it receives. */

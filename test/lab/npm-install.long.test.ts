@@ -48,7 +48,7 @@ test('npm ci in a clone builds nothing', async () => {
 test('a missing compiler is named in one line', async () => {
   const path = join(folder, 'path');
   mkdirSync(path);
-  symlinkSync('/usr/bin/dirname', join(path, 'dirname'));
+  for (const program of ['dirname', 'ld']) symlinkSync(`/usr/bin/${program}`, join(path, program));
   const { code, stderr } = await attempt([join(clone, 'scripts/prepare')], {
     env: { PATH: path, npm_command: 'pack' },
   });

@@ -7,16 +7,18 @@ import { lab } from './lab-test.ts';
 import { create } from './network-tests.ts';
 import { until } from './run.ts';
 
-/** Takes the place of the proxy's control socket, and passes its connections on when /run/go exists. */
+/** Takes the place of the proxy's control socket, and holds commands on maps until /run/go exists. */
 const DELAY = `
 const [fs, net, path] = [require('fs'), require('net'), process.argv[1]];
 fs.renameSync(path, path + '.real');
-net.createServer({ allowHalfOpen: true }, async (client) => {
-  while (!fs.existsSync('/run/go')) await new Promise((resolve) => setTimeout(resolve, 50));
+net.createServer({ allowHalfOpen: true }, (client) => client.once('data', async (first) => {
+  client.pause();
+  while (/ map /.test(first) && !fs.existsSync('/run/go')) await new Promise((resolve) => setTimeout(resolve, 50));
   const proxy = net.connect(path + '.real');
   for (const socket of [client, proxy]) socket.on('error', () => {});
+  proxy.write(first);
   client.pipe(proxy).pipe(client);
-}).listen(path, () => fs.writeFileSync('/run/delayed', ''));`;
+})).listen(path, () => fs.writeFileSync('/run/delayed', ''));`;
 
 const ruleFor = (request: object): object[] => [
   {
