@@ -150,6 +150,7 @@ test(
 
 test('the host firewall is loaded before the network, also if the agent cannot start', LONG, async () => {
   const sh = (script: string): Promise<string> => machine.run(['sh', '-ec', script]);
+  await sh('command -v nft || apt-get install -y --no-install-recommends nftables');
   await sh(
     `echo '{nodeSelector: {}, ingress: [{fromEntities: [cluster]}]}' >/host.yaml; weir policy import /host.yaml`,
   );
