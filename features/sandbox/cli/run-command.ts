@@ -1,4 +1,4 @@
-/** weir run: the options. The work is in cli/sandbox/. */
+/** weir run: the options. The work is in run.ts. */
 import { type Command, Option } from 'commander';
 import { collect, type Context, usage } from '../../../base/command/index.ts';
 import type { RunOptions } from './run.ts';
