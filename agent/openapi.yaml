@@ -792,11 +792,11 @@ paths:
         - name: project
           in: query
           description: Only those with a container of this Compose project
-          schema: { type: string, minLength: 1, maxLength: 256 }
+          schema: { type: string, minLength: 1, maxLength: 256, x-checks: { minLength: 0 } }
         - name: service
           in: query
           description: Only those with a container of this Compose service
-          schema: { type: string, minLength: 1, maxLength: 256 }
+          schema: { type: string, minLength: 1, maxLength: 256, x-checks: { minLength: 0 } }
         - { $ref: '#/components/parameters/ServiceName' }
         - { $ref: '#/components/parameters/ServiceNetwork' }
       responses:
@@ -1186,12 +1186,12 @@ components:
       name: name
       in: query
       description: Name of the service
-      schema: { type: string, minLength: 1, maxLength: 256 }
+      schema: { type: string, minLength: 1, maxLength: 256, x-checks: { minLength: 0 } }
     ServiceNetwork:
       name: network
       in: query
       description: Name or id of its Docker network; needed if services on several networks have the same name
-      schema: { type: string, minLength: 1, maxLength: 256 }
+      schema: { type: string, minLength: 1, maxLength: 256, x-checks: { minLength: 0 } }
 
   responses:
     Error:

@@ -41,7 +41,7 @@ export const meshSettingsSubsystem = defineSubsystem({
   },
 });
 
-/** Questions to other hosts. On a single host there is nobody to ask. */
+/** Requests to the agents of other hosts, and the routes of the stores. */
 export const questionsSubsystem = defineSubsystem({
   name: 'questions to other hosts',
   needs: [storeSubsystem, clusterSubsystem],

@@ -100,7 +100,7 @@ class CheckWriter {
     const writers = {
       object: () => this.object(schema),
       array: () => call('c.list', this.value(schema.items), schema.minItems, schema.maxItems),
-      // a text with a limit is not empty, unless the schema says so
+      // minLength defaults to 1 for a text with a maxLength
       string: () => call('c.text', schema.minLength ?? (schema.maxLength && 1), schema.maxLength),
       integer: () =>
         schema.minimum === undefined ? 'c.number' : call('c.integer', schema.minimum, schema.maximum),

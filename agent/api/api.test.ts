@@ -85,6 +85,7 @@ const CASES: Case[] = [
   ['GET /v1/services?project=shop&service=web', { length: 1 }],
   ['GET /v1/services?project=shop&service=db', { length: 0 }],
   ['GET /v1/services?project=other', { length: 0 }],
+  ['GET /v1/services?name=', { length: 1 }], // published ports have no name
   ['GET /v1/services/1', { containerName: 'app1' }],
   ['GET /v1/services/9', { code: 'SERVICE_NOT_FOUND' }],
   ...['POST /v1/services', 'PATCH /v1/services'].flatMap((request): Case[] => [

@@ -365,10 +365,10 @@ export const REQUEST_CHECKS: Partial<Record<string, c.RequestChecks>> = {
   },
   listServices: {
     query: {
-      project: c.single(c.checked(c.text(1, 256))),
-      service: c.single(c.checked(c.text(1, 256))),
-      name: c.single(c.checked(c.text(1, 256))),
-      network: c.single(c.checked(c.text(1, 256))),
+      project: c.single(c.checked(c.text(0, 256))),
+      service: c.single(c.checked(c.text(0, 256))),
+      name: c.single(c.checked(c.text(0, 256))),
+      network: c.single(c.checked(c.text(0, 256))),
     },
   },
   createService: {
@@ -379,8 +379,8 @@ export const REQUEST_CHECKS: Partial<Record<string, c.RequestChecks>> = {
   },
   deleteService: {
     query: {
-      name: c.single(c.checked(c.text(1, 256))),
-      network: c.single(c.checked(c.text(1, 256))),
+      name: c.single(c.checked(c.text(0, 256))),
+      network: c.single(c.checked(c.text(0, 256))),
       port: c.single(c.decimal(1, 65535)),
     },
   },

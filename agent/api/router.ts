@@ -100,7 +100,7 @@ function createCall(
     audit: (change: AuditChange) => auditLog.write({ origin: 'api', user }, change),
     request,
     response,
-  } as unknown as Call;
+  } as unknown as Call; // the generated checks, not the compiler, ensure the operation's types
 }
 
 /** An error from Express, for example for a body that is too large. Its message can be sent to the client. */

@@ -138,6 +138,7 @@ function collect(lookup: Lookup): Loaded {
     settings.push({ name: flag, value: shown, source: found.source });
     return [name, readAt(found.place, () => setting.read(found.text))] as const;
   });
+  // the tables that give the values also define the type
   return { config: Object.fromEntries(values) as unknown as AgentConfig, settings };
 }
 

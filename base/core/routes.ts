@@ -21,7 +21,7 @@ export interface Call<Id extends OperationId = OperationId> {
   body(): Operations[Id]['body'];
   /** Returns the body without that check. */
   json(): { text: string; value: unknown };
-  /** Writes a line to the audit log, with the user who has called. */
+  /** Writes a line to the audit log, with the calling user. */
   audit(change: AuditChange): void;
   request: IncomingMessage;
   /** Only the route of a stream writes to it. */

@@ -38,7 +38,7 @@ export const learnedNamesSubsystem = defineSubsystem({
     openLearnedNames({ datapath, supervisor, path: join(config.runDir, NAMES_FILE), log: log.child('dns') }),
 });
 
-/** Where an upstream proxy says which names it carries. `dnsSubsystem` reads it while it opens. */
+/** The list to which an upstream proxy adds its names. `dnsSubsystem` reads it while it opens. */
 export const proxiedNamesSubsystem = defineSubsystem({
   name: 'proxied names',
   needs: [datapathSubsystem],

@@ -55,7 +55,7 @@ const NEEDS = [
 ] as const;
 type Inputs = InputsOf<typeof NEEDS>;
 
-/** Says which rule would describe the ends of a connection. The feature that suggests rules adds one. */
+/** Describes the ends of a connection as a rule would select them. The feature that suggests rules adds one. */
 export interface ConnectionNamer {
   describe: ConnectionLogOptions['describe'];
   describeRequest: ConnectionLogOptions['describeRequest'];
