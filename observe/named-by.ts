@@ -6,7 +6,7 @@ import {
   POD_NAMESPACE_LABEL,
   WORKLOAD_LABEL,
 } from '../base/identity/index.ts';
-import { PROJECT_LABEL, SERVICE_LABELS, STACK_LABEL } from '../policy/index.ts';
+import { labelValues, serviceSelector } from '../policy/index.ts';
 import type { Named } from './seen-connection.ts';
 
 const WORD = /^[a-z\d]([-\w.]{0,61}[a-z\d])?$/i;
@@ -30,30 +30,12 @@ export function isWritable({ cluster, subject }: Named): boolean {
 }
 
 function namedIn(containerName: string, labels: readonly string[]): Named {
-  const valuesOf = (key: string): string[] =>
-    labels
-      .filter((label) => label[key.length] === '=' && label.startsWith(key))
-      .map((label) => label.slice(key.length + 1));
-  const networks = valuesOf(NETWORK_LABEL);
-  for (const [serviceKey, projectKey] of [
-    [SERVICE_LABELS[0], PROJECT_LABEL],
-    [SERVICE_LABELS[1], STACK_LABEL],
-    [WORKLOAD_LABEL, POD_NAMESPACE_LABEL],
-  ] as const) {
-    const [[subject], [project]] = [valuesOf(serviceKey), valuesOf(projectKey)];
-    if (subject === undefined) continue;
-    const selector = { [serviceKey]: subject, ...(project !== undefined && { [projectKey]: project }) };
-    return { subject, isService: true, selector, networks, ...(project !== undefined && { project }) };
-  }
-  const [project] = valuesOf(POD_NAMESPACE_LABEL);
-  const selector = { [NAME_LABEL]: containerName };
-  return {
-    subject: containerName,
-    isService: false,
-    selector,
-    networks,
-    ...(project !== undefined && { project }),
-  };
+  const networks = labelValues(labels, NETWORK_LABEL);
+  const selector = serviceSelector({ labels }) ?? { [NAME_LABEL]: containerName };
+  const isService = !(NAME_LABEL in selector);
+  const [subject = '', ofService] = Object.values(selector);
+  const project = isService ? ofService : labelValues(labels, POD_NAMESPACE_LABEL)[0];
+  return { subject, isService, selector, networks, ...(project !== undefined && { project }) };
 }
 
 export function isPod({ subject, selector }: Named): boolean {

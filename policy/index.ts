@@ -180,3 +180,4 @@ export { type KnownSecret, type SecretLookup } from './secret-use.ts';
 export { trace, PROTOCOLS } from './verdict/trace.ts';
 export { bothElsewhere, tracePeersOf } from './verdict/trace-peers.ts';
 export type { TraceQuery, TracePort, TraceResult } from './verdict/query.ts';
+export { isBareName, labelValues, serviceSelector } from './advice/peers.ts';

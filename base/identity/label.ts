@@ -1,4 +1,5 @@
-import { UserError } from '../core/index.ts';
+// past the index: the web page loads this file
+import { UserError } from '../core/errors.ts';
 
 /** A label. As text: `source:key=value`, or `source:key` if the value is empty. Keys may contain dots and colons. */
 export interface Label {

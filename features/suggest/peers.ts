@@ -6,7 +6,7 @@ import {
   WORKLOAD_LABEL,
 } from '../../base/identity/index.ts';
 import { isPod, type Named } from '../../observe/index.ts';
-import { SERVICE_LABELS, STACK_LABEL } from '../../policy/index.ts';
+import { isBareName, SERVICE_LABELS, STACK_LABEL } from '../../policy/index.ts';
 
 /** Is the same for the containers of one service. */
 export function keyOf(named: Named): string {
@@ -35,9 +35,7 @@ export function shortPeer(peer: Named, own: Named): string {
   if (peer.cluster !== undefined)
     return isPod(peer) || isElsewhere(peer, own) ? exactPeer(peer, own) : `${peer.subject}@${peer.cluster}`;
   if (isElsewhere(peer, own)) return `${NETWORK_LABEL}=${peer.networks[0]}`;
-  return isPod(peer) || /\.|^(\d+|world|host|remote-node|cluster|all|none)$/.test(peer.subject)
-    ? asLabel(peer)
-    : peer.subject;
+  return isPod(peer) || !isBareName(peer.subject) ? asLabel(peer) : peer.subject;
 }
 
 /** Returns a text that selects only this container or service. */

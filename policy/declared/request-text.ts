@@ -1,13 +1,12 @@
 /** Parses what follows the port in an item of a label: `[METHOD] [PATH]`, or `produce|consume [TOPIC]`. */
 import { splitList, UserError } from '../../base/core/index.ts';
+import { LABEL_METHODS } from '../advice/allowance.ts';
 import { quote } from '../parse/field.ts';
 import { isTooLarge } from '../parse/http-rule.ts';
 import { ROLES, TOPIC, TOPIC_HINT } from '../parse/kafka-rule.ts';
 import type { HttpRule, KafkaRule, PortRule } from '../rule.ts';
 import { invalidItem } from './invalid-item.ts';
 
-const METHODS = `GET HEAD POST PUT PATCH DELETE OPTIONS CONNECT TRACE QUERY
-  PROPFIND PROPPATCH MKCOL COPY MOVE LOCK UNLOCK REPORT`.split(/\s+/);
 const PATH = /^[/(^]|^\.[*+]/;
 const AFTER_PORT = /\s(?<=:[\d-]+(?:\/\w+)?\s)/;
 /** Parts of a pattern in which a comma does not end the item. */
@@ -51,7 +50,7 @@ function kafkaRulesOf(role: (typeof ROLES)[number], [topics, next]: string[]): K
 
 function httpRuleOf(words: string[]): HttpRule {
   const methods = (words[0] ?? '').toUpperCase().replace(/^\((.*)\)$/, '$1');
-  const hasMethod = methods.split('|').every((each) => METHODS.includes(each));
+  const hasMethod = methods.split('|').every((each) => LABEL_METHODS.includes(each));
   const [path, next] = words.slice(hasMethod ? 1 : 0);
   if (path !== undefined && !PATH.test(path)) throw unexpected(path);
   if (next !== undefined) throw unexpected(next);

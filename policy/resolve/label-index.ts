@@ -1,4 +1,5 @@
-import { NETWORK_LABEL, parseLabel } from '../../base/identity/index.ts';
+// past the index: the web page loads this file
+import { NETWORK_LABEL, parseLabel } from '../../base/identity/label.ts';
 
 const NONE: ReadonlySet<string> = new Set();
 

@@ -1,12 +1,8 @@
-import {
-  CLUSTER_LABEL,
-  FIRST_ENDPOINT_IDENTITY,
-  NETWORK_LABEL,
-  RESERVED,
-  isEndpointIdentity,
-  isMeshIdentity,
-  parseLabel,
-} from '../../base/identity/index.ts';
+/** Matches label selectors. */
+// past the index: the web page loads this file
+import { FIRST_ENDPOINT_IDENTITY, isEndpointIdentity, isMeshIdentity } from '../../base/identity/identity.ts';
+import { CLUSTER_LABEL, NETWORK_LABEL, parseLabel } from '../../base/identity/label.ts';
+import { RESERVED } from '../../base/identity/reserved.ts';
 import type { Peer } from './isolation.ts';
 import { LabelIndex } from './label-index.ts';
 import type { LabelSelector, Operator, Rule } from '../rule.ts';

@@ -13,7 +13,8 @@ import {
   type TracePort,
 } from '../../policy/index.ts';
 import { adviceFor } from './advice.ts';
-import { allowanceOf } from './allowance.ts';
+// past the index: the page does not load it
+import { findAllowance } from '../../policy/advice/allowance.ts';
 import { detailOf } from './flow-text.ts';
 import { forCompose, forShell, rulesText } from './quote.ts';
 import { container, denied, service, site } from './sample.test-support.ts';
@@ -56,24 +57,24 @@ function verdictOf(flow: api.Flow, rules: Rule[], label?: { key: string; value: 
 }
 
 const CASES: [title: string, flow: api.Flow, label: string | undefined][] = [
-  ['a container', denied(tool, db), 'api:80, tool:80'],
+  ['a container', denied(tool, db), 'api:80, tool:80/tcp'],
   ['a service', denied(service('shop', 'worker'), db, { protocol: 'UDP' }), 'api:80, worker:80/udp'],
-  ['a label of several lines', denied(tool, container('db', `${IN}a:1,\nb:2\n`)), 'a:1, b:2, tool:80'],
-  ['a name that is an entity', denied(container('world'), db), 'api:80, weir:name=world:80'],
-  ['a name with a dot', denied(container('a.b'), db), 'api:80, weir:name=a.b:80'],
-  ['a pod', denied(container('shop/job', IN_SHOP), db), 'api:80, weir:name=shop/job:80'],
+  ['a label of several lines', denied(tool, container('db', `${IN}a:1,\nb:2\n`)), 'a:1, b:2, tool:80/tcp'],
+  ['a name that is an entity', denied(container('world'), db), 'api:80, weir:name=world:80/tcp'],
+  ['a name with a dot', denied(container('a.b'), db), 'api:80, weir:name=a.b:80/tcp'],
+  ['a pod', denied(container('shop/job', IN_SHOP), db), 'api:80, weir:name=shop/job:80/tcp'],
   [
     'a workload',
     denied(container('shop/web-0', IN_SHOP, 'k8s:weir.workload=web'), db),
-    `api:80, k8s:weir.workload=web+${IN_SHOP}:80`,
+    `api:80, k8s:weir.workload=web+${IN_SHOP}:80/tcp`,
   ],
-  ['a client outside', denied(site('192.0.2.1'), db), 'api:80, 192.0.2.1:80'],
-  ['the host', denied({ ...site(''), labels: ['reserved:host'] }, db), 'api:80, host:80'],
-  ['an IPv6 site', denied(job, site('2001:db8::1'), EGRESS), '[2001:db8::1]:80'],
+  ['a client outside', denied(site('192.0.2.1'), db), 'api:80, 192.0.2.1:80/tcp'],
+  ['the host', denied({ ...site(''), labels: ['reserved:host'] }, db), 'api:80, host:80/tcp'],
+  ['an IPv6 site', denied(job, site('2001:db8::1'), EGRESS), '[2001:db8::1]:80/tcp'],
   [
     'a path',
     denied(tool, web, http('/a,b(c)*$?x')),
-    String.raw`tool:80 GET /a{1,2}, tool:80 POST /a\,b\(c\)\*\$(\?.*)?`,
+    String.raw`tool:80 GET /a{1,2}, tool:80 POST /a\x2cb\x28c\x29\x2a\x24`,
   ],
   ['a consumer', denied(tool, broker, kafka('fetch')), 'tool:80 produce a, tool:80 consume b|c'],
   ['another Kafka request', denied(tool, broker, kafka('createtopics')), undefined],
@@ -144,5 +145,5 @@ test('a request that the proxy refuses whatever the rules say has its reason, an
 test('advises the host of a denied request, not another name of its address', () => {
   const request = { kind: 'http', method: 'GET', path: '/', host: 'B.test:80' } as const;
   const flow = denied(job, { ...site('192.0.2.1'), dnsNames: ['a.test'] }, { ...EGRESS, request });
-  assert.equal(allowanceOf(flow, 'egress')?.item, 'b.test:80 GET /');
+  assert.equal(findAllowance(flow, 'egress').item, 'b.test:80 GET /');
 });

@@ -2,20 +2,22 @@
 // past the index: the index needs Node.js
 import {
   DROP_AUTH_REQUIRED,
-  DROP_DNS_NAME,
   DROP_HOST_POLICY_DENIED,
   DROP_HOST_POLICY_DENY,
-  DROP_POLICY_DENIED,
   DROP_POLICY_DENY,
 } from '../../base/core/drop-reasons.ts';
 import type { api } from '../../base/core/index.ts';
-import { allowanceOf, crossesNetworks, type Direction } from './allowance.ts';
+import { findAllowance, lacksRule } from '../../policy/advice/allowance.ts';
+import {
+  crossesNetworks,
+  hasPodLabels,
+  labelValues,
+  refusedName,
+  serviceSelector,
+} from '../../policy/advice/peers.ts';
+import type { Direction } from '../../policy/index.ts';
 import { DNS_PORT, hasProxyReason, outcomeOf, portOf, requestOf, ruleName } from './flow-text.ts';
-import { hostAdviceFor } from './host-advice.ts';
-import { isPod, partiesOf, refusedName, selectorOf, titleOf, valuesOf } from './party.ts';
-
-/** Drop reasons. */
-const NO_RULE_ALLOWS = new Set([DROP_POLICY_DENIED, DROP_DNS_NAME]);
+import { partiesOf, titleOf } from './party.ts';
 
 export interface Decision {
   text: string;
@@ -39,7 +41,7 @@ function denialText(flow: api.Flow, side: string): string {
   if (flow.reasonCode === DROP_AUTH_REQUIRED)
     return `A rule for the ${side} requires authentication, which the peer does not have.${mode}`;
   if (hasProxyReason(flow)) return `Refused: ${flow.reason}.${mode}`;
-  if (NO_RULE_ALLOWS.has(flow.reasonCode)) return `No rule for the ${side} allows it.${mode}`;
+  if (lacksRule(flow)) return `No rule for the ${side} allows it.${mode}`;
   return `Dropped: ${flow.reason}.`;
 }
 
@@ -68,7 +70,7 @@ export function decisionsOf(flow: api.Flow): Decision[] {
 
 function presentLabel({ labels }: api.FlowPeer, direction: Direction): string | undefined {
   return [`container:weir.${direction}`, `weir:image-${direction}`].flatMap((key) =>
-    valuesOf(labels, key),
+    labelValues(labels, key),
   )[0];
 }
 
@@ -100,7 +102,8 @@ function notesOn(flow: api.Flow, direction: Direction, item: string | undefined)
 }
 
 function restrictionNotes(subject: api.FlowPeer, direction: Direction, item: string | undefined): string[] {
-  const has = (source: string): boolean => valuesOf(subject.labels, `weir:${source}-${direction}`).length > 0;
+  const has = (source: string): boolean =>
+    labelValues(subject.labels, `weir:${source}-${direction}`).length > 0;
   const ofGuests = `The label weir.${direction} of each container that uses its network must allow it too.`;
   return [
     ...(has('image') ? [imageNote(subject, direction, item)] : []),
@@ -109,7 +112,7 @@ function restrictionNotes(subject: api.FlowPeer, direction: Direction, item: str
 }
 
 function imageNote(subject: api.FlowPeer, direction: Direction, item: string | undefined): string {
-  return isPod(subject)
+  return hasPodLabels(subject)
     ? `The pod's annotation weir.${direction} must allow it too${item ? `, with ${item}` : ''}.`
     : `The image's label weir.${direction} restricts the container until you replace it with your own.`;
 }
@@ -129,9 +132,7 @@ function obstacleOf(flow: api.Flow): string | undefined {
     return 'A deny rule wins over every label and allow rule. Change or delete it: weir policy get shows it.';
   if (reasonCode === DROP_AUTH_REQUIRED)
     return 'Only peers on the same host or on an encrypted path are authenticated. For containers of other hosts, run weir cluster encryption on. For other peers, change the rule.';
-  return NO_RULE_ALLOWS.has(reasonCode) && !hasProxyReason(flow)
-    ? undefined
-    : 'Policy did not cause this drop, so no rule changes it.';
+  return lacksRule(flow) ? undefined : 'Policy did not cause this drop, so no rule changes it.';
 }
 
 const subjectOf = (flow: api.Flow, direction: Direction): api.FlowPeer =>
@@ -139,15 +140,30 @@ const subjectOf = (flow: api.Flow, direction: Direction): api.FlowPeer =>
 
 function rulesFor(flow: api.Flow, direction: Direction): api.Rule[] {
   const subject = subjectOf(flow, direction);
-  const [matchLabels, allowance] = [selectorOf(subject), allowanceOf(flow, direction)];
-  if (matchLabels === undefined || allowance === undefined || subject.cluster !== undefined) return [];
+  const [matchLabels, { ruleItems }] = [serviceSelector(subject), findAllowance(flow, direction)];
+  if (matchLabels === undefined || ruleItems.length === 0 || subject.cluster !== undefined) return [];
   const rule = { labels: [ruleLabel(flow, direction)], endpointSelector: { matchLabels } };
-  return [{ ...rule, enableDefaultDeny: { [direction]: false }, [direction]: allowance.items }];
+  return [{ ...rule, enableDefaultDeny: { [direction]: false }, [direction]: ruleItems }];
 }
 
-/** For a flow that was denied or audited. */
+/** Returns the advice for a flow that the host firewall has denied. */
+function hostAdvice(flow: api.Flow): Advice {
+  const { item, ruleItems } = findAllowance(flow, 'ingress');
+  const overview = 'The host firewall decides on this port. weir firewall status shows to whom it is open.';
+  if (ruleItems.length === 0 || flow.node === undefined) return { notes: [overview] };
+  const rule = {
+    labels: [ruleLabel(flow, 'ingress')],
+    nodeSelector: { matchLabels: { 'weir:name': flow.node } },
+    enableDefaultDeny: { ingress: false },
+    ingress: ruleItems,
+  };
+  const asItem = item === undefined ? [] : [`Or add ${item} to the list of weir firewall set.`];
+  return { rules: [rule], notes: [...asItem, overview] };
+}
+
+/** Returns the advice for a flow that was denied or audited. */
 export function adviceFor(flow: api.Flow): Advice {
-  if (flow.reasonCode === DROP_HOST_POLICY_DENIED) return hostAdviceFor(flow, ruleLabel(flow, 'ingress'));
+  if (flow.reasonCode === DROP_HOST_POLICY_DENIED) return hostAdvice(flow);
   const obstacle = obstacleOf(flow);
   if (obstacle !== undefined) return { notes: [obstacle] };
   const direction = flow.direction === 'egress' ? 'egress' : 'ingress';
@@ -158,11 +174,13 @@ export function adviceFor(flow: api.Flow): Advice {
   );
   if (rules.length === 0)
     return {
-      notes: ['No rule can be suggested: a container is not known, or a name or request is unusual.'],
+      notes: [
+        `No rule can be suggested: ${findAllowance(flow, direction).reason ?? 'a container is not known'}.`,
+      ],
     };
   const subject = subjectOf(flow, direction);
-  const [present, item] = [presentLabel(subject, direction), allowanceOf(flow, direction)?.item];
+  const [present, item] = [presentLabel(subject, direction), findAllowance(flow, direction).item];
   const notes = [...notesOn(flow, direction, item), ...restrictionNotes(subject, direction, item)];
-  if (present === undefined || isPod(subject) || item === undefined) return { rules, notes };
+  if (present === undefined || hasPodLabels(subject) || item === undefined) return { rules, notes };
   return { label: { key: `weir.${direction}`, value: extended(present, item) }, rules, notes };
 }

@@ -1,6 +1,7 @@
 /** Short texts for the parts of a flow. */
 import type { api } from '../../base/core/index.ts';
-import { refusedName } from './party.ts';
+// past the index: the index needs Node.js
+import { refusedName } from '../../policy/advice/peers.ts';
 
 export const DNS_PORT = 53;
 

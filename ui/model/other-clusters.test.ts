@@ -38,7 +38,7 @@ test('the advice for a client of another cluster names that cluster', () => {
   const { label, rules } = adviceFor(
     denied(inUs(container('api')), container('db', 'container:weir.ingress=api:80')),
   );
-  assert.equal(label?.value, 'api:80, api@us:80');
+  assert.equal(label?.value, 'api:80, api@us:80/tcp');
   assert.match(
     JSON.stringify(rules),
     /"fromEndpoints":\[{"matchLabels":{"weir:name":"api","weir:cluster":"us"}}\]/,

@@ -1,5 +1,14 @@
 /** The ends of flows as the page shows them: services, containers, hosts and outside sites. */
 import type { api } from '../../base/core/index.ts';
+// past the index: the index needs Node.js
+import {
+  type Container,
+  hostEntity,
+  isContainer,
+  refusedName,
+  SERVICE_KEYS,
+  serviceSelector,
+} from '../../policy/advice/peers.ts';
 
 export interface Party {
   id: string;
@@ -10,28 +19,6 @@ export interface Party {
   project?: string;
   /** The other cluster that has it. */
   cluster?: string;
-}
-
-export type Container = Pick<api.FlowPeer, 'labels' | 'containerName'>;
-
-const SERVICES = [
-  ['container:com.docker.compose.service', 'container:com.docker.compose.project'],
-  ['container:com.docker.swarm.service.name', 'container:com.docker.stack.namespace'],
-  ['k8s:weir.workload', 'k8s:io.kubernetes.pod.namespace'],
-] as const;
-
-export function valuesOf(labels: readonly string[], key: string): string[] {
-  return labels.filter((label) => label.startsWith(`${key}=`)).map((label) => label.slice(key.length + 1));
-}
-
-/** Returns the labels by which a rule selects a container: those of its service, or its name. */
-export function selectorOf({ labels, containerName }: Container): Record<string, string> | undefined {
-  for (const [serviceKey, projectKey] of SERVICES) {
-    const [[service], [project]] = [valuesOf(labels, serviceKey), valuesOf(labels, projectKey)];
-    if (service !== undefined)
-      return { [serviceKey]: service, ...(project !== undefined && { [projectKey]: project }) };
-  }
-  return containerName ? { 'weir:name': containerName } : undefined;
 }
 
 /** A pod is called NAMESPACE/POD. */
@@ -50,23 +37,14 @@ function partyIn(party: Party, cluster: string | undefined): Party {
   return cluster === undefined ? party : { ...party, id: `${party.id}@${cluster}`, cluster };
 }
 
-export function isPod({ labels }: Container): boolean {
-  return labels.some((label) => label.startsWith('k8s:'));
-}
-
 export function containerParty(container: Container): Party | undefined {
-  const selector = selectorOf(container);
+  const selector = serviceSelector(container);
   if (selector === undefined) return undefined;
   const [full = '', project] = Object.values(selector);
   if ('weir:name' in selector) return namedParty(full);
   if (project === undefined) return { id: full, kind: 'service', name: full };
-  const name = SERVICES[1][0] in selector ? full.replace(`${project}_`, '') : full;
+  const name = SERVICE_KEYS[1][0] in selector ? full.replace(`${project}_`, '') : full;
   return { id: `${project}/${name}`, kind: 'service', name, project };
-}
-
-/** Returns `host` or `remote-node` for a host. */
-export function hostEntity({ labels }: Container): string | undefined {
-  return ['host', 'remote-node'].find((name) => labels.includes(`reserved:${name}`));
 }
 
 export const outside = (name: string): Party => ({ id: `outside:${name}`, kind: 'outside', name });
@@ -81,11 +59,6 @@ export function partyOfEnd({ kind, name, project, cluster }: api.EdgeEnd): Party
   return partyIn(party, cluster);
 }
 
-/** Whether it is a container, though its name may not be known. */
-export function isContainer({ labels }: Container): boolean {
-  return labels.some((label) => label.startsWith('weir:network=') || label === 'reserved:init');
-}
-
 export function knownParty(peer: Omit<api.FlowPeer, 'identity'>, node = 'host'): Party | undefined {
   const entity = hostEntity(peer);
   if (entity !== undefined) {
@@ -98,11 +71,6 @@ export function knownParty(peer: Omit<api.FlowPeer, 'identity'>, node = 'host'):
     containerName: name ?? (isContainer(peer) ? peer.ip : ''),
   });
   return party && partyIn(party, peer.cluster);
-}
-
-/** Returns the name in a DNS query that was not allowed. */
-export function refusedName(flow: api.Flow): string | undefined {
-  return flow.dnsName ?? (flow.reasonCode === 0 ? undefined : flow.dns?.query);
 }
 
 /** Returns the name by which the client knows an outside destination. */

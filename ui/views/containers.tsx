@@ -6,10 +6,18 @@ import type { Live } from '../live.ts';
 import { counted, ruleName } from '../model/flow-text.ts';
 import { byContainer, endpointParty } from '../model/graph.ts';
 import { titleOf } from '../model/party.ts';
-import { selects } from '../model/selects.ts';
+// past the index: the index needs Node.js
+import { Selector } from '../../policy/resolve/selector.ts';
 import { Head, NoContainers, TextField, type ViewProps } from '../parts.tsx';
 
 type Endpoint = api.Endpoint;
+
+/** Whether a rule applies to a container. */
+function selects(rule: api.Rule, { identity, containerName }: Endpoint): boolean {
+  if (rule['nodeSelector'] !== undefined) return false;
+  const selector = new Selector(rule['endpointSelector'] ?? {}, { isOfSubjects: true });
+  return selector.matchesLabels([...identity.labels, `weir:name=${containerName}`]);
+}
 
 const COLUMNS = ['Container', 'Host', 'Addresses', 'Ports', 'Ingress', 'Egress'];
 const MAX_SHOWN = 300;

@@ -16,7 +16,6 @@ interface Content {
   flags: number;
 }
 
-const PREFIX = 2;
 const EDNS = { size: 11, type: 41 } as const;
 const TTL_SECONDS = 5;
 /** Clients must stop using the replicas of a lost host within seconds. */
@@ -90,12 +89,8 @@ function responseOf(query: Buffer, end: number, { addresses, ttl, flags }: Conte
   ]);
 }
 
-/**
- * Returns the response to a query, or undefined if the DNS server has to answer it. Both have their length in front, as
- * in TCP.
- */
-export function answerQuery(query: Buffer, resolve: Resolve): Buffer | undefined {
-  const message = query.subarray(PREFIX);
+/** Returns the response to a query, or undefined if the DNS server has to answer it. */
+export function answerQuery(message: Buffer, resolve: Resolve): Buffer | undefined {
   const end = readQuestion(message);
   if (end === undefined) return undefined;
   const name = message.toString('latin1', HEADER, end - QUESTION_END - 1);
@@ -103,13 +98,12 @@ export function answerQuery(query: Buffer, resolve: Resolve): Buffer | undefined
   if (found === undefined) return undefined;
   const addresses = askedOf(message, end, found ?? []).slice(0, 1);
   const flags = found === null ? NAME_ERROR : 0;
-  const response = responseOf(message, end, { addresses, ttl: TTL_SECONDS, flags });
-  return Buffer.concat([words(response.length), response]);
+  return responseOf(message, end, { addresses, ttl: TTL_SECONDS, flags });
 }
 
 /**
  * Returns a response with all addresses of the requested family in random order, or undefined if the query is not an
- * ordinary one. Neither has its length in front. A datagram has as many as fit, and then the truncation flag.
+ * ordinary one.  A datagram has as many as fit, and then the truncation flag.
  */
 export function answerWithAll(
   query: Buffer,

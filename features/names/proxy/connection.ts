@@ -5,12 +5,10 @@
 import type { Socket } from 'node:net';
 import { answerQuery, isQueryStart, QUERY_START } from './answer.ts';
 import type { Resolve } from './answer.ts';
-import { MessageSplitter } from './message-splitter.ts';
+import { MessageSplitter } from './stream.ts';
 import { type NameRules, refuse, report } from './name-rules.ts';
 import { answerItself } from './own-answer.ts';
 
-/** Bytes of the length before each message. */
-const PREFIX = 2;
 const TCP = 6;
 /**
  * A client that sends no complete query for this time may wait for the server to send first, or use another protocol.
@@ -31,23 +29,8 @@ export interface ConnectionOptions {
   onResponse?: (response: Buffer) => void;
 }
 
-/** Writes to a socket. If its buffer is full, pauses `from`, which has caused the data, until the buffer is empty. */
-export function send(to: Socket, bytes: Buffer, from: Socket): void {
-  if (to.write(bytes) || to.destroyed || from.isPaused()) return;
-  from.pause();
-  to.once('drain', () => from.resume());
-}
 
-/** Resets a connection. After `end`, Node can only destroy it. */
-export function reset(socket: Socket | undefined): void {
-  if (socket?.writableEnded === true) socket.destroy();
-  else socket?.resetAndDestroy();
-}
 
-/** Adds the length before a message, as in TCP. */
-function withLength(message: Buffer | undefined): Buffer | undefined {
-  return message && Buffer.concat([Buffer.from([message.length >> 8, message.length & 0xff]), message]);
-}
 
 /** Serves the client until both ends have closed the connection. */
 export function serveConnection(options: ConnectionOptions): void {
@@ -130,24 +113,24 @@ class Connection {
     if (this.#start.length > 0) this.#fromClient(this.#start);
   }
 
-  #query(query: Buffer): void {
-    const { client, resolve } = this.#options;
-    const rules = this.#rules;
-    const port = { port: client.remotePort ?? 0, protocol: TCP };
-    const refusal = (): Buffer | undefined => rules && refuse(query.subarray(PREFIX), rules, port);
-    const answer = answerQuery(query, resolve);
-    if (answer !== undefined) this.#options.onResponse?.(answer.subarray(PREFIX));
-    const response = answer ?? withLength(refusal());
-    if (response !== undefined) send(client, response, client);
-    else if (rules && answerItself(query.subarray(PREFIX), rules, false, (own) => this.#deliver(own)))
-      this.#awaited++;
-    else this.#forward(query);
+  #query(message: Buffer): void {
+    const { client, resolve, onResponse } = this.#options;
+    const [query, rules] = [message.subarray(PREFIX), this.#rules];
+    const result = handleQuery(query, {
+      client: { port: client.remotePort ?? 0, protocol: TCP },
+      resolve,
+      onResponse,
+      routes: () => (rules === undefined ? [] : [{ rules }]),
+    });
+    if (Buffer.isBuffer(result)) send(client, withLength(result), client);
+    else if (rules && answerItself(query, rules, false, (own) => this.#deliver(own))) this.#awaited++;
+    else this.#forward(message);
   }
 
   #deliver(response: Buffer): void {
     const { client, onResponse } = this.#options;
     onResponse?.(response);
-    send(client, withLength(response)!, client);
+    send(client, withLength(response), client);
     if (--this.#awaited === 0 && client.readableEnded) this.#endClient();
   }
 

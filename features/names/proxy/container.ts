@@ -9,7 +9,7 @@ import { answerQuery, answerWithAll } from './answer.ts';
 import type { Resolve } from './answer.ts';
 import { send } from './connection.ts';
 import { HEADER, isFailure, questionOf, refusalOf } from './message.ts';
-import { MessageSplitter } from './message-splitter.ts';
+import { MessageSplitter } from './stream.ts';
 import {
   type ClientPort,
   type NameRules,
@@ -33,7 +33,6 @@ const MAX_HELD = 64;
 const IDLE_MS = 30_000;
 /** Time after which the next server gets a query too. Clients wait for five seconds. */
 const PATIENCE_MS = 2000;
-const PREFIX = 2;
 const PROTOCOL = { TCP: 6, UDP: 17 } as const;
 
 /** A server that can answer a query, and the rules for its answer. */
@@ -171,35 +170,30 @@ export class ContainerDns {
 
   /** Returns the response to a query, or the servers that can answer it, in this order; undefined if it has to wait. */
   #route(query: Buffer, client: Client): Buffer | readonly Route[] | undefined {
-    const { docker } = this.#options;
+    const { docker, resolve, routesOf } = this.#options;
     const toDocker = docker === undefined ? undefined : [{ server: docker, rules: UNRESTRICTED }];
     const name = questionOf(query)?.name ?? '';
+    const onResponse = (response: Buffer): void => this.#options.onResponse?.(response, client);
     if (this.#mustWait(name, client)) return undefined;
     const ofReplicas = this.#answerReplicas(query, name, client);
-    if (ofReplicas !== undefined) return ofReplicas;
+    if (ofReplicas !== undefined) {
+      onResponse(ofReplicas);
+      return ofReplicas;
+    }
     if (toDocker !== undefined && this.#isForDocker(name)) return toDocker;
-    return this.#answer(query, client) ?? this.#routeOutside(query, name, client, toDocker);
+    const routes = (): readonly Route[] => {
+      const all = routesOf(client.protocol);
+      const isForDocker = toDocker !== undefined && this.#mayBeOfDocker(name);
+      return isForDocker ? all.filter(({ rules }) => rules.isAllowed(name)) : all;
+    };
+    const result = handleQuery(query, { client, resolve, onResponse, routes });
+    if (Buffer.isBuffer(result) || result.length > 0) return result;
+    return toDocker ?? refusalOf(query, questionOf(query)?.end, 'nameError');
   }
 
-  #routeOutside(query: Buffer, name: string, client: Client, toDocker?: Route[]): Buffer | readonly Route[] {
-    const routes = this.#options.routesOf(client.protocol);
-    const allowed = routes.filter(({ rules }) => rules.isAllowed(name));
-    const candidates = allowed.length > 0 ? allowed : routes;
-    const [route] = candidates;
-    if (route === undefined) return toDocker ?? refusalOf(query, questionOf(query)?.end, 'nameError');
-    if (toDocker !== undefined && allowed.length === 0 && this.#mayBeOfDocker(name)) return toDocker;
-    return refuse(query, route.rules, client) ?? candidates;
-  }
-
-  /** If Docker does not know such a name, it forwards it, and the host's server and the root servers see it. */
+  /** Whether Docker gets a name that no rule allows. If it does not know it, the host's server and the root servers see it. */
   #mayBeOfDocker(name: string): boolean {
     return /^[^.]+$/.test(name) && this.#options.hasUnknownNames?.() === true;
-  }
-
-  #answer(query: Buffer, client: Client, resolve = this.#options.resolve): Buffer | undefined {
-    const response = answerQuery(withLength(query), resolve)?.subarray(PREFIX);
-    if (response !== undefined) this.#options.onResponse?.(response, client);
-    return response;
   }
 
   #isForDocker(name: string): boolean {
@@ -208,10 +202,8 @@ export class ContainerDns {
 
   #answerReplicas(query: Buffer, name: string, client: Client): Buffer | undefined {
     const addresses = this.#options.replicasOf?.(name);
-    if (addresses === null) return this.#answer(query, client, () => null);
-    const response = addresses && answerWithAll(query, addresses, client.protocol === PROTOCOL.UDP);
-    if (response !== undefined) this.#options.onResponse?.(response, client);
-    return response;
+    if (addresses === null) return answerQuery(query, () => null);
+    return addresses && answerWithAll(query, addresses, client.protocol === PROTOCOL.UDP);
   }
 
   #reportForwarded(response: Buffer, client: Client): void {
@@ -221,8 +213,7 @@ export class ContainerDns {
   /** Not even Docker gets a query without labels and without a rule, because it forwards what it does not know. */
   #mustWait(name: string, client: ClientPort): boolean {
     if (this.#options.isWaiting?.() !== true) return false;
-    const routes = this.#options.routesOf(client.protocol);
-    const route = routes.find(({ rules }) => rules.isAllowed(name)) ?? routes[0];
+    const [route] = preferAllowing(this.#options.routesOf(client.protocol), name);
     return route === undefined || !passes(name, route.rules, client);
   }
 
@@ -321,6 +312,3 @@ function clientOf(socket: Socket): Client {
   return { port: socket.remotePort ?? 0, protocol: PROTOCOL.TCP };
 }
 
-function withLength(message: Buffer): Buffer {
-  return Buffer.concat([Buffer.from([message.length >> 8, message.length & 0xff]), message]);
-}

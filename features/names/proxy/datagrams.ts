@@ -85,8 +85,8 @@ export class DatagramProxy {
       return;
     }
     const rules = this.#options.rulesOf(client.address, server);
-    const refusal = refuse(query, rules, { port: client.port, protocol: UDP });
-    if (refusal !== undefined) {
+    const refusal = handleQuery(query, { client: { port: client.port, protocol: UDP }, routes: () => [{ rules }] });
+    if (Buffer.isBuffer(refusal)) {
       if (this.#servers.has(server) || this.#mayRefuse(client.address)) reply(refusal);
       return;
     }

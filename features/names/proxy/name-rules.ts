@@ -2,7 +2,6 @@
 import { answerOf, hasEdnsAt, HEADER, isPlainQuery, isSuccess, questionOf, refusalOf } from './message.ts';
 import type { Target } from './message.ts';
 
-const UDP = 17;
 
 export interface NameRules {
   /** Whether the container may resolve a name. */
@@ -44,20 +43,6 @@ export interface QueryEnds {
   protocol: 6 | 17;
 }
 
-/** Returns the response that refuses a query if it is invalid or its name is denied, else undefined. */
-export function refuse(query: Buffer, rules: NameRules, client: ClientPort): Buffer | undefined {
-  if (query.length < HEADER) return Buffer.alloc(0);
-  const question = questionOf(query);
-  if (question === undefined || !isPlainQuery(query)) return refusalOf(query, question?.end);
-  const { name, end } = question;
-  if (passes(name, rules, client)) {
-    rules.onForwarded?.(name, client);
-    return undefined;
-  }
-  // musl, which has no EDNS, ignores REFUSED and waits for five seconds
-  const mayBeMusl = client.protocol === UDP && !hasEdnsAt(query, end);
-  return refusalOf(query, end, mayBeMusl || isSearch(name, rules) ? 'nameError' : 'refused');
-}
 
 /** Whether a query is allowed or only audited. Reports one that is not allowed. */
 export function passes(name: string, rules: NameRules, client: ClientPort): boolean {
@@ -66,11 +51,6 @@ export function passes(name: string, rules: NameRules, client: ClientPort): bool
   return rules.isAudited?.() === true;
 }
 
-/** Whether a resolver may continue with another search domain, which it does not after REFUSED. */
-function isSearch(name: string, rules: NameRules): boolean {
-  const domains = rules.searchDomains?.() ?? [];
-  return domains.some((domain) => name.endsWith(`.${domain}`) || rules.isAllowed(`${name}.${domain}`));
-}
 
 /** Reports the addresses and aliases in a response. Ignores an invalid one. Returns the name, if it has addresses. */
 export function report(response: Buffer, rules: NameRules): string | undefined {

@@ -4,7 +4,7 @@ import { connect, createServer } from 'node:net';
 import type { AddressInfo, Socket } from 'node:net';
 import { buffer } from 'node:stream/consumers';
 import { after, test } from 'node:test';
-import { MessageSplitter } from './message-splitter.ts';
+import { MessageSplitter } from './stream.ts';
 import type { NameRules } from './name-rules.ts';
 import { DnsProxy } from './proxy.ts';
 

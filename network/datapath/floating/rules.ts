@@ -10,7 +10,7 @@ import { askInputForFloating } from '../stack/host-consent.ts';
 import { EXPOSED, PUBLISHED, UNASKED } from '../stack/marks.ts';
 import { onDevices } from '../stack/port-rules.ts';
 import type { PortOptions } from '../stack/port-rules.ts';
-import { clientFields, clientSets, keptRules, matchOf, nameOf, sourceChain } from '../stack/service-rules.ts';
+import { clientFields, clientSets, keptRules, matchOf, nameOf, sourceChain } from '../stack/backend-rules.ts';
 import { MAGLEV_SLOTS, maglevTable } from './maglev.ts';
 
 const ICMP = { 4: 1, 6: 58 } as const;
@@ -24,10 +24,9 @@ function slotsOf(family: Family, frontend: Frontend): NftSet {
   const { targets } = frontend;
   const elements =
     knownSlots.get(targets) ??
-    new Map(maglevTable(targets).map(({ address, port }, slot) => [`${slot}`, `${address} ${port}`]));
+    new Map(maglevTable(targets).map((target, slot) => [`${slot}`, backendValue(target)]));
   knownSlots.set(targets, elements);
-  const data = [nft.DESTINATION[family], nft.PORT];
-  return { name: `slots-${nameOf(frontend)}`, key: [nft.PRIORITY], data, elements };
+  return { ...backendMap(`slots-${nameOf(frontend)}`, family), elements };
 }
 
 /** Also a segment in the middle of a connection gets here, if another host has translated the earlier ones. */
@@ -37,8 +36,7 @@ function portChain({ family, asking = [] }: PortOptions, frontend: Frontend): Nf
     return { name, rules: [[frontend.isDropped ? nft.drop : nft.reject(family)]] };
   const choice = [
     nft.protocol(frontend.protocol),
-    nft.hashToPriority(clientFields(frontend), MAGLEV_SLOTS),
-    nft.dnatByMap(family, slotsOf(family, frontend)),
+    ...chooseFromMap(family, slotsOf(family, frontend), MAGLEV_SLOTS, clientFields(frontend)),
   ];
   const labels = [PUBLISHED, ...(frontend.isKubernetes ? [EXPOSED] : [])].map((label) => [
     nft.addLabel(label),

@@ -10,7 +10,7 @@ import type { Frontend } from '../service/frontend.ts';
 import { isWildcard } from '../service/port-table.ts';
 import { slotsOf } from '../service/slots.ts';
 import { EXPOSED, PUBLISHED } from './marks.ts';
-import { clientSets, keepingChain, matchOf, nameOf, sourceChain } from './service-rules.ts';
+import { clientSets, keepingChain, matchOf, nameOf, sourceChain } from './backend-rules.ts';
 
 /** The ports on all addresses of the host, or those on single addresses. */
 class Scope {
@@ -42,7 +42,7 @@ class Scope {
     if (targets.length === 0 && !isDropped) write(this.#refused, key);
     const slots = affinitySeconds ? [] : slotsOf(targets);
     for (const [slot, target] of slots.entries())
-      write(this.#choicesOf(slots.length), `${key} ${slot}`, `${target.address} ${target.port}`);
+      write(this.#choicesOf(slots.length), `${key} ${slot}`, backendValue(target));
     const special = isPresent ? this.#specialOf(frontend) : undefined;
     if (special === undefined) this.#special.delete(nameOf(frontend));
     else this.#special.set(nameOf(frontend), special);
@@ -52,10 +52,7 @@ class Scope {
     const family = this.#family;
     const choices = [...this.#choices].filter(([, map]) => map.elements.size > 0);
     const special = [...this.#special.values()];
-    const choose = choices.map(([slots, map]) => [
-      nft.hashToPriority([nft.SOURCE[family], nft.SOURCE_PORT], slots),
-      nft.dnatByMap(family, map),
-    ]);
+    const choose = choices.map(([slots, map]) => chooseFromMap(family, map, slots, [nft.SOURCE[family], nft.SOURCE_PORT]));
     const labels = [[nft.addLabel(PUBLISHED)], [nft.addLabel(EXPOSED)]];
     return {
       sets: [
@@ -90,11 +87,7 @@ class Scope {
   #choicesOf(slots: number): LiveSet {
     const map =
       this.#choices.get(slots) ??
-      new LiveSet({
-        name: `${this.#choice}-of-${slots}`,
-        key: [...this.#key, nft.PRIORITY],
-        data: [nft.DESTINATION[this.#family], nft.PORT],
-      });
+      new LiveSet(backendMap(`${this.#choice}-of-${slots}`, this.#family, this.#key));
     this.#choices.set(slots, map);
     return map;
   }

@@ -8,7 +8,7 @@ import type { Frontend } from '../service/frontend.ts';
 import { isWildcard } from '../service/port-table.ts';
 import { askInput } from './host-consent.ts';
 import { OWN_DEVICES, PUBLISHED, TCP, UDP } from './marks.ts';
-import { clientSets, matchOf, serviceChain } from './service-rules.ts';
+import { clientSets, matchOf, serviceChain } from './backend-rules.ts';
 
 export interface PortOptions {
   family: Family;

@@ -15,7 +15,7 @@ import { EXPOSED, LEFT_TO_HOST, OWN_DEVICES, PUBLISHED, RESTRICTED } from './mar
 import { masqueradeRules, UNMASQUERADED } from './masquerade-rules.ts';
 import type { MasqueradeOptions } from './masquerade-rules.ts';
 import { inputRules, translationRules } from './port-rules.ts';
-import { affinityRules } from './service-rules.ts';
+import { affinityRules } from './backend-rules.ts';
 
 /** What the tables depend on besides published ports. */
 export interface HostFacts extends Pick<MasqueradeOptions, 'masqueradePorts' | 'subnets'>, ConsentFacts {

@@ -1,4 +1,7 @@
-/** The rules that choose a backend for a published port of a service. Pure functions. */
+/**
+ * The rules of nftables that choose a backend, for published ports, floating addresses and Kubernetes' ports. A few
+ * backends get a rule each. A map serves where all hosts must choose alike, or where ports are many. Pure functions.
+ */
 import { createHash } from 'node:crypto';
 import { familyOf, parseCidr } from '../../../base/core/index.ts';
 import { nft } from '../../../base/kernel/index.ts';
@@ -102,4 +105,19 @@ export function serviceChain(service: Frontend): NftChain {
     nft.dnat(target),
   ]);
   return { name: `service-${nameOf(service)}`, rules: [...keptRules(service), ...chosen] };
+}
+
+/** Returns the declaration of a map from the fields of `key` and a number to a backend. */
+export function backendMap(name: string, family: Family, key: readonly nft.Field[] = []): NftSet {
+  return { name, key: [...key, nft.PRIORITY], data: [nft.DESTINATION[family], nft.PORT] };
+}
+
+/** Returns the value of a backend in a `backendMap`. */
+export function backendValue({ address, port }: Pick<Target, 'address' | 'port'>): string {
+  return `${address} ${port}`;
+}
+
+/** Returns the rule that chooses a backend from a `backendMap` with `count` numbers, by the hash of these fields. */
+export function chooseFromMap(family: Family, map: NftSet, count: number, fields: readonly nft.Field[]): nft.Rule {
+  return [nft.hashToPriority(fields, count), nft.dnatByMap(family, map)];
 }

@@ -1,0 +1,88 @@
+/** Decides what becomes of a container's DNS query, whatever transport it has arrived by. */
+import { answerWithAll } from './answer.ts';
+import { failureOf, QUESTION_END, questionOf } from './message.ts';
+import { type NameRules, orIgnore, reportAndDeliver } from './name-rules.ts';
+import { answerOf, hasEdnsAt, HEADER, isPlainQuery, isSuccess, questionOf, refusalOf } from './message.ts';
+import type { Target } from './message.ts';
+
+const UDP = 17;
+
+/** A, AAAA, and those whose answers can contain addresses too: SVCB, HTTPS and ANY. */
+const ADDRESS_TYPES = new Set([1, 28, 64, 65, 255]);
+
+const TTL_SECONDS = 30;
+
+
+export interface Asker<Route> {
+  client: ClientPort;
+  /** Finds the names that weir answers itself. Default: none. */
+  resolve?: Resolve;
+  /** Called with the response for such a name. */
+  onResponse?: ((response: Buffer) => void) | undefined;
+  /** Returns the servers that the container may ask, each with its rules. */
+  routes: () => readonly Route[];
+}
+
+/**
+ * Returns the response for a name of weir, or the refusal of a query that no rule allows. Otherwise it returns the routes
+ * to try, in their order; none if the container has none.
+ */
+export function handleQuery<Route extends { rules: NameRules }>(query: Buffer, asker: Asker<Route>): Buffer | readonly Route[] {
+  const known = asker.resolve && answerQuery(query, asker.resolve);
+  if (known !== undefined) {
+    asker.onResponse?.(known);
+    return known;
+  }
+  const all = asker.routes();
+  const routes = all.length > 1 ? preferAllowing(all, questionOf(query)?.name ?? '') : all;
+  return (routes[0] && refuse(query, routes[0].rules, asker.client)) ?? routes;
+}
+
+/** Returns the routes whose rules allow a name. If none does, it returns all, and the first one refuses or audits. */
+export function preferAllowing<Route extends { rules: NameRules }>(routes: readonly Route[], name: string): readonly Route[] {
+  const allowing = routes.filter(({ rules }) => rules.isAllowed(name));
+  return allowing.length > 0 ? allowing : routes;
+}
+
+/** Returns the response that refuses a query if it is invalid or its name is denied, else undefined. */
+export function refuse(query: Buffer, rules: NameRules, client: ClientPort): Buffer | undefined {
+  if (query.length < HEADER) return Buffer.alloc(0);
+  const question = questionOf(query);
+  if (question === undefined || !isPlainQuery(query)) return refusalOf(query, question?.end);
+  const { name, end } = question;
+  if (passes(name, rules, client)) {
+    rules.onForwarded?.(name, client);
+    return undefined;
+  }
+  // musl, which has no EDNS, ignores REFUSED and waits for five seconds
+  const mayBeMusl = client.protocol === UDP && !hasEdnsAt(query, end);
+  return refusalOf(query, end, mayBeMusl || isSearch(name, rules) ? 'nameError' : 'refused');
+}
+
+/** Whether a resolver may continue with another search domain, which it does not after REFUSED. */
+function isSearch(name: string, rules: NameRules): boolean {
+  const domains = rules.searchDomains?.() ?? [];
+  return domains.some((domain) => name.endsWith(`.${domain}`) || rules.isAllowed(`${name}.${domain}`));
+}
+
+
+/** Answers an allowed query whose addresses the agent chooses. Returns false if the server has to answer. Otherwise it calls `reply` later, when the addresses can be used. */
+export function answerItself(
+  query: Buffer,
+  rules: NameRules,
+  isDatagram: boolean,
+  reply: (response: Buffer) => void,
+): boolean {
+  const question = rules.ownAddresses && questionOf(query);
+  if (question === undefined || !ADDRESS_TYPES.has(query.readUInt16BE(question.end - QUESTION_END)))
+    return false;
+  const answer = (addresses: readonly string[] | undefined): void => {
+    const response =
+      (addresses && answerWithAll(query, addresses, isDatagram, TTL_SECONDS)) ?? failureOf(query);
+    reportAndDeliver(response, rules, () => reply(response));
+  };
+  const chosen = rules.ownAddresses?.(question.name);
+  void chosen?.catch(() => undefined).then((addresses) => orIgnore(() => answer(addresses)));
+  return chosen !== undefined;
+}
+

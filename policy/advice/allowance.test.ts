@@ -1,0 +1,156 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import type { api } from '../../base/core/index.ts';
+import { sized } from '../../base/core/long.test-support.ts';
+import * as fc from '../../base/core/random.test-support.ts';
+import { checkPolicyLabels, DeclaredRules } from '../declared/declared-rules.ts';
+import { parsePolicy } from '../parse/parse.ts';
+import { compile } from '../resolve/compile.ts';
+import type { Rule } from '../rule.ts';
+import type { TracePort } from '../verdict/query.ts';
+import { trace } from '../verdict/trace.ts';
+import { findAllowance, LABEL_METHODS } from './allowance.ts';
+
+interface Attempt {
+  server: keyof typeof SERVERS;
+  port: number;
+  protocol: TracePort['protocol'];
+  request: { method: string; path: string } | undefined;
+}
+
+const NETWORK = 'weir:network=shop';
+const CLIENT = ['weir:name=job', NETWORK];
+const outside = (ip: string): api.FlowPeer => ({ ip, identity: 2, labels: ['reserved:world'] });
+const container = (containerName: string, ...labels: string[]): api.FlowPeer => ({
+  ip: '10.0.0.3',
+  identity: 300,
+  containerName,
+  labels: [`weir:name=${containerName}`, NETWORK, ...labels],
+});
+const SERVERS = {
+  address: outside('192.0.2.9'),
+  address6: outside('2001:db8::9'),
+  site: { ...outside('192.0.2.10'), dnsNames: ['api.test'] },
+  container: container('db'),
+  entityName: container('world'),
+  dottedName: container('a.b'),
+  service: container(
+    'shop-web-1',
+    'container:com.docker.compose.service=web',
+    'container:com.docker.compose.project=shop',
+  ),
+  host: { ip: '10.0.0.1', identity: 1, labels: ['reserved:host'] },
+};
+
+const PROTOCOLS = ['TCP', 'UDP', 'SCTP'] as const;
+const METHODS = LABEL_METHODS.filter((method) => method !== 'CONNECT');
+const segment = fc.stringMatching(/^[a-z][-a-z0-9.+,*$'(){}|^[\]@:=&]{0,5}$/);
+const target = fc
+  .tuple(fc.array(segment, { maxLength: 3 }), fc.constantFrom('', '?a=1'))
+  .map(([segments, query]) => `/${segments.join('/')}${query}`);
+const attempts = fc
+  .record({
+    server: fc.constantFrom(...(Object.keys(SERVERS) as Attempt['server'][])),
+    port: fc.oneof(fc.constantFrom(80, 443, 5432), fc.integer({ min: 54, max: 65_534 })),
+    protocol: fc.constantFrom(...PROTOCOLS),
+    request: fc.option(fc.record({ method: fc.constantFrom(...METHODS), path: target }), {
+      nil: undefined,
+      freq: 2,
+    }),
+  })
+  .map((attempt): Attempt => (attempt.request ? { ...attempt, protocol: 'TCP' } : attempt));
+
+function denialOf({ server, port, protocol, request }: Attempt): api.Flow {
+  const serverName = server === 'site' && port === 443 ? { serverName: 'api.test' } : {};
+  return {
+    ...{
+      time: '',
+      type: request ? 'l7' : 'drop',
+      verdict: 'dropped',
+      reason: 'Policy denied',
+      reasonCode: 133,
+    },
+    ...{ direction: 'egress', protocol, ctState: 'new', rule: 0, ruleLabels: [], policyRevision: 1 },
+    ...{
+      length: 60,
+      interface: '',
+      summary: '',
+      source: container('job'),
+      destination: { ...SERVERS[server], port },
+    },
+    ...(request && { request: { kind: 'http', host: 'api.test', ...serverName, ...request } }),
+  };
+}
+
+function passes({ server, port, protocol, request }: Attempt, label: string, imported: Rule[]): boolean {
+  const { labels, ip, dnsNames }: api.FlowPeer = SERVERS[server];
+  const address = labels.includes('reserved:world') ? [`cidr:${ip}`] : labels;
+  const source = [...CLIENT, `container:weir.egress=${label}`];
+  const declared = new DeclaredRules({ mode: 'on', checksServerNames: true, optionsOf: () => ({}) }).of(
+    source,
+  );
+  const query = {
+    source,
+    destination: dnsNames?.map((name) => `fqdn:${name}`) ?? address,
+    dports: [{ port, protocol }],
+    ...(request && { request: { kind: 'http' as const, host: 'api.test', headers: [], ...request } }),
+  };
+  return (
+    trace(compile([...imported, ...declared]), query, { mode: 'default', groupOf: () => 0 }).verdict !==
+    'denied'
+  );
+}
+
+/** Returns the attempts that differ in one respect. */
+function neighbours(attempt: Attempt): Attempt[] {
+  const { request, protocol, port, server } = attempt;
+  const method = request?.method === 'GET' ? 'PUT' : 'GET';
+  const requests = request
+    ? [
+        { ...request, method },
+        { ...request, path: `/other${request.path}` },
+      ]
+    : [];
+  return [
+    ...PROTOCOLS.filter((each) => each !== protocol).map((each) => ({
+      ...attempt,
+      protocol: each,
+      request: undefined,
+    })),
+    { ...attempt, port: port + 1 },
+    { ...attempt, server: server === 'address' ? 'container' : 'address' },
+    ...requests.map((each) => ({ ...attempt, request: each })),
+  ];
+}
+
+test('advice, as a label and as a file, allows the denied flow and no other peer, protocol, port, method or path', () => {
+  const property = fc.property(attempts, (attempt) => {
+    const { item, reason, ruleItems } = findAllowance(denialOf(attempt), 'egress');
+    if (attempt.server === 'site' && attempt.port === 443 && attempt.protocol === 'UDP')
+      return assert.match(reason!, /QUIC/);
+    checkPolicyLabels({ 'weir.egress': item! });
+    const file = JSON.stringify([
+      { endpointSelector: { matchLabels: { 'weir:name': 'job' } }, egress: ruleItems },
+    ]);
+    assert.equal(passes(attempt, 'none', []), false);
+    for (const [label, rules] of [
+      [item!, []],
+      ['none', parsePolicy(file, 'advice')],
+    ] as [string, Rule[]][]) {
+      assert.ok(passes(attempt, label, rules), `${label} ${file}`);
+      assert.deepEqual(
+        neighbours(attempt).filter((each) => passes(each, label, rules)),
+        [],
+        `${label} ${file}`,
+      );
+    }
+  });
+  fc.assert(property, { numRuns: sized(60, 3_000) });
+});
+
+test('advice for TCP names the protocol, and that for a WebDAV request the method', () => {
+  const itemFor = (request?: Attempt['request']): string | undefined =>
+    findAllowance(denialOf({ server: 'address', port: 5432, protocol: 'TCP', request }), 'egress').item;
+  assert.equal(itemFor(), '192.0.2.9:5432/tcp');
+  assert.equal(itemFor({ method: 'PROPFIND', path: '/dav' }), '192.0.2.9:5432 PROPFIND /dav');
+});
