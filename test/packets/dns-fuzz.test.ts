@@ -1,16 +1,15 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Names } from '../../network/datapath/index.ts';
 import { testRun } from '../../base/kernel/index.ts';
 import { answerQuery } from '../../features/names/index.ts';
-import { CASTS } from '../support/cast.ts';
-import type { Cast } from '../support/cast.ts';
+import { Names } from '../../network/datapath/index.ts';
+import { type Cast, CASTS } from '../support/cast.ts';
 import { readFrame } from '../support/frame.ts';
 import { isLong } from '../support/long.ts';
 import { Packet } from '../support/packet.ts';
 import { Random } from '../support/random.ts';
 import { delivered, packetFrom } from './case.ts';
-import { MAX_MESSAGE, options, query, responseTo, TYPE, words } from './dns-message.ts';
+import { MAX_MESSAGE, options, query, responseTo, TYPE } from './dns-message.ts';
 import { sharedRig } from './rig.ts';
 
 const MESSAGES = isLong ? 30_000 : 5000;
@@ -112,10 +111,8 @@ test(`the datapath and the proxy answer exactly the valid queries among ${MESSAG
     if (!data.equals(expected)) assert.deepEqual(readFrame(data), readFrame(expected), what);
     assert.ok(data.equals(expected), what);
     if (message.length <= MAX_MESSAGE) {
-      const overTcp = answerQuery(Buffer.concat([words(message.length), message]), (name) =>
-        names.resolve(name, [GROUP]),
-      );
-      assert.deepEqual(overTcp?.subarray(2), responseTo(message, NAMES), `over TCP, ${what}`);
+      const overTcp = answerQuery(message, (name) => names.resolve(name, [GROUP]));
+      assert.deepEqual(overTcp, responseTo(message, NAMES), `over TCP, ${what}`);
     }
     count[isAnswered ? 'answered' : 'forwarded'] += 1;
   }

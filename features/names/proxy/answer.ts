@@ -2,6 +2,7 @@
 import { randomInt } from 'node:crypto';
 import { addressBytes, familyOf } from '../../../base/core/index.ts';
 import { HEADER, QUESTION_END, questionOf } from './message.ts';
+import { PREFIX } from './stream.ts';
 
 /**
  * Returns the addresses of a name: undefined if the DNS server has to answer, null if the name does not exist. The name

@@ -3,11 +3,10 @@
  * forwarded to the server. If the client does not use DNS, everything is forwarded unchanged in both directions.
  */
 import type { Socket } from 'node:net';
-import { answerQuery, isQueryStart, QUERY_START } from './answer.ts';
-import type { Resolve } from './answer.ts';
-import { MessageSplitter } from './stream.ts';
-import { type NameRules, refuse, report } from './name-rules.ts';
-import { answerItself } from './own-answer.ts';
+import { isQueryStart, QUERY_START, type Resolve } from './answer.ts';
+import { type NameRules, report } from './name-rules.ts';
+import { answerItself, handleQuery } from './query.ts';
+import { MessageSplitter, PREFIX, reset, send, withLength } from './stream.ts';
 
 const TCP = 6;
 /**
@@ -28,9 +27,6 @@ export interface ConnectionOptions {
   /** Called with each response, except refusals, before the container gets it. */
   onResponse?: (response: Buffer) => void;
 }
-
-
-
 
 /** Serves the client until both ends have closed the connection. */
 export function serveConnection(options: ConnectionOptions): void {

@@ -5,21 +5,18 @@
 import type { Socket as Datagrams } from 'node:dgram';
 import type { Server, Socket } from 'node:net';
 import { resetIfAborted } from '../../../base/kernel/index.ts';
-import { answerQuery, answerWithAll } from './answer.ts';
-import type { Resolve } from './answer.ts';
-import { send } from './connection.ts';
+import { answerQuery, answerWithAll, type Resolve } from './answer.ts';
 import { HEADER, isFailure, questionOf, refusalOf } from './message.ts';
-import { MessageSplitter } from './stream.ts';
 import {
   type ClientPort,
   type NameRules,
   orIgnore,
   passes,
-  refuse,
   reportAndDeliver,
   UNRESTRICTED,
 } from './name-rules.ts';
-import { answerItself } from './own-answer.ts';
+import { answerItself, handleQuery, preferAllowing } from './query.ts';
+import { MessageSplitter, PREFIX, send, withLength } from './stream.ts';
 import { Upstreams } from './upstreams.ts';
 
 /** Limits the connections of one container. */
@@ -311,4 +308,3 @@ export class ContainerDns {
 function clientOf(socket: Socket): Client {
   return { port: socket.remotePort ?? 0, protocol: PROTOCOL.TCP };
 }
-

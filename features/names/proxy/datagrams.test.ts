@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
-import { createSocket } from 'node:dgram';
-import type { Socket } from 'node:dgram';
+import { createSocket, type Socket } from 'node:dgram';
 import { once } from 'node:events';
 import { test } from 'node:test';
 import { DatagramProxy } from './datagrams.ts';
-import { refuse, report } from './name-rules.ts';
+import { report } from './name-rules.ts';
+import { refuse } from './query.ts';
 
 const SERVER = '127.0.0.53';
 const ADDRESS = Buffer.from('c00c000100010000003c0004c6336401', 'hex');

@@ -3,7 +3,8 @@ import type { Socket } from 'node:dgram';
 import { monotonicClock } from '../../../base/core/index.ts';
 import type { ContainerDns } from './container.ts';
 import { HEADER } from './message.ts';
-import { type NameRules, orIgnore, type QueryEnds, refuse } from './name-rules.ts';
+import { type NameRules, orIgnore, type QueryEnds } from './name-rules.ts';
+import { handleQuery } from './query.ts';
 import { Upstreams } from './upstreams.ts';
 
 const UDP = 17;
@@ -85,7 +86,10 @@ export class DatagramProxy {
       return;
     }
     const rules = this.#options.rulesOf(client.address, server);
-    const refusal = handleQuery(query, { client: { port: client.port, protocol: UDP }, routes: () => [{ rules }] });
+    const refusal = handleQuery(query, {
+      client: { port: client.port, protocol: UDP },
+      routes: () => [{ rules }],
+    });
     if (Buffer.isBuffer(refusal)) {
       if (this.#servers.has(server) || this.#mayRefuse(client.address)) reply(refusal);
       return;

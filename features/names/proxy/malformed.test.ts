@@ -5,8 +5,8 @@ import { addressBytes } from '../../../base/core/index.ts';
 import { sized } from '../../../base/core/long.test-support.ts';
 import { SEED } from '../../../base/core/random.test-support.ts';
 import { HEADER, truncate } from './message.ts';
-import { refuse, report } from './name-rules.ts';
-import type { NameRules } from './name-rules.ts';
+import { type NameRules, report } from './name-rules.ts';
+import { refuse } from './query.ts';
 
 const COUNT = sized(5_000, 1_000_000);
 const NAME = '03617069076578616d706c6500'; // api.example

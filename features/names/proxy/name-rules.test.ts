@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { type NameRules, refuse, report } from './name-rules.ts';
+import { type NameRules, report } from './name-rules.ts';
+import { refuse } from './query.ts';
 
 const PROTOCOLS = { TCP: 6, UDP: 17 };
 const CODES = { NXDOMAIN: 3, REFUSED: 5 };

@@ -1,7 +1,5 @@
 /** The DNS rules of one container for one server. */
-import { answerOf, hasEdnsAt, HEADER, isPlainQuery, isSuccess, questionOf, refusalOf } from './message.ts';
-import type { Target } from './message.ts';
-
+import { answerOf, isSuccess, questionOf, type Target } from './message.ts';
 
 export interface NameRules {
   /** Whether the container may resolve a name. */
@@ -43,14 +41,12 @@ export interface QueryEnds {
   protocol: 6 | 17;
 }
 
-
 /** Whether a query is allowed or only audited. Reports one that is not allowed. */
 export function passes(name: string, rules: NameRules, client: ClientPort): boolean {
   if (rules.isAllowed(name)) return true;
   rules.onDenied?.(name, client);
   return rules.isAudited?.() === true;
 }
-
 
 /** Reports the addresses and aliases in a response. Ignores an invalid one. Returns the name, if it has addresses. */
 export function report(response: Buffer, rules: NameRules): string | undefined {

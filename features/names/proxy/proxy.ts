@@ -1,11 +1,11 @@
 /** Accepts DNS over TCP from containers. */
-import { connect as connectHere, createServer } from 'node:net';
-import type { AddressInfo, Server, Socket } from 'node:net';
+import { type AddressInfo, connect as connectHere, createServer, type Server, type Socket } from 'node:net';
 import { resetIfAborted } from '../../../base/kernel/index.ts';
 import type { Resolve } from './answer.ts';
-import { reset, serveConnection } from './connection.ts';
+import { serveConnection } from './connection.ts';
 import type { ContainerDns } from './container.ts';
 import type { NameRules, QueryEnds } from './name-rules.ts';
+import { reset } from './stream.ts';
 
 /** Limits for each container. Further connections are not redirected to the proxy. */
 const MAX_OPEN = 64;

@@ -1,9 +1,15 @@
 /** Decides what becomes of a container's DNS query, whatever transport it has arrived by. */
-import { answerWithAll } from './answer.ts';
-import { failureOf, QUESTION_END, questionOf } from './message.ts';
-import { type NameRules, orIgnore, reportAndDeliver } from './name-rules.ts';
-import { answerOf, hasEdnsAt, HEADER, isPlainQuery, isSuccess, questionOf, refusalOf } from './message.ts';
-import type { Target } from './message.ts';
+import { answerQuery, answerWithAll, type Resolve } from './answer.ts';
+import {
+  failureOf,
+  hasEdnsAt,
+  HEADER,
+  isPlainQuery,
+  QUESTION_END,
+  questionOf,
+  refusalOf,
+} from './message.ts';
+import { type ClientPort, type NameRules, orIgnore, passes, reportAndDeliver } from './name-rules.ts';
 
 const UDP = 17;
 
@@ -11,7 +17,6 @@ const UDP = 17;
 const ADDRESS_TYPES = new Set([1, 28, 64, 65, 255]);
 
 const TTL_SECONDS = 30;
-
 
 export interface Asker<Route> {
   client: ClientPort;
@@ -27,7 +32,10 @@ export interface Asker<Route> {
  * Returns the response for a name of weir, or the refusal of a query that no rule allows. Otherwise it returns the routes
  * to try, in their order; none if the container has none.
  */
-export function handleQuery<Route extends { rules: NameRules }>(query: Buffer, asker: Asker<Route>): Buffer | readonly Route[] {
+export function handleQuery<Route extends { rules: NameRules }>(
+  query: Buffer,
+  asker: Asker<Route>,
+): Buffer | readonly Route[] {
   const known = asker.resolve && answerQuery(query, asker.resolve);
   if (known !== undefined) {
     asker.onResponse?.(known);
@@ -39,7 +47,10 @@ export function handleQuery<Route extends { rules: NameRules }>(query: Buffer, a
 }
 
 /** Returns the routes whose rules allow a name. If none does, it returns all, and the first one refuses or audits. */
-export function preferAllowing<Route extends { rules: NameRules }>(routes: readonly Route[], name: string): readonly Route[] {
+export function preferAllowing<Route extends { rules: NameRules }>(
+  routes: readonly Route[],
+  name: string,
+): readonly Route[] {
   const allowing = routes.filter(({ rules }) => rules.isAllowed(name));
   return allowing.length > 0 ? allowing : routes;
 }
@@ -65,7 +76,6 @@ function isSearch(name: string, rules: NameRules): boolean {
   return domains.some((domain) => name.endsWith(`.${domain}`) || rules.isAllowed(`${name}.${domain}`));
 }
 
-
 /** Answers an allowed query whose addresses the agent chooses. Returns false if the server has to answer. Otherwise it calls `reply` later, when the addresses can be used. */
 export function answerItself(
   query: Buffer,
@@ -85,4 +95,3 @@ export function answerItself(
   void chosen?.catch(() => undefined).then((addresses) => orIgnore(() => answer(addresses)));
   return chosen !== undefined;
 }
-

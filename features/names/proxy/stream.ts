@@ -50,4 +50,3 @@ export function reset(socket: Socket | undefined): void {
   if (socket?.writableEnded === true) socket.destroy();
   else socket?.resetAndDestroy();
 }
-

@@ -2,11 +2,10 @@
  * Sends DNS queries of containers to servers in datagrams. For containers with DNS rules it sends them from the host: a
  * process with CAP_NET_RAW in the container could forge the answers to a socket in the container's network namespace.
  */
-import { createSocket } from 'node:dgram';
-import type { Socket } from 'node:dgram';
+import { createSocket, type Socket } from 'node:dgram';
 import { isIPv6 } from 'node:net';
 import { type Clock, monotonicClock } from '../../../base/core/index.ts';
-import { answerItself } from './own-answer.ts';
+import { answerItself } from './query.ts';
 import { type Client, TIMEOUT_MS, Upstream } from './upstream.ts';
 
 export interface UpstreamsOptions {
