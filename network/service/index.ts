@@ -34,3 +34,4 @@ export type { VirtualService } from './sources/swarm-source.ts';
 export type { Definition } from './sources/definition.ts';
 export { type BackendView, type ServiceView, viewsOfLabels } from './view.ts';
 export { servicesStatus } from './status.ts';
+export { writeFreeFrontends, withoutDropped } from './frontends.ts';

@@ -1,6 +1,7 @@
 /** Writes the ports of services to the datapath, as far as they have changed. */
 import { describeError, HostError, type Log, UserError } from '../../base/core/index.ts';
 import type { BalancedPort, Balancer } from './contract.ts';
+import { writeFreeFrontends } from './frontends.ts';
 import { HostPorts } from './host-ports.ts';
 import { serviceKeyOf } from './service-port.ts';
 import { floatingText } from './sources/floating-port.ts';
@@ -118,25 +119,11 @@ export class PortWriter {
     }
   }
 
-  /** Writes a port with those of its host ports that are free. The ones in force stay without a gap. */
+  /** Writes a port with its virtual addresses, and with those of its published ports that are free. */
   #setFreePorts(written: Map<string, BalancedPort>, port: BalancedPort): void {
-    const before = publishedIds(written.get(port.key) ?? { hostPorts: [] });
-    const reasons: string[] = [];
-    let free = publishedIds(port).filter((hostPort) => before.includes(hostPort));
-    try {
-      this.#put(written, withOnly(port, free));
-    } catch (error) {
-      return this.#refuse(port, [describeError(error)]);
-    }
-    for (const hostPort of publishedIds(port).filter((each) => !before.includes(each))) {
-      try {
-        this.#put(written, withOnly(port, [...free, hostPort]));
-        free = [...free, hostPort];
-      } catch (error) {
-        reasons.push(describeError(error));
-      }
-    }
-    this.#refuse(port, reasons);
+    const inForce = { ...(written.get(port.key) ?? withOnly(port, [])), addresses: port.addresses };
+    const errors = writeFreeFrontends(port, inForce, (part) => this.#put(written, part));
+    this.#refuse(port, errors.map(describeError));
   }
 
   /** Logs each reason once. */

@@ -1,6 +1,7 @@
 /** Writes the ports of Services to the balancer. A frontend that is refused leaves the others in force. */
 import { UserError } from '../../../base/core/index.ts';
-import type { BalancedPort, Balancer, PublicPort } from '../../../network/datapath/index.ts';
+import type { BalancedPort, Balancer } from '../../../network/datapath/index.ts';
+import { withoutDropped, writeFreeFrontends } from '../../../network/service/index.ts';
 
 export class PortWriter {
   readonly #balancer: Pick<Balancer, 'set' | 'remove'>;
@@ -23,40 +24,38 @@ export class PortWriter {
   release(service: string, wanted: readonly BalancedPort[]): void {
     for (const port of this.#written.get(service) ?? []) {
       const next = wanted.find(({ key }) => key === port.key);
-      if (next === undefined) this.#remove(service, port);
-      else if (lacking(next, port).length > 0) this.#narrow(service, withOnly(next, idsOf(port)));
+      if (next === undefined || !this.#narrow(service, next, port)) this.#remove(service, port);
     }
   }
 
   /** Returns the errors of the balancer. A port that it refuses stays as it was. */
   write(service: string, wanted: readonly BalancedPort[]): unknown[] {
     return wanted.flatMap((port) => {
-      const errors = this.#attempt(service, port);
-      return errors[0] instanceof UserError ? this.#writeFreeParts(service, port) : errors;
+      try {
+        this.#set(service, port);
+        return [];
+      } catch (error) {
+        if (!(error instanceof UserError)) return [error];
+        const inForce = this.#written.get(service)?.find(({ key }) => key === port.key);
+        return writeFreeFrontends(port, inForce, (part) => this.#set(service, part));
+      }
     });
   }
 
-  /** What cannot be narrowed must not stay as open as it is. */
-  #narrow(service: string, port: BalancedPort): void {
-    if (this.#attempt(service, port).length > 0) this.#remove(service, port);
-  }
-
-  #writeFreeParts(service: string, port: BalancedPort): unknown[] {
-    const inForce = (): string[] => idsOf(this.#written.get(service)?.find(({ key }) => key === port.key));
-    const errors = this.#attempt(service, withOnly(port, inForce()));
-    if (errors.length > 0) return errors;
-    const missing = lacking(withOnly(port, inForce()), port);
-    return missing.flatMap((id) => this.#attempt(service, withOnly(port, [...inForce(), id])));
-  }
-
-  #attempt(service: string, port: BalancedPort): unknown[] {
+  /** Takes the frontends that are no longer wanted from a port. Returns false if it stays as open as it is. */
+  #narrow(service: string, wanted: BalancedPort, inForce: BalancedPort): boolean {
+    const narrowed = withoutDropped(wanted, inForce);
     try {
-      this.#balancer.set(port);
-    } catch (error) {
-      return [error];
+      if (narrowed !== undefined) this.#set(service, narrowed);
+      return true;
+    } catch {
+      return false;
     }
+  }
+
+  #set(service: string, port: BalancedPort): void {
+    this.#balancer.set(port);
     this.#written.set(service, [...this.#others(service, port), port]);
-    return [];
   }
 
   #remove(service: string, port: BalancedPort): void {
@@ -69,36 +68,4 @@ export class PortWriter {
   #others(service: string, port: BalancedPort): BalancedPort[] {
     return (this.#written.get(service) ?? []).filter(({ key }) => key !== port.key);
   }
-}
-
-const LISTS = ['external', 'floating'] as const;
-
-function idOf(list: string, { address, port, sourceRanges }: PublicPort): string {
-  return `${list} ${address} ${port} ${sourceRanges?.join()}`;
-}
-
-/** Returns a text for each frontend. */
-function idsOf(port: BalancedPort | undefined): string[] {
-  if (port === undefined) return [];
-  const others = LISTS.flatMap((list) => (port[list] ?? []).map((each) => idOf(list, each)));
-  return [...port.addresses, ...port.hostPorts.map(String), ...others];
-}
-
-/** Returns the frontends of `other` that `port` does not have. */
-function lacking(port: BalancedPort, other: BalancedPort): string[] {
-  const own = idsOf(port);
-  return idsOf(other).filter((id) => !own.includes(id));
-}
-
-function withOnly(port: BalancedPort, ids: readonly string[]): BalancedPort {
-  const narrowed = {
-    ...port,
-    addresses: port.addresses.filter((address) => ids.includes(address)),
-    hostPorts: port.hostPorts.filter((hostPort) => ids.includes(String(hostPort))),
-  };
-  for (const list of LISTS) {
-    const frontends = port[list];
-    if (frontends !== undefined) narrowed[list] = frontends.filter((each) => ids.includes(idOf(list, each)));
-  }
-  return narrowed;
 }

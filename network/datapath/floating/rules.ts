@@ -3,14 +3,22 @@
  * `host-routing: direct`. Pure functions.
  */
 import type { Family } from '../../../base/core/index.ts';
-import { nft } from '../../../base/kernel/index.ts';
-import type { NftChain, NftSet, TableContent } from '../../../base/kernel/index.ts';
+import { nft, type NftChain, type NftSet, type TableContent } from '../../../base/kernel/index.ts';
 import type { Frontend, Target } from '../service/frontend.ts';
+import {
+  backendMap,
+  backendValue,
+  chooseFromMap,
+  clientFields,
+  clientSets,
+  keptRules,
+  matchOf,
+  nameOf,
+  sourceChain,
+} from '../stack/backend-rules.ts';
 import { askInputForFloating } from '../stack/host-consent.ts';
 import { EXPOSED, PUBLISHED, UNASKED } from '../stack/marks.ts';
-import { onDevices } from '../stack/port-rules.ts';
-import type { PortOptions } from '../stack/port-rules.ts';
-import { clientFields, clientSets, keptRules, matchOf, nameOf, sourceChain } from '../stack/backend-rules.ts';
+import { onDevices, type PortOptions } from '../stack/port-rules.ts';
 import { MAGLEV_SLOTS, maglevTable } from './maglev.ts';
 
 const ICMP = { 4: 1, 6: 58 } as const;

@@ -3,9 +3,8 @@
  * backends get a rule each. A map serves where all hosts must choose alike, or where ports are many. Pure functions.
  */
 import { createHash } from 'node:crypto';
-import { familyOf, parseCidr } from '../../../base/core/index.ts';
-import { nft } from '../../../base/kernel/index.ts';
-import type { NftChain, NftSet } from '../../../base/kernel/index.ts';
+import { type Family, familyOf, parseCidr } from '../../../base/core/index.ts';
+import { nft, type NftChain, type NftSet } from '../../../base/kernel/index.ts';
 import type { Frontend, Target } from '../service/frontend.ts';
 import { isWildcard } from '../service/port-table.ts';
 
@@ -118,6 +117,11 @@ export function backendValue({ address, port }: Pick<Target, 'address' | 'port'>
 }
 
 /** Returns the rule that chooses a backend from a `backendMap` with `count` numbers, by the hash of these fields. */
-export function chooseFromMap(family: Family, map: NftSet, count: number, fields: readonly nft.Field[]): nft.Rule {
+export function chooseFromMap(
+  family: Family,
+  map: NftSet,
+  count: number,
+  fields: readonly nft.Field[],
+): nft.Rule {
   return [nft.hashToPriority(fields, count), nft.dnatByMap(family, map)];
 }

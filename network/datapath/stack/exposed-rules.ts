@@ -4,13 +4,21 @@
  * have chains.
  */
 import type { Family } from '../../../base/core/index.ts';
-import { LiveSet, nft } from '../../../base/kernel/index.ts';
-import type { NftSet, TableContent } from '../../../base/kernel/index.ts';
+import { LiveSet, nft, type NftSet, type TableContent } from '../../../base/kernel/index.ts';
 import type { Frontend } from '../service/frontend.ts';
 import { isWildcard } from '../service/port-table.ts';
 import { slotsOf } from '../service/slots.ts';
+import {
+  backendMap,
+  backendValue,
+  chooseFromMap,
+  clientSets,
+  keepingChain,
+  matchOf,
+  nameOf,
+  sourceChain,
+} from './backend-rules.ts';
 import { EXPOSED, PUBLISHED } from './marks.ts';
-import { clientSets, keepingChain, matchOf, nameOf, sourceChain } from './backend-rules.ts';
 
 /** The ports on all addresses of the host, or those on single addresses. */
 class Scope {
@@ -52,7 +60,9 @@ class Scope {
     const family = this.#family;
     const choices = [...this.#choices].filter(([, map]) => map.elements.size > 0);
     const special = [...this.#special.values()];
-    const choose = choices.map(([slots, map]) => chooseFromMap(family, map, slots, [nft.SOURCE[family], nft.SOURCE_PORT]));
+    const choose = choices.map(([slots, map]) =>
+      chooseFromMap(family, map, slots, [nft.SOURCE[family], nft.SOURCE_PORT]),
+    );
     const labels = [[nft.addLabel(PUBLISHED)], [nft.addLabel(EXPOSED)]];
     return {
       sets: [
