@@ -1,6 +1,7 @@
 /** The commands of all folders, in the order of the help. */
 import type { Command } from 'commander';
 import { addHostOption, type Context, emptyProgram, execute, type Io, usage } from '../base/command/index.ts';
+import { readBuild } from '../base/core/index.ts';
 import { addKvstore } from '../cluster/cli.ts';
 import { addBlock } from '../features/block/cli.ts';
 import { addCni } from '../features/cni/cli.ts';
@@ -24,7 +25,6 @@ import {
   addService,
 } from '../network/cli.ts';
 import { addMetrics, addMonitor, addObserve, addTop } from '../observe/cli.ts';
-import { clientVersion } from './client-version.ts';
 import { addBugtool } from './commands/bugtool.ts';
 import { addCompletion } from './commands/completion.ts';
 import { addStatus } from './commands/status.ts';
@@ -53,7 +53,7 @@ function addAgentCommands(program: Command): void {
 
 export function createProgram(context: Context): Command {
   const program = emptyProgram(context).version(
-    clientVersion(),
+    readBuild().version,
     '-V, --version',
     'show the version of this command',
   );

@@ -1,4 +1,5 @@
 /** Writes files that survive a power failure: write a temporary file, sync it, rename it, sync the folder. */
+import { renameSync, writeFileSync } from 'node:fs';
 import { open, readdir, rename, rm } from 'node:fs/promises';
 import path from 'node:path';
 
@@ -50,4 +51,10 @@ export async function removeStaleTemporaries(file: string): Promise<void> {
     (name) => name.startsWith(prefix) && /^\d+-\d+\.tmp$/.test(name.slice(prefix.length)),
   );
   await Promise.all(stale.map((name) => rm(path.join(folder, name), { force: true })));
+}
+
+/** Replaces the content of `file` atomically, but not durably: for files that need not outlast a power failure. */
+export function replaceFile(file: string, text: string | Uint8Array, mode = 0o666): void {
+  writeFileSync(`${file}.tmp`, text, { mode });
+  renameSync(`${file}.tmp`, file);
 }

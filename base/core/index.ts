@@ -34,3 +34,4 @@ export * from './weir-labels.ts';
 export * from './yaml.ts';
 export * from './credentials.ts';
 export { replacedFilesOf, replacedFilesWarning } from './replaced-files.ts';
+export { runProgram } from './run-program.ts';

@@ -115,7 +115,8 @@ function respond(response: ServerResponse, status: number, body: object): void {
   response.writeHead(status, { 'Content-Type': PLUGIN_CONTENT_TYPE }).end(JSON.stringify(body));
 }
 
-function isObject(value: unknown): value is PluginBody {
+/** Whether a value of JSON is an object, and no list. */
+export function isObject(value: unknown): value is Record<string, unknown> {
   return typeof value === 'object' && value !== null && !Array.isArray(value);
 }
 

@@ -2,8 +2,7 @@
 import { type FileHandle, open, rm } from 'node:fs/promises';
 import { resolve } from 'node:path';
 import { CommandError, type Io, printable } from '../../base/command/index.ts';
-import type { api } from '../../base/core/index.ts';
-import { clientCommit, clientVersion } from '../client-version.ts';
+import { type api, readBuild } from '../../base/core/index.ts';
 import { agentSources } from './agent-sources.ts';
 import { archiveOf } from './archive.ts';
 import { auditSource, hostSources } from './host-sources.ts';
@@ -73,7 +72,7 @@ async function collect(options: ReportOptions, io: Io): Promise<Collected[]> {
   const configured = settings.find(({ name }) => name === 'state-dir')?.value ?? io.env['WEIR_STATE_DIR'];
   // the folder of the managed plugin has another path on the host
   const folders = stateDir === undefined ? [configured || STATE_DIR, STATE_DIR] : [stateDir];
-  const client = { version: clientVersion(), commit: clientCommit(), node: process.versions.node };
+  const client = { ...readBuild(), node: process.versions.node };
   return [{ file: 'host/weir-version.json', data: client }, ...collected, await read(auditSource(folders))];
 }
 

@@ -2,8 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { type Answers, refuse, withProgram } from '../../base/command/fake-agent.test-support.ts';
 import { status } from '../../base/command/sample.test-support.ts';
-import type { api } from '../../base/core/index.ts';
-import { clientCommit, clientVersion } from '../client-version.ts';
+import { type api, readBuild } from '../../base/core/index.ts';
 import { run } from '../program.ts';
 
 const { fakeAgent, prints, printsJson } = withProgram(run);
@@ -50,7 +49,7 @@ policy-mode   always   file`,
   {
     line: 'version',
     out: `
-Client:   ${clientVersion()} (node ${process.versions.node}, commit ${clientCommit()})
+Client:   ${readBuild().version} (node ${process.versions.node}, commit ${readBuild().commit})
 Daemon:   0.1.0 (API v1, node 20.20.2, kernel 6.6.1, commit 0123456789ab)`,
   },
 ]);
@@ -60,7 +59,7 @@ printsJson(ANSWERS, [
   {
     line: 'version',
     want: {
-      client: { version: clientVersion(), commit: clientCommit(), node: process.versions.node },
+      client: { ...readBuild(), node: process.versions.node },
       daemon,
     },
   },

@@ -8,8 +8,7 @@ import {
   show,
   withOutput,
 } from '../../base/command/index.ts';
-import type { api } from '../../base/core/index.ts';
-import { clientCommit, clientVersion } from '../client-version.ts';
+import { type api, readBuild } from '../../base/core/index.ts';
 
 interface Versions {
   client: { version: string; commit: string; node: string };
@@ -42,7 +41,7 @@ export function addVersion(program: Command, context: Context): void {
     .description('show the versions of this command and of the agent')
     .action(async (options: OutputOptions, command: Command) => {
       const daemon = await daemonVersion(context, command);
-      const client = { version: clientVersion(), commit: clientCommit(), node: process.versions.node };
+      const client = { ...readBuild(), node: process.versions.node };
       await show<Versions>(context.io, options, { client, daemon }, human);
     });
 }

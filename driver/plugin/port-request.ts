@@ -2,7 +2,7 @@
  * Parses the ports of `-p` and `-P`, which dockerd sends in the options of CreateEndpoint, Join and
  * ProgramExternalConnectivity.
  */
-import { bodyObject, type PluginBody, tryAddress, UserError } from '../../base/core/index.ts';
+import { bodyObject, isObject, type PluginBody, tryAddress, UserError } from '../../base/core/index.ts';
 import type { PortRequest } from '../../network/datapath/index.ts';
 
 const PORTMAP = 'com.docker.network.portmap';
@@ -43,9 +43,8 @@ function hostAddressOf(item: PluginBody): string {
   return address;
 }
 
-function requestOf(item: unknown): PortRequest {
-  if (typeof item !== 'object' || item === null || Array.isArray(item)) throw invalidPort('is not an object');
-  const given = item as PluginBody;
+function requestOf(given: unknown): PortRequest {
+  if (!isObject(given)) throw invalidPort('is not an object');
   const hostPort = portOf(given, 'HostPort', 0);
   return {
     protocol: protocolOf(given),

@@ -8,6 +8,7 @@ import {
   bodyString,
   type Family,
   familyOf,
+  isObject,
   parseAddress,
   parseCidr,
   type PluginBody,
@@ -15,15 +16,16 @@ import {
   tryAddress,
   UserError,
 } from '../../base/core/index.ts';
-import { networkOptionsOf, parseMac } from '../../network/endpoint/index.ts';
-import type {
-  EndpointAddresses,
-  EndpointRequest,
-  JoinRequest,
-  NetworkRequest,
+import {
+  type EndpointAddresses,
+  type EndpointRequest,
+  type JoinRequest,
+  networkOptionsOf,
+  type NetworkRequest,
+  parseMac,
 } from '../../network/endpoint/index.ts';
-import { parsePortRequests } from './port-request.ts';
 import { disablesIpv6 } from './options.ts';
+import { parsePortRequests } from './port-request.ts';
 
 const ID = /^[A-Za-z0-9][A-Za-z0-9_.-]{0,127}$/;
 
@@ -33,10 +35,8 @@ function badRequest(what: string, right: string): UserError {
 
 function objectsOf(body: PluginBody, key: string): PluginBody[] {
   const list = bodyList(body, key);
-  if (!list.every((item) => typeof item === 'object' && item !== null && !Array.isArray(item))) {
-    throw badRequest(`${key} is not a list of objects`, 'send JSON objects');
-  }
-  return list as PluginBody[];
+  if (!list.every(isObject)) throw badRequest(`${key} is not a list of objects`, 'send JSON objects');
+  return list;
 }
 
 /** Returns a Docker ID. It contains only characters that are safe in a store key. */

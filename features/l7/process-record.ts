@@ -1,8 +1,8 @@
 /** Files that name the processes of a proxy, so that a later agent finds them. */
-import { existsSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { monotonicClock } from '../../base/core/index.ts';
+import { monotonicClock, replaceFile } from '../../base/core/index.ts';
 
 /** Time for the requests in progress when a process is stopped. */
 export const STOP_MS = 60_000;
@@ -49,8 +49,7 @@ export async function untilEnded(record: ProcessRecord, limitMs = 0): Promise<vo
 }
 
 export function writeRecord(folder: string, record: ProcessRecord): void {
-  writeFileSync(join(folder, 'record.tmp'), JSON.stringify(record));
-  renameSync(join(folder, 'record.tmp'), join(folder, `${record.pid}.pid`));
+  replaceFile(join(folder, `${record.pid}.pid`), JSON.stringify(record));
 }
 
 /** Returns the processes that run, and deletes the files of the others. */

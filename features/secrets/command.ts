@@ -1,19 +1,18 @@
 /** Runs the command of `--from-command`. No error contains the command or what it has printed. */
-import { type ChildProcess, spawn } from 'node:child_process';
 import { homedir } from 'node:os';
-import { UserError } from '../../base/core/index.ts';
+import { runProgram, UserError } from '../../base/core/index.ts';
 import { parseValue } from './change.ts';
 
 /**
- * Less than a client of the API waits.
+ * The command's time limit is below that of the API's clients, so that they get its error.
  * @limit secrets | time for `--from-command` | The former value stays (SECRET_COMMAND_FAILED).
  */
 const TIMEOUT_MS = 30_000;
 const MAX_BYTES = 64 * 1024;
-/** A program that the command has left running can keep its output open. */
 const DRAIN_MS = 1_000;
 const PATH = '/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:/snap/bin';
-const NOT_FOUND = 127;
+/** How the shell ends if it does not find a program. */
+const NOT_FOUND = 'exited with code 127';
 
 /** Resolves to the value that a command prints. Rejects with UserError SECRET_COMMAND_FAILED. */
 export type CommandRunner = (command: string, signal: AbortSignal) => Promise<string>;
@@ -39,59 +38,20 @@ export async function runCommand(
   signal: AbortSignal,
   timeoutMs = TIMEOUT_MS,
 ): Promise<string> {
-  if (signal.aborted) throw failed('was interrupted');
-  const child = spawn('/bin/sh', ['-c', command], {
-    cwd: '/',
-    env: environment(),
-    detached: true,
-    stdio: ['ignore', 'pipe', 'ignore'],
-  });
-  const output = await outputOf(child, signal, timeoutMs);
-  try {
-    return parseValue(output);
-  } catch (error) {
-    throw failed(`printed no valid value: ${(error as Error).message}`);
-  }
-}
-
-function outputOf(child: ChildProcess, signal: AbortSignal, timeoutMs: number): Promise<string> {
-  let [resolve, reject] = [(_: string): void => {}, (_: Error): void => {}];
-  const promise = new Promise<string>((...settle) => ([resolve, reject] = settle));
   const chunks: Buffer[] = [];
   let size = 0;
-  const interrupt = (): void => reject(failed('was interrupted'));
-  const finish = (): void => resolve(Buffer.concat(chunks).toString());
-  let timer = setTimeout(() => reject(failed(`did not end within ${timeoutMs / 1000} s`)), timeoutMs);
-  signal.addEventListener('abort', interrupt);
-  child.on('error', ({ code }: NodeJS.ErrnoException) => reject(failed(`cannot start: ${code}`)));
-  child.stdout?.on('data', (chunk: Buffer) => {
+  const onOutput = (chunk: Buffer): string | void => {
     size += chunk.length;
-    if (size > MAX_BYTES) reject(failed(`printed more than ${MAX_BYTES / 1024} KiB`));
-    else chunks.push(chunk);
-  });
-  child.on('exit', (code, ending) => {
-    if (code !== 0) return reject(failed(endText(code, ending)));
-    clearTimeout(timer);
-    timer = setTimeout(finish, DRAIN_MS);
-    child.on('close', finish);
-  });
-  return promise.finally(() => {
-    clearTimeout(timer);
-    signal.removeEventListener('abort', interrupt);
-    child.stdout?.destroy();
-    killGroup(child);
-  });
-}
-
-function endText(code: number | null, signal: string | null): string {
-  if (code === null) return `was ended by ${signal}`;
-  return `exited with code ${code}${code === NOT_FOUND ? ": a program was not found in the agent's PATH" : ''}`;
-}
-
-function killGroup({ pid }: ChildProcess): void {
+    if (size > MAX_BYTES) return `printed more than ${MAX_BYTES / 1024} KiB`;
+    chunks.push(chunk);
+  };
+  const options = { signal, timeoutMs, env: environment(), drainMs: DRAIN_MS, onOutput };
+  const failure = await runProgram('/bin/sh', ['-c', command], { ...options, output: 'stdout' });
+  if (failure === NOT_FOUND) throw failed(`${failure}: a program was not found in the agent's PATH`);
+  if (failure !== undefined) throw failed(failure);
   try {
-    if (pid !== undefined) process.kill(-pid, 'SIGKILL');
-  } catch {
-    // all its processes have ended
+    return parseValue(Buffer.concat(chunks).toString());
+  } catch (error) {
+    throw failed(`printed no valid value: ${(error as Error).message}`);
   }
 }

@@ -1,5 +1,5 @@
 /** Reads the JSON of a call. Go accepts keys in any letter case, and runtimes rely on that. */
-import { tryAddress, UserError } from '../../../base/core/index.ts';
+import { isObject, tryAddress, UserError } from '../../../base/core/index.ts';
 
 const LAST_PORT = 0xffff;
 
@@ -76,8 +76,4 @@ export class Field {
   #pathOf(key: string): string {
     return this.path === '' ? key : `${this.path}.${key}`;
   }
-}
-
-function isObject(value: unknown): value is Record<string, unknown> {
-  return typeof value === 'object' && value !== null && !Array.isArray(value);
 }

@@ -2,8 +2,9 @@
  * The headers that HAProxy can change. Their names are in its configuration, so a new one needs a new process. None is
  * ever removed, and a file passes them on to the next agent, which must arrive at the same configuration.
  */
-import { existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { replaceFile } from '../../../base/core/index.ts';
 import type { Slot } from '../engine.ts';
 import { headerUsesOf } from '../secret-headers.ts';
 
@@ -44,8 +45,8 @@ export class ChangedNames {
     const { all } = this;
     if (needed.every((name) => all.includes(name))) return false;
     mkdirSync(this.#folder, { recursive: true, mode: 0o700 });
-    writeFileSync(`${this.#file}.tmp`, [...new Set([...all, ...needed])].join('\n'));
-    renameSync(`${this.#file}.tmp`, this.#file);
+    replaceFile(this.#file, [...new Set([...all, ...needed])].join('\n'));
+
     return true;
   }
 }

@@ -2,10 +2,11 @@
  * The listeners and origins in HAProxy's configuration. A new one needs a new process, so those that are no longer used
  * stay until then. A file passes them on to the next agent, which must arrive at the same configuration.
  */
-import { existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { workFolder } from '../process.ts';
+import { replaceFile } from '../../../base/core/index.ts';
 import { readRecords } from '../process-record.ts';
+import { workFolder } from '../process.ts';
 import type { PemFile } from './pem.ts';
 
 /** So many different certificates can one name have before the process is replaced. */
@@ -55,8 +56,8 @@ export class SavedTlsSetup {
     if (covers(this.current, needs)) return false;
     const setup = setupOf(needs);
     mkdirSync(this.#folder, { recursive: true, mode: 0o700 });
-    writeFileSync(`${this.#file}.tmp`, JSON.stringify(setup));
-    renameSync(`${this.#file}.tmp`, this.#file);
+    replaceFile(this.#file, JSON.stringify(setup));
+
     this.current = setup;
     return true;
   }

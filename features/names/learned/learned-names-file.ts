@@ -1,5 +1,6 @@
 /** A file with one JSON object per line. New addresses are appended, because there may be hundreds per second. */
-import { appendFileSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
+import { appendFileSync, readFileSync } from 'node:fs';
+import { replaceFile } from '../../../base/core/index.ts';
 import type { LearnedName } from './learned-name.ts';
 
 export class LearnedNamesFile {
@@ -32,8 +33,7 @@ export class LearnedNamesFile {
   }
 
   replace(entries: readonly LearnedName[]): void {
-    writeFileSync(`${this.#path}.new`, entries.map(lineOf).join(''), { mode: 0o600 });
-    renameSync(`${this.#path}.new`, this.#path);
+    replaceFile(this.#path, entries.map(lineOf).join(''), 0o600);
     this.#lines = entries.length;
   }
 }
