@@ -62,7 +62,7 @@ ui.test('the map shows a denial live, and the rule that it offers allows the con
   await Promise.all([answered(host, 'api', '200'), status(host, 'tool')]);
   await edge('api to web, port 80, allowed').waitFor();
   await edge('tool to web, port 80, denied').press('Enter');
-  await page.getByText(`-l weir.ingress='api:80 GET /, tool:80'`).waitFor();
+  await page.getByText(`-l weir.ingress='api:80 GET /, tool:80/tcp'`).waitFor();
   await page.getByText('Or import a rule').press('Enter');
   await assertAccessible();
 
@@ -180,7 +180,7 @@ ui.test.long(
     if (agent instanceof AgentProcess) {
       await edge('api to web, port 80, allowed').waitFor();
       await edge('tool to web, port 80, denied').press('Enter');
-      await page.getByText(`-l weir.ingress='api:80 GET /, tool:80'`).waitFor();
+      await page.getByText(`-l weir.ingress='api:80 GET /, tool:80/tcp'`).waitFor();
     }
     assert.deepEqual(errors, []);
   },
