@@ -8,7 +8,7 @@ import {
   defineSubsystem,
   type Feature,
   listening,
-  statusOf,
+  collectStatus,
   type SubsystemDefinition,
 } from '../base/feature/index.ts';
 import { clusterFeature } from '../cluster/feature.ts';
@@ -84,7 +84,7 @@ const apiSubsystem = defineSubsystem({
     ];
     return {
       routes: {
-        getStatus: () => drift.compare().then(() => statusOf(all.checks, supervisor)),
+        getStatus: () => drift.compare().then(() => collectStatus(all.checks, supervisor)),
         getVersion: () => ({ ...build, api: 'v1', node: process.version, kernel: release() }),
       },
       serve: async () => {

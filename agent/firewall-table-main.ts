@@ -2,7 +2,7 @@
 import { join } from 'node:path';
 import { describeError, isListening, UserError } from '../base/core/index.ts';
 import { loadAtBoot } from '../features/block/index.ts';
-import { contentOf, FirewallTable, readSaved, type SavedFirewall } from '../features/firewall/index.ts';
+import { savedContent, FirewallTable, readSaved, type SavedFirewall } from '../features/firewall/index.ts';
 import { loadConfig } from './config/config.ts';
 import { type AgentConfig, SETTINGS } from './config/settings.ts';
 
@@ -14,7 +14,7 @@ After a boot, load also puts the block lists into force.`;
 type Folders = Pick<AgentConfig, 'stateDir' | 'runDir' | 'bpffs'>;
 
 /** A mistake in the configuration file must not leave the host open. */
-function foldersOf(argv: string[]): Folders | undefined {
+function parseFolders(argv: string[]): Folders | undefined {
   try {
     const loaded = loadConfig(argv);
     return 'help' in loaded ? undefined : loaded.config;
@@ -30,7 +30,7 @@ function foldersOf(argv: string[]): Folders | undefined {
 }
 
 function writeTable(saved: SavedFirewall | undefined): string {
-  const content = saved && contentOf(saved);
+  const content = saved && savedContent(saved);
   const table = new FirewallTable();
   table.write(content);
   table.close();
@@ -48,7 +48,7 @@ async function run([action = '', ...argv]: string[]): Promise<string | undefined
   if (['-h', '--help'].includes(action)) return USAGE;
   if (!['load', 'remove'].includes(action))
     throw new UserError('USAGE', `"${action}" is no action`, { hint: 'write load or remove' });
-  const folders = foldersOf(argv);
+  const folders = parseFolders(argv);
   if (folders === undefined) return USAGE;
   if (await isListening(join(folders.runDir, 'weir.sock')))
     return 'nothing changed: the running agent keeps the table';

@@ -3,7 +3,7 @@ import { setFlagsFromString } from 'node:v8';
 import { createLog, describeError, type Log, readBuild, Supervisor, UserError } from '../base/core/index.ts';
 import { requireHost } from '../base/kernel/index.ts';
 import { type EarlyLoad, loadEarly } from '../bpf/index.ts';
-import { mapSizesOf } from '../network/settings.ts';
+import { parseMapSizes } from '../network/settings.ts';
 import { loadConfig } from './config/config.ts';
 import type { AgentConfig } from './config/settings.ts';
 
@@ -32,7 +32,7 @@ async function loadDatapath(config: AgentConfig): Promise<EarlyLoad | undefined>
   try {
     const { bpffs } = config;
     requireHost({ bpffs });
-    return await loadEarly({ bpffs, maxEntries: mapSizesOf(config) });
+    return await loadEarly({ bpffs, maxEntries: parseMapSizes(config) });
   } catch {
     return undefined; // the agent reports the error
   }

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { loadConfig } from './config/config.ts';
-import { flagOf, SETTINGS, variableOf } from './config/settings.ts';
+import { settingFlag, SETTINGS, settingVariable } from './config/settings.ts';
 
 interface Variable {
   name: string;
@@ -16,7 +16,7 @@ const { env, interface: socket } = JSON.parse(
 ) as { env: Variable[]; interface: { socket: string } };
 
 test('the managed plugin has a variable for every setting except the plugin socket', () => {
-  const names = Object.keys(SETTINGS).map((name) => variableOf(flagOf(name)));
+  const names = Object.keys(SETTINGS).map((name) => settingVariable(settingFlag(name)));
   const wanted = names.filter((name) => name !== 'WEIR_PLUGIN_SOCKET');
   assert.deepEqual(env.map(({ name }) => name).toSorted(), wanted.toSorted());
 });

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import test from 'node:test';
 import { type FailingTask, HostError, type Supervisor } from '../base/core/index.ts';
 import { sketchOf } from '../base/core/sketch.test-support.ts';
-import { statusOf as collect } from '../base/feature/index.ts';
+import { collectStatus as collect } from '../base/feature/index.ts';
 import { SIZABLE, type SizableMap } from '../bpf/index.ts';
 import { type DockerClient, type DockerFiles, dockerStatus, unprotected } from '../driver/index.ts';
 import { allowedProxies, type LearnedNames, refusedNames } from '../features/names/index.ts';
@@ -100,7 +100,7 @@ function parts(change: Record<string, unknown> = {}): Sources {
     datapath: {
       uplinks: { current: healthy.uplinks },
       hostRouting: {
-        update: () => ({ isDirect: false, chains: [] }),
+        update: () => ({ skipsStack: false, chains: [] }),
         unforwarded: () => [],
         usage: () => ({ tracked: 10, most: 100 }),
       },

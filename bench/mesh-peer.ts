@@ -9,7 +9,7 @@ import { createInterface } from 'node:readline';
 import { MESH_PORTS } from '../cluster/index.ts';
 import { JOIN_MS, JOIN_VERSION } from '../features/mesh/joining.ts';
 import { type Caller, dial, Link } from '../features/mesh/link.ts';
-import { fieldsOf } from '../features/mesh/member.ts';
+import { messageFields } from '../features/mesh/member.ts';
 import { type Change, CONTAINER, HOST } from '../features/mesh/records.ts';
 import { BEAT_MS, Session } from '../features/mesh/session.ts';
 import { decodeToken } from '../features/mesh/token.ts';
@@ -59,7 +59,7 @@ async function join(): Promise<string> {
   const link = await open({ kind: 'token', name: token.id }, token.secret);
   link.send({ version: JOIN_VERSION, ...SELF, addresses: [] });
   const { value } = await link.messages(JOIN_MS).next();
-  const { secret } = fieldsOf(value);
+  const { secret } = messageFields(value);
   assert.ok(typeof secret === 'string', JSON.stringify(value));
   link.send({ isStored: true });
   link.end();

@@ -15,12 +15,12 @@ interface Options extends OutputOptions {
   local?: true;
 }
 
-function lineOf({ key, value }: Pick<api.StoreEntry, 'key' | 'value'>): string[] {
+function entryLine({ key, value }: Pick<api.StoreEntry, 'key' | 'value'>): string[] {
   return [key, JSON.stringify(value)];
 }
 
 function changeText({ type, ...entry }: api.StoreChange): string {
-  return `${type === 'put' ? lineOf(entry).join(' = ') : `${entry.key} deleted`}\n`;
+  return `${type === 'put' ? entryLine(entry).join(' = ') : `${entry.key} deleted`}\n`;
 }
 
 export function addKvstore(program: Command, context: Context): void {
@@ -37,7 +37,7 @@ export function addKvstore(program: Command, context: Context): void {
     .argument('[prefix]', 'start of the keys', '')
     .action(async (prefix: string, options: Options, command: Command) => {
       const entries = await context.client(command).call('listKeys', { query: queryOf(prefix, options) });
-      await show(context.io, options, entries, (items) => table(['KEY', 'VALUE'], items.map(lineOf)));
+      await show(context.io, options, entries, (items) => table(['KEY', 'VALUE'], items.map(entryLine)));
     });
   add('get', 'print the value of a key')
     .argument('<key>')

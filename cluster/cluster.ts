@@ -2,9 +2,9 @@
 import type { EtcdOptions, Store } from '../base/kvstore/index.ts';
 import type { Confirmations } from './nodes/confirmations.ts';
 import type { Nodes } from './nodes/nodes.ts';
-import type { Claims } from './slots/claims.ts';
-import type { IdentityBlocks } from './slots/identity-blocks.ts';
-import type { Slices } from './slots/slices.ts';
+import type { Claims } from './claims/claims.ts';
+import type { IdentityBlocks } from './claims/identity-blocks.ts';
+import type { Slices } from './claims/slices.ts';
 
 export interface Cluster {
   /** Unique id of this host. */

@@ -13,13 +13,13 @@ export function formatProblem(version: unknown = 1): string | undefined {
 }
 
 /** A value without a version counts as unknown. */
-function problemOf(value: unknown): string | undefined {
+function versionProblem(value: unknown): string | undefined {
   return formatProblem((value as { version?: unknown } | null | undefined)?.version ?? 'unknown');
 }
 
 /** Throws HostError STORE_VERSION unless this weir can read the store, of which `entry` is the format. */
 function requireReadable(entry: { value: unknown } | undefined): void {
-  const problem = entry && problemOf(entry.value);
+  const problem = entry && versionProblem(entry.value);
   if (problem === undefined) return;
   throw new HostError('STORE_VERSION', `read the data of the cluster: ${problem}`, {
     hint: 'upgrade weir on this host',
@@ -41,6 +41,6 @@ export function watchFormat(store: Store, onUnreadable: () => void): Watch {
   return store.watch(KEY, (event) => {
     if (event.type === 'delete') return;
     const entries = event.type === 'put' ? [event.entry] : event.entries;
-    if (entries.some(({ key, value }) => key === KEY && problemOf(value) !== undefined)) onUnreadable();
+    if (entries.some(({ key, value }) => key === KEY && versionProblem(value) !== undefined)) onUnreadable();
   });
 }

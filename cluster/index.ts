@@ -20,7 +20,7 @@ export {
   MeshSettings,
   revokeMeshTokens,
 } from './mesh-settings.ts';
-export { Claims } from './slots/claims.ts';
+export { Claims } from './claims/claims.ts';
 export { Confirmations } from './nodes/confirmations.ts';
 export { CONTAINERS, evict, HOSTS, isEvicted, readmit, watchEviction } from './nodes/eviction.ts';
 export {
@@ -33,33 +33,33 @@ export { loadServerIssuer, loadSigning } from './certificates/load.ts';
 export type { ServerIssuer } from './certificates/server-issuer.ts';
 export { JOIN_PORT, serveJoins } from './managed/join-protocol.ts';
 export { answerCheck, checkPaths } from './managed/join-check.ts';
-export { hostInOtherCluster, hostWithData, reservationsOf, takeReserved } from './managed/recovery.ts';
+export { hostInOtherCluster, hostWithData, readReservations, takeReserved } from './managed/recovery.ts';
 export { admit, createToken, extend, keepAuthority, revokeTokens } from './managed/admission.ts';
 export { keepAuthorityKey, renewExpired } from './managed/expiry.ts';
 export { validityProblem } from './certificates/validity.ts';
 export { ManagedCluster } from './managed/managed-cluster.ts';
 export type { Admitted } from './managed/managed-cluster.ts';
 export { CLIENT_PORT, hasEtcd, PEER_PORT } from './managed/etcd-process.ts';
-export { addressIn, closedPorts, obstacleOf } from './managed/member-checks.ts';
-export { expiryOf, MESH_PREFIX as MESH_TOKEN_PREFIX } from './managed/token.ts';
+export { addressIn, closedPorts, findObstacle } from './managed/member-checks.ts';
+export { tokenExpiry, MESH_PREFIX as MESH_TOKEN_PREFIX } from './managed/token.ts';
 export { Turn } from './managed/turn.ts';
 export type { Membership, Place } from './managed/membership.ts';
-export { hasBlock, IdentityBlocks } from './slots/identity-blocks.ts';
+export { hasBlock, IdentityBlocks } from './claims/identity-blocks.ts';
 export { Nodes } from './nodes/nodes.ts';
 export type { Node, NodeFacts } from './nodes/nodes.ts';
 export { type Peer, PEER_CHANNEL_PORT, PeerChannel } from './nodes/peer-channel.ts';
 export { SharedRecords } from './shared-records.ts';
-export { Slices } from './slots/slices.ts';
+export { Slices } from './claims/slices.ts';
 export type { Access, Certificates, Cluster } from './cluster.ts';
 export { ClusterMembers } from './managed/members.ts';
-export { watchHosts } from './slots/watch-hosts.ts';
+export { watchHosts } from './claims/watch-hosts.ts';
 export { type ForeignRange, MeshPrefixes } from './mesh-prefixes.ts';
 export { type Question, Questions } from './questions.ts';
 export {
   withMembership,
   isUnreadable,
   openShared,
-  prefixOf,
+  keyPrefix,
   prepare,
   repeated,
   SERVER_NAME,

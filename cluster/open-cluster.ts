@@ -13,9 +13,9 @@ import { CERTIFICATE_FILES, type Membership } from './managed/membership.ts';
 import { Confirmations } from './nodes/confirmations.ts';
 import { Nodes } from './nodes/nodes.ts';
 import type { ClusterConfig } from './settings.ts';
-import { Claims } from './slots/claims.ts';
-import { IdentityBlocks } from './slots/identity-blocks.ts';
-import { Slices } from './slots/slices.ts';
+import { Claims } from './claims/claims.ts';
+import { IdentityBlocks } from './claims/identity-blocks.ts';
+import { Slices } from './claims/slices.ts';
 
 /** Prefix of the keys in the host's own store that belong to its cluster. */
 const LOCAL = 'cluster/';
@@ -51,7 +51,7 @@ function certificatesIn(folder: string): Certificates {
 }
 
 /** Returns undefined if this host belongs to no cluster. */
-function accessOf(config: ClusterConfig, managed: ManagedCluster): Access | undefined {
+function storeAccess(config: ClusterConfig, managed: ManagedCluster): Access | undefined {
   const { kvstore, etcd: urls, etcdCertificates: folder, clusterName: cluster } = config;
   if (kvstore === 'etcd') return { urls, cluster, ...(folder && { certificates: certificatesIn(folder) }) };
   const { membership } = managed;
@@ -63,13 +63,13 @@ function accessOf(config: ClusterConfig, managed: ManagedCluster): Access | unde
 }
 
 /** Returns the prefix of all keys of a cluster. */
-export function prefixOf({ cluster }: Pick<Access, 'cluster'>): string {
+export function keyPrefix({ cluster }: Pick<Access, 'cluster'>): string {
   return `/weir/${cluster}/`;
 }
 
 /** Opens the shared store. Does not wait until it answers. */
 export function openShared({ cluster, ...access }: Access, log: Log): Promise<Store> {
-  return openEtcdStore({ ...access, prefix: prefixOf({ cluster }), log });
+  return openEtcdStore({ ...access, prefix: keyPrefix({ cluster }), log });
 }
 
 /** Whether an error says that the cluster's data has another format. */
@@ -91,7 +91,7 @@ export async function repeated<T>(call: () => Promise<T>, ms = START_MS): Promis
  * Returns the id of this host. It gets a new one if it enters a cluster with another name than before, because its disk
  * may be a copy. With the same name, it gets the claims back that it has kept when it left.
  */
-async function idOf(local: Store, name: string): Promise<string> {
+async function loadNodeId(local: Store, name: string): Promise<string> {
   const id = (await local.get(ID))?.value as string | undefined;
   const isRenamed = (await local.get(NAME))?.value !== name;
   const isSameHost = !isRenamed || (await local.list(LOCAL)).length > 0;
@@ -107,7 +107,7 @@ export async function openClaims(
   { config, log }: Pick<Environment<ClusterConfig>, 'config' | 'log'>,
   { local, shared }: { local: Store; shared: Store },
 ): Promise<{ id: string; claims: Claims; blocks: IdentityBlocks }> {
-  const id = await idOf(local, config.nodeName);
+  const id = await loadNodeId(local, config.nodeName);
   const claims = new Claims({ local, shared, id, name: config.nodeName, log: log.child('cluster') });
   await claims.load();
   return { id, claims, blocks: new IdentityBlocks(claims) };
@@ -167,7 +167,7 @@ export async function openCluster(
   const { config, log } = environment;
   const { stateDir, nodeName } = config;
   const managed = new ManagedCluster({ stateDir, node: nodeName, log: log.child('cluster') });
-  const access = accessOf(config, managed);
+  const access = storeAccess(config, managed);
   if (access === undefined) {
     for (const { key } of await local.list(LOCAL)) await local.delete(key);
     return { cluster: undefined, managed };

@@ -104,7 +104,7 @@ export class SharedRecords<T> {
           .filter(([name, value]) => !isDeepStrictEqual(this.#own.get(name)?.value, value))
           .map(([name, value]) => ({ name, value })),
       ];
-      for (const batch of batchesOf(changes)) await this.#write(batch);
+      for (const batch of splitIntoBatches(changes)) await this.#write(batch);
       return this.#written;
     });
   }
@@ -143,12 +143,12 @@ export class SharedRecords<T> {
     if (records === undefined) return;
     const keys = [...this.#others.keys()];
     const taken = new Set(
-      keys.filter((key) => nodeOf(key) !== node).map((key) => key.slice(key.indexOf('/') + 1)),
+      keys.filter((key) => nodeInKey(key) !== node).map((key) => key.slice(key.indexOf('/') + 1)),
     );
     const wanted = new Map(
       records.filter(([name]) => !taken.has(name)).map(([name, value]) => [`${node}/${name}`, value]),
     );
-    for (const key of new Set([...keys.filter((key) => nodeOf(key) === node), ...wanted.keys()])) {
+    for (const key of new Set([...keys.filter((key) => nodeInKey(key) === node), ...wanted.keys()])) {
       if (isDeepStrictEqual(this.#others.get(key), wanted.get(key))) continue;
       this.#setNamed(key, wanted.get(key), 0);
       this.#uncopied.add(key);
@@ -208,12 +208,12 @@ export class SharedRecords<T> {
 
   #follow(event: WatchEvent): void {
     const changed =
-      event.type === 'resync' ? undefined : this.#nameOf(event.type === 'put' ? event.entry.key : event.key);
+      event.type === 'resync' ? undefined : this.#nameInKey(event.type === 'put' ? event.entry.key : event.key);
     const isOwn = changed !== undefined && this.#isOwn(changed);
     this.#followed = event.type === 'put' ? event.entry.revision : event.revision;
     if (event.type === 'resync') this.#replace(event.entries);
     else if (event.type === 'put') this.#set(event.entry);
-    else this.#setNamed(this.#nameOf(event.key), undefined, event.revision);
+    else this.#setNamed(this.#nameInKey(event.key), undefined, event.revision);
     if (changed !== undefined && !isOwn) this.#uncopied.add(changed);
     this.#options.onChange(this.#others, changed);
     if (!isOwn && event.type !== 'delete') this.#options.onFollowed?.(this.#followed);
@@ -222,16 +222,16 @@ export class SharedRecords<T> {
 
   #replace(entries: readonly Entry[]): void {
     const before = new Map(this.#others);
-    const isListed = (key: string): boolean => !this.#received.has(nodeOf(key));
+    const isListed = (key: string): boolean => !this.#received.has(nodeInKey(key));
     for (const key of before.keys()) if (isListed(key)) this.#others.delete(key);
     this.#own.clear();
-    for (const entry of entries) if (isListed(this.#nameOf(entry.key))) this.#set(entry);
+    for (const entry of entries) if (isListed(this.#nameInKey(entry.key))) this.#set(entry);
     for (const name of new Set([...before.keys(), ...this.#others.keys()]))
       if (!isDeepStrictEqual(before.get(name), this.#others.get(name))) this.#uncopied.add(name);
   }
 
   #set({ key, value, revision }: Entry): void {
-    this.#setNamed(this.#nameOf(key), value as T | undefined, revision);
+    this.#setNamed(this.#nameInKey(key), value as T | undefined, revision);
   }
 
   /** Sets or removes a record. `value` is also undefined if it is not readable. */
@@ -245,12 +245,12 @@ export class SharedRecords<T> {
     return name.startsWith(`${this.#options.node}/`);
   }
 
-  #nameOf(key: string): string {
+  #nameInKey(key: string): string {
     return key.slice(this.#options.prefix.length);
   }
 }
 
-function* batchesOf<T>(changes: readonly T[]): Generator<T[]> {
+function* splitIntoBatches<T>(changes: readonly T[]): Generator<T[]> {
   let batch: T[] = [];
   let bytes = 0;
   for (const change of changes) {
@@ -265,6 +265,6 @@ function* batchesOf<T>(changes: readonly T[]): Generator<T[]> {
   if (batch.length > 0) yield batch;
 }
 
-function nodeOf(key: string): string {
+function nodeInKey(key: string): string {
   return key.slice(0, key.indexOf('/'));
 }

@@ -11,7 +11,7 @@ function shown({ key, revision, value }: Entry): api.StoreEntry {
   return { key, revision, value: SECRET.test(key) ? null : (value ?? null) };
 }
 
-function changesOf(event: WatchEvent): api.StoreChange[] {
+function toStoreChanges(event: WatchEvent): api.StoreChange[] {
   if (event.type === 'delete') return [{ ...event, value: null }];
   const entries = event.type === 'put' ? [event.entry] : event.entries;
   return entries.map((entry) => ({ type: 'put', ...shown(entry) }));
@@ -28,7 +28,7 @@ export function storeRoutes(own: ReadStore, shared: ReadStore | undefined): Rout
       await select(local).probe();
       beginStream(response);
       const watch = select(local).watch(prefix, (event) => {
-        for (const change of changesOf(event)) response.write(`${JSON.stringify(change)}\n`);
+        for (const change of toStoreChanges(event)) response.write(`${JSON.stringify(change)}\n`);
         if (response.writableLength > MAX_BACKLOG) response.destroy();
       });
       response.on('close', () => watch.close());

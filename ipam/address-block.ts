@@ -78,7 +78,7 @@ export class AddressBlock {
 
   /** Returns the number of usable, allocated and quarantined addresses in a range. */
   count(range: NumberRange): { capacity: number; held: number; quarantined: number } {
-    const capacity = sizeOf(range) - amountIn(range, this.#reserved);
+    const capacity = rangeSize(range) - amountIn(range, this.#reserved);
     const quarantined = amountIn(range, this.#releases, (number) => !this.#held.has(number));
     return { capacity, held: amountIn(range, this.#held), quarantined };
   }
@@ -91,7 +91,7 @@ export class AddressBlock {
 
   /** Returns the address for a container; undefined if all others are allocated or kept for existing containers. */
   choose(ranges: readonly NumberRange[], claims: Claims): bigint | undefined {
-    const own = this.#ownOf(ranges, claims);
+    const own = this.#ownCount(ranges, claims);
     if (own !== undefined) return own;
     if (this.#releases.size > MAX_RELEASES)
       return this.#reusable(ranges, claims) ?? this.#unused(ranges, claims);
@@ -143,7 +143,7 @@ export class AddressBlock {
   }
 
   /** Returns the last address of the container, or else that of a removed container with the same name. */
-  #ownOf(ranges: readonly NumberRange[], { claimant, existing, configured }: Claims): bigint | undefined {
+  #ownCount(ranges: readonly NumberRange[], { claimant, existing, configured }: Claims): bigint | undefined {
     if (claimant === undefined) return undefined;
     let sameName: bigint | undefined;
     let sameId: bigint | undefined;
@@ -193,7 +193,7 @@ export class AddressBlock {
 }
 
 /** Converts to a number. Above 2^53 it is not exact, which is sufficient for display. */
-function sizeOf({ first, last }: NumberRange): number {
+function rangeSize({ first, last }: NumberRange): number {
   return Number(last - first + 1n);
 }
 

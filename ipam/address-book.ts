@@ -5,7 +5,7 @@ import type { Operation, Store } from '../base/kvstore/index.ts';
 import { AddressBlock } from './address-block.ts';
 import type { Claims, Holders, Release } from './address-block.ts';
 import type { AddressOwner } from './address-claims.ts';
-import { addressOf, numberOf, rangeOf, unassignable } from './address-number.ts';
+import { addressOf, numberOf, numberRange, unassignable } from './address-number.ts';
 import type { NumberRange } from './address-number.ts';
 import type { Pool, AddressSpace } from './pool-id.ts';
 import { PrefixMap } from './prefix-map.ts';
@@ -60,7 +60,7 @@ export class AddressBook {
    * Adds a subnet to a block. The network address, the broadcast address and `reserved` addresses are never allocated.
    */
   extendBlock(block: AddressBlock, subnet: Cidr, reserved: string[] = []): void {
-    block.extend(rangeOf(subnet), [...unassignable(subnet), ...reserved.map(numberOf)]);
+    block.extend(numberRange(subnet), [...unassignable(subnet), ...reserved.map(numberOf)]);
     this.#blocks.set(subnet, block);
   }
 
@@ -71,7 +71,7 @@ export class AddressBook {
 
   /** Returns the operations that delete the quarantined addresses of a block from the store. */
   deleteReleases(block: AddressBlock): Operation[] {
-    return block.released().map((number) => ({ delete: keyOf(number) }));
+    return block.released().map((number) => ({ delete: addressKey(number) }));
   }
 
   /** Returns every allocated address with its pool IDs. */
@@ -150,7 +150,7 @@ export class AddressBook {
       freedAt: this.#clock.now(),
     };
     const isFree = Object.keys(others).length === 0;
-    await this.#store.put(keyOf(number), isFree ? release : { ...others, ...(owner && { owner }) });
+    await this.#store.put(addressKey(number), isFree ? release : { ...others, ...(owner && { owner }) });
     block.free(number, addressSpace, release);
     if (isFree) this.#owners.delete(number);
     return true;
@@ -159,7 +159,7 @@ export class AddressBook {
   async #hold(block: AddressBlock, number: bigint, pool: Pool, owner?: AddressOwner): Promise<string> {
     block.hold(number, pool.addressSpace, pool.id);
     try {
-      await this.#store.put(keyOf(number), { ...block.holders(number), ...(owner && { owner }) });
+      await this.#store.put(addressKey(number), { ...block.holders(number), ...(owner && { owner }) });
     } catch (error) {
       block.undo(number, pool.addressSpace);
       throw error;
@@ -170,7 +170,7 @@ export class AddressBook {
   }
 }
 
-function keyOf(number: bigint): string {
+function addressKey(number: bigint): string {
   return `${ADDRESSES}${addressOf(number)}`;
 }
 

@@ -11,14 +11,14 @@ export const numberOf = addressNumber;
 export const addressOf = addressFromNumber;
 
 /** Returns the first and last address of a prefix. */
-export function rangeOf(cidr: Cidr): NumberRange {
+export function numberRange(cidr: Cidr): NumberRange {
   const first = numberOf(cidr.address);
   return { first, last: first + cidrSize(cidr) - 1n };
 }
 
 /** Returns the upper half of a prefix. */
-export function upperHalfOf(cidr: Cidr): NumberRange {
-  const { first, last } = rangeOf(cidr);
+export function upperHalf(cidr: Cidr): NumberRange {
+  const { first, last } = numberRange(cidr);
   return { first: first + (last - first + 1n) / 2n, last };
 }
 
@@ -27,12 +27,12 @@ export function upperHalfOf(cidr: Cidr): NumberRange {
  * address in IPv6 (RFC 4291 §2.6.1).
  */
 export function unassignable(cidr: Cidr): bigint[] {
-  const { first, last } = rangeOf(cidr);
+  const { first, last } = numberRange(cidr);
   return cidr.family === 4 ? [first, last] : [first];
 }
 
 /** Returns the range that two prefixes have in common, if there is one. */
 export function commonRange(a: Cidr, b: Cidr): NumberRange[] {
-  const [outer, inner] = a.length <= b.length ? [rangeOf(a), rangeOf(b)] : [rangeOf(b), rangeOf(a)];
+  const [outer, inner] = a.length <= b.length ? [numberRange(a), numberRange(b)] : [numberRange(b), numberRange(a)];
   return inner.first >= outer.first && inner.last <= outer.last ? [inner] : [];
 }

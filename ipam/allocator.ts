@@ -5,7 +5,7 @@ import { ANY, NONE, UNKNOWN } from './address-block.ts';
 import type { Claims } from './address-block.ts';
 import type { AddressBook } from './address-book.ts';
 import type { AddressOwner } from './address-claims.ts';
-import { addressOf, commonRange, numberOf, rangeOf, upperHalfOf } from './address-number.ts';
+import { addressOf, commonRange, numberOf, numberRange, upperHalf } from './address-number.ts';
 import type { NumberRange } from './address-number.ts';
 import type { AddressRequest, IpamOptions } from './contract.ts';
 import { exhausted, unknownPool } from './pool-error.ts';
@@ -54,7 +54,7 @@ export class Allocator {
   async gateway(pool: Pool, wanted: string): Promise<string> {
     const shared = this.#pools.isShared(pool) ? this.#pools.gatewayOf(pool) : undefined;
     if (shared !== undefined && (wanted === '' || wanted === shared)) return shared;
-    const first = rangeOf(pool.cidr).first + 1n;
+    const first = numberRange(pool.cidr).first + 1n;
     const isFree = this.#pools.blockOf(pool).holders(first) === undefined;
     const named = wanted === '' && isFree ? addressOf(first) : wanted;
     const gateway = named === '' ? await this.#next(pool, UNKNOWN) : await this.allocate(pool, named);
@@ -87,7 +87,7 @@ export class Allocator {
     const wanted = { ...claims, claimant: owner };
     // users often assign low addresses to containers
     let address =
-      (await this.#take(pool, wanted, [upperHalfOf(pool.range ?? pool.cidr)])) ??
+      (await this.#take(pool, wanted, [upperHalf(pool.range ?? pool.cidr)])) ??
       (await this.#take(pool, wanted));
     while (address === undefined && (await this.#grow(pool))) address = await this.#take(pool, wanted);
     address ??= await this.#take(pool, { ...wanted, existing: NONE });
@@ -139,7 +139,7 @@ export class Allocator {
     const slices = this.#sources.slices
       .of(pool.cidr.text)
       ?.flatMap((slice) => commonRange(slice, pool.range ?? slice));
-    const ranges = slices ?? within ?? (pool.range === undefined ? block.parts : [rangeOf(pool.range)]);
+    const ranges = slices ?? within ?? (pool.range === undefined ? block.parts : [numberRange(pool.range)]);
     return this.#book.take(pool, { block, ranges }, claims);
   }
 

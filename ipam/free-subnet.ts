@@ -1,7 +1,7 @@
 /** Finds a free subnet in the cluster CIDR. */
 import { addressBits, cidrSize, parseCidr } from '../base/core/index.ts';
 import type { Cidr } from '../base/core/index.ts';
-import { addressOf, rangeOf } from './address-number.ts';
+import { addressOf, numberRange } from './address-number.ts';
 import type { NumberRange } from './address-number.ts';
 
 /** Smaller subnets have an eighth of the usual size. They are used when only a quarter of the cluster CIDR is left. */
@@ -15,7 +15,7 @@ const MIN_HOST_BITS = 2;
  * there is none.
  */
 export function freeSubnet(cluster: Cidr, length: number, taken: readonly NumberRange[]): Cidr | undefined {
-  const all = rangeOf(cluster);
+  const all = numberRange(cluster);
   const most = { first: all.first, last: all.last - cidrSize(cluster) / 4n };
   const smaller = Math.min(length + SMALLER_BITS, addressBits(cluster.family) - MIN_HOST_BITS);
   const sorted = inOrder(taken);
@@ -30,7 +30,7 @@ export function freeSubnetOfLength(
   length: number,
   taken: readonly NumberRange[],
 ): Cidr | undefined {
-  return lowestFree(rangeOf(cluster), { cluster, length }, inOrder(taken));
+  return lowestFree(numberRange(cluster), { cluster, length }, inOrder(taken));
 }
 
 function inOrder(ranges: readonly NumberRange[]): NumberRange[] {

@@ -19,14 +19,14 @@ const ENDPOINT_NAME = 'com.docker.network.endpoint.name';
 /** Returns the router for all IpamDriver calls. `pluginHandler` in base describes error responses. */
 export function createIpamDriver(ipam: Ipam, context: PluginContext): Router {
   const router = express.Router();
-  for (const method of methodsOf(ipam)) {
+  for (const method of ipamMethods(ipam)) {
     const name = `IpamDriver.${method.name}`;
     router.post(`/${name}`, pluginHandler({ ...method, name }, context));
   }
   return router;
 }
 
-function methodsOf(ipam: Ipam): PluginMethod[] {
+function ipamMethods(ipam: Ipam): PluginMethod[] {
   return [
     {
       name: 'GetCapabilities',

@@ -3,7 +3,7 @@ import { addressBits, cidrContains, parseAddress, parseCidr, systemClock } from 
 import type { Cidr } from '../base/core/index.ts';
 import { AddressBook } from './address-book.ts';
 import type { AddressOwner, ClaimsSource } from './address-claims.ts';
-import { rangeOf } from './address-number.ts';
+import { numberRange } from './address-number.ts';
 import { Allocator } from './allocator.ts';
 import { NO_SLICES } from './contract.ts';
 import type {
@@ -171,7 +171,7 @@ export class Ipam {
     return (slice) =>
       claims !== undefined &&
       ![...claims.configured].some((address) => cidrContains(slice, address)) &&
-      this.#book.block(parseCidr(subnet))?.isVacant(rangeOf(slice), claims) === true;
+      this.#book.block(parseCidr(subnet))?.isVacant(numberRange(slice), claims) === true;
   }
 
   /** Frees the address of a service. Idempotent. */

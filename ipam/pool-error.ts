@@ -1,7 +1,7 @@
 /** Errors of requests to a pool. */
 import { UserError } from '../base/core/index.ts';
 import type { AddressBlock } from './address-block.ts';
-import { rangeOf } from './address-number.ts';
+import { numberRange } from './address-number.ts';
 import type { SubnetSlices } from './contract.ts';
 import type { Pool } from './pool-id.ts';
 
@@ -15,7 +15,7 @@ export async function exhausted(
 ): Promise<UserError> {
   const isPart = range !== undefined && range.text !== cidr.text;
   const name = isPart ? `IP range ${range.text} of pool ${cidr.text}` : `pool ${cidr.text}`;
-  const { capacity } = block.count(rangeOf(range ?? cidr));
+  const { capacity } = block.count(numberRange(range ?? cidr));
   const owners =
     slices.of(cidr.text) === undefined ? [] : await slices.otherOwners(cidr.text).catch(() => []);
   const names = owners.length > MAX_OWNERS ? [...owners.slice(0, MAX_OWNERS), '…'] : owners;

@@ -4,7 +4,7 @@ import type { Cidr, Family } from '../base/core/index.ts';
 import type { Store } from '../base/kvstore/index.ts';
 import type { AddressBlock } from './address-block.ts';
 import type { AddressBook } from './address-book.ts';
-import { addressOf, numberOf, rangeOf } from './address-number.ts';
+import { addressOf, numberOf, numberRange } from './address-number.ts';
 import type { NumberRange } from './address-number.ts';
 import { freeSubnet, freeSubnetOfLength } from './free-subnet.ts';
 import { type MeshRanges, meshSubnet, requireNotForeign, type SubnetWish } from './mesh-subnet.ts';
@@ -107,7 +107,7 @@ export class PoolRegistry {
 
   /** Returns the first subnet and those that were added later. */
   subnetsOf(pool: Pool): Cidr[] {
-    return [pool.cidr, ...(this.#recordOf(pool)?.further ?? []).map(parseCidr)];
+    return [pool.cidr, ...(this.#toRecord(pool)?.further ?? []).map(parseCidr)];
   }
 
   blockOf(pool: Pool): AddressBlock {
@@ -125,7 +125,7 @@ export class PoolRegistry {
   }
 
   isAutomatic(pool: Pool): boolean {
-    return this.#recordOf(pool)?.grows === true;
+    return this.#toRecord(pool)?.grows === true;
   }
 
   async setGateway(pool: Pool, gateway: string): Promise<void> {
@@ -155,13 +155,13 @@ export class PoolRegistry {
 
   /** Throws HostError IPV6_UNAVAILABLE if the host does not have this address family. */
   requireFamily(family: Family): void {
-    this.#clusterOf(family);
+    this.#clusterRange(family);
   }
 
   /** Returns a free subnet, with this prefix length if one is given. Throws UserError POOL_OVERLAP or POOLS_EXHAUSTED, or HostError IPV6_UNAVAILABLE. */
   freeSubnet(wish: SubnetWish): Cidr {
     const { family, length } = wish;
-    const { cidr } = this.#clusterOf(family);
+    const { cidr } = this.#clusterRange(family);
     const found =
       meshSubnet(this.#options.mesh, wish, this.#taken(family)) ?? this.#findSubnet(family, length);
     if (found !== undefined) return found;
@@ -239,7 +239,7 @@ export class PoolRegistry {
     }
   }
 
-  #clusterOf(family: Family): { cidr: Cidr; subnetLength: number } {
+  #clusterRange(family: Family): { cidr: Cidr; subnetLength: number } {
     const found = this.#clusters.find(({ cidr }) => cidr.family === family);
     if (found !== undefined) return found;
     throw new HostError('IPV6_UNAVAILABLE', 'this host has no IPv6', {
@@ -251,7 +251,7 @@ export class PoolRegistry {
     const cluster = this.#clusters.find(({ cidr }) => cidr.family === family);
     if (cluster === undefined) return undefined;
     const own = this.#options.mesh.own.map(parseCidr).filter((range) => range.family === family);
-    const taken = [...this.#taken(family), ...own.map(rangeOf)];
+    const taken = [...this.#taken(family), ...own.map(numberRange)];
     if (length !== undefined) return freeSubnetOfLength(cluster.cidr, length, taken);
     return freeSubnet(cluster.cidr, cluster.subnetLength, taken);
   }
@@ -265,7 +265,7 @@ export class PoolRegistry {
       ...routes,
       ...this.#nodePrefixes(),
     ];
-    return subnets.filter((other) => other.family === family).map(rangeOf);
+    return subnets.filter((other) => other.family === family).map(numberRange);
   }
 
   async #grow(pool: Pool): Promise<boolean> {
@@ -312,7 +312,7 @@ export class PoolRegistry {
     if (!this.#isSubnetShared(pool)) this.#options.book.dropBlock(subnets);
   }
 
-  #recordOf(pool: Pool): PoolRecord | undefined {
+  #toRecord(pool: Pool): PoolRecord | undefined {
     return this.#records.get(pool.id) ?? this.#records.get(sharedId(pool.cidr));
   }
 

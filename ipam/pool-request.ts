@@ -1,4 +1,4 @@
-import { familyOf, parseCidr, UserError } from '../base/core/index.ts';
+import { ipFamily, parseCidr, UserError } from '../base/core/index.ts';
 import type { PoolRequest } from './contract.ts';
 import { parseAddressSpace } from './pool-id.ts';
 import type { Pool } from './pool-id.ts';
@@ -20,7 +20,7 @@ export function parsePoolRequest(
       hint: 'add --subnet with an address',
     });
   // Swarm managers request IPv6 subnets without the `V6` flag.
-  const family = ipv6 ? 6 : subnet === '' ? 4 : familyOf(subnet);
+  const family = ipv6 ? 6 : subnet === '' ? 4 : ipFamily(subnet);
   pools.requireFamily(family);
   if (length !== undefined) requireSpace(parseCidr(subnet));
   const cidr = isFree

@@ -1,6 +1,6 @@
 /** The rows of `weir ipam list`. */
 import type { Cidr } from '../base/core/index.ts';
-import { rangeOf } from './address-number.ts';
+import { numberRange } from './address-number.ts';
 import type { PoolStatus } from './contract.ts';
 import type { Pool } from './pool-id.ts';
 import type { PoolRegistry } from './pool-registry.ts';
@@ -8,15 +8,15 @@ import type { PoolRegistry } from './pool-registry.ts';
 export function listPools(registry: PoolRegistry): PoolStatus[] {
   const pools = [...new Map(registry.all().map((pool) => [pool.cidr.text, pool])).values()];
   return pools.flatMap((pool) => {
-    const rows = registry.subnetsOf(pool).map((cidr) => statusOf(registry, pool, cidr));
+    const rows = registry.subnetsOf(pool).map((cidr) => describePool(registry, pool, cidr));
     const isFull = rows.every((row) => row.isFull) && !registry.canGrow(pool);
     return rows.map((row) => ({ ...row, isFull }));
   });
 }
 
-function statusOf(registry: PoolRegistry, pool: Pool, cidr: Cidr): PoolStatus {
+function describePool(registry: PoolRegistry, pool: Pool, cidr: Cidr): PoolStatus {
   const range = pool.range ?? cidr;
-  const { capacity, held, quarantined } = registry.blockOf(pool).count(rangeOf(range));
+  const { capacity, held, quarantined } = registry.blockOf(pool).count(numberRange(range));
   return {
     id: pool.id,
     cidr: cidr.text,

@@ -11,7 +11,7 @@ function invalidFile(file: string, what: string): UserError {
 }
 
 /** Returns one item in the format of `--labels`. */
-function itemOf(entry: unknown, place: string): string {
+function parseItem(entry: unknown, place: string): string {
   const { prefix, source = '', invert = false, ...more } = Object(entry) as Record<string, unknown>;
   const [unknown] = Object.keys(more);
   if (unknown !== undefined) throw invalidFile(place, `has an unknown field "${unknown}"`);
@@ -33,5 +33,5 @@ export function parseLabelPrefixFile(text: string, file: string): string {
   const { version, 'valid-prefixes': prefixes } = (body ?? {}) as Record<string, unknown>;
   if (version !== 1) throw invalidFile(file, 'version must be 1');
   if (!Array.isArray(prefixes)) throw invalidFile(file, 'valid-prefixes must be a list');
-  return prefixes.map((entry, i) => itemOf(entry, `${file}: valid-prefixes[${i}]`)).join(' ');
+  return prefixes.map((entry, i) => parseItem(entry, `${file}: valid-prefixes[${i}]`)).join(' ');
 }

@@ -13,7 +13,7 @@ export interface OverlapSources {
 }
 
 /** Returns the first thing that overlaps a range, such as "subnet 10.221.3.0/24 of network shop". */
-export function overlapOf(
+export function findMeshOverlap(
   range: string,
   { config, networks, elsewhere, routes }: OverlapSources,
 ): string | undefined {
@@ -41,9 +41,9 @@ export function laterOverlaps(
       : [`range ${range} of ${owner} overlaps ${found}: remove that, or give it other addresses`];
   const withoutNetworks = { ...sources, networks: [], elsewhere: [] };
   return [
-    ...own.flatMap((range) => describe(range, 'this cluster', overlapOf(range, withoutNetworks))),
+    ...own.flatMap((range) => describe(range, 'this cluster', findMeshOverlap(range, withoutNetworks))),
     ...foreign
       .filter(({ closedUntil }) => closedUntil === undefined)
-      .flatMap(({ cidr, cluster }) => describe(cidr, `cluster ${cluster}`, overlapOf(cidr, sources))),
+      .flatMap(({ cidr, cluster }) => describe(cidr, `cluster ${cluster}`, findMeshOverlap(cidr, sources))),
   ];
 }

@@ -5,7 +5,7 @@
 import type { ExpectedNetworks } from './endpoint/index.ts';
 import type { PoolUse } from '../ipam/index.ts';
 
-function useOf(args: readonly string[]): PoolUse[] {
+function poolUses(args: readonly string[]): PoolUse[] {
   const isCreating = args.some((word, index) => word === 'network' && args[index + 1] === 'create');
   if (!isCreating) return [];
   if (args.some((word) => word.startsWith('--config-from'))) return ['unknown'];
@@ -16,6 +16,6 @@ function useOf(args: readonly string[]): PoolUse[] {
 export function poolUse(expected: Pick<ExpectedNetworks, 'isMesh'>, clients: () => string[][]): PoolUse {
   const { isMesh } = expected;
   if (isMesh !== undefined) return isMesh ? 'mesh' : 'other';
-  const [use = 'unknown', other] = new Set(clients().flatMap(useOf));
+  const [use = 'unknown', other] = new Set(clients().flatMap(poolUses));
   return other === undefined ? use : 'unknown';
 }

@@ -226,7 +226,7 @@ function labelItems(file: string, readFile: (path: string) => string): string {
 const FOR_KUBERNETES = { weir_service: 65_536, weir_backend: 262_144 };
 
 /** Returns the sizes of BPF maps that differ from the programs' own. */
-export function mapSizesOf({ stateDir, bpfMapSize }: NetworkConfig): Record<string, number> {
+export function parseMapSizes({ stateDir, bpfMapSize }: NetworkConfig): Record<string, number> {
   const hasKubernetes = existsSync(join(stateDir, 'kubernetes', 'settings.json'));
   return hasKubernetes ? { ...FOR_KUBERNETES, ...bpfMapSize } : bpfMapSize;
 }

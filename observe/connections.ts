@@ -42,14 +42,14 @@ const SECOND = 1_000;
 const UDP = 17;
 const PORTS = new Set([6, UDP, 132]);
 
-function keyOf(seen: SeenConnection): string {
+function connectionKey(seen: SeenConnection): string {
   const { other, resolved } = seen;
   const port = `${seen.direction} ${seen.protocol} ${seen.port}`;
   const peer = `${seen.peer} ${other?.project} ${other?.subject} ${other?.isService} ${seen.isAway}`;
   return `${peer} ${resolved?.address} ${resolved?.name} ${port} ${seen.hasRequestRules}`;
 }
 
-const subjectOf = ({ project, subject, isService }: SeenConnection): string =>
+const subjectKey = ({ project, subject, isService }: SeenConnection): string =>
   `${project} ${subject} ${isService}`;
 
 export class ConnectionLog {
@@ -145,7 +145,7 @@ export class ConnectionLog {
 
   /** Adds a connection without an event. */
   store(seen: SeenConnection): void {
-    const [subject, key] = [subjectOf(seen), keyOf(seen)];
+    const [subject, key] = [subjectKey(seen), connectionKey(seen)];
     const own = this.#seen.get(subject) ?? new Map<string, SeenConnection>();
     if ((own.get(key)?.lastSeen ?? 0) > seen.lastSeen) return;
     if (!own.delete(key)) this.#size++;
@@ -162,7 +162,7 @@ export class ConnectionLog {
       .flatMap(withNames)
       .toSorted((a, b) => a.lastSeen - b.lastSeen);
     // a name can have many addresses
-    const connections = [...new Map(all.map((seen) => [`${subjectOf(seen)} ${keyOf(seen)}`, seen])).values()];
+    const connections = [...new Map(all.map((seen) => [`${subjectKey(seen)} ${connectionKey(seen)}`, seen])).values()];
     const hostClients = this.hostClients.since(0);
     return {
       connections,

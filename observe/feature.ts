@@ -15,10 +15,10 @@ import type { FlowSource } from './flow-source.ts';
 import { HISTORY_FOLDER } from './history/history.ts';
 import { historySubsystem } from './history/subsystem.ts';
 import { HubbleServer } from './hubble/server.ts';
-import { tcpAccessOf } from './hubble/tcp-access.ts';
+import { loadTcpAccess } from './hubble/tcp-access.ts';
 import { metricsSubsystem } from './metrics/subsystem.ts';
 import { monitorSubsystem } from './monitor/subsystem.ts';
-import { flowOf } from './occurrence.ts';
+import { assembleFlow } from './occurrence.ts';
 import { clusterConnections, hostConnections, OPEN_QUESTION } from './open-connections.ts';
 import { ClusterFlows } from './query/cluster-source.ts';
 import { compileFlowFilters } from './query/filter.ts';
@@ -65,7 +65,7 @@ export const hubbleSubsystem = defineSubsystem({
   name: "Hubble's API",
   needs: [flowQueriesSubsystem],
   open: async ({ config, log, supervisor, flowSource }) => {
-    const access = await tcpAccessOf(config);
+    const access = await loadTcpAccess(config);
     const server = new HubbleServer(flowSource, log);
     const tcp = backgroundTasks(
       supervisor,
@@ -108,7 +108,7 @@ const flowFileSubsystem = defineSubsystem({
 });
 
 function openFlowFile({ config, flowLog, log }: InputsOf<[typeof monitorSubsystem]>): FlowFile | undefined {
-  const isWanted = filterOf(config.flowFileFilter);
+  const isWanted = compileFlags(config.flowFileFilter);
   if (config.flowFile === undefined) return undefined;
   const file = new FlowFile({
     path: config.flowFile,
@@ -117,13 +117,13 @@ function openFlowFile({ config, flowLog, log }: InputsOf<[typeof monitorSubsyste
     log: log.child('records'),
   });
   flowLog.onFlow.add((kind, occurrence) => {
-    const flow = flowOf(kind, occurrence);
+    const flow = assembleFlow(kind, occurrence);
     if (isWanted(flow)) file.add(flow);
   });
   return file;
 }
 
-function filterOf(flags: string): (flow: api.Flow) => boolean {
+function compileFlags(flags: string): (flow: api.Flow) => boolean {
   try {
     return compileFlowFilters(parseFilterFlags(flags));
   } catch (cause) {

@@ -1,20 +1,20 @@
 /** Explains a denial that the spelling of a label has probably caused, or that no label can change. */
 import { type api, DROP_HOST_POLICY_DENIED, HOST_DROP_REASONS } from '../base/core/index.ts';
-import { clusterOf } from '../base/identity/index.ts';
+import { labelledCluster } from '../base/identity/index.ts';
 import { denialHint } from '../policy/index.ts';
 
 const HOST_HINT = '`weir firewall status` shows to whom the host firewall opens each port';
 
 /** Returns undefined for most flows. */
-export function hintOf(flow: api.Flow): string | undefined {
+export function flowHint(flow: api.Flow): string | undefined {
   const { reasonCode, request, dnsName, source, destination } = flow;
   if (HOST_DROP_REASONS.has(reasonCode))
     return reasonCode === DROP_HOST_POLICY_DENIED ? HOST_HINT : undefined;
-  const origins = originsOf(flow);
+  const origins = hintOrigins(flow);
   if (reasonCode === 0 || origins.length === 0) return undefined;
-  const peer = [source, destination].find(({ labels }) => clusterOf(labels) !== undefined);
+  const peer = [source, destination].find(({ labels }) => labelledCluster(labels) !== undefined);
   return denialHint(origins, {
-    names: namesOf(flow),
+    names: serverNames(flow),
     port: dnsName === undefined ? destination.port : undefined,
     request: request?.kind === 'http' ? request : undefined,
     labels: (source.cluster === undefined ? source : destination).labels,
@@ -24,11 +24,11 @@ export function hintOf(flow: api.Flow): string | undefined {
 }
 
 /** No rule decides on a request that is not HTTP. Rules in the labels of another cluster do not apply here. */
-function originsOf({ request, rule, ruleLabels, source }: api.Flow): string[] {
+function hintOrigins({ request, rule, ruleLabels, source }: api.Flow): string[] {
   return request !== undefined && rule === 0 && source.cluster === undefined ? source.labels : ruleLabels;
 }
 
-function namesOf({ request, dnsName, destination }: api.Flow): string[] {
+function serverNames({ request, dnsName, destination }: api.Flow): string[] {
   const host = request?.kind === 'http' ? request.host.replace(/\.?(:\d+)?$/, '') : undefined;
   const name = request?.kind === 'tls' ? request.serverName : (host ?? dnsName);
   return name ? [name.toLowerCase()] : (destination.dnsNames ?? []);

@@ -1,10 +1,10 @@
 /** Turns a raw datapath event into a flow with names, labels, reason and rule. */
 import type { api } from '../base/core/index.ts';
 import { CtState, DropReason, EventType } from '../bpf/index.ts';
-import { clusterOf, isMeshIdentity } from '../base/identity/index.ts';
+import { labelledCluster, isMeshIdentity } from '../base/identity/index.ts';
 import { CT_STATES, DIRECTIONS, OBSERVATION_POINTS, POLICY_MATCHES } from './event.ts';
 import type { EventEnds, FlowEvent } from './event.ts';
-import { type FlowKind, flowOf, type Occurrence } from './occurrence.ts';
+import { type FlowKind, assembleFlow, type Occurrence } from './occurrence.ts';
 import { hasPorts, icmpName, isIcmp, protocolName, tcpFlagNames } from './protocol.ts';
 
 const NO_LABELS: string[] = [];
@@ -61,7 +61,7 @@ function namedPeer(ip: string, endpoint: number, identity: number, names: FlowNa
   const peer: api.FlowPeer = { ip, identity, labels };
   if (endpoint !== 0) peer.endpointId = endpoint;
   const cluster =
-    container === undefined && isMeshIdentity(identity) ? clusterOf(labels) : container?.cluster;
+    container === undefined && isMeshIdentity(identity) ? labelledCluster(labels) : container?.cluster;
   if (cluster !== undefined) peer.cluster = cluster;
   if (container === undefined) return peer;
   peer.containerName = container.name;
@@ -87,13 +87,13 @@ export function endsAt(client: Socket, server: Socket, names: Pick<FlowNames, 'p
 }
 
 /** Returns the field `encrypted` for a flow that the datapath has not reported. */
-export function encryptionOf(ends: readonly api.FlowPeer[], names: FlowNames): Pick<api.Flow, 'encrypted'> {
+export function encryptionField(ends: readonly api.FlowPeer[], names: FlowNames): Pick<api.Flow, 'encrypted'> {
   const isAway = ({ endpointId, containerName }: api.FlowPeer): boolean =>
     endpointId === undefined && containerName !== undefined;
   return ends.some((end) => isAway(end) && names.isEncrypted(end.ip)) ? { encrypted: true } : {};
 }
 
-export function peerOf(event: Packet, side: 'source' | 'destination', names: FlowNames): api.FlowPeer {
+export function toFlowPeer(event: Packet, side: 'source' | 'destination', names: FlowNames): api.FlowPeer {
   const isSource = side === 'source';
   const peer = isSource
     ? namedPeer(event.source, event.sourceEndpoint, event.sourceIdentity, names)
@@ -113,7 +113,7 @@ function addService(server: api.FlowPeer, service: string, names: FlowNames): vo
 
 type Outcome = Pick<api.Flow, 'type' | 'verdict' | 'reason' | 'reasonCode'>;
 
-function outcomeOf(event: FlowEvent, names: FlowNames): Outcome {
+function eventOutcome(event: FlowEvent, names: FlowNames): Outcome {
   const code = event.reason;
   if (event.type === EventType.EVENT_DROP) {
     return { type: 'drop', verdict: 'dropped', reason: names.dropReason(code), reasonCode: code };
@@ -139,17 +139,17 @@ function defaultDenyLabels(event: FlowEvent, names: FlowNames): string[] {
     : names.defaultDeny(event.destinationIdentity, 'ingress');
 }
 
-function ruleLabelsOf(event: FlowEvent, names: FlowNames): string[] {
+function eventRuleLabels(event: FlowEvent, names: FlowNames): string[] {
   return event.rule === 0 ? defaultDenyLabels(event, names) : names.ruleLabels(event.rule, event.revision);
 }
 
 /** Returns the verdict of an event that lets a connection pass. */
-export function decisionOf(event: FlowEvent, names: FlowNames): api.FlowDecision {
+export function eventDecision(event: FlowEvent, names: FlowNames): api.FlowDecision {
   return {
     verdict: event.reason === 0 ? 'allowed' : 'audited',
-    reason: outcomeOf(event, names).reason,
+    reason: eventOutcome(event, names).reason,
     rule: event.rule,
-    ruleLabels: ruleLabelsOf(event, names),
+    ruleLabels: eventRuleLabels(event, names),
   };
 }
 
@@ -171,19 +171,19 @@ function addDetails(flow: FlowKind, event: FlowEvent, names: FlowNames): void {
 
 /** A field of the event that it reads must be compared in `isSamePacketKind`. */
 export function packetKind(event: FlowEvent, names: FlowNames): FlowKind {
-  const { type, verdict, reason, reasonCode } = outcomeOf(event, names);
+  const { type, verdict, reason, reasonCode } = eventOutcome(event, names);
   const flow: FlowKind = {
     type,
     verdict,
     reason,
     reasonCode,
     direction: DIRECTIONS[event.direction] ?? 'unknown',
-    source: peerOf(event, 'source', names),
-    destination: peerOf(event, 'destination', names),
+    source: toFlowPeer(event, 'source', names),
+    destination: toFlowPeer(event, 'destination', names),
     protocol: protocolName(event.protocol),
     ctState: CT_STATES[event.ctState] ?? 'new',
     rule: event.rule,
-    ruleLabels: ruleLabelsOf(event, names),
+    ruleLabels: eventRuleLabels(event, names),
     policyRevision: event.revision,
     length: event.length,
     interface: names.interfaceName(event.ifindex),
@@ -198,5 +198,5 @@ export function packetOccurrence({ time, sourcePort }: FlowEvent, names: FlowNam
 
 /** Returns the flow of an event. */
 export function enrich(event: FlowEvent, names: FlowNames): api.Flow {
-  return flowOf(packetKind(event, names), packetOccurrence(event, names));
+  return assembleFlow(packetKind(event, names), packetOccurrence(event, names));
 }

@@ -25,7 +25,7 @@ const PRIVATE_RANGES = [
 ].map((text) => parseCidr(text));
 
 /** Returns undefined for an address of the internet. */
-export function privateRangeOf(address: string): string | undefined {
+export function privateRangeAround(address: string): string | undefined {
   const client = parseCidr(address);
   return PRIVATE_RANGES.find((range) => cidrContains(range, client))?.text;
 }
@@ -41,7 +41,7 @@ export class HostClients {
   #size = 0;
 
   add(client: HostClient): void {
-    const key = `${client.protocol} ${client.port} ${privateRangeOf(client.address)}`;
+    const key = `${client.protocol} ${client.port} ${privateRangeAround(client.address)}`;
     const group = this.#groups.get(key) ?? new Map<string, HostClient>();
     this.#size -= group.size;
     group.delete(client.address);

@@ -12,7 +12,7 @@ export type { ConnectionEnds, Named, SeenConnection, WithNames } from './seen-co
 export type { DnsEvent, FlowEvent, RequestEvent } from './event.ts';
 export type { FlowFilter } from './monitor/filter.ts';
 export type { FlowContainer, FlowNames } from './flow.ts';
-export { CLIENTS_PER_RANGE, type HostClient, privateRangeOf } from './host-clients.ts';
+export { CLIENTS_PER_RANGE, type HostClient, privateRangeAround } from './host-clients.ts';
 export { isGeneratedName } from './generated-names.ts';
 export { Monitor } from './monitor/monitor.ts';
 export { hasPorts, protocolName } from './protocol.ts';

@@ -1,5 +1,5 @@
 import {
-  clusterOf,
+  labelledCluster,
   isPodName,
   NAME_LABEL,
   NETWORK_LABEL,
@@ -13,7 +13,7 @@ const WORD = /^[a-z\d]([-\w.]{0,61}[a-z\d])?$/i;
 
 /** Returns how rules name a container: as its service, if it has one. A pod's service is its workload, and its project its namespace. */
 export function namedBy(containerName: string, labels: readonly string[]): Named {
-  const cluster = clusterOf(labels);
+  const cluster = labelledCluster(labels);
   if (cluster === undefined) return namedIn(containerName, labels);
   return {
     ...namedIn(

@@ -1,6 +1,6 @@
 /** A flow has two parts: its kind, which has all names and is shared with similar flows, and the few values of its own. */
 import type { api } from '../base/core/index.ts';
-import { hintOf } from './flow-hint.ts';
+import { flowHint } from './flow-hint.ts';
 import { summarize } from './summary.ts';
 import { timeText } from './wall-clock.ts';
 
@@ -23,7 +23,7 @@ export function occurrenceAt(ms: number, sourcePort: number, path?: string, late
   return { time: BigInt(Math.trunc(ms)) * 1_000_000n, sourcePort, path, latencyMs };
 }
 
-export function flowOf(kind: FlowKind, { time, sourcePort, path, latencyMs }: Occurrence): api.Flow {
+export function assembleFlow(kind: FlowKind, { time, sourcePort, path, latencyMs }: Occurrence): api.Flow {
   const flow: api.Flow = { time: timeText(time), ...kind, summary: '' };
   if (kind.source.port !== undefined) flow.source = { ...kind.source, port: sourcePort };
   if (kind.request !== undefined) {
@@ -32,7 +32,7 @@ export function flowOf(kind: FlowKind, { time, sourcePort, path, latencyMs }: Oc
     if (request.kind !== 'tls' && latencyMs !== undefined) request.latencyMs = latencyMs;
   }
   flow.summary = summarize(flow);
-  const hint = hintOf(flow);
+  const hint = flowHint(flow);
   if (hint !== undefined) flow.hint = hint;
   return flow;
 }

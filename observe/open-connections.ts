@@ -1,6 +1,6 @@
 /** Reduces the connection tables of all hosts to what the map of `weir ui` draws. */
 import { type api, describeError, labelWithoutCredentials } from '../base/core/index.ts';
-import { clusterOf, isCidrIdentity } from '../base/identity/index.ts';
+import { labelledCluster, isCidrIdentity } from '../base/identity/index.ts';
 import type { Questions } from '../cluster/index.ts';
 import type { Datapath } from '../network/datapath/index.ts';
 import { bpfViews } from '../network/index.ts';
@@ -32,9 +32,9 @@ interface Sources {
 /** The containers of other hosts, by address. */
 type Remotes = ReadonlyMap<string, { name: string; labels: readonly string[] }>;
 
-function endOf(ip: string, identity: number, remotes: Remotes): api.OpenEnd {
+function openEnd(ip: string, identity: number, remotes: Remotes): api.OpenEnd {
   const { name: containerName = '', labels = [] } = remotes.get(ip) ?? {};
-  const cluster = clusterOf(labels);
+  const cluster = labelledCluster(labels);
   // the page has no list of their endpoints
   if (cluster !== undefined)
     return { ip, labels: labels.map(labelWithoutCredentials), containerName, cluster };
@@ -51,8 +51,8 @@ export function openConnections(
   for (const entry of table) {
     const [protocol, port] = [entry.protocol.toUpperCase(), entry.destinationPort];
     if (entry.state !== 'established' || !WITH_PORTS.has(protocol)) continue;
-    const source = endOf(entry.source, entry.sourceIdentity, remotes);
-    const destination = endOf(entry.destination, entry.destinationIdentity, remotes);
+    const source = openEnd(entry.source, entry.sourceIdentity, remotes);
+    const destination = openEnd(entry.destination, entry.destinationIdentity, remotes);
     const client = source.labels.includes(WORLD) ? WORLD : source.ip;
     found.set(`${client} ${destination.ip} ${protocol} ${port}`, { source, destination, protocol, port });
   }

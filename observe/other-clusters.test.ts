@@ -3,15 +3,15 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { api } from '../base/core/index.ts';
 import { LAST_MESH_INDEX, meshIdentity } from '../base/identity/index.ts';
-import { hintOf } from './flow-hint.ts';
+import { flowHint } from './flow-hint.ts';
 import { enrich, type FlowNames } from './flow.ts';
 import { edgeKey, endIn, endText, parseEnd } from './history/edge-key.ts';
 import { EdgeTable } from './history/edge-table.ts';
 import { Host, MINUTE } from './history/history.test-support.ts';
 import { fixedSource, serve } from './hubble.test-support.ts';
-import { queryOf } from './hubble/request.ts';
+import { parseFlowsRequest } from './hubble/request.ts';
 import { FlowMetrics } from './metrics/flow-metrics.ts';
-import { samplesOf } from './metrics/formats.ts';
+import { listSamples } from './metrics/formats.ts';
 import { MAX_SERIES } from './metrics/series.ts';
 import { compileFlowFilters } from './query/filter.ts';
 import { parseFilterFlags } from './query/flags.ts';
@@ -92,7 +92,7 @@ test("Hubble's API has the clusters of both ends and the highest identity, and f
   const { source, destination } = flow;
   assert.deepEqual([source.cluster_name, source.identity, destination.cluster_name], ['us', HIGHEST, 'eu']);
   assert.equal(
-    matching(queryOf({ whitelist: [{ source_cluster_name: ['ap'], source_pod: ['shop/api'] }] })),
+    matching(parseFlowsRequest({ whitelist: [{ source_cluster_name: ['ap'], source_pod: ['shop/api'] }] })),
     'ap',
   );
 });
@@ -137,7 +137,7 @@ test('the clients of another cluster cannot fill the history', () => {
 });
 
 function valuesOf(metrics: FlowMetrics, name: string): Record<string, number> {
-  const samples = samplesOf(metrics.read()).filter((sample) => sample.name === name);
+  const samples = listSamples(metrics.read()).filter((sample) => sample.name === name);
   return Object.fromEntries(samples.map(({ labels, value }) => [labels['source']!, value]));
 }
 
@@ -164,7 +164,7 @@ test('all containers of another cluster together get as many series as one own s
     });
   metrics.add(from('own'));
   const values = valuesOf(metrics, 'hubble_drop_total');
-  const samples = samplesOf(metrics.read()).filter(({ name }) => name === 'hubble_drop_total');
+  const samples = listSamples(metrics.read()).filter(({ name }) => name === 'hubble_drop_total');
   assert.equal(samples.length, MAX_SERIES.counter / 8 + 2);
   assert.equal(
     samples.reduce((sum, { value }) => sum + value, 0),
@@ -179,11 +179,11 @@ test("a denied client of another cluster gets a hint from the server's rules, an
   const source = { ...flow.source, labels: [...flow.source.labels, 'weir:network=shop'] };
   const destination = { ...flow.destination, labels: ['weir:network=shop'] };
   const hintWith = (ingress: string): string =>
-    hintOf({ ...flow, source, destination, ruleLabels: [`weir:from=weir.ingress=${ingress}`] }) ?? '';
+    flowHint({ ...flow, source, destination, ruleLabels: [`weir:from=weir.ingress=${ingress}`] }) ?? '';
   assert.match(hintWith('api:80'), /\(add api@us:80\)$/);
   assert.match(hintWith('10.222.0.0/16'), /\(add weir:cluster=us\)$/);
   assert.equal(hintWith('10.223.0.0/16'), '');
   const request = { kind: 'http', method: '', path: '', host: '' } as const;
   const labels = [...source.labels, 'container:weir.egress=api:80'];
-  assert.equal(hintOf({ ...flow, source: { ...source, labels }, destination, request }), undefined);
+  assert.equal(flowHint({ ...flow, source: { ...source, labels }, destination, request }), undefined);
 });

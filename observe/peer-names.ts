@@ -4,12 +4,12 @@ import type { api } from '../base/core/index.ts';
 const WORKLOAD_KIND = 'k8s:weir.workload-kind=';
 
 /** Returns the name of a container; that of a pod without its namespace. */
-export function podNameOf({ containerName }: api.FlowPeer): string | undefined {
+export function barePodName({ containerName }: api.FlowPeer): string | undefined {
   return containerName?.slice(containerName.indexOf('/') + 1);
 }
 
 /** Returns what has created a pod, such as Deployment, or Service for a container. */
-export function workloadKindOf({ labels }: api.FlowPeer): string {
+export function workloadKind({ labels }: api.FlowPeer): string {
   return labels.find((label) => label.startsWith(WORKLOAD_KIND))?.slice(WORKLOAD_KIND.length) ?? 'Service';
 }
 
@@ -19,6 +19,6 @@ export function inCluster(name: string, cluster: string | undefined): string {
 }
 
 /** Returns the cluster of a container, also of an own one if the flow was recorded in a mesh. */
-export function clusterNameOf(peer: api.FlowPeer, flow: api.Flow): string | undefined {
+export function peerClusterName(peer: api.FlowPeer, flow: api.Flow): string | undefined {
   return peer.cluster ?? (peer.containerName === undefined ? undefined : flow.cluster);
 }

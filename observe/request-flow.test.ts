@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { RequestEvent } from './event.ts';
-import { summaryOf } from './hubble/summary.ts';
+import { flowSummary } from './hubble/summary.ts';
 import { requestFlow } from './request-flow.ts';
 import { sampleNames, sampleRequest } from './sample.test-support.ts';
 
@@ -69,7 +69,7 @@ test('a request inside TLS has https, its secrets and mismatches, and the reason
     `${ENDS} GET https://web/public/a => 503, secret key, header x-a does not match, bad certificate`,
   );
   assert.equal(
-    summaryOf(flow),
+    flowSummary(flow),
     'HTTP/1.1 503 0ms (GET https://web/public/a); secret key; header x-a does not match; Reason: bad certificate',
   );
 });

@@ -3,13 +3,13 @@ import type { api } from '../base/core/index.ts';
 import { CtState, DropReason } from '../bpf/index.ts';
 import { type HttpRequest, kafkaApiName } from '../policy/index.ts';
 import type { RequestEvent } from './event.ts';
-import { encryptionOf, type FlowNames, peerOf } from './flow.ts';
-import { type FlowKind, flowOf, type Occurrence, occurrenceAt } from './occurrence.ts';
+import { encryptionField, type FlowNames, toFlowPeer } from './flow.ts';
+import { type FlowKind, assembleFlow, type Occurrence, occurrenceAt } from './occurrence.ts';
 import { PASSED } from './summary.ts';
 
-function requestOf(event: RequestEvent): api.FlowRequest {
+function toFlowRequest(event: RequestEvent): api.FlowRequest {
   const { request, status, latencyMs } = event;
-  if (request.kind === 'http') return httpOf(request, event);
+  if (request.kind === 'http') return toFlowHttp(request, event);
   if (request.kind === 'tls') return { kind: 'tls', serverName: request.serverName };
   const { kind, apiVersion, clientID, topics } = request;
   const apiKey = kafkaApiName(request.apiKey);
@@ -18,7 +18,7 @@ function requestOf(event: RequestEvent): api.FlowRequest {
   return { kind, apiKey, apiVersion, clientID, topics, ...error, ...latency };
 }
 
-function httpOf({ kind, method, path, host, headers }: HttpRequest, event: RequestEvent): api.FlowHttp {
+function toFlowHttp({ kind, method, path, host, headers }: HttpRequest, event: RequestEvent): api.FlowHttp {
   const { protocol, status, latencyMs, serverName, secrets, mismatches } = event;
   const http: api.FlowHttp = { kind, method, path, host };
   if (protocol !== undefined) http.protocol = protocol;
@@ -33,7 +33,7 @@ function httpOf({ kind, method, path, host, headers }: HttpRequest, event: Reque
 }
 
 export function requestFlow(event: RequestEvent, names: FlowNames): api.Flow {
-  return flowOf(requestKind(event, names), requestOccurrence(event));
+  return assembleFlow(requestKind(event, names), requestOccurrence(event));
 }
 
 export function requestOccurrence({ time, sourcePort, request, latencyMs }: RequestEvent): Occurrence {
@@ -43,9 +43,9 @@ export function requestOccurrence({ time, sourcePort, request, latencyMs }: Requ
 /** A field of the event that it reads must be compared in `isSameRequestKind`. */
 export function requestKind(event: RequestEvent, names: FlowNames): FlowKind {
   const { verdict, direction, rule, revision, reason } = event;
-  const packet = packetOf(event);
-  const [source, destination] = [peerOf(packet, 'source', names), peerOf(packet, 'destination', names)];
-  const request = requestOf(event);
+  const packet = toPacket(event);
+  const [source, destination] = [toFlowPeer(packet, 'source', names), toFlowPeer(packet, 'destination', names)];
+  const request = toFlowRequest(event);
   const isAllowed = verdict === 'allowed';
   const flow: FlowKind = {
     type: 'l7',
@@ -66,10 +66,10 @@ export function requestKind(event: RequestEvent, names: FlowNames): FlowKind {
   };
   const policyLog = rule === 0 ? undefined : names.ruleLog(rule, revision);
   if (policyLog !== undefined) flow.policyLog = policyLog;
-  return Object.assign(flow, encryptionOf([source, destination], names));
+  return Object.assign(flow, encryptionField([source, destination], names));
 }
 
-function packetOf(event: RequestEvent): Parameters<typeof peerOf>[0] {
+function toPacket(event: RequestEvent): Parameters<typeof toFlowPeer>[0] {
   const { source, sourcePort, sourceEndpoint, sourceIdentity } = event;
   const { destination, destinationPort, destinationEndpoint, destinationIdentity } = event;
   return {

@@ -7,7 +7,7 @@ import type { Monitor } from './monitor/monitor.ts';
 
 const TYPES: readonly string[] = ['drop', 'trace', 'policy-verdict', 'l7'] satisfies api.FlowType[];
 
-function typesOf(values: readonly string[]): api.FlowType[] {
+function parseTypes(values: readonly string[]): api.FlowType[] {
   const names = values.flatMap((value) => value.split(','));
   const unknown = names.find((name) => !TYPES.includes(name));
   if (unknown !== undefined)
@@ -38,7 +38,7 @@ export function flowRoutes(source: FlowSource): Routes {
 export function monitorRoutes(monitor: Pick<Monitor, 'subscribe'>): Routes {
   return {
     monitor: ({ query: { type, ...endpoints }, response }) => {
-      const filter = { ...endpoints, ...(type && { types: typesOf(type) }) };
+      const filter = { ...endpoints, ...(type && { types: parseTypes(type) }) };
       beginStream(response);
       const subscription = monitor.subscribe(filter, {
         write: (record) => {

@@ -1,6 +1,6 @@
 /** The line of text that describes a flow. */
 import type { api } from '../base/core/index.ts';
-import { notesOn, urlOf } from './hubble/summary.ts';
+import { notesOn, requestUrl } from './hubble/summary.ts';
 
 /** A summary lists at most this many topics and addresses. */
 const MAX_TOPICS = 10;
@@ -33,7 +33,7 @@ function httpText(request: api.FlowHttp): string {
   if (method === '') return `invalid request${answerText(status?.toString(), latencyMs)}`;
   const version = protocol === undefined || protocol === 'HTTP/1.1' ? '' : ` ${word(protocol)}`;
   const answer = answerText(status?.toString(), latencyMs);
-  return [`${word(method)} ${word(urlOf(request))}${version}${answer}`, ...notesOn(request)].join(', ');
+  return [`${word(method)} ${word(requestUrl(request))}${version}${answer}`, ...notesOn(request)].join(', ');
 }
 
 function kafkaText({ apiKey, apiVersion, clientID, topics, errorCode, latencyMs }: api.FlowKafka): string {

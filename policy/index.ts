@@ -21,7 +21,7 @@ export {
   POLICY_KEYS,
   type PolicyLabelsMode,
   type PolicyTexts,
-  policyTextsOf,
+  readPolicyTexts,
   ruleOfTexts,
 } from './declared/declared-rules.ts';
 export {
@@ -42,8 +42,8 @@ export {
   withoutRules,
   withRules,
 } from './resolve/compile.ts';
-export { authenticationModeOf } from './resolve/authentication.ts';
-export { clusterDnsOf } from './resolve/cluster-dns.ts';
+export { claimMode } from './resolve/authentication.ts';
+export { clusterDnsSelectors } from './resolve/cluster-dns.ts';
 export { EndpointIndex } from './resolve/endpoint-index.ts';
 export {
   type Peer,
@@ -52,7 +52,7 @@ export {
   hasPolicy,
   isOtherMachine,
   isOutside,
-  meshNetworksOf,
+  peerMeshNetworks,
   shareOpenNetwork,
 } from './resolve/isolation.ts';
 export {
@@ -96,7 +96,7 @@ export type {
 export { parsePolicy } from './parse/parse.ts';
 export { PeerIndex, type Resolution, resolver } from './resolve/resolve.ts';
 export { rulesNeedingEncryption } from './report/authentication-warnings.ts';
-export { type RuleReport, containerNamesIn, labelKeysOf, reportRules } from './report/rule-report.ts';
+export { type RuleReport, containerNamesIn, usedLabelKeys, reportRules } from './report/rule-report.ts';
 export type { HostState } from './report/rule-warning.ts';
 export type { HeaderMatch, HttpRule, KafkaRule, Rule } from './rule.ts';
 export type { Clause, HttpFilter, RequestFilter, RequestKind, TlsFilter } from './requests/filter.ts';
@@ -109,7 +109,7 @@ export {
   treatName,
   unopenedFilter,
 } from './requests/server-name.ts';
-export { exampleOf, hostPattern, selectsName } from './resolve/dns-name.ts';
+export { exampleName, hostPattern, selectsName } from './resolve/dns-name.ts';
 export { bindingProblem, secretProblem, type SecretUse } from './secret-use.ts';
 export { type ProjectClash, projectClash } from './declared/project-clash.ts';
 export { checkOtherKeys } from './declared/label-keys.ts';
@@ -124,7 +124,7 @@ export {
   rejectsDenied,
   sandboxLabels,
 } from './declared/sandbox-labels.ts';
-export { firewallLabel, firewallRuleOf } from './declared/firewall-rule.ts';
+export { firewallLabel, parseFirewallRule } from './declared/firewall-rule.ts';
 export { isDeclared } from './declared/origin.ts';
 export { isPortName, sharesTcpPort } from './parse/ports.ts';
 export { AMBIGUOUS_PATH, mayShareAPath, SECRET_PORT, secretEgressItems } from './secret-target.ts';
@@ -132,19 +132,19 @@ export { secretNames, secretPaths, type SecretTarget, secretTarget } from './sec
 export { secretLabels, labelledSecrets, isSecretName, SECRETS_KEY } from './declared/secret-label.ts';
 export { parseRequest, splitItems } from './declared/request-text.ts';
 export type { HttpRequest, KafkaRequest, Request, RequestVerdict } from './requests/request.ts';
-export { defaultDenyOf } from './declared/default-deny.ts';
+export { defaultDenyOrigins } from './declared/default-deny.ts';
 export type { ProxyLimits } from './requests/proxy-limits.ts';
-export { allowsEveryRequest, changesOf, headerMatchesOf } from './requests/http.ts';
+export { allowsEveryRequest, headerChanges, ruleHeaderMatches } from './requests/http.ts';
 export { type Spelling, SPELLINGS } from './requests/spellings.ts';
-export { pathProblem, targetHint, targetOf } from './requests/target.ts';
+export { pathProblem, targetHint, compileTarget } from './requests/target.ts';
 export { parsePattern } from './requests/pattern.ts';
 export { decideKafka, KAFKA_API_KEYS, kafkaApiName } from './requests/kafka.ts';
 export { decideRequest } from './requests/match.ts';
 export { lineToPcre, literalToPcre, patternToPcre } from './requests/pcre.ts';
 export { patternToRe2 } from './requests/re2.ts';
 export { complementToRe2 } from './requests/complement.ts';
-export { partsOf } from './requests/port-rule.ts';
-export { requestKindsOf } from './requests/kinds.ts';
+export { splitPortRule } from './requests/port-rule.ts';
+export { usedRequestKinds } from './requests/kinds.ts';
 export { filterContent, filterText } from './requests/filter-text.ts';
 export type { CompiledRule } from './resolve/compile.ts';
 export { RuleIndex } from './resolve/rule-index.ts';
@@ -153,13 +153,13 @@ export {
   allowedProxyWarnings,
   type ProxyHost,
   type ProxyVariable,
-  proxyVariablesOf,
+  findProxyVariables,
 } from './report/proxy-variables.ts';
 export { ALLOW_LABEL, exampleOfItem, mayCover } from './declared/allows.ts';
 export { decideHost, type HostQuery } from './host/decide-host.ts';
-export { type Openness, opennessOf } from './host/open-to.ts';
+export { type Openness, opennessCheck } from './host/open-to.ts';
 export { resolveHost } from './host/host-entries.ts';
-export { hostPolicyFrom, hostPolicyOf } from './host/host-policy.ts';
+export { hostPolicyFrom, compileHostPolicy } from './host/host-policy.ts';
 export type { HostClient, HostEntry, HostPolicy, HostVerdict } from './host/host-policy.ts';
 export { type Host, isHostRule, type NumberedRule, selectsHost } from './host/host-rules.ts';
 export { coversPort, hasAllPorts, type HostPorts } from './host/open-ports.ts';
@@ -171,13 +171,13 @@ export type { TlsRequest } from './requests/request.ts';
 export type { CompiledItem } from './resolve/compile.ts';
 export type { Decision, Query } from './resolve/decide.ts';
 export { type PortSet, type Verdict } from './resolve/entry.ts';
-export { classOf, openGroupsOf } from './resolve/isolation.ts';
+export { classifyPeer, openGroups } from './resolve/isolation.ts';
 export { NameSelectors } from './resolve/name-selectors.ts';
 export { decideFilter } from './resolve/request-entry.ts';
 export { resolve } from './resolve/resolve.ts';
 export type { PortRule } from './rule.ts';
 export { type KnownSecret, type SecretLookup } from './secret-use.ts';
 export { trace, PROTOCOLS } from './verdict/trace.ts';
-export { bothElsewhere, tracePeersOf } from './verdict/trace-peers.ts';
+export { bothElsewhere, resolveTracePeers } from './verdict/trace-peers.ts';
 export type { TraceQuery, TracePort, TraceResult } from './verdict/query.ts';
 export { isBareName, labelValues, serviceSelector } from './advice/peers.ts';

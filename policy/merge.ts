@@ -22,9 +22,9 @@ export function mergeRules(
     added.add(key);
   };
   for (const rule of options.replaceAll ? current.filter(isFirewallRule) : current) {
-    const replacement = replacements.get(keyOf(rule));
+    const replacement = replacements.get(ruleKey(rule));
     if (replacement === undefined) merged.push(rule);
-    else addOnce(keyOf(rule), replacement);
+    else addOnce(ruleKey(rule), replacement);
   }
   for (const [key, rules] of replacements) addOnce(key, rules);
   return merged;
@@ -52,7 +52,7 @@ function hasLabels(rule: Rule, wanted: readonly Label[]): boolean {
 }
 
 /** Returns the key that an import replaces by: the policy object of the rule, else its labels, else the whole rule. */
-function keyOf(rule: Rule): string {
+function ruleKey(rule: Rule): string {
   const { labels = [] } = rule;
   const origin = originLabels(rule);
   if (origin.length > 0) return JSON.stringify(origin);
@@ -63,8 +63,8 @@ function keyOf(rule: Rule): string {
 function groupByKey(rules: readonly Rule[]): Map<string, Rule[]> {
   const groups = new Map<string, Map<string, Rule>>();
   for (const rule of rules) {
-    const group = groups.get(keyOf(rule)) ?? new Map<string, Rule>();
-    groups.set(keyOf(rule), group.set(JSON.stringify(rule), rule));
+    const group = groups.get(ruleKey(rule)) ?? new Map<string, Rule>();
+    groups.set(ruleKey(rule), group.set(JSON.stringify(rule), rule));
   }
   return new Map([...groups].map(([key, group]) => [key, [...group.values()]]));
 }

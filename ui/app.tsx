@@ -3,7 +3,7 @@ import type { JSX } from 'preact';
 import { useLayoutEffect, useState } from 'preact/hooks';
 import { linkTo, useAddress } from './address.ts';
 import type { Live } from './live.ts';
-import { clockOf, counted } from './model/flow-text.ts';
+import { clockText, counted } from './model/flow-text.ts';
 import { ContainersView } from './views/containers.tsx';
 import { FlowsView } from './views/flows.tsx';
 import { HostsView } from './views/hosts.tsx';
@@ -19,7 +19,7 @@ const VIEWS = [
   { name: 'policy', title: 'Policy', View: PolicyView },
 ] as const;
 
-function problemsOf({ connection, problem, inventoryProblem, silentHosts, lost }: Live): string[] {
+function listProblems({ connection, problem, inventoryProblem, silentHosts, lost }: Live): string[] {
   if (connection === 'lost') return [`${problem}. The page shows what it had, and keeps trying.`];
   return [
     ...(inventoryProblem === undefined
@@ -39,12 +39,12 @@ function Notices({ live }: { live: Live }): JSX.Element {
   };
   return (
     <div role="status">
-      {problemsOf(live).map((text) => (
+      {listProblems(live).map((text) => (
         <p class="notice">{text}</p>
       ))}
       {live.connection === 'live' && live.resumedAt !== undefined && (
         <p class="notice">
-          The agent is back since {clockOf(live.resumedAt)}. Flows of the time without it may be missing.{' '}
+          The agent is back since {clockText(live.resumedAt)}. Flows of the time without it may be missing.{' '}
           <button onClick={dismiss}>Dismiss</button>
         </p>
       )}

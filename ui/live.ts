@@ -21,7 +21,7 @@ export interface Inventory {
 }
 
 const sleep = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
-export const messageOf = (error: unknown): string => (error instanceof Error ? error.message : String(error));
+export const errorMessage = (error: unknown): string => (error instanceof Error ? error.message : String(error));
 
 async function open(path: string): Promise<Response> {
   const response = await fetch(path).catch(() => {
@@ -103,7 +103,7 @@ export class Live {
       this.connectionsProblem =
         unavailable.map(({ node, reason }) => `host ${node}: ${reason}`).join('; ') || undefined;
     } catch (error) {
-      this.connectionsProblem = messageOf(error);
+      this.connectionsProblem = errorMessage(error);
     }
     this.#changed();
   }
@@ -122,7 +122,7 @@ export class Live {
       this.traffic.setHosts(nodes);
       this.inventoryProblem = undefined;
     } catch (error) {
-      this.inventoryProblem = messageOf(error);
+      this.inventoryProblem = errorMessage(error);
     }
     this.#changed();
   }
@@ -134,7 +134,7 @@ export class Live {
         await this.#read(response).catch(() => {}); // the next try finds the reason
         this.problem = 'The flows have stopped';
       } catch (error) {
-        this.problem = messageOf(error);
+        this.problem = errorMessage(error);
       }
       this.connection = 'lost';
       this.#changed();

@@ -118,7 +118,7 @@ export const PERIODS = [
   ['43200', '30 days'],
 ];
 
-export function secondsOf({ values }: Address): number {
+export function addressSeconds({ values }: Address): number {
   const minutes = Number(values['minutes']);
   return Number.isInteger(minutes) && minutes > 0 ? minutes * 60 : 3600;
 }

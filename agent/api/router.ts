@@ -21,7 +21,7 @@ import {
   UserError,
   WeirError,
 } from '../../base/core/index.ts';
-import { type AuditLog, callerOf } from '../../base/feature/index.ts';
+import { type AuditLog, identifyCaller } from '../../base/feature/index.ts';
 import { peerCredentials } from '../../base/kernel/index.ts';
 import { parseJson, parseQuery, type Quote, type RequestChecks } from './checks.ts';
 import { REQUEST_CHECKS } from './request-checks.gen.ts';
@@ -83,7 +83,7 @@ function createCall(
 ): Call {
   // the caller may have gone when the change is made
   const peer = request.method === 'GET' ? undefined : peerCredentials(request.socket);
-  const user = peer && callerOf(peer);
+  const user = peer && identifyCaller(peer);
   const quote: Quote = checks.isSecret === true ? () => '…' : clip;
   let parsed: { text: string; value: unknown } | undefined;
   const json = (): NonNullable<typeof parsed> => (parsed ??= parseJson(request.body, quote));
@@ -116,26 +116,26 @@ function isHttpError(error: unknown): error is HttpError {
   return typeof status === 'number' && status >= 400 && status < 500;
 }
 
-function statusOf(error: unknown): number {
+function httpStatus(error: unknown): number {
   if (isHttpError(error)) return error.status;
   if (error instanceof UserError) return error.code.endsWith('_NOT_FOUND') ? 404 : 400;
   if (error instanceof HostError || (error instanceof WeirError && error.retryable)) return 503;
   return 500;
 }
 
-function bodyOf(error: unknown): api.Error {
+function errorBody(error: unknown): api.Error {
   if (isHttpError(error) && error.limit !== undefined)
     return { code: 'REQUEST_INVALID', message: `the body is larger than the limit of ${error.limit} bytes` };
   if (isHttpError(error)) return { code: 'REQUEST_INVALID', message: oneLine(error.message) };
   const hint = error instanceof WeirError ? error.hint : undefined;
   const code = error instanceof WeirError ? error.code : 'INTERNAL';
   const known = error instanceof WeirError && !(error instanceof BugError);
-  const message = known ? messageOf(error) : `the agent failed: ${messageOf(error)}`;
+  const message = known ? errorMessage(error) : `the agent failed: ${errorMessage(error)}`;
   return { code, message, ...(hint !== undefined && { hint: oneLine(hint) }) };
 }
 
 /** Returns the message with its causes. The hint is a separate field of the response. */
-function messageOf(error: unknown): string {
+function errorMessage(error: unknown): string {
   const text = describeError(error);
   const hint = error instanceof WeirError ? error.hint : undefined;
   return oneLine(hint !== undefined && text.endsWith(` (${hint})`) ? text.slice(0, -hint.length - 3) : text);
@@ -149,13 +149,13 @@ function oneLine(text: string): string {
 /** Returns the last handler of the app. It logs internal errors with their stack, but not the errors of clients. */
 function respondWithError(log: Log): ErrorRequestHandler {
   return (error: unknown, request, response, next) => {
-    const status = statusOf(error);
+    const status = httpStatus(error);
     if (status === 500) {
       const stack = error instanceof Error ? error.stack : String(error);
       log.error(`${request.method} ${request.path} failed`, { stack });
     }
     if (response.headersSent) next(error);
-    else response.status(status).json(bodyOf(error));
+    else response.status(status).json(errorBody(error));
   };
 }
 

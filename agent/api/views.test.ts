@@ -3,7 +3,7 @@ import test from 'node:test';
 import type { api, Routes } from '../../base/core/index.ts';
 import { schemaErrors, schemaOf } from '../../base/core/schema.test-support.ts';
 import { sketchOf } from '../../base/core/sketch.test-support.ts';
-import { suggestionsOf } from '../../features/suggest/index.ts';
+import { collectSuggestions } from '../../features/suggest/index.ts';
 import { type ParsedTrace, tracePolicy } from '../../features/trace/index.ts';
 import type { EndpointView, Network } from '../../network/endpoint/index.ts';
 import {
@@ -65,7 +65,7 @@ const service: ServiceView = {
 type Sources = Parameters<typeof endpointRoutes>[0] &
   Parameters<typeof configRoutes>[0] &
   Parameters<typeof serviceRoutes>[0] &
-  Parameters<typeof suggestionsOf>[0] &
+  Parameters<typeof collectSuggestions>[0] &
   Parameters<typeof tracePolicy>[0];
 
 const parts: Sources = sketchOf<Sources>({
@@ -160,7 +160,7 @@ function createState(sources: Sources, settings: api.Setting[]) {
     services: () => routes.listServices(call()),
     config: () => routes.getConfig(call()),
     setConfig: (options: api.Options) => routes.setConfig(call({ body: () => options })),
-    suggestions: (query: { network: string; seconds: number }) => suggestionsOf(sources, query),
+    suggestions: (query: { network: string; seconds: number }) => collectSuggestions(sources, query),
     tracePolicy: (query: ParsedTrace) => tracePolicy(sources, query),
   };
 }

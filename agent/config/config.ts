@@ -7,7 +7,7 @@ import { Command, CommanderError, Option } from 'commander';
 import { type api, UserError } from '../../base/core/index.ts';
 import { invalid, readAt, type Setting } from '../../base/feature/index.ts';
 import { type FileValue, parseConfigFile } from './file.ts';
-import { type AgentConfig, ALL_SETTINGS, flagOf, SETTINGS, UNSUPPORTED, variableOf } from './settings.ts';
+import { type AgentConfig, ALL_SETTINGS, settingFlag, SETTINGS, UNSUPPORTED, settingVariable } from './settings.ts';
 
 const CONFIG_FILE = '/etc/weir/weir.yaml';
 
@@ -31,9 +31,9 @@ interface RawValue {
 }
 
 const host: ConfigSources = { env: process.env, readFile: (path) => readFileSync(path, 'utf8') };
-const FLAGS = [...Object.keys(SETTINGS).map(flagOf), ...UNSUPPORTED];
+const FLAGS = [...Object.keys(SETTINGS).map(settingFlag), ...UNSUPPORTED];
 
-function defaultOf({ fallback }: Setting<unknown>): string {
+function defaultText({ fallback }: Setting<unknown>): string {
   return typeof fallback === 'string' ? fallback : fallback();
 }
 
@@ -53,9 +53,9 @@ function command(): Command {
     .configureOutput({ writeOut: () => {}, writeErr: () => {} });
   for (const [name, setting] of Object.entries(SETTINGS)) {
     const { placeholder, help } = setting;
-    const fallback = defaultOf(setting);
+    const fallback = defaultText(setting);
     const option = new Option(
-      `--${flagOf(name)} ${placeholder}`,
+      `--${settingFlag(name)} ${placeholder}`,
       fallback === '' ? help : `${help} (default: ${fallback})`,
     );
     // For an option called --no-x, commander would create an option x with a default.
@@ -104,7 +104,7 @@ function lookupIn(flags: Map<string, string>, sources: ConfigSources): Lookup {
   const { env } = sources;
   const file = readConfigFile(flags.get('config') ?? env['WEIR_CONFIG'], sources);
   return (flag) => {
-    const variable = variableOf(flag);
+    const variable = settingVariable(flag);
     const given = flags.get(flag);
     if (given !== undefined) return { text: given, source: 'flag', place: `--${flag}` };
     // An empty variable counts as unset, as in systemd's environment files.
@@ -126,9 +126,9 @@ function rejectUnsupported(lookup: Lookup): void {
 function collect(lookup: Lookup): Loaded {
   const settings: api.Setting[] = [];
   const values = Object.entries(SETTINGS).map(([name, setting]) => {
-    const flag = flagOf(name);
+    const flag = settingFlag(name);
     const found: RawValue = lookup(flag) ?? {
-      text: defaultOf(setting),
+      text: defaultText(setting),
       source: 'default',
       place: `--${flag}`,
     };

@@ -15,12 +15,12 @@ function invalidConfig(place: string, what: string, hint?: string): UserError {
  * Returns the value in the form that the flag accepts: a scalar, or a list joined by commas. Undefined for anything
  * else.
  */
-function textOf(node: unknown): string | undefined {
+function scalarText(node: unknown): string | undefined {
   const { isScalar, isSeq } = yaml();
   if (isScalar(node) && ['string', 'number', 'boolean'].includes(typeof node.value))
     return String(node.value);
   if (!isSeq(node)) return undefined;
-  const items = node.items.map(textOf);
+  const items = node.items.map(scalarText);
   return items.includes(undefined) || node.items.some((item) => isSeq(item)) ? undefined : items.join(',');
 }
 
@@ -50,7 +50,7 @@ export function parseConfigFile(
         `unknown key "${name}"`,
         'keys are the options of `weir agent --help` without dashes',
       );
-    const plain = textOf(value);
+    const plain = scalarText(value);
     if (plain === undefined) throw invalidConfig(place, `${name} must be a value or a list of values`);
     values.set(name, { text: plain, place });
   }

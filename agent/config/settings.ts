@@ -32,7 +32,7 @@ export type AgentConfig = InputsOf<typeof ALL_SETTINGS>['config'];
 /** The sections of the reference. */
 export const TOPICS = Object.fromEntries(ALL_SETTINGS.flatMap(({ topics }) => Object.entries(topics)));
 
-/** Keys are names in `AgentConfig`; `flagOf` returns the flag. */
+/** Keys are names in `AgentConfig`; `settingFlag` returns the flag. */
 export const SETTINGS: SettingTable = Object.fromEntries(Object.values(TOPICS).flatMap(Object.entries));
 
 /** Keys that are refused, because `weir ui` serves the web page. */
@@ -42,11 +42,11 @@ export const UNSUPPORTED = ['ui-listen'];
  * Returns the flag of a setting without dashes: "cluster-cidr" for "clusterCidr". The configuration file uses the same
  * name.
  */
-export function flagOf(name: string): string {
+export function settingFlag(name: string): string {
   return name.replace(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`);
 }
 
 /** Returns the environment variable of a flag: WEIR_CLUSTER_CIDR for "cluster-cidr". */
-export function variableOf(flag: string): string {
+export function settingVariable(flag: string): string {
   return `WEIR_${flag.replaceAll('-', '_').toUpperCase()}`;
 }

@@ -34,7 +34,7 @@ export interface ApiRequest<Id extends OperationId = OperationId> {
 }
 
 /** Returns the socket path of an address: unix:///path or /path. */
-export function socketOf(host: string): string {
+export function chooseSocket(host: string): string {
   const path = host.startsWith('unix://') ? host.slice('unix://'.length) : host;
   if (path.startsWith('/')) return path;
   throw usage(`"${host}" is not a socket address`, `write ${DEFAULT_HOST}`);
@@ -70,14 +70,14 @@ export class Client {
   readonly #socketPath: string;
 
   constructor(host: string) {
-    this.#socketPath = permitted(socketOf(host));
+    this.#socketPath = permitted(chooseSocket(host));
   }
 
   /** Sends a request and returns the parsed response. Throws CommandError with the agent's message if it fails. */
   async call<Id extends OperationId>(operation: Id, call: ApiRequest<Id> = {}): Promise<Result<Id>> {
     const response = await this.#open(operation, call, call.signal);
-    const text = await textOf(response);
-    if (response.statusCode !== 200) throw this.#errorOf(response, text);
+    const text = await readText(response);
+    if (response.statusCode !== 200) throw this.#readError(response, text);
     return this.#parse(text) as Result<Id>;
   }
 
@@ -98,7 +98,7 @@ export class Client {
     signal: AbortSignal,
   ): AsyncGenerator<Operation<Id>['record'][]> {
     const response = await this.#open(operation, { ...call, timeoutMs: 0 }, signal);
-    if (response.statusCode !== 200) throw this.#errorOf(response, await textOf(response));
+    if (response.statusCode !== 200) throw this.#readError(response, await readText(response));
     let rest = '';
     try {
       for await (const chunk of response.setEncoding('utf8')) {
@@ -154,7 +154,7 @@ export class Client {
     }
   }
 
-  #errorOf(response: IncomingMessage, text: string): CommandError {
+  #readError(response: IncomingMessage, text: string): CommandError {
     const { code, message, hint } = this.#parse(text) as api.Error;
     if (typeof message !== 'string')
       return new CommandError(`weir agent responded with status ${response.statusCode}`);
@@ -184,7 +184,7 @@ export class Client {
 /** No agent listens on the socket. */
 export class NotRunning extends CommandError {}
 
-async function textOf(response: IncomingMessage): Promise<string> {
+async function readText(response: IncomingMessage): Promise<string> {
   let text = '';
   for await (const chunk of response.setEncoding('utf8')) text += String(chunk);
   return text;

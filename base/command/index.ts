@@ -4,7 +4,7 @@
  */
 export { type Io, printable } from './io.ts';
 export { CommandError, usage, FAILED, USAGE } from './command-error.ts';
-export { DEFAULT_HOST, socketOf, NotRunning, Client, type ApiRequest, type Result } from './client.ts';
+export { DEFAULT_HOST, chooseSocket, NotRunning, Client, type ApiRequest, type Result } from './client.ts';
 export { type Context, collect, groupNamed } from './context.ts';
 export { show, withOutput, type OutputOptions, type ListCommand, addListCommand } from './output.ts';
 export { facts, table, hostPort } from './table.ts';

@@ -18,7 +18,7 @@ function withNewline(text: string): string {
   return text.endsWith('\n') ? text : `${text}\n`;
 }
 
-function formatOf(text: string): Format {
+function parseFormat(text: string): Format {
   if (text === 'json') return 'json';
   const template = /^jsonpath=(.+)$/s.exec(text)?.[1];
   if (template === undefined) throw new InvalidArgumentError(`write json or jsonpath='{…}'.`);
@@ -32,7 +32,7 @@ function formatOf(text: string): Format {
 
 /** Adds the option to a command. */
 export function withOutput(command: Command): Command {
-  return command.option('-o, --output <format>', `json or jsonpath='{…}'`, formatOf);
+  return command.option('-o, --output <format>', `json or jsonpath='{…}'`, parseFormat);
 }
 
 /** Prints `value` in the format of -o, or as the text that `human` returns. */

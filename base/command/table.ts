@@ -6,14 +6,14 @@ export type Cell = string | number | readonly string[];
 
 const GAP = '   ';
 
-function linesOf(cell: Cell): string[] {
+function cellLines(cell: Cell): string[] {
   const items = Array.isArray(cell) ? (cell as readonly string[]) : [String(cell)];
   return items.map(printable);
 }
 
 /** Returns a table, without spaces at the end of lines. */
 export function table(headers: readonly Cell[] | undefined, rows: readonly (readonly Cell[])[]): string {
-  const all = [...(headers === undefined ? [] : [headers]), ...rows].map((row) => row.map(linesOf));
+  const all = [...(headers === undefined ? [] : [headers]), ...rows].map((row) => row.map(cellLines));
   const widths: number[] = [];
   for (const row of all) {
     for (const [i, lines] of row.entries())

@@ -9,7 +9,7 @@ import {
   addressNumber,
   cidrContains,
   cidrSize,
-  familyOf,
+  ipFamily,
   parseAddress,
   prefixAround,
 } from './address.ts';
@@ -20,7 +20,7 @@ const ipv6 = fc
   .ipV6()
   .filter((text) => !text.includes('.'))
   .map(parseAddress)
-  .filter((address) => familyOf(addressFromBytes(addressBytes(address))) === 6);
+  .filter((address) => ipFamily(addressFromBytes(addressBytes(address))) === 6);
 const address = fc.oneof(ipv4, ipv6);
 
 test('converts IPv4 and IPv6 addresses to numbers and bytes and back', () => {
@@ -47,13 +47,13 @@ test('a CIDR contains exactly the addresses from its first to its last', () => {
   const near = fc.tuple(address, address, fc.nat(128), fc.integer({ min: -2, max: 2 }));
   fc.assert(
     fc.property(near, ([text, other, wanted, offset]) => {
-      const prefix = prefixAround(text, Math.min(wanted, addressBits(familyOf(text))));
+      const prefix = prefixAround(text, Math.min(wanted, addressBits(ipFamily(text))));
       const first = addressNumber(prefix.address);
       const after = first + cidrSize(prefix);
       const edge = addressFromNumber(BigInt.asUintN(128, (offset < 0 ? first : after) + BigInt(offset)));
       for (const candidate of [other, edge]) {
         const number = addressNumber(candidate);
-        const isInside = number >= first && number < after && familyOf(candidate) === prefix.family;
+        const isInside = number >= first && number < after && ipFamily(candidate) === prefix.family;
         assert.equal(cidrContains(prefix, candidate), isInside);
       }
     }),
@@ -64,7 +64,7 @@ test('prefixAround returns the aligned CIDR that contains the address', () => {
   const length = fc.nat(128);
   fc.assert(
     fc.property(address, length, (text, wanted) => {
-      const prefix = prefixAround(text, Math.min(wanted, addressBits(familyOf(text))));
+      const prefix = prefixAround(text, Math.min(wanted, addressBits(ipFamily(text))));
       assert.ok(cidrContains(prefix, text));
       const first = addressNumber(prefix.address);
       const offset = addressNumber(text) - first;

@@ -37,7 +37,7 @@ export function parseAddress(text: string): string {
   return address;
 }
 
-export function familyOf(address: string): Family {
+export function ipFamily(address: string): Family {
   return address.includes(':') ? 6 : 4;
 }
 
@@ -67,7 +67,7 @@ function mask(bytes: Buffer, length: number): Buffer {
   );
 }
 
-function textOf(bytes: Buffer): string {
+function formatBytes(bytes: Buffer): string {
   return addressFromBytes(bytes.length === 16 ? bytes : Buffer.concat([MAPPED, bytes]));
 }
 
@@ -77,14 +77,14 @@ export function parseCidr(text: string): Cidr {
   const parts = text.split('/');
   const base = tryAddress(parts[0] ?? '');
   if (base === undefined || parts.length > 2) throw bad('write address/length, as in 10.0.0.0/8');
-  const family = familyOf(base);
+  const family = ipFamily(base);
   const most = addressBits(family);
   const digits = parts[1] ?? String(most);
   if (!/^(0|[1-9]\d{0,2})$/.test(digits) || Number(digits) > most)
     throw bad(`the prefix length must be between 0 and ${most}`);
   const length = Number(digits);
   const bytes = ownBytes(base);
-  const first = length === most ? base : textOf(mask(bytes, length));
+  const first = length === most ? base : formatBytes(mask(bytes, length));
   if (first !== base)
     throw new UserError('BAD_CIDR', `"${text}" has host bits set`, { hint: `write ${first}/${length}` });
   const cidr = { family, address: base, length, text: `${base}/${length}` };
@@ -96,7 +96,7 @@ export function parseCidr(text: string): Cidr {
 export function cidrContains(outer: Cidr, inner: Cidr | string): boolean {
   const other = typeof inner === 'string' ? parseCidr(inner) : inner;
   if (outer.family !== other.family || other.length < outer.length) return false;
-  const [a, b] = [bytesOf(outer), bytesOf(other)];
+  const [a, b] = [networkBytes(outer), networkBytes(other)];
   const whole = outer.length >> 3;
   if (a.compare(b, 0, whole, 0, whole) !== 0) return false;
   return ((a[whole] ?? 0) ^ (b[whole] ?? 0)) >> (8 - (outer.length & 7)) === 0;
@@ -105,7 +105,7 @@ export function cidrContains(outer: Cidr, inner: Cidr | string): boolean {
 /** Bytes of parsed CIDRs: each CIDR is compared with hundreds of others. */
 const BYTES = new WeakMap<Cidr, Buffer>();
 
-function bytesOf(cidr: Cidr): Buffer {
+function networkBytes(cidr: Cidr): Buffer {
   let bytes = BYTES.get(cidr);
   if (bytes === undefined) {
     bytes = ownBytes(cidr.address);
@@ -140,7 +140,7 @@ export function addressFromNumber(number: bigint): string {
 
 /** Returns the CIDR of the given prefix length that contains an address. */
 export function prefixAround(address: string, length: number): Cidr {
-  const host = BigInt(addressBits(familyOf(address)) - length);
+  const host = BigInt(addressBits(ipFamily(address)) - length);
   return parseCidr(`${addressFromNumber((addressNumber(address) >> host) << host)}/${length}`);
 }
 

@@ -33,5 +33,5 @@ export * from './unfinished-calls.ts';
 export * from './weir-labels.ts';
 export * from './yaml.ts';
 export * from './credentials.ts';
-export { replacedFilesOf, replacedFilesWarning } from './replaced-files.ts';
+export { findReplacedFiles, replacedFilesWarning } from './replaced-files.ts';
 export { runProgram } from './run-program.ts';

@@ -10,7 +10,7 @@ export const APPEND =
   constants.O_RDWR | constants.O_APPEND | constants.O_CREAT | constants.O_NOFOLLOW | constants.O_NONBLOCK;
 
 /** Returns the renames of a rotation, in order. */
-export function rotationOf(path: string): [from: string, to: string][] {
+export function rotationSteps(path: string): [from: string, to: string][] {
   return Array.from({ length: FILES - 1 }, (_, index): [string, string] => [
     index === 0 ? path : `${path}.${index}`,
     `${path}.${index + 1}`,
@@ -56,14 +56,14 @@ export class LineFile {
   }
 
   async #rotate(): Promise<void> {
-    for (const [from, to] of rotationOf(this.path)) await rename(from, to).catch(unlessMissing);
+    for (const [from, to] of rotationSteps(this.path)) await rename(from, to).catch(unlessMissing);
     await this.#prune();
   }
 
   /** Deletes the oldest files if they are too large, as after the limit was lowered. */
   async #prune(): Promise<void> {
     let room = this.fileBytes * (FILES - 1);
-    for (const [, path] of rotationOf(this.path).toReversed()) {
+    for (const [, path] of rotationSteps(this.path).toReversed()) {
       room -= (await lstat(path).catch(unlessMissing))?.size ?? 0;
       if (room < 0) await rm(path, { force: true });
     }

@@ -16,10 +16,10 @@ interface Unknown {
 const IS_MEANT: Record<Typos, (label: Unknown, name: string) => boolean> = {
   warn: () => false,
   // weir.inpsect, weir-inspection, weir.no_inspect
-  similar: ({ key }, name) => stemOf(key).startsWith('weir') && distanceOf(key, name) <= 2,
+  similar: ({ key }, name) => keyStem(key).startsWith('weir') && stemDistance(key, name) <= 2,
   // weir.egres and weir_egress; com.example.weir.egress only if its value is a rule
   rule: ({ key, hasRule }, name) => {
-    const words = wordsOf(key.replace('wier', 'weir'));
+    const words = splitWords(key.replace('wier', 'weir'));
     const edits = editDistance(words.join(''), `weir${name}`);
     if (edits === 0 || isTypo(key, name, Math.floor((key.length - PREFIX.length) / 3))) return true;
     return (edits === 1 || (words.includes('weir') && words.includes(name))) && hasRule();
@@ -41,14 +41,14 @@ export function meantLabels(given: string, value: string, isRule: (text: string)
   // `-l weir.egress:none` has all of it in the key
   const hasRule = (): boolean => isRule(value === '' ? given.replace(/^[^:\s]*[:\s]/, '') : value);
   return CONTAINER_LABELS.filter((row) =>
-    IS_MEANT[row.typos ?? 'warn']({ key, hasRule }, nameOf(row)),
-  ).toSorted((a, b) => distanceOf(key, nameOf(a)) - distanceOf(key, nameOf(b)));
+    IS_MEANT[row.typos ?? 'warn']({ key, hasRule }, bareName(row)),
+  ).toSorted((a, b) => stemDistance(key, bareName(a)) - stemDistance(key, bareName(b)));
 }
 
 /** Whether a key looks like one of weir's, but has no meaning. That deserves a warning. */
 export function isUnknownLabel(key: string): boolean {
   const [, name] = /^weir[-_:/]?(.*)$/i.exec(key.toLowerCase()) ?? [];
-  const isOwn = /^weir(\.|.*(in|e)gress)/i.test(key) || CONTAINER_LABELS.some((row) => nameOf(row) === name);
+  const isOwn = /^weir(\.|.*(in|e)gress)/i.test(key) || CONTAINER_LABELS.some((row) => bareName(row) === name);
   return isOwn && !isKnown(key);
 }
 
@@ -56,11 +56,11 @@ function isKnown(key: string): boolean {
   return CONTAINER_LABELS.some((row) => row.key === key);
 }
 
-function nameOf({ key }: WeirLabel): string {
+function bareName({ key }: WeirLabel): string {
   return key.slice(PREFIX.length);
 }
 
-function wordsOf(text: string): string[] {
+function splitWords(text: string): string[] {
   return text.match(/[a-z\d]+/g) ?? [];
 }
 
@@ -70,14 +70,14 @@ function isTypo(key: string, name: string, edits = 0): boolean {
 }
 
 /** Returns the letters of a key, without a value after a colon and without words that users tend to add. */
-function stemOf(key: string): string {
-  return wordsOf(key.replace(/(?<=.{6})[:\s].*/, ''))
+function keyStem(key: string): string {
+  return splitWords(key.replace(/(?<=.{6})[:\s].*/, ''))
     .join('')
     .replace(/^wier/, 'weir')
     .replace(/(ion|all)$/, '')
     .replace(/^weirpolicy/, 'weir');
 }
 
-function distanceOf(key: string, name: string): number {
-  return editDistance(stemOf(key), `weir${wordsOf(name).join('')}`);
+function stemDistance(key: string, name: string): number {
+  return editDistance(keyStem(key), `weir${splitWords(name).join('')}`);
 }

@@ -47,8 +47,8 @@ export function pluginHandler(method: PluginMethod, { log, calls }: PluginContex
       );
     } catch (error) {
       if (!request.complete) return; // the client closed the connection before the method ran
-      const status = statusOf(error);
-      const fields = { reason: describeError(error), ...(status === 500 && { stack: stackOf(error) }) };
+      const status = httpStatus(error);
+      const fields = { reason: describeError(error), ...(status === 500 && { stack: errorStack(error) }) };
       log[status === 500 ? 'error' : 'warn'](`${method.name} failed`, fields);
       respondError(response, status, error);
     }
@@ -80,12 +80,12 @@ async function readBody(request: IncomingMessage): Promise<string> {
   return Buffer.concat(chunks).toString('utf8');
 }
 
-function statusOf(error: unknown): number {
+function httpStatus(error: unknown): number {
   if (!(error instanceof WeirError) || error.code === 'BUG') return 500;
   return { BAD_REQUEST: 400, REQUEST_TOO_LARGE: 413 }[error.code] ?? 200;
 }
 
-function stackOf(error: unknown): string {
+function errorStack(error: unknown): string {
   return error instanceof Error ? (error.stack ?? error.message) : String(error);
 }
 

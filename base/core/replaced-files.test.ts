@@ -5,7 +5,7 @@ import { copyFileSync, mkdtempSync, readFileSync, renameSync, rmSync } from 'nod
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { replacedFilesOf } from './replaced-files.ts';
+import { findReplacedFiles } from './replaced-files.ts';
 
 test('names the program and the libraries of a process once an update has replaced them', async (context) => {
   const folder = mkdtempSync(join(tmpdir(), 'weir-replaced-'));
@@ -21,12 +21,12 @@ test('names the program and the libraries of a process once an update has replac
   context.after(() => child.kill());
   child.stdin.write('ready');
   await once(child.stdout, 'data');
-  assert.deepEqual(replacedFilesOf(child.pid!), []);
+  assert.deepEqual(findReplacedFiles(child.pid!), []);
   install(libc, 'libc.so.6');
-  assert.deepEqual(replacedFilesOf(child.pid!), ['libc.so.6']);
+  assert.deepEqual(findReplacedFiles(child.pid!), ['libc.so.6']);
   install('/bin/cat', 'cat');
-  assert.deepEqual(replacedFilesOf(child.pid!), ['cat', 'libc.so.6']);
+  assert.deepEqual(findReplacedFiles(child.pid!), ['cat', 'libc.so.6']);
   child.kill();
   await once(child, 'exit');
-  assert.deepEqual(replacedFilesOf(child.pid!), []);
+  assert.deepEqual(findReplacedFiles(child.pid!), []);
 });

@@ -9,7 +9,7 @@ const DELETED_CODE = /^\S+ ..x. \S+ \S+ \S+ +(\/.*) \(deleted\)$/gm;
 const LIBRARY = /\.(so(\.\d+)*|node)$/;
 
 /** Returns the sorted names of these files, or none if the process has ended. */
-export function replacedFilesOf(pid: number): string[] {
+export function findReplacedFiles(pid: number): string[] {
   try {
     const maps = readFileSync(`/proc/${pid}/maps`, 'utf8');
     if (!maps.includes(DELETED)) return [];
@@ -25,7 +25,7 @@ export function replacedFilesOf(pid: number): string[] {
 
 /** Returns a line for `weir status` if a process that outlives the agent has such files. */
 export function replacedFilesWarning(name: string, pid: number | undefined): string[] {
-  const files = pid === undefined ? [] : replacedFilesOf(pid);
+  const files = pid === undefined ? [] : findReplacedFiles(pid);
   if (files.length === 0) return [];
   return [`${name} still runs the old version of ${files.join(', ')}: restart weir`];
 }

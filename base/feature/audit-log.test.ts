@@ -5,7 +5,7 @@ import { dirname, join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { silentLog } from '../core/index.ts';
 import { AuditLog } from './audit-log.ts';
-import { callerOf } from './caller.ts';
+import { identifyCaller } from './caller.ts';
 
 function folderWith(t: TestContext, files: Record<string, string>): string {
   const folder = mkdtempSync(join(tmpdir(), 'weir-audit-'));
@@ -43,9 +43,9 @@ test('the caller has the user behind sudo, and nothing else of the environment',
     'proc/7/environ': 'TOKEN=x\0SUDO_USER=ops\0',
     'proc/8/loginuid': '4294967295',
   });
-  assert.deepEqual(callerOf({ uid: 0, pid: 7 }, root), {
+  assert.deepEqual(identifyCaller({ uid: 0, pid: 7 }, root), {
     ...{ uid: 0, name: 'root', pid: 7, command: 'curl' },
     ...{ loginUid: 1000, loginName: 'ops', sudoUser: 'ops' },
   });
-  assert.deepEqual(callerOf({ uid: 5, pid: 8 }, root), { uid: 5, pid: 8 });
+  assert.deepEqual(identifyCaller({ uid: 5, pid: 8 }, root), { uid: 5, pid: 8 });
 });

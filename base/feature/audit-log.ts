@@ -11,7 +11,7 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { join } from 'node:path';
-import { type api, APPEND, type AuditChange, describeError, type Log, rotationOf } from '../core/index.ts';
+import { type api, APPEND, type AuditChange, describeError, type Log, rotationSteps } from '../core/index.ts';
 import type { Caller } from './caller.ts';
 
 /** Name of the file in the state folder. Rotated files start with it too. */
@@ -68,7 +68,7 @@ export class AuditLog {
   #rotateIfFull(): void {
     const size = statSync(this.#path, { throwIfNoEntry: false })?.size ?? 0;
     if (size < (this.#options.fileBytes ?? FILE_BYTES)) return;
-    for (const [from, to] of rotationOf(this.#path)) if (existsSync(from)) renameSync(from, to);
+    for (const [from, to] of rotationSteps(this.#path)) if (existsSync(from)) renameSync(from, to);
   }
 
   #append(line: string): void {

@@ -18,9 +18,9 @@ export interface Caller {
 }
 
 /** Call it while the process runs. Leaves out what it cannot read. `root` is the folder with proc and etc. */
-export function callerOf({ uid, pid }: { uid: number; pid: number }, root = ''): Caller {
-  const ofProcess = (file: string): string => textOf(`${root}/proc/${pid}/${file}`);
-  const users = textOf(`${root}/etc/passwd`)
+export function identifyCaller({ uid, pid }: { uid: number; pid: number }, root = ''): Caller {
+  const ofProcess = (file: string): string => readText(`${root}/proc/${pid}/${file}`);
+  const users = readText(`${root}/etc/passwd`)
     .split('\n')
     .map((line) => line.split(':'));
   const nameOf = (id: string): string | undefined => users.find((fields) => fields[2] === id)?.[0];
@@ -39,7 +39,7 @@ export function callerOf({ uid, pid }: { uid: number; pid: number }, root = ''):
   };
 }
 
-function textOf(path: string): string {
+function readText(path: string): string {
   try {
     return readFileSync(path, 'utf8').trim();
   } catch {

@@ -173,7 +173,7 @@ export const nodeName: Reader<string> = (text) => {
 };
 
 /** Converts a host name to a valid node name. Linux allows 64 characters of any kind. */
-export function nodeNameOf(hostName: string): string {
+export function toNodeName(hostName: string): string {
   const kept = hostName.replace(/[^-._A-Za-z0-9]+/g, '-').slice(0, 63);
   return kept.replace(/^[-._]+|[-._]+$/g, '') || 'host';
 }
@@ -196,7 +196,7 @@ export const portRange: Reader<PortRange> = (text) => {
 };
 
 const HOST = {
-  nodeName: setting('<name>', 'name of this host', () => nodeNameOf(hostname()), nodeName),
+  nodeName: setting('<name>', 'name of this host', () => toNodeName(hostname()), nodeName),
   nodeAddress: setting('<ip>', 'address of this host (default: that of the uplink)', '', optional(address)),
   stateDir: setting('<path>', 'folder for state that is kept across reboots', '/var/lib/weir', directory),
   runDir: setting(

@@ -12,7 +12,7 @@ const RANK = { ok: 0, warning: 1, failure: 2 } as const;
 /** So many failed runs in a row are no accident, such as a device that disappears during a repair. */
 const LASTING = 3;
 
-export async function statusOf(checks: Checks, supervisor: Supervisor): Promise<api.Status> {
+export async function collectStatus(checks: Checks, supervisor: Supervisor): Promise<api.Status> {
   const all: Checks = { ...checks, tasks: () => tasks(supervisor) };
   const results = [...new Set([...ORDER, ...Object.keys(all)])].flatMap((name) => {
     const check = all[name];

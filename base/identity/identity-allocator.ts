@@ -27,7 +27,7 @@ const PREFIX = 'identities/';
 /** A number is not reused for this time after its last endpoint, so that no open connection gets another identity. */
 const GRACE_PERIOD_MS = 3_600_000;
 
-interface Slot extends Identity {
+interface Assignment extends Identity {
   holders: Set<string>;
   unusedSince: number;
   /** Whether the record is in the store. False while that is not certain. */
@@ -76,13 +76,13 @@ export class IdentityAllocator {
   readonly #clock: Clock;
   readonly #numbers: Numbers;
   /** All numbers in use, including those with a pending deletion. */
-  readonly #byId = new Map<number, Slot>();
-  readonly #byLabels = new Map<string, Slot>();
-  readonly #held = new Map<string, Slot>();
+  readonly #byId = new Map<number, Assignment>();
+  readonly #byLabels = new Map<string, Assignment>();
+  readonly #held = new Map<string, Assignment>();
   /** The latest call for each holder with a pending one. */
   readonly #latest = new Map<string, symbol>();
   /** Holders of duplicates before the restart. */
-  readonly #restored = new Map<string, Slot>();
+  readonly #restored = new Map<string, Assignment>();
   /** Pending claims of common numbers, by label set. */
   readonly #claiming = new Map<string, Promise<void>>();
   #isRestoring = true;
@@ -109,8 +109,8 @@ export class IdentityAllocator {
         continue;
       }
       const { holders } = value as { holders?: unknown };
-      const slot = this.#install(identity, true, Array.isArray(holders));
-      if (Array.isArray(holders)) for (const holder of holders) this.#restored.set(String(holder), slot);
+      const assignment = this.#install(identity, true, Array.isArray(holders));
+      if (Array.isArray(holders)) for (const holder of holders) this.#restored.set(String(holder), assignment);
       if (isInBlock) this.#cursor = Math.max(this.#cursor, identity.id + 1);
     }
   }
@@ -127,17 +127,17 @@ export class IdentityAllocator {
    */
   async acquire(labels: string[], holder: string): Promise<Identity> {
     const canonical = canonicalLabels(labels);
-    const key = keyOf(canonical);
+    const key = labelSetKey(canonical);
     const call = Symbol(holder);
     this.#latest.set(holder, call);
     try {
-      const kept = this.#slotOf(holder, key);
+      const kept = this.#holderState(holder, key);
       if (kept === undefined && this.#wantsCommon(key)) await this.#claimCommon(canonical);
       if (kept === undefined && !this.#hasNumberFor(key)) await this.#makeSpace();
-      const slot = kept ?? this.#byLabels.get(key) ?? this.#create(canonical);
-      if (!slot.durable) await (slot.writing ??= this.#write(slot));
-      if (this.#latest.get(holder) === call) this.#assign(holder, slot);
-      return { id: slot.id, labels: slot.labels };
+      const assignment = kept ?? this.#byLabels.get(key) ?? this.#create(canonical);
+      if (!assignment.durable) await (assignment.writing ??= this.#write(assignment));
+      if (this.#latest.get(holder) === call) this.#assign(holder, assignment);
+      return { id: assignment.id, labels: assignment.labels };
     } finally {
       if (this.#latest.get(holder) === call) this.#latest.delete(holder);
     }
@@ -152,15 +152,15 @@ export class IdentityAllocator {
 
   /** Returns the identity with this number, also during its grace period. */
   get(id: number): Identity | undefined {
-    const slot = this.#byId.get(id);
-    return slot?.durable === true ? { id, labels: slot.labels } : undefined;
+    const assignment = this.#byId.get(id);
+    return assignment?.durable === true ? { id, labels: assignment.labels } : undefined;
   }
 
   /** Returns all identities, sorted by number. Omits duplicates without endpoints. */
   list(): HeldIdentity[] {
     return [...this.#byId.values()]
-      .filter((slot) => slot.durable && (!slot.isDuplicate || slot.holders.size > 0))
-      .map((slot) => ({ id: slot.id, labels: slot.labels, endpoints: slot.holders.size }))
+      .filter((assignment) => assignment.durable && (!assignment.isDuplicate || assignment.holders.size > 0))
+      .map((assignment) => ({ id: assignment.id, labels: assignment.labels, endpoints: assignment.holders.size }))
       .toSorted((a, b) => a.id - b.id);
   }
 
@@ -184,24 +184,24 @@ export class IdentityAllocator {
   async #sweep(): Promise<number[]> {
     const before = this.#clock.now() - GRACE_PERIOD_MS;
     const expired = [...this.#byId.values()].filter(
-      (slot) => !isReserved(slot.id) && isExpired(slot, before),
+      (assignment) => !isReserved(assignment.id) && isExpired(assignment, before),
     );
     // From now on these label sets get new numbers. The old numbers are not free until their records are deleted.
-    for (const slot of expired) {
-      if (this.#byLabels.get(keyOf(slot.labels)) === slot) this.#byLabels.delete(keyOf(slot.labels));
-      slot.durable = false; // a failed deletion may still have reached the disk
+    for (const assignment of expired) {
+      if (this.#byLabels.get(labelSetKey(assignment.labels)) === assignment) this.#byLabels.delete(labelSetKey(assignment.labels));
+      assignment.durable = false; // a failed deletion may still have reached the disk
     }
-    for (const slot of expired) {
-      await this.#store.delete(PREFIX + String(slot.id));
-      this.#byId.delete(slot.id);
+    for (const assignment of expired) {
+      await this.#store.delete(PREFIX + String(assignment.id));
+      this.#byId.delete(assignment.id);
     }
-    return expired.map((slot) => slot.id);
+    return expired.map((assignment) => assignment.id);
   }
 
   /** Returns the identity that a holder has already, if it has these labels. */
-  #slotOf(holder: string, key: string): Slot | undefined {
-    const slot = this.#held.get(holder) ?? this.#restored.get(holder);
-    return slot !== undefined && keyOf(slot.labels) === key ? slot : undefined;
+  #holderState(holder: string, key: string): Assignment | undefined {
+    const assignment = this.#held.get(holder) ?? this.#restored.get(holder);
+    return assignment !== undefined && labelSetKey(assignment.labels) === key ? assignment : undefined;
   }
 
   #hasNumberFor(key: string): boolean {
@@ -215,12 +215,12 @@ export class IdentityAllocator {
 
   #wantsCommon(key: string): boolean {
     if (this.#numbers.common === undefined) return false;
-    const slot = this.#byLabels.get(key);
-    return slot === undefined || (!this.#isRestoring && this.#isInBlock(slot.id));
+    const assignment = this.#byLabels.get(key);
+    return assignment === undefined || (!this.#isRestoring && this.#isInBlock(assignment.id));
   }
 
   #claimCommon(labels: string[]): Promise<void> {
-    const key = keyOf(labels);
+    const key = labelSetKey(labels);
     const claiming =
       this.#claiming.get(key) ?? this.#useCommon(labels).finally(() => this.#claiming.delete(key));
     this.#claiming.set(key, claiming);
@@ -231,18 +231,18 @@ export class IdentityAllocator {
   async #useCommon(labels: string[]): Promise<void> {
     const id = await this.#numbers.common?.claim(labels);
     if (id === undefined || this.#byId.has(id)) return;
-    const own = this.#byLabels.get(keyOf(labels));
+    const own = this.#byLabels.get(labelSetKey(labels));
     if (own !== undefined) {
       // `writing` keeps `collect` from deleting the record meanwhile
       await own.writing;
       await (own.writing = this.#write(own, { holders: [...own.holders] }));
       own.isDuplicate = true;
-      this.#byLabels.delete(keyOf(labels));
+      this.#byLabels.delete(labelSetKey(labels));
     }
     this.#install({ id, labels }, false);
   }
 
-  #create(labels: string[]): Slot {
+  #create(labels: string[]): Assignment {
     const id = this.#freeNumber();
     if (id === undefined) {
       throw new HostError('IDENTITY_EXHAUSTED', `all ${this.#size()} identities are in use`, {
@@ -270,8 +270,8 @@ export class IdentityAllocator {
     return this.#numbers.list().reduce((sum, { first, last }) => sum + last - first + 1, 0);
   }
 
-  #install(identity: Identity, durable: boolean, isDuplicate = false): Slot {
-    const slot: Slot = {
+  #install(identity: Identity, durable: boolean, isDuplicate = false): Assignment {
+    const assignment: Assignment = {
       ...identity,
       holders: new Set(),
       unusedSince: this.#clock.now(),
@@ -279,42 +279,42 @@ export class IdentityAllocator {
       writing: undefined,
       isDuplicate,
     };
-    this.#byId.set(slot.id, slot);
-    if (!isDuplicate && !this.#byLabels.has(keyOf(slot.labels))) this.#byLabels.set(keyOf(slot.labels), slot);
-    return slot;
+    this.#byId.set(assignment.id, assignment);
+    if (!isDuplicate && !this.#byLabels.has(labelSetKey(assignment.labels))) this.#byLabels.set(labelSetKey(assignment.labels), assignment);
+    return assignment;
   }
 
   /** A failed write may still have reached the disk, so the label set keeps the number and the next call retries. */
-  async #write(slot: Slot, more?: { holders: string[] }): Promise<void> {
+  async #write(assignment: Assignment, more?: { holders: string[] }): Promise<void> {
     try {
-      await this.#store.put(PREFIX + String(slot.id), { labels: slot.labels, ...more });
-      slot.durable = true;
+      await this.#store.put(PREFIX + String(assignment.id), { labels: assignment.labels, ...more });
+      assignment.durable = true;
     } finally {
-      slot.writing = undefined;
+      assignment.writing = undefined;
     }
   }
 
-  #assign(holder: string, slot: Slot): void {
-    if (this.#held.get(holder) === slot) return;
+  #assign(holder: string, assignment: Assignment): void {
+    if (this.#held.get(holder) === assignment) return;
     this.#unassign(holder);
-    slot.holders.add(holder);
-    this.#held.set(holder, slot);
+    assignment.holders.add(holder);
+    this.#held.set(holder, assignment);
   }
 
   #unassign(holder: string): void {
-    const slot = this.#held.get(holder);
-    if (slot === undefined) return;
+    const assignment = this.#held.get(holder);
+    if (assignment === undefined) return;
     this.#held.delete(holder);
-    slot.holders.delete(holder);
-    slot.unusedSince = this.#clock.now();
+    assignment.holders.delete(holder);
+    assignment.unusedSince = this.#clock.now();
   }
 }
 
-function isExpired(slot: Slot, before: number): boolean {
-  return slot.holders.size === 0 && slot.writing === undefined && slot.unusedSince <= before;
+function isExpired(assignment: Assignment, before: number): boolean {
+  return assignment.holders.size === 0 && assignment.writing === undefined && assignment.unusedSince <= before;
 }
 
-function keyOf(labels: string[]): string {
+function labelSetKey(labels: string[]): string {
   return JSON.stringify(labels);
 }
 

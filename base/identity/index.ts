@@ -26,7 +26,7 @@ export {
 } from './identity-allocator.ts';
 export {
   CLUSTER_LABEL,
-  clusterOf,
+  labelledCluster,
   type Label,
   NAME_LABEL,
   NETWORK_LABEL,

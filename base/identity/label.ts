@@ -77,7 +77,7 @@ export function networkLabel(network: string): string {
 }
 
 /** Returns the other cluster that has containers with these labels; undefined for those of this cluster. */
-export function clusterOf(labels: readonly string[]): string | undefined {
+export function labelledCluster(labels: readonly string[]): string | undefined {
   return labels.find((label) => label.startsWith(`${CLUSTER_LABEL}=`))?.slice(CLUSTER_LABEL.length + 1);
 }
 

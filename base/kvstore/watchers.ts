@@ -29,7 +29,7 @@ export class Watchers {
     this.#history.push(...events);
     if (this.#history.length > 2 * HISTORY_LENGTH) {
       const dropped = this.#history.splice(0, this.#history.length - HISTORY_LENGTH);
-      this.#droppedRevision = revisionOf(dropped.at(-1)!);
+      this.#droppedRevision = changeRevision(dropped.at(-1)!);
     }
     for (const event of events) for (const watcher of this.#watchers) this.#deliver(watcher, event);
   }
@@ -59,11 +59,11 @@ export class Watchers {
   }
 
   #since(revision: number): WatchEvent[] {
-    return this.#history.filter((event) => revisionOf(event) > revision);
+    return this.#history.filter((event) => changeRevision(event) > revision);
   }
 
   #deliver(watcher: Watcher, event: WatchEvent): void {
-    if (event.type !== 'resync' && !keyOf(event).startsWith(watcher.prefix)) return;
+    if (event.type !== 'resync' && !changedKey(event).startsWith(watcher.prefix)) return;
     try {
       watcher.onEvent(event);
     } catch (error) {
@@ -72,10 +72,10 @@ export class Watchers {
   }
 }
 
-function keyOf(event: ChangeEvent): string {
+function changedKey(event: ChangeEvent): string {
   return event.type === 'put' ? event.entry.key : event.key;
 }
 
-function revisionOf(event: ChangeEvent): number {
+function changeRevision(event: ChangeEvent): number {
   return event.type === 'put' ? event.entry.revision : event.revision;
 }

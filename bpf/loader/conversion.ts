@@ -48,7 +48,7 @@ function wasPadding(fields: Fields, offset: number, size: number): boolean {
 }
 
 /** Identifies a field by its type and its present name. */
-function idOf({ type, path }: Fields[number]): string {
+function fieldId({ type, path }: Fields[number]): string {
   return `${type} ${path.replace(/\w+$/, (name) => RENAMED[name] ?? name)}`;
 }
 
@@ -58,13 +58,13 @@ interface Plan {
   isWhole: boolean;
 }
 
-function planOf(from: Fields, to: Fields): Plan {
-  const known = new Map(from.map((field) => [idOf(field), field]));
+function planConversion(from: Fields, to: Fields): Plan {
+  const known = new Map(from.map((field) => [fieldId(field), field]));
   const parts: Part[] = [];
   let isWhole = true;
   for (const field of to) {
     const { path, offset, size } = field;
-    const source = known.get(idOf(field));
+    const source = known.get(fieldId(field));
     if (source !== undefined) parts.push({ from: source.offset, to: offset, size });
     else if (!PADDING.test(path) && !wasPadding(from, offset, size)) isWhole = false;
   }
@@ -103,8 +103,8 @@ export class Conversion {
     this.#from = from;
     this.#to = to;
     this.#amend = amendment?.(one, other);
-    this.#key = planOf(one.key, other.key);
-    this.#value = planOf(one.value, other.value);
+    this.#key = planConversion(one.key, other.key);
+    this.#value = planConversion(one.value, other.value);
     this.#expiry = expiryOffset(one.value) === undefined ? undefined : expiryOffset(other.value);
   }
 
@@ -145,7 +145,7 @@ export class Conversion {
     const [key, value] = [zeros(this.#to.keySize), zeros(this.#to.valueSpan)];
     apply(this.#key, keys, index * keySize, key);
     // the values of a per-CPU map follow one another
-    const [from, to] = [strideOf(this.#from), strideOf(this.#to)];
+    const [from, to] = [valueStride(this.#from), valueStride(this.#to)];
     for (let copy = 0; copy * to < value.length; copy++)
       apply(this.#value, former, copy * from, copy === 0 ? value : value.subarray(copy * to));
     return this.#amend?.({ key, value, former }) === false ? undefined : { key, value };
@@ -170,6 +170,6 @@ export class Conversion {
 }
 
 /** Returns the distance in bytes between the values of two CPUs. */
-function strideOf({ valueSize, valueSpan }: BpfMap): number {
+function valueStride({ valueSize, valueSpan }: BpfMap): number {
   return valueSpan === valueSize ? valueSize : Math.ceil(valueSize / 8) * 8;
 }

@@ -13,7 +13,7 @@ interface Field {
 }
 
 /** Returns access to a numeric field. If the layout does not have it, it is 0 and cannot be set. */
-function fieldOf(fields: MapLayout['value'], name: string): Field {
+function findField(fields: MapLayout['value'], name: string): Field {
   const field = fields.find(({ path }) => path === name);
   if (field === undefined) return { get: () => 0, set: () => {} };
   return {
@@ -22,13 +22,13 @@ function fieldOf(fields: MapLayout['value'], name: string): Field {
   };
 }
 
-function fieldsOf<Name extends string>(fields: MapLayout['value'], ...names: Name[]): Record<Name, Field> {
-  return Object.fromEntries(names.map((name) => [name, fieldOf(fields, name)])) as Record<Name, Field>;
+function findFields<Name extends string>(fields: MapLayout['value'], ...names: Name[]): Record<Name, Field> {
+  return Object.fromEntries(names.map((name) => [name, findField(fields, name)])) as Record<Name, Field>;
 }
 
 /** For weir_ct. The queues of tickets start empty, so each connection takes a new ticket with its next packet. */
 export const amendConnection: Amendment = (from, to) => {
-  const { serial, stamp } = fieldsOf(to.value, 'serial', 'stamp');
+  const { serial, stamp } = findFields(to.value, 'serial', 'stamp');
   const splitState = from.value.some(({ path }) => path === 'acknowledged') ? stateOf(from, to) : undefined;
   return (entry) => {
     serial.set(entry.value, 0);
@@ -39,10 +39,10 @@ export const amendConnection: Amendment = (from, to) => {
 
 /** Converts the state of a layout in which `expected` has three meanings, and `flags` has the FINs. */
 const stateOf: Amendment = (from, to) => {
-  const old = fieldsOf(from.value, 'flags', 'acknowledged', 'answered', 'expected');
-  const state = fieldsOf(to.value, 'flags', 'answered', 'initiator_closed', 'responder_closed');
-  const numbers = fieldsOf(to.value, 'expected', 'handshake', 'replied_at');
-  const protocol = fieldOf(to.key, 'protocol');
+  const old = findFields(from.value, 'flags', 'acknowledged', 'answered', 'expected');
+  const state = findFields(to.value, 'flags', 'answered', 'initiator_closed', 'responder_closed');
+  const numbers = findFields(to.value, 'expected', 'handshake', 'replied_at');
+  const protocol = findField(to.key, 'protocol');
   return ({ key, value, former }) => {
     const flags = old.flags.get(former);
     const isTcp = protocol.get(key) === TCP;
@@ -62,6 +62,6 @@ const stateOf: Amendment = (from, to) => {
 
 /** Selects the backends of clients with affinity from weir_balance, where former versions have stored them. */
 export const selectAffinity: Amendment = (_, to) => {
-  const port = fieldOf(to.key, 'remote_port');
+  const port = findField(to.key, 'remote_port');
   return ({ key }) => port.get(key) === 0;
 };

@@ -245,14 +245,14 @@ export class DatapathObject {
       const isOurs = linkTarget(link).ifindex === ifindex;
       if (!isOurs) unpin(pin);
       else if (this.#migration === undefined) updateLink(link, this.program(program));
-      else this.#migration.add(pin, this.#hookOf(pin, program, ifindex));
+      else this.#migration.add(pin, this.#parseHook(pin, program, ifindex));
       return isOurs;
     } finally {
       closeFd(link);
     }
   }
 
-  #hookOf(pin: string, program: ProgramName, ifindex: number): Hook {
+  #parseHook(pin: string, program: ProgramName, ifindex: number): Hook {
     if (!UPLINK_PROGRAMS.includes(program)) return { swap: () => this.#update(pin, program) };
     let link = -1;
     return {

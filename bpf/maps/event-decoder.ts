@@ -2,23 +2,23 @@
 import { addressFromBytes } from '../../base/core/index.ts';
 import { type Event, eventOffset as at } from '../layout.gen.ts';
 
-const SLOT_BITS = 12;
+const CELL_BITS = 12;
 const TEXT_SIZE = 16;
 
 type TextReader = (bytes: Buffer, offset: number) => string;
 
 /** Keeps the texts of fields of 16 bytes. A field replaces an earlier one with the same hash. */
 function cached(read: TextReader): TextReader {
-  const keys = new Int32Array(4 << SLOT_BITS);
-  const texts = Array.from<string | undefined>({ length: 1 << SLOT_BITS });
+  const keys = new Int32Array(4 << CELL_BITS);
+  const texts = Array.from<string | undefined>({ length: 1 << CELL_BITS });
   return (bytes, offset) => {
     const a = bytes.readInt32LE(offset);
     const b = bytes.readInt32LE(offset + 4);
     const c = bytes.readInt32LE(offset + 8);
     const d = bytes.readInt32BE(offset + 12); // addresses differ in their last byte
-    const slot = Math.imul(a ^ b ^ c ^ d, 0x9e37_79b1) >>> (32 - SLOT_BITS);
-    const key = slot * 4;
-    const known = texts[slot];
+    const cell = Math.imul(a ^ b ^ c ^ d, 0x9e37_79b1) >>> (32 - CELL_BITS);
+    const key = cell * 4;
+    const known = texts[cell];
     if (
       known !== undefined &&
       keys[key] === a &&
@@ -28,7 +28,7 @@ function cached(read: TextReader): TextReader {
     )
       return known;
     keys.set([a, b, c, d], key);
-    return (texts[slot] = read(bytes, offset));
+    return (texts[cell] = read(bytes, offset));
   };
 }
 

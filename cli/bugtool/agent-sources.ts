@@ -13,11 +13,11 @@ const FLOWS: api.FlowQuery = { last: 2000, scope: 'local' };
 export function agentSources(socket: string): Source[] {
   const json = (path: string): Source => ({
     file: `agent/${path.replace('/', '-')}.json`,
-    read: async (signal) => ({ data: parse(await responseOf(socket, path, signal)) }),
+    read: async (signal) => ({ data: parse(await fetchResponse(socket, path, signal)) }),
   });
   const flows: Source = {
     file: 'agent/flows.jsonl',
-    read: async (signal) => parseLines(await responseOf(socket, 'flows', signal, FLOWS)),
+    read: async (signal) => parseLines(await fetchResponse(socket, 'flows', signal, FLOWS)),
   };
   return [...PATHS.map(json), flows];
 }
@@ -31,7 +31,7 @@ function parse(text: string): unknown {
 }
 
 /** Unlike `Client`, it limits the whole time and the size. */
-async function responseOf(
+async function fetchResponse(
   socketPath: string,
   path: string,
   signal: AbortSignal,

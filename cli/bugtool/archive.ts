@@ -4,16 +4,16 @@ import { gzipSync } from 'node:zlib';
 const BLOCK = 512;
 
 /** Names have at most 100 bytes. Only their owner can read the unpacked files. */
-export function archiveOf(files: readonly { name: string; text: string }[], time: Date): Buffer {
+export function buildArchive(files: readonly { name: string; text: string }[], time: Date): Buffer {
   const blocks = files.flatMap(({ name, text }) => {
     const content = Buffer.from(text);
-    return [headerOf(name, content.length, time), content, Buffer.alloc(-content.length & (BLOCK - 1))];
+    return [tarHeader(name, content.length, time), content, Buffer.alloc(-content.length & (BLOCK - 1))];
   });
   return gzipSync(Buffer.concat([...blocks, Buffer.alloc(2 * BLOCK)]));
 }
 
 /** Returns a header in the ustar format of POSIX. */
-function headerOf(name: string, size: number, time: Date): Buffer {
+function tarHeader(name: string, size: number, time: Date): Buffer {
   const header = Buffer.alloc(BLOCK);
   const octal = (value: number, offset: number, digits: number): number =>
     header.write(`${value.toString(8).padStart(digits, '0')}\0`, offset);

@@ -32,7 +32,7 @@ const SYSCTL_FOLDERS = [
 export function hostSources(env: Io['env']): Source[] {
   const commands = Object.entries(COMMANDS).map(([file, line]): Source => ({
     file,
-    read: async (signal) => ({ text: await outputOf(line, env, signal) }),
+    read: async (signal) => ({ text: await runLine(line, env, signal) }),
   }));
   return [
     ...commands,
@@ -84,7 +84,7 @@ async function sysctls(): Promise<string> {
 }
 
 /** Returns stdout and stderr. A program that fails after some output, as `docker version` without dockerd, counts. */
-function outputOf(line: string, env: Io['env'], signal: AbortSignal): Promise<string> {
+function runLine(line: string, env: Io['env'], signal: AbortSignal): Promise<string> {
   const [program = '', ...words] = line.split(' ');
   return new Promise((resolve, reject) => {
     const child = spawn(program, words, { env, signal, killSignal: 'SIGKILL' });

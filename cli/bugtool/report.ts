@@ -4,7 +4,7 @@ import { resolve } from 'node:path';
 import { CommandError, type Io, printable } from '../../base/command/index.ts';
 import { type api, readBuild } from '../../base/core/index.ts';
 import { agentSources } from './agent-sources.ts';
-import { archiveOf } from './archive.ts';
+import { buildArchive } from './archive.ts';
 import { auditSource, hostSources } from './host-sources.ts';
 import { Redactor } from './redactor.ts';
 import type { Content, Source } from './source.ts';
@@ -36,7 +36,7 @@ export async function writeReport(
     const { files, contents } = redacted(collected);
     const all = [{ name: 'contents.txt', text: contents }, ...files];
     const inFolder = all.map((file) => ({ ...file, name: `${name}/${file.name}` }));
-    await archive.writeFile(archiveOf(inFolder, time));
+    await archive.writeFile(buildArchive(inFolder, time));
     return { path, contents };
   } catch (error) {
     await rm(path, { force: true });
@@ -112,11 +112,11 @@ function redacted(collected: Collected[]): { files: { name: string; text: string
     'missing' in item ? [[printable(redactor.text(item.missing)), item.file]] : [],
   );
   const present = files.map(({ name }) => name.split('/') as [string, string]);
-  return { files, contents: listOf('Contents', present) + listOf('Missing', missing) };
+  return { files, contents: titledList('Contents', present) + titledList('Missing', missing) };
 }
 
 /** Returns one line for each group. */
-function listOf(title: string, items: [group: string, item: string][]): string {
+function titledList(title: string, items: [group: string, item: string][]): string {
   const groups = new Map<string, string[]>();
   for (const [group, item] of items) groups.set(group, [...(groups.get(group) ?? []), item]);
   const lines = [...groups].map(([group, members]) => `  ${group}: ${members.join(', ')}\n`);

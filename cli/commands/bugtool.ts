@@ -1,6 +1,6 @@
 /** weir bugtool: one archive with what a maintainer needs. */
 import type { Command } from 'commander';
-import { type Context, DEFAULT_HOST, socketOf, usage } from '../../base/command/index.ts';
+import { type Context, DEFAULT_HOST, chooseSocket, usage } from '../../base/command/index.ts';
 
 interface Options {
   timeout: string;
@@ -8,7 +8,7 @@ interface Options {
   host?: string;
 }
 
-function secondsOf(text: string): number {
+function parseSeconds(text: string): number {
   const seconds = Number(/^(\d{1,3}(?:\.\d+)?)s?$/.exec(text)?.[1]);
   if (seconds > 0) return seconds;
   throw usage(`--timeout: "${text}" is not a time`, 'write seconds from 1 to 999, as in --timeout 30');
@@ -24,10 +24,10 @@ export function addBugtool(program: Command, { io }: Context): void {
     .action(async (file: string | undefined, _: unknown, command: Command) => {
       const { timeout, stateDir, host = io.env['WEIR_SOCK'] } = command.optsWithGlobals<Options>();
       const options = {
-        socket: socketOf(host || DEFAULT_HOST),
+        socket: chooseSocket(host || DEFAULT_HOST),
         file,
         stateDir,
-        timeoutSeconds: secondsOf(timeout),
+        timeoutSeconds: parseSeconds(timeout),
       };
       const { writeReport } = await import('../bugtool/report.ts');
       const { path, contents } = await writeReport(options, io);

@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { type Command, InvalidArgumentError } from 'commander';
 import type { Context } from '../../base/command/index.ts';
 
-function portOf(text: string): number {
+function parsePort(text: string): number {
   if (/^\d{1,5}$/.test(text) && Number(text) <= 65_535) return Number(text);
   throw new InvalidArgumentError('Write a number from 1 to 65535.');
 }
@@ -12,7 +12,7 @@ export function addUi(program: Command, context: Context): void {
   program
     .command('ui')
     .description('serve a live map of connections and denials for the browser, until interrupted')
-    .option('--port <number>', 'port on 127.0.0.1 (default: a free one)', portOf)
+    .option('--port <number>', 'port on 127.0.0.1 (default: a free one)', parsePort)
     .action(async (options: { port?: number }, command: Command) => {
       const { io } = context;
       const client = context.client(command);

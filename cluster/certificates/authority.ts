@@ -1,7 +1,7 @@
 /** The certificate authority of a cluster, and the certificates of its hosts. Keys and certificates are PEM texts. */
 import 'reflect-metadata';
 import * as x509 from '@peculiar/x509';
-import { ALGORITHM, keyOf, keyText, newKeys, pairOf, serialNumber } from './keys.ts';
+import { ALGORITHM, importKey, keyText, newKeys, importPair, serialNumber } from './keys.ts';
 import type { KeyPair } from './keys.ts';
 
 export type { KeyPair };
@@ -46,7 +46,7 @@ export async function createRequest(
   name: string,
   present?: string,
 ): Promise<{ request: string; key: string }> {
-  const keys = present === undefined ? await newKeys() : await pairOf(present);
+  const keys = present === undefined ? await newKeys() : await importPair(present);
   const request = await x509.Pkcs10CertificateRequestGenerator.create({
     name: `CN=${name}`,
     keys,
@@ -88,7 +88,7 @@ async function issue(
   const certificate = await x509.X509CertificateGenerator.create({
     ...fields,
     issuer: issuer.subject,
-    signingKey: await keyOf(authority.key),
+    signingKey: await importKey(authority.key),
     signingAlgorithm: ALGORITHM,
     ...validFor(HOST_DAYS),
     // not from now on: if a clock is wrong for a moment, the certificate would not be valid for months
@@ -108,7 +108,7 @@ export async function createRevocationList(
   const list = await x509.X509CrlGenerator.create({
     issuer: new x509.X509Certificate(certificate).subject,
     thisUpdate: new Date(),
-    signingKey: await keyOf(key),
+    signingKey: await importKey(key),
     signingAlgorithm: ALGORITHM,
     entries: serials.map((serial) => ({ serialNumber: positive(serial), revocationDate: new Date() })),
   });

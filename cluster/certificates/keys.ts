@@ -18,7 +18,7 @@ export async function keyText(key: webcrypto.CryptoKey): Promise<string> {
   return x509.PemConverter.encode(await webcrypto.subtle.exportKey('pkcs8', key), 'PRIVATE KEY');
 }
 
-export function keyOf(text: string): Promise<webcrypto.CryptoKey> {
+export function importKey(text: string): Promise<webcrypto.CryptoKey> {
   const [bytes = new ArrayBuffer(0)] = x509.PemConverter.decode(text);
   return webcrypto.subtle.importKey('pkcs8', bytes, ALGORITHM, true, ['sign']);
 }
@@ -28,8 +28,8 @@ export function serialNumber(): string {
 }
 
 /** Returns the key pair of a private key. */
-export async function pairOf(key: string): Promise<webcrypto.CryptoKeyPair> {
+export async function importPair(key: string): Promise<webcrypto.CryptoKeyPair> {
   const bytes = createPublicKey(key).export({ type: 'spki', format: 'der' });
   const publicKey = await webcrypto.subtle.importKey('spki', bytes, ALGORITHM, true, ['verify']);
-  return { privateKey: await keyOf(key), publicKey };
+  return { privateKey: await importKey(key), publicKey };
 }

@@ -6,7 +6,7 @@ import 'reflect-metadata';
 import type { webcrypto } from 'node:crypto';
 import { isIP } from 'node:net';
 import * as x509 from '@peculiar/x509';
-import { ALGORITHM, keyOf, keyText, newKeys, serialNumber } from './keys.ts';
+import { ALGORITHM, importKey, keyText, newKeys, serialNumber } from './keys.ts';
 import type { KeyPair } from './keys.ts';
 
 export interface Validity {
@@ -58,7 +58,7 @@ export class ServerIssuer {
   static async of(root: KeyPair): Promise<ServerIssuer> {
     const { subjectName, publicKey } = new x509.X509Certificate(root.certificate);
     const keyIdentifier = await x509.AuthorityKeyIdentifierExtension.create(publicKey);
-    return new ServerIssuer(subjectName, await keyOf(root.key), keyIdentifier);
+    return new ServerIssuer(subjectName, await importKey(root.key), keyIdentifier);
   }
 
   /** Returns a certificate with which clients that trust this authority also accept those of another root. */

@@ -25,21 +25,21 @@ export function validityProblem(
   isManaged: boolean,
 ): string | undefined {
   if (certificates === undefined) return undefined;
-  const clock = `by this host's clock, which shows ${minuteOf(Date.now())}`;
+  const clock = `by this host's clock, which shows ${formatMinute(Date.now())}`;
   // the user's ca.crt may have several certificates, so that of the host comes first
   for (const part of isManaged
     ? (['authority', 'certificate'] as const)
     : (['certificate', 'authority'] as const)) {
-    const { from, to } = datesOf(certificates[part]);
+    const { from, to } = validityDates(certificates[part]);
     if (Date.now() < from)
-      return `${NAMES[part]} is not valid before ${minuteOf(from)} ${clock}: correct the clock`;
+      return `${NAMES[part]} is not valid before ${formatMinute(from)} ${clock}: correct the clock`;
     if (Date.now() > to)
-      return `${NAMES[part]} has expired at ${minuteOf(to)} ${clock}: correct the clock if it is wrong, or else ${REMEDIES[isManaged ? 'managed' : 'own'][part]}`;
+      return `${NAMES[part]} has expired at ${formatMinute(to)} ${clock}: correct the clock if it is wrong, or else ${REMEDIES[isManaged ? 'managed' : 'own'][part]}`;
   }
   return undefined;
 }
 
-function datesOf(certificate: Buffer): { from: number; to: number } {
+function validityDates(certificate: Buffer): { from: number; to: number } {
   try {
     const { validFrom, validTo } = new X509Certificate(certificate);
     return { from: Date.parse(validFrom), to: Date.parse(validTo) };
@@ -48,6 +48,6 @@ function datesOf(certificate: Buffer): { from: number; to: number } {
   }
 }
 
-function minuteOf(time: number): string {
+function formatMinute(time: number): string {
   return `${new Date(time).toISOString().slice(0, 16).replace('T', ' ')} UTC`;
 }

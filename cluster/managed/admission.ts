@@ -6,12 +6,12 @@ import type { KeyPair } from '../certificates/authority.ts';
 import { loadSigning } from '../certificates/load.ts';
 import { isRecorded, recordCertificate } from '../certificates/revocations.ts';
 import { readmit } from '../nodes/eviction.ts';
-import { hasBlock } from '../slots/identity-blocks.ts';
-import { urlOf } from './etcd-process.ts';
+import { hasBlock } from '../claims/identity-blocks.ts';
+import { etcdUrl } from './etcd-process.ts';
 import { JOIN_PORT } from './join-protocol.ts';
 import type { Admission, JoinRequest } from './join-protocol.ts';
 import type { Membership } from './membership.ts';
-import { encodeToken, expiryOf, fingerprintOf } from './token.ts';
+import { encodeToken, tokenExpiry, certificateFingerprint } from './token.ts';
 
 const AUTHORITY = 'trust/authority';
 const SECRETS = 'trust/secrets/';
@@ -36,12 +36,12 @@ export async function createToken(
 ): Promise<string> {
   const secret = randomBytes(24).toString('base64url');
   const { certificate } = await authorityIn(store);
-  await store.put(SECRETS + fingerprintOf(secret), { expires: Date.now() + TOKEN_MS });
+  await store.put(SECRETS + certificateFingerprint(secret), { expires: Date.now() + TOKEN_MS });
   return encodeToken({
     cluster,
     secret,
-    authority: fingerprintOf(certificate),
-    hosts: hosts.slice(0, MAX_HOSTS).map((host) => new URL(urlOf(host, JOIN_PORT)).host),
+    authority: certificateFingerprint(certificate),
+    hosts: hosts.slice(0, MAX_HOSTS).map((host) => new URL(etcdUrl(host, JOIN_PORT)).host),
   });
 }
 
@@ -52,13 +52,13 @@ export async function revokeTokens(store: Store): Promise<void> {
 
 /** Rejects with UserError JOIN_REFUSED unless a secret is that of a valid token. */
 export async function requireToken(store: Store, secret: string): Promise<void> {
-  const found = await store.get(SECRETS + fingerprintOf(secret));
+  const found = await store.get(SECRETS + certificateFingerprint(secret));
   if (found === undefined)
     throw new UserError(
       'JOIN_REFUSED',
       'the token is not valid; run `weir cluster token` there for a new one',
     );
-  const expired = expiryOf((found.value as { expires?: number } | undefined)?.expires ?? 0, 'that host');
+  const expired = tokenExpiry((found.value as { expires?: number } | undefined)?.expires ?? 0, 'that host');
   if (expired !== undefined)
     throw new UserError(
       'JOIN_REFUSED',

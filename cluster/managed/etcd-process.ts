@@ -11,7 +11,7 @@ import {
   describeError,
   HostError,
   monotonicClock,
-  replacedFilesOf,
+  findReplacedFiles,
   replacedFilesWarning,
 } from '../../base/core/index.ts';
 import type { Comparison, Log } from '../../base/core/index.ts';
@@ -32,12 +32,12 @@ const OF_HOST =
 /** A member counts as damaged if it has ended so many times in a row, each within this time after its start. */
 const [DAMAGED_ENDS, STABLE_MS] = [3, 15_000];
 
-export function urlOf(address: string, port: number): string {
+export function etcdUrl(address: string, port: number): string {
   return `https://${address.includes(':') ? `[${address}]` : address}:${port}`;
 }
 
-function argumentsOf(folder: string, { node, address, etcd }: Membership): string[] {
-  const [client, peer] = [urlOf(address, CLIENT_PORT), urlOf(address, PEER_PORT)];
+function etcdArguments(folder: string, { node, address, etcd }: Membership): string[] {
+  const [client, peer] = [etcdUrl(address, CLIENT_PORT), etcdUrl(address, PEER_PORT)];
   const file = (name: keyof typeof CERTIFICATE_FILES): string => join(folder, CERTIFICATE_FILES[name]);
   const trust = (prefix: string): string[] => [
     ...[`--${prefix}client-cert-auth`, `--${prefix}trusted-ca-file`, file('authority')],
@@ -48,7 +48,7 @@ function argumentsOf(folder: string, { node, address, etcd }: Membership): strin
     ...['--name', node, '--data-dir', join(folder, 'etcd')],
     ...[
       '--listen-client-urls',
-      `${client},${urlOf('127.0.0.1', CLIENT_PORT)}`,
+      `${client},${etcdUrl('127.0.0.1', CLIENT_PORT)}`,
       '--advertise-client-urls',
       client,
     ],
@@ -141,8 +141,8 @@ export class EtcdProcess {
   async start(membership: Membership): Promise<void> {
     this.#limitLog();
     const running = runningIn(this.#folder);
-    const current = ['--client-crl-file', urlOf(membership.address, PEER_PORT)];
-    const isUpdated = this.#isFirstStart && running && replacedFilesOf(running.pid).length > 0 && hasEtcd();
+    const current = ['--client-crl-file', etcdUrl(membership.address, PEER_PORT)];
+    const isUpdated = this.#isFirstStart && running && findReplacedFiles(running.pid).length > 0 && hasEtcd();
     this.#isFirstStart = false;
     // other arguments are those of an earlier version of weir, or of the host's former address
     if (!isUpdated && current.every((argument) => running?.command.includes(argument))) return;
@@ -157,7 +157,7 @@ export class EtcdProcess {
     const output = openSync(log, 'a', 0o600);
     const offset = statSync(log).size;
     this.#startedAt = monotonicClock.now();
-    const child = spawn('etcd', argumentsOf(this.#folder, membership), {
+    const child = spawn('etcd', etcdArguments(this.#folder, membership), {
       detached: true,
       stdio: ['ignore', output, output],
       cwd: this.#folder,

@@ -23,7 +23,7 @@ export async function installedVersion(): Promise<string | undefined> {
 }
 
 /** Counts releases, so that 3.5 is one more than 3.4. */
-function releaseOf(version: string): number {
+function releaseNumber(version: string): number {
   const [major = 0, minor = 0] = version.split('.').map(Number);
   return major * 100 + minor;
 }
@@ -33,9 +33,9 @@ function releaseOf(version: string): number {
  * its oldest member, and accepts that one and the next.
  */
 export function versionProblem(own: string, members: readonly string[]): string | undefined {
-  const [oldest] = members.toSorted((a, b) => releaseOf(a) - releaseOf(b));
+  const [oldest] = members.toSorted((a, b) => releaseNumber(a) - releaseNumber(b));
   if (oldest === undefined) return undefined;
-  const ahead = releaseOf(own) - releaseOf(oldest);
+  const ahead = releaseNumber(own) - releaseNumber(oldest);
   if (ahead < 0) return `its etcd ${own} is older than ${oldest} of the cluster: upgrade etcd there`;
   if (ahead > 1)
     return `its etcd ${own} is too new for ${oldest} of the cluster: upgrade one release at a time`;

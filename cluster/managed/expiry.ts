@@ -10,7 +10,7 @@ import type { Store } from '../../base/kvstore/index.ts';
 import { loadSigning } from '../certificates/load.ts';
 import { hasExpired } from '../certificates/validity.ts';
 import { authorityIn } from './admission.ts';
-import { endOf, hostOf, requestExtension } from './join-protocol.ts';
+import { parseHost, joinHost, requestExtension } from './join-protocol.ts';
 import type { ManagedCluster } from './managed-cluster.ts';
 import { AUTHORITY_KEY_FILE } from './membership.ts';
 
@@ -36,7 +36,7 @@ export async function renewExpired(host: Host, others: readonly string[]): Promi
   const { authority, certificate } = host.ownPair();
   if (!hasExpired(certificate) || hasExpired(authority)) return false;
   const file = join(folder.path, AUTHORITY_KEY_FILE);
-  const members = membership.urls.map((url) => endOf(new URL(url).host).host);
+  const members = membership.urls.map((url) => parseHost(new URL(url).host).host);
   const asked = [...new Set([...members, ...others])].filter((address) => address !== membership.address);
   const extended = existsSync(file)
     ? await (
@@ -52,7 +52,7 @@ async function extendedBy(
   { authority, certificate }: Record<'authority' | 'certificate', string>,
 ): Promise<string> {
   const ask = async (address: string): Promise<string> => {
-    const extended = await requestExtension(hostOf(address), authority, certificate);
+    const extended = await requestExtension(joinHost(address), authority, certificate);
     if (!new X509Certificate(extended).publicKey.equals(new X509Certificate(certificate).publicKey))
       throw new Error(`${address} has sent the certificate of another host`);
     if (hasExpired(extended))

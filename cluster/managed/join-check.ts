@@ -9,7 +9,7 @@ import { HostError, UserError } from '../../base/core/index.ts';
 import type { Store } from '../../base/kvstore/index.ts';
 import { PEER_CHANNEL_PORT } from '../nodes/peer-channel.ts';
 import { CLIENT_PORT, PEER_PORT } from './etcd-process.ts';
-import { endOf, hostOf, JOIN_PORT, requestCheck, sourceTo } from './join-protocol.ts';
+import { parseHost, joinHost, JOIN_PORT, requestCheck, sourceTo } from './join-protocol.ts';
 import { requireToken } from './admission.ts';
 import type { Contact } from './managed-cluster.ts';
 import { addressIn } from './member-checks.ts';
@@ -48,11 +48,11 @@ interface CheckResult extends Omit<Side, 'isEncrypted'> {
 
 const [MIN_MTU, MAX_MTU] = [576, 65_535];
 
-function portsOf({ hasEtcd }: Pick<Side, 'hasEtcd'>): number[] {
+function neededTcpPorts({ hasEtcd }: Pick<Side, 'hasEtcd'>): number[] {
   return [...(hasEtcd ? [CLIENT_PORT, PEER_PORT] : []), PEER_CHANNEL_PORT];
 }
 
-function udpPortsOf({ isEncrypted }: Side): readonly number[] {
+function neededUdpPorts({ isEncrypted }: Side): readonly number[] {
   return isEncrypted ? UDP_PORTS.encrypted : UDP_PORTS.clear;
 }
 
@@ -79,11 +79,11 @@ export async function answerCheck(
   await requireToken(store, request.secret);
   const mtu = Math.min(own.mtu, request.mtu, MAX_MTU);
   const mark = Buffer.from(request.mark, 'hex');
-  const exchange = { address: request.address, mark, mtu, ports: udpPortsOf(request) };
+  const exchange = { address: request.address, mark, mtu, ports: neededUdpPorts(request) };
   using arrivals = new Arrivals(exchange);
   const sending = new AbortController();
   const [closed, largest] = await Promise.all([
-    closedPorts(request.address, portsOf(request)),
+    closedPorts(request.address, neededTcpPorts(request)),
     arrivals.largest(mtu).finally(() => sending.abort()),
     sendDatagrams(exchange, sending.signal),
   ]);
@@ -96,8 +96,8 @@ export async function answerCheck(
  */
 export async function checkPaths(contact: Contact, own: Applicant): Promise<void> {
   const members = own.urls.map(addressIn);
-  const { address: admitting } = await lookup(endOf(contact.host).host);
-  const close = await listenOn(portsOf(own));
+  const { address: admitting } = await lookup(parseHost(contact.host).host);
+  const close = await listenOn(neededTcpPorts(own));
   try {
     const found = [...new Set([...members, admitting])].map(async (address) => {
       const check = (): Promise<string[]> => checkHost(address, contact, own, members.includes(address));
@@ -119,10 +119,10 @@ async function checkHost(
   isMember: boolean,
 ): Promise<string[]> {
   if ((await probePort(address, JOIN_PORT)) !== 'open') return [];
-  const source = await sourceTo(hostOf(address)).catch(() => own.address);
+  const source = await sourceTo(joinHost(address)).catch(() => own.address);
   // the host that has admitted this one may have been reached at a further address
   if (isMember && source !== own.address && !own.isTranslated) return [otherNetwork(address, source, own)];
-  const ports = portsOf({ hasEtcd: isMember }).filter((port) => port !== PEER_PORT || own.hasEtcd);
+  const ports = neededTcpPorts({ hasEtcd: isMember }).filter((port) => port !== PEER_PORT || own.hasEtcd);
   const [closed, exchanged] = await Promise.all([
     closedPorts(address, ports),
     exchangeWith(address, contact, own),
@@ -133,7 +133,7 @@ async function checkHost(
   if (source !== own.address && !own.isTranslated) return [otherNetwork(address, source, own)];
   const [here, there] = [`this host (${own.address})`, `${result.name} (${address})`];
   const size = Math.min(...[...largest, ...result.largest].map((each) => each || result.mtu));
-  const lost = (sizes: number[]): number[] => udpPortsOf(own).filter((_, index) => sizes[index] === 0);
+  const lost = (sizes: number[]): number[] => neededUdpPorts(own).filter((_, index) => sizes[index] === 0);
   const tooLarge = `packets of ${result.mtu} bytes are lost between this host and ${there}, those of ${size} bytes arrive: set the MTU of their network cards to ${size}, or repair the path`;
   return [
     ...blocked(closed, lost(result.largest), [here, there]),
@@ -157,11 +157,11 @@ async function exchangeWith(
     isEncrypted: own.isEncrypted,
     mark: mark.toString('hex'),
   };
-  const exchange = { address, mark, ports: udpPortsOf(own), mtu: Math.min(own.mtu, MAX_MTU) };
+  const exchange = { address, mark, ports: neededUdpPorts(own), mtu: Math.min(own.mtu, MAX_MTU) };
   using arrivals = new Arrivals(exchange);
   const sending = new AbortController();
   const [result] = await Promise.all([
-    requestCheck(hostOf(address), authority, request satisfies CheckRequest)
+    requestCheck(joinHost(address), authority, request satisfies CheckRequest)
       .catch(() => undefined)
       .finally(() => sending.abort()) as Promise<CheckResult | undefined>,
     sendDatagrams(exchange, sending.signal),

@@ -10,7 +10,7 @@ import { createLog, silentLog, UserError } from '../../base/core/index.ts';
 import { createAuthority, createHostPair } from '../certificates/authority.ts';
 import { findHost } from './find-host.ts';
 import { fetchAuthority, requestAdmission, serveJoins } from './join-protocol.ts';
-import { fingerprintOf } from './token.ts';
+import { certificateFingerprint } from './token.ts';
 
 const authority = await createAuthority('shop');
 const pair = await createHostPair(authority, { name: 'host1', addresses: [] });
@@ -80,7 +80,7 @@ test('a host whose clock is behind that of the cluster is told so, not to open a
   const token = {
     cluster: 'shop',
     hosts: [hostOf(ahead)],
-    authority: fingerprintOf(later.certificate),
+    authority: certificateFingerprint(later.certificate),
     secret: 'x',
   };
   await assert.rejects(findHost(token, { seeds: [], addresses: [] }, silentLog), {

@@ -13,7 +13,7 @@ import type { Express, NextFunction, Request, Response } from 'express';
 import { describeError, HostError, monotonicClock, UserError } from '../../base/core/index.ts';
 import type { Log } from '../../base/core/index.ts';
 import type { KeyPair } from '../certificates/authority.ts';
-import { fingerprintOf } from './token.ts';
+import { certificateFingerprint } from './token.ts';
 
 export const JOIN_PORT = 2481;
 const MAX_BODY = 16_384;
@@ -72,7 +72,7 @@ export async function serveJoins(options: JoinServerOptions): Promise<Server> {
   };
   const server = createServer(
     { key: pair.key, cert: pair.certificate, ...limits, ...SMALL },
-    handlerOf(options),
+    joinHandler(options),
   );
   server.maxConnections = MAX_CONNECTIONS;
   server.listen(port);
@@ -81,7 +81,7 @@ export async function serveJoins(options: JoinServerOptions): Promise<Server> {
   return server;
 }
 
-function handlerOf({ authority, admit, check, extend, isRevoked, log }: JoinServerOptions): Express {
+function joinHandler({ authority, admit, check, extend, isRevoked, log }: JoinServerOptions): Express {
   const app = express().disable('x-powered-by');
   app.get('/authority', (_request, response) => void response.type('text').send(authority));
   app.get('/revoked/:serial', async (request, response) => {
@@ -145,7 +145,7 @@ function limitedWarning(log: Log): (address: string, error: unknown) => void {
  */
 export async function fetchAuthority(host: string, fingerprint: string): Promise<string> {
   const authority = await call(host, { path: '/authority', rejectUnauthorized: false });
-  if (fingerprintOf(authority) !== fingerprint)
+  if (certificateFingerprint(authority) !== fingerprint)
     throw new HostError('FOREIGN_CLUSTER', `${host} belongs to another cluster than the token`);
   // any machine can have a copy, but only hosts of the cluster have a certificate that it has signed
   await call(host, { path: '/authority', ca: authority });
@@ -154,7 +154,7 @@ export async function fetchAuthority(host: string, fingerprint: string): Promise
 
 /** Returns the address of this host on the way to another one. */
 export async function sourceTo(host: string): Promise<string> {
-  const socket = connect({ ...endOf(host), signal: AbortSignal.timeout(ANSWER_MS) });
+  const socket = connect({ ...parseHost(host), signal: AbortSignal.timeout(ANSWER_MS) });
   try {
     await once(socket, 'connect');
     return socket.localAddress!;
@@ -206,19 +206,19 @@ export async function fetchRevocation(host: string, authority: string, serial: s
 }
 
 /** Returns "ADDRESS:PORT" of the server that admits hosts. */
-export function hostOf(address: string): string {
+export function joinHost(address: string): string {
   return `${address.includes(':') ? `[${address}]` : address}:${JOIN_PORT}`;
 }
 
 /** Splits "HOST" or "HOST:PORT". */
-export function endOf(host: string): { host: string; port: number } {
+export function parseHost(host: string): { host: string; port: number } {
   const { hostname, port } = new URL(`https://${host}`);
   return { host: hostname.replace(/^\[|\]$/g, ''), port: port === '' ? JOIN_PORT : Number(port) };
 }
 
 async function call(host: string, options: RequestOptions, body?: string): Promise<string> {
   const outgoing = request({
-    ...endOf(host),
+    ...parseHost(host),
     agent: false,
     // the authority signs only hosts of the cluster, and they may be reached by any name or address
     checkServerIdentity: () => undefined,
@@ -235,7 +235,7 @@ async function call(host: string, options: RequestOptions, body?: string): Promi
     const response = await new Promise<IncomingMessage>((resolve, reject) =>
       outgoing.once('response', resolve).on('error', reject),
     );
-    return textOf(host, response.statusCode, await read(response));
+    return formatHost(host, response.statusCode, await read(response));
   } finally {
     clearTimeout(timer);
   }
@@ -251,7 +251,7 @@ async function read(response: IncomingMessage): Promise<string> {
   return text;
 }
 
-function textOf(host: string, status: number | undefined, text: string): string {
+function formatHost(host: string, status: number | undefined, text: string): string {
   if (status === 200) return text;
   if (status === 404) throw new UnknownPath(`${host} does not know the request`);
   const { message = `status ${status}` } = JSON.parse(text) as { message?: string };

@@ -14,11 +14,11 @@ import type { KeyPair } from '../certificates/authority.ts';
 import { loadSigning } from '../certificates/load.ts';
 import { authorityIn } from './admission.ts';
 import type { Found, Hints } from './find-host.ts';
-import { CLIENT_PORT, EtcdProcess, PEER_PORT, urlOf } from './etcd-process.ts';
+import { CLIENT_PORT, EtcdProcess, PEER_PORT, etcdUrl } from './etcd-process.ts';
 import { fetchRevocation, JOIN_PORT, requestAdmission } from './join-protocol.ts';
 import { CERTIFICATE_FILES, MembershipFolder, REVOKED_FILE } from './membership.ts';
 import type { Membership, Place } from './membership.ts';
-import { decodeToken, fingerprintOf } from './token.ts';
+import { decodeToken, certificateFingerprint } from './token.ts';
 import type { Token } from './token.ts';
 
 export interface ManagedClusterOptions {
@@ -157,7 +157,7 @@ export class ManagedCluster {
     const { address, urls } = this.membership!;
     const { authority, certificate } = this.ownPair();
     const { serialNumber } = new X509Certificate(certificate);
-    const others = urls.filter((url) => url !== urlOf(address, CLIENT_PORT));
+    const others = urls.filter((url) => url !== etcdUrl(address, CLIENT_PORT));
     const hosts = others.map((url) => `${new URL(url).hostname}:${JOIN_PORT}`);
     const answers = hosts.map((host) => fetchRevocation(host, authority, serialNumber).catch(() => false));
     return (await Promise.all(answers)).includes(true);
@@ -172,13 +172,13 @@ export class ManagedCluster {
     const { createAuthority, createHostPair } = await loadSigning();
     const authority = await createAuthority(cluster);
     const own = await createHostPair(authority, { name: node, addresses: [address] });
-    const peers = `${node}=${urlOf(address, PEER_PORT)}`;
+    const peers = `${node}=${etcdUrl(address, PEER_PORT)}`;
     const membership: Membership = {
       cluster,
       node,
       address,
       card,
-      urls: [urlOf(address, CLIENT_PORT)],
+      urls: [etcdUrl(address, CLIENT_PORT)],
       etcd: { peers, state: 'new' },
     };
     await this.folder.write(membership, { authority: authority.certificate, ...own });
@@ -228,18 +228,18 @@ export class ManagedCluster {
   async announce(addresses: readonly string[]): Promise<() => void> {
     const { log } = this.#options;
     const { announce } = await discovery();
-    const authority = fingerprintOf(this.ownPair().authority);
+    const authority = certificateFingerprint(this.ownPair().authority);
     return announce({ addresses, authority, log, name: this.node, port: JOIN_PORT });
   }
 
   /** Returns the URL for clients of etcd on a host. */
   clientUrl(address: string): string {
-    return urlOf(address, CLIENT_PORT);
+    return etcdUrl(address, CLIENT_PORT);
   }
 
   /** Returns the URL for other members of etcd. */
   peerUrl({ address }: Membership): string {
-    return urlOf(address, PEER_PORT);
+    return etcdUrl(address, PEER_PORT);
   }
 
   /** Starts etcd on this host, after it was added to the members `peers`. */

@@ -5,8 +5,8 @@ import type { EtcdMember, EtcdMembership } from '../../base/kvstore/index.ts';
 import type { KeyPair } from '../certificates/authority.ts';
 import { PEER_PORT } from './etcd-process.ts';
 import { installedVersion, versionProblem } from './etcd-version.ts';
-import { endOf, hostOf, JOIN_PORT, sourceTo } from './join-protocol.ts';
-import { type PortState, probePort, stateOf } from './ports.ts';
+import { parseHost, joinHost, JOIN_PORT, sourceTo } from './join-protocol.ts';
+import { type PortState, probePort, connectionOutcome } from './ports.ts';
 
 type Pair = KeyPair & { authority: string };
 
@@ -20,7 +20,7 @@ export interface Target {
 const AGAIN_MS = 1_500;
 
 export function addressIn(url: string): string {
-  return endOf(new URL(url).host).host;
+  return parseHost(new URL(url).host).host;
 }
 
 /** Completes the TLS handshake, because etcd logs each connection without one. */
@@ -29,7 +29,7 @@ function probeEtcd(
   port: number,
   { authority: ca, certificate: cert, key }: Pair,
 ): Promise<PortState> {
-  return stateOf(
+  return connectionOutcome(
     connect({ host, port, ca, cert, key, checkServerIdentity: () => undefined }),
     'secureConnect',
   );
@@ -58,7 +58,7 @@ export async function closedPorts(
 }
 
 /** Returns why this host cannot become a member beside the others, or undefined if it can. */
-export async function obstacleOf(
+export async function findObstacle(
   members: readonly EtcdMember[],
   { etcd, address: own, pair }: { etcd: Pick<EtcdMembership, 'stateOf'>; address: string; pair: Pair },
 ): Promise<string | undefined> {
@@ -77,7 +77,7 @@ export async function obstacleOf(
   const targets = running.map(({ name, peerUrl }) => ({ name, address: addressIn(peerUrl) }));
   for (const { name, address } of targets) {
     // etcd refuses a member whose connections come from another address than that of its certificate
-    const source = await sourceTo(hostOf(address)).catch(() => own);
+    const source = await sourceTo(joinHost(address)).catch(() => own);
     if (source !== own)
       return `it reaches ${name} from ${source}, not from ${own}: give all hosts a node-address on the same network`;
   }

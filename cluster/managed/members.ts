@@ -83,7 +83,7 @@ export class ClusterMembers {
     await this.#keepRunning();
     const members = (this.known = await this.#list());
     if (managed.isLeaving) return;
-    const own = this.#ownOf(membership, members);
+    const own = this.#ownMember(membership, members);
     if (own?.isLearner !== true) this.#learning = undefined;
     const address = this.#newAddress(membership);
     if (address !== undefined && (await this.#move(address, members, own))) return;
@@ -102,7 +102,7 @@ export class ClusterMembers {
   }
 
   /** A member that has the data alone still has its former URL after a move. */
-  #ownOf(membership: Membership, members: readonly EtcdMember[]): EtcdMember | undefined {
+  #ownMember(membership: Membership, members: readonly EtcdMember[]): EtcdMember | undefined {
     const { managed } = this.#options;
     const isAlone =
       members.length === 1 && membership.etcd !== undefined && members[0]!.name === membership.node;

@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { connect, createServer } from 'node:net';
 import type { Socket } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { familyOf, monotonicClock } from '../../base/core/index.ts';
+import { ipFamily, monotonicClock } from '../../base/core/index.ts';
 import { UdpTap } from '../../base/kernel/index.ts';
 
 /** UDP ports for packets of containers. */
@@ -21,7 +21,7 @@ const HEADERS = { 4: 28, 6: 48 } as const;
 const SIZES = [8950, 1500, 1492, 1480, 1460, 1450, 1420, 1400, 1380, 1350, 1300, 1280, 1000, 576, 128];
 
 /** Returns whether a socket connects in time. Closes it after `event`. */
-export async function stateOf(socket: Socket, event = 'connect'): Promise<PortState> {
+export async function connectionOutcome(socket: Socket, event = 'connect'): Promise<PortState> {
   let isConnected = false;
   socket.once('connect', () => (isConnected = true));
   try {
@@ -36,7 +36,7 @@ export async function stateOf(socket: Socket, event = 'connect'): Promise<PortSt
 }
 
 export function probePort(host: string, port: number): Promise<PortState> {
-  return stateOf(connect({ host, port }));
+  return connectionOutcome(connect({ host, port }));
 }
 
 /** Accepts and closes connections until the returned function is called. Ignores ports that are in use. */
@@ -64,7 +64,7 @@ export async function sendDatagrams(
   { address, mark, ports, mtu }: Exchange,
   signal: AbortSignal,
 ): Promise<void> {
-  const family = familyOf(address);
+  const family = ipFamily(address);
   const socket = createSocket(`udp${family}`).on('error', () => {});
   const sizes = [mtu, ...SIZES.filter((size) => size < mtu)];
   const payloads = sizes.map((size) => Buffer.concat([mark], size - HEADERS[family]));
@@ -93,7 +93,7 @@ export class Arrivals implements Disposable {
       for (const { port, payload } of this.#tap.read()) {
         const index = ports.indexOf(port);
         if (index >= 0 && mark.equals(payload.subarray(0, mark.length)))
-          sizes[index] = Math.max(sizes[index]!, payload.length + HEADERS[familyOf(address)]);
+          sizes[index] = Math.max(sizes[index]!, payload.length + HEADERS[ipFamily(address)]);
       }
       if (sizes.every((size) => size >= mtu) || monotonicClock.now() > end) return sizes;
     }

@@ -4,9 +4,9 @@ import { cidrContains, parseCidr } from '../../base/core/index.ts';
 import type { Store } from '../../base/kvstore/index.ts';
 import { CONTAINERS } from '../nodes/eviction.ts';
 import type { Peer } from '../nodes/peer-channel.ts';
-import { type Claim, SHARED } from '../slots/claims.ts';
-import { sliceOf } from '../slots/slices.ts';
-import { fetchRevocation, hostOf, isInOtherCluster } from './join-protocol.ts';
+import { type Claim, SHARED } from '../claims/claims.ts';
+import { sliceAround } from '../claims/slices.ts';
+import { fetchRevocation, joinHost, isInOtherCluster } from './join-protocol.ts';
 
 type Peers = Iterable<readonly [string, Peer]>;
 
@@ -16,13 +16,13 @@ const RESERVED = 'reserved';
 const COPIES = `cluster/${CONTAINERS}`;
 
 /** Returns claims for the slices in which containers of other hosts have addresses, by key. */
-export async function reservationsOf(local: Store, subnets: readonly string[]): Promise<Map<string, Claim>> {
+export async function readReservations(local: Store, subnets: readonly string[]): Promise<Map<string, Claim>> {
   const claims = new Map<string, Claim>();
   for (const { key } of await local.list(COPIES)) {
     const [name = '', address = ''] = key.slice(COPIES.length).split('/');
     const subnet = subnets.find((each) => cidrContains(parseCidr(each), address));
     if (subnet !== undefined)
-      claims.set(`${SHARED}${subnet} ${sliceOf(subnet, address)}`, { id: RESERVED, name });
+      claims.set(`${SHARED}${subnet} ${sliceAround(subnet, address)}`, { id: RESERVED, name });
   }
   return claims;
 }
@@ -42,17 +42,17 @@ export function hostWithData(
 ): Promise<string | undefined> {
   const { serialNumber } = new X509Certificate(certificate);
   // a host answers this only after it has read from etcd
-  return firstOf(peers, (host) => fetchRevocation(host, authority, serialNumber).then(() => true));
+  return firstAnswer(peers, (host) => fetchRevocation(host, authority, serialNumber).then(() => true));
 }
 
 /** Returns the name of a host that belongs to another cluster now, if there is one. */
 export function hostInOtherCluster(peers: Peers, authority: string): Promise<string | undefined> {
-  return firstOf(peers, (host) => isInOtherCluster(host, authority));
+  return firstAnswer(peers, (host) => isInOtherCluster(host, authority));
 }
 
-function firstOf(peers: Peers, test: (host: string) => Promise<boolean>): Promise<string | undefined> {
+function firstAnswer(peers: Peers, test: (host: string) => Promise<boolean>): Promise<string | undefined> {
   const names = [...peers].map(async ([name, { address }]) => {
-    if (await test(hostOf(address))) return name;
+    if (await test(joinHost(address))) return name;
     throw new Error('not this host');
   });
   return Promise.any(names).catch(() => undefined);

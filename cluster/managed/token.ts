@@ -47,12 +47,12 @@ export function decodeToken(text: string): Token {
 }
 
 /** Returns the fingerprint of a certificate or a secret. */
-export function fingerprintOf(text: string): string {
+export function certificateFingerprint(text: string): string {
   return createHash('sha256').update(text).digest('hex');
 }
 
 /** Returns why a token has expired, with the time on `host`, whose clock may be wrong. Undefined if it has not. */
-export function expiryOf(expires: number, host: string): string | undefined {
+export function tokenExpiry(expires: number, host: string): string | undefined {
   if (expires > Date.now()) return undefined;
   const [end, now] = [new Date(expires), new Date(Date.now())].map((date) => date.toISOString());
   return `the token has expired at ${end} by the clock of ${host}, which shows ${now}`;

@@ -1,7 +1,7 @@
 /** Evicts a host that cannot leave the cluster itself. If the host starts again, it detects that it was evicted. */
 import type { Entry, Store, Watch } from '../../base/kvstore/index.ts';
-import { SHARED as CLAIMS } from '../slots/claims.ts';
-import type { Claim } from '../slots/claims.ts';
+import { SHARED as CLAIMS } from '../claims/claims.ts';
+import type { Claim } from '../claims/claims.ts';
 import { PREFIX as NODES, runningHosts } from './nodes.ts';
 
 const EVICTED = 'evicted/';

@@ -182,10 +182,10 @@ export class Nodes {
   #follow(event: WatchEvent): void {
     const count = this.#others.size;
     if (event.type === 'put') this.#set(event.entry);
-    else if (event.type === 'delete') this.#remove(nameOf(event.key));
+    else if (event.type === 'delete') this.#remove(nameInKey(event.key));
     else {
       this.#followedSince ??= this.#now();
-      const present = new Set(event.entries.map(({ key }) => nameOf(key)));
+      const present = new Set(event.entries.map(({ key }) => nameInKey(key)));
       for (const name of [...this.#others.keys()]) if (!present.has(name)) this.#remove(name);
       for (const entry of event.entries) this.#set(entry);
     }
@@ -196,8 +196,8 @@ export class Nodes {
 
   #set({ key, value }: Entry): void {
     if (!isRecord(value)) return;
-    this.#others.set(nameOf(key), value);
-    this.#missing.delete(nameOf(key));
+    this.#others.set(nameInKey(key), value);
+    this.#missing.delete(nameInKey(key));
   }
 
   #remove(name: string): void {
@@ -209,10 +209,10 @@ export class Nodes {
 /** Returns the hosts that run, by name. */
 export async function runningHosts(store: Store): Promise<Map<string, NodeRecord>> {
   const entries = await store.list(PREFIX);
-  return new Map(entries.flatMap(({ key, value }) => (isRecord(value) ? [[nameOf(key), value]] : [])));
+  return new Map(entries.flatMap(({ key, value }) => (isRecord(value) ? [[nameInKey(key), value]] : [])));
 }
 
-function nameOf(key: string): string {
+function nameInKey(key: string): string {
   return key.slice(PREFIX.length);
 }
 

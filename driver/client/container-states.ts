@@ -150,13 +150,13 @@ export class ContainerStates {
     const isStopping = before === 'stopping' && !isMissed && !this.#hasSurvived(id, details.stopSeconds);
     const isCurrent = stateOf(id) === before && !isStopping;
     const isRunning = details.isRunning && !hasEnded(id);
-    if (isRunning && isCurrent) onState(id, usabilityOf(details));
+    if (isRunning && isCurrent) onState(id, containerUsability(details));
     // Its end was missed. Docker reports that its network is left only when it repeats that call, seconds later.
     if (!isRunning && isCurrent && before === 'healthy') onState(id, 'stopping');
   }
 }
 
-function usabilityOf({ isPaused, health }: ContainerDetails): ContainerState {
+function containerUsability({ isPaused, health }: ContainerDetails): ContainerState {
   if (isPaused) return 'paused';
   return health === 'starting' || health === 'unhealthy' ? health : 'healthy';
 }

@@ -12,11 +12,11 @@ import { alignedDelay, describeError, HostError } from '../../base/core/index.ts
 import { type AddressesInUse, addressesInUse, type NetworkAddresses } from './addresses-in-use.ts';
 import type { Container, EndpointFacts } from '../../network/endpoint/index.ts';
 import { type Docker, Dockerode } from './dockerode.ts';
-import { type DockerEvent, EVENT_FILTERS, eventsOf } from './events.ts';
+import { type DockerEvent, EVENT_FILTERS, readEvents } from './events.ts';
 import type { LabelledContainer, OwnLabels } from '../labels/own-labels.ts';
 import { NetworkSpecs } from './network-specs.ts';
 import type { SwarmSpec } from './swarm-labels.ts';
-import { LIST_MS, nameAmong, type RunningContainer, runningOf } from './running-containers.ts';
+import { LIST_MS, nameAmong, type RunningContainer, toRunningContainers } from './running-containers.ts';
 import { withinMs } from './time-limit.ts';
 
 export type { DockerEvent };
@@ -113,7 +113,7 @@ function isMissing(error: unknown): boolean {
   return error instanceof Error && (error as Error & { statusCode?: number }).statusCode === 404;
 }
 
-function endpointsOf(network: NetworkResponse): DockerEndpoint[] {
+function toDockerEndpoints(network: NetworkResponse): DockerEndpoint[] {
   return Object.entries(network.Containers ?? {}).map(([key, { Name = '', EndpointID = '' }]) =>
     key.startsWith(UNSETTLED)
       ? { endpointId: EndpointID || key.slice(UNSETTLED.length), containerName: Name }
@@ -130,7 +130,7 @@ function filterFor({ containerId, containerName }: DockerEndpoint): Query {
   return { all: 'true', filters: JSON.stringify(filter) };
 }
 
-function labelledOf({ Id, Names, Labels, ImageID = '', HostConfig }: ContainerResponse): LabelledContainer {
+function toLabelledContainer({ Id, Names, Labels, ImageID = '', HostConfig }: ContainerResponse): LabelledContainer {
   const networkMode = HostConfig?.NetworkMode ?? '';
   return { id: Id, name: nameAmong(Names), labels: Labels ?? {}, image: ImageID, networkMode };
 }
@@ -164,7 +164,7 @@ export class DockerClient {
     signal: AbortSignal,
   ): Promise<EndpointFacts | undefined> {
     const network = await this.#network(networkId, signal);
-    const dockerEndpoint = network && endpointsOf(network).find((item) => item.endpointId === endpointId);
+    const dockerEndpoint = network && toDockerEndpoints(network).find((item) => item.endpointId === endpointId);
     if (network === undefined || dockerEndpoint === undefined) return undefined;
     const container = await this.#container(dockerEndpoint, signal);
     return container && { networkName: network.Name, container };
@@ -210,7 +210,7 @@ export class DockerClient {
   /** Returns the endpoints of a network; undefined if Docker does not have the network. */
   async endpoints(networkId: string, signal: AbortSignal): Promise<DockerEndpoint[] | undefined> {
     const network = await this.#network(networkId, signal);
-    return network && endpointsOf(network);
+    return network && toDockerEndpoints(network);
   }
 
   /** Returns the services with running tasks on a network of a swarm. Works on all nodes, not only on managers. */
@@ -243,7 +243,7 @@ export class DockerClient {
         isPaused: State.Paused === true,
         health: State.Health?.Status ?? '',
         stopSignal: Config.StopSignal ?? '',
-        stopSeconds: stopSecondsOf(Config.StopTimeout),
+        stopSeconds: toStopSeconds(Config.StopTimeout),
       };
     } catch (error) {
       if (isMissing(error)) return undefined;
@@ -274,7 +274,7 @@ export class DockerClient {
     try {
       this.#isWatching = true;
       onOpen();
-      for await (const event of eventsOf(stream)) onEvent(event);
+      for await (const event of readEvents(stream)) onEvent(event);
     } finally {
       this.#isWatching = false;
       clearTimeout(timer);
@@ -309,14 +309,14 @@ export class DockerClient {
     const networks = Object.keys(found.NetworkSettings?.Networks ?? {}).filter(
       (name) => !NO_NETWORKS.has(name),
     );
-    const labels = await this.labels.of(labelledOf(found), (image) => this.imageLabels(image, signal));
+    const labels = await this.labels.of(toLabelledContainer(found), (image) => this.imageLabels(image, signal));
     return { id: found.Id, name: containerName, ...labels, networks };
   }
 
   /** Returns the container with this ID, or all containers, running or not. */
   async containers(id: string | undefined, signal: AbortSignal): Promise<LabelledContainer[]> {
     const query = { all: 'true', ...(id !== undefined && { filters: JSON.stringify({ id: [id] }) }) };
-    return ((await this.#get('/containers/json', query, signal)) as ContainerResponse[]).map(labelledOf);
+    return ((await this.#get('/containers/json', query, signal)) as ContainerResponse[]).map(toLabelledContainer);
   }
 
   /** Returns the running containers with the ports that Docker lists for them. */
@@ -328,7 +328,7 @@ export class DockerClient {
         this.majorVersion(signal),
       ]),
     );
-    return runningOf({ containers, networks, version });
+    return toRunningContainers({ containers, networks, version });
   }
 
   /**
@@ -395,7 +395,7 @@ export class DockerClient {
 }
 
 /** Docker waits without a limit if the timeout is negative. */
-function stopSecondsOf(timeout: number | null | undefined): number {
+function toStopSeconds(timeout: number | null | undefined): number {
   const seconds = timeout ?? STOP_SECONDS;
   return seconds < 0 ? Infinity : seconds;
 }

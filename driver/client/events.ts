@@ -25,7 +25,7 @@ export const EVENT_FILTERS = {
   ],
 };
 
-function eventOf(line: string): DockerEvent {
+function parseEvent(line: string): DockerEvent {
   const { Type = '', Action = '', Actor = {}, timeNano = 0 } = JSON.parse(line) as EventResponse;
   return {
     type: Type,
@@ -36,7 +36,7 @@ function eventOf(line: string): DockerEvent {
   };
 }
 
-async function* linesOf(stream: Readable): AsyncGenerator<string> {
+async function* readLines(stream: Readable): AsyncGenerator<string> {
   let rest = '';
   for await (const text of stream.setEncoding('utf8') as AsyncIterable<string>) {
     const lines = (rest + text).split('\n');
@@ -46,6 +46,6 @@ async function* linesOf(stream: Readable): AsyncGenerator<string> {
 }
 
 /** Parses the response to GET /events. */
-export async function* eventsOf(stream: Readable): AsyncGenerator<DockerEvent> {
-  for await (const line of linesOf(stream)) yield eventOf(line);
+export async function* readEvents(stream: Readable): AsyncGenerator<DockerEvent> {
+  for await (const line of readLines(stream)) yield parseEvent(line);
 }

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { runningOf } from './running-containers.ts';
+import { toRunningContainers } from './running-containers.ts';
 
 const networks = [
   { Id: 'a', Driver: 'bridge', Options: { 'com.docker.network.bridge.gateway_mode_ipv6': 'routed' } },
@@ -24,7 +24,7 @@ const containers = [
 ];
 
 const portsWith = (version: number): string[] =>
-  runningOf({ containers, networks, version })[0]!.ports.map(({ address, port }) => `${address} ${port}`);
+  toRunningContainers({ containers, networks, version })[0]!.ports.map(({ address, port }) => `${address} ${port}`);
 
 test("a published port is also listed on a container's own address if its gateway mode opens that", () => {
   assert.deepEqual(portsWith(28), ['0.0.0.0 8080', '2001:db8::2 80']);

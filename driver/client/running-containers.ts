@@ -41,7 +41,7 @@ export function nameAmong(names: readonly string[] | null | undefined): string {
   return names?.find((each) => each.lastIndexOf('/') === 0)?.slice(1) ?? '';
 }
 
-export function runningOf({ containers, networks, version }: Listed): RunningContainer[] {
+export function toRunningContainers({ containers, networks, version }: Listed): RunningContainer[] {
   const bridges = (networks as ListedNetwork[]).filter(({ Driver }) => Driver === 'bridge');
   const isRouted = (id: string | undefined, family: 4 | 6): boolean =>
     bridges.some((bridge) => bridge.Id === id && (version < PROTECTING || opensAddresses(bridge, family)));

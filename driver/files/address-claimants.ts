@@ -2,7 +2,7 @@
  * Finds the container for which dockerd requests an address. Before Docker 29, the request does not contain its name.
  */
 import { readFileSync } from 'node:fs';
-import { familyOf, KeyedLock, Listeners, parseCidr } from '../../base/core/index.ts';
+import { ipFamily, KeyedLock, Listeners, parseCidr } from '../../base/core/index.ts';
 import type { DockerClient, DockerEvent } from '../client/docker-client.ts';
 import type { EndpointView, Network } from '../../network/endpoint/index.ts';
 import type { ContainerFile } from './container-file.ts';
@@ -165,8 +165,8 @@ function needsAddress({ networks }: ContainerFile, { id, name = id }: Network, s
   // Before the first start of a container, Docker may list its network only by name or only by id.
   const config =
     networks.get(name) ?? networks.get(id) ?? [...networks.values()].find((network) => network.id === id);
-  const family = familyOf(parseCidr(subnet).address);
-  return config !== undefined && !config.addresses.some((address) => familyOf(address) === family);
+  const family = ipFamily(parseCidr(subnet).address);
+  return config !== undefined && !config.addresses.some((address) => ipFamily(address) === family);
 }
 
 /** Returns whether Compose 1 has renamed the container in order to replace it. */

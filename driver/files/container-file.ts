@@ -2,7 +2,7 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import type { WantedPort } from '../../network/endpoint/index.ts';
-import { type ProxyVariable, proxyVariablesOf } from '../../policy/index.ts';
+import { type ProxyVariable, findProxyVariables } from '../../policy/index.ts';
 
 export interface ContainerFile {
   id: string;
@@ -102,7 +102,7 @@ export function readContainerFile(folder: string, id: string): ContainerFile {
     name: content.Name.slice(1),
     hostname: content.Config.Hostname ?? '',
     labels: content.Config.Labels ?? {},
-    proxies: proxyVariablesOf(content.Config.Env ?? []),
+    proxies: findProxyVariables(content.Config.Env ?? []),
     image: content.Image,
     manifest: content.ImageManifest?.digest ?? '',
     storage: content.Driver,
@@ -113,7 +113,7 @@ export function readContainerFile(folder: string, id: string): ContainerFile {
     isChecked: (content.State.Health ?? null) !== null,
     finishedAt: Date.parse(content.State.FinishedAt),
     sandbox: content.NetworkSettings.SandboxID ?? '',
-    networks: new Map(networks.map(([name, network]) => [name, networkOf(network)])),
+    networks: new Map(networks.map(([name, network]) => [name, toContainerNetwork(network)])),
   };
 }
 
@@ -145,18 +145,18 @@ export function readPorts(folder: string, { id, exposed }: ContainerFile): Wante
   });
 }
 
-function networkOf(content: NetworkContent | null): ContainerNetwork {
+function toContainerNetwork(content: NetworkContent | null): ContainerNetwork {
   const { IPv4Address, IPv6Address } = content?.IPAMConfig ?? {};
   return {
     id: content?.NetworkID ?? '',
     addresses: [IPv4Address, IPv6Address].flatMap((address) => address || []),
     current: [content?.IPAddress, content?.GlobalIPv6Address].flatMap((address) => address || []),
     aliases: [...(content?.Aliases ?? []), ...(content?.DNSNames ?? [])],
-    links: linksOf(content),
+    links: parseLinks(content),
   };
 }
 
-function linksOf(content: NetworkContent | null): ContainerNetwork['links'] {
+function parseLinks(content: NetworkContent | null): ContainerNetwork['links'] {
   return (content?.Links ?? []).map((link) => {
     const [target = '', alias = target] = link.split(':').map((name) => basename(name));
     return { target, alias };

@@ -1,5 +1,5 @@
 /** DNS names that Docker itself resolves for a container: those of the containers on its networks. */
-import { addressBytes, familyOf } from '../../base/core/index.ts';
+import { addressBytes, ipFamily } from '../../base/core/index.ts';
 import type { ContainerFile } from './container-file.ts';
 import { ContainerList } from './container-list.ts';
 
@@ -23,15 +23,15 @@ export class DockerNames {
 
   /** Whether Docker resolves a name, in lower case, for a container. `folder` is Docker's data folder. */
   has(folder: string, containerId: string, name: string): boolean {
-    const networks = this.#networksOf(folder, containerId) ?? [];
+    const networks = this.#readNetworks(folder, containerId) ?? [];
     if (networks.some((network) => this.#names.get(network)?.has(name) === true)) return true;
     const own = this.#files.find(({ id }) => id === containerId);
-    return own !== undefined && targetsOf(own, name).length > 0;
+    return own !== undefined && linkTargets(own, name).length > 0;
   }
 
   /** Whether the files have all names that Docker resolves for a container. They lack a swarm's services and remote tasks. */
   hasAll(folder: string, containerId: string): boolean {
-    return this.#networksOf(folder, containerId)?.every((id) => !SWARM_NETWORK_ID.test(id)) ?? false;
+    return this.#readNetworks(folder, containerId)?.every((id) => !SWARM_NETWORK_ID.test(id)) ?? false;
   }
 
   /**
@@ -48,7 +48,7 @@ export class DockerNames {
     const own = find();
     if (own === undefined) return false;
     const others = [...own.networks.keys()].filter((key) => key !== network);
-    const targets = targetsOf(own, name);
+    const targets = linkTargets(own, name);
     return this.#files.some(
       (file) =>
         file.isRunning &&
@@ -57,7 +57,7 @@ export class DockerNames {
     );
   }
 
-  #networksOf(folder: string, containerId: string): string[] | undefined {
+  #readNetworks(folder: string, containerId: string): string[] | undefined {
     const isNew = containerId !== '' && !this.#networks.has(containerId);
     if (isNew || this.#now() - this.#readAt > MAX_AGE_MS) this.#read(folder);
     return this.#networks.get(containerId);
@@ -92,7 +92,7 @@ export class DockerNames {
 }
 
 /** Returns the names of the containers to which a container has a link with this name. */
-function targetsOf({ networks }: ContainerFile, name: string): string[] {
+function linkTargets({ networks }: ContainerFile, name: string): string[] {
   const links = [...networks.values()].flatMap((network) => network.links);
   return links.flatMap(({ target, alias }) => (alias.toLowerCase() === name ? target : []));
 }
@@ -105,6 +105,6 @@ function hasName(file: ContainerFile, network: string, name: string): boolean {
 /** Returns the name for reverse lookups of an address. */
 export function reverseName(address: string): string {
   const bytes = addressBytes(address);
-  if (familyOf(address) === 4) return `${[...bytes.subarray(12)].toReversed().join('.')}.in-addr.arpa`;
+  if (ipFamily(address) === 4) return `${[...bytes.subarray(12)].toReversed().join('.')}.in-addr.arpa`;
   return `${bytes.toString('hex').split('').toReversed().join('.')}.ip6.arpa`;
 }

@@ -55,7 +55,7 @@ export interface StartedContainer {
 /** Returns the containers that are starting. `stopped` are all containers without a process. */
 export function startedContainers(stopped: ContainerFile[], signs: StartSigns): StartedContainer[] {
   const mounted = stopped.flatMap((file) => {
-    const layer = layerOf(signs.folder, file);
+    const layer = readLayer(signs.folder, file);
     const at = signs.mounts.findIndex((mount) => mount.split('/').includes(layer));
     return at < 0 ? [] : [{ file, layer, at }];
   });
@@ -65,7 +65,7 @@ export function startedContainers(stopped: ContainerFile[], signs: StartSigns): 
   }
   const times = startTimes(mounted, signs);
   const newest = Math.max(...[...times.values()].filter(Number.isFinite));
-  const namespaces = namespacesOf(signs);
+  const namespaces = startedNamespaces(signs);
   const rankOf = ({ id, sandbox }: ContainerFile): Rank => {
     const namespace = namespaces.get(id);
     if (namespace !== undefined && !sandbox.startsWith(namespace.name)) return [0, namespace.at];
@@ -92,7 +92,7 @@ function isWithoutMount({ storage }: ContainerFile): boolean {
 }
 
 /** Returns the name of the folder that is mounted for the container. */
-function layerOf(folder: string, { id, storage }: ContainerFile): string {
+function readLayer(folder: string, { id, storage }: ContainerFile): string {
   try {
     return readFileSync(join(folder, 'image', storage, 'layerdb/mounts', id, 'mount-id'), 'utf8');
   } catch {
@@ -101,7 +101,7 @@ function layerOf(folder: string, { id, storage }: ContainerFile): string {
 }
 
 /** Returns the last mounted network namespace of each container. */
-function namespacesOf({ folder, mounts }: StartSigns): Map<string, { name: string; at: number }> {
+function startedNamespaces({ folder, mounts }: StartSigns): Map<string, { name: string; at: number }> {
   const owners = readSandboxes(folder);
   const found = new Map<string, { name: string; at: number }>();
   for (const [at, mount] of mounts.entries()) {

@@ -1,5 +1,5 @@
 /** Creates the response to a Join call. */
-import { addressBits, familyOf } from '../../base/core/index.ts';
+import { addressBits, ipFamily } from '../../base/core/index.ts';
 import type { FamilyRouting, Joined } from '../../network/endpoint/index.ts';
 
 /** A static route. RouteType 0 has a next hop, 1 is on-link. */
@@ -24,7 +24,7 @@ export function joinResponse({ attachment, routing }: Joined): JoinResponse {
   const gateways = routing.flatMap(({ gateway }) => gateway ?? []);
   return {
     InterfaceName: { SrcName: attachment.containerInterface, DstPrefix: 'eth' },
-    ...Object.fromEntries(gateways.map((gateway) => [GATEWAY_FIELD[familyOf(gateway)], gateway])),
+    ...Object.fromEntries(gateways.map((gateway) => [GATEWAY_FIELD[ipFamily(gateway)], gateway])),
     StaticRoutes: routing.flatMap(staticRoutes),
     DisableGatewayService: true,
   };
@@ -36,7 +36,7 @@ export function joinResponse({ attachment, routing }: Joined): JoinResponse {
  */
 function staticRoutes({ gateway, needsGatewayRoute, routes, mesh }: FamilyRouting): StaticRoute[] {
   const hop =
-    gateway !== undefined && needsGatewayRoute ? [`${gateway}/${addressBits(familyOf(gateway))}`] : [];
+    gateway !== undefined && needsGatewayRoute ? [`${gateway}/${addressBits(ipFamily(gateway))}`] : [];
   const [onLink, further] =
     routes.gateway === undefined ? [routes.destinations, []] : [[], routes.destinations];
   return [

@@ -7,7 +7,7 @@ import {
   pluginHandler,
   UserError,
 } from '../../base/core/index.ts';
-import { asksForMesh, isOfDocker, requireConditions, spanOf } from '../../network/endpoint/index.ts';
+import { asksForMesh, isOfDocker, requireConditions, networkSpan } from '../../network/endpoint/index.ts';
 import type {
   Endpoints,
   EndpointView,
@@ -20,10 +20,10 @@ import { checkEndpointOptions } from './options.ts';
 import { joinResponse } from './join-response.ts';
 import { parsePortRequests } from './port-request.ts';
 import {
-  idOf,
+  readDockerId,
   parseEndpointRequest,
   parseJoinRequest,
-  driverOptionsOf,
+  readDriverOptions,
   parseNetworkRequest,
 } from './request.ts';
 
@@ -60,21 +60,21 @@ function networkMethods(options: NetworkDriverOptions): Methods {
     GetCapabilities: () => ({ Scope: scope, ConnectivityScope: 'global', GwAllocChecker: true }),
     // Since Docker 28, the only call with the options of a network that comes before the requests for its pools.
     GwAllocCheck: async (body) => {
-      await expected?.add(asksForMesh(driverOptionsOf(body)));
+      await expected?.add(asksForMesh(readDriverOptions(body)));
       return { SkipIPv4: false, SkipIPv6: false };
     },
     CreateNetwork: async (body) => {
-      expected?.remove(asksForMesh(driverOptionsOf(body)));
+      expected?.remove(asksForMesh(readDriverOptions(body)));
       await createNetwork(options, body);
       return {};
     },
     DeleteNetwork: async (body) => {
-      await deleteNetwork(networks, endpoints, idOf(body, 'NetworkID'));
+      await deleteNetwork(networks, endpoints, readDockerId(body, 'NetworkID'));
       return {};
     },
     // A swarm manager requests additional options of a network; weir has none.
-    AllocateNetwork: (body) => (idOf(body, 'NetworkID'), { Options: {} }),
-    FreeNetwork: (body) => (idOf(body, 'NetworkID'), {}),
+    AllocateNetwork: (body) => (readDockerId(body, 'NetworkID'), { Options: {} }),
+    FreeNetwork: (body) => (readDockerId(body, 'NetworkID'), {}),
     // Docker reports other nodes of a swarm, which weir does not need.
     DiscoverNew: () => ({}),
     DiscoverDelete: () => ({}),
@@ -85,7 +85,7 @@ async function createNetwork(options: NetworkDriverOptions, body: PluginBody): P
   const { networks, scope = 'local', isClustered = false, log } = options;
   const request = parseNetworkRequest(body);
   await requirePossible(request, options);
-  const settings = { ...request, options: driverOptionsOf(body) };
+  const settings = { ...request, options: readDriverOptions(body) };
   networks.onRequest.emit(settings);
   if (request.options.isSpanned === true && scope === 'local')
     await Promise.all(networks.onSpanRequest.emit(settings));
@@ -108,7 +108,7 @@ async function requirePossible(request: NetworkRequest, options: NetworkDriverOp
   if (request.options.isSpanned === true && scope === 'local' && !request.pools.every(hasPool))
     throw new UserError(
       'IPAM_REQUIRED',
-      `weir.span=${spanOf(request.options)}: another IPAM driver would assign the same addresses on each host`,
+      `weir.span=${networkSpan(request.options)}: another IPAM driver would assign the same addresses on each host`,
       {
         hint: 'create the network with --ipam-driver weir',
       },
@@ -126,27 +126,27 @@ function endpointMethods({ endpoints, log, onStarting }: NetworkDriverOptions): 
       return { Interface: request.mac === undefined ? { MacAddress: mac } : {} };
     },
     DeleteEndpoint: async (body) => {
-      await endpoints.remove(idOf(body, 'EndpointID'));
+      await endpoints.remove(readDockerId(body, 'EndpointID'));
       return {};
     },
     // the last call before the container starts
     EndpointOperInfo: (body) => {
-      idOf(body, 'EndpointID');
+      readDockerId(body, 'EndpointID');
       onStarting?.();
       return { Value: {} };
     },
     Join: async (body) => joinResponse(await endpoints.join(parseJoinRequest(body))),
     Leave: async (body) => {
-      await endpoints.leave(idOf(body, 'EndpointID'));
+      await endpoints.leave(readDockerId(body, 'EndpointID'));
       return {};
     },
     ProgramExternalConnectivity: async (body) => {
-      const [networkId, endpointId] = [idOf(body, 'NetworkID'), idOf(body, 'EndpointID')];
+      const [networkId, endpointId] = [readDockerId(body, 'NetworkID'), readDockerId(body, 'EndpointID')];
       await endpoints.publish({ networkId, endpointId, ports: parsePortRequests(body) });
       return {};
     },
     RevokeExternalConnectivity: async (body) => {
-      await endpoints.unpublish(idOf(body, 'EndpointID'));
+      await endpoints.unpublish(readDockerId(body, 'EndpointID'));
       return {};
     },
   };

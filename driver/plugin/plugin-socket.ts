@@ -40,7 +40,7 @@ function serveKept(server: Server): Listener {
 }
 
 /** Returns the file descriptor of a socket; -1 if it is closed. Node has no public property for it. */
-function descriptorOf(socket: Socket): number {
+function socketDescriptor(socket: Socket): number {
   const { _handle: handle } = socket as unknown as { _handle?: { fd: number } | null };
   return handle?.fd ?? -1;
 }
@@ -58,7 +58,7 @@ export async function listenForDocker(
   const server = http.createServer(app);
   server.maxRequestsPerSocket = 1;
   if (hasDescriptorStore()) return serveKept(server);
-  server.prependListener('connection', (connection) => calls?.accept(peekSocket(descriptorOf(connection))));
+  server.prependListener('connection', (connection) => calls?.accept(peekSocket(socketDescriptor(connection))));
   await listenOn(server, kept === undefined ? path : { fd: kept });
   return {
     async close() {

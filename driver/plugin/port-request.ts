@@ -18,14 +18,14 @@ function invalidPort(what: string): UserError {
   });
 }
 
-function portOf(item: PluginBody, name: string, least: number): number {
+function readPort(item: PluginBody, name: string, least: number): number {
   const value = item[name] ?? 0;
   if (typeof value === 'number' && Number.isInteger(value) && value >= least && value <= LAST_PORT)
     return value;
   throw invalidPort(`has no ${name} from ${least} to ${LAST_PORT}: ${JSON.stringify(value)}`);
 }
 
-function protocolOf(item: PluginBody): 'tcp' | 'udp' {
+function readProtocol(item: PluginBody): 'tcp' | 'udp' {
   const protocol = PROTOCOLS.get(item['Proto']);
   if (protocol !== undefined) return protocol;
   throw new UserError(
@@ -35,7 +35,7 @@ function protocolOf(item: PluginBody): 'tcp' | 'udp' {
   );
 }
 
-function hostAddressOf(item: PluginBody): string {
+function readHostAddress(item: PluginBody): string {
   const text = item['HostIP'] ?? '';
   if (text === '') return '';
   const address = typeof text === 'string' ? tryAddress(text) : undefined;
@@ -43,15 +43,15 @@ function hostAddressOf(item: PluginBody): string {
   return address;
 }
 
-function requestOf(given: unknown): PortRequest {
+function readPortRequest(given: unknown): PortRequest {
   if (!isObject(given)) throw invalidPort('is not an object');
-  const hostPort = portOf(given, 'HostPort', 0);
+  const hostPort = readPort(given, 'HostPort', 0);
   return {
-    protocol: protocolOf(given),
-    port: portOf(given, 'Port', 1),
-    hostAddress: hostAddressOf(given),
+    protocol: readProtocol(given),
+    port: readPort(given, 'Port', 1),
+    hostAddress: readHostAddress(given),
     hostPort,
-    hostPortEnd: Math.max(hostPort, portOf(given, 'HostPortEnd', 0)),
+    hostPortEnd: Math.max(hostPort, readPort(given, 'HostPortEnd', 0)),
   };
 }
 
@@ -69,5 +69,5 @@ function comparePorts(a: PortRequest, b: PortRequest): number {
 export function parsePortRequests(body: PluginBody): PortRequest[] {
   const items = bodyObject(body, 'Options')[PORTMAP] ?? [];
   if (!Array.isArray(items)) throw invalidPort('is not in a list');
-  return items.map(requestOf).sort(comparePorts);
+  return items.map(readPortRequest).sort(comparePorts);
 }

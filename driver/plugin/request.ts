@@ -7,7 +7,7 @@ import {
   bodyObject,
   bodyString,
   type Family,
-  familyOf,
+  ipFamily,
   isObject,
   parseAddress,
   parseCidr,
@@ -20,7 +20,7 @@ import {
   type EndpointAddresses,
   type EndpointRequest,
   type JoinRequest,
-  networkOptionsOf,
+  checkedNetworkOptions,
   type NetworkRequest,
   parseMac,
 } from '../../network/endpoint/index.ts';
@@ -33,14 +33,14 @@ function badRequest(what: string, right: string): UserError {
   return new UserError('BAD_REQUEST', what, { hint: right });
 }
 
-function objectsOf(body: PluginBody, key: string): PluginBody[] {
+function readObjects(body: PluginBody, key: string): PluginBody[] {
   const list = bodyList(body, key);
   if (!list.every(isObject)) throw badRequest(`${key} is not a list of objects`, 'send JSON objects');
   return list;
 }
 
 /** Returns a Docker ID. It contains only characters that are safe in a store key. */
-export function idOf(body: PluginBody, name: 'NetworkID' | 'EndpointID'): string {
+export function readDockerId(body: PluginBody, name: 'NetworkID' | 'EndpointID'): string {
   const id = bodyString(body, name);
   if (!ID.test(id))
     throw badRequest(id === '' ? `${name} is missing` : `${name} is not an id`, 'send the id from Docker');
@@ -52,11 +52,11 @@ function isTrue(value: unknown): boolean {
 }
 
 /** Returns the address of "10.0.0.1/24" or "10.0.0.1". */
-function addressOf(text: string): string {
+function bareAddress(text: string): string {
   return parseAddress(text.split('/')[0] ?? '');
 }
 
-function poolOf(text: string, family: Family): string {
+function parsePool(text: string, family: Family): string {
   const pool = parseCidr(text);
   if (pool.family === family && pool.length > 0) return pool.text;
   throw new UserError('ADDRESSES_REQUIRED', `pool ${text} is not an IPv${family} network`, {
@@ -66,14 +66,14 @@ function poolOf(text: string, family: Family): string {
 
 /** Returns the pools and the first gateway of one address family. */
 function addressing(body: PluginBody, family: Family): { pools: string[]; gateway?: string } {
-  const data = objectsOf(body, `IPv${family}Data`);
-  const pools = data.map((item) => poolOf(bodyString(item, 'Pool'), family));
+  const data = readObjects(body, `IPv${family}Data`);
+  const pools = data.map((item) => parsePool(bodyString(item, 'Pool'), family));
   const gateway = data.map((item) => bodyString(item, 'Gateway')).find((text) => text !== '');
-  return gateway === undefined ? { pools } : { pools, gateway: addressOf(gateway) };
+  return gateway === undefined ? { pools } : { pools, gateway: bareAddress(gateway) };
 }
 
 export function parseNetworkRequest(body: PluginBody): NetworkRequest {
-  const id = idOf(body, 'NetworkID');
+  const id = readDockerId(body, 'NetworkID');
   const options = bodyObject(body, 'Options');
   const [four, six] = [addressing(body, 4), addressing(body, 6)];
   const pools = [...four.pools, ...six.pools];
@@ -83,7 +83,7 @@ export function parseNetworkRequest(body: PluginBody): NetworkRequest {
     });
   }
   const internal = isTrue(options['com.docker.network.internal']);
-  const ofNetwork = networkOptionsOf(driverOptionsOf(body), { hasIpv6: six.pools.length > 0, internal });
+  const ofNetwork = checkedNetworkOptions(readDriverOptions(body), { hasIpv6: six.pools.length > 0, internal });
   return {
     id,
     internal,
@@ -97,7 +97,7 @@ export function parseNetworkRequest(body: PluginBody): NetworkRequest {
 }
 
 /** Returns the options of `docker network create -o`. */
-export function driverOptionsOf(body: PluginBody): Record<string, string> {
+export function readDriverOptions(body: PluginBody): Record<string, string> {
   return bodyObject(bodyObject(body, 'Options'), 'com.docker.network.generic') as Record<string, string>;
 }
 
@@ -106,7 +106,7 @@ export function driverOptionsOf(body: PluginBody): Record<string, string> {
  * datapath's maps cannot distinguish them from IPv4.
  */
 function isOfFamily(address: string, family: Family): boolean {
-  return familyOf(address) === family && addressFromBytes(addressBytes(address)) === address;
+  return ipFamily(address) === family && addressFromBytes(addressBytes(address)) === address;
 }
 
 /** Parses "10.0.0.5/24" to the address and its on-link subnet. The prefix length comes from the IPAM driver. */
@@ -149,8 +149,8 @@ function withoutIpv6({ ipv6: _ipv6, onLink6: _onLink6, ...rest }: EndpointAddres
 }
 
 export function parseEndpointRequest(body: PluginBody): EndpointRequest {
-  const networkId = idOf(body, 'NetworkID');
-  const endpointId = idOf(body, 'EndpointID');
+  const networkId = readDockerId(body, 'NetworkID');
+  const endpointId = readDockerId(body, 'EndpointID');
   const given = bodyObject(body, 'Interface');
   // Rejects invalid port requests before the endpoint is created.
   parsePortRequests(body);
@@ -165,8 +165,8 @@ export function parseEndpointRequest(body: PluginBody): EndpointRequest {
 }
 
 export function parseJoinRequest(body: PluginBody): JoinRequest {
-  const networkId = idOf(body, 'NetworkID');
-  const endpointId = idOf(body, 'EndpointID');
+  const networkId = readDockerId(body, 'NetworkID');
+  const endpointId = readDockerId(body, 'EndpointID');
   const sandbox = bodyString(body, 'SandboxKey');
   if (sandbox === '' || sandbox.length > 4096)
     throw badRequest('SandboxKey is missing', 'send the path of the network namespace');

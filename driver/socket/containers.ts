@@ -6,7 +6,7 @@ import { withinMs } from '../client/time-limit.ts';
 import { type Answer, endToEnd, type RequestHead } from './head.ts';
 import { parseJson, printJson } from './json.ts';
 import { takePortFilter } from './port-filter.ts';
-import { type Binding, type ListedPort, listOf, mapOf, type PortMap, withPorts } from './ports.ts';
+import { type Binding, type ListedPort, toPortList, toPortMap, type PortMap, withPorts } from './ports.ts';
 
 const OK = 200;
 /** The path of a list, or of an inspection. The names of links contain a slash. */
@@ -39,12 +39,12 @@ interface Inspected {
 type Bindings = ReadonlyMap<string, readonly Binding[]>;
 
 /** Returns the ids of the container's endpoints that can have ports. */
-function endpointsOf({ NetworkSettings }: Listed | Inspected, bindings: Bindings): string[] {
+function endpointIds({ NetworkSettings }: Listed | Inspected, bindings: Bindings): string[] {
   const ids = Object.values(NetworkSettings?.Networks ?? {}).map((network) => network?.EndpointID ?? '');
   return ids.filter((id) => bindings.has(id));
 }
 
-function exposedOf({ Config }: Inspected): string[] {
+function exposedPorts({ Config }: Inspected): string[] {
   return Object.keys(Config?.ExposedPorts ?? {});
 }
 
@@ -77,11 +77,11 @@ export class Containers {
     if (answer.status !== OK) return answer;
     const container = parseJson(answer.body) as Inspected;
     const bindings = this.#bindings();
-    const own = endpointsOf(container, bindings);
+    const own = endpointIds(container, bindings);
     const { NetworkSettings: settings } = container;
     if (own.length === 0 || !settings) return answer;
     const published = own.flatMap((id) => bindings.get(id) ?? []);
-    settings.Ports = withPorts(settings.Ports ?? {}, exposedOf(container), published);
+    settings.Ports = withPorts(settings.Ports ?? {}, exposedPorts(container), published);
     return { ...answer, body: printJson(container) };
   }
 
@@ -100,7 +100,7 @@ export class Containers {
     const bindings = this.#bindings();
     for (const key of this.#exposed.keys()) if (!bindings.has(key)) this.#exposed.delete(key);
     const members = containers.flatMap((container) => {
-      const own = endpointsOf(container, bindings);
+      const own = endpointIds(container, bindings);
       return own[0] === undefined ? [] : [{ container, own, key: own[0] }];
     });
     const waiting = members.flatMap(({ key, container }) => this.#learn(key, container.Id, headers) ?? []);
@@ -109,8 +109,8 @@ export class Containers {
     for (const { container, own, key } of members) {
       const exposed = this.#exposed.get(key);
       const published = own.flatMap((id) => bindings.get(id) ?? []);
-      const known = mapOf(container.Ports ?? []);
-      container.Ports = listOf(withPorts(known, Array.isArray(exposed) ? exposed : [], published));
+      const known = toPortMap(container.Ports ?? []);
+      container.Ports = toPortList(withPorts(known, Array.isArray(exposed) ? exposed : [], published));
     }
     return members.length > 0;
   }
@@ -121,7 +121,7 @@ export class Containers {
     if (known !== undefined) return Array.isArray(known) ? undefined : known;
     const learning = this.#get(`/containers/${containerId}/json`, headers, this.#inspections)
       .then(({ status, body }) => {
-        if (status === OK) this.#exposed.set(key, exposedOf(parseJson(body) as Inspected));
+        if (status === OK) this.#exposed.set(key, exposedPorts(parseJson(body) as Inspected));
         else this.#exposed.delete(key);
       })
       .catch(() => void this.#exposed.delete(key));

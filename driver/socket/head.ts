@@ -58,7 +58,7 @@ export function parseRequest(head: string): RequestHead | undefined {
 }
 
 /** Returns the status of a response; undefined if the text is not the head of one. */
-export function statusOf(head: string): number | undefined {
+export function responseStatus(head: string): number | undefined {
   const [, status] = /^HTTP\/1\.[01] (\d{3})/.exec(head) ?? [];
   return status === undefined ? undefined : Number(status);
 }

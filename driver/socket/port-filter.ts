@@ -14,7 +14,7 @@ interface Range {
 }
 
 /** Parses "80", "53/udp" or "8000-8080/tcp". */
-function rangeOf(text: unknown): Range | undefined {
+function parseRange(text: unknown): Range | undefined {
   const match = typeof text === 'string' ? /^(\d+)(?:-(\d+))?(?:\/([^:/]*))?$/.exec(text) : null;
   if (match === null) return undefined;
   const [, first, last = first, protocol] = match;
@@ -23,14 +23,14 @@ function rangeOf(text: unknown): Range | undefined {
 }
 
 /** Clients send the values of a filter as a list, or as the keys of an object. Undefined if one is invalid. */
-function rangesOf(values: unknown): Range[] | undefined {
+function parseRanges(values: unknown): Range[] | undefined {
   if (values === undefined || values === null) return [];
   if (typeof values !== 'object') return undefined;
-  const ranges = (Array.isArray(values) ? values : Object.keys(values)).map(rangeOf);
+  const ranges = (Array.isArray(values) ? values : Object.keys(values)).map(parseRange);
   return ranges.every((range) => range !== undefined) ? ranges : undefined;
 }
 
-function filtersOf(query: URLSearchParams): Record<string, unknown> {
+function parseFilters(query: URLSearchParams): Record<string, unknown> {
   try {
     return Object(JSON.parse(query.get('filters') ?? '{}')) as Record<string, unknown>;
   } catch {
@@ -45,8 +45,8 @@ function includes(ranges: readonly Range[], port: number, type: string): boolean
 /** Returns undefined if the query has neither filter, or is invalid. dockerd then gets it unchanged, and reports errors. */
 export function takePortFilter(text: string): PortFilter | undefined {
   const query = new URLSearchParams(text);
-  const { publish, expose, ...others } = filtersOf(query);
-  const [published, exposed] = [rangesOf(publish), rangesOf(expose)];
+  const { publish, expose, ...others } = parseFilters(query);
+  const [published, exposed] = [parseRanges(publish), parseRanges(expose)];
   const limit = Number(query.get('limit'));
   if (published === undefined || exposed === undefined || !Number.isInteger(limit)) return undefined;
   if (published.length + exposed.length === 0) return undefined;

@@ -28,7 +28,7 @@ export function withPorts(known: PortMap, exposed: readonly string[], bindings: 
   return Object.fromEntries(Object.entries(ports).sort(([a], [b]) => (a < b ? -1 : 1)));
 }
 
-export function listOf(ports: PortMap): ListedPort[] {
+export function toPortList(ports: PortMap): ListedPort[] {
   return Object.entries(ports).flatMap(([name, bindings]): ListedPort[] => {
     const [port, Type = 'tcp'] = name.split('/');
     const PrivatePort = Number(port);
@@ -39,7 +39,7 @@ export function listOf(ports: PortMap): ListedPort[] {
   });
 }
 
-export function mapOf(ports: readonly ListedPort[]): PortMap {
+export function toPortMap(ports: readonly ListedPort[]): PortMap {
   const map: PortMap = {};
   for (const { IP: HostIp = '', PrivatePort, PublicPort, Type } of ports) {
     const name = `${PrivatePort}/${Type}`;

@@ -6,7 +6,7 @@
 import { once } from 'node:events';
 import { Socket } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { closing, readHead, statusOf } from './head.ts';
+import { closing, readHead, responseStatus } from './head.ts';
 
 const CONTINUE = 100;
 const SWITCHING_PROTOCOLS = 101;
@@ -46,7 +46,7 @@ export function hangUp(client: Socket, last: Buffer = Buffer.alloc(0)): void {
 /** Passes the head of the response, and any `100 Continue` before it. */
 async function passHead(docker: Socket, client: Socket): Promise<void> {
   const head = await readHead(docker);
-  const status = statusOf(head);
+  const status = responseStatus(head);
   const isFinal = status !== undefined && status > SWITCHING_PROTOCOLS;
   client.write(isFinal ? closing(head) : head, 'latin1');
   if (status === CONTINUE) await passHead(docker, client);

@@ -35,7 +35,7 @@ export const dockerSocketSubsystem = defineSubsystem({
   open: ({ config, supervisor, endpoints, networks }): Subsystem => {
     if (config.dockerApiProxy === 'off') return {};
     const proxy = new DockerApiProxy({
-      path: socketOf(config),
+      path: dockerSocketPath(config),
       dockerSocket: config.dockerSocket,
       endpoints: () =>
         endpoints.list().filter(({ networkId }) => networks.find(networkId)?.internal === false),
@@ -48,13 +48,13 @@ export const dockerSocketSubsystem = defineSubsystem({
 
 /** Removes the socket of an agent that was killed, or the empty folder that dockerd has created for a mount of it. */
 export async function removeDockerSocket(config: DockerConfig): Promise<void> {
-  const path = socketOf(config);
+  const path = dockerSocketPath(config);
   if (isSameSocket(path, config.dockerSocket) || (await isListening(path))) return;
   if (lstatSync(path, { throwIfNoEntry: false })?.isDirectory() === true) rmdirSync(path);
   else rmSync(path, { force: true });
 }
 
-function socketOf({ runDir }: DockerConfig): string {
+function dockerSocketPath({ runDir }: DockerConfig): string {
   return join(runDir, 'docker.sock');
 }
 

@@ -1,7 +1,7 @@
 /** The commands on block lists. */
 import { type api, UserError } from '../../base/core/index.ts';
 import { lockoutError, sshConnections } from '../../base/kernel/index.ts';
-import { bootSeconds, expiryOf, untilAfter } from './boot-time.ts';
+import { bootSeconds, expiryField, untilAfter } from './boot-time.ts';
 import type { Dropper } from './dropper/dropper.ts';
 import { Entries } from './entries.ts';
 import type { Exemptions } from './exemptions.ts';
@@ -9,7 +9,7 @@ import { ListStore, type ListStoreOptions } from './list-store.ts';
 import { invalidList, parseEntry } from './parse/entry.ts';
 import { type ListSource, parseList } from './parse/list.ts';
 import { enclosing, type Prefix, prefixText, tryAddressPrefix } from './prefix.ts';
-import { statusOf } from './status.ts';
+import { blockStatus } from './status.ts';
 
 /** Only the bouncer changes this list. */
 export const CROWDSEC_LIST = 'crowdsec';
@@ -60,7 +60,7 @@ export class BlockLists {
     }));
     const [lists, { exemptions }] = [this.store.lists(), this.#dropper.survey()];
     const warnings = prefixes.flatMap((prefix) => {
-      const [other] = blockersOf(prefix, lists, exemptions);
+      const [other] = findBlockers(prefix, lists, exemptions);
       return other ? `${prefixText(prefix)} is still blocked by ${other.entry} of list ${other.list}` : [];
     });
     return { ...change, warnings: shortened(warnings) };
@@ -108,7 +108,7 @@ export class BlockLists {
     return Array.from(entries, ([prefix, until]) => ({
       list,
       entry: prefixText(prefix),
-      ...expiryOf(until, now),
+      ...expiryField(until, now),
     }));
   }
 
@@ -117,11 +117,11 @@ export class BlockLists {
     const prefix = tryAddressPrefix(text);
     if (prefix === undefined) throw new UserError('BAD_ADDRESS', `"${text}" is not an IP address`);
     const [address, lists] = [prefixText(prefix), this.store.lists()];
-    const found = matchesOf(prefix, lists);
+    const found = findMatches(prefix, lists);
     const entries = found.map(({ match }) => match);
     if (found[0] === undefined) return { address, blocked: false, entries };
     const { exemptions } = this.#dropper.survey();
-    if (blockersOf(prefix, lists, exemptions).length > 0) return { address, blocked: true, entries };
+    if (findBlockers(prefix, lists, exemptions).length > 0) return { address, blocked: true, entries };
     const own = exemptions.ofSource(prefix);
     const exemption = own
       ? `${address} ${own}`
@@ -131,7 +131,7 @@ export class BlockLists {
 
   /** Returns undefined if the host does not use block lists. */
   status(): api.Component | undefined {
-    return statusOf(this.store, this.#dropper);
+    return blockStatus(this.store, this.#dropper);
   }
 
   async #change(
@@ -163,7 +163,7 @@ export class BlockLists {
     const lists = new Map([['', entries]]);
     for (const connection of sshConnections()) {
       const prefix = tryAddressPrefix(connection.client);
-      const [cause] = prefix ? blockersOf(prefix, lists, exemptions) : [];
+      const [cause] = prefix ? findBlockers(prefix, lists, exemptions) : [];
       if (cause !== undefined && !this.check(connection.client).blocked)
         throw lockoutError(`blocking ${cause.entry}`, [connection], 'add --force if that is not yours');
     }
@@ -189,19 +189,19 @@ function requireBlockable(prefix: Prefix, exemptions: Exemptions): void {
 }
 
 /** Returns the entries that contain a prefix, the most specific first. */
-function matchesOf(prefix: Prefix, lists: Map<string, Entries>): { outer: Prefix; match: api.BlockEntry }[] {
+function findMatches(prefix: Prefix, lists: Map<string, Entries>): { outer: Prefix; match: api.BlockEntry }[] {
   return enclosing(prefix).flatMap((outer) =>
     [...lists].flatMap(([list, entries]) => {
       const until = entries.until(outer);
-      return until === 0 ? [] : { outer, match: { list, entry: prefixText(outer), ...expiryOf(until) } };
+      return until === 0 ? [] : { outer, match: { list, entry: prefixText(outer), ...expiryField(until) } };
     }),
   );
 }
 
 /** Returns those of the entries that make the programs drop its packets. */
-function blockersOf(prefix: Prefix, lists: Map<string, Entries>, exemptions: Exemptions): api.BlockEntry[] {
+function findBlockers(prefix: Prefix, lists: Map<string, Entries>, exemptions: Exemptions): api.BlockEntry[] {
   if (exemptions.ofSource(prefix) !== undefined) return [];
-  return matchesOf(prefix, lists).flatMap(({ outer, match }) =>
+  return findMatches(prefix, lists).flatMap(({ outer, match }) =>
     exemptions.covering.until(outer) > 0 ? [] : match,
   );
 }

@@ -37,7 +37,7 @@ export function shiftBetween(then: BootTime, now: BootTime): number {
 }
 
 /** Returns the API's field for the time of an entry. */
-export function expiryOf(until: number, now = bootSeconds()): { expiresAt?: string } {
+export function expiryField(until: number, now = bootSeconds()): { expiresAt?: string } {
   if (until === FOREVER) return {};
   return { expiresAt: new Date(Math.round(Date.now() / 1000 + until - now) * 1000).toISOString() };
 }

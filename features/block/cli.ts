@@ -40,7 +40,7 @@ function requireList(list: string): string {
   return list;
 }
 
-function queryOf(options: Options): NonNullable<ApiRequest<'importBlockList'>['query']> {
+function importQuery(options: Options): NonNullable<ApiRequest<'importBlockList'>['query']> {
   return { seconds: options.for, force: options.force, allowEmpty: options.allowEmpty };
 }
 
@@ -93,12 +93,12 @@ async function readInput(path: string, io: Io): Promise<Buffer> {
   }
   if (size <= MAX_BYTES && lines <= MAX_LINES) return Buffer.concat(chunks);
   const limit = lines > MAX_LINES ? `${MAX_LINES} lines` : `${MAX_BYTES / MIB} MiB`;
-  throw new CommandError(`${nameOf(path)} is larger than the limit of ${limit}`, {
+  throw new CommandError(`${listNameFromPath(path)} is larger than the limit of ${limit}`, {
     hint: 'use a smaller list',
   });
 }
 
-function nameOf(path: string): string {
+function listNameFromPath(path: string): string {
   return path === '-' ? 'stdin' : path;
 }
 
@@ -125,7 +125,7 @@ function addChanges(group: Command, context: Context): void {
     .option('--for <time>', 'unblock them after this time, such as 4h', forSeconds(3_650))
     .option('--force', FORCE)
     .action((add: string[], options: Options, command: Command) =>
-      change(context, command, 'editBlockList', { query: queryOf(options), body: { add } }),
+      change(context, command, 'editBlockList', { query: importQuery(options), body: { add } }),
     );
   withOutput(group.command('delete'))
     .description('delete entries from a list')
@@ -145,7 +145,7 @@ function addChanges(group: Command, context: Context): void {
     .option('--allow-empty', 'accept a file without entries')
     .option('--force', FORCE)
     .action(async (path: string, options: Options, command: Command) => {
-      const query = { ...queryOf(options), name: nameOf(path) };
+      const query = { ...importQuery(options), name: listNameFromPath(path) };
       await change(context, command, 'importBlockList', { query, body: await readInput(path, context.io) });
     });
 }

@@ -195,6 +195,6 @@ export function tooMany(what: string, kind: 'addresses' | 'prefixes'): UserError
 }
 
 /** Begins with the small lists, so that a large one is copied only once. */
-export function unionOf(lists: Entries[]): Entries {
+export function uniteEntries(lists: Entries[]): Entries {
   return lists.toSorted((a, b) => a.size - b.size).reduce((union, list) => union.union(list), Entries.NONE);
 }

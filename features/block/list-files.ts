@@ -18,13 +18,13 @@ interface Header {
   sha256: string;
 }
 
-function digestOf(saved: BootTime, bytes: Uint8Array): string {
+function bootDigest(saved: BootTime, bytes: Uint8Array): string {
   return createHash('sha256').update(JSON.stringify(saved)).update(bytes).digest('hex');
 }
 
 export function encodeList({ words }: Entries, saved: BootTime): Buffer {
   const bytes = new Uint8Array(words.buffer, words.byteOffset, words.byteLength);
-  const header: Header = { version: VERSION, saved, sha256: digestOf(saved, bytes) };
+  const header: Header = { version: VERSION, saved, sha256: bootDigest(saved, bytes) };
   return Buffer.concat([Buffer.from(`${JSON.stringify(header)}\n`), bytes]);
 }
 
@@ -36,7 +36,7 @@ export function decodeList(file: Buffer, now: BootTime): Entries {
   const { version, saved, sha256 }: Header = JSON.parse(line);
   if (version !== VERSION) throw new Error(`it has format ${version}, of another version of weir`);
   const bytes = new Uint8Array(file.subarray(start));
-  if (digestOf(saved, bytes) !== sha256) throw new Error('it is damaged');
+  if (bootDigest(saved, bytes) !== sha256) throw new Error('it is damaged');
   const [entries, shift] = [new Entries(new Uint32Array(bytes.buffer)), shiftBetween(saved, now)];
   return shift === 0 ? entries : entries.shifted(shift);
 }

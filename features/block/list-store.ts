@@ -3,7 +3,7 @@ import { describeError, KeyedLock, type Supervisor, type Task, UserError } from 
 import type { Repair, Repairs } from '../../network/datapath/index.ts';
 import { bootSeconds, readBootTime } from './boot-time.ts';
 import type { Dropper, Surroundings } from './dropper/dropper.ts';
-import { Entries, FOREVER, MAX_ENTRIES, tooMany, unionOf } from './entries.ts';
+import { Entries, FOREVER, MAX_ENTRIES, tooMany, uniteEntries } from './entries.ts';
 import type { Exemptions } from './exemptions.ts';
 import { ListFiles } from './list-files.ts';
 import { saveSurroundings } from './saved-surroundings.ts';
@@ -105,7 +105,7 @@ export class ListStore {
       throw new UserError('BLOCK_LIST_FULL', `a host has at most ${MAX_LISTS} block lists`, {
         hint: 'join some',
       });
-    const union = unionOf(used);
+    const union = uniteEntries(used);
     const { addresses, size } = union;
     if (addresses > MAX_ENTRIES) throw tooMany('the block lists would have', 'addresses');
     if (size - addresses > MAX_ENTRIES) throw tooMany('the block lists would have', 'prefixes');
@@ -119,7 +119,7 @@ export class ListStore {
   async #enforce(surroundings?: Surroundings): Promise<void> {
     const { dropper } = this.#options;
     if (this.unreadable.size === 0) this.#inherited = Entries.NONE;
-    this.#union ??= unionOf([...this.#lists.values()]);
+    this.#union ??= uniteEntries([...this.#lists.values()]);
     this.#tasks ??= this.#startTasks();
     try {
       surroundings ??= dropper.survey();

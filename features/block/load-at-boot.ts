@@ -5,7 +5,7 @@ import { HostError } from '../../base/core/index.ts';
 import { hasFeature, lockFolder, requireBpffs } from '../../base/kernel/index.ts';
 import { bootSeconds } from './boot-time.ts';
 import { Dropper } from './dropper/dropper.ts';
-import { unionOf } from './entries.ts';
+import { uniteEntries } from './entries.ts';
 import { BLOCK_FOLDER, ListFiles } from './list-files.ts';
 import { readSurroundings } from './saved-surroundings.ts';
 
@@ -34,7 +34,7 @@ export async function loadAtBoot({ stateDir, bpffs }: Folders): Promise<string[]
     uplinks: () => [],
     cluster: () => ({ hosts: new Map(), ranges: [] }),
   });
-  const entries = unionOf(lists.filter((list) => typeof list !== 'string')).at(bootSeconds());
+  const entries = uniteEntries(lists.filter((list) => typeof list !== 'string')).at(bootSeconds());
   await dropper
     .enforce(entries, dropper.survey(await readSurroundings(folder)))
     .finally(() => dropper.close());

@@ -74,8 +74,8 @@ export function prefixText(prefix: Prefix): string {
 /** Returns the fewest prefixes that contain exactly the addresses from `first` to `last`; none if `last` is lower. */
 export function prefixesOfRange(first: Prefix, last: Prefix): Prefix[] {
   const prefixes: Prefix[] = [];
-  const end = numberOf(last) + 1n;
-  for (let at = numberOf(first); at < end;) {
+  const end = prefixNumber(last) + 1n;
+  for (let at = prefixNumber(first); at < end;) {
     let bits = 0n;
     while (at % (2n << bits) === 0n && at + (2n << bits) <= end) bits++;
     const word = (shift: bigint): number => Number(BigInt.asUintN(32, at >> shift));
@@ -85,6 +85,6 @@ export function prefixesOfRange(first: Prefix, last: Prefix): Prefix[] {
   return prefixes;
 }
 
-function numberOf(prefix: Prefix): bigint {
+function prefixNumber(prefix: Prefix): bigint {
   return prefix.slice(0, 4).reduce((sum, word) => (sum << 32n) | BigInt(word), 0n);
 }

@@ -4,7 +4,7 @@ import type { Dropper } from './dropper/dropper.ts';
 import type { ListStore } from './list-store.ts';
 
 /** Returns undefined if the host does not use block lists. */
-export function statusOf(store: ListStore, dropper: Dropper): api.Component | undefined {
+export function blockStatus(store: ListStore, dropper: Dropper): api.Component | undefined {
   const lists = [...store.lists()];
   const failures = [
     ...[...store.unreadable].map(([name, reason]) => `${reason}; import or delete the list ${name}`),

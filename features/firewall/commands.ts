@@ -3,8 +3,8 @@ import { isDeepStrictEqual } from 'node:util';
 import { type api, type Call, type Routes, UserError } from '../../base/core/index.ts';
 import { readChains, SSH_PORT, SSH_SERVERS, sshConnections } from '../../base/kernel/index.ts';
 import type { AuditedChange, PolicyRepository, Rollback } from '../../network/index.ts';
-import { firewallLabel, firewallRuleOf, type HostPolicy } from '../../policy/index.ts';
-import { exposureOf, otherFirewalls } from './exposure.ts';
+import { firewallLabel, parseFirewallRule, type HostPolicy } from '../../policy/index.ts';
+import { exposureCheck, otherFirewalls } from './exposure.ts';
 import type { HostFirewall } from './host-firewall.ts';
 import type { Lockout } from './lockout-checks.ts';
 import { isLoopback, type UsedPort, usedPorts } from './ports.ts';
@@ -24,7 +24,7 @@ type RuleOptions = Call<'setFirewallRule'>['query'];
 export function firewallRoutes(parts: Sources): Routes {
   const { hostFirewall, lockout, audited } = parts;
   return {
-    getFirewall: () => statusOf(parts),
+    getFirewall: () => describeFirewall(parts),
     getFirewallMode: () => ({ mode: hostFirewall.mode }),
     setFirewallMode: async ({ body, query, audit }) => {
       const { mode } = body();
@@ -43,7 +43,7 @@ export function firewallRoutes(parts: Sources): Routes {
   };
 }
 
-async function statusOf(parts: Sources): Promise<api.FirewallStatus> {
+async function describeFirewall(parts: Sources): Promise<api.FirewallStatus> {
   const { notes, ...sources } = await publishedOn(parts);
   const ports = await usedPorts(sources);
   const {
@@ -52,7 +52,7 @@ async function statusOf(parts: Sources): Promise<api.FirewallStatus> {
   } = parts;
   const { mode, policy, tableProblem } = hostFirewall;
   const isInForce = mode === 'enforce' && tableProblem === undefined;
-  const [enforced, open] = [exposureOf(policy), exposureOf(hostFirewall.policyOf([]))];
+  const [enforced, open] = [exposureCheck(policy), exposureCheck(hostFirewall.policyOf([]))];
   const viewOf = (port: UsedPort): api.FirewallPort =>
     isInForce || !policy.isEnforced
       ? { ...port, ...enforced(port) }
@@ -69,10 +69,10 @@ async function statusOf(parts: Sources): Promise<api.FirewallStatus> {
 
 async function set(parts: Sources, entries: string, options: RuleOptions): Promise<api.FirewallChange> {
   const { policy: before, host } = parts.hostFirewall;
-  const { rule, warnings } = firewallRuleOf(entries, options.allHosts ? undefined : host.name);
+  const { rule, warnings } = parseFirewallRule(entries, options.allHosts ? undefined : host.name);
   const file = { name: 'the list', text: JSON.stringify([rule]) };
   const { revision } = await parts.policy.import([file], { ...options, replaceAll: false });
-  const effect = await effectOf(parts, before, options);
+  const effect = await describeEffect(parts, before, options);
   return { revision, ...effect, warnings: [...warnings, ...effect.warnings] };
 }
 
@@ -84,10 +84,10 @@ async function unset(parts: Sources, options: RuleOptions): Promise<api.Firewall
       hint: `try it ${options.allHosts ? 'without' : 'with'} --all-hosts; \`weir policy get\` shows all rules`,
     });
   const { revision } = await parts.policy.delete({ labels: [label] }, options);
-  return { revision, ...(await effectOf(parts, before, options)) };
+  return { revision, ...(await describeEffect(parts, before, options)) };
 }
 
-async function effectOf(
+async function describeEffect(
   parts: Sources,
   former: HostPolicy,
   { allHosts }: RuleOptions,
@@ -95,7 +95,7 @@ async function effectOf(
   const { mode, policy, host } = parts.hostFirewall;
   const { notes, ...sources } = await publishedOn(parts);
   const ports = await usedPorts(sources);
-  const [before, after] = [exposureOf(former), exposureOf(policy)];
+  const [before, after] = [exposureCheck(former), exposureCheck(policy)];
   const own = firewallLabel(allHosts ? undefined : host.name);
   const others = policy.rules.filter(({ rule }) => rule.labels?.includes(own) !== true);
   const names = others.map(({ number, rule }) => rule.labels?.join(' ') || `number ${number}`);

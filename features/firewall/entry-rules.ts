@@ -15,7 +15,7 @@ const ANY: Match = { terms: [], sets: [] };
 const ICMP_PROTOCOLS: readonly number[] = [1, 58];
 
 /** A packet matches the entry's addresses and ports if it has one of the matches. */
-export function matchesOf({ ranges, ports }: Pick<HostEntry, 'ranges' | 'ports'>): Match[] {
+export function entryMatches({ ranges, ports }: Pick<HostEntry, 'ranges' | 'ports'>): Match[] {
   const sources = ranges === undefined ? [ANY] : sourceMatches(ranges);
   return portMatches(ports).flatMap((port) =>
     sources.map(({ terms, sets }) => ({ terms: [...port.terms, ...terms], sets: [...port.sets, ...sets] })),

@@ -1,21 +1,21 @@
 /** Tells to whom the ports of the host are open, and which other firewalls filter them too. */
-import { type api, familyOf } from '../../base/core/index.ts';
+import { type api, ipFamily } from '../../base/core/index.ts';
 import type { Chain } from '../../base/kernel/index.ts';
-import { type HostPolicy, type Openness, opennessOf } from '../../policy/index.ts';
+import { type HostPolicy, type Openness, opennessCheck } from '../../policy/index.ts';
 import { isLoopback, type UsedPort } from './ports.ts';
 
 const PROTOCOLS: Record<UsedPort['protocol'], number> = { TCP: 6, UDP: 17, SCTP: 132 };
 
 /** Returns a function that tells to whom a port is open if this policy is enforced. */
-export function exposureOf(policy: HostPolicy): (port: Omit<UsedPort, 'owner'>) => Openness {
-  const openness = opennessOf(policy);
+export function exposureCheck(policy: HostPolicy): (port: Omit<UsedPort, 'owner'>) => Openness {
+  const openness = opennessCheck(policy);
   return ({ port, protocol, addresses, kind }) =>
     addresses.every(isLoopback)
       ? { openTo: ['host'], except: [] }
       : openness({
           protocol: PROTOCOLS[protocol],
           port,
-          families: addresses.map(familyOf),
+          families: addresses.map(ipFamily),
           hasContainers: kind !== 'published' && kind !== 'service',
         });
 }

@@ -21,9 +21,9 @@ import { ClientRecorder } from './clients/client-recorder.ts';
 import { removeClientTables } from './clients/client-tables.ts';
 import { firewallRoutes } from './commands.ts';
 import { FirewallTable } from './firewall-table.ts';
-import { eventOf } from './flows/logged-event.ts';
+import { toFlowEvent } from './flows/logged-event.ts';
 import { HostFirewall } from './host-firewall.ts';
-import { hostOf, requireHostFirewalls, rescueHostRules } from './host-rules.ts';
+import { describeHost, requireHostFirewalls, rescueHostRules } from './host-rules.ts';
 import { Lockout, LOCKOUT_QUESTION } from './lockout-checks.ts';
 import { NFLOG_GROUP } from './nflog-group.ts';
 import { FIREWALL_FILE } from './saved-firewall.ts';
@@ -36,7 +36,7 @@ export const hostFirewallSubsystem = defineSubsystem({
   precedes: [policySubsystem],
   open: ({ config, log, supervisor, cluster, extensions, datapath }) => {
     const hostFirewall = new HostFirewall({
-      host: hostOf(config),
+      host: describeHost(config),
       stateDir: config.stateDir,
       masqueradePorts: config.masqueradePorts,
       clusterHosts: () => datapath.ipcache.sources.nodes.map(({ address }) => address),
@@ -87,7 +87,7 @@ export const hostFlowsSubsystem = defineSubsystem({
   open: ({ hostFirewall, monitor, revisions, connections, datapath, supervisor }) => {
     const publish = (packets: LoggedPacket[]): void => {
       const revision = revisions.revisionOf(Infinity);
-      for (const event of packets.flatMap((packet) => eventOf(packet, monitor.names, revision) ?? []))
+      for (const event of packets.flatMap((packet) => toFlowEvent(packet, monitor.names, revision) ?? []))
         monitor.publish(event);
     };
     let reader: Disposable | undefined;

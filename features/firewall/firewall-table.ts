@@ -5,7 +5,7 @@
 import { HOST_FIREWALL_TABLE } from '../../network/datapath/index.ts';
 import { HeldTable, NftTable, readChains, readCounters, removeNftTable } from '../../base/kernel/index.ts';
 import type { Chain, Counter, TableContent } from '../../base/kernel/index.ts';
-import { guardOf } from './table-content.ts';
+import { guardTable } from './table-content.ts';
 import type { COUNTING_CHAINS } from './table-content.ts';
 
 export type FirewallCounters = Record<(typeof COUNTING_CHAINS)[number], Counter>;
@@ -27,7 +27,7 @@ export class FirewallTable {
     if (content !== undefined) (this.#table ??= new NftTable(NAME)).repair(content, chains);
     else if (chains.some(({ family, table }) => family === NAME.family && table === NAME.table))
       removeNftTable(NAME);
-    this.#guard.write(content && guardOf(content), chains);
+    this.#guard.write(content && guardTable(content), chains);
     if (content === undefined) this.close();
   }
 

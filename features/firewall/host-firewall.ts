@@ -3,10 +3,10 @@ import { isDeepStrictEqual } from 'node:util';
 import { describeError, HostError, KeyedLock, Listeners } from '../../base/core/index.ts';
 import type { Log, Supervisor, Task } from '../../base/core/index.ts';
 import type { Chain, nft, TableContent } from '../../base/kernel/index.ts';
-import { hostPolicyFrom, hostPolicyOf, selectsHost } from '../../policy/index.ts';
+import { hostPolicyFrom, compileHostPolicy, selectsHost } from '../../policy/index.ts';
 import type { Host, HostPolicy, Rule } from '../../policy/index.ts';
 import { type FirewallCounters, FirewallTable } from './firewall-table.ts';
-import { contentOf, type FirewallMode, readSaved, type SavedFirewall, writeSaved } from './saved-firewall.ts';
+import { savedContent, type FirewallMode, readSaved, type SavedFirewall, writeSaved } from './saved-firewall.ts';
 
 export interface HostFirewallOptions {
   host: Host;
@@ -46,9 +46,9 @@ export class HostFirewall {
     this.#saved = this.#read();
     const formerName = this.#saved?.name ?? options.host.name;
     this.host = formerName === options.host.name ? options.host : { ...options.host, formerName };
-    this.#state = this.#saved ?? this.#stateOf('enforce', []);
+    this.#state = this.#saved ?? this.#stateToSave('enforce', []);
     this.#policy = hostPolicyFrom(this.#state.rules, this.#state.storePorts);
-    this.#content = contentOf(this.#state);
+    this.#content = savedContent(this.#state);
     if (this.#content !== undefined) this.#tryWrite();
     options.applyMode(this.mode, this.host);
   }
@@ -83,7 +83,7 @@ export class HostFirewall {
 
   /** Returns what this host's policy would be with these rules. */
   policyOf(rules: readonly Rule[]): HostPolicy {
-    return hostPolicyOf(rules, this.host);
+    return compileHostPolicy(rules, this.host);
   }
 
   isClusterHost(address: string): boolean {
@@ -100,7 +100,7 @@ export class HostFirewall {
    * former rules stay in force. Throws HostError FIREWALL_FAILED.
    */
   apply(rules: readonly Rule[], then: () => void): void {
-    this.#change(this.#stateOf(this.mode, this.policyOf(rules).rules), then);
+    this.#change(this.#stateToSave(this.mode, this.policyOf(rules).rules), then);
     if (!this.#isRestoring) void this.save();
   }
 
@@ -121,14 +121,14 @@ export class HostFirewall {
   /** Ends restoring, and follows the hosts of the cluster from now on. Never rejects. */
   commit(): Promise<void> {
     this.#isRestoring = false;
-    this.#adopt(this.#stateOf(this.mode, this.#state.rules));
+    this.#adopt(this.#stateToSave(this.mode, this.#state.rules));
     this.#tryWrite();
     return this.save();
   }
 
   /** Call it after the hosts of the cluster, or the devices of this one, may have changed. Does not throw. */
   review(): void {
-    if (this.#isRestoring || isDeepStrictEqual(this.#stateOf(this.mode, this.#state.rules), this.#state))
+    if (this.#isRestoring || isDeepStrictEqual(this.#stateToSave(this.mode, this.#state.rules), this.#state))
       return;
     void this.commit();
   }
@@ -182,7 +182,7 @@ export class HostFirewall {
       this.#policy = hostPolicyFrom(next.rules, next.storePorts);
       return;
     }
-    const content = contentOf(next);
+    const content = savedContent(next);
     this.#replace(content);
     try {
       then();
@@ -202,7 +202,7 @@ export class HostFirewall {
     }
   }
 
-  #adopt(state: SavedFirewall, content = contentOf(state)): void {
+  #adopt(state: SavedFirewall, content = savedContent(state)): void {
     this.#state = state;
     this.#policy = hostPolicyFrom(state.rules, state.storePorts);
     this.#content = content;
@@ -226,14 +226,14 @@ export class HostFirewall {
 
   #read(): SavedFirewall | undefined {
     try {
-      return readSaved(this.#options.stateDir) ?? this.#stateOf('enforce', []);
+      return readSaved(this.#options.stateDir) ?? this.#stateToSave('enforce', []);
     } catch (error) {
       this.#options.log.warn('the host firewall has the mode enforce now', { reason: describeError(error) });
       return undefined;
     }
   }
 
-  #stateOf(mode: FirewallMode, rules: SavedFirewall['rules']): SavedFirewall {
+  #stateToSave(mode: FirewallMode, rules: SavedFirewall['rules']): SavedFirewall {
     const { host, masqueradePorts } = this.#options;
     const clusterHosts = rules.length === 0 ? [] : this.#options.clusterHosts().toSorted();
     const ownBridges =

@@ -33,7 +33,7 @@ export async function rescueHostRules(
 const ETCD_PEER_PORT = 2380;
 
 /** Returns this host as rules select it. */
-export function hostOf(config: { nodeName: string; nodeLabels: string[]; etcd: string[] }): Host {
+export function describeHost(config: { nodeName: string; nodeLabels: string[]; etcd: string[] }): Host {
   const ports = config.etcd
     .map((url) => new URL(url))
     .map(({ port, protocol }) => Number(port || (protocol === 'https:' ? 443 : 80)));

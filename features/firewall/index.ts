@@ -10,7 +10,7 @@ export { openHostConnections } from './clients/open-connections.ts';
 export type { HostConnection } from './clients/translated-connections.ts';
 export { FirewallTable } from './firewall-table.ts';
 export { HostFirewall } from './host-firewall.ts';
-export { contentOf, type FirewallMode, readSaved } from './saved-firewall.ts';
+export { savedContent, type FirewallMode, readSaved } from './saved-firewall.ts';
 export type { SavedFirewall } from './saved-firewall.ts';
 export { type FirewallState } from './lockout.ts';
 export { type PortSources, type UsedPort } from './ports.ts';

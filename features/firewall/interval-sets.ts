@@ -18,21 +18,21 @@ const FIRST_ADDRESS = { 4: addressNumber('0.0.0.0'), 6: 0n } as const;
 export function sourceSet(family: Family, ranges: NonNullable<HostEntry['ranges']>): NftSet | undefined {
   const intervals = ranges
     .filter(({ cidr }) => parseCidr(cidr).family === family)
-    .flatMap(({ cidr, except }) => without(intervalOf(cidr), except.map(intervalOf)));
+    .flatMap(({ cidr, except }) => without(parseInterval(cidr), except.map(parseInterval)));
   if (intervals.length === 0) return undefined;
   const start = FIRST_ADDRESS[family];
   const all = { start, end: start + (1n << BigInt(addressBits(family))) };
   const textOf = family === 4 ? addressFromNumber : ipv6Text;
-  return setOf('sources', nft.SOURCE[family], boundsOf(intervals, all, textOf));
+  return intervalSet('sources', nft.SOURCE[family], intervalBounds(intervals, all, textOf));
 }
 
 export function portSet(ranges: readonly nft.PortRange[]): NftSet {
   const intervals = ranges.map(({ first, last }) => ({ start: BigInt(first), end: BigInt(last + 1) }));
-  return setOf('ports', nft.PORT, boundsOf(intervals, { start: 0n, end: 65_536n }, String));
+  return intervalSet('ports', nft.PORT, intervalBounds(intervals, { start: 0n, end: 65_536n }, String));
 }
 
 /** The name follows from the content, so a set never changes, and rules with equal sets share one. */
-function setOf(kind: string, field: nft.Field, elements: Map<string, string>): NftSet {
+function intervalSet(kind: string, field: nft.Field, elements: Map<string, string>): NftSet {
   const hash = createHash('sha256')
     .update([...elements].join())
     .digest('hex');
@@ -45,7 +45,7 @@ function ipv6Text(number: bigint): string {
   return address.includes(':') ? address : `::ffff:${address}`;
 }
 
-function intervalOf(text: string): Interval {
+function parseInterval(text: string): Interval {
   const cidr = parseCidr(text);
   const start = addressNumber(cidr.address);
   return { start, end: start + cidrSize(cidr) };
@@ -70,7 +70,7 @@ function without(whole: Interval, holes: readonly Interval[]): Interval[] {
 }
 
 /** Returns the elements as the command nft writes them: a gap at the start has one, and the end of all values has none. */
-function boundsOf(
+function intervalBounds(
   intervals: readonly Interval[],
   all: Interval,
   textOf: (value: bigint) => string,

@@ -26,7 +26,7 @@ export async function publishedOn(parts: PublishedSources): Promise<PortSources 
   });
   const ofDocker = running.flatMap(({ name, ports }) =>
     ports.map(({ address, port, protocol }) =>
-      portOf('docker', name, { addresses: [address], port, protocol }),
+      usedPort('docker', name, { addresses: [address], port, protocol }),
     ),
   );
   return {
@@ -56,7 +56,7 @@ function ofContainers({ datapath, endpoints }: PublishedSources): UsedPort[] {
     .list()
     .filter(({ address, hostAddress }) => address !== hostAddress)
     .map(({ key, hostAddress, hostPort: port, protocol }) =>
-      portOf('published', names.get(key) ?? '', { addresses: [hostAddress], port, protocol }),
+      usedPort('published', names.get(key) ?? '', { addresses: [hostAddress], port, protocol }),
     );
 }
 
@@ -66,12 +66,12 @@ function ofServices({ services, extensions }: PublishedSources): UsedPort[] {
     isOfOtherHosts === true ? [] : list(),
   );
   return [...services.list(), ...others].flatMap(({ name, protocol, hostPorts, floating = [] }) => [
-    ...hostPorts.map((port) => portOf('service', name, { addresses: everywhere, port, protocol })),
-    ...floating.map(({ address, port }) => portOf('service', name, { addresses: [address], port, protocol })),
+    ...hostPorts.map((port) => usedPort('service', name, { addresses: everywhere, port, protocol })),
+    ...floating.map(({ address, port }) => usedPort('service', name, { addresses: [address], port, protocol })),
   ]);
 }
 
-function portOf(
+function usedPort(
   kind: UsedPort['kind'],
   owner: string,
   at: { addresses: string[]; port: number; protocol: string },

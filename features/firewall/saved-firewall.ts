@@ -12,7 +12,7 @@ import {
 import type { nft, TableContent } from '../../base/kernel/index.ts';
 import { hostPolicyFrom, parsePolicy } from '../../policy/index.ts';
 import type { NumberedRule } from '../../policy/index.ts';
-import { tableOf } from './table-content.ts';
+import { firewallTable } from './table-content.ts';
 
 export const FIREWALL_FILE = 'firewall.json';
 export const FIREWALL_MODES = ['enforce', 'audit', 'off'] as const;
@@ -31,11 +31,11 @@ export interface SavedFirewall {
 }
 
 /** Returns undefined if the host needs no table. */
-export function contentOf(saved: SavedFirewall): TableContent | undefined {
+export function savedContent(saved: SavedFirewall): TableContent | undefined {
   const { mode, rules, storePorts } = saved;
   if (mode === 'off' || rules.length === 0) return undefined;
   const policy = hostPolicyFrom(rules, storePorts);
-  return tableOf({ ...saved, policy, isAudit: mode === 'audit' });
+  return firewallTable({ ...saved, policy, isAudit: mode === 'audit' });
 }
 
 /** Returns undefined if there is no file. Throws HostError FIREWALL_UNREADABLE. */

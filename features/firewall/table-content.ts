@@ -1,10 +1,10 @@
 /** The content of the table `inet weir-firewall`. Pure functions. */
-import { familyOf, parseCidr } from '../../base/core/index.ts';
+import { ipFamily, parseCidr } from '../../base/core/index.ts';
 import { masqueradeRanges, OWN_DEVICES, PUBLISHED } from '../../network/datapath/index.ts';
 import { nft } from '../../base/kernel/index.ts';
 import type { NftChain, NftSet, TableContent } from '../../base/kernel/index.ts';
 import type { HostClient, HostPolicy, HostVerdict } from '../../policy/index.ts';
-import { matchesOf } from './entry-rules.ts';
+import { entryMatches } from './entry-rules.ts';
 import { NFLOG_GROUP } from './nflog-group.ts';
 
 export interface TableFacts {
@@ -118,21 +118,21 @@ const ALWAYS: readonly nft.Rule[] = [
   [to('fe80::/10'), udp(nft.PORT, 546), nft.accept],
 ];
 
-export function tableOf(facts: TableFacts): TableContent {
+export function firewallTable(facts: TableFacts): TableContent {
   const { policy, clusterHosts } = facts;
   const clients: HostClient[] =
     clusterHosts.length > 0 ? ['world', 'remote-node', 'remote-container'] : ['world'];
   const entries = policy.entries
     .filter((entry) => clients.some((client) => entry.clients.includes(client)))
-    .map((entry) => ({ ...entry, matches: matchesOf(entry) }));
+    .map((entry) => ({ ...entry, matches: entryMatches(entry) }));
   const chainOf = (client: HostClient): NftChain => {
     const rules = entries
       .filter((entry) => entry.clients.includes(client))
-      .flatMap(({ matches, verdict }) => matches.map(({ terms }) => [...terms, actionOf(verdict)]));
-    return { name: `from-${client}`, rules: [...rules, [actionOf(policy.otherwise)]] };
+      .flatMap(({ matches, verdict }) => matches.map(({ terms }) => [...terms, verdictTerm(verdict)]));
+    return { name: `from-${client}`, rules: [...rules, [verdictTerm(policy.otherwise)]] };
   };
   const sets = entries.flatMap(({ matches }) => matches.flatMap((match) => match.sets));
-  const sorting = sortingOf(facts);
+  const sorting = sortingChains(facts);
   return {
     sets: [...sorting.sets, ...new Map(sets.map((set) => [set.name, set])).values()],
     chains: [
@@ -149,7 +149,7 @@ export function tableOf(facts: TableFacts): TableContent {
  * Returns the same rules for the table's guard, or none if they drop nothing. They run after the table's own, so they
  * deny, count and log only while that is missing.
  */
-export function guardOf({ sets, chains }: TableContent): TableContent | undefined {
+export function guardTable({ sets, chains }: TableContent): TableContent | undefined {
   const isDropping = chains.some(({ rules }) => rules.flat().includes(TO_DROPPED));
   const later = (chain: NftChain): NftChain =>
     chain.base ? { ...chain, base: { ...chain.base, priority: chain.base.priority + 1 } } : chain;
@@ -157,11 +157,11 @@ export function guardOf({ sets, chains }: TableContent): TableContent | undefine
 }
 
 /** Leads each kind of client to its chain. */
-function sortingOf({ clusterHosts, masqueradePorts }: TableFacts): TableContent {
-  const families = [...new Set(clusterHosts.map(familyOf))].toSorted((a, b) => a - b);
+function sortingChains({ clusterHosts, masqueradePorts }: TableFacts): TableContent {
+  const families = [...new Set(clusterHosts.map(ipFamily))].toSorted((a, b) => a - b);
   const hosts = families.map((family) => {
     const elements = new Map(
-      clusterHosts.filter((each) => familyOf(each) === family).map((each) => [each, '']),
+      clusterHosts.filter((each) => ipFamily(each) === family).map((each) => [each, '']),
     );
     const set: NftSet = { name: `cluster-hosts-ipv${family}`, key: [nft.SOURCE[family]], elements };
     return { set, rule: [nft.ipVersion(family), nft.inSet(set), nft.goTo('from-cluster')] };
@@ -181,7 +181,7 @@ function sortingOf({ clusterHosts, masqueradePorts }: TableFacts): TableContent 
   return { sets: hosts.map(({ set }) => set), chains: hosts.length > 0 ? [toHost, fromCluster] : [toHost] };
 }
 
-function actionOf({ allowed, rule = 0 }: HostVerdict): nft.Term {
+function verdictTerm({ allowed, rule = 0 }: HostVerdict): nft.Term {
   return allowed ? nft.accept : nft.goTo(`denied-by-${rule}`);
 }
 

@@ -1,5 +1,5 @@
 /** Puts floating addresses on devices, so that the kernel answers ARP, NDP and ping for them. */
-import { addressBits, cidrContains, familyOf, prefixAround } from '../../base/core/index.ts';
+import { addressBits, cidrContains, ipFamily, prefixAround } from '../../base/core/index.ts';
 import type { Cidr } from '../../base/core/index.ts';
 import type { InterfaceAddress, Link, Netlink } from '../../base/kernel/index.ts';
 import type { Range } from './range.ts';
@@ -85,7 +85,7 @@ export class Devices {
    * the host, and an IPv6 address is deprecated.
    */
   put(address: string, ifindex: number, validSeconds: number | undefined): void {
-    const unused = familyOf(address) === 4 ? { scope: 'host' as const } : { isDeprecated: true };
+    const unused = ipFamily(address) === 4 ? { scope: 'host' as const } : { isDeprecated: true };
     this.#netlink.addAddress(ifindex, address, {
       ...unused,
       validSeconds,

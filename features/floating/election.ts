@@ -18,19 +18,19 @@ export interface Candidates {
   others: ReadonlyMap<string, Pick<Offer, 'served' | 'isHeld'>>;
 }
 
-export function roleOf({ address, announce, node, own, others }: Candidates): Role {
+export function electRole({ address, announce, node, own, others }: Candidates): Role {
   if (announce === 'route') return own.served > 0 ? 'take' : 'drop';
   const ready = [...others].filter(([, { served }]) => served > 0);
   // If no host has a backend, a new one may be about to start.
   if (own.served === 0) return own.obstacle === undefined && ready.length === 0 ? 'yield' : 'drop';
   const better = ready.filter(([host, { served }]) =>
-    served === own.served ? rankOf(address, host) > rankOf(address, node) : served > own.served,
+    served === own.served ? electionRank(address, host) > electionRank(address, node) : served > own.served,
   );
   if (better.length === 0) return 'take';
   return better.some(([, { isHeld }]) => isHeld) ? 'yield' : 'keep';
 }
 
 /** Rendezvous hashing: a host that comes or goes moves only its own addresses. All versions must compute it alike. */
-function rankOf(address: string, host: string): string {
+function electionRank(address: string, host: string): string {
   return createHash('sha256').update(`${address} ${host}`).digest('hex');
 }

@@ -114,7 +114,7 @@ export const floatingSubsystem = defineSubsystem({
     const common = {
       ...floatingRanges,
       node: config.nodeName,
-      ports: portsOf(inputs),
+      ports: floatingPortSource(inputs),
       devices,
       ask,
       supervisor,
@@ -180,7 +180,7 @@ function addToAgent(
   return { routes: floatingRoutes(parts), metrics: () => floatingMetrics(parts) };
 }
 
-function portsOf({ services, otherFrontends }: Inputs): Pick<FloatingPorts, 'list' | 'declared'> {
+function floatingPortSource({ services, otherFrontends }: Inputs): Pick<FloatingPorts, 'list' | 'declared'> {
   return {
     list: () => [...services.floating.list(), ...otherFrontends.flatMap(({ list }) => list())],
     declared: () => services.floating.declared(),

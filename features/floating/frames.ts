@@ -1,13 +1,13 @@
 /** Builds the Ethernet frames that tell neighbours which MAC address an IP address has now. */
-import { addressBytes, familyOf } from '../../base/core/index.ts';
+import { addressBytes, ipFamily } from '../../base/core/index.ts';
 
 const ICMP6 = 58;
 const ALL_NODES = addressBytes('ff02::1');
 
 /** Returns gratuitous ARP packets (RFC 5227 §3), or an unsolicited neighbour advertisement (RFC 4861 §7.2.6). */
-export function announcementsOf(address: string, mac: string): Buffer[] {
+export function announcementFrames(address: string, mac: string): Buffer[] {
   const [own, bytes] = [hex(mac.replaceAll(':', '')), addressBytes(address)];
-  if (familyOf(address) === 6) return [advertisement(bytes, own)];
+  if (ipFamily(address) === 6) return [advertisement(bytes, own)];
   // some devices take only a request, and others only a reply
   return [arp(1, bytes.subarray(12), own), arp(2, bytes.subarray(12), own)];
 }
@@ -23,12 +23,12 @@ function advertisement(address: Buffer, mac: Buffer): Buffer {
   // type 136 with the flag "override", the target, and the option "target link-layer address"
   const message = Buffer.concat([hex('8800000020000000'), address, hex('0201'), mac]);
   const pseudoHeader = [address, ALL_NODES, Buffer.from([0, message.length, 0, ICMP6])];
-  message.writeUInt16BE(checksumOf(Buffer.concat([...pseudoHeader, message])), 2);
+  message.writeUInt16BE(internetChecksum(Buffer.concat([...pseudoHeader, message])), 2);
   const header = Buffer.from([0x60, 0, 0, 0, 0, message.length, ICMP6, 255]);
   return Buffer.concat([hex('333300000001'), mac, hex('86dd'), header, address, ALL_NODES, message]);
 }
 
-function checksumOf(bytes: Buffer): number {
+function internetChecksum(bytes: Buffer): number {
   let sum = 0;
   for (let at = 0; at < bytes.length; at += 2) sum += bytes.readUInt16BE(at);
   while (sum > 0xffff) sum = (sum & 0xffff) + (sum >>> 16);

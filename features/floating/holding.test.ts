@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { silentLog } from '../../base/core/index.ts';
 import type { InterfaceAddress, Link } from '../../base/kernel/index.ts';
 import type { Announcer } from './announcer.ts';
-import { roleOf } from './election.ts';
+import { electRole } from './election.ts';
 import { Holding, type Situation } from './holding.ts';
 import { NeighbourAnnouncer } from './neighbour-announcer.ts';
 import type { Offer } from './reports.ts';
@@ -34,7 +34,7 @@ function winnerOf(address: string, hosts: readonly string[]): string[] {
   const offer = { served: 1, isHeld: false };
   return hosts.filter((node) => {
     const others = new Map(hosts.flatMap((host) => (host === node ? [] : [[host, offer] as const])));
-    return roleOf({ address, announce: 'arp', node, own: offer, others }) === 'take';
+    return electRole({ address, announce: 'arp', node, own: offer, others }) === 'take';
   });
 }
 

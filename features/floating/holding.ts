@@ -3,7 +3,7 @@ import { describeError, type Log } from '../../base/core/index.ts';
 import type { InterfaceAddress, Link } from '../../base/kernel/index.ts';
 import type { Announcer } from './announcer.ts';
 import type { Devices } from './devices.ts';
-import { roleOf } from './election.ts';
+import { electRole } from './election.ts';
 import type { Range } from './range.ts';
 import type { Offer, OfferedPort } from './reports.ts';
 
@@ -109,7 +109,7 @@ export class Holding {
   step(situation: Situation): void {
     this.assess(situation);
     const { now, uplink, others } = situation;
-    const role = roleOf({ ...this.#options, own: this.offer, others });
+    const role = electRole({ ...this.#options, own: this.offer, others });
     this.#yieldsSince = role === 'yield' && this.isTaken ? (this.#yieldsSince ?? now) : undefined;
     const isOver = role === 'drop' || now >= (this.#yieldsSince ?? Infinity) + HAND_BACK_MS;
     const isWanted = this.isTaken ? !isOver : role === 'take' && this.#mayTake(situation);

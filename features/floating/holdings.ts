@@ -129,12 +129,12 @@ export class Holdings {
           return { port, protocol, service: service.name, network: service.networks[0] ?? '', hasBackend };
         });
       const present = addresses.floating.filter((each) => each.address === address);
-      const uplink = this.#uplinkOf(address, holding, host);
+      const uplink = this.#findUplink(address, holding, host);
       return [holding, { ...cluster, now, ports, uplink, present, others: offersFor(address, others) }];
     });
   }
 
-  #uplinkOf(address: string, { announce }: Holding, host: Host): Situation['uplink'] {
+  #findUplink(address: string, { announce }: Holding, host: Host): Situation['uplink'] {
     const { table, node, hook } = this.#options;
     const range = table.rangeOf(address);
     if (range?.announce !== announce) return { obstacle: 'has no such range' };

@@ -3,12 +3,12 @@ import { isDeepStrictEqual } from 'node:util';
 import { UserError } from '../../base/core/index.ts';
 import type { Store } from '../../base/kvstore/index.ts';
 import { isRange, isSameRange, overlaps, spanText } from './range.ts';
-import { type Change, changeOf, isReservation, PREFIX } from './table.ts';
+import { type Change, readChange, isReservation, PREFIX } from './table.ts';
 
 /** Rejects with UserError FLOATING_EXISTS if a range or an address of this host has another meaning in the cluster. */
 export async function requireJoinable(local: Store, shared: Store): Promise<void> {
-  const own = (await local.list(PREFIX)).map(changeOf);
-  const theirs = own.length === 0 ? [] : (await shared.list(PREFIX)).map(changeOf);
+  const own = (await local.list(PREFIX)).map(readChange);
+  const theirs = own.length === 0 ? [] : (await shared.list(PREFIX)).map(readChange);
   for (const entry of own) for (const other of theirs) requireCompatible(entry, other);
 }
 
@@ -16,7 +16,7 @@ export async function requireJoinable(local: Store, shared: Store): Promise<void
 export async function shareRanges(local: Store, shared: Store): Promise<void> {
   for (const { key, value } of await local.list(PREFIX)) {
     const found = await shared.get(key);
-    if (found === undefined || changeOf(found).value === undefined)
+    if (found === undefined || readChange(found).value === undefined)
       await shared.compareAndSwap(key, value, found?.revision ?? 0);
   }
 }

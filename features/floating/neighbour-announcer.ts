@@ -2,7 +2,7 @@
 import { type Clock, describeError } from '../../base/core/index.ts';
 import { type Link, PacketSocket } from '../../base/kernel/index.ts';
 import type { Announcer } from './announcer.ts';
-import { announcementsOf } from './frames.ts';
+import { announcementFrames } from './frames.ts';
 
 /** Times after the start, in seconds. */
 const SCHEDULE = [0, 1, 2, 5, 10];
@@ -60,7 +60,7 @@ export class NeighbourAnnouncer implements Announcer {
   #announce(address: string, announcement: Announcement): void {
     const { link, sent, failure } = announcement;
     try {
-      this.#send(link.index, announcementsOf(address, link.mac));
+      this.#send(link.index, announcementFrames(address, link.mac));
       const [at = 0, next = at + REPEAT_SECONDS] = SCHEDULE.slice(sent);
       announcement.dueAt = this.#clock.now() + (next - at) * 1_000;
       announcement.sent++;

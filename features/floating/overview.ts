@@ -20,10 +20,10 @@ export function listAddresses({ table, live }: Overview): api.FloatingAddress[] 
     const offers = offersFor(address, live);
     const names = [
       table.reservations.get(address)?.service ?? [],
-      portsOf(offers).map(({ service }) => service),
+      offeredPorts(offers).map(({ service }) => service),
     ];
     const services = [...new Set(names.flat())].toSorted();
-    return { address, range: range.name, announce: range.announce, hosts: holdersOf(offers), services };
+    return { address, range: range.name, announce: range.announce, hosts: findHolders(offers), services };
   });
 }
 
@@ -31,28 +31,28 @@ export function listAddresses({ table, live }: Overview): api.FloatingAddress[] 
 export function findProblems({ table, live, lost }: Overview): string[] {
   return addressesIn([...live.values(), ...lost.values()]).flatMap((address) => {
     const [offers, former] = [offersFor(address, live), offersFor(address, lost)];
-    const holders = holdersOf(offers);
-    const [port] = [...portsOf(offers), ...portsOf(former)];
+    const holders = findHolders(offers);
+    const [port] = [...offeredPorts(offers), ...offeredPorts(former)];
     if (port === undefined || table.rangeOf(address) === undefined) return [];
-    if (holders.length > 0) return holders.flatMap((host) => lackOf(address, host, offers));
+    if (holders.length > 0) return holders.flatMap((host) => missingParts(address, host, offers));
     const reasons = [
-      ...[...offers].map(([host, offer]) => `${host} ${reasonOf(offer)}`),
+      ...[...offers].map(([host, offer]) => `${host} ${offerReason(offer)}`),
       ...[...former.keys()].map((host) => `${host} does not answer`),
     ];
     return `no host holds ${address} of service ${port.service}: ${reasons.join(', ')}`;
   });
 }
 
-function reasonOf({ obstacle, served }: Offer): string {
+function offerReason({ obstacle, served }: Offer): string {
   return obstacle ?? (served === 0 ? 'reaches no healthy backend' : 'has not announced it yet');
 }
 
 /** A holder lacks the ports of services on networks that it does not have. */
-function lackOf(address: string, holder: string, offers: ReadonlyMap<string, Offer>): string[] {
+function missingParts(address: string, holder: string, offers: ReadonlyMap<string, Offer>): string[] {
   const own = offers.get(holder)?.ports ?? [];
   const isServed = ({ port, protocol, service }: OfferedPort): boolean =>
     own.some((each) => each.port === port && each.protocol === protocol && each.service === service);
-  const missing = portsOf(offers).find((port) => !isServed(port));
+  const missing = offeredPorts(offers).find((port) => !isServed(port));
   if (missing === undefined) return [];
   const { service, network, port, protocol } = missing;
   return [
@@ -64,10 +64,10 @@ function addressesIn(offers: readonly Report['offers'][], more: Iterable<string>
   return [...new Set([...more, ...offers.flatMap((each) => Object.keys(each))])].toSorted(byAddress);
 }
 
-function portsOf(offers: ReadonlyMap<string, Offer>): OfferedPort[] {
+function offeredPorts(offers: ReadonlyMap<string, Offer>): OfferedPort[] {
   return [...offers.values()].flatMap(({ ports }) => ports);
 }
 
-function holdersOf(offers: ReadonlyMap<string, Offer>): string[] {
+function findHolders(offers: ReadonlyMap<string, Offer>): string[] {
   return [...offers].flatMap(([host, { isHeld }]) => (isHeld ? host : [])).toSorted();
 }

@@ -1,9 +1,9 @@
 /** Checks a new range against the network of this host. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { type Cidr, cidrContains, familyOf, parseCidr } from '../../base/core/index.ts';
+import { type Cidr, cidrContains, ipFamily, parseCidr } from '../../base/core/index.ts';
 import type { Link, Netlink } from '../../base/kernel/index.ts';
 import { type Devices, type Subnet, uplinkFor } from './devices.ts';
-import { addressesOf, after, contains, overlaps, type Range, spanOf, spanText } from './range.ts';
+import { spanAddresses, after, contains, overlaps, type Range, cidrSpan, spanText } from './range.ts';
 
 /** The kernel repeats a request after one second. */
 const PROBE_MS = 1_300;
@@ -45,9 +45,9 @@ export class RangeCheck {
     const host = { uplinks: devices.uplinks(), subnets: addresses.subnets() };
     const own = addresses.ordinary.map(({ address }) => address);
     const refusal =
-      this.#conflictOf(range, own) ??
+      this.#findConflict(range, own) ??
       host.subnets
-        .map((subnet) => this.#subnetConflictOf(range, subnet, host.uplinks))
+        .map((subnet) => this.#findSubnetConflict(range, subnet, host.uplinks))
         .find((each) => each !== undefined);
     const uplink = uplinkFor(range.first, range.announce, host);
     const canAnnounce = uplink !== undefined && (range.announce !== 'hook' || hasHook);
@@ -55,10 +55,10 @@ export class RangeCheck {
     return { refusal: await this.#probe(range, uplink), canAnnounce };
   }
 
-  #conflictOf(range: Range, own: readonly string[]): Refusal | undefined {
+  #findConflict(range: Range, own: readonly string[]): Refusal | undefined {
     const { node, netlink, containerCidrs } = this.#options;
     const text = spanText(range);
-    const cidr = containerCidrs().find((each) => overlaps(range, spanOf(parseCidr(each))));
+    const cidr = containerCidrs().find((each) => overlaps(range, cidrSpan(parseCidr(each))));
     if (cidr !== undefined)
       return {
         message: `${text} overlaps ${cidr}, which weir uses for containers`,
@@ -74,8 +74,8 @@ export class RangeCheck {
       : { message: `${text} contains ${gateway}, a gateway of host ${node}`, hint: FREE };
   }
 
-  #subnetConflictOf(range: Range, { cidr, ifindex }: Subnet, uplinks: readonly Link[]): Refusal | undefined {
-    if (!overlaps(range, spanOf(cidr))) return undefined;
+  #findSubnetConflict(range: Range, { cidr, ifindex }: Subnet, uplinks: readonly Link[]): Refusal | undefined {
+    if (!overlaps(range, cidrSpan(cidr))) return undefined;
     const { node, netlink } = this.#options;
     const text = spanText(range);
     const link = netlink.link(ifindex);
@@ -110,12 +110,12 @@ export class RangeCheck {
       inRange().find(({ mac }) => mac !== '');
     forget();
     if (answered() === undefined)
-      for (const address of addressesOf(range)) netlink.resolveNeighbour({ ifindex, address });
+      for (const address of spanAddresses(range)) netlink.resolveNeighbour({ ifindex, address });
     for (let waited = 0; waited < PROBE_MS && answered() === undefined; waited += POLL_MS)
       await sleep(POLL_MS);
     const found = answered();
     forget();
-    const protocol = familyOf(range.first) === 4 ? 'ARP' : 'NDP';
+    const protocol = ipFamily(range.first) === 4 ? 'ARP' : 'NDP';
     return (
       found && {
         message: `the machine ${found.mac} answers ${protocol} for ${found.address} already`,
@@ -127,7 +127,7 @@ export class RangeCheck {
 
 /** Refuses the network and the broadcast address of a subnet. */
 function reservedIn(cidr: Cidr, range: Range): Refusal | undefined {
-  const [subnet, text] = [spanOf(cidr), spanText(range)];
+  const [subnet, text] = [cidrSpan(cidr), spanText(range)];
   if (cidr.family === 4 && cidr.length === 31) return undefined;
   if (range.first === subnet.first)
     return {

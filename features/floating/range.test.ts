@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { describeError } from '../../base/core/index.ts';
-import { addressesOf, contains, parseRange, spanText } from './range.ts';
+import { spanAddresses, contains, parseRange, spanText } from './range.ts';
 
 test('parses two addresses, a last number, a CIDR and one address', () => {
   const cases = {
@@ -17,7 +17,7 @@ test('parses two addresses, a last number, a CIDR and one address', () => {
 
 test('a routed range may be a whole IPv6 subnet', () => {
   const range = parseRange('edge', { addresses: '2001:db8::/64', announce: 'route' });
-  const [first, second] = addressesOf(range);
+  const [first, second] = spanAddresses(range);
   assert.deepEqual([first, second], ['2001:db8::', '2001:db8::1']);
   assert.equal(contains(range, '2001:db8::ffff:ffff:ffff:ffff'), true);
   assert.equal(contains(range, '2001:db8:0:1::'), false);

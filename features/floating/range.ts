@@ -3,7 +3,7 @@ import {
   addressFromNumber,
   addressNumber,
   cidrSize,
-  familyOf,
+  ipFamily,
   parseCidr,
   tryAddress,
   UserError,
@@ -49,15 +49,15 @@ export function parseRange(name: string, spec: api.FloatingRangeSpec): Range {
     throw invalid(`--announce: ${quoted(spec.announce ?? '')} is not a method`, `use ${METHODS.join(', ')}`);
   const span = parseSpan(spec.addresses.trim());
   const [kind] =
-    SPECIAL.find(([, cidrs]) => cidrs.some((cidr) => overlaps(span, spanOf(parseCidr(cidr))))) ?? [];
+    SPECIAL.find(([, cidrs]) => cidrs.some((cidr) => overlaps(span, cidrSpan(parseCidr(cidr))))) ?? [];
   if (kind !== undefined)
     throw invalid(
       `${spanText(span)} contains ${kind} addresses`,
       'use addresses that clients can connect to',
     );
-  if (announce === 'arp' && sizeOf(span) > MAX_ARP_ADDRESSES)
+  if (announce === 'arp' && spanSize(span) > MAX_ARP_ADDRESSES)
     throw invalid(
-      `${spanText(span)} has ${sizeOf(span)} addresses`,
+      `${spanText(span)} has ${spanSize(span)} addresses`,
       `a range for ARP or NDP can have at most ${MAX_ARP_ADDRESSES}`,
     );
   return { name, ...span, announce, hosts: [...new Set(spec.hosts)].toSorted() };
@@ -65,17 +65,17 @@ export function parseRange(name: string, spec: api.FloatingRangeSpec): Range {
 
 /** Parses "FIRST-LAST", a CIDR or an address. For IPv4, LAST may be the last number only. */
 function parseSpan(text: string): Span {
-  if (text.includes('/') && !text.includes('-')) return spanOf(parseCidr(text));
+  if (text.includes('/') && !text.includes('-')) return cidrSpan(parseCidr(text));
   const [from = '', to = from, ...more] = text.split('-').map((part) => part.trim());
   const first = tryAddress(from);
-  const isShort = /^\d{1,3}$/.test(to) && familyOf(from) === 4;
+  const isShort = /^\d{1,3}$/.test(to) && ipFamily(from) === 4;
   const last = tryAddress(isShort ? from.replace(/\d+$/, to) : to);
   if (first === undefined || last === undefined || more.length > 0)
     throw invalid(
       `${quoted(text)} is not a range of addresses`,
       'write 192.168.1.240-192.168.1.249, a CIDR or one address',
     );
-  if (familyOf(first) !== familyOf(last))
+  if (ipFamily(first) !== ipFamily(last))
     throw invalid(`${quoted(text)} mixes IPv4 and IPv6`, 'add one range for each family');
   if (addressNumber(first) > addressNumber(last))
     throw invalid(`${quoted(text)} ends before it begins`, `write ${last}-${first}`);
@@ -86,7 +86,7 @@ function quoted(text: string): string {
   return JSON.stringify(text.slice(0, 100));
 }
 
-export function spanOf(cidr: Cidr): Span {
+export function cidrSpan(cidr: Cidr): Span {
   return { first: cidr.address, last: after(cidr.address, cidrSize(cidr) - 1n) };
 }
 
@@ -95,12 +95,12 @@ export function after(address: string, count: bigint): string {
   return addressFromNumber(addressNumber(address) + count);
 }
 
-export function sizeOf({ first, last }: Span): bigint {
+export function spanSize({ first, last }: Span): bigint {
   return addressNumber(last) - addressNumber(first) + 1n;
 }
 
 export function overlaps(a: Span, b: Span): boolean {
-  if (familyOf(a.first) !== familyOf(b.first)) return false;
+  if (ipFamily(a.first) !== ipFamily(b.first)) return false;
   return addressNumber(a.first) <= addressNumber(b.last) && addressNumber(b.first) <= addressNumber(a.last);
 }
 
@@ -109,8 +109,8 @@ export function contains(span: Span, address: string): boolean {
 }
 
 /** Returns the addresses in ascending order. There may be billions. */
-export function* addressesOf(span: Span): Generator<string> {
-  for (let at = 0n, size = sizeOf(span); at < size; at++) yield after(span.first, at);
+export function* spanAddresses(span: Span): Generator<string> {
+  for (let at = 0n, size = spanSize(span); at < size; at++) yield after(span.first, at);
 }
 
 export function byAddress(a: string, b: string): number {

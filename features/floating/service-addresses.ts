@@ -2,7 +2,7 @@
 import {
   cidrContains,
   describeError,
-  familyOf,
+  ipFamily,
   HostError,
   type Log,
   parseCidr,
@@ -14,7 +14,7 @@ import {
   floatingText,
   RANGE_NAME,
 } from '../../network/service/index.ts';
-import { addressesOf, contains, type Range, spanText } from './range.ts';
+import { spanAddresses, contains, type Range, spanText } from './range.ts';
 import { offersFor, type OtherHosts, type Reports } from './reports.ts';
 import { addressKey, type Change, type FloatingTable } from './table.ts';
 
@@ -61,7 +61,7 @@ export class ServiceAddresses implements FloatingAddresses {
         `port ${floatingText({ on: address, port })}/${protocol} is published for service ${other.service} on network ${other.network} of host ${host} already`,
       );
     }
-    return familyOf(address);
+    return ipFamily(address);
   }
 
   /** Waits for the shared store only if the service needs a new address of a range. */
@@ -116,10 +116,10 @@ export class ServiceAddresses implements FloatingAddresses {
   }
 
   isOfOtherHost(on: string): boolean {
-    return this.#ownerOf(on) !== undefined;
+    return this.#findOwner(on) !== undefined;
   }
 
-  #ownerOf(address: string): string | undefined {
+  #findOwner(address: string): string | undefined {
     return this.#options.hosts.addresses().find(([, each]) => each === address)?.[0];
   }
 
@@ -135,7 +135,7 @@ export class ServiceAddresses implements FloatingAddresses {
     const range = table.range(on);
     if (range !== undefined) return range;
     if (RANGE_NAME.test(on)) throw rangeNotFound(on, table.ranges);
-    const owner = this.#ownerOf(on);
+    const owner = this.#findOwner(on);
     const what =
       owner === undefined ? 'neither a floating address nor one of this host' : `an address of host ${owner}`;
     throw new UserError('FLOATING_NOT_FOUND', `${on} is ${what}`, { hint: knownRanges(table.ranges) });
@@ -148,7 +148,7 @@ export class ServiceAddresses implements FloatingAddresses {
     const isUsed = (address: string): boolean =>
       this.#named.has(address) ||
       [...offersFor(address, others).values()].some(({ ports }) => ports.length > 0);
-    for (const address of addressesOf(range))
+    for (const address of spanAddresses(range))
       if (!table.reservations.has(address) && !isUsed(address)) return address;
     throw new UserError('FLOATING_FULL', `range ${range.name} (${spanText(range)}) has no free address`, {
       hint: 'release that of a former service with `weir floating delete ADDRESS`, or share one by naming it',

@@ -55,7 +55,7 @@ export class FloatingTable {
   async load(): Promise<void> {
     const entries = await this.#local.list(PREFIX);
     this.#hasOtherHosts = (await this.#local.get(HAS_OTHER_HOSTS)) !== undefined;
-    if (this.#shared !== undefined || !this.#hasOtherHosts) return this.#set(entries.map(changeOf));
+    if (this.#shared !== undefined || !this.#hasOtherHosts) return this.#set(entries.map(readChange));
     await this.#local.apply([...entries.map(({ key }) => ({ delete: key })), { delete: HAS_OTHER_HOSTS }]);
     this.#hasOtherHosts = false;
   }
@@ -102,7 +102,7 @@ export class FloatingTable {
       if (shared === undefined) return this.#store(decide());
       for (let isDone = false; !isDone;) {
         const entries = await shared.list(PREFIX);
-        await this.#store(entries.map(changeOf));
+        await this.#store(entries.map(readChange));
         const revisions = new Map(entries.map(({ key, revision }) => [key, revision]));
         const missing = [...this.#entries].flatMap(([key, value]) =>
           revisions.has(key) ? [] : { key, value },
@@ -150,7 +150,7 @@ export class FloatingTable {
 }
 
 /** An entry that is not valid counts as deleted. */
-export function changeOf({ key, value }: { key: string; value: unknown }): Change {
+export function readChange({ key, value }: { key: string; value: unknown }): Change {
   if (isRange(value) && key === rangeKey(value.name)) return { key, value };
   const address = tryAddress(key.slice(ADDRESSES.length));
   return isReservation(value) && key === addressKey(address ?? '') ? { key, value } : { key };

@@ -49,7 +49,7 @@ async function read(flag: string, file: string): Promise<string> {
 }
 
 /** Returns undefined without credentials. */
-async function requestOf(options: InstallOptions): Promise<api.KubernetesInstallRequest | undefined> {
+async function installRequest(options: InstallOptions): Promise<api.KubernetesInstallRequest | undefined> {
   const { kubeconfig, server, caFile, tokenFile, subnet, ...others } = options;
   const settings = { ...others, ...(subnet && { subnets: subnet }) };
   if (kubeconfig !== undefined) return { ...settings, kubeconfig: resolve(kubeconfig) };
@@ -126,7 +126,7 @@ function addInstall(group: Command, context: Context): void {
       ).conflicts(['nodeName', 'subnet', 'binDir', 'confDir']),
     )
     .action(async (options: InstallOptions, command: Command) => {
-      const [client, body] = [context.client(command), await requestOf(options)];
+      const [client, body] = [context.client(command), await installRequest(options)];
       const query = { servicesOnly: options.servicesOnly };
       io.out((await client.call('getKubernetesManifest', { query })).yaml);
       if (body === undefined) return io.err(nextSteps(options));

@@ -8,12 +8,12 @@
  */
 export { View } from './client/view.ts';
 export type { AddressFacts } from './services/addresses.ts';
-export { specialKindOf } from './services/addresses.ts';
+export { specialAddressKind } from './services/addresses.ts';
 export { Services } from './services/services.ts';
 export { Pods } from './pods/pods.ts';
 export { install } from './install/install.ts';
 export { findKubeProxy } from './install/kube-proxy.ts';
-export { manifestOf } from './install/manifest.ts';
+export { buildManifest } from './install/manifest.ts';
 export { NODES } from './install/nodes.ts';
 export { type HostFacts, nodeStatus } from './install/status.ts';
 export { Policies } from './policy/policies.ts';

@@ -38,12 +38,12 @@ export function kubernetesRoutes(parts: Sources): Routes {
       setTimeout(() => parts.restart?.(), RESTART_MS);
       return result;
     });
-  const role = roleOf(parts);
+  const role = nodeRole(parts);
   const nodeName = parts.kubernetes?.nodeName;
   return {
     getKubernetes: () => ({ role, ...(nodeName !== undefined && { nodeName }), isRestarting }),
     getKubernetesManifest: async ({ query }) => ({
-      yaml: (await load()).manifestOf(query.servicesOnly === true ? 'services' : 'node'),
+      yaml: (await load()).buildManifest(query.servicesOnly === true ? 'services' : 'node'),
     }),
     installKubernetes: async ({ body, audit }) => {
       const request = checked(body());
@@ -76,7 +76,7 @@ function checked(request: api.KubernetesInstallRequest): api.KubernetesInstallRe
   return { servicesOnly: false, subnets: [], ...request };
 }
 
-function roleOf({ kubernetes }: Sources): api.KubernetesState['role'] {
+function nodeRole({ kubernetes }: Sources): api.KubernetesState['role'] {
   if (kubernetes === undefined) return 'none';
   return kubernetes.nodeName === undefined ? 'services' : 'node';
 }
@@ -117,7 +117,7 @@ async function createNetwork(parts: Sources, spec: api.NetworkSpec): Promise<voi
 
 async function uninstall(parts: Sources): Promise<api.KubernetesRemoval> {
   const { folder, endpoints, cniInstaller } = parts;
-  const role = roleOf(parts);
+  const role = nodeRole(parts);
   const pods = endpoints.list().filter((each) => each.network === POD_NETWORK && !isOfDocker(each));
   if (role === 'node' && pods.length > 0)
     throw new UserError(

@@ -22,7 +22,7 @@ export function lacksSlot({ object }: Datapath, assigned: readonly Assigned[]): 
 }
 
 /** Returns a line for the device, or for each proxy with slots, that does not work. */
-export function faultsOf(datapath: Datapath, proxies: readonly UsedProxy[]): string[] {
+export function findDatapathFaults(datapath: Datapath, proxies: readonly UsedProxy[]): string[] {
   const used = proxies.filter(({ assigned }) => assigned.length > 0);
   if (used.length === 0) return [];
   const { path } = datapath.redirect;

@@ -14,7 +14,7 @@ import { ProxyMetrics } from '../../observe/index.ts';
 import type { Rule } from '../../policy/index.ts';
 import { dnsSubsystem, learnedNamesSubsystem } from '../names/feature.ts';
 import { authoritySubsystem, secretsSubsystem } from '../secrets/feature.ts';
-import { trustFolderOf } from '../secrets/index.ts';
+import { trustFolderPath } from '../secrets/index.ts';
 import { ProxyCheck } from './proxy-check.ts';
 import { requestPublisher } from './request-events.ts';
 import { Requests, stopProxies } from './requests.ts';
@@ -88,7 +88,7 @@ export const requestsSubsystem = defineSubsystem({
       supervisor,
       log: log.child('requests'),
       folder: join(config.runDir, PROXY_FOLDER),
-      bundle: join(trustFolderOf(config), 'bundle.crt'),
+      bundle: join(trustFolderPath(config), 'bundle.crt'),
       http: proxyCheck.engine,
       recordsValues: config.requestValues === 'show',
       expectsSites: () => expectsSites(inputs),

@@ -20,7 +20,7 @@ export function findProgram(
   examine: (path: string) => Program,
 ): Program | undefined {
   for (const path of folders.filter(Boolean).map((folder) => resolve(folder, name))) {
-    const file = identityOf(path);
+    const file = fileIdentity(path);
     if (file === undefined) continue;
     const program = last?.file === file ? last.program : examine(path);
     last = 'problem' in program ? undefined : { file, program };
@@ -29,7 +29,7 @@ export function findProgram(
   return undefined;
 }
 
-function identityOf(path: string): string | undefined {
+function fileIdentity(path: string): string | undefined {
   try {
     const stat = statSync(path);
     return stat.isFile() ? `${path} ${stat.ino} ${stat.ctimeMs}` : undefined;

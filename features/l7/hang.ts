@@ -50,7 +50,7 @@ export async function hangs(
     request(done.signal).then(end, end);
     const isHung = hangDetector();
     do await sleep(SAMPLE_MS, undefined, { signal: done.signal });
-    while (!isHung(sampleOf(pid)));
+    while (!isHung(sampleProcess(pid)));
     return true;
   } catch {
     return false; // the request or the process has ended
@@ -60,14 +60,14 @@ export async function hangs(
   }
 }
 
-function sampleOf(pid: number): Sample {
-  const states = readdirSync(`/proc/${pid}/task`).map((task) => fieldsOf(`/proc/${pid}/task/${task}`)[0]);
-  const [user, system] = fieldsOf(`/proc/${pid}`).slice(11, 13);
+function sampleProcess(pid: number): Sample {
+  const states = readdirSync(`/proc/${pid}/task`).map((task) => readStat(`/proc/${pid}/task/${task}`)[0]);
+  const [user, system] = readStat(`/proc/${pid}`).slice(11, 13);
   return { states: states.join(''), ticks: Number(user) + Number(system) };
 }
 
 /** Returns the fields of `stat` after the name. */
-function fieldsOf(folder: string): string[] {
+function readStat(folder: string): string[] {
   const stat = readFileSync(`${folder}/stat`, 'utf8');
   return stat.slice(stat.lastIndexOf(')') + 2).split(' ');
 }

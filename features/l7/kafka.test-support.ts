@@ -3,7 +3,7 @@ import type { KafkaRule } from '../../policy/index.ts';
 import { SLOTS } from './engine.ts';
 import type { Slot, SlotSide } from './engine.ts';
 import type { Structure } from './kafka/decode.ts';
-import { messageOf } from './kafka/messages.ts';
+import { messageSchema } from './kafka/messages.ts';
 import { encodeRequest, inspect } from './kafka/request.ts';
 import { decodeResponse } from './kafka/response.ts';
 
@@ -28,13 +28,13 @@ export function slotOf(rules: KafkaRule[], index = 0): Slot {
 export function requestFrame(key: number, version: number, body: Structure, correlation = 7): Buffer {
   return encodeRequest(
     { key, version, correlation, client: 'test' },
-    messageOf(key, version)!.request!,
+    messageSchema(key, version)!.request!,
     body,
   );
 }
 
 export function produceFrame(topic: string, { correlation = 7, acks = 1, size = 10 } = {}): Buffer {
-  const layout = messageOf(0, 9)!.request!;
+  const layout = messageSchema(0, 9)!.request!;
   const records = layout.fields.at(-1)!.fields.at(-1)!.fields.at(-1)!.name;
   const partitions = [{ index: 0, [records]: Buffer.alloc(size, topic) }];
   return requestFrame(0, 9, { acks, topics: [{ topic, partitions }] }, correlation);

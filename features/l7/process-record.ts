@@ -21,7 +21,7 @@ export interface ProcessRecord {
 }
 
 /** Returns undefined if the process has ended. */
-export function birthOf(pid: number): string | undefined {
+export function processBirth(pid: number): string | undefined {
   try {
     const stat = readFileSync(`/proc/${pid}/stat`, 'utf8');
     const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
@@ -34,7 +34,7 @@ export function birthOf(pid: number): string | undefined {
 }
 
 export function isRunning({ pid, birth }: ProcessRecord): boolean {
-  return birthOf(pid) === birth;
+  return processBirth(pid) === birth;
 }
 
 /** Whether the process has not been asked to stop. */

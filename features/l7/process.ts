@@ -7,12 +7,12 @@
 import { chmodSync, chownSync, existsSync, mkdirSync, renameSync, statSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { describeError, Listeners, monotonicClock, replacedFilesOf } from '../../base/core/index.ts';
+import { describeError, Listeners, monotonicClock, findReplacedFiles } from '../../base/core/index.ts';
 import type { Supervisor, Task } from '../../base/core/index.ts';
 import { hangs } from './hang.ts';
 import { isRunning, isServing, readRecords, retire, signal, STOP_MS, untilEnded } from './process-record.ts';
 import type { ProcessRecord } from './process-record.ts';
-import { idOf, outputIn, type SpawnOptions, spawnProxy, startError } from './spawn-proxy.ts';
+import { proxyUserId, outputIn, type SpawnOptions, spawnProxy, startError } from './spawn-proxy.ts';
 
 const CHECK_MS = 300;
 const POLL_MS = 10;
@@ -119,7 +119,7 @@ export class ProxyProcess {
     this.#createFolders();
     const temporary = join(this.#options.folder, 'file.tmp');
     writeFileSync(temporary, content, { mode: 0o600 });
-    chownSync(temporary, 0, idOf(this.#options));
+    chownSync(temporary, 0, proxyUserId(this.#options));
     chmodSync(temporary, 0o640);
     renameSync(temporary, this.path(name));
   }
@@ -187,7 +187,7 @@ export class ProxyProcess {
     const signature = JSON.stringify([version, command, statSync(namespace).ino]);
     const records = await this.#withoutHung(readRecords(folder));
     const serving = records.find((one) => one.signature === signature && isServing(one));
-    const flaw = this.#flawOf(serving);
+    const flaw = this.#findFlaw(serving);
     const found = flaw === undefined ? serving : undefined;
     const others = records.filter((record) => record !== found);
     const former = others.find(isServing);
@@ -211,12 +211,12 @@ export class ProxyProcess {
   }
 
   /** Returns why a process with the right signature must be replaced. */
-  #flawOf(record: ProcessRecord | undefined): string | undefined {
+  #findFlaw(record: ProcessRecord | undefined): string | undefined {
     if (record === undefined) return undefined;
     const { pid } = record;
     if (!existsSync(this.path(this.#options.socketOf(pid)))) return 'its control socket is gone';
     // the administrator chooses the time for this, by a restart of the agent
-    const files = pid === this.pid ? [] : replacedFilesOf(pid);
+    const files = pid === this.pid ? [] : findReplacedFiles(pid);
     return files.length === 0 ? undefined : `it runs an old version of ${files.join(', ')}`;
   }
 
@@ -281,7 +281,7 @@ export class ProxyProcess {
   #createFolders(): void {
     mkdirSync(this.path(''), { recursive: true });
     chmodSync(this.#options.folder, 0o700);
-    chownSync(this.path(''), 0, idOf(this.#options));
+    chownSync(this.path(''), 0, proxyUserId(this.#options));
     chmodSync(this.path(''), 0o1770);
   }
 

@@ -1,6 +1,6 @@
 /** Chooses the engine for HTTP and server names, and says what this host cannot do with it, or without it. */
 import { UserError } from '../../base/core/index.ts';
-import { requestKindsOf, type Rule } from '../../policy/index.ts';
+import { usedRequestKinds, type Rule } from '../../policy/index.ts';
 import { ENVOY_LIMITS, findEnvoy, openEnvoy, refusalText, unsupportedIn } from './envoy/index.ts';
 import type { Program } from './find-program.ts';
 import { findHaproxy, openHaproxy } from './haproxy/index.ts';
@@ -18,7 +18,7 @@ interface Choice extends HttpEngine {
   refusalOf(rules: readonly Rule[]): string | undefined;
 }
 
-function choiceOf({ proxyEngine: name, envoyPath }: ProxySettings): Choice {
+function chooseEngine({ proxyEngine: name, envoyPath }: ProxySettings): Choice {
   if (name === 'haproxy')
     return { name, title: 'HAProxy', open: openHaproxy, find: findHaproxy, refusalOf: () => undefined };
   return {
@@ -41,7 +41,7 @@ export class ProxyCheck {
   #first: Program | undefined;
 
   constructor(settings: ProxySettings) {
-    this.#choice = choiceOf(settings);
+    this.#choice = chooseEngine(settings);
     this.isLimited = settings.proxyEngine === 'envoy';
   }
 
@@ -59,7 +59,7 @@ export class ProxyCheck {
     const refusal = this.#choice.refusalOf(rules);
     if (refusal !== undefined)
       throw new UserError('PROXY_UNSUPPORTED', `${refusal}; set proxy-engine to haproxy`);
-    const kinds = requestKindsOf(rules);
+    const kinds = usedRequestKinds(rules);
     const program = kinds.has('http') || kinds.has('tls') ? this.#choice.find() : undefined;
     if (program !== undefined && 'problem' in program)
       throw new UserError('PROXY_MISSING', `rules on HTTP and server names need a proxy: ${program.problem}`);

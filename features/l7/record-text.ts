@@ -10,7 +10,7 @@ export function pathWithoutValues(path: string): string {
 }
 
 /** Returns why a request that is not allowed may have been refused whatever the rules say. */
-export function refusalOf({ method, path }: HttpRequest): string | undefined {
+export function describeRefusal({ method, path }: HttpRequest): string | undefined {
   if (method === 'CONNECT') return 'CONNECT needs a rule with this method';
   return /^(\/|\*?$)/.test(path) ? targetHint(path) : 'the target is not a path';
 }

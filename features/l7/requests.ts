@@ -7,7 +7,7 @@ import type { Datapath } from '../../network/datapath/index.ts';
 import type { ProxyLimits, RequestKind } from '../../policy/index.ts';
 import { proxyComparisons } from './comparisons.ts';
 import { type Engine, type EngineOptions, type RequestRecord, type Slot, SLOTS } from './engine.ts';
-import { faultsOf, lacksSlot, type UsedProxy, withoutListeners } from './faults.ts';
+import { findDatapathFaults, lacksSlot, type UsedProxy, withoutListeners } from './faults.ts';
 import type { Program } from './find-program.ts';
 import { openHaproxy } from './haproxy/index.ts';
 import { openKafka } from './kafka/engine.ts';
@@ -17,8 +17,8 @@ import { Proxy } from './proxy.ts';
 import { asLimited } from './sites/limited.ts';
 import { Sites } from './sites/sites.ts';
 import type { SiteSources } from './sites/sources.ts';
-import { deleteLeakedSlots, slotKeysOf } from './slot-keys.ts';
-import { type Assigned, type Plan, Slots, textOf } from './slots.ts';
+import { deleteLeakedSlots, listSlotKeys } from './slot-keys.ts';
+import { type Assigned, type Plan, Slots, slotKeyText } from './slots.ts';
 
 const NAMES = ['http', 'kafka'] as const;
 type EngineName = (typeof NAMES)[number];
@@ -189,7 +189,7 @@ export class Requests {
     return {
       ofFilter: (filter) => {
         const name = ENGINE_OF[filter.kind];
-        if (!failures.has(name)) failures.set(name, this.#failureOf(name));
+        if (!failures.has(name)) failures.set(name, this.#engineFailure(name));
         const failure = failures.get(name);
         return failure === undefined
           ? own?.ofFilter(filter)
@@ -212,7 +212,7 @@ export class Requests {
   #faults(): string[] {
     const failures = NAMES.flatMap((name) => this.#proxies[name].failure ?? []);
     if (this.#failure !== undefined) return [this.#failure, ...failures];
-    return [...failures, ...faultsOf(this.#options.datapath, this.#loaded())];
+    return [...failures, ...findDatapathFaults(this.#options.datapath, this.#loaded())];
   }
 
   /** Returns the proxies that have accepted their rules. */
@@ -248,7 +248,7 @@ export class Requests {
   }
 
   /** A proxy that no rule needs so far would fail without its program. */
-  #failureOf(name: EngineName): string | undefined {
+  #engineFailure(name: EngineName): string | undefined {
     const { isOpen, failure } = this.#proxies[name];
     const program = isOpen || name !== 'http' ? undefined : this.#options.http?.find?.();
     return program !== undefined && 'problem' in program ? program.problem : failure;
@@ -290,8 +290,8 @@ export class Requests {
   async #update(): Promise<void> {
     if (this.#task === undefined) return;
     const { enforcement, object } = this.#options.datapath;
-    const keys = slotKeysOf(this.#options.datapath);
-    const text = keys.map(textOf).join();
+    const keys = listSlotKeys(this.#options.datapath);
+    const text = keys.map(slotKeyText).join();
     if (!this.#isDue() && text === this.#keys) return;
     if (text !== this.#keys) this.#sites.review();
     this.#isStale = false;
@@ -343,8 +343,8 @@ export class Requests {
   /** Deletes all other slots from the datapath. */
   #keep(assigned: readonly Assigned[]): void {
     const { slot: map } = this.#options.datapath.object.maps;
-    const kept = new Map(assigned.map(({ key, slot }) => [textOf(key), slot.number]));
-    const others = [...map.entries()].filter(([key, number]) => kept.get(textOf(key)) !== number);
+    const kept = new Map(assigned.map(({ key, slot }) => [slotKeyText(key), slot.number]));
+    const others = [...map.entries()].filter(([key, number]) => kept.get(slotKeyText(key)) !== number);
     if (others.length > 0) map.deleteAll(others.map(([key]) => key));
   }
 

@@ -1,5 +1,5 @@
 /** Finds the headers that slots look at or change, and keeps those with secrets out of records. */
-import { headerMatchesOf } from '../../policy/index.ts';
+import { ruleHeaderMatches } from '../../policy/index.ts';
 import type { Clause, HeaderMatch, HttpRule } from '../../policy/index.ts';
 import type { RequestRecord, Slot } from './engine.ts';
 
@@ -9,16 +9,16 @@ export type Sides = Pick<Slot, 'egress' | 'ingress'>;
 const HIDDEN = '[secret]';
 
 /** Returns the clauses on HTTP, first those of egress. */
-export function clausesOf({ egress, ingress }: Sides): Clause<HttpRule>[] {
+export function secretClauses({ egress, ingress }: Sides): Clause<HttpRule>[] {
   return [egress, ingress].flatMap((side) => (side?.filter.kind === 'http' ? side.filter.layers.flat() : []));
 }
 
 /** Returns the header matches of slots and their sites, and the headers of sites as such. Names are in lower case. */
-export function headerUsesOf(slots: readonly Slot[]): HeaderMatch[] {
+export function listHeaderUses(slots: readonly Slot[]): HeaderMatch[] {
   const sites = slots.flatMap((slot) => slot.sites ?? []);
-  const clauses = [...slots, ...sites].flatMap(clausesOf);
+  const clauses = [...slots, ...sites].flatMap(secretClauses);
   return [
-    ...clauses.flatMap(({ match }) => (match.headerMatches === undefined ? [] : headerMatchesOf(match))),
+    ...clauses.flatMap(({ match }) => (match.headerMatches === undefined ? [] : ruleHeaderMatches(match))),
     ...sites
       .flatMap(({ headers }) => headers)
       .map(({ name, secret }): HeaderMatch => ({
@@ -34,7 +34,7 @@ export class SecretHeaders {
   readonly #names = new Set<string>();
 
   add(slots: readonly Slot[]): void {
-    for (const { name, secret } of headerUsesOf(slots)) if (secret !== undefined) this.#names.add(name);
+    for (const { name, secret } of listHeaderUses(slots)) if (secret !== undefined) this.#names.add(name);
   }
 
   hide(record: RequestRecord): RequestRecord {

@@ -3,7 +3,7 @@ import type { SlotKey } from '../../bpf/index.ts';
 import type { Datapath } from '../../network/datapath/index.ts';
 
 /** Returns the pairs of sets in force, in the audit modes of the containers that have them. */
-export function slotKeysOf(datapath: Datapath): SlotKey[] {
+export function listSlotKeys(datapath: Datapath): SlotKey[] {
   const { requests } = datapath.enforcement;
   const pairs = requests.pairs();
   if (pairs.length === 0) return [];

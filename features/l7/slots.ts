@@ -22,11 +22,11 @@ export interface Plan {
   exhausted: Set<RequestKind>;
 }
 
-export function textOf({ egress, ingress, egressAudited, ingressAudited }: SlotKey): string {
+export function slotKeyText({ egress, ingress, egressAudited, ingressAudited }: SlotKey): string {
   return `${egress} ${ingress} ${egressAudited} ${ingressAudited}`;
 }
 
-function kindOf(number: number): RequestKind {
+function setKind(number: number): RequestKind {
   return number >= SLOTS.kafka.first ? 'kafka' : number >= SLOTS.tls.first ? 'tls' : 'http';
 }
 
@@ -43,14 +43,14 @@ function kindFor({ egress, ingress }: SlotKey, sets: Demand['sets']): RequestKin
 }
 
 /** Without a filter, the set is released and allows everything. */
-function sideOf(kind: RequestKind, filter: RequestFilter | undefined, audited: number): SlotSide {
+function buildSide(kind: RequestKind, filter: RequestFilter | undefined, audited: number): SlotSide {
   return { filter: filter ?? { kind, layers: [] }, isAudited: audited !== 0 };
 }
 
 function assign(key: SlotKey, number: number, sets: Demand['sets']): Assigned {
-  const kind = kindOf(number);
-  const egress = key.egress !== 0 && { egress: sideOf(kind, sets.get(key.egress), key.egressAudited) };
-  const ingress = key.ingress !== 0 && { ingress: sideOf(kind, sets.get(key.ingress), key.ingressAudited) };
+  const kind = setKind(number);
+  const egress = key.egress !== 0 && { egress: buildSide(kind, sets.get(key.egress), key.egressAudited) };
+  const ingress = key.ingress !== 0 && { ingress: buildSide(kind, sets.get(key.ingress), key.ingressAudited) };
   return { key, slot: { number, kind, ...egress, ...ingress } };
 }
 
@@ -66,11 +66,11 @@ export class Slots {
 
   /** `present` are the slots in force. A key keeps its number, also if only its audit mode changes. */
   plan(present: readonly (readonly [SlotKey, number])[], demand: Demand): Plan {
-    const wanted = new Set(demand.keys.map(textOf));
-    const numbers = new Map(present.map(([key, number]) => [textOf(key), number]));
+    const wanted = new Set(demand.keys.map(slotKeyText));
+    const numbers = new Map(present.map(([key, number]) => [slotKeyText(key), number]));
     const draining = present.filter(([key]) => isDraining(key, demand));
-    const spare = present.filter(([key]) => !wanted.has(textOf(key)));
-    const taken = new Set(present.flatMap(([key, number]) => (wanted.has(textOf(key)) ? number : [])));
+    const spare = present.filter(([key]) => !wanted.has(slotKeyText(key)));
+    const taken = new Set(present.flatMap(([key, number]) => (wanted.has(slotKeyText(key)) ? number : [])));
     const avoided = new Set(present.map(([, number]) => number));
     const plan: Plan = { assigned: [], exhausted: new Set() };
     for (const key of demand.keys) {
@@ -79,9 +79,9 @@ export class Slots {
         ([{ egress, ingress }, number]) =>
           egress === key.egress && ingress === key.ingress && !taken.has(number),
       );
-      const kept = numbers.get(textOf(key)) ?? former?.[1];
+      const kept = numbers.get(slotKeyText(key)) ?? former?.[1];
       const number =
-        kept !== undefined && kindOf(kept) === kind
+        kept !== undefined && setKind(kept) === kind
           ? kept
           : (this.#free(kind, taken, avoided) ?? this.#free(kind, taken));
       if (number === undefined) plan.exhausted.add(kind);

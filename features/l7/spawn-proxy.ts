@@ -13,7 +13,7 @@ import {
 import { join } from 'node:path';
 import { describeError, HostError, type Log } from '../../base/core/index.ts';
 import { inNetworkNamespace } from '../../base/kernel/index.ts';
-import { birthOf, type ProcessRecord, writeRecord } from './process-record.ts';
+import { processBirth, type ProcessRecord, writeRecord } from './process-record.ts';
 
 /** User and group of the proxies. Debian and systemd give this number to no account. */
 const PROXY_ID = 65_527;
@@ -45,7 +45,7 @@ export interface SpawnOptions {
 }
 
 /** Returns the user and group of a proxy. */
-export function idOf({ isOnHost }: SpawnOptions): number {
+export function proxyUserId({ isOnHost }: SpawnOptions): number {
   return isOnHost === true ? ON_HOST_ID : PROXY_ID;
 }
 
@@ -66,7 +66,7 @@ export async function spawnProxy(
   try {
     files.push(...(inherit?.() ?? []));
     const child = inNetworkNamespace(namespace, () =>
-      spawn('setpriv', [...unprivileged(idOf(options)), '--', ...command], {
+      spawn('setpriv', [...unprivileged(proxyUserId(options)), '--', ...command], {
         detached: true,
         cwd,
         env: { PATH: process.env['PATH'] ?? '/usr/bin:/bin' },
@@ -77,7 +77,7 @@ export async function spawnProxy(
     if (pid === undefined)
       throw startError(name, describeError(await new Promise((resolve) => child.once('error', resolve))));
     child.once('exit', () => onExit(pid)).unref();
-    const record = { pid, birth: birthOf(pid) ?? '', signature, stopSignal };
+    const record = { pid, birth: processBirth(pid) ?? '', signature, stopSignal };
     try {
       writeRecord(folder, record);
     } catch (error) {

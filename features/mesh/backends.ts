@@ -2,9 +2,9 @@
  * The backends that one other cluster has for the services on mesh networks. The time for a change depends on the limits
  * here, and not on the number of containers.
  */
-import { familyOf } from '../../base/core/index.ts';
+import { ipFamily } from '../../base/core/index.ts';
 import {
-  keyOf,
+  serviceKey,
   type LabelledPort,
   type PeerBackend,
   type PeerPort,
@@ -89,7 +89,7 @@ export class PeerBackends {
     if (candidate?.container.backend === undefined) return;
     const declared = readDeclaration(candidate.container.backend);
     if (typeof declared === 'string') return void this.#refused.set(address, { candidate, reason: declared });
-    const reason = this.#limitOf(candidate.networkId, declared.ports);
+    const reason = this.#findLimit(candidate.networkId, declared.ports);
     if (reason === undefined) return this.#add(address, candidate, declared);
     this.#refused.set(address, { candidate, reason });
     this.#waiting.set(address, candidate);
@@ -112,18 +112,18 @@ export class PeerBackends {
     if (this.#share !== before) for (const service of this.#services.values()) this.#changed.add(service);
     for (const service of this.#changed) {
       this.#changed.delete(service);
-      if (service.ports.size === 0) this.#services.delete(keyOf(service.ref));
+      if (service.ports.size === 0) this.#services.delete(serviceKey(service.ref));
       this.#options.write(
         service.ref,
-        Array.from(service.ports.values(), (port) => chosenOf(port, this.#share)),
+        Array.from(service.ports.values(), (port) => choosePeerPort(port, this.#share)),
       );
     }
   }
 
-  #limitOf(networkId: string, ports: readonly LabelledPort[]): string | undefined {
+  #findLimit(networkId: string, ports: readonly LabelledPort[]): string | undefined {
     const knownOf = (name: string): Service['ports'] | undefined =>
-      this.#services.get(keyOf({ networkId, name }))?.ports;
-    const added = ports.filter((port) => knownOf(port.name)?.has(idOf(port)) !== true);
+      this.#services.get(serviceKey({ networkId, name }))?.ports;
+    const added = ports.filter((port) => knownOf(port.name)?.has(portId(port)) !== true);
     const limit = Math.min(MAX_PORTS, this.#budget);
     if (added.length > 0 && this.#portCount + added.length > limit)
       return `the services of that cluster have more than ${limit} ports`;
@@ -138,29 +138,29 @@ export class PeerBackends {
     const { cluster, node, name } = container;
     const state = isLost ? 'unhealthy' : declared.state;
     const places = declared.ports.map((each) => {
-      const service = this.#serviceOf({ networkId, name: each.name });
-      const port = this.#portOf(service, each);
+      const service = this.#findService({ networkId, name: each.name });
+      const port = this.#findPort(service, each);
       const backend = { cluster, node, container: name, address, port: each.targetPort, state };
-      port.groups[state === 'healthy' ? familyOf(address) : 'unusable'].set(address, backend);
+      port.groups[state === 'healthy' ? ipFamily(address) : 'unusable'].set(address, backend);
       this.#changed.add(service);
-      return { service, id: idOf(each), port };
+      return { service, id: portId(each), port };
     });
     this.#places.set(address, places);
   }
 
-  #serviceOf(ref: ServiceRef): Service {
-    const key = keyOf(ref);
+  #findService(ref: ServiceRef): Service {
+    const key = serviceKey(ref);
     const service = this.#services.get(key) ?? { ref, ports: new Map() };
     this.#services.set(key, service);
     return service;
   }
 
-  #portOf({ ports }: Service, declared: LabelledPort): Port {
-    const known = ports.get(idOf(declared));
+  #findPort({ ports }: Service, declared: LabelledPort): Port {
+    const known = ports.get(portId(declared));
     if (known !== undefined) return known;
     const groups: Port['groups'] = { 4: new Map(), 6: new Map(), unusable: new Map() };
     const port = { port: declared.port, protocol: declared.protocol, groups };
-    ports.set(idOf(declared), port);
+    ports.set(portId(declared), port);
     this.#portCount++;
     return port;
   }
@@ -181,15 +181,15 @@ export class PeerBackends {
   }
 }
 
-function idOf({ port, protocol }: LabelledPort): string {
+function portId({ port, protocol }: LabelledPort): string {
   return `${port}/${protocol}`;
 }
 
-function chosenOf({ port, protocol, groups }: Port, share: number): PeerPort {
-  return { port, protocol, backends: Object.values(groups).flatMap((group) => firstOf(group, share)) };
+function choosePeerPort({ port, protocol, groups }: Port, share: number): PeerPort {
+  return { port, protocol, backends: Object.values(groups).flatMap((group) => firstBackends(group, share)) };
 }
 
-function firstOf(group: Group, count: number): PeerBackend[] {
+function firstBackends(group: Group, count: number): PeerBackend[] {
   const backends: PeerBackend[] = [];
   for (const backend of group.values()) if (backends.push(backend) === count) break;
   return backends;

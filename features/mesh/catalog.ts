@@ -13,7 +13,7 @@ import {
   isSharedLabel,
   MAX_RECORD,
   type OversizedRecord,
-  sizeOf,
+  recordSize,
 } from './records.ts';
 
 const RULE_LABELS = Object.values(POLICY_KEYS).map((key) => `container:${key}=`);
@@ -25,7 +25,7 @@ export interface CatalogOptions {
 }
 
 /** Returns undefined unless the address is on a mesh network. Rules and the names of other networks stay here. */
-function recordOf(
+function catalogRecord(
   node: string,
   container: SharedContainer | undefined,
 ): ContainerRecord | OversizedRecord | undefined {
@@ -45,7 +45,7 @@ function recordOf(
     ...(boot !== undefined && { boot }),
     ...(backend && { backend: { ports: backend.ports, defined: backend.defined, state: backend.state } }),
   };
-  return sizeOf(record) > MAX_RECORD ? { node, isTooLarge: true } : record;
+  return recordSize(record) > MAX_RECORD ? { node, isTooLarge: true } : record;
 }
 
 export class Catalog {
@@ -108,17 +108,17 @@ export class Catalog {
   }
 
   #set(node: string, address: string, container: SharedContainer | undefined): Change[] {
-    let record = recordOf(node, container);
+    let record = catalogRecord(node, container);
     // another host may have claimed the address
     if (record === undefined && this.#containers.get(address)?.node !== node) return [];
-    record ??= this.#claimOf(address);
+    record ??= this.#findClaim(address);
     return put(this.#containers, address, record) ? [[CONTAINER + address, record]] : [];
   }
 
   /** Returns the record that any other host has for an address. */
-  #claimOf(address: string): ReturnType<typeof recordOf> {
+  #findClaim(address: string): ReturnType<typeof catalogRecord> {
     for (const node of this.#hosts.keys()) {
-      const record = recordOf(node, this.#options.containers.others.get(`${node}/${address}`));
+      const record = catalogRecord(node, this.#options.containers.others.get(`${node}/${address}`));
       if (record !== undefined && node !== this.#options.node) return record;
     }
     return undefined;

@@ -7,7 +7,7 @@ import { connect, type ConnectOptions } from './connect.ts';
 import { isSameMember, parseAddresses, parseMember, parseName } from './member.ts';
 import type { PeerState } from './peer-view.ts';
 import type { Registered } from './registry.ts';
-import { clusterOf } from './report.ts';
+import { describeMember } from './report.ts';
 import { decodeToken, encodeToken } from './token.ts';
 
 const LOCK_WAIT_MS = 20_000;
@@ -86,7 +86,7 @@ export class MeshCommands {
     const stateOf = (): PeerState | undefined => mesh?.states().find(({ name }) => name === token.name);
     for (let waited = 0; waited < connectWaitMs && stateOf()?.state !== 'connected'; waited += POLL_MS)
       await sleep(POLL_MS);
-    return { ...clusterOf(token, stateOf(), this.#options.hosts.node), ...connected };
+    return { ...describeMember(token, stateOf(), this.#options.hosts.node), ...connected };
   }
 
   /** Removes a peer, also one that does not answer. */

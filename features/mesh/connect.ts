@@ -1,10 +1,10 @@
 /** Connects this cluster with the one that has made a token. joining.ts describes the exchange. */
 import { HostError, UserError } from '../../base/core/index.ts';
-import { expiryOf, MESH_KEYS, type MeshMember, type MeshPeer } from '../../cluster/index.ts';
+import { tokenExpiry, MESH_KEYS, type MeshMember, type MeshPeer } from '../../cluster/index.ts';
 import { checkHosts, requireDistinct } from './admission.ts';
 import { nextIndex } from './indexes.ts';
 import {
-  fingerprintOf,
+  secretFingerprint,
   type Hello,
   JOIN_MS,
   JOIN_VERSION,
@@ -12,7 +12,7 @@ import {
   REFUSALS,
 } from './joining.ts';
 import { dial, type DialFailure, Link } from './link.ts';
-import { fieldsOf, isSameMember, parseAddresses } from './member.ts';
+import { messageFields, isSameMember, parseAddresses } from './member.ts';
 import type { Registered } from './registry.ts';
 import type { Token } from './token.ts';
 
@@ -56,7 +56,7 @@ export async function connect(
   nextIndex(registered);
   const unchecked = await checkHosts(options.hosts, { self, peer: { name: token.name, cidr: token.cidr } });
   await exchange(await reach(options, token), hello, async (answer, link) => {
-    await options.registry.addPeer(peerOf(answer, token, link), registered);
+    await options.registry.addPeer(readPeer(answer, token, link), registered);
     link.send({ isStored: true });
   });
   return { isNew: true, unchecked };
@@ -72,11 +72,11 @@ async function mayBeConnected(
   hello: Hello,
   known: MeshPeer,
 ): Promise<boolean> {
-  const question = { ...hello, known: fingerprintOf(known.secret) };
+  const question = { ...hello, known: secretFingerprint(known.secret) };
   const answered = await reach(options, token)
     .then((link) =>
       exchange(link, question, async (answer) => ({
-        isKnown: fieldsOf(answer)['isKnown'],
+        isKnown: messageFields(answer)['isKnown'],
         address: link.address,
       })),
     )
@@ -128,7 +128,7 @@ function unreached(
   { name, addresses, expires }: Token,
   failures: DialFailure[],
 ): Error {
-  const expired = expiryOf(expires, 'this host');
+  const expired = tokenExpiry(expires, 'this host');
   const own = options.addresses();
   if (addresses.some((address, at) => failures[at] === 'rejected' && !own.includes(address)))
     return new UserError(
@@ -149,9 +149,9 @@ function unreached(
 }
 
 /** Throws the other cluster's refusal, if the answer is one. */
-function peerOf(answer: unknown, token: Token, link: Link): Omit<MeshPeer, 'index'> {
+function readPeer(answer: unknown, token: Token, link: Link): Omit<MeshPeer, 'index'> {
   const { name, cidr } = token;
-  const { refusal, secret, addresses, ...member } = fieldsOf(answer);
+  const { refusal, secret, addresses, ...member } = messageFields(answer);
   if (refusal !== undefined) throw refusalError(name, refusal);
   if (
     member['name'] !== name ||
@@ -166,7 +166,7 @@ function peerOf(answer: unknown, token: Token, link: Link): Omit<MeshPeer, 'inde
 }
 
 function refusalError(name: string, refusal: unknown): UserError {
-  const { code, message, hint } = fieldsOf(refusal);
+  const { code, message, hint } = messageFields(refusal);
   const text = (value: unknown): string => (typeof value === 'string' ? value.slice(0, MAX_TEXT) : '');
   return new UserError(
     REFUSALS.includes(code) ? text(code) : 'MESH_REFUSED',

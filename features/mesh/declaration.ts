@@ -1,6 +1,6 @@
 /** Checks how a container of another cluster declares services. Its published ports and selectors are never read. */
 import { describeError } from '../../base/core/index.ts';
-import { type BackendState, type LabelledPort, labelsOf, parseLabels } from '../../network/service/index.ts';
+import { type BackendState, type LabelledPort, declarationLabels, parseLabels } from '../../network/service/index.ts';
 
 export interface Declared {
   state: BackendState;
@@ -20,7 +20,7 @@ export function readDeclaration(backend: unknown): Declared | string {
   const state = STATES.find((each) => 'state' in backend && each === backend.state);
   if (state === undefined) return `its state is none of ${STATES.join(', ')}`;
   try {
-    const all = [Reflect.get(backend, 'ports'), Reflect.get(backend, 'defined')].flatMap(portsOf);
+    const all = [Reflect.get(backend, 'ports'), Reflect.get(backend, 'defined')].flatMap(parsePorts);
     // as in its own cluster, the label takes precedence
     const ports = new Map(
       all.toReversed().map((each) => [`${each.name}:${each.port}/${each.protocol}`, each]),
@@ -34,9 +34,9 @@ export function readDeclaration(backend: unknown): Declared | string {
   }
 }
 
-function portsOf(text: unknown): LabelledPort[] {
+function parsePorts(text: unknown): LabelledPort[] {
   if (text === undefined) return [];
   if (typeof text !== 'string') throw new Error('its ports are not a text');
   if (text.length > MAX_PORTS * MAX_ITEM) throw new Error(`it declares more than ${MAX_PORTS} ports`);
-  return parseLabels(labelsOf({ ports: text }));
+  return parseLabels(declarationLabels({ ports: text }));
 }

@@ -35,7 +35,7 @@ interface Known {
   freshAt: number;
 }
 
-function factsOf({ endpoint, allowedIps, session }: DevicePeer): string {
+function peerFacts({ endpoint, allowedIps, session }: DevicePeer): string {
   return JSON.stringify([endpoint, allowedIps, session]);
 }
 
@@ -99,7 +99,7 @@ export class Device {
   }
 
   #note(known: Known | undefined, peer: DevicePeer): Known {
-    const [facts, now] = [factsOf(peer), monotonicClock.now()];
+    const [facts, now] = [peerFacts(peer), monotonicClock.now()];
     if (known?.facts !== facts) return { facts, newAt: now, freshAt: now, canDial: peer.canDial };
     known.canDial = peer.canDial;
     if (peer.isAnswering) known.freshAt = now;

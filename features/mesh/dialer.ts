@@ -35,7 +35,7 @@ interface Attempts {
 }
 
 /** Returns the hosts that dial a host of the other cluster. Few change when a host comes or goes. */
-export function dialersOf(target: string, ownHosts: readonly string[]): string[] {
+export function chooseDialers(target: string, ownHosts: readonly string[]): string[] {
   const ranked = ownHosts.map((host) => ({
     host,
     rank: createHash('sha256').update(`${host} ${target}`).digest().readUInt32BE(),
@@ -101,7 +101,7 @@ export class Dialer {
     if (among !== this.#assigned.among)
       this.#assigned = {
         among,
-        names: new Set([...hosts.keys()].filter((name) => dialersOf(name, own).includes(node))),
+        names: new Set([...hosts.keys()].filter((name) => chooseDialers(name, own).includes(node))),
       };
     return this.#assigned.names;
   }

@@ -5,7 +5,7 @@ import { test, type TestContext } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Feed } from './feed.ts';
 import { dial, Link, listen } from './link.ts';
-import { fieldsOf } from './member.ts';
+import { messageFields } from './member.ts';
 import { added, addressOf, HOST_RECORD, removed, US } from './peer.test-support.ts';
 import { PeerRecords } from './peer-records.ts';
 import type { Change } from './records.ts';
@@ -55,7 +55,7 @@ class Remote {
 
   async #read(): Promise<void> {
     try {
-      for await (const message of this.link.messages(WAIT_MS)) this.received.push(fieldsOf(message));
+      for await (const message of this.link.messages(WAIT_MS)) this.received.push(messageFields(message));
     } catch {
       // a reset is an end too
     }

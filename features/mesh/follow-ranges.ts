@@ -32,7 +32,7 @@ export const meshNetworksSubsystem = defineSubsystem({
     let tasks: Task[] = [];
     const follow = (): void => {
       if (tasks.length > 0) for (const task of tasks) task.wake();
-      else if (meshPrefixes.foreign.length > 0) tasks = tasksOf(inputs).map((task) => supervisor.start(task));
+      else if (meshPrefixes.foreign.length > 0) tasks = rangeTasks(inputs).map((task) => supervisor.start(task));
     };
     const status = (): api.Component | undefined => {
       if (meshPrefixes.own.length + meshPrefixes.foreign.length === 0) return undefined;
@@ -50,7 +50,7 @@ export const meshNetworksSubsystem = defineSubsystem({
   },
 });
 
-function tasksOf(sources: Sources): TaskOptions[] {
+function rangeTasks(sources: Sources): TaskOptions[] {
   const { meshPrefixes, datapath, endpoints } = sources;
   const retry = { maxRetryMs: MAX_RETRY_MS };
   const close = (): void => datapath.updateNetworks();

@@ -28,13 +28,13 @@ export async function endFormerConnections(options: FormerConnections): Promise<
   // the socket of a service's client has the address of the service, not that of the backend
   const clients = new Set<string>();
   for await (const { source, destination } of datapath.conntrack.flows())
-    if (isFormer(destination.address)) clients.add(textOf(source));
+    if (isFormer(destination.address)) clients.add(endText(source));
   const { services } = datapath.ipcache;
   const shouldEnd = (local: ConnectionEnd, remote: ConnectionEnd): boolean =>
-    isFormer(addressOf(remote)) || (services.has(addressOf(remote)) && clients.has(textOf(local)));
+    isFormer(endAddress(remote)) || (services.has(endAddress(remote)) && clients.has(endText(local)));
   const end = (): boolean => {
     for (const transport of ['tcp', 'udp'] as const) selectConnections(shouldEnd, transport);
-    return establishedSockets(() => true).some(({ remote }) => isFormer(addressOf(remote)));
+    return establishedSockets(() => true).some(({ remote }) => isFormer(endAddress(remote)));
   };
   const left = [end(), ...namespaces.map((path) => endIn(path, end))];
   await datapath.conntrack.sweep(isFormer);
@@ -52,10 +52,10 @@ function endIn(namespace: string, end: () => boolean): boolean {
 }
 
 /** An IPv6 socket shows an IPv4 peer as ::ffff:10.0.0.1. */
-function addressOf({ address }: ConnectionEnd): string {
+function endAddress({ address }: ConnectionEnd): string {
   return parseAddress(address.replace(/^::ffff:(?=.*\.)/, ''));
 }
 
-function textOf(end: ConnectionEnd): string {
-  return `${addressOf(end)} ${end.port}`;
+function endText(end: ConnectionEnd): string {
+  return `${endAddress(end)} ${end.port}`;
 }

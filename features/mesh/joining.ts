@@ -7,7 +7,7 @@ import { describeError, type Log, UserError, WeirError } from '../../base/core/i
 import { MESH_KEYS, type MeshMember, type MeshSettings } from '../../cluster/index.ts';
 import { checkHosts, type OwnHosts, requireDistinct } from './admission.ts';
 import type { Link } from './link.ts';
-import { fieldsOf, parseAddresses, parseMember } from './member.ts';
+import { messageFields, parseAddresses, parseMember } from './member.ts';
 import { newSecret, type Registered, type Registry, validToken } from './registry.ts';
 
 export const JOIN_VERSION = 1;
@@ -55,11 +55,11 @@ export interface JoiningOptions {
   log: Log;
 }
 
-export function fingerprintOf(secret: string): string {
+export function secretFingerprint(secret: string): string {
   return createHash('sha256').update(`weir mesh pair ${secret}`).digest('hex');
 }
 
-function refusalOf(error: unknown): Refusal {
+function toRefusal(error: unknown): Refusal {
   if (error instanceof WeirError && REFUSALS.includes(error.code))
     return { code: error.code, message: error.message, hint: error.hint };
   return {
@@ -94,7 +94,7 @@ export class Joining {
     } catch (error) {
       const reason = describeError(error);
       this.#options.log.warn('refused to connect with a cluster', { address: link.address, reason });
-      link.send({ refusal: refusalOf(error) });
+      link.send({ refusal: toRefusal(error) });
     } finally {
       this.#callers--;
       clearTimeout(deadline);
@@ -105,7 +105,7 @@ export class Joining {
 
   async #serve(id: string, link: Link, hello: unknown, next: () => Promise<unknown>): Promise<void> {
     const { registry, settings } = this.#options;
-    const { version, known, addresses: announced } = fieldsOf(hello);
+    const { version, known, addresses: announced } = messageFields(hello);
     if (version !== JOIN_VERSION)
       throw new UserError('HOST_OUTDATED', 'the clusters have versions of weir that cannot connect', {
         hint: 'use the same version in both',
@@ -113,7 +113,7 @@ export class Joining {
     const peer = parseMember(hello);
     if (known !== undefined) {
       const secret = settings.peers.get(peer.name)?.secret;
-      return link.send({ isKnown: secret !== undefined && fingerprintOf(secret) === known });
+      return link.send({ isKnown: secret !== undefined && secretFingerprint(secret) === known });
     }
     const waitMs = peer.name < (settings.self?.name ?? '') ? LONG_WAIT_MS : SHORT_WAIT_MS;
     await registry.locked(waitMs, async (registered) => {
@@ -122,7 +122,7 @@ export class Joining {
       const record = { ...peer, secret: welcome.secret, addresses };
       await registry.addPeer(record, registered);
       link.send(welcome);
-      if (fieldsOf(await next())['isStored'] !== true) await registry.removePeer(record);
+      if (messageFields(await next())['isStored'] !== true) await registry.removePeer(record);
     });
   }
 

@@ -81,7 +81,7 @@ export class Link {
 }
 
 /** A cluster's own key is not accepted from a caller, so nobody can lead a host to one of its own cluster. */
-function keyOf(secret: string, { kind, name }: Caller): Buffer {
+function linkKey(secret: string, { kind, name }: Caller): Buffer {
   return createHmac('sha256', secret).update(`${kind} ${name}`).digest();
 }
 
@@ -97,7 +97,7 @@ export async function dial(
     ...TLS,
     host,
     port,
-    pskCallback: () => ({ psk: keyOf(secret, caller), identity: `${caller.kind} ${caller.name}` }),
+    pskCallback: () => ({ psk: linkKey(secret, caller), identity: `${caller.kind} ${caller.name}` }),
     checkServerIdentity: () => undefined,
   });
   try {
@@ -129,7 +129,7 @@ export async function listen(port: number, reception: Reception): Promise<Server
     const secret = reception.secretOf({ kind, name });
     if (secret === undefined) return null;
     callers.set(socket, { kind, name });
-    return keyOf(secret, { kind, name });
+    return linkKey(secret, { kind, name });
   };
   const server = createServer({ ...TLS, pskCallback, handshakeTimeout: HANDSHAKE_MS }, (socket) => {
     unknown.delete(endOf(socket));

@@ -10,7 +10,7 @@ const LONGEST_PREFIX = 24;
 const MAX_ADDRESSES = 8;
 
 /** Returns the fields of a message, or none if it is no object. */
-export function fieldsOf(message: unknown): Partial<Record<string, unknown>> {
+export function messageFields(message: unknown): Partial<Record<string, unknown>> {
   return typeof message === 'object' && message !== null ? message : {};
 }
 
@@ -39,7 +39,7 @@ function parseRange(text: unknown): string {
 
 /** Throws UserError MESH_NAME, MESH_RANGE or BAD_CIDR. */
 export function parseMember(value: unknown): MeshMember {
-  const { name, cidr } = fieldsOf(value);
+  const { name, cidr } = messageFields(value);
   return { name: parseName(name), cidr: parseRange(cidr) };
 }
 

@@ -16,7 +16,7 @@ import { keepCopies } from './peer-records.ts';
 import type { PeerContainer, PeerState, PeerView } from './peer-view.ts';
 import { openPeerServices, type PeerServices } from './services.ts';
 import { BEAT_MS } from './session.ts';
-import { overlapsOf, stateOf } from './state.ts';
+import { findOverlaps, peerState } from './state.ts';
 
 /** Runs of the task for the paths between two looks at the routes. */
 const ROUTE_RUNS = 10;
@@ -132,7 +132,7 @@ export class Mesh {
     const own = { cluster: this.#options.settings.self?.name ?? '', ...this.#site.beat() };
     const ofServices = this.#services.problems();
     return Array.from(this.#peers, ([name, { settings: peer, records, importer, feed, dialer }]) =>
-      stateOf({
+      peerState({
         peer,
         own,
         hosts: records.hosts,
@@ -144,7 +144,7 @@ export class Mesh {
         deviceProblem: this.#paths.problem,
         listenerProblem: this.#listenerProblem,
         problems: [
-          overlapsOf(peer, this.#options.settings.peers.values()),
+          findOverlaps(peer, this.#options.settings.peers.values()),
           records.problem ?? [],
           importer.problem ?? [],
           ofServices.flatMap(({ cluster, message }) =>

@@ -1,7 +1,7 @@
 /** NAME.CLUSTER.weir for the containers of one cluster. The time for a change does not depend on their number. */
-import { describeError, familyOf } from '../../base/core/index.ts';
+import { describeError, ipFamily } from '../../base/core/index.ts';
 import type { Names } from '../../network/datapath/index.ts';
-import { shortNamesOf } from '../span/index.ts';
+import { listShortNames } from '../span/index.ts';
 import { readDeclaration } from './declaration.ts';
 import type { PeerContainer } from './peer-view.ts';
 
@@ -73,8 +73,8 @@ export class ClusterNames {
   /** Sets the container that has an address, or none. `flush` writes the change. */
   set(address: string, named: Named | undefined): void {
     const before = this.#ofAddress.get(address) ?? [];
-    const names = named === undefined ? [] : this.#namesOf(named);
-    const kind = named?.isLost ? 'lost' : familyOf(address);
+    const names = named === undefined ? [] : this.#meshNames(named);
+    const kind = named?.isLost ? 'lost' : ipFamily(address);
     for (const name of before)
       for (const each of [4, 6, 'lost'] as const)
         if (each !== kind || !names.includes(name)) name.addresses[each].delete(address);
@@ -126,10 +126,10 @@ export class ClusterNames {
     else this.#names.delete(`${group} ${name}`);
   }
 
-  #namesOf({ container, group }: Named): Name[] {
+  #meshNames({ container, group }: Named): Name[] {
     const declared = container.backend === undefined ? '' : readDeclaration(container.backend);
     const services = typeof declared === 'string' ? [] : declared.ports.map(({ name }) => name);
-    const texts = [...services, ...shortNamesOf(container)]
+    const texts = [...services, ...listShortNames(container)]
       .filter((text) => text.length + this.#domain.length <= MAX_LENGTH && VALID.test(text))
       .map((text) => text.toLowerCase() + this.#domain);
     return [...new Set(texts)].slice(0, MAX_OF_CONTAINER).map((name) => {

@@ -41,13 +41,13 @@ export class OwnNames {
     const known = (): string[] =>
       Array.from(this.#known.values(), ({ key }) => key).filter((key) => key.includes('/'));
     for (const key of changed === undefined ? new Set([...known(), ...containers.others.keys()]) : [changed])
-      if (!this.#local.has(addressOf(key)))
+      if (!this.#local.has(addressInKey(key)))
         this.#set(key, containers.others.get(key), containers.isAbsent(key));
     names.flush();
   }
 
   #set(key: string, container: SharedContainer | undefined, isLost: boolean): void {
-    const address = addressOf(key);
+    const address = addressInKey(key);
     const group = container && this.#options.groupOf(container.network);
     const named = container === undefined || group === undefined ? undefined : { container, group, isLost };
     const before = this.#known.get(address);
@@ -59,6 +59,6 @@ export class OwnNames {
   }
 }
 
-function addressOf(key: string): string {
+function addressInKey(key: string): string {
   return key.slice(key.indexOf('/') + 1);
 }

@@ -11,14 +11,14 @@ import {
 } from '../../cluster/index.ts';
 import {
   encryptedMtu,
-  innerAddressesOf,
-  meshHostOf,
+  innerAddresses,
+  meshHostKey,
   Probes,
   writeMeshWays,
 } from '../../network/datapath/index.ts';
 import type { Datapath, MeshWay } from '../../network/datapath/index.ts';
 import { Netlink } from '../../base/kernel/index.ts';
-import { endpointOf, IPV6_EXTRA } from '../span/index.ts';
+import { wireguardEndpoint, IPV6_EXTRA } from '../span/index.ts';
 import { Device, type DevicePeer } from './device.ts';
 import type { Dialer } from './dialer.ts';
 import type { HostRecord } from './records.ts';
@@ -44,13 +44,13 @@ interface Cluster {
 }
 
 /** Depends on the secret, so that no cluster can choose the number that a host of another one has. */
-function numberOf({ secret }: MeshPeer, publicKey: string): number {
+function keyNumber({ secret }: MeshPeer, publicKey: string): number {
   return createHmac('sha256', secret).update(`number ${publicKey}`).digest().readUInt32BE();
 }
 
 /** Returns the address that stands for a host in the datapath; undefined if it has no key. */
-export function hostAddressOf(peer: MeshPeer, host: HostRecord | undefined): string | undefined {
-  return host?.publicKey === undefined ? undefined : meshHostOf(numberOf(peer, host.publicKey));
+export function meshHostAddress(peer: MeshPeer, host: HostRecord | undefined): string | undefined {
+  return host?.publicKey === undefined ? undefined : meshHostKey(keyNumber(peer, host.publicKey));
 }
 
 export class Paths {
@@ -102,7 +102,7 @@ export class Paths {
     const own = this.#datapath.hosts.tunnelMtu(true);
     this.#paths = new Map();
     for (const { peer, hosts, dialer } of clusters) {
-      const ownNumber = numberOf(peer, this.#publicKey);
+      const ownNumber = keyNumber(peer, this.#publicKey);
       for (const [name, host] of hosts) {
         if (host.publicKey === undefined) continue;
         const route = this.#netlink.routeTo(host.address);
@@ -111,7 +111,7 @@ export class Paths {
         const mtu = Math.min(own, link === undefined ? own : encryptedMtu(link, host.address));
         this.#paths.set(`${peer.name}/${name}`, {
           ...host,
-          number: numberOf(peer, host.publicKey),
+          number: keyNumber(peer, host.publicKey),
           ownNumber,
           mtu,
           dialer,
@@ -122,7 +122,7 @@ export class Paths {
       new Map(
         [...this.#paths].map(([name, { number, mtu }]) => [
           name,
-          { address: meshHostOf(number), mtu: mtu + IPV6_EXTRA },
+          { address: meshHostKey(number), mtu: mtu + IPV6_EXTRA },
         ]),
       ),
     );
@@ -180,7 +180,7 @@ export class Paths {
     for (const [name, { publicKey, address, session, number, dialer }] of this.#paths) {
       if (publicKey === this.#publicKey) continue;
       const first = peers.get(publicKey) ?? {
-        endpoint: endpointOf(address, MESH_PORTS.udp),
+        endpoint: wireguardEndpoint(address, MESH_PORTS.udp),
         session,
         allowedIps: [],
         isAnswering: false,
@@ -189,7 +189,7 @@ export class Paths {
       const probed = this.#prober.hosts.get(name);
       peers.set(publicKey, {
         ...first,
-        allowedIps: [...new Set([...first.allowedIps, ...innerAddressesOf(number)])],
+        allowedIps: [...new Set([...first.allowedIps, ...innerAddresses(number)])],
         isAnswering: first.isAnswering || probed?.state === 'reachable',
       });
     }

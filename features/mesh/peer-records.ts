@@ -3,18 +3,18 @@ import { type Cidr, Listeners, parseCidr } from '../../base/core/index.ts';
 import { type MeshPeer, meshRanges } from '../../cluster/index.ts';
 import type { Operation, Store } from '../../base/kvstore/index.ts';
 import { put } from './catalog.ts';
-import { fingerprintOf } from './joining.ts';
+import { secretFingerprint } from './joining.ts';
 import {
   type Change,
   CONTAINER,
   type ContainerRecord,
   HOST,
   type HostRecord,
-  lineOf,
+  toShortLine,
   MAX_RECORD,
   readContainer,
   readHost,
-  sizeOf,
+  recordSize,
 } from './records.ts';
 
 /** @limit cluster | hosts of another cluster | Further ones are not reachable, and status warns. */
@@ -36,13 +36,13 @@ const FULL: Record<Limit, string> = {
 };
 
 /** A cluster that connects again does not get the records of its former connection. */
-function copyOf({ name, secret }: MeshPeer): string {
-  return `${COPIES}${name}-${fingerprintOf(secret).slice(0, 8)}/`;
+function copyPrefix({ name, secret }: MeshPeer): string {
+  return `${COPIES}${name}-${secretFingerprint(secret).slice(0, 8)}/`;
 }
 
 /** Deletes the copies of all other clusters. */
 export async function keepCopies(local: Store, peers: readonly MeshPeer[]): Promise<void> {
-  const kept = peers.map(copyOf);
+  const kept = peers.map(copyPrefix);
   const stale = (await local.list(COPIES)).filter(
     ({ key }) => !kept.some((prefix) => key.startsWith(prefix)),
   );
@@ -68,7 +68,7 @@ export class PeerRecords {
 
   constructor(peer: MeshPeer) {
     this.#ranges = meshRanges(peer).map((range) => parseCidr(range));
-    this.#copy = copyOf(peer);
+    this.#copy = copyPrefix(peer);
   }
 
   /** By name. */
@@ -116,7 +116,7 @@ export class PeerRecords {
   apply(changes: readonly Change[]): void {
     const [hosts, addresses]: [string[], string[]] = [[], []];
     for (const [key, value] of changes) {
-      if (this.#refused.size > 0) this.#refused.delete(lineOf(key));
+      if (this.#refused.size > 0) this.#refused.delete(toShortLine(key));
       const name = key.slice(key.indexOf('/') + 1);
       if (key.startsWith(HOST) && this.#setHost(name, value ?? undefined)) hosts.push(name);
       else if (key.startsWith(CONTAINER) && this.#setContainer(name, value ?? undefined))
@@ -184,7 +184,7 @@ export class PeerRecords {
     let record = value === undefined ? undefined : readContainer(address, value, this.#ranges);
     if (typeof record === 'object' && before === undefined && this.#containers.size >= MAX_CONTAINERS)
       record = this.#reach('containers');
-    const [others, size] = [this.#size - sizeOf(before), typeof record === 'object' ? sizeOf(record) : 0];
+    const [others, size] = [this.#size - recordSize(before), typeof record === 'object' ? recordSize(record) : 0];
     if (others + size > MAX_SIZE) record = this.#reach('size');
     if (typeof record === 'string') this.#refuse(CONTAINER + address, record);
     this.#size = typeof record === 'string' ? others : others + size;
@@ -198,6 +198,6 @@ export class PeerRecords {
   }
 
   #refuse(key: string, reason: string): void {
-    if (this.#refused.size < MAX_REFUSED) this.#refused.set(lineOf(key), reason);
+    if (this.#refused.size < MAX_REFUSED) this.#refused.set(toShortLine(key), reason);
   }
 }

@@ -7,7 +7,7 @@ import { Importer, type ImporterOptions } from './importer.ts';
 import { dial } from './link.ts';
 import type { MeshOptions } from './options.ts';
 import type { OwnSite } from './own-site.ts';
-import { hostAddressOf } from './paths.ts';
+import { meshHostAddress } from './paths.ts';
 import { PeerRecords } from './peer-records.ts';
 import { Registry } from './registry.ts';
 
@@ -78,7 +78,7 @@ export class Peer {
   #follow(hosts: readonly string[], addresses: readonly string[]): void {
     const moved = new Set<string>();
     for (const name of hosts) {
-      const address = hostAddressOf(this.settings, this.records.hosts.get(name));
+      const address = meshHostAddress(this.settings, this.records.hosts.get(name));
       if (address !== this.#hosts.get(name)) moved.add(name);
       if (address === undefined) this.#hosts.delete(name);
       else this.#hosts.set(name, address);

@@ -9,7 +9,7 @@ import {
   NETWORK_LABEL,
   POD_SOURCE,
 } from '../../base/identity/index.ts';
-import { fieldsOf } from './member.ts';
+import { messageFields } from './member.ts';
 
 /** A key is one of these and the name of a host, or an address of a container. */
 export const HOST = 'host/';
@@ -55,13 +55,13 @@ export function isName(value: unknown): value is string {
 }
 
 /** Returns a text of another cluster as one short line. */
-export function lineOf(text: string): string {
+export function toShortLine(text: string): string {
   // a slice alone would keep the whole text in memory
   return Buffer.from(text.slice(0, MAX_PROBLEM).replaceAll(/[^ -~]/g, '?')).toString();
 }
 
 /** Returns the number of characters in a message. The record must be a checked one, or of this cluster. */
-export function sizeOf(record: object | undefined): number {
+export function recordSize(record: object | undefined): number {
   return record === undefined ? 0 : JSON.stringify(record).length;
 }
 
@@ -72,10 +72,10 @@ export function isSharedLabel(label: string): boolean {
 
 /** Returns undefined if it is not valid. */
 export function readHost(name: string, value: unknown): HostRecord | undefined {
-  const { address: text, publicKey, session, problem: said } = fieldsOf(value);
+  const { address: text, publicKey, session, problem: said } = messageFields(value);
   const address = isName(text) ? tryAddress(text) : undefined;
   if (!isName(name) || address === undefined) return undefined;
-  const problem = typeof said === 'string' ? { problem: lineOf(said) } : {};
+  const problem = typeof said === 'string' ? { problem: toShortLine(said) } : {};
   if (typeof publicKey !== 'string' || !PUBLIC_KEY.test(publicKey) || !isName(session))
     return { address, problem: 'it has no key', ...problem };
   return { address, publicKey, session, ...problem };
@@ -93,14 +93,14 @@ export function readContainer(
     !ranges.some((range) => cidrContains(range, address))
   )
     return 'its address is not in the range of that cluster';
-  const fields = fieldsOf(value);
+  const fields = messageFields(value);
   const { node, name, network, identity, labels: all, isTooLarge } = fields;
   if (isTooLarge === true) return TOO_LARGE;
-  const labels = labelsOf(all);
+  const labels = readLabels(all);
   if (!isName(node) || !isName(name) || !isName(network)) return 'a name is not valid';
   if (!isNumberOfContainers(identity) || labels === undefined) return 'its identity is not valid';
-  const record = { node, name, network, identity, labels, ...optionalOf(fields) };
-  return sizeOf(record) > MAX_RECORD ? TOO_LARGE : record;
+  const record = { node, name, network, identity, labels, ...readOptionalFields(fields) };
+  return recordSize(record) > MAX_RECORD ? TOO_LARGE : record;
 }
 
 function isNumberOfContainers(value: unknown): value is number {
@@ -112,25 +112,25 @@ function isNumberOfContainers(value: unknown): value is number {
   );
 }
 
-function optionalOf({ aliases, boot, backend }: Partial<Record<string, unknown>>): Partial<ContainerRecord> {
+function readOptionalFields({ aliases, boot, backend }: Partial<Record<string, unknown>>): Partial<ContainerRecord> {
   return {
     ...(Array.isArray(aliases) && { aliases: aliases.filter(isName) }),
     ...(typeof boot === 'number' && Number.isInteger(boot) && { boot }),
-    ...(backend !== undefined && { backend: backendOf(backend) }),
+    ...(backend !== undefined && { backend: readBackend(backend) }),
   };
 }
 
 /** Keeps only texts, because nested values can overflow the stack. Others become null, which `readDeclaration` refuses. */
-function backendOf(value: unknown): unknown {
+function readBackend(value: unknown): unknown {
   if (typeof value !== 'object' || value === null) return null;
-  const fields = fieldsOf(value);
+  const fields = messageFields(value);
   const present = ['ports', 'defined', 'state'].filter((key) => fields[key] !== undefined);
   return Object.fromEntries(
     present.map((key) => [key, typeof fields[key] === 'string' ? fields[key] : null]),
   );
 }
 
-function labelsOf(value: unknown): string[] | undefined {
+function readLabels(value: unknown): string[] | undefined {
   if (!Array.isArray(value)) return undefined;
   try {
     return canonicalLabels(value.filter((label) => typeof label === 'string' && isSharedLabel(label)));

@@ -8,7 +8,7 @@ import { EtcdServer } from '../../base/kvstore/etcd-server.test-support.ts';
 import { openEtcdStore, type Store } from '../../base/kvstore/index.ts';
 import { repairIndexes } from './indexes.ts';
 import { type Registered, Registry } from './registry.ts';
-import { overlapsOf } from './state.ts';
+import { findOverlaps } from './state.ts';
 
 const WAIT_MS = 120_000;
 const server = await EtcdServer.start();
@@ -71,7 +71,7 @@ test('equal indexes are distinct when they are read, and after hosts have repair
   await Promise.all([repairIndexes(store), repairIndexes((await hostOf(context)).store)]);
   assert.deepEqual(await storedIndexes(store), [1, 125, 126, 124]);
   assert.deepEqual(await registry.read(), before);
-  assert.match(overlapsOf(before.peers[0]!, before.peers).join(), /overlaps that of cluster b/);
+  assert.match(findOverlaps(before.peers[0]!, before.peers).join(), /overlaps that of cluster b/);
 });
 
 test('a cluster gets another name although it has more tokens than a transaction has operations', async (context) => {

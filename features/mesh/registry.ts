@@ -6,7 +6,7 @@ import { MESH_KEYS, revokeMeshTokens } from '../../cluster/index.ts';
 import type { MeshMember, MeshPeer, MeshSettings } from '../../cluster/index.ts';
 import type { Store } from '../../base/kvstore/index.ts';
 import { nextIndex, withDistinctIndexes } from './indexes.ts';
-import { fieldsOf } from './member.ts';
+import { messageFields } from './member.ts';
 import type { StoredToken } from './token.ts';
 
 /** Outside of `mesh/`, which all hosts watch. */
@@ -26,7 +26,7 @@ export interface Registered {
 
 /** Returns the token in a stored value, unless it has expired. */
 export function validToken(value: unknown): StoredToken | undefined {
-  const { secret, expires } = fieldsOf(value);
+  const { secret, expires } = messageFields(value);
   if (typeof secret !== 'string' || typeof expires !== 'number' || expires <= Date.now()) return undefined;
   return { secret, expires };
 }

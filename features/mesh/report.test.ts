@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { PeerState } from './peer-view.ts';
-import { reportOf } from './report.ts';
+import { meshReport } from './report.ts';
 
 const US = { name: 'us', cidr: '10.222.0.0/16' };
 const WELL: PeerState = {
@@ -12,9 +12,9 @@ const WELL: PeerState = {
   faults: [],
 };
 
-function reportWith(answer: () => PeerState[] | undefined): ReturnType<typeof reportOf> {
+function reportWith(answer: () => PeerState[] | undefined): ReturnType<typeof meshReport> {
   const questions = { others: ['two'], askIfKnown: async () => answer() };
-  return reportOf({ node: 'one', peers: [US], states: () => [WELL], questions, statesQuestion: 'states' });
+  return meshReport({ node: 'one', peers: [US], states: () => [WELL], questions, statesQuestion: 'states' });
 }
 
 test('a fault of another host makes the cluster partial, and names that host', async () => {

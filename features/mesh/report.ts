@@ -16,7 +16,7 @@ export interface ReportSources {
 }
 
 /** Describes a peer as the host `node` sees it. `seen` is undefined until that host has tried to reach it. */
-export function clusterOf(
+export function describeMember(
   { name, cidr }: MeshMember,
   seen: PeerState | undefined,
   node: string,
@@ -48,7 +48,7 @@ function merged(own: api.MeshCluster, others: readonly api.MeshCluster[]): api.M
   };
 }
 
-export async function reportOf(sources: ReportSources): Promise<Omit<api.MeshStatus, 'self'>> {
+export async function meshReport(sources: ReportSources): Promise<Omit<api.MeshStatus, 'self'>> {
   const { node, peers, questions, statesQuestion } = sources;
   const others = peers.length === 0 ? [] : questions.others;
   const answers = await Promise.allSettled(
@@ -61,13 +61,13 @@ export async function reportOf(sources: ReportSources): Promise<Omit<api.MeshSta
     const seen = others.flatMap((host, at) => {
       const answer = answers[at];
       if (answer?.status !== 'fulfilled') return [];
-      return clusterOf(
+      return describeMember(
         peer,
         answer.value === undefined ? outdated(peer) : among(answer.value as PeerState[]),
         host,
       );
     });
-    return merged(clusterOf(peer, among(sources.states()), node), seen);
+    return merged(describeMember(peer, among(sources.states()), node), seen);
   });
   const healthy = clusters.every(({ state, faults }) => state === 'connected' && faults.length === 0);
   return { healthy, clusters: clusters.toSorted((a, b) => (a.name < b.name ? -1 : 1)), unchecked };

@@ -18,7 +18,7 @@ import {
 } from '../../cluster/index.ts';
 import type { Datapath } from '../../network/datapath/index.ts';
 import type { DockerNetworkSpec, Networks, PolicyLabels } from '../../network/endpoint/index.ts';
-import { addressOfNode, type AddressSources, projectClashOf } from '../../network/index.ts';
+import { addressOfNode, type AddressSources, findProjectClash } from '../../network/index.ts';
 import { type Encryption, requireCluster } from '../span/index.ts';
 import type { HostAnswer, HostQuery } from './admission.ts';
 import type { CommandsOptions, MeshCommands } from './commands.ts';
@@ -54,7 +54,7 @@ export async function checkHost(
     if (used !== undefined)
       return { overlap: { cluster: member.name, range, used: used.replace(/ of this host$/, '') } };
   }
-  const clash = projectClashOf(sources, member.name);
+  const clash = findProjectClash(sources, member.name);
   if (clash?.hasContainers === true && clash.hasRules)
     return { clash: { message: clash.message, hint: clash.hint } };
   try {
@@ -99,12 +99,12 @@ export async function commandsOptions(sources: MeshSources): Promise<CommandsOpt
   };
 }
 
-async function statusOf({ cluster, meshSettings, mesh, questions }: MeshSources): Promise<api.MeshStatus> {
+async function meshStatus({ cluster, meshSettings, mesh, questions }: MeshSources): Promise<api.MeshStatus> {
   if (cluster === undefined || meshSettings?.self === undefined)
     return { healthy: true, clusters: [], unchecked: [] };
   const { name, cidr } = meshSettings.self;
-  const { reportOf } = await import('./index.ts');
-  const report = await reportOf({
+  const { meshReport } = await import('./index.ts');
+  const report = await meshReport({
     node: cluster.node,
     peers: [...meshSettings.peers.values()],
     states: () => mesh.current?.states() ?? [],
@@ -130,7 +130,7 @@ export function meshRoutes(sources: MeshSources): Routes {
     return result;
   };
   return {
-    getMesh: () => statusOf(sources),
+    getMesh: () => meshStatus(sources),
     initMesh: (call) => logged(call, 'mesh.init', (mesh) => mesh.init(call.body())),
     createMeshToken: (call) =>
       logged(call, 'mesh.token', (mesh) => mesh.token({ rotate: call.query.rotate === true })),

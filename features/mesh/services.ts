@@ -129,7 +129,7 @@ class MeshServices implements PeerServices {
     this.#update([...new Set([...this.#known.keys(), ...this.#view.containers.keys()])]);
   }
 
-  #healthOf(container: PeerContainer): 'lost' | 'stopped' | 'present' {
+  #containerHealth(container: PeerContainer): 'lost' | 'stopped' | 'present' {
     if (this.#view.isLost(container)) return 'lost';
     return this.#view.isStopped(container) ? 'stopped' : 'present';
   }
@@ -137,7 +137,7 @@ class MeshServices implements PeerServices {
   #withOtherHealth(): string[] {
     const changed: string[] = [];
     for (const [address, container] of this.#view.containers)
-      if (this.#known.get(address)?.health !== this.#healthOf(container)) changed.push(address);
+      if (this.#known.get(address)?.health !== this.#containerHealth(container)) changed.push(address);
     return changed;
   }
 
@@ -147,19 +147,19 @@ class MeshServices implements PeerServices {
   }
 
   #set(address: string, container: PeerContainer | undefined): void {
-    const [before, peer] = [this.#known.get(address)?.peer, container && this.#peerOf(container.cluster)];
+    const [before, peer] = [this.#known.get(address)?.peer, container && this.#findPeer(container.cluster)];
     if (before !== undefined && before !== peer) {
       before.names.set(address, undefined);
       before.backends.set(address, undefined);
     }
     if (container === undefined || peer === undefined) return void this.#known.delete(address);
-    const [network, health] = [this.#networks.get(container.network), this.#healthOf(container)];
+    const [network, health] = [this.#networks.get(container.network), this.#containerHealth(container)];
     this.#known.set(address, { peer, health });
     peer.names.set(address, network && { container, group: network.group, isLost: health === 'lost' });
     peer.backends.set(address, network && { container, networkId: network.id, isLost: health !== 'present' });
   }
 
-  #peerOf(cluster: string): Peer {
+  #findPeer(cluster: string): Peer {
     const known = this.#peers.get(cluster);
     if (known !== undefined) return known;
     const { datapath, services } = this.#options;

@@ -8,7 +8,7 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { monotonicClock } from '../../base/core/index.ts';
 import type { Link } from './link.ts';
-import { fieldsOf } from './member.ts';
+import { messageFields } from './member.ts';
 import { type Change, isName } from './records.ts';
 
 export const BEAT_MS = 1_000;
@@ -41,7 +41,7 @@ export interface SessionOptions {
   onFarewell(): Promise<void>;
 }
 
-function beatOf({ node, silentStore }: Partial<Record<string, unknown>>): Beat {
+function readBeat({ node, silentStore }: Partial<Record<string, unknown>>): Beat {
   if (!isName(node)) throw new Error('a beat has no valid name');
   return {
     node,
@@ -49,7 +49,7 @@ function beatOf({ node, silentStore }: Partial<Record<string, unknown>>): Beat {
   };
 }
 
-function changesOf(value: unknown): Change[] {
+function readChanges(value: unknown): Change[] {
   const items: unknown[] = Array.isArray(value) ? value : [];
   return items.flatMap((item) =>
     Array.isArray(item) && typeof item[0] === 'string' ? [[item[0], item[1]] as const] : [],
@@ -117,7 +117,7 @@ export class Session {
   async #read(): Promise<void> {
     let busyMs = 0;
     for await (const message of this.#link.messages(SILENCE_MS)) {
-      const [fields, start] = [fieldsOf(message), monotonicClock.now()];
+      const [fields, start] = [messageFields(message), monotonicClock.now()];
       if (fields['type'] === 'farewell') await this.#leave();
       else this.#take(fields);
       busyMs += monotonicClock.now() - start;
@@ -128,9 +128,9 @@ export class Session {
   #take(fields: Partial<Record<string, unknown>>): void {
     const { type, changes, isComplete } = fields;
     if (type === 'begin' && this.#asked-- <= 0) throw new Error('nobody has asked for the records');
-    if (type === 'beat') this.#takeBeat(beatOf(fields));
+    if (type === 'beat') this.#takeBeat(readBeat(fields));
     else if (type === 'begin') this.#options.onDelivery({ type });
-    else if (type === 'changes') this.#options.onDelivery({ type, changes: changesOf(changes) });
+    else if (type === 'changes') this.#options.onDelivery({ type, changes: readChanges(changes) });
     else if (type === 'end') this.#options.onDelivery({ type, isComplete: isComplete === true });
     else if (type === 'gone') this.#isGone = true;
     else if (type === 'subscribe') this.#subscription = 'waiting';

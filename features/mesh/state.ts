@@ -29,7 +29,7 @@ export interface Findings {
   problems: readonly string[];
 }
 
-export function stateOf(findings: Findings): PeerState {
+export function peerState(findings: Findings): PeerState {
   const { peer, own, source, containers } = findings;
   const hosts = Array.from(findings.hosts, ([name, { address }]) => {
     const { state, reply } = findings.probed(name) ?? {};
@@ -55,7 +55,7 @@ export function stateOf(findings: Findings): PeerState {
 }
 
 /** Version 0.2.0 has accepted clusters with overlapping ranges if they connected at once. */
-export function overlapsOf({ name, cidr }: MeshMember, peers: Iterable<MeshMember>): string[] {
+export function findOverlaps({ name, cidr }: MeshMember, peers: Iterable<MeshMember>): string[] {
   return [...peers]
     .filter((other) => other.name !== name && cidrsOverlap(parseCidr(cidr), parseCidr(other.cidr)))
     .map(

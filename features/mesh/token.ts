@@ -21,7 +21,7 @@ const CHECK_LENGTH = 8;
 const FORM = new RegExp(`${PREFIX}([\\w-]+)\\.([0-9a-f]{${CHECK_LENGTH}})`);
 const JOIN_TOKEN = /weir1-[\w-]{20}/;
 
-function checksumOf(body: string): string {
+function tokenChecksum(body: string): string {
   return createHash('sha256').update(body).digest('hex').slice(0, CHECK_LENGTH);
 }
 
@@ -29,14 +29,14 @@ export function encodeToken({ name, cidr, id, secret, expires, addresses }: Toke
   const body = Buffer.from(JSON.stringify([name, cidr, id, secret, expires, addresses])).toString(
     'base64url',
   );
-  return `${PREFIX}${body}.${checksumOf(body)}`;
+  return `${PREFIX}${body}.${tokenChecksum(body)}`;
 }
 
 /** Finds the token in a pasted text, which may have line breaks anywhere. Throws UserError TOKEN_INVALID. */
 export function decodeToken(pasted: string): Token {
   const text = pasted.replace(/[\s\\]+/g, '');
   const [, body = '', checksum] = FORM.exec(text) ?? [];
-  const token = checksum === checksumOf(body) ? tokenOf(body) : undefined;
+  const token = checksum === tokenChecksum(body) ? readToken(body) : undefined;
   if (token !== undefined) return token;
   const hint = 'copy the whole line that `weir mesh token` prints in the other cluster';
   if (text.includes(PREFIX))
@@ -47,7 +47,7 @@ export function decodeToken(pasted: string): Token {
   throw new UserError('TOKEN_INVALID', message, { hint });
 }
 
-function tokenOf(body: string): Token | undefined {
+function readToken(body: string): Token | undefined {
   try {
     const parts: unknown[] = JSON.parse(Buffer.from(body, 'base64url').toString());
     const [name, cidr, id, secret, expires, hosts] = parts;

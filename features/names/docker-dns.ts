@@ -89,7 +89,7 @@ class DockerDns {
         address,
         endpointId,
         owner,
-        needsAgent: hasRules || this.#hasOtherNeed(owner, keyOf({ sandbox, endpointId })),
+        needsAgent: hasRules || this.#hasOtherNeed(owner, clientKey({ sandbox, endpointId })),
         hasRules,
         isWaiting: hasRules && owner.identity === RESERVED.init,
         hasReplicas: inCluster.has(owner.containerId),
@@ -97,7 +97,7 @@ class DockerDns {
       const other = clients.get(sandbox);
       if (other === undefined || isPreferred(client, other)) clients.set(sandbox, client);
     }
-    return new Map([...clients.values()].map((client) => [keyOf(client), client]));
+    return new Map([...clients.values()].map((client) => [clientKey(client), client]));
   }
 
   #hasOtherNeed({ groups }: Owner, key: string): boolean {
@@ -182,7 +182,7 @@ function isPreferred(client: Client, other: Client): boolean {
   return client.needsAgent === other.needsAgent ? !client.owner.noWorld : client.needsAgent;
 }
 
-function keyOf({ sandbox, endpointId }: Pick<Client, 'sandbox' | 'endpointId'>): string {
+function clientKey({ sandbox, endpointId }: Pick<Client, 'sandbox' | 'endpointId'>): string {
   return `${sandbox} ${endpointId}`;
 }
 

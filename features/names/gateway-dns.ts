@@ -69,7 +69,7 @@ export class GatewayDns {
     const key = `${client} ${server}`;
     const known = this.#served.get(key);
     if (known !== undefined && this.#exists(known)) return known;
-    const endpoint = this.#endpointOf(client, server);
+    const endpoint = this.#findEndpoint(client, server);
     if (endpoint === undefined) return undefined;
     this.#closeEnded();
     const served = { endpoint, dns: this.#open(endpoint, client, server) };
@@ -90,7 +90,7 @@ export class GatewayDns {
   }
 
   /** A container on several networks may send from its address on another one. */
-  #endpointOf(client: string, server: string): Endpoint | undefined {
+  #findEndpoint(client: string, server: string): Endpoint | undefined {
     const { datapath, networks } = this.#options;
     if (!networks.list().some(({ gateway4, gateway6 }) => server === gateway4 || server === gateway6))
       return undefined;
@@ -107,7 +107,7 @@ export class GatewayDns {
     return new ContainerDns({
       port: PORT,
       resolve: (name) => datapath.names.resolve(name, endpoint.owner?.groups ?? []),
-      routesOf: (protocol) => this.#routesOf(endpoint, { client, gateway, protocol }),
+      routesOf: (protocol) => this.#dnsRoutes(endpoint, { client, gateway, protocol }),
       connect: (host) => connect({ host, port: PORT }),
       onResponse: (response, { port, protocol }) =>
         seen.report(response, {
@@ -118,7 +118,7 @@ export class GatewayDns {
     });
   }
 
-  #routesOf({ owner }: Endpoint, query: { client: string; gateway: string; protocol: number }): Route[] {
+  #dnsRoutes({ owner }: Endpoint, query: { client: string; gateway: string; protocol: number }): Route[] {
     const { datapath, dnsRules } = this.#options;
     const isFree = owner !== undefined && datapath.enforcement.allowsDns(owner.identity);
     return this.serversOf(query.client, query.gateway).flatMap((server) => {

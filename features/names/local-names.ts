@@ -105,7 +105,7 @@ export class LocalNames {
   }
 
   #change(named: Named, change: (addresses: readonly string[]) => string[]): void {
-    for (const name of namesOf(named)) {
+    for (const name of containerNames(named)) {
       const key = `${named.group} ${name}`;
       const next = { name, group: named.group, addresses: change(this.#names.get(key)?.addresses ?? []) };
       if (next.addresses.length > 0) this.#names.set(key, next);
@@ -123,7 +123,7 @@ function isDue({ aliases, attempts }: Named): boolean {
   return aliases === undefined && attempts < MAX_ATTEMPTS;
 }
 
-function namesOf({ container, aliases = [], network }: Named): Set<string> {
+function containerNames({ container, aliases = [], network }: Named): Set<string> {
   const names = [container, ...aliases]
     .filter((name) => !isPodName(name))
     .flatMap((name) => [name, `${name}.${network}`]);

@@ -25,7 +25,7 @@ export class Replicas {
     const clients = new Set<string>();
     for (const endpoint of endpoints.list()) {
       const { containerId = '' } = endpoint.owner ?? {};
-      const network = this.#networkOf(endpoint);
+      const network = this.#clusterNetwork(endpoint);
       if (containerId !== '' && network && names.isUsedBy([network.group])) clients.add(containerId);
     }
     return clients;
@@ -40,7 +40,7 @@ export class Replicas {
     const own = this.#options.datapath.endpoints
       .list()
       .filter(({ owner }) => owner?.containerId === client.containerId);
-    const networks = own.flatMap((endpoint) => this.#networkOf(endpoint) ?? []);
+    const networks = own.flatMap((endpoint) => this.#clusterNetwork(endpoint) ?? []);
     for (const network of networks.toSorted((one, other) => one.name.localeCompare(other.name))) {
       const addresses = this.#on(network, client, name);
       if (addresses !== undefined) return addresses;
@@ -62,14 +62,14 @@ export class Replicas {
     const local = datapath.endpoints
       .list()
       .filter((endpoint) => endpoint.networkId === network.id)
-      .filter((endpoint) => this.#namesOf(endpoint, network).some((each) => shorts.includes(each)))
+      .filter((endpoint) => this.#replicaNames(endpoint, network).some((each) => shorts.includes(each)))
       .flatMap(({ addresses }) => addresses);
     if (local.length === 0 && datapath.names.hasService(name, client.groups)) return undefined;
     if (files.resolvesOutside(client.containerId, name, network.name)) return undefined;
     return [...new Set([...local, ...remote.flatMap((addresses) => addresses ?? [])])];
   }
 
-  #namesOf(endpoint: Endpoint, network: ClusterNetwork): string[] {
+  #replicaNames(endpoint: Endpoint, network: ClusterNetwork): string[] {
     const { owner } = endpoint;
     if (owner === undefined) return [];
     const aliases =
@@ -80,7 +80,7 @@ export class Replicas {
   }
 
   /** Omits networks of a swarm: Docker knows the names of all hosts there. */
-  #networkOf({ networkId: id = '' }: Endpoint): ClusterNetwork | undefined {
+  #clusterNetwork({ networkId: id = '' }: Endpoint): ClusterNetwork | undefined {
     const { name, group, isSpanned, isOfSwarm } = this.#options.networks.find(id) ?? {};
     const isOfCluster = isSpanned === true && isOfSwarm !== true;
     return isOfCluster && name !== undefined && group !== undefined ? { id, name, group } : undefined;

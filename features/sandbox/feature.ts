@@ -24,7 +24,7 @@ import {
 } from '../../network/feature.ts';
 import { monitorSubsystem } from '../../observe/feature.ts';
 import { TRACE_NEEDS } from '../trace/feature.ts';
-import { AllowTable, isExpired, labelValueOf } from './allow/allow-table.ts';
+import { AllowTable, isExpired, allowLabelValue } from './allow/allow-table.ts';
 import { Allows } from './allow/allows.ts';
 import { rulesOfItems } from './allow/checks.ts';
 import { planSandbox } from './plan.ts';
@@ -41,7 +41,7 @@ export const allowTableSubsystem = defineSubsystem({
       await allowTable.load();
       for (const record of allowTable.all()) {
         const items = record.allows.filter((allow) => !isExpired(allow)).map(({ rule }) => rule);
-        policyLabels.allows.set(labelValueOf(record), items);
+        policyLabels.allows.set(allowLabelValue(record), items);
         await policyLabels.follow(rulesOfItems({ policyLabels }, items));
       }
     };

@@ -12,7 +12,7 @@ const VARIABLES = [
   { site: 'api.github.com', header: 'authorization', name: 'GH_TOKEN' },
 ];
 
-export function placeholdersOf(secrets: readonly Secret[]): Record<string, string> {
+export function secretPlaceholders(secrets: readonly Secret[]): Record<string, string> {
   const used = VARIABLES.filter(({ site, header }) =>
     secrets.some(
       (secret) =>

@@ -11,13 +11,13 @@ import {
   type Secrets,
   TRUST_TARGET,
   TRUST_VARIABLES,
-  trustFolderOf,
+  trustFolderPath,
   usableSecrets,
 } from '../secrets/index.ts';
 import { adaptedTo } from './image.ts';
-import { placeholdersOf } from './placeholders.ts';
+import { secretPlaceholders } from './placeholders.ts';
 import { proxyPlan } from './proxies.ts';
-import { egressOf, ingressOf, rulesOf } from './rules.ts';
+import { planEgress, planIngress, sandboxRules } from './rules.ts';
 
 const NETWORK = 'weir-sandbox';
 const IMAGE_MS = 20_000;
@@ -39,25 +39,25 @@ export async function planSandbox(parts: Sources, spec: api.SandboxSpec): Promis
   if (allow.some((text) => text.includes('@'))) await parts.presets.refresh();
   const names = [...new Set((spec.secrets ?? []).flatMap(splitList))];
   const secrets = usableSecrets(names, parts.secrets);
-  const { egress, warnings } = egressOf(parts, allow, secrets);
+  const { egress, warnings } = planEgress(parts, allow, secrets);
   const labels = {
-    [POLICY_KEYS.ingress]: ingressOf(parts, spec.ingress ?? []),
+    [POLICY_KEYS.ingress]: planIngress(parts, spec.ingress ?? []),
     [POLICY_KEYS.egress]: egress,
     ...(names.length > 0 && { [SECRETS_KEY]: names.join(',') }),
     ...sandboxLabels((spec.noInspect ?? []).flatMap(splitList)),
   };
   checkInterception(parts, labels);
-  const image = await imageOf(parts, spec.image);
+  const image = await inspectImage(parts, spec.image);
   const proxies = proxyPlan(egress, {
     own: spec.proxies ?? {},
     ofImage: image?.environment ?? [],
     hasUpstreamProxy: parts.config.upstreamProxy !== undefined,
   });
   const plan = {
-    network: networkOf(parts, spec.network ?? NETWORK),
+    network: planNetwork(parts, spec.network ?? NETWORK),
     labels,
-    mounts: [`${trustFolderOf(parts.config)}:${TRUST_TARGET}:ro`],
-    variables: { ...TRUST_VARIABLES, ...placeholdersOf(secrets), ...proxies.variables },
+    mounts: [`${trustFolderPath(parts.config)}:${TRUST_TARGET}:ro`],
+    variables: { ...TRUST_VARIABLES, ...secretPlaceholders(secrets), ...proxies.variables },
     warnings: [...warnings, ...proxies.warnings],
     hasImage: image !== undefined,
   };
@@ -87,7 +87,7 @@ function requireNetwork({ config, networks }: Sources, { network }: api.SandboxS
 /** Docker would refuse the start too, but would name a label that the user has not written. */
 function checkInterception(parts: Sources, labels: Record<string, string>): void {
   try {
-    parts.policyLabels.checkInspection(labels, rulesOf(parts, labels[POLICY_KEYS.egress] ?? ''));
+    parts.policyLabels.checkInspection(labels, sandboxRules(parts, labels[POLICY_KEYS.egress] ?? ''));
   } catch (error) {
     if (!(error instanceof UserError)) throw error;
     const { code, message, cause, hint } = error;
@@ -99,12 +99,12 @@ function checkInterception(parts: Sources, labels: Record<string, string>): void
 }
 
 /** Docker reports a wrong name, or that it does not run, when the container is started. */
-async function imageOf({ docker }: Sources, name: string | undefined): Promise<DockerImage | undefined> {
+async function inspectImage({ docker }: Sources, name: string | undefined): Promise<DockerImage | undefined> {
   if (name === undefined) return undefined;
   return docker.image(name, AbortSignal.timeout(IMAGE_MS)).catch(() => undefined);
 }
 
-function networkOf({ networks }: Sources, name: string): api.SandboxPlan['network'] {
+function planNetwork({ networks }: Sources, name: string): api.SandboxPlan['network'] {
   const id = networks.list().find((network) => network.name === name)?.id;
   return { name, driver: driverName(), ...(id !== undefined && { id }) };
 }

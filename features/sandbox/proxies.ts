@@ -1,6 +1,6 @@
 /** A sandbox needs no proxy variables. With one, its programs either reach nothing, or every site. */
 import type { api } from '../../base/core/index.ts';
-import { allowedProxyWarnings, proxyVariablesOf } from '../../policy/index.ts';
+import { allowedProxyWarnings, findProxyVariables } from '../../policy/index.ts';
 
 interface ProxySources {
   /** Those that the user has set. */
@@ -15,8 +15,8 @@ export function proxyPlan(
   egress: string,
   { own, ofImage, hasUpstreamProxy }: ProxySources,
 ): Pick<api.SandboxPlan, 'variables' | 'warnings'> {
-  const given = proxyVariablesOf(Object.entries(own).map((pair) => pair.join('=')));
-  const inherited = proxyVariablesOf(ofImage).filter(({ variable }) => !Object.hasOwn(own, variable));
+  const given = findProxyVariables(Object.entries(own).map((pair) => pair.join('=')));
+  const inherited = findProxyVariables(ofImage).filter(({ variable }) => !Object.hasOwn(own, variable));
   const allowed = allowedProxyWarnings(egress, [...given, ...inherited]);
   if (allowed.length > 0) return { variables: {}, warnings: allowed };
   const remedy = hasUpstreamProxy ? '' : '; to use that proxy, set upstream-proxy for the agent';

@@ -5,7 +5,7 @@ import type { HostPresets } from '../../network/index.ts';
 import {
   checkPolicyTexts,
   type Direction,
-  exampleOf,
+  exampleName,
   POLICY_KEYS,
   type Rule,
   ruleMistake,
@@ -28,21 +28,21 @@ type EgressItem = NonNullable<Rule['egress']>[number];
 const OPTIONS = { ingress: '--ingress', egress: '--allow' };
 
 /** Returns the value of the label. Throws UserError POLICY_LABEL_INVALID. */
-export function ingressOf(parts: Sources, texts: readonly string[]): string {
-  return listOf(itemsOf(parts, texts, 'ingress'));
+export function planIngress(parts: Sources, texts: readonly string[]): string {
+  return joinItems(givenItems(parts, texts, 'ingress'));
 }
 
 /**
- * As `ingressOf`. A secret adds its sites only if no rule names one of them, so that it never widens a rule. There is a
+ * As `planIngress`. A secret adds its sites only if no rule names one of them, so that it never widens a rule. There is a
  * warning for each site that stays closed.
  */
-export function egressOf(
+export function planEgress(
   parts: Sources,
   texts: readonly string[],
   secrets: readonly Secret[],
 ): { egress: string; warnings: string[] } {
-  const items = itemsOf(parts, texts, 'egress');
-  const allowed = rulesOf(parts, listOf(items)).flatMap(({ egress = [] }) => egress);
+  const items = givenItems(parts, texts, 'egress');
+  const allowed = sandboxRules(parts, joinItems(items)).flatMap(({ egress = [] }) => egress);
   const isRuled = (site: string): boolean => allowed.some((item) => namesSite(item, secretTarget(site)));
   const ruled = secrets.filter(({ names = [] }) => names.some(isRuled));
   const sites = secrets.flatMap((secret) =>
@@ -53,7 +53,7 @@ export function egressOf(
       (item) => `rules name only some sites of the secret ${name}; for another one, add --allow '${item}'`,
     ),
   );
-  return { egress: listOf([...items, ...sites]), warnings };
+  return { egress: joinItems([...items, ...sites]), warnings };
 }
 
 function namesSite({ toFQDNs = [], toPorts = [] }: EgressItem, { name, port }: SecretTarget): boolean {
@@ -61,14 +61,14 @@ function namesSite({ toFQDNs = [], toPorts = [] }: EgressItem, { name, port }: S
   if (toPorts.length > 0 && !toPorts.some(({ ports }) => sharesTcpPort(ports, own))) return false;
   return toFQDNs
     .flatMap(({ matchName, matchPattern }) => matchName ?? matchPattern ?? [])
-    .some((each) => selectsName(each, exampleOf(name)) || selectsName(name, exampleOf(each)));
+    .some((each) => selectsName(each, exampleName(name)) || selectsName(name, exampleName(each)));
 }
 
-function listOf(items: readonly string[]): string {
+function joinItems(items: readonly string[]): string {
   return [...new Set(items.filter((item) => item !== 'none'))].join(', ') || 'none';
 }
 
-function itemsOf({ presets }: Sources, texts: readonly string[], direction: Direction): string[] {
+function givenItems({ presets }: Sources, texts: readonly string[], direction: Direction): string[] {
   const option = OPTIONS[direction];
   for (const text of texts) {
     try {
@@ -89,6 +89,6 @@ function itemsOf({ presets }: Sources, texts: readonly string[], direction: Dire
 }
 
 /** Returns the rules for a value of `weir.egress`. */
-export function rulesOf({ policyLabels }: Sources, egress: string): Rule[] {
+export function sandboxRules({ policyLabels }: Sources, egress: string): Rule[] {
   return policyLabels.rulesOf([`container:${POLICY_KEYS.egress}=${egress}`]);
 }

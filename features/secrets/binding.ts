@@ -1,7 +1,7 @@
 /** Parses where a secret goes: its DNS names with ports and paths, and its header. */
 import { isIP } from 'node:net';
 import { getDomain } from 'tldts';
-import { exampleOf, FRAMING, isPeerName, SECRET_PORT } from '../../policy/index.ts';
+import { exampleName, FRAMING, isPeerName, SECRET_PORT } from '../../policy/index.ts';
 import { parsePath } from './path.ts';
 import { invalidSecret, PLACEHOLDER, type Secret } from './secret.ts';
 
@@ -14,7 +14,7 @@ const EXAMPLE = "write --header 'Authorization: Bearer {}'";
 
 /** Each text is a list with commas or spaces. Returns texts for `secretTarget`. Throws UserError SECRET_INVALID. */
 export function parseNames(texts: readonly string[]): string[] {
-  const items = texts.flatMap(itemsOf);
+  const items = texts.flatMap(splitTargets);
   if (items.length === 0 || items.length > MAX_NAMES)
     throw invalidSecret(`--for needs 1 to ${MAX_NAMES} DNS names`, 'write --for api.example.com');
   const place = (at: number): string => (items.length === 1 ? '--for' : `item ${at + 1} of --for`);
@@ -22,7 +22,7 @@ export function parseNames(texts: readonly string[]): string[] {
 }
 
 /** A path on its own belongs to the name before it, as in a rule. */
-function itemsOf(text: string): string[] {
+function splitTargets(text: string): string[] {
   const items: string[] = [];
   for (const word of text.match(ITEM) ?? []) {
     const last = items.at(-1);
@@ -69,7 +69,7 @@ function parseName(text: string, where: string): string {
       `${where} matches the sites of other owners`,
       'write a name such as api.example.com, or a pattern below one domain, such as *.example.com',
     );
-  if (name.length > 253 || name.endsWith('.') || !isPeerName(exampleOf(name)))
+  if (name.length > 253 || name.endsWith('.') || !isPeerName(exampleName(name)))
     throw invalidSecret(`${where} is not a DNS name`, 'write a name such as api.example.com, in ASCII');
   return name;
 }
@@ -77,7 +77,7 @@ function parseName(text: string, where: string): string {
 /** Whether a wildcard stands where anyone can get a name, as in `*.co.uk` or `*.github.io`. */
 export function matchesOtherOwners(pattern: string): boolean {
   if (!pattern.includes('*')) return false;
-  const domain = getDomain(exampleOf(pattern), { allowPrivateDomains: true, extractHostname: false });
+  const domain = getDomain(exampleName(pattern), { allowPrivateDomains: true, extractHostname: false });
   return domain === null || !pattern.endsWith(`.${domain}`);
 }
 

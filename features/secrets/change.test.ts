@@ -5,7 +5,7 @@ import { test } from 'node:test';
 import { createSecureContext } from 'node:tls';
 import { type api, describeError } from '../../base/core/index.ts';
 import { changedSecret, doubtsAbout } from './change.ts';
-import { headerValueOf, type Secret } from './secret.ts';
+import { secretHeaderValue, type Secret } from './secret.ts';
 
 const VALUE = 'sk-PLANTED-$&{}';
 const BOUND = { value: VALUE, names: ['api.example.com'], header: 'Authorization: Bearer {}' };
@@ -34,7 +34,7 @@ function keyPair(algorithm = 'ed25519'): { certificate: string; key: string } {
 
 test('the value goes into the header as text, without the blanks around it', () => {
   for (const value of [VALUE, `${VALUE}\n`, `\ufeff ${VALUE}\r\n\r\n`, `\t\u00a0${VALUE}\u200b`])
-    assert.equal(headerValueOf(make({ ...BOUND, value })), `Bearer ${VALUE}`);
+    assert.equal(secretHeaderValue(make({ ...BOUND, value })), `Bearer ${VALUE}`);
 });
 
 test('a new value keeps the names and the header; new names keep the header', () => {

@@ -3,7 +3,7 @@ import type { api } from '../../base/core/index.ts';
 import { secretNames, secretTarget } from '../../policy/index.ts';
 import { parseHeader, parseNames } from './binding.ts';
 import { parseCertificates, parseKeyPair } from './pem.ts';
-import { renewalOf } from './renewal-spec.ts';
+import { parseRenewal } from './renewal-spec.ts';
 import { invalidSecret, PLACEHOLDER, type Secret } from './secret.ts';
 
 /**
@@ -36,13 +36,13 @@ export function changedSecret(name: string, spec: api.SecretSpec, present: Secre
       'choose another name, or delete it first',
     );
   const { renewal: _, ...kept }: Content = present ?? {};
-  const secret = { ...kept, ...(isTls ? tlsOf(spec) : valueOf(spec)), name };
+  const secret = { ...kept, ...(isTls ? tlsContent(spec) : valueContent(spec)), name };
   if (secret.header !== undefined && secret.names === undefined)
     throw invalidSecret('--header needs --for', 'add the names that may get it, as in --for api.example.com');
   return secret;
 }
 
-function tlsOf({ certificate, key, authority }: api.SecretSpec): Content {
+function tlsContent({ certificate, key, authority }: api.SecretSpec): Content {
   if ((certificate === undefined) !== (key === undefined))
     throw invalidSecret('--cert and --key belong together', 'give both; they can be the same file');
   return {
@@ -51,9 +51,9 @@ function tlsOf({ certificate, key, authority }: api.SecretSpec): Content {
   };
 }
 
-function valueOf(spec: api.SecretSpec): Content {
+function valueContent(spec: api.SecretSpec): Content {
   const { value = '', names, header } = spec;
-  const renewal = renewalOf(spec);
+  const renewal = parseRenewal(spec);
   return {
     ...(renewal && { renewal }),
     ...(names !== undefined && { names: parseNames(names) }),

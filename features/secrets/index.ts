@@ -4,10 +4,10 @@
  * They are files in the state folder, and never part of a store. No error, log line or status of this folder contains
  * a value or a key.
  */
-export { Authority, trustFolderOf } from './authority/authority.ts';
+export { Authority, trustFolderPath } from './authority/authority.ts';
 export { TRUST_TARGET, TRUST_VARIABLES } from './authority/trust.ts';
 export { type CommandRunner } from './command.ts';
 export { usableSecrets } from './label.ts';
-export { headerValueOf, type Secret, type SecretName, type StoredSecret } from './secret.ts';
+export { secretHeaderValue, type Secret, type SecretName, type StoredSecret } from './secret.ts';
 export { Secrets } from './secrets.ts';
 export { secretRoutes } from './routes.ts';

@@ -1,7 +1,7 @@
 /** The label `weir.secrets`: the secrets that the proxy adds to the requests of a container. */
 import { splitList, UserError } from '../../base/core/index.ts';
 import {
-  exampleOf,
+  exampleName,
   isSecretName,
   mayShareAPath,
   SECRETS_KEY,
@@ -59,7 +59,7 @@ function requireNoConflict(a: Secret, b: Secret): void {
 /** Whether one pattern of names includes the other, and a request can fit both places. */
 function overlap(one: string, other: string): boolean {
   const [a, b] = [secretTarget(one), secretTarget(other)];
-  const sharesName = selectsName(a.name, exampleOf(b.name)) || selectsName(b.name, exampleOf(a.name));
+  const sharesName = selectsName(a.name, exampleName(b.name)) || selectsName(b.name, exampleName(a.name));
   if (!sharesName || a.port !== b.port) return false;
   return a.path === undefined || b.path === undefined || mayShareAPath(a.path, b.path);
 }

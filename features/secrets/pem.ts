@@ -65,6 +65,6 @@ function parseKey(text: string): KeyObject {
 }
 
 /** Returns the end of the first certificate's validity. */
-export function expiryOf(certificate: string): Date {
+export function certificateExpiry(certificate: string): Date {
   return new Date(new X509Certificate(certificate).validTo);
 }

@@ -6,7 +6,7 @@ const MAX_COMMAND = 8192;
 const MAX_SECONDS = 366 * 86_400;
 
 /** Returns undefined without both options. Throws UserError SECRET_INVALID. */
-export function renewalOf({ command, everySeconds }: api.SecretSpec): Secret['renewal'] {
+export function parseRenewal({ command, everySeconds }: api.SecretSpec): Secret['renewal'] {
   if (command === undefined && everySeconds === undefined) return undefined;
   if (command === undefined)
     throw invalidSecret('--every needs --from-command', 'add the command that prints the value');

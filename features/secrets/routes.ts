@@ -10,7 +10,7 @@ import type { PolicyRepository } from '../../network/index.ts';
 import { labelledSecrets, type Rule } from '../../policy/index.ts';
 import type { Authority } from './authority/authority.ts';
 import { doubtsAbout } from './change.ts';
-import { expiryOf } from './pem.ts';
+import { certificateExpiry } from './pem.ts';
 import type { Renewals } from './renewals.ts';
 import type { Secret, SecretName, StoredSecret } from './secret.ts';
 import type { Secrets } from './secrets.ts';
@@ -31,7 +31,7 @@ interface Sources {
 export function secretRoutes(parts: Sources): Routes {
   const { secrets, renewals, onSettle } = parts;
   return {
-    listSecrets: () => secrets.list().map((secret) => viewOf(parts, secret)),
+    listSecrets: () => secrets.list().map((secret) => secretView(parts, secret)),
     setSecret: async ({ id: name, body, request, audit }) => {
       const spec = body();
       if (spec.command !== undefined || spec.everySeconds !== undefined) requireOwnUser(request);
@@ -41,13 +41,13 @@ export function secretRoutes(parts: Sources): Routes {
       const warnings = [...doubtsAbout(secret), ...expiryWarning(secret), ...labelWarnings(parts, name)];
       if (wasRenewed && secret.renewal === undefined)
         warnings.push('this value replaces --from-command, so the secret is no longer renewed');
-      const view = viewOf(parts, secret);
+      const view = secretView(parts, secret);
       const { kind, names, header, everySeconds } = view;
       audit({ event: 'secret.set', secret: name, kind, names, header, everySeconds });
       return { secret: view, warnings };
     },
     deleteSecret: async ({ id: name, audit }) => {
-      const users = usersOf(parts, name);
+      const users = findUsers(parts, name);
       await secrets.delete(name);
       await Promise.all(onSettle.emit());
       audit({ event: 'secret.delete', secret: name, ...users });
@@ -56,36 +56,36 @@ export function secretRoutes(parts: Sources): Routes {
   };
 }
 
-function viewOf(parts: Sources, secret: StoredSecret): api.Secret {
+function secretView(parts: Sources, secret: StoredSecret): api.Secret {
   const { name, names = [], header, renewal, certificate, setAt } = secret;
   return {
     name,
-    kind: kindOf(secret),
+    kind: secretKind(secret),
     names,
     ...(header && { header: header.name }),
     setAt,
-    ...(certificate !== undefined && { expires: expiryOf(certificate).toISOString() }),
+    ...(certificate !== undefined && { expires: certificateExpiry(certificate).toISOString() }),
     ...(renewal && { everySeconds: renewal.everySeconds }),
-    ...usersOf(parts, name),
+    ...findUsers(parts, name),
   };
 }
 
-function kindOf({ value, certificate, authority }: Secret): api.Secret['kind'] {
+function secretKind({ value, certificate, authority }: Secret): api.Secret['kind'] {
   if (value !== undefined) return 'value';
   if (certificate === undefined) return 'ca';
   return authority === undefined ? 'certificate' : 'certificate+ca';
 }
 
-function usersOf({ endpoints, policy, secrets }: Sources, name: string): api.SecretUsers {
+function findUsers({ endpoints, policy, secrets }: Sources, name: string): api.SecretUsers {
   const containers = endpoints.containers().filter(({ labels }) => labelledSecrets(labels).includes(name));
   const rules = policy.select([]).flatMap((rule, at) => {
-    if (!secretsOf(rule).some((each) => secrets.get(each)?.name === name)) return [];
+    if (!namedSecrets(rule).some((each) => secrets.get(each)?.name === name)) return [];
     return rule.labels?.join(',') || `rule ${at + 1}`;
   });
   return { containers: [...new Set(containers.map((each) => each.name))].sort(), rules: [...new Set(rules)] };
 }
 
-function secretsOf({ ingress = [], egress = [] }: Rule): SecretName[] {
+function namedSecrets({ ingress = [], egress = [] }: Rule): SecretName[] {
   return [...ingress, ...egress]
     .flatMap(({ toPorts = [] }) => toPorts)
     .flatMap(({ terminatingTLS, originatingTLS, rules }) => {

@@ -5,7 +5,7 @@ import { syncFolder, writeDurably } from '../../base/core/index.ts';
 import { secretTarget } from '../../policy/index.ts';
 import { isPathPattern } from './path.ts';
 import { parseCertificates, parseKeyPair } from './pem.ts';
-import { renewalOf } from './renewal-spec.ts';
+import { parseRenewal } from './renewal-spec.ts';
 import type { StoredSecret } from './secret.ts';
 
 /** Format 2 has ports, paths and commands. Secrets without them keep format 1, which earlier versions can read. */
@@ -86,7 +86,7 @@ function checkOptions({ names = [], renewal }: StoredSecret): void {
   for (const { port, path = '/' } of names.map(secretTarget))
     if (port < 1 || port > 65_535 || !isPathPattern(path))
       throw new Error('one of its ports or paths is not valid');
-  if (renewal !== undefined && (typeof renewal?.command !== 'string' || !renewalOf(renewal)))
+  if (renewal !== undefined && (typeof renewal?.command !== 'string' || !parseRenewal(renewal)))
     throw new Error('its command is not valid');
 }
 

@@ -37,7 +37,7 @@ export interface SecretName {
 export const PLACEHOLDER = '{}';
 
 /** Returns the header's value with the secret in it; undefined if the secret has no header. */
-export function headerValueOf({ header, value }: Secret): string | undefined {
+export function secretHeaderValue({ header, value }: Secret): string | undefined {
   if (header === undefined || value === undefined) return undefined;
   return header.template.replace(PLACEHOLDER, () => value);
 }

@@ -4,7 +4,7 @@ import type { DockerFiles } from '../../driver/index.ts';
 import type { Datapath, Owner } from '../../network/datapath/index.ts';
 import type { Endpoints, Networks, PolicyLabels } from '../../network/endpoint/index.ts';
 import {
-  exampleOf,
+  exampleName,
   labelledSecrets,
   SECRET_PORT,
   secretNames,
@@ -15,7 +15,7 @@ import {
 } from '../../policy/index.ts';
 import { matchesOtherOwners } from './binding.ts';
 import { usableSecrets } from './label.ts';
-import { expiryOf } from './pem.ts';
+import { certificateExpiry } from './pem.ts';
 import type { Renewals } from './renewals.ts';
 import type { Secret } from './secret.ts';
 import type { Secrets } from './secrets.ts';
@@ -45,7 +45,7 @@ export function secretsStatus(parts: Sources): api.Component {
 }
 
 export function expiryWarning({ name, certificate }: Secret): string[] {
-  const hasExpired = certificate !== undefined && expiryOf(certificate).getTime() < Date.now();
+  const hasExpired = certificate !== undefined && certificateExpiry(certificate).getTime() < Date.now();
   return hasExpired ? [`the certificate of secret ${name} has expired`] : [];
 }
 
@@ -68,7 +68,7 @@ export function labelWarnings(parts: Sources, secret?: string): string[] {
     const [names, owner] = [labelledSecrets(labels), owners.get(id)];
     const isWanted = secret === undefined ? names.length > 0 : names.includes(secret);
     if (!isWanted || owner === undefined) continue;
-    const problems = ofIdentity.get(owner.identity) ?? problemsOf(parts, owner, labels);
+    const problems = ofIdentity.get(owner.identity) ?? findProblems(parts, owner, labels);
     ofIdentity.set(owner.identity, problems);
     for (const problem of problems)
       affected.set(problem, (affected.get(problem) ?? new Set<string>()).add(name));
@@ -76,7 +76,7 @@ export function labelWarnings(parts: Sources, secret?: string): string[] {
   return [...affected].map(([problem, containers]) => `${[...containers].join(', ')}: ${problem}`);
 }
 
-function problemsOf(parts: Sources, owner: Owner, labels: Record<string, string>): string[] {
+function findProblems(parts: Sources, owner: Owner, labels: Record<string, string>): string[] {
   let secrets: Secret[];
   try {
     secrets = usableSecrets(labelledSecrets(labels), parts.secrets);
@@ -89,7 +89,7 @@ function problemsOf(parts: Sources, owner: Owner, labels: Record<string, string>
   const traced = ({ name, port }: SecretTarget): ReturnType<typeof trace> =>
     trace(
       compiled,
-      { ...source, destination: [`fqdn:${exampleOf(name)}`], dports: [{ port, protocol: 'TCP' }] },
+      { ...source, destination: [`fqdn:${exampleName(name)}`], dports: [{ port, protocol: 'TCP' }] },
       context,
     );
   // of a pattern, policy may allow some names

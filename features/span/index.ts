@@ -4,7 +4,7 @@
  * Guarantees: containers start and run while the shared store does not answer. A host publishes only its own containers.
  */
 export type { ClusterContainers } from './containers/containers.ts';
-export { shortNamesOf } from './containers/remote-names.ts';
+export { listShortNames } from './containers/remote-names.ts';
 export type { SharedBackend, SharedContainer } from './containers/shared-container.ts';
 export { type Situation } from './health/diagnosis.ts';
 export { type Findings, IPV6_EXTRA } from './health/findings.ts';
@@ -14,7 +14,7 @@ export type { Command as EncryptionCommand, Setting as EncryptionSetting } from 
 export { keyIn } from './encryption/keys.ts';
 export {
   type Configuration as WireguardConfiguration,
-  endpointOf,
+  wireguardEndpoint,
   openDevice,
   type Peer as WireguardPeer,
   readDevice,

@@ -46,7 +46,7 @@ export function openTraffic(
     ...common,
     cluster,
     backends,
-    backendOf: (containerId, endpoint) => backendOf(options, containerId, endpoint),
+    backendOf: (containerId, endpoint) => backendField(options, containerId, endpoint),
     aliasesOf,
     networks,
     hasPolicy,
@@ -72,7 +72,7 @@ export function openTraffic(
   return { containers, hosts, restore, serve, close };
 }
 
-function backendOf(
+function backendField(
   { services, networks, datapath }: Options,
   containerId: string,
   endpoint: string,

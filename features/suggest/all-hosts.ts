@@ -3,7 +3,7 @@ import { type api, HostError } from '../../base/core/index.ts';
 import { PEER_CHANNEL_PORT } from '../../cluster/index.ts';
 import { findNetwork } from '../../network/service/index.ts';
 import { confirmed } from './edges.ts';
-import { type ObservationQuery, type Observations, observationsOf } from './observations.ts';
+import { type ObservationQuery, type Observations, collectObservations } from './observations.ts';
 import type { SuggestSources } from './sources.ts';
 import { suggestionsFor } from './suggestions.ts';
 
@@ -15,7 +15,7 @@ export interface SuggestionQuery extends ObservationQuery {
 }
 
 /** Rejects with UserError NETWORK_NOT_FOUND, or with HostError CLUSTER_UNREACHABLE if a running host does not answer. */
-export async function suggestionsOf(
+export async function collectSuggestions(
   sources: SuggestSources,
   query: SuggestionQuery,
 ): Promise<api.PolicySuggestion[]> {
@@ -34,8 +34,8 @@ export async function suggestionsOf(
   });
 }
 
-/** Returns for how long the observations of each host are complete. Rejects as `suggestionsOf`. */
-export async function observedTimesOf(sources: SuggestSources): Promise<api.ObservedTime[]> {
+/** Returns for how long the observations of each host are complete. Rejects as `collectSuggestions`. */
+export async function collectObservedTimes(sources: SuggestSources): Promise<api.ObservedTime[]> {
   const nodes = [sources.config.nodeName, ...otherHosts(sources)];
   const all = await ofAllHosts(sources, { network: undefined, seconds: 1, isBrief: true });
   return all.map(({ coverage }, at) => ({ node: nodes[at]!, ...(coverage ?? { reason: 'unknown' }) }));
@@ -47,7 +47,7 @@ function otherHosts({ cluster }: SuggestSources): string[] {
 
 function ofAllHosts(sources: SuggestSources, query: ObservationQuery): Promise<Observations[]> {
   return Promise.all([
-    observationsOf(sources, query),
+    collectObservations(sources, query),
     ...otherHosts(sources).map((node) => requestFrom(sources, node, query)),
   ]);
 }

@@ -1,6 +1,6 @@
 /** Compares what the hosts of client and server have seen: only the server's host knows what its rules have denied. */
 import type { Named, SeenConnection } from '../../observe/index.ts';
-import { keyOf, shortPeer } from './peers.ts';
+import { serviceId, shortPeer } from './peers.ts';
 
 /** Returns a test for whether one of these connections has reached the server of a client's connection. */
 function arrivals(seen: readonly SeenConnection[]): (egress: SeenConnection, server: Named) => boolean {
@@ -10,12 +10,12 @@ function arrivals(seen: readonly SeenConnection[]): (egress: SeenConnection, ser
       // an earlier release reports only the text of the peer
       .map(
         (each) =>
-          `${keyOf(each)} ${each.protocol} ${each.port} ${each.other ? keyOf(each.other) : each.peer}`,
+          `${serviceId(each)} ${each.protocol} ${each.port} ${each.other ? serviceId(each.other) : each.peer}`,
       ),
   );
   return (egress, server) =>
-    [keyOf(egress), shortPeer(egress, server)].some((client) =>
-      keys.has(`${keyOf(server)} ${egress.protocol} ${egress.port} ${client}`),
+    [serviceId(egress), shortPeer(egress, server)].some((client) =>
+      keys.has(`${serviceId(server)} ${egress.protocol} ${egress.port} ${client}`),
     );
 }
 

@@ -2,17 +2,17 @@
 import type { WithNames } from '../../observe/index.ts';
 import { withAllNames } from './all-names.ts';
 import type { ConnectionSources } from './ends.ts';
-import { filtersOf } from './filters.ts';
+import { findFilters } from './filters.ts';
 import type { NameSources } from './sources.ts';
 
-export function endNamesOf({ datapath, learnedNames, connections }: NameSources): ConnectionSources {
+export function endNameSources({ datapath, learnedNames, connections }: NameSources): ConnectionSources {
   return {
     endpoints: () => datapath.endpoints.list(),
     remote: (address) => datapath.overlay.list().get(address),
     nameOf: (address, container) =>
       datapath.enforcement.namesOf(address).find((name) => learnedNames.has({ container, name, address })) ??
       connections.resolved.namesOf(container, address)[0],
-    filtersOf: (flow, distance) => filtersOf(datapath, flow, distance),
+    filtersOf: (flow, distance) => findFilters(datapath, flow, distance),
   };
 }
 

@@ -1,5 +1,5 @@
 /** Names the ends of a connection, a DNS query or a request as rules would. */
-import { familyOf } from '../../base/core/index.ts';
+import { ipFamily } from '../../base/core/index.ts';
 import { isEndpointIdentity, RESERVED } from '../../base/identity/index.ts';
 import type { Endpoint } from '../../network/datapath/index.ts';
 import {
@@ -33,7 +33,7 @@ export interface ConnectionSources extends EndNames {
 type FlowEnds = Pick<FlowEvent, `${'source' | 'destination'}${'' | 'Endpoint' | 'Identity'}`>;
 
 function bracketed(address: string): string {
-  return familyOf(address) === 6 ? `[${address}]` : address;
+  return ipFamily(address) === 6 ? `[${address}]` : address;
 }
 
 /** Returns the container that has an address, on this host or another one. */
@@ -46,26 +46,26 @@ function containerAt({ endpoints, remote }: EndNames, address: string): Named | 
 }
 
 /** Returns the names of both ends of a connection; undefined if a container is not known yet. */
-export function endsOf(
+export function nameEnds(
   sources: ConnectionSources,
   flow: ConnectionFlow,
   direction: SeenConnection['direction'],
 ): ConnectionEnds | undefined {
-  const ends = namedEndsOf(sources, flow, direction);
-  const filters = ends === undefined ? [] : sources.filtersOf(flow, distanceOf(sources, flow));
+  const ends = findNamedEnds(sources, flow, direction);
+  const filters = ends === undefined ? [] : sources.filtersOf(flow, endDistance(sources, flow));
   if (ends === undefined || filters.length === 0) return ends;
   const tlsFilters = filters.filter((filter) => filter.kind === 'tls');
   return tlsFilters.length === filters.length ? { ...ends, tlsFilters } : { ...ends, hasRequestRules: true };
 }
 
 /** Other hosts of the cluster are near, and so are containers that share a network. */
-function distanceOf(names: EndNames, flow: FlowEnds): Distance {
+function endDistance(names: EndNames, flow: FlowEnds): Distance {
   if ([flow.sourceIdentity, flow.destinationIdentity].includes(RESERVED['remote-node'])) return 'near';
   const [client, server] = [containerAt(names, flow.source), containerAt(names, flow.destination)];
   return client?.networks.some((network) => server?.networks.includes(network)) ? 'near' : 'far';
 }
 
-function namedEndsOf(
+function findNamedEnds(
   names: EndNames,
   event: FlowEnds,
   direction: SeenConnection['direction'],
@@ -84,7 +84,7 @@ function namedEndsOf(
   if (direction === 'ingress') return { ...own, peer: HOSTS[identity] ?? 'world' };
   return {
     ...own,
-    ...destinationOf(names, subject.containerId, { address, identity }),
+    ...outsidePeer(names, subject.containerId, { address, identity }),
   };
 }
 
@@ -114,7 +114,7 @@ export function endsOfRequest(
   const server = containerAt(names, event.destination);
   if (client !== undefined && server !== undefined) return endsBetween(client, server);
   return (['egress', 'ingress'] as const).flatMap((direction) => {
-    const ends = namedEndsOf(names, event, direction);
+    const ends = findNamedEnds(names, event, direction);
     if (ends === undefined) return [];
     const { request, serverName } = event;
     if (ends.resolved === undefined || request.kind !== 'http' || serverName !== undefined)
@@ -135,7 +135,7 @@ function endsBetween(client: Named, server: Named): (ConnectionEnds & Pick<SeenC
 }
 
 /** Returns the peer for a destination that is not a container. */
-function destinationOf(
+function outsidePeer(
   names: EndNames,
   container: string,
   { address, identity }: { address: string; identity: number },

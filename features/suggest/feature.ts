@@ -10,12 +10,12 @@ import { namedBy } from '../../observe/index.ts';
 import { hostFirewallSubsystem, hostFlowsSubsystem } from '../firewall/feature.ts';
 import { dnsSubsystem, learnedNamesSubsystem } from '../names/feature.ts';
 import { spanSubsystem } from '../span/feature.ts';
-import { observedTimesOf, suggestionsOf } from './all-hosts.ts';
-import { endNamesOf, namesNow } from './end-names.ts';
-import { endsOf, endsOfQuery, endsOfRequest } from './ends.ts';
+import { collectObservedTimes, collectSuggestions } from './all-hosts.ts';
+import { endNameSources, namesNow } from './end-names.ts';
+import { nameEnds, endsOfQuery, endsOfRequest } from './ends.ts';
 import { answerEntry, isOutsideAnswer } from './lookups.ts';
-import { type ObservationQuery, observationsOf, openConnections } from './observations.ts';
-import { hostSuggestionOf } from './this-host.ts';
+import { type ObservationQuery, collectObservations, openConnections } from './observations.ts';
+import { suggestForHost } from './this-host.ts';
 
 /** A container's answers are noted no more often. */
 const NOTE_MS = 1_000;
@@ -31,7 +31,7 @@ const dockerLookupsSubsystem = defineSubsystem({
     const { names } = inputs.monitor;
     const isInside = (address: string): boolean =>
       isEndpointIdentity(names.partyAt(address).identity) || names.serviceName(address) !== undefined;
-    const endNames = endNamesOf(inputs);
+    const endNames = endNameSources(inputs);
     const storeServers = (client: string, protocol: number, lastSeen: number): void => {
       const endpoint = datapath.endpoints.list().find(({ addresses }) => addresses.includes(client));
       if (endpoint === undefined) return;
@@ -80,21 +80,21 @@ const suggestionsSubsystem = defineSubsystem({
     hostFlowsSubsystem,
   ],
   open: (inputs) => {
-    const ends = endNamesOf(inputs);
+    const ends = endNameSources(inputs);
     // the proxy reports a request after its answer
     const withEnded = { ...ends, endpoints: () => [...ends.endpoints(), ...inputs.flowContainers.ended()] };
     inputs.namers.push({
-      describe: (event, direction) => endsOf(ends, event, direction),
+      describe: (event, direction) => nameEnds(ends, event, direction),
       describeRequest: (event) => endsOfRequest(withEnded, event),
       withNames: () => namesNow(inputs),
       listOpen: () => openConnections(inputs),
     });
-    inputs.observers.push((query) => observationsOf(inputs, query as ObservationQuery));
+    inputs.observers.push((query) => collectObservations(inputs, query as ObservationQuery));
     const routes: Routes = {
       suggestPolicy: ({ query: { network, project, seconds } }) =>
-        suggestionsOf(inputs, { network, project, seconds }),
-      suggestHostPolicy: ({ query }) => hostSuggestionOf(inputs, query.seconds),
-      getSuggestionCoverage: () => observedTimesOf(inputs),
+        collectSuggestions(inputs, { network, project, seconds }),
+      suggestHostPolicy: ({ query }) => suggestForHost(inputs, query.seconds),
+      getSuggestionCoverage: () => collectObservedTimes(inputs),
     };
     return { routes };
   },

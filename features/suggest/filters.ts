@@ -13,7 +13,7 @@ export type ConnectionFlow = Pick<
 >;
 
 /** Returns the filters of the sides on this host. */
-export function filtersOf(
+export function findFilters(
   { object, enforcement }: Pick<Datapath, 'object' | 'enforcement'>,
   flow: ConnectionFlow,
   distance: Distance,

@@ -1,6 +1,6 @@
 /** Names the clients of a port of the host with few peers. */
-import { familyOf, prefixAround } from '../../base/core/index.ts';
-import { CLIENTS_PER_RANGE, privateRangeOf } from '../../observe/index.ts';
+import { ipFamily, prefixAround } from '../../base/core/index.ts';
+import { CLIENTS_PER_RANGE, privateRangeAround } from '../../observe/index.ts';
 
 /** The clients of one private range, or of the internet, get at most so many peers. */
 const MAX_PEERS = 16;
@@ -14,7 +14,7 @@ export interface HostPeer {
   clients: number;
 }
 
-function groupsOf(addresses: readonly string[], keyOf: (address: string) => string): [string, string[]][] {
+function groupAddresses(addresses: readonly string[], keyOf: (address: string) => string): [string, string[]][] {
   const groups = new Map<string, string[]>();
   for (const address of addresses) {
     const key = keyOf(address);
@@ -25,7 +25,7 @@ function groupsOf(addresses: readonly string[], keyOf: (address: string) => stri
 
 function peersIn(range: string, addresses: readonly string[]): HostPeer[] {
   if (addresses.length <= MAX_PEERS) return addresses.map((text) => ({ text, clients: 1 }));
-  const subnets = groupsOf(addresses, (address) => prefixAround(address, SUBNET[familyOf(address)]).text);
+  const subnets = groupAddresses(addresses, (address) => prefixAround(address, SUBNET[ipFamily(address)]).text);
   // a full record has lost clients, which may be in other subnets
   if (subnets.length > MAX_PEERS || addresses.length >= CLIENTS_PER_RANGE)
     return [{ text: range, clients: addresses.length }];
@@ -39,13 +39,13 @@ function peersIn(range: string, addresses: readonly string[]): HostPeer[] {
  * Returns addresses, subnets if these are too many, or else the whole range. Clients in private ranges never open a
  * port to the internet. `world` does not include the hosts of the cluster, so these always keep their addresses.
  */
-export function hostPeersOf(
+export function toHostPeers(
   addresses: readonly string[],
   isClusterHost: (address: string) => boolean,
 ): HostPeer[] {
   const hosts = addresses.filter(isClusterHost).map((text) => ({ text, clients: 1 }));
   const others = addresses.filter((address) => !isClusterHost(address));
-  const ranges = groupsOf(others, (address) => privateRangeOf(address) ?? WORLD);
+  const ranges = groupAddresses(others, (address) => privateRangeAround(address) ?? WORLD);
   const peers = ranges.flatMap(([range, inside]) => peersIn(range, inside));
   const world = peers.find(({ text }) => text === WORLD);
   return [...hosts, ...(world === undefined ? peers : [world])];

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { api } from '../../base/core/index.ts';
 import { type HostClient, namedBy, type SeenConnection } from '../../observe/index.ts';
-import { decideHost, hostPolicyOf, parsePolicy } from '../../policy/index.ts';
+import { decideHost, compileHostPolicy, parsePolicy } from '../../policy/index.ts';
 import { hostSuggestionFor } from './host.ts';
 
 const CLUSTER_HOST = '192.168.1.2';
@@ -67,7 +67,7 @@ test('the suggested rule of the host allows an answered ping, and names the prot
     ingress,
     notes = [],
   } = suggest([...at(8, ['203.0.113.9'], 1), ...at(0, ['203.0.113.9'], 50)]);
-  const policy = hostPolicyOf(parsePolicy(JSON.stringify([rule]), 'test'), { name: 'one', labels: [] });
+  const policy = compileHostPolicy(parsePolicy(JSON.stringify([rule]), 'test'), { name: 'one', labels: [] });
   const allows = (source: string, protocol: number): boolean =>
     decideHost(policy, { source, protocol, port: 8 }).allowed;
   assert.deepEqual(

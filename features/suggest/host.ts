@@ -2,8 +2,8 @@
 import type { api } from '../../base/core/index.ts';
 import { hasPorts, type HostClient, protocolName, type SeenConnection } from '../../observe/index.ts';
 import { type Rule, ruleOfTexts } from '../../policy/index.ts';
-import { type HostPeer, hostPeersOf, WORLD } from './host-peers.ts';
-import { goneAmong, listOf, notesOn } from './notes.ts';
+import { type HostPeer, toHostPeers, WORLD } from './host-peers.ts';
+import { goneAmong, joinTexts, notesOn } from './notes.ts';
 import { exactPeer } from './peers.ts';
 
 const ICMP_FAMILIES: Record<number, 'IPv4' | 'IPv6'> = { 1: 'IPv4', 58: 'IPv6' };
@@ -43,7 +43,7 @@ function byPort(clients: readonly HostClient[], { isClusterHost }: HostObservati
   }
   return [...ports.values()]
     .toSorted((a, b) => a.port - b.port || a.protocol - b.protocol)
-    .map(({ addresses, ...port }) => ({ ...port, peers: hostPeersOf(addresses.toSorted(), isClusterHost) }));
+    .map(({ addresses, ...port }) => ({ ...port, peers: toHostPeers(addresses.toSorted(), isClusterHost) }));
 }
 
 function pingItems({ protocol, port: type, peers }: Allowed): Item[] {
@@ -69,7 +69,7 @@ function omissionNotes(pings: readonly Allowed[], others: readonly HostClient[])
   return [
     ...(pings.length > 0 ? ['the host has answered ping, which only the rule of --policy allows'] : []),
     ...(others.length > 0
-      ? [`left out: protocol ${listOf(protocols)}; an item without a port allows all protocols of its peer`]
+      ? [`left out: protocol ${joinTexts(protocols)}; an item without a port allows all protocols of its peer`]
       : []),
   ];
 }

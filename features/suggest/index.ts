@@ -3,9 +3,9 @@
  * reads the agent's state through the interfaces of sources.ts, and changes nothing.
  *
  * `endsOf`, `endsOfQuery` and `endsOfRequest` name the ends of a flow as rules would, while its containers still exist.
- * observe/ records and stores them, with the other consumers of flows. `suggestionsOf` collects the records of all hosts,
+ * observe/ records and stores them, with the other consumers of flows. `collectSuggestions` collects the records of all hosts,
  * and rejects if one of them does not answer.
  */
-export { suggestionsOf } from './all-hosts.ts';
+export { collectSuggestions } from './all-hosts.ts';
 export { type ObservationQuery } from './observations.ts';
 export type { NameSources, ObservationSources, SuggestSources } from './sources.ts';

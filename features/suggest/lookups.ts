@@ -1,7 +1,7 @@
 /** Suggests DNS for exactly the containers that need it. */
 import type { api } from '../../base/core/index.ts';
 import type { Named, SeenConnection } from '../../observe/index.ts';
-import { keyOf } from './peers.ts';
+import { serviceId } from './peers.ts';
 
 const DNS_PORT = 53;
 const [TCP, UDP] = [6, 17];
@@ -22,10 +22,10 @@ export function answerEntry(client: Named, lastSeen: number): SeenConnection {
 
 /** Leaves out the queries of containers that have got no answer of use: DNS for all names would be a way out for data. */
 export function withoutVainLookups(seen: readonly SeenConnection[]): SeenConnection[] {
-  const answered = new Set(seen.filter(({ peer }) => peer === ANSWERED).map(keyOf));
+  const answered = new Set(seen.filter(({ peer }) => peer === ANSWERED).map(serviceId));
   const isLookup = ({ direction, other, protocol, port }: SeenConnection): boolean =>
     direction === 'egress' && other === undefined && protocol === UDP && port === DNS_PORT;
-  return seen.filter((each) => each.peer !== ANSWERED && (!isLookup(each) || answered.has(keyOf(each))));
+  return seen.filter((each) => each.peer !== ANSWERED && (!isLookup(each) || answered.has(serviceId(each))));
 }
 
 export const isUnnamed = (seen: SeenConnection): boolean => seen.isUnnamed === true;

@@ -10,7 +10,7 @@ export function goneAmong(running: readonly Named[]): (container: Named) => bool
   return ({ subject, isService }) => !isService && isGeneratedName(subject) && !names.has(subject);
 }
 
-export function listOf(texts: readonly string[]): string {
+export function joinTexts(texts: readonly string[]): string {
   const all = [...new Set(texts)].toSorted();
   return all.slice(0, LISTED).join(', ') + (all.length > LISTED ? ` and ${all.length - LISTED} more` : '');
 }
@@ -21,11 +21,11 @@ export function notesOn(own: readonly SeenConnection[], gone: readonly string[])
   const notes: string[] = [];
   if (unseen.length > 0)
     notes.push(
-      `an earlier release of weir could not see its lookups, so it gets ${listOf(unseen)} in place of names, and DNS for all names; for the names, restart it, use it, and pass a --since that begins after the restart`,
+      `an earlier release of weir could not see its lookups, so it gets ${joinTexts(unseen)} in place of names, and DNS for all names; for the names, restart it, use it, and pass a --since that begins after the restart`,
     );
   if (gone.length > 0)
     notes.push(
-      `${listOf(gone)} had names that Docker has generated, so no rule allows their next run; give such containers a --name`,
+      `${joinTexts(gone)} had names that Docker has generated, so no rule allows their next run; give such containers a --name`,
     );
   return notes;
 }

@@ -7,9 +7,9 @@ import type { Connection, Endpoint } from '../../network/datapath/index.ts';
 import { ConnectionLog } from '../../observe/index.ts';
 import { sampleEvent, sampleRequest } from '../../observe/sample.test-support.ts';
 import { PEER_ANY, type RequestFilter, type RequestKind } from '../../policy/index.ts';
-import { suggestionsOf } from './all-hosts.ts';
-import { endNamesOf } from './end-names.ts';
-import { endsOf, endsOfRequest } from './ends.ts';
+import { collectSuggestions } from './all-hosts.ts';
+import { endNameSources } from './end-names.ts';
+import { nameEnds, endsOfRequest } from './ends.ts';
 import type { SuggestSources } from './sources.ts';
 
 const { DIRECTION_INGRESS: INGRESS, DIRECTION_EGRESS: EGRESS } = PolicyDirection;
@@ -38,8 +38,8 @@ function open(kind: RequestKind, side: typeof ON_SERVER | typeof ON_CLIENT, live
     object: { maps: { request: { get }, config: { get: () => ({ generation: 3 }) } } },
   };
   const connections: ConnectionLog = new ConnectionLog({
-    describe: (event, direction) => endsOf(endNamesOf(sources), event, direction),
-    describeRequest: (event) => endsOfRequest(endNamesOf(sources), event),
+    describe: (event, direction) => nameEnds(endNameSources(sources), event, direction),
+    describeRequest: (event) => endsOfRequest(endNameSources(sources), event),
     answerOf: () => 'accepted',
     now: Date.now,
   });
@@ -54,7 +54,7 @@ function open(kind: RequestKind, side: typeof ON_SERVER | typeof ON_CLIENT, live
     for (const direction of [EGRESS, INGRESS]) connections.add({ ...FLOW, direction, destinationPort });
   };
   const items = async (): Promise<string[]> =>
-    (await suggestionsOf(sources, QUERY)).flatMap(({ ingress, egress }) => [...ingress, ...egress]);
+    (await collectSuggestions(sources, QUERY)).flatMap(({ ingress, egress }) => [...ingress, ...egress]);
   return { sources, connections, connect, items };
 }
 
@@ -82,7 +82,7 @@ test('fails after 5 seconds if a host does not answer', async (t) => {
     hosts: { channel: { request: () => new Promise(() => {}) } },
   });
   let code: unknown;
-  suggestionsOf({ ...open('http', ON_SERVER).sources, ...others }, QUERY).catch(
+  collectSuggestions({ ...open('http', ON_SERVER).sources, ...others }, QUERY).catch(
     (error: { code: string }) => (code = error.code),
   );
   t.mock.timers.tick(5_000);

@@ -2,8 +2,8 @@
 import type { api } from '../../base/core/index.ts';
 import { type Named, namedBy, type SeenConnection } from '../../observe/index.ts';
 import { isOutside } from '../../policy/index.ts';
-import { endNamesOf, namesNow } from './end-names.ts';
-import { endsOf } from './ends.ts';
+import { endNameSources, namesNow } from './end-names.ts';
+import { nameEnds } from './ends.ts';
 import { withoutVainLookups } from './lookups.ts';
 import type { NameSources, ObservationSources } from './sources.ts';
 
@@ -28,7 +28,7 @@ export interface Observations {
 }
 
 /** Returns the connections and containers of this host. */
-export async function observationsOf(
+export async function collectObservations(
   { connections, datapath, learnedNames, history }: ObservationSources,
   { network, seconds, isBrief }: ObservationQuery,
 ): Promise<Observations> {
@@ -63,7 +63,7 @@ export async function openConnections(sources: NameSources): Promise<SeenConnect
       .list()
       .flatMap(({ addresses, endpointId }) => addresses.map((address) => [address, endpointId])),
   );
-  const names = endNamesOf(sources);
+  const names = endNameSources(sources);
   return [...new Map(kinds).values()].flatMap((connection) => {
     const { source, destination, protocol, destinationPort: port } = connection;
     const flow = {
@@ -72,7 +72,7 @@ export async function openConnections(sources: NameSources): Promise<SeenConnect
       destinationEndpoint: numbers.get(destination) ?? 0,
     };
     return (['ingress', 'egress'] as const).flatMap((direction) => {
-      const ends = endsOf(names, flow, direction);
+      const ends = nameEnds(names, flow, direction);
       return ends === undefined ? [] : { ...ends, direction, protocol, port, lastSeen: Date.now() };
     });
   });

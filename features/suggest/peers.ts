@@ -9,7 +9,7 @@ import { isPod, type Named } from '../../observe/index.ts';
 import { isBareName, SERVICE_LABELS, STACK_LABEL } from '../../policy/index.ts';
 
 /** Is the same for the containers of one service. */
-export function keyOf(named: Named): string {
+export function serviceId(named: Named): string {
   return `${named.isService} ${isPod(named)} ${named.project} ${named.subject} ${named.cluster}`;
 }
 
@@ -54,7 +54,7 @@ export function clearPeers(known: readonly Named[]): (peer: Named, own: Named) =
   for (const each of known.filter((named) => !isPod(named)))
     for (const name of [each.subject, each.containerName ?? each.subject]) {
       const same = byName.get(name) ?? new Map<string, Named>();
-      byName.set(name, same.set(`${keyOf(each)} ${each.networks.join()}`, each));
+      byName.set(name, same.set(`${serviceId(each)} ${each.networks.join()}`, each));
     }
   return (peer, own) => {
     if (peer.cluster !== undefined) {
@@ -64,7 +64,7 @@ export function clearPeers(known: readonly Named[]): (peer: Named, own: Named) =
     const names = [peer.subject, ...(STACK_LABEL in own.selector ? [`${own.project}_${peer.subject}`] : [])];
     const isAmbiguous = names
       .flatMap((name) => [...(byName.get(name)?.values() ?? [])])
-      .some((other) => keyOf(other) !== keyOf(peer) && sharesNetwork(other, own));
+      .some((other) => serviceId(other) !== serviceId(peer) && sharesNetwork(other, own));
     return isAmbiguous || isElsewhere(peer, own) ? exactPeer(peer, own) : shortPeer(peer, own);
   };
 }

@@ -7,7 +7,7 @@ import { ConnectionLog, type RequestEvent } from '../../observe/index.ts';
 import { sampleEvent, sampleRequest } from '../../observe/sample.test-support.ts';
 import { parsePolicy, type TlsFilter } from '../../policy/index.ts';
 import { withAllNames } from './all-names.ts';
-import { type ConnectionSources, endsOf, endsOfRequest } from './ends.ts';
+import { type ConnectionSources, nameEnds, endsOfRequest } from './ends.ts';
 import { suggestionsFor } from './suggestions.ts';
 
 const ENDS = {
@@ -38,7 +38,7 @@ function get(serverName: string | undefined, path: string, more: Partial<Request
 /** Returns the suggestion after one connection and these requests. */
 function suggested(...requests: RequestEvent[]) {
   const log = new ConnectionLog({
-    describe: (event, direction) => endsOf(SOURCES, event, direction),
+    describe: (event, direction) => nameEnds(SOURCES, event, direction),
     describeRequest: (event) => endsOfRequest(SOURCES, event),
     answerOf: () => 'accepted',
     now: () => 1,

@@ -38,7 +38,7 @@ function joinMethods(rules: readonly HttpRule[]): HttpRule[] {
  * Returns the rules for connections with the same peer and port, which several containers or hosts may have recorded;
  * undefined if no requests were seen, or no rule can limit them.
  */
-export function requestRulesOf(connections: readonly SeenConnection[]): RequestRules | undefined {
+export function toRequestRules(connections: readonly SeenConnection[]): RequestRules | undefined {
   if (!connections.every(hasForm)) return undefined;
   const http = connections.flatMap(({ requests }) => requests?.http ?? []);
   const kafka = connections.flatMap(({ requests }) => requests?.kafka ?? []);
@@ -88,7 +88,7 @@ function isValid(item: string): boolean {
 }
 
 /** Returns an item for each rule. If a label has no form for one of them, returns the item for the whole port. */
-export function labelItemsOf(port: string, { http = [], kafka = [] }: RequestRules = {}): string[] {
+export function toLabelItems(port: string, { http = [], kafka = [] }: RequestRules = {}): string[] {
   const requests = [
     ...http.map(({ method, path }) => [method, path].filter(Boolean).join(' ')),
     ...kafka.map(kafkaText),

@@ -5,8 +5,8 @@ import { RESERVED } from '../../base/identity/index.ts';
 import type { Endpoint } from '../../network/datapath/index.ts';
 import { type ConnectionEnds, type FlowEvent, namedBy, type SeenConnection } from '../../observe/index.ts';
 import { withAllNames } from './all-names.ts';
-import { endNamesOf } from './end-names.ts';
-import { endsOf, endsOfQuery } from './ends.ts';
+import { endNameSources } from './end-names.ts';
+import { nameEnds, endsOfQuery } from './ends.ts';
 import type { NameSources } from './sources.ts';
 import { suggestionsFor } from './suggestions.ts';
 
@@ -33,7 +33,7 @@ const names = {
 
 function ends(direction: 'ingress' | 'egress', change: Partial<FlowEvent>): ConnectionEnds | undefined {
   const event = { sourceEndpoint: 1, destinationEndpoint: 1, sourceIdentity: 2, destinationIdentity: 2 };
-  return endsOf(names, { ...event, ...change } as FlowEvent, direction);
+  return nameEnds(names, { ...event, ...change } as FlowEvent, direction);
 }
 
 test('finds names for both ends that are valid in rules', () => {
@@ -141,7 +141,7 @@ test('rules select the services of one project or stack, also those without conn
 test('a peer on another network is named by that network', () => {
   const remote = () => ({ name: 'db', labels: ['weir:network=back'] });
   const event = { sourceEndpoint: 1, destination: '10.0.1.2' } as FlowEvent;
-  assert.equal(endsOf({ ...names, remote }, event, 'egress')?.peer, 'weir:network=back');
+  assert.equal(nameEnds({ ...names, remote }, event, 'egress')?.peer, 'weir:network=back');
 });
 
 test('suggests the address instead of a resolved name that a label would read as something else', () => {
@@ -149,7 +149,7 @@ test('suggests the address instead of a resolved name that a label would read as
   const crafted = ['a,all,b.example', "k='$(id)'.example", 'x!.example', '*.example', 'all', '10.0.0.1'];
   for (const name of [...crafted, '1.2', 'web.weir', 'host.docker.internal', 'a.example:22']) {
     const event = { sourceEndpoint: 2, destination: address, destinationIdentity: 2 } as FlowEvent;
-    const found = endsOf({ ...names, nameOf: () => name }, event, 'egress')!;
+    const found = nameEnds({ ...names, nameOf: () => name }, event, 'egress')!;
     const seen = [{ ...found, direction: 'egress' as const, protocol: 6, port: 443, lastSeen: 0 }];
     const [suggestion] = suggestionsFor(seen.flatMap(withAllNames([{ name, address, container: 'bot' }])));
     assert.deepEqual(suggestion?.egress, [`${address}:443`], name);
@@ -168,7 +168,7 @@ test('does not suggest a name that only another container has resolved', () => {
       learnedNames: { has: ({ container }) => container === resolver },
       connections: { resolved: { namesOf: () => [] } },
     });
-    return endsOf(endNamesOf(sources), event, 'egress')?.resolved?.name;
+    return nameEnds(endNameSources(sources), event, 'egress')?.resolved?.name;
   });
   assert.deepEqual(named, ['api.example.com', undefined]);
 });

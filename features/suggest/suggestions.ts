@@ -4,8 +4,8 @@ import { isPod, type Named, type SeenConnection } from '../../observe/index.ts';
 import { isPeerName, type Rule, ruleOfTexts, STACK_LABEL } from '../../policy/index.ts';
 import { isUnnamed, withUnseenLookups } from './lookups.ts';
 import { goneAmong, notesOn } from './notes.ts';
-import { clearPeers, exactPeer, keyOf, shortPeer } from './peers.ts';
-import { labelItemsOf, type RequestRules, requestRulesOf } from './requests.ts';
+import { clearPeers, exactPeer, serviceId, shortPeer } from './peers.ts';
+import { toLabelItems, type RequestRules, toRequestRules } from './requests.ts';
 
 const DNS_PORT = 53;
 const SUFFIX: Record<number, string> = { 17: '/udp', 132: '/sctp' };
@@ -16,18 +16,18 @@ type Item = [text: string, requests: RequestRules | undefined];
 type PeerText = (peer: Named, own: Named) => string;
 
 /** Returns the items of one direction. A name in a label allows the DNS queries that it needs. */
-function itemsOf(connections: readonly SeenConnection[], peerText: PeerText): Item[] {
+function toItems(connections: readonly SeenConnection[], peerText: PeerText): Item[] {
   const hasNames = connections.some(({ peer }) => isPeerName(peer)) && !connections.some(isUnnamed);
   const groups = new Map<string, SeenConnection[]>();
   for (const each of hasNames ? connections.filter(({ port }) => port !== DNS_PORT) : connections) {
     const text = `${each.other ? peerText(each.other, each) : each.peer}:${each.port}${SUFFIX[each.protocol] ?? ''}`;
     (groups.get(text) ?? groups.set(text, []).get(text)!).push(each);
   }
-  return [...groups.keys()].toSorted().map((text) => [text, requestRulesOf(groups.get(text)!)]);
+  return [...groups.keys()].toSorted().map((text) => [text, toRequestRules(groups.get(text)!)]);
 }
 
 /** Returns the rule that labels with these items would declare, but also with requests that labels have no form for. */
-function ruleOf(selector: Named['selector'], items: Record<SeenConnection['direction'], Item[]>): Rule {
+function toRule(selector: Named['selector'], items: Record<SeenConnection['direction'], Item[]>): Rule {
   const textOf = (list: Item[]): string =>
     list.map(([text]) => (/\d$/.test(text) ? `${text}/tcp` : text)).join() || 'none';
   const rule = ruleOfTexts(selector, { ingress: textOf(items.ingress), egress: textOf(items.egress) });
@@ -63,10 +63,10 @@ export function suggestionsFor(
   const others = found.length > 0 && (network ?? project) !== undefined ? running.filter(isWanted) : [];
   const peerText = hasEarlierRelease ? shortPeer : clearPeers([...running, ...seen]);
   const isGone = goneAmong(running);
-  const groups = new Map(others.map((each) => [keyOf(each), { named: each, own: [] as SeenConnection[] }]));
+  const groups = new Map(others.map((each) => [serviceId(each), { named: each, own: [] as SeenConnection[] }]));
   for (const each of found) {
-    if (!groups.has(keyOf(each))) groups.set(keyOf(each), { named: each, own: [] });
-    groups.get(keyOf(each))!.own.push(each);
+    if (!groups.has(serviceId(each))) groups.set(serviceId(each), { named: each, own: [] });
+    groups.get(serviceId(each))!.own.push(each);
   }
   return [...groups.values()]
     .filter(({ named }) => !isGone(named))
@@ -87,11 +87,11 @@ function suggestionFor(
   peerText: PeerText,
 ): api.PolicySuggestion {
   const itemsBy = (text: PeerText): Record<SeenConnection['direction'], Item[]> => ({
-    ingress: itemsOf(
+    ingress: toItems(
       own.filter(({ direction }) => direction === 'ingress'),
       text,
     ),
-    egress: itemsOf(
+    egress: toItems(
       own.filter(({ direction }) => direction === 'egress'),
       text,
     ),
@@ -105,8 +105,8 @@ function suggestionFor(
     name,
     isService,
     ...(project !== undefined && { project }),
-    ingress: ingress.flatMap((item) => labelItemsOf(...item)),
-    egress: egress.flatMap((item) => labelItemsOf(...item)),
-    rule: { labels, ...ruleOf(selector, itemsBy(exactPeer)) },
+    ingress: ingress.flatMap((item) => toLabelItems(...item)),
+    egress: egress.flatMap((item) => toLabelItems(...item)),
+    rule: { labels, ...toRule(selector, itemsBy(exactPeer)) },
   };
 }

@@ -54,7 +54,7 @@ const ADDRESS =
 const NAME = /^([-a-z0-9_]+\.)+[a-z][-a-z0-9]*\.?$/i;
 
 /** Parses "80/tcp", "80" for any protocol, or "8/icmp" for an ICMP message type. */
-function portOf(text: string, before: api.TracePort[] | undefined): api.TracePort[] {
+function parsePorts(text: string, before: api.TracePort[] | undefined): api.TracePort[] {
   const [, digits, name = 'any'] = /^(\d{1,5})(?:\/([a-z\d]+))?$/i.exec(text) ?? [];
   const port = Number(digits);
   const protocol = Object.hasOwn(PROTOCOLS, name.toLowerCase()) ? PROTOCOLS[name.toLowerCase()] : undefined;
@@ -66,19 +66,19 @@ function portOf(text: string, before: api.TracePort[] | undefined): api.TracePor
   return [...(before ?? []), { port, protocol }];
 }
 
-function identityOf(text: string): number {
+function parseIdentity(text: string): number {
   const number = /^[1-9]\d{0,9}$/.test(text) ? Number(text) : Number.NaN;
   if (number < 2 ** 32) return number;
   throw new InvalidArgumentError('It must be an identity number.');
 }
 
-function versionOf(text: string): number {
+function parseVersion(text: string): number {
   if (/^\d{1,4}$/.test(text)) return Number(text);
   throw new InvalidArgumentError('It must be a number.');
 }
 
 /** Returns undefined if no option describes a request. */
-function requestOf(options: Options): api.TracedRequest | undefined {
+function readRequest(options: Options): api.TracedRequest | undefined {
   const {
     method,
     path,
@@ -113,7 +113,7 @@ function parseParty(flag: string, texts: string[]): api.TraceParty {
   );
 }
 
-function partyOf(side: 'source' | 'destination', options: Options): api.TraceParty {
+function readParty(side: 'source' | 'destination', options: Options): api.TraceParty {
   const flag = side === 'source' ? 'src' : 'dst';
   const { [flag]: texts, [`${flag}Endpoint` as const]: endpoint } = options;
   const identity = options[`${flag}Identity`];
@@ -217,16 +217,16 @@ export function addTrace(program: Command, context: Context): void {
     )
     .option('--src-endpoint <endpoint>', 'the source as an endpoint or container')
     .option('--dst-endpoint <endpoint>', 'the destination as an endpoint or container')
-    .option('--src-identity <number>', 'the source as an identity', identityOf)
-    .option('--dst-identity <number>', 'the destination as an identity', identityOf)
-    .option('--dport <port/protocol>', 'destination port, as in 80/tcp or 8/icmp (may be repeated)', portOf)
+    .option('--src-identity <number>', 'the source as an identity', parseIdentity)
+    .option('--dst-identity <number>', 'the destination as an identity', parseIdentity)
+    .option('--dport <port/protocol>', 'destination port, as in 80/tcp or 8/icmp (may be repeated)', parsePorts)
     .option('--method <method>', 'method of an HTTP request (default: GET)')
     .option('--path <path>', 'path of an HTTP request, with its query (default: /)')
     .option('--http-host <name>', 'host of an HTTP request')
     .option('--header <header>', 'header of an HTTP request, as in "X-Token: 123" (may be repeated)', collect)
     .option('--server-name <name>', 'SNI of a TLS handshake')
     .option('--kafka-api-key <key>', 'kind of a Kafka request, such as produce or fetch')
-    .option('--kafka-api-version <number>', 'version of a Kafka request (default: 0)', versionOf)
+    .option('--kafka-api-version <number>', 'version of a Kafka request (default: 0)', parseVersion)
     .option('--kafka-topic <topic>', 'topic of a Kafka request (may be repeated)', collect)
     .option('--kafka-client-id <id>', 'client ID of a Kafka request')
     .option('-v, --verbose', 'show how each rule affects the verdict')
@@ -242,10 +242,10 @@ export function addTrace(program: Command, context: Context): void {
         '\nOtherwise both are assumed to be on the same network unless a label weir:network=NAME is given.',
     )
     .action(async (options: Options, command: Command) => {
-      const request = requestOf(options);
+      const request = readRequest(options);
       const body: api.TraceRequest = {
-        source: partyOf('source', options),
-        destination: partyOf('destination', options),
+        source: readParty('source', options),
+        destination: readParty('destination', options),
         dports: options.dport ?? [],
         ...(request !== undefined && { request }),
       };

@@ -21,10 +21,10 @@ import { meshSubsystem } from '../mesh/feature.ts';
 import { learnedNamesSubsystem } from '../names/feature.ts';
 import { secretsSubsystem } from '../secrets/feature.ts';
 import { spanSubsystem } from '../span/feature.ts';
-import { answerOf, TRACE_QUESTION } from './cluster/trace-policy.ts';
+import { tryAnswer, TRACE_QUESTION } from './cluster/trace-policy.ts';
 import { HOST_TRACE_QUESTION, tracePolicy, traceToHost } from './firewall/trace-policy.ts';
 import { type HostQuery, traceHere } from './host/trace-here.ts';
-import { previewOf } from './preview/preview.ts';
+import { previewImport } from './preview/preview.ts';
 import { reportInSteps } from './preview/report.ts';
 import type { ParsedTrace } from './sources.ts';
 
@@ -51,15 +51,15 @@ const traceSubsystem = defineSubsystem({
   needs: [...TRACE_NEEDS, extensionsSubsystem, identitiesSubsystem, meshSettingsSubsystem, meshSubsystem],
   open: (inputs) => {
     const { questions, extensions, policy, datapath } = inputs;
-    questions.handle(TRACE_QUESTION, (query: HostQuery) => answerOf(() => traceHere(inputs, query)));
-    questions.handle(HOST_TRACE_QUESTION, (query: HostQuery) => answerOf(() => traceToHost(inputs, query)));
+    questions.handle(TRACE_QUESTION, (query: HostQuery) => tryAnswer(() => traceHere(inputs, query)));
+    questions.handle(HOST_TRACE_QUESTION, (query: HostQuery) => tryAnswer(() => traceToHost(inputs, query)));
     extensions.ruleReports.push((compiled, rules) => reportInSteps(inputs, compiled, rules));
     const routes: Routes = {
       tracePolicy: async ({ body }) => withoutLabelCredentials(await tracePolicy(inputs, parseTrace(body()))),
       previewPolicy: async (call) => {
         const { files, replaceAll } = await readImport(call);
         const sources = { ...inputs, hostConnections: () => openHostConnections(datapath) };
-        return previewOf(sources, policy.plan(files, { replaceAll }));
+        return previewImport(sources, policy.plan(files, { replaceAll }));
       },
     };
     return { routes };

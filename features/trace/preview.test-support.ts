@@ -3,8 +3,8 @@ import assert from 'node:assert/strict';
 import type { api } from '../../base/core/index.ts';
 import { sketchOf } from '../../base/core/sketch.test-support.ts';
 import type { Connection } from '../../network/datapath/index.ts';
-import { hostPolicyOf, parsePolicy, type Rule } from '../../policy/index.ts';
-import { previewOf } from './preview/preview.ts';
+import { compileHostPolicy, parsePolicy, type Rule } from '../../policy/index.ts';
+import { previewImport } from './preview/preview.ts';
 import type { PreviewSources } from './sources.ts';
 
 const LABELS = new Map([
@@ -73,7 +73,7 @@ function sourcesWith(connections: Connection[]): PreviewSources {
     meshSettings: undefined,
     hostFirewall: {
       host: HOST,
-      policyOf: (rules: readonly Rule[]) => hostPolicyOf(rules, HOST),
+      policyOf: (rules: readonly Rule[]) => compileHostPolicy(rules, HOST),
       isClusterHost: () => false,
     },
     hostConnections: () => Promise.resolve(TO_HOST),
@@ -93,7 +93,7 @@ export async function preview(
   const [rules, imported] = [before, text].map((each) => parsePolicy(each, 'test'));
   assert.ok(rules && imported);
   const plan = { revision: 7, before: rules, after: imported, imported };
-  return previewOf(sourcesWith(connections), plan);
+  return previewImport(sourcesWith(connections), plan);
 }
 
 export const WEB_FOR_TWO = `[{endpointSelector: {matchLabels: {id: web}}, ingress: [

@@ -1,6 +1,6 @@
 /** Reads the maps of the datapath for `weir bpf … list`. Shows what the kernel has, not what the agent expects. */
 import { type api, labelWithoutCredentials, type Routes } from '../../base/core/index.ts';
-import { clusterOf, isMeshIdentity } from '../../base/identity/index.ts';
+import { labelledCluster, isMeshIdentity } from '../../base/identity/index.ts';
 import {
   dropReason,
   EndpointFlag,
@@ -9,7 +9,7 @@ import {
   type PolicyKey,
   PolicyVerdict,
 } from '../../bpf/index.ts';
-import { authenticationModeOf } from '../../policy/index.ts';
+import { claimMode } from '../../policy/index.ts';
 import { type Connection, type Datapath, prefixText } from '../datapath/index.ts';
 import { selectIdentity } from '../endpoint/index.ts';
 import { type EndpointSources, endpointViews } from './endpoint-views.ts';
@@ -30,18 +30,18 @@ const DIRECTIONS = ['unknown', 'ingress', 'egress'] as const;
 const METRIC_DIRECTIONS = 4;
 const METRIC_LOST = 255;
 
-function protocolOf(number: number): string {
+function protocolName(number: number): string {
   return PROTOCOLS[number] ?? String(number);
 }
 
 /** Returns "any", "80" or "8080-8087", depending on how many leading bits of the port are matched. */
-function portOf({ prefixLength, port }: PolicyKey): string {
+function portText({ prefixLength, port }: PolicyKey): string {
   const bits = prefixLength - BITS_BEFORE_PORT;
   if (bits <= 0) return 'any';
   return bits >= 16 ? String(port) : `${port}-${port + 2 ** (16 - bits) - 1}`;
 }
 
-function verdictOf({ verdict }: PolicyEntry): api.BpfPolicyEntry['verdict'] {
+function entryVerdict({ verdict }: PolicyEntry): api.BpfPolicyEntry['verdict'] {
   if (verdict === PolicyVerdict.VERDICT_ALLOW) return 'allow';
   if (verdict === PolicyVerdict.VERDICT_PUBLISHED) return 'published';
   return verdict & PolicyVerdict.VERDICT_SOME ? 'limited' : 'deny';
@@ -53,7 +53,7 @@ function policyEntry(
   labelsOf: (id: number) => string[],
 ): api.BpfPolicyEntry {
   const { peer } = key;
-  const authentication = authenticationModeOf(entry.authentication);
+  const authentication = claimMode(entry.authentication);
   return {
     identity: key.subject,
     direction: key.direction === PolicyDirection.DIRECTION_INGRESS ? 'ingress' : 'egress',
@@ -64,9 +64,9 @@ function policyEntry(
         : peer === PEER_NETWORK
           ? 'same-network'
           : labelsOf(peer).map(labelWithoutCredentials).join(' '),
-    protocol: protocolOf(key.protocol),
-    port: portOf(key),
-    verdict: verdictOf(entry),
+    protocol: protocolName(key.protocol),
+    port: portText(key),
+    verdict: entryVerdict(entry),
     ...(authentication && { authentication }),
     rule: entry.rule,
     generation: key.generation,
@@ -84,7 +84,7 @@ function connection(item: Connection): api.BpfConnection {
     generation,
   } = item;
   return {
-    protocol: protocolOf(item.protocol),
+    protocol: protocolName(item.protocol),
     source,
     sourcePort,
     destination,
@@ -111,14 +111,14 @@ export function bpfViews(datapath: Datapath, labelsOf: (id: number) => string[])
       [...maps.ipcache.entries()].map(([key, { identity, tunnel }]) => {
         // the address of a host in another cluster is derived from its key, and means nothing to users
         const tunnelEndpoint = tunnel === '::' || isMeshIdentity(identity) ? '' : tunnel;
-        const cluster = isMeshIdentity(identity) ? clusterOf(labelsOf(identity)) : undefined;
+        const cluster = isMeshIdentity(identity) ? labelledCluster(labelsOf(identity)) : undefined;
         return { cidr: prefixText(key), identity, tunnelEndpoint, ...(cluster !== undefined && { cluster }) };
       }),
     endpoint: (): api.BpfEndpoint[] => endpointEntries(datapath),
     lb: (): api.BpfService[] =>
       [...maps.service.entries()].map(([key, service]) => ({
         id: service.id,
-        protocol: protocolOf(key.protocol),
+        protocol: protocolName(key.protocol),
         address: key.address,
         port: key.port,
         backendAddress: service.address,

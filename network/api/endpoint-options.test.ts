@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { optionsOf, setAudit } from './endpoint-options.ts';
+import { endpointOptions, setAudit } from './endpoint-options.ts';
 
 /** Returns endpoints in memory. Setting audit mode of the endpoint `broken` fails. */
 function endpointsWith(audits: Record<string, boolean>, broken = ''): Parameters<typeof setAudit>[0] {
@@ -16,11 +16,11 @@ function endpointsWith(audits: Record<string, boolean>, broken = ''): Parameters
 test('audit mode is set on all endpoints of a container', async () => {
   const audits = { front: false, back: true, other: false };
   const endpoints = endpointsWith(audits);
-  assert.deepEqual(optionsOf(endpoints, ['front', 'back']), { policyAuditMode: 'mixed' });
+  assert.deepEqual(endpointOptions(endpoints, ['front', 'back']), { policyAuditMode: 'mixed' });
   await setAudit(endpoints, ['front', 'back'], true);
   assert.deepEqual(audits, { front: true, back: true, other: false });
-  assert.deepEqual(optionsOf(endpoints, ['front', 'back']), { policyAuditMode: 'enable' });
-  assert.deepEqual(optionsOf(endpoints, ['other']), { policyAuditMode: 'disable' });
+  assert.deepEqual(endpointOptions(endpoints, ['front', 'back']), { policyAuditMode: 'enable' });
+  assert.deepEqual(endpointOptions(endpoints, ['other']), { policyAuditMode: 'disable' });
 });
 
 test('a failure on one endpoint restores all others', async () => {

@@ -4,17 +4,17 @@ import {
   type api,
   badRequest,
   type Call,
-  familyOf,
+  ipFamily,
   type Routes,
   UserError,
   withoutLabelCredentials,
 } from '../../base/core/index.ts';
-import { clusterOf as otherClusterOf, type IdentityAllocator } from '../../base/identity/index.ts';
+import { labelledCluster as otherClusterOf, type IdentityAllocator } from '../../base/identity/index.ts';
 import type { Datapath } from '../datapath/index.ts';
 import { type Endpoints, selectEndpoint, selectEndpoints } from '../endpoint/index.ts';
 import type { Extensions } from '../extensions.ts';
 import { bpfViews } from './bpf.ts';
-import { optionsOf, setAudit } from './endpoint-options.ts';
+import { endpointOptions, setAudit } from './endpoint-options.ts';
 import { clusterEndpoints, type EndpointSources, endpointViews } from './endpoint-views.ts';
 
 interface Sources extends EndpointSources {
@@ -32,12 +32,12 @@ export function endpointRoutes(parts: Sources): Routes {
   return {
     listEndpoints: async ({ query }) => withoutLabelCredentials(await listEndpoints(parts, query)),
     getEndpoint: ({ id }) => withoutLabelCredentials(selectEndpoint(endpointViews(parts), id)),
-    getEndpointConfig: ({ id }) => optionsOf(endpoints, keysOf(id)),
+    getEndpointConfig: ({ id }) => endpointOptions(endpoints, keysOf(id)),
     setEndpointConfig: async (call) => {
       const keys = keysOf(call.id);
       const before = new Map(endpoints.list().map(({ key, audit }) => [key, audit]));
       await setAudit(endpoints, keys, call.body().policyAuditMode === 'enable');
-      const options = optionsOf(endpoints, keys);
+      const options = endpointOptions(endpoints, keys);
       const changed = endpoints.list().filter(({ key, audit }) => audit !== (before.get(key) ?? audit));
       const containers = [...new Set(changed.map(({ containerName }) => containerName))];
       if (containers.length > 0) call.audit({ event: 'audit-mode.change', ...options, containers });
@@ -104,7 +104,7 @@ function identityViews({ identities, datapath }: Sources): api.Identity[] {
 function addressViews({ datapath, labelsOf }: Sources): api.Address[] {
   const local = datapath.endpoints.list().flatMap(({ addresses, owner, endpointId }) =>
     addresses.map((address) => ({
-      cidr: `${address}/${addressBits(familyOf(address))}`,
+      cidr: `${address}/${addressBits(ipFamily(address))}`,
       identity: owner?.identity ?? 0,
       labels: owner === undefined ? [] : labelsOf(owner.identity),
       containerName: owner?.containerName ?? '',

@@ -2,7 +2,7 @@
 import type { api, Routes } from '../../base/core/index.ts';
 import type { Ipam } from '../../ipam/index.ts';
 import { type Datapath, usableMtu } from '../datapath/index.ts';
-import { DOCKER_RUNTIME, type Endpoints, type Network, type Networks, spanOf } from '../endpoint/index.ts';
+import { DOCKER_RUNTIME, type Endpoints, type Network, type Networks, networkSpan } from '../endpoint/index.ts';
 
 const AUDIT_SETTING = 'policy-audit-mode';
 
@@ -31,7 +31,7 @@ export function configRoutes(parts: Sources): Routes {
 
 /** Returns the settings as loaded at the start, with later changes at run time. */
 function currentSettings({ datapath }: Sources, settings: api.Setting[]): api.Setting[] {
-  const value = modeOf(datapath.audit);
+  const value = modeText(datapath.audit);
   return settings.map((setting) =>
     setting.name === AUDIT_SETTING && setting.value !== value
       ? { ...setting, value, source: 'runtime' }
@@ -39,7 +39,7 @@ function currentSettings({ datapath }: Sources, settings: api.Setting[]): api.Se
   );
 }
 
-function modeOf(audit: boolean): api.Options['policyAuditMode'] {
+function modeText(audit: boolean): api.Options['policyAuditMode'] {
   return audit ? 'enable' : 'disable';
 }
 
@@ -70,7 +70,7 @@ export function networkView(
     subnets: network.pools,
     gateways: [network.gateway4, network.gateway6].filter((gateway) => gateway !== undefined),
     isolation: network.isClosed === true ? 'container' : network.isolation,
-    span: spanOf(network),
+    span: networkSpan(network),
     internal: network.internal,
     mtu: network.mtu ?? usableMtu(datapath.hosts.mtuOf(network), network.pools),
     endpoints: endpoints.list().filter((endpoint) => endpoint.networkId === network.id).length,

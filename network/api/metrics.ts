@@ -9,7 +9,7 @@ import {
   readBuild,
   type Supervisor,
 } from '../../base/core/index.ts';
-import { statusOf } from '../../base/feature/index.ts';
+import { collectStatus } from '../../base/feature/index.ts';
 import type { IdentityAllocator } from '../../base/identity/index.ts';
 import type { Store } from '../../base/kvstore/index.ts';
 import { dropReason, DropReason } from '../../bpf/index.ts';
@@ -46,7 +46,7 @@ interface Sources {
 }
 
 export async function agentMetrics(parts: Sources, checks: Checks): Promise<Metric[]> {
-  const [status, stores] = await Promise.all([statusOf(checks, parts.supervisor), storeMetrics(parts)]);
+  const [status, stores] = await Promise.all([collectStatus(checks, parts.supervisor), storeMetrics(parts)]);
   return [
     ...processMetrics(parts),
     ...statusMetrics(status),
@@ -102,7 +102,7 @@ function statusMetrics({ components }: api.Status): Metric[] {
 }
 
 /** Returns the datapath's counters. The common ones start at 0, so that `rate` sees their first packets. */
-function countersOf({ datapath, labelsOf }: Sources): api.BpfMetric[] {
+function readCounters({ datapath, labelsOf }: Sources): api.BpfMetric[] {
   const counted = bpfViews(datapath, labelsOf).metrics();
   const common = [0, DropReason.DROP_POLICY].flatMap((reasonCode) =>
     (['ingress', 'egress'] as const)
@@ -113,7 +113,7 @@ function countersOf({ datapath, labelsOf }: Sources): api.BpfMetric[] {
 }
 
 function packetMetrics(parts: Sources): Metric[] {
-  const counters = countersOf(parts);
+  const counters = readCounters(parts);
   const rows = (isDrop: boolean, unit: 'packets' | 'bytes'): Rows =>
     counters
       .filter(({ reasonCode }) => (reasonCode !== 0) === isDrop)

@@ -25,11 +25,11 @@ type Write = (change: AuditChange) => void;
 
 /** Logs the changes from the services that are loaded now. */
 export function auditServices(parts: Sources): AuditedServiceChange {
-  const logged = portsOf(parts);
+  const logged = definedPorts(parts);
   let running = 0;
   /** `writerFor` returns undefined for a port whose change is logged later. */
   const compare = (writerFor: (port: Port) => Write | undefined): void => {
-    const current = portsOf(parts);
+    const current = definedPorts(parts);
     for (const key of new Set([...logged.keys(), ...current.keys()])) {
       const [before, after] = [logged.get(key), current.get(key)];
       const port = (after ?? before)!;
@@ -37,10 +37,10 @@ export function auditServices(parts: Sources): AuditedServiceChange {
       if (write === undefined) continue;
       if (after === undefined) logged.delete(key);
       else logged.set(key, after);
-      const change = { before: settingsOf(before), after: settingsOf(after) };
+      const change = { before: portSettings(before), after: portSettings(after) };
       if (isDeepStrictEqual(change.before, change.after)) continue;
       const { name: service, network, protocol } = port;
-      const event = eventOf(before, after);
+      const event = auditEvent(before, after);
       write({ event, service, network, port: port.port, protocol, ...withoutQueries(change) });
     }
   };
@@ -67,7 +67,7 @@ export function auditServices(parts: Sources): AuditedServiceChange {
 }
 
 /** The services of a removed network count as deleted. */
-function portsOf({ services, networks }: Sources): Map<string, Port> {
+function definedPorts({ services, networks }: Sources): Map<string, Port> {
   const ports = new Map<string, Port>();
   for (const definition of services.definitions()) {
     const { networkId, name, port, protocol } = definition;
@@ -81,12 +81,12 @@ function portsOf({ services, networks }: Sources): Map<string, Port> {
   return ports;
 }
 
-function eventOf(before: Port | undefined, after: Port | undefined): string {
+function auditEvent(before: Port | undefined, after: Port | undefined): string {
   if (before === undefined) return 'service.create';
   return after === undefined ? 'service.delete' : 'service.update';
 }
 
-function settingsOf(port: Port | undefined): { check: string; [name: string]: unknown } | undefined {
+function portSettings(port: Port | undefined): { check: string; [name: string]: unknown } | undefined {
   if (port === undefined) return undefined;
   const { targetPort, selector, backends, publish, floating, affinitySeconds, check } = port;
   return { targetPort, selector, backends, publish, ...(floating && { floating }), affinitySeconds, check };

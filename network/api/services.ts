@@ -114,7 +114,7 @@ export function namedService(view: ServiceView, node: string): api.Service {
     network,
     origin: [...view.origins],
     frontend: { address: addresses[0] ?? '', port, protocol },
-    backends: [...view.backends.map((backend) => backendOf(backend, node)), ...peersOf(view)],
+    backends: [...view.backends.map((backend) => backendView(backend, node)), ...peerBackends(view)],
     containerId: '',
     containerName: '',
     endpoint: 0,
@@ -128,11 +128,11 @@ export function namedService(view: ServiceView, node: string): api.Service {
   };
 }
 
-function peersOf({ peers = [] }: ServiceView): api.ServiceBackend[] {
+function peerBackends({ peers = [] }: ServiceView): api.ServiceBackend[] {
   return peers.map(({ isUsed, ...backend }) => ({ ...backend, remote: true, weight: 1, inUse: isUsed }));
 }
 
-function backendOf({ address, port, weight, state, member }: BackendView, node: string): api.ServiceBackend {
+function backendView({ address, port, weight, state, member }: BackendView, node: string): api.ServiceBackend {
   const place =
     member === undefined
       ? { container: '', node: '' }

@@ -42,22 +42,22 @@ function connectionTable(connections: api.BpfConnection[]): string {
   );
 }
 
-function tunnelOf({ tunnelEndpoint, cluster }: api.BpfIpcacheEntry): string {
+function tunnelText({ tunnelEndpoint, cluster }: api.BpfIpcacheEntry): string {
   return cluster === undefined ? tunnelEndpoint : `cluster ${cluster}`;
 }
 
 function ipcacheTable(entries: api.BpfIpcacheEntry[]): string {
   return table(
     ['IP PREFIX/ADDRESS', 'IDENTITY', 'TUNNEL'],
-    entries.map((entry) => [entry.cidr, entry.identity, tunnelOf(entry)]),
+    entries.map((entry) => [entry.cidr, entry.identity, tunnelText(entry)]),
   );
 }
 
 function tunnelTable(entries: api.BpfIpcacheEntry[]): string {
-  const remote = entries.filter((entry) => tunnelOf(entry) !== '');
+  const remote = entries.filter((entry) => tunnelText(entry) !== '');
   return table(
     ['TUNNEL', 'VALUE'],
-    remote.map((entry) => [entry.cidr, tunnelOf(entry)]),
+    remote.map((entry) => [entry.cidr, tunnelText(entry)]),
   );
 }
 

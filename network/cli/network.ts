@@ -27,7 +27,7 @@ export function ignoredOptions({ name, ignoredOptions: options }: api.Network): 
   return options.map((option) => `Warning: network ${name}: option ${option} has no effect\n`);
 }
 
-function optionsOf({ opt = [], span }: CreateOptions): Record<string, string> {
+function networkOptions({ opt = [], span }: CreateOptions): Record<string, string> {
   const options = new Map<string, string>(span === undefined ? [] : [[SPAN, span]]);
   for (const text of opt) {
     const [, key, value = ''] = /^([^=]+)=(.*)$/s.exec(text) ?? [];
@@ -42,7 +42,7 @@ function optionsOf({ opt = [], span }: CreateOptions): Record<string, string> {
   return Object.fromEntries(options);
 }
 
-function specOf(name: string, options: CreateOptions): api.NetworkSpec {
+function networkSpec(name: string, options: CreateOptions): api.NetworkSpec {
   const { subnet = [], gateway = [], ipRange = [], ipv6 = false, internal = false } = options;
   return {
     name,
@@ -51,7 +51,7 @@ function specOf(name: string, options: CreateOptions): api.NetworkSpec {
     ipRanges: ipRange,
     ipv6,
     internal,
-    options: optionsOf(options),
+    options: networkOptions(options),
   };
 }
 
@@ -83,7 +83,7 @@ export function addNetworkChanges(group: Command, context: Context): void {
       ).choices(['host', 'cluster', 'mesh']),
     )
     .action(async (name: string, options: CreateOptions, command: Command) => {
-      const body = specOf(requireName(name), options);
+      const body = networkSpec(requireName(name), options);
       const client = context.client(command);
       const network = await client.call('createNetwork', { body, outcomeHint });
       await show(context.io, options, network, createdText);

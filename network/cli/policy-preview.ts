@@ -9,7 +9,7 @@ const MAX_NAMES = 3;
 const rules = (count: number): string => `${count} ${count === 1 ? 'rule' : 'rules'}`;
 
 /** Returns the container names, the name of a reserved identity, the CIDR, or the DNS names. */
-function nameOf({ containers, labels }: api.PreviewPeer): string {
+function peerName({ containers, labels }: api.PreviewPeer): string {
   if (containers.length === 0)
     return labels.map((label) => label.replace(/^(reserved|cidr|fqdn):/, '')).join(' ');
   const more = containers.length - MAX_NAMES;
@@ -17,7 +17,7 @@ function nameOf({ containers, labels }: api.PreviewPeer): string {
   return more > 0 ? `${named} and ${more} more` : named;
 }
 
-function portsOf({
+function portsText({
   protocol,
   ports,
   except,
@@ -27,14 +27,14 @@ function portsOf({
   return except.length === 0 ? traffic : `${traffic} except ${except.join(', ')}`;
 }
 
-function endOf({ ip, port, containerName, cluster }: api.FlowPeer): string {
+function endText({ ip, port, containerName, cluster }: api.FlowPeer): string {
   const address = ip.includes(':') && port !== undefined ? `[${ip}]` : ip;
   const place = port === undefined ? address : `${address}:${port}`;
   return containerName === undefined ? place : `${place} (${inCluster(containerName, { cluster })})`;
 }
 
 /** Returns a table with a last column for the labels of the rules, if there are any. */
-function tableOf(headers: string[], rows: string[][], changes: readonly { ruleLabels?: string[] }[]): string {
+function indentedTable(headers: string[], rows: string[][], changes: readonly { ruleLabels?: string[] }[]): string {
   const labels = changes.map(({ ruleLabels = [] }) => ruleLabels);
   if (labels.flat().length === 0) return table(headers, rows);
   return table(
@@ -51,33 +51,33 @@ function connectionsText({ connections, moreConnections }: api.PolicyPreview): s
   if (connections.length === 0) return 'No verdict changes for open connections.\n';
   const rows = connections.map(({ protocol, source, destination, after }) => [
     after,
-    endOf(source),
-    endOf(destination),
+    endText(source),
+    endText(destination),
     protocol,
   ]);
-  return `Changes for open connections, from their next packet on:\n${tableOf(['VERDICT', 'FROM', 'TO', 'PROTOCOL'], rows, connections)}${moreText(moreConnections)}`;
+  return `Changes for open connections, from their next packet on:\n${indentedTable(['VERDICT', 'FROM', 'TO', 'PROTOCOL'], rows, connections)}${moreText(moreConnections)}`;
 }
 
 function changesText({ changes, moreChanges }: api.PolicyPreview): string {
   if (changes.length === 0) return 'No verdict changes for new connections.\n';
   const rows = changes.map((change) => [
     change.after,
-    nameOf(change.source),
-    nameOf(change.destination),
-    portsOf(change),
+    peerName(change.source),
+    peerName(change.destination),
+    portsText(change),
   ]);
-  return `Changes for new connections:\n${tableOf(['VERDICT', 'FROM', 'TO', 'TRAFFIC'], rows, changes)}${moreText(moreChanges)}`;
+  return `Changes for new connections:\n${indentedTable(['VERDICT', 'FROM', 'TO', 'TRAFFIC'], rows, changes)}${moreText(moreChanges)}`;
 }
 
 function requestsText({ requestChanges = [], moreRequestChanges = 0 }: api.PolicyPreview): string[] {
   if (requestChanges.length === 0) return [];
   const rows = requestChanges.map(({ change, source, destination, ports }) => [
     change,
-    nameOf(source),
-    nameOf(destination),
-    portsOf({ protocol: 'TCP', ports, except: [] }),
+    peerName(source),
+    peerName(destination),
+    portsText({ protocol: 'TCP', ports, except: [] }),
   ]);
-  const list = tableOf(['CHANGE', 'FROM', 'TO', 'TRAFFIC'], rows, requestChanges);
+  const list = indentedTable(['CHANGE', 'FROM', 'TO', 'TRAFFIC'], rows, requestChanges);
   const isAdded = requestChanges.some(({ change }) => change === 'added');
   const note = isAdded ? 'Where rules on requests are added, open connections are reset.\n' : '';
   return [`Changes of rules on requests:\n${list}${moreText(moreRequestChanges)}${note}`];
@@ -85,9 +85,9 @@ function requestsText({ requestChanges = [], moreRequestChanges = 0 }: api.Polic
 
 function resetsText({ resets = [], moreResets = 0 }: api.PolicyPreview): string[] {
   if (resets.length === 0) return [];
-  const rows = resets.map(({ source, destination }) => [endOf(source), endOf(destination)]);
+  const rows = resets.map(({ source, destination }) => [endText(source), endText(destination)]);
   return [
-    `Open connections that are reset:\n${tableOf(['FROM', 'TO'], rows, resets)}${moreText(moreResets)}`,
+    `Open connections that are reset:\n${indentedTable(['FROM', 'TO'], rows, resets)}${moreText(moreResets)}`,
   ];
 }
 

@@ -12,7 +12,7 @@ import {
 } from '../../base/command/index.ts';
 import type { api } from '../../base/core/index.ts';
 
-function sourceOf({ source, path, replacesBuiltIn, upgrade }: api.Preset): string {
+function presetSource({ source, path, replacesBuiltIn, upgrade }: api.Preset): string {
   if (source === 'user') return replacesBuiltIn ? `${path}, replaces the built-in` : path;
   return upgrade === undefined ? source : `${source}, changed ${upgrade.at.slice(0, 10)}`;
 }
@@ -23,7 +23,7 @@ function listText(presets: api.Preset[]): string {
     presets.map((preset) => {
       const { name, containers, description, problem } = preset;
       const text = problem === undefined ? description : `allows nothing: ${problem}`;
-      return [`@${name}`, sourceOf(preset), String(containers.length), text];
+      return [`@${name}`, presetSource(preset), String(containers.length), text];
     }),
   );
 }
@@ -41,7 +41,7 @@ function presetText(preset: api.Preset): string {
   const { name, version, description, containers, problem, upgrade, items } = preset;
   const comments = [
     ...(description === '' ? [] : [description]),
-    `@${name}, version ${version}, ${sourceOf(preset)}`,
+    `@${name}, version ${version}, ${presetSource(preset)}`,
     ...(containers.length === 0 ? [] : [`Used by ${containers.join(', ')}`]),
     ...(upgrade === undefined ? [] : upgradeLines(upgrade)),
     ...(problem === undefined ? [] : [`Allows nothing: ${problem}`]),

@@ -25,7 +25,7 @@ interface GetOptions extends OutputOptions {
 type SpecOptions = Omit<api.ServiceSpec, 'name' | 'backends'> & { backend?: string[] } & OutputOptions;
 
 /** A service of Docker Swarm has all ports of its address. */
-function placeOf(address: string, port: number): string {
+function placeText(address: string, port: number): string {
   return port === 0 ? address : hostPort(address, port);
 }
 
@@ -35,12 +35,12 @@ function floatingText({ address, port }: { address: string; port: number }): str
 
 /** Returns the addresses of a service, and "*:8080" for a port on all addresses of the host. */
 function frontends({ name, frontend, addresses, hostPorts, floating = [] }: api.Service): string[] {
-  const own = addresses.map((address) => placeOf(address, frontend.port));
+  const own = addresses.map((address) => placeText(address, frontend.port));
   return name === '' ? own : [...own, ...hostPorts.map((port) => `*:${port}`), ...floating.map(floatingText)];
 }
 
 /** A healthy backend of another cluster is on standby while this cluster has one. */
-function stateOf({ state, inUse }: api.ServiceBackend): string {
+function stateText({ state, inUse }: api.ServiceBackend): string {
   return state === 'healthy' && inUse === false ? 'standby' : state;
 }
 
@@ -65,8 +65,8 @@ function list(services: api.Service[]): string {
       each.name,
       frontends(each),
       each.protocol,
-      each.backends.map(({ address, port }) => placeOf(address, port)),
-      each.backends.map(stateOf),
+      each.backends.map(({ address, port }) => placeText(address, port)),
+      each.backends.map(stateText),
       each.backends.map(({ container }) => container),
       each.project,
       each.service,
@@ -80,10 +80,10 @@ function backendText(backend: api.ServiceBackend): string {
   const { address, port, container, cluster, weight } = backend;
   const details = [
     cluster === undefined ? container : `${container}@${cluster}`,
-    stateOf(backend),
+    stateText(backend),
     ...(weight > 1 ? [`weight ${weight}`] : []),
   ];
-  return [placeOf(address, port), ...details.filter((text) => text !== '')].join(' ');
+  return [placeText(address, port), ...details.filter((text) => text !== '')].join(' ');
 }
 
 const ORIGINS = {
@@ -106,7 +106,7 @@ function block(found: api.Service): string {
   ] as const;
   return facts([
     ['Service', name === '' ? found.id : `${name} (${found.id})`],
-    ['Frontend', found.addresses.map((address) => `${placeOf(address, frontend.port)}/${protocol}`)],
+    ['Frontend', found.addresses.map((address) => `${placeText(address, frontend.port)}/${protocol}`)],
     ['Backends', backends.length === 0 ? 'none: connections are refused' : backends],
     ...(name === '' ? [] : named),
     ...(project === '' ? [] : [['Compose', `${project} ${service}`] as const]),
@@ -120,7 +120,7 @@ function blocks(services: api.Service[]): string {
   return services.map(block).join('\n');
 }
 
-function numberOf(text: string): number {
+function parseNumber(text: string): number {
   if (/^\d{1,5}$/.test(text)) return Number(text);
   throw new InvalidArgumentError('It must be a port number.');
 }
@@ -129,7 +129,7 @@ const NONE = 'none';
 
 /** Parses a repeatable option. "none" stands for an empty list, which removes the setting. */
 function publishedPorts(text: string, before: (number | string)[] = []): (number | string)[] {
-  return text === NONE ? before : [...before, text.includes(':') ? text : numberOf(text)];
+  return text === NONE ? before : [...before, text.includes(':') ? text : parseNumber(text)];
 }
 
 function texts(text: string, before: string[] = []): string[] {
@@ -141,9 +141,9 @@ function withSettings(command: Command): Command {
   return withOutput(command)
     .argument('<name>', 'name of the service')
     .option('--network <name>', 'its Docker network')
-    .option('--port <port>', 'port of the service', numberOf)
+    .option('--port <port>', 'port of the service', parseNumber)
     .option('--protocol <name>', 'tcp, udp or sctp (default: tcp)')
-    .option('--target-port <port>', 'port of the containers (default: that of the service)', numberOf)
+    .option('--target-port <port>', 'port of the containers (default: that of the service)', parseNumber)
     .option(
       '--selector <label>',
       'use containers with this label; none for no containers (may be repeated: all must match)',
@@ -192,7 +192,7 @@ function addChanges(group: Command, context: Context): void {
     .description('delete a service and release its address')
     .argument('<name>', 'name of the service')
     .option('--network <name>', 'its Docker network, if several have a service of this name')
-    .option('--port <port>', 'delete only this port of the service', numberOf)
+    .option('--port <port>', 'delete only this port of the service', parseNumber)
     .action(async (name: string, options: { network?: string; port?: number }, command: Command) => {
       const client = context.client(command);
       const found = await client.call('deleteService', { query: { name, ...options } });

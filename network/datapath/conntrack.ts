@@ -65,7 +65,7 @@ export function tickNow(): number {
   return Number(process.hrtime.bigint() >> TICK_SHIFT);
 }
 
-function flowOf(key: CtKey, entry: CtEntry, now: number): Flow {
+function toFlow(key: CtKey, entry: CtEntry, now: number): Flow {
   const isInitiatorHigh = (entry.flags & CtFlag.CT_INITIATOR_HIGH) !== 0;
   const low = { address: key.low, port: key.lowPort };
   const high = { address: key.high, port: key.highPort };
@@ -74,7 +74,7 @@ function flowOf(key: CtKey, entry: CtEntry, now: number): Flow {
   return { protocol: key.protocol, source, destination, message: key.message, expiresSeconds, entry };
 }
 
-function connectionOf({
+function toConnection({
   source: from,
   destination: to,
   protocol,
@@ -144,7 +144,7 @@ export class Conntrack {
   /** Returns all connections that have not expired. */
   async list(): Promise<Connection[]> {
     const live: Connection[] = [];
-    for await (const flow of this.flows()) live.push(connectionOf(flow));
+    for await (const flow of this.flows()) live.push(toConnection(flow));
     return live;
   }
 
@@ -154,7 +154,7 @@ export class Conntrack {
     for await (const { keys, values, count } of this.#batches(this.#ct.map))
       for (let index = 0; index < count; index++) {
         const entry = decodeCtEntry(values, index * ctEntrySize);
-        if (entry.expires >= now) yield flowOf(decodeCtKey(keys, index * ctKeySize), entry, now);
+        if (entry.expires >= now) yield toFlow(decodeCtKey(keys, index * ctKeySize), entry, now);
       }
   }
 

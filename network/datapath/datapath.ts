@@ -28,7 +28,7 @@ import { HostRouting } from './stack/host-routing.ts';
 import { closesForwarding } from './stack/forwarding.ts';
 import { HOST_DEVICE, HostDevice } from './uplink/host-device.ts';
 import { HostProblems } from './uplink/host-problems.ts';
-import { identitiesOf, writeFormer } from './policy/former-identities.ts';
+import { ownerIdentities, writeFormer } from './policy/former-identities.ts';
 import { Ipcache } from './policy/ipcache.ts';
 import { PolicyMap } from './policy/map.ts';
 import { RequestRedirect } from './proxy/request-redirect.ts';
@@ -168,7 +168,7 @@ export class Datapath {
       ipcache: this.ipcache,
       reserve: (port, service) => this.services.reserve(port, service),
       hasIpv6: hasIpv6(),
-      isDirect: this.#options.hostRouting === 'direct',
+      skipsStack: this.#options.hostRouting === 'direct',
       isContainer: (address) => this.#isOurs(address),
     });
     balancer.onExposed.add((before, now) => this.hostRouting.noteExposed(before, now));
@@ -285,10 +285,10 @@ export class Datapath {
       this.updateNetworks();
       this.hostRouting.update();
       this.endpoints.activate(key, owner);
-      if (before?.identity === owner.identity && networksOf(before) !== networksOf(owner))
+      if (before?.identity === owner.identity && networksKey(before) !== networksKey(owner))
         this.enforcement.refresh();
     } finally {
-      for (const identity of identitiesOf(before, owner)) this.#release(identity);
+      for (const identity of ownerIdentities(before, owner)) this.#release(identity);
     }
     await Promise.all(this.onActivated.emit());
   }
@@ -317,7 +317,7 @@ export class Datapath {
     this.services.unpublish(key);
     const endpoint = this.endpoints.remove(key);
     if (endpoint === undefined) return;
-    for (const identity of identitiesOf(endpoint.owner)) this.#release(identity);
+    for (const identity of ownerIdentities(endpoint.owner)) this.#release(identity);
     this.#sweeps.soon(endpoint.addresses);
     this.hostRouting.noteRemoved(endpoint.addresses);
   }
@@ -352,7 +352,7 @@ export class Datapath {
     const { maps } = this.object;
     return new HostRouting({
       ...this.#options,
-      isDirect: hostRouting === 'direct',
+      skipsStack: hostRouting === 'direct',
       netlink: this.#netlink,
       maps,
       uplinks: this.uplinks,
@@ -469,6 +469,6 @@ export class Datapath {
   }
 }
 
-function networksOf({ network, groups }: Owner): string {
+function networksKey({ network, groups }: Owner): string {
   return [network, ...groups].join();
 }

@@ -15,7 +15,7 @@ export { HOST_DEVICE, tearDownHost } from './uplink/host-device.ts';
 export { containerRoutes, isOwnRoute } from './uplink/own-routes.ts';
 export type { Subnet } from './uplink/host-device.ts';
 export type { GatewayMode, Outside } from './network/subnet-options.ts';
-export { Ipcache, textOf as prefixText } from './policy/ipcache.ts';
+export { Ipcache, ipcacheKeyText as prefixText } from './policy/ipcache.ts';
 export { Claims } from './policy/claims.ts';
 export { changeEach, ContainerInterfaces } from './policy/container-interfaces.ts';
 export type { NodeAddress } from './policy/ipcache.ts';
@@ -36,12 +36,12 @@ export type { Backend, BalancedPort, PublicPort } from './service/balanced-port.
 export type { PublishedPort, Service } from './service/port-table.ts';
 export type { PortRequest } from './service/services.ts';
 export { PolicyTooLargeError } from './policy/map.ts';
-export { type HostView, type Uplink, uplinksOf } from './uplink/choice.ts';
+export { type HostView, type Uplink, chooseUplinks } from './uplink/choice.ts';
 export { Probes } from './overlay/probes.ts';
 export { isAuthenticated, isEncryptedPath } from './encrypted-path.ts';
 export {
   MESH_DEVICE,
-  meshHostOf,
+  meshHostKey,
   type MeshWay,
   removeMeshDevice,
   setMeshDevice,
@@ -49,11 +49,11 @@ export {
 } from './overlay/mesh-ways.ts';
 export { encryptedMtu } from './overlay/way.ts';
 export {
-  allowedIpsOf,
-  innerAddressesOf,
+  allowedIps,
+  innerAddresses,
   PUBLIC_KEY,
   WIREGUARD_DEVICES,
-  wireguardOf,
+  wireguardDevice,
 } from './overlay/encrypted-ways.ts';
 export type { EncryptionState, PeerKey, WireguardDevice } from './overlay/encrypted-ways.ts';
 export type { HostEncryption, HostFacts, HostKey, HostMesh, Routing, Way } from './overlay/way.ts';

@@ -13,7 +13,7 @@ export interface MapUsage {
 const MANY = 16_384;
 
 /** Counts the entries of each map. For maps with many connections, it returns the count of the last sweep. */
-export function mapUsageOf({ object, conntrack }: Pick<Datapath, 'object' | 'conntrack'>): MapUsage[] {
+export function measureMaps({ object, conntrack }: Pick<Datapath, 'object' | 'conntrack'>): MapUsage[] {
   return SIZABLE.map((name) => {
     const { map } = object.maps[name];
     const swept = conntrack.counts.get(map.name) ?? 0;

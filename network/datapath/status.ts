@@ -3,7 +3,7 @@ import type { api, Checks } from '../../base/core/index.ts';
 import type { SizableMap } from '../../bpf/index.ts';
 import type { Datapath } from './datapath.ts';
 import { tcpTrackingWarning } from './floating/tcp-tracking.ts';
-import { mapUsageOf } from './map-usage.ts';
+import { measureMaps } from './map-usage.ts';
 import { hostRoutingStatus } from './stack/status.ts';
 
 /** Warns before the policy map is full, because a policy that does not fit is rejected. */
@@ -41,7 +41,7 @@ function programs(datapath: Datapath): api.Component {
 
 /** `ct_open` and `ct_share` are the open connections of the host, and those of the fullest share. */
 function maps(datapath: Datapath, enlargedMaps: readonly SizableMap[]): api.Component {
-  const usage = mapUsageOf(datapath);
+  const usage = measureMaps(datapath);
   const nearlyFull = usage.filter(({ used, size }) => used >= size * HIGH_USAGE);
   const details = Object.fromEntries(usage.map(({ name, used, size }) => [name, `${used}/${size}`]));
   const { table, shares } = datapath.connectionLimits.read();

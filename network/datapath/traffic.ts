@@ -51,7 +51,7 @@ export class Traffic {
     const counts: TrafficCount[] = [];
     for (const [key, count] of this.#remove(this.#endTurn())) {
       if (key.flags & EdgeFlag.EDGE_MISSED) this.#missed += count.opened;
-      else counts.push(countOf(key, count));
+      else counts.push(toTrafficCount(key, count));
     }
     if (counts.length > 0) this.onCounts.emit(counts);
     return counts;
@@ -85,7 +85,7 @@ export class Traffic {
   }
 }
 
-function countOf(key: EdgeKey, count: EdgeCount): TrafficCount {
+function toTrafficCount(key: EdgeKey, count: EdgeCount): TrafficCount {
   return {
     source: key.source === NO_ADDRESS ? '' : key.source,
     destination: key.destination,

@@ -19,13 +19,13 @@ import {
   cidrSize,
   describeError,
   type Family,
-  familyOf,
+  ipFamily,
   type Log,
   parseCidr,
 } from '../../base/core/index.ts';
 import type { SandboxRoutesBy } from '../datapath/index.ts';
 import type { SandboxRouting } from './contract.ts';
-import { addressesOf, type Endpoint } from './endpoint.ts';
+import { endpointAddresses, type Endpoint } from './endpoint.ts';
 import type { Networks } from './networks.ts';
 
 export interface ContainerRoutesOptions {
@@ -65,11 +65,11 @@ export class ContainerRoutes {
   routingOf(endpoint: Endpoint, others: Endpoint[]): FamilyRouting[] {
     const isLast = this.#isJoined([...others, endpoint]);
     const known = others
-      .flatMap((other) => this.#routingOf(other, others, true))
+      .flatMap((other) => this.#familyRouting(other, others, true))
       .map(({ gateway }) => gateway);
-    return this.#routingOf(endpoint, [...others, endpoint], isLast).map((family) => {
+    return this.#familyRouting(endpoint, [...others, endpoint], isLast).map((family) => {
       const needsGatewayRoute = !isOnLink(family, endpoint) && !known.includes(family.gateway);
-      const mesh = this.#meshRoutesOf(endpoint, familyOf(family.routes.address), others);
+      const mesh = this.#meshRoutes(endpoint, ipFamily(family.routes.address), others);
       return { ...family, ...(needsGatewayRoute && { needsGatewayRoute }), ...(mesh && { mesh }) };
     });
   }
@@ -90,7 +90,7 @@ export class ContainerRoutes {
     this.#attempt(members, () => this.#setMeshRoutes(members), note);
     this.#attempt(members, () => this.#setReplyRoutes(members), note);
     const wanted = members
-      .flatMap((member) => this.#routingOf(member, all, true))
+      .flatMap((member) => this.#familyRouting(member, all, true))
       .map(({ routes }) => routes)
       .filter(({ gateway, destinations }) => gateway !== undefined || destinations.length > 0);
     if (sandbox === undefined || wanted.length === 0) return;
@@ -138,12 +138,12 @@ export class ContainerRoutes {
   }
 
   /** Only the first mesh network of a container has them, because dockerd fails to add a route twice. */
-  #meshRoutesOf(endpoint: Endpoint, family: Family, others: Endpoint[]): FamilyRouting['mesh'] {
-    const isOfFamily = ({ gateway }: { gateway: string }): boolean => familyOf(gateway) === family;
+  #meshRoutes(endpoint: Endpoint, family: Family, others: Endpoint[]): FamilyRouting['mesh'] {
+    const isOfFamily = ({ gateway }: { gateway: string }): boolean => ipFamily(gateway) === family;
     const place = this.#meshPlaces([endpoint]).find(isOfFamily);
     if (place === undefined || this.#meshPlaces(others).some(isOfFamily)) return undefined;
     const ranges = this.#options.meshRanges?.() ?? [];
-    return { gateway: place.gateway, destinations: ranges.filter((range) => familyOf(range) === family) };
+    return { gateway: place.gateway, destinations: ranges.filter((range) => ipFamily(range) === family) };
   }
 
   #setMeshRoutes(members: Endpoint[]): void {
@@ -158,8 +158,8 @@ export class ContainerRoutes {
       .filter((member) => this.isOnMesh(member))
       .flatMap((member) => {
         const { gateway4, gateway6 } = this.#options.networks.get(member.networkId);
-        return addressesOf(member).flatMap((address) => {
-          const gateway = familyOf(address) === 4 ? gateway4 : gateway6;
+        return endpointAddresses(member).flatMap((address) => {
+          const gateway = ipFamily(address) === 4 ? gateway4 : gateway6;
           return gateway === undefined ? [] : { address, gateway };
         });
       });
@@ -172,7 +172,7 @@ export class ContainerRoutes {
   #setReplyRoutes(members: Endpoint[]): void {
     const sandbox = members[0]?.sandbox;
     if (sandbox === undefined || !this.isMixed(members)) return;
-    const routing = members.flatMap((member) => this.#routingOf(member, members, true));
+    const routing = members.flatMap((member) => this.#familyRouting(member, members, true));
     this.#options.routing.setReplyRoutes(
       sandbox,
       routing.flatMap(({ gateway, routes: { address } }) =>
@@ -205,7 +205,7 @@ export class ContainerRoutes {
     }
   }
 
-  #routingOf(endpoint: Endpoint, members: Endpoint[], isComplete: boolean): FamilyRouting[] {
+  #familyRouting(endpoint: Endpoint, members: Endpoint[], isComplete: boolean): FamilyRouting[] {
     const { ipv4, ipv6, onLink, onLink6, networkId } = endpoint;
     const { internal, gateway4, gateway6, pools } = this.#options.networks.get(networkId);
     const routing: FamilyRouting[] = [];
@@ -214,14 +214,14 @@ export class ContainerRoutes {
       [ipv6, onLink6, gateway6],
     ]) {
       if (address === undefined) continue;
-      const subnets = pools.filter((pool) => parseCidr(pool).family === familyOf(address) && pool !== own);
+      const subnets = pools.filter((pool) => parseCidr(pool).family === ipFamily(address) && pool !== own);
       const next = gateway === undefined ? {} : { gateway };
       // As with Docker's bridge, connections from an internal network to the world fail immediately.
       if (own !== undefined)
         routing.push({ ...(internal ? {} : next), routes: { address, destinations: subnets } });
       else {
         const hasRoutes = isComplete && this.isMixed(members) && members.findLast(isHostPrefix) === endpoint;
-        const excluded = members.filter((other) => other !== endpoint).flatMap(addressesOf);
+        const excluded = members.filter((other) => other !== endpoint).flatMap(endpointAddresses);
         const destinations = hasRoutes ? subnets.flatMap((subnet) => cutOut(subnet, excluded)) : [];
         routing.push({ ...next, routes: { address, ...next, destinations } });
       }

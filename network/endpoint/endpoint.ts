@@ -39,7 +39,7 @@ export interface Endpoint extends Owned {
 /** The stored part of an endpoint. Identity and owner are derived from it. */
 export type EndpointRecord = Omit<Endpoint, 'owner' | 'touchedAt' | 'problem' | 'routeProblem'>;
 
-export function recordOf(endpoint: Endpoint): EndpointRecord {
+export function endpointRecord(endpoint: Endpoint): EndpointRecord {
   const {
     owner: _owner,
     touchedAt: _touchedAt,
@@ -51,7 +51,7 @@ export function recordOf(endpoint: Endpoint): EndpointRecord {
 }
 
 /** Returns one or two addresses. */
-export function addressesOf({ ipv4, ipv6 }: Pick<Endpoint, 'ipv4' | 'ipv6'>): string[] {
+export function endpointAddresses({ ipv4, ipv6 }: Pick<Endpoint, 'ipv4' | 'ipv6'>): string[] {
   return [ipv4, ipv6].filter((address) => address !== undefined);
 }
 
@@ -85,14 +85,14 @@ export interface EndpointView extends Owned {
   problem?: string;
 }
 
-function stateOf({ state, owner }: Endpoint): EndpointState {
+function endpointState({ state, owner }: Endpoint): EndpointState {
   if (state === 'left') return 'disconnecting';
   if (state === 'created') return 'creating';
   if (owner === undefined) return 'restoring';
   return owner.identity === RESERVED.init ? 'waiting-for-identity' : 'ready';
 }
 
-function problemOf({ state, routeProblem, problem = routeProblem }: Endpoint): Pick<EndpointView, 'problem'> {
+function problemField({ state, routeProblem, problem = routeProblem }: Endpoint): Pick<EndpointView, 'problem'> {
   return state === 'joined' && problem !== undefined ? { problem } : {};
 }
 
@@ -102,14 +102,14 @@ export function ownedBy({ runtime }: Owned): Owned {
 
 const UNKNOWN: Container = { id: '', name: '', labels: {}, networks: [] };
 
-function serviceOf({ labels, pod }: Container): Pick<EndpointView, 'project' | 'service'> {
+function serviceFields({ labels, pod }: Container): Pick<EndpointView, 'project' | 'service'> {
   return {
     project: pod?.labels[POD_NAMESPACE_KEY] ?? labels['com.docker.compose.project'] ?? '',
     service: pod?.labels[WORKLOAD_KEY] ?? labels['com.docker.compose.service'] ?? '',
   };
 }
 
-export function viewOf(endpoint: Endpoint, networkName: string): EndpointView {
+export function endpointView(endpoint: Endpoint, networkName: string): EndpointView {
   const { key, networkId, ipv4 = '', ipv6 = '', mac, attachment, owner, ports } = endpoint;
   const container = endpoint.container ?? UNKNOWN;
   const interfaces = attachment && {
@@ -124,21 +124,21 @@ export function viewOf(endpoint: Endpoint, networkName: string): EndpointView {
     network: networkName,
     containerId: container.id,
     containerName: container.name,
-    ...serviceOf(container),
+    ...serviceFields(container),
     ipv4,
     ipv6,
     mac,
     identity: owner?.identity ?? 0,
     labels: [...(owner?.labels ?? [])],
     ports: ports.map(({ isHeld: _isHeld, ...port }) => port),
-    state: stateOf(endpoint),
+    state: endpointState(endpoint),
     audit: endpoint.audit === true,
-    ...problemOf(endpoint),
+    ...problemField(endpoint),
   };
 }
 
 /** Returns what the datapath needs to create an endpoint, or to restore it with the same number. */
-export function specOf(endpoint: Endpoint, network: EndpointSpec['network']): EndpointSpec {
+export function endpointSpec(endpoint: Endpoint, network: EndpointSpec['network']): EndpointSpec {
   const { key, mac, ipv4, ipv6, attachment } = endpoint;
   return {
     key,
@@ -157,13 +157,13 @@ export function setAudit(endpoint: Endpoint, audit: boolean): void {
 
 /** Returns the MAC address for a repeated CreateEndpoint. Throws UserError ENDPOINT_BUSY if the request differs. */
 export function sameEndpoint(known: Endpoint, { networkId, addresses }: EndpointRequest): string {
-  const hasSameAddresses = addressesOf(known).join() === addressesOf(addresses).join();
+  const hasSameAddresses = endpointAddresses(known).join() === endpointAddresses(addresses).join();
   if (known.networkId === networkId && hasSameAddresses) return known.mac;
   throw new UserError('ENDPOINT_BUSY', `endpoint ${known.key.slice(0, 12)} exists with another address`);
 }
 
 /** Returns what is part of a container's identity only if a rule names it: its name, and keys of a pod's labels. */
-export function namesOf({ name, hookOf = name, pod }: Container = UNKNOWN): string[] {
+export function containerDnsNames({ name, hookOf = name, pod }: Container = UNKNOWN): string[] {
   return [hookOf, ...Object.keys(pod?.labels ?? {}).map((key) => `${POD_SOURCE}:${key}`)];
 }
 

@@ -17,20 +17,20 @@ import type {
   SandboxRouting,
 } from './contract.ts';
 import {
-  addressesOf,
+  endpointAddresses,
   type Endpoint,
   type EndpointView,
-  namesOf,
+  containerDnsNames,
   sameEndpoint,
   setAudit,
   setNetwork,
-  specOf,
-  viewOf,
+  endpointSpec,
+  endpointView,
 } from './endpoint.ts';
 import type { Networks } from './networks.ts';
 import { portsOn, PublishedPorts } from './published-ports.ts';
 import type { EndpointRequest, JoinRequest, PublishRequest } from './requests.ts';
-import { formerHolder, requireSpace, Sandboxes, sandboxesOf, type SandboxOptions } from './sandboxes.ts';
+import { formerHolder, requireSpace, Sandboxes, listSandboxes, type SandboxOptions } from './sandboxes.ts';
 import { ServiceMembership } from './service-membership.ts';
 import { allFinished, Steps } from './steps.ts';
 import { EndpointTable } from './table.ts';
@@ -93,7 +93,7 @@ export class Endpoints {
       const known = this.#table.find(request.endpointId);
       if (known?.state === 'left') await this.#drop(known);
       else if (known !== undefined) return sameEndpoint(known, request);
-      for (const address of addressesOf(request.addresses)) await this.#removeUnused(address);
+      for (const address of endpointAddresses(request.addresses)) await this.#removeUnused(address);
       await this.#extend(request);
       const endpoint = this.#table.add(request);
       await this.#steps.withRollback(
@@ -132,7 +132,7 @@ export class Endpoints {
       const network = this.#options.networks.get(networkId);
       // after a power cut, dockerd may have given up on removing them
       for (const { key } of this.#table.formerPublishers(endpoint)) await this.unpublish(key);
-      await this.#ports.publish(endpoint, portsOn(network, ports, addressesOf(endpoint)));
+      await this.#ports.publish(endpoint, portsOn(network, ports, endpointAddresses(endpoint)));
     });
   }
 
@@ -179,7 +179,7 @@ export class Endpoints {
         },
         [endpoint],
       );
-    for (const sandbox of sandboxesOf(endpoints))
+    for (const sandbox of listSandboxes(endpoints))
       await this.#steps.attempt(
         `restore container in ${sandbox}`,
         () => this.#updateOwners(sandbox),
@@ -231,7 +231,7 @@ export class Endpoints {
 
   /** Returns the sandboxes of the containers on mesh networks. */
   meshSandboxes(): Set<string> {
-    return sandboxesOf(this.#table.all().filter((endpoint) => this.#routes.isOnMesh(endpoint)));
+    return listSandboxes(this.#table.all().filter((endpoint) => this.#routes.isOnMesh(endpoint)));
   }
 
   /** Updates their routes after a change of `meshRanges`. Rejects if that has failed for one of them. */
@@ -246,8 +246,8 @@ export class Endpoints {
   async updateNames(names: readonly string[]): Promise<void> {
     const named = this.#table
       .all()
-      .filter(({ container }) => namesOf(container).some((name) => names.includes(name)));
-    for (const sandbox of sandboxesOf(named)) await this.#updateOwners(sandbox);
+      .filter(({ container }) => containerDnsNames(container).some((name) => names.includes(name)));
+    for (const sandbox of listSandboxes(named)) await this.#updateOwners(sandbox);
   }
 
   /** Updates the identity of a container after a change of `allowIn`, `addressLabels` or `guestLabels`. */
@@ -272,21 +272,21 @@ export class Endpoints {
   async foreignNetwork(containerId: string, name: string, isOn: boolean): Promise<void> {
     const members = this.#table.all().filter(({ container }) => container?.id === containerId);
     for (const { container } of members) if (container !== undefined) setNetwork(container, name, isOn);
-    for (const sandbox of sandboxesOf(members)) await this.#updateRoutes(sandbox);
+    for (const sandbox of listSandboxes(members)) await this.#updateRoutes(sandbox);
   }
 
   /** Sets the name of a network. It is a label of all containers on the network, so their identities change. */
   async setNetworkName(networkId: string, name: string): Promise<void> {
     const changed = await this.#options.networks.setName(networkId, name);
     const touched = this.#table.all().filter((endpoint) => changed.includes(endpoint.networkId));
-    for (const sandbox of sandboxesOf(touched)) await this.#updateOwners(sandbox);
+    for (const sandbox of listSandboxes(touched)) await this.#updateOwners(sandbox);
   }
 
   list(): EndpointView[] {
     const { networks } = this.#options;
     return this.#table.all().map((endpoint) => {
       const name = networks.find(endpoint.networkId)?.name;
-      return viewOf(endpoint, name ?? endpoint.networkId.slice(0, 12));
+      return endpointView(endpoint, name ?? endpoint.networkId.slice(0, 12));
     });
   }
 
@@ -336,12 +336,12 @@ export class Endpoints {
     const added = await Promise.all(subnets.map((subnet) => networks.extend(networkId, subnet)));
     if (!added.includes(true)) return;
     const members = this.#table.all().filter((endpoint) => endpoint.networkId === networkId);
-    for (const sandbox of sandboxesOf(members)) await this.#updateRoutes(sandbox);
+    for (const sandbox of listSandboxes(members)) await this.#updateRoutes(sandbox);
   }
 
   async #attach(endpoint: Endpoint, peer?: EndpointRequest['peer']): Promise<void> {
     const { datapath, networks } = this.#options;
-    const spec = specOf(endpoint, networks.spec(endpoint.networkId));
+    const spec = endpointSpec(endpoint, networks.spec(endpoint.networkId));
     endpoint.attachment = await datapath.createEndpoint(peer === undefined ? spec : { ...spec, peer });
   }
 
@@ -444,7 +444,7 @@ export class Endpoints {
     const { container } = endpoint;
     if (container === undefined) return;
     const { id, name } = container;
-    for (const address of addressesOf(endpoint)) this.#options.onOwner?.(address, { id, name });
+    for (const address of endpointAddresses(endpoint)) this.#options.onOwner?.(address, { id, name });
   }
 
   async #updateOwners(sandbox: string | undefined): Promise<void> {

@@ -10,14 +10,14 @@ export function guestsStatus(
   presets: Presets,
 ): api.Component | undefined {
   const lines = containers.flatMap((owner) =>
-    guests.rulesOn(owner).map((rule) => lineOf(rule, owner, presets)),
+    guests.rulesOn(owner).map((rule) => guestLine(rule, owner, presets)),
   );
   const [first, ...others] = new Set(lines);
   if (first === undefined) return undefined;
   return { state: 'warning', message: first + (others.length > 0 ? ` (and ${others.length} more)` : '') };
 }
 
-function lineOf({ guest, direction, text }: GuestRule, owner: Container, presets: Presets): string {
+function guestLine({ guest, direction, text }: GuestRule, owner: Container, presets: Presets): string {
   const label = `the label ${POLICY_KEYS[direction]} of ${guest.name}`;
   try {
     checkRestriction(direction, text, 'label', presets);

@@ -5,7 +5,7 @@
  */
 import { isDeepStrictEqual } from 'node:util';
 import { Listeners } from '../../base/core/index.ts';
-import { guestRuleLabel, type PolicyTexts, policyTextsOf } from '../../policy/index.ts';
+import { guestRuleLabel, type PolicyTexts, readPolicyTexts } from '../../policy/index.ts';
 import type { Container, Records } from './contract.ts';
 import type { Labels } from './image-labels.ts';
 
@@ -54,13 +54,13 @@ export class Guests {
 
   /** Returns the rules of a container's guests, except those that it has itself. */
   rulesOn({ id, labels, imageRules }: Container): GuestRule[] {
-    const own = { ...imageRules, ...policyTextsOf(labels) };
+    const own = { ...imageRules, ...readPolicyTexts(labels) };
     return this.all().filter(({ owner, direction, text }) => owner === id && own[direction] !== text);
   }
 
   /** Sets all guests of a runtime. Calls for one source must not overlap. After a rejection, call it again. */
   async replace(source: string, listed: readonly ListedGuest[]): Promise<void> {
-    const [former, rules] = [this.#bySource.get(source) ?? [], rulesOf(listed)];
+    const [former, rules] = [this.#bySource.get(source) ?? [], guestRules(listed)];
     if (isDeepStrictEqual(former, rules) && !this.#pending.has(source)) return;
     const owners = this.#pending.get(source) ?? new Set();
     for (const { owner } of [...former, ...rules]) owners.add(owner);
@@ -79,11 +79,11 @@ export function guestLabels(rules: readonly GuestRule[]): string[] {
   return [...new Set(rules.map(({ direction, text }) => guestRuleLabel(direction, text)))];
 }
 
-function rulesOf(listed: readonly ListedGuest[]): GuestRule[] {
+function guestRules(listed: readonly ListedGuest[]): GuestRule[] {
   const owners = new Map(listed.map(({ id, owner }) => [id, owner]));
   const sorted = listed.toSorted((a, b) => a.id.localeCompare(b.id));
   return sorted.flatMap(({ id, name, labels }) => {
-    const texts = policyTextsOf(labels);
+    const texts = readPolicyTexts(labels);
     return DIRECTIONS.flatMap((direction) => {
       const text = texts[direction];
       return text === undefined ? [] : { guest: { id, name }, owner: lastOwner(id, owners), direction, text };

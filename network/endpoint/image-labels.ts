@@ -1,6 +1,6 @@
 /** Which labels of a container count, given which are its own and not those of its image. */
 import { countsFromImage } from '../../base/core/index.ts';
-import { isPolicyKey, policyTextsOf } from '../../policy/index.ts';
+import { isPolicyKey, readPolicyTexts } from '../../policy/index.ts';
 import type { Container } from './contract.ts';
 
 export type Labels = Record<string, string>;
@@ -76,7 +76,7 @@ export function countedLabels(all: Labels, own: readonly string[], mode: ImageLa
     (mode === 'count' && !configuresWeir(key) && !claimed.some((prefix) => key.startsWith(prefix)));
   const entries = Object.entries(all);
   const missing = entries.filter(([key]) => configuresWeir(key) && !counts(key));
-  const imageRules = policyTextsOf(Object.fromEntries(missing));
+  const imageRules = readPolicyTexts(Object.fromEntries(missing));
   const ignoredLabels = missing.map(([key]) => key).filter((key) => !isPolicyKey(key));
   return {
     labels: Object.fromEntries(entries.filter(([key]) => counts(key))),

@@ -20,17 +20,17 @@ export function missingPorts(
   if (open.length === 0 || open.some(({ ports }) => ports === 'ignore')) return [];
   const present = new Map<string, PublishedPort[]>();
   for (const each of endpoints.flatMap(({ ports }) => ports))
-    present.set(nameOf(each), [...(present.get(nameOf(each)) ?? []), each]);
+    present.set(portName(each), [...(present.get(portName(each)) ?? []), each]);
   const [first, ...others] = wanted.filter(
-    (each) => !present.get(nameOf(each))?.some((port) => fits(port, each)),
+    (each) => !present.get(portName(each))?.some((port) => fits(port, each)),
   );
   if (first === undefined) return [];
   const more = others.length > 0 ? ` and ${others.length} more` : '';
   const name = endpoints[0]?.containerName;
-  return [`container ${name} lacks its published port ${nameOf(first)}${more}: restart it`];
+  return [`container ${name} lacks its published port ${portName(first)}${more}: restart it`];
 }
 
-function nameOf({ port, protocol }: Pick<WantedPort, 'port' | 'protocol'>): string {
+function portName({ port, protocol }: Pick<WantedPort, 'port' | 'protocol'>): string {
   return `${port}/${protocol}`;
 }
 

@@ -4,7 +4,7 @@
  */
 import {
   type Family,
-  familyOf,
+  ipFamily,
   IPV6_MTU,
   knownKeys,
   NETWORK_OPTIONS,
@@ -39,7 +39,7 @@ function oneOf<T extends string>(name: string, value: string, choices: readonly 
 }
 
 /** Parses a boolean like Go's strconv.ParseBool, which Docker's bridge uses. */
-function booleanOf(name: string, value: string): boolean {
+function parseBoolean(name: string, value: string): boolean {
   if (/^(1|t|T|true|TRUE|True)$/.test(value)) return true;
   if (/^(0|f|F|false|FALSE|False)$/.test(value)) return false;
   throw invalidOption(name, value, 'write true or false');
@@ -85,7 +85,7 @@ function setGatewayMode(family: Family): Setter {
 function setHostAddress(family: Family): Setter {
   return (options, value, name) => {
     const address = tryAddress(value);
-    if (address === undefined || familyOf(address) !== family || address.startsWith('::ffff:'))
+    if (address === undefined || ipFamily(address) !== family || address.startsWith('::ffff:'))
       throw invalidOption(name, value, `write an IPv${family} address of this host`);
     options.hostAddresses = { ...options.hostAddresses, [family]: address };
   };
@@ -125,13 +125,13 @@ const SETTERS: ReadonlyMap<string, Setter> = new Map<string, Setter>([
   [
     'com.docker.network.bridge.enable_icc',
     (options, value, name) => {
-      if (!booleanOf(name, value)) options.isClosed = true;
+      if (!parseBoolean(name, value)) options.isClosed = true;
     },
   ],
   [
     'com.docker.network.bridge.enable_ip_masquerade',
     (options, value, name) => {
-      if (!booleanOf(name, value)) options.isRouted = true;
+      if (!parseBoolean(name, value)) options.isRouted = true;
     },
   ],
 ]);
@@ -176,7 +176,7 @@ function checkNotIsolated({ gatewayModes }: NetworkOptions): void {
 }
 
 /** Parses the options of a network, and checks that they fit it. Throws UserError OPTION_UNKNOWN or OPTION_INVALID. */
-export function networkOptionsOf(
+export function checkedNetworkOptions(
   given: Record<string, unknown>,
   network: { hasIpv6: boolean; internal: boolean },
 ): NetworkOptions {
@@ -199,13 +199,13 @@ export async function requireConditions(options: NetworkOptions, host: NetworkCo
   if (options.policy !== undefined) checkPolicyTexts(options.policy, 'option', await host.presets?.());
   if (options.isSpanned !== true || host.isClustered === true) return;
   const next = options.isMesh === true ? ', then `weir mesh init`' : '';
-  throw new UserError('NO_CLUSTER', `weir.span=${spanOf(options)}: this host belongs to no cluster`, {
+  throw new UserError('NO_CLUSTER', `weir.span=${networkSpan(options)}: this host belongs to no cluster`, {
     hint: `run \`weir cluster init\` or \`weir cluster join\`${next}, see docs/guides/cluster.md`,
   });
 }
 
 /** Returns the value of the option weir.span. */
-export function spanOf({
+export function networkSpan({
   isSpanned,
   isMesh,
 }: Pick<NetworkOptions, 'isSpanned' | 'isMesh'>): 'host' | 'cluster' | 'mesh' {

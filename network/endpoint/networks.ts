@@ -5,7 +5,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import {
   cidrContains,
-  familyOf,
+  ipFamily,
   HostError,
   KeyedLock,
   Listeners,
@@ -15,7 +15,7 @@ import {
 import type { Outside, Subnet } from '../datapath/index.ts';
 import type { PolicyTexts } from '../../policy/index.ts';
 import type { NetworkSpec, Records } from './contract.ts';
-import { outsideOf, type OutsideOptions } from './outside.ts';
+import { createOutside, type OutsideOptions } from './outside.ts';
 import type { DockerNetworkSpec } from './network-specs.ts';
 import { isOfDocker, type NetworkOptions, type NetworkRequest, type Owned } from './requests.ts';
 
@@ -177,9 +177,9 @@ export class Networks {
     return this.list().flatMap(({ pools, gateway4, gateway6, isSpanned, ...options }) =>
       [gateway4, gateway6].flatMap((gateway) => {
         if (gateway === undefined) return [];
-        const own = pools.map(parseCidr).filter(({ family }) => family === familyOf(gateway));
+        const own = pools.map(parseCidr).filter(({ family }) => family === ipFamily(gateway));
         if (!own.some((pool) => cidrContains(pool, gateway))) return []; // created by an earlier version
-        const outside = outsideOf(options, familyOf(gateway));
+        const outside = createOutside(options, ipFamily(gateway));
         return own.map((pool) => ({
           cidr: pool.text,
           ...(cidrContains(pool, gateway) && { gateway }),

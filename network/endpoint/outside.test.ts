@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { outsideOf, type OutsideOptions, withDirectPorts } from './outside.ts';
+import { createOutside, type OutsideOptions, withDirectPorts } from './outside.ts';
 
 const DUAL = ['10.88.0.7', 'fd88::7'];
 
@@ -19,7 +19,7 @@ function published(network: OutsideOptions, addresses: string[], ...hostAddresse
 
 test('without options, ports are published only on the host', () => {
   assert.deepEqual(published({}, DUAL, '', '::1'), [' 8080', '::1 8080']);
-  assert.equal(outsideOf({ gatewayModes: { 6: 'routed' } }, 4), undefined);
+  assert.equal(createOutside({ gatewayModes: { 6: 'routed' } }, 4), undefined);
 });
 
 test('a routed family has the port on the container’s address instead of the host’s', () => {

@@ -1,5 +1,5 @@
 /** The effect of gateway modes and trusted devices on the subnets and published ports of a network. */
-import { type Family, familyOf } from '../../base/core/index.ts';
+import { type Family, ipFamily } from '../../base/core/index.ts';
 import type { Outside, PortRequest } from '../datapath/index.ts';
 import type { NetworkOptions } from './requests.ts';
 
@@ -8,7 +8,7 @@ export type OutsideOptions = Pick<NetworkOptions, 'gatewayModes' | 'hostAddresse
 const ANY = { 4: '0.0.0.0', 6: '::' } as const;
 
 /** Returns the options of one address family; undefined if it has none. */
-export function outsideOf(network: OutsideOptions, family: Family): Outside | undefined {
+export function createOutside(network: OutsideOptions, family: Family): Outside | undefined {
   const [mode, source] = [network.gatewayModes?.[family], network.hostAddresses?.[family]];
   const outside: Outside = {
     ...(mode !== undefined && { mode }),
@@ -27,11 +27,11 @@ export function withDirectPorts(
   addresses: readonly string[],
   requests: readonly PortRequest[],
 ): PortRequest[] {
-  const isRouted = (address: string): boolean => network.gatewayModes?.[familyOf(address)] === 'routed';
+  const isRouted = (address: string): boolean => network.gatewayModes?.[ipFamily(address)] === 'routed';
   const direct = new Map<string, PortRequest>();
   const onHost = requests.flatMap((request) => {
     const { hostAddress, port, protocol } = request;
-    const targets = hostAddress === '' ? addresses : targetOf(hostAddress, addresses);
+    const targets = hostAddress === '' ? addresses : targetAddresses(hostAddress, addresses);
     for (const address of targets.filter((each) => isRouted(each) || network.trustedDevices !== undefined))
       direct.set(`${address} ${port} ${protocol}`, {
         protocol,
@@ -42,13 +42,13 @@ export function withDirectPorts(
       });
     if (!targets.some(isRouted)) return [request];
     const translated = targets.filter((address) => !isRouted(address));
-    return translated.map((address) => ({ ...request, hostAddress: ANY[familyOf(address)] }));
+    return translated.map((address) => ({ ...request, hostAddress: ANY[ipFamily(address)] }));
   });
   return [...onHost, ...direct.values()];
 }
 
 /** An IPv6 address of the host leads to the container's IPv4 address if it has no other. */
-function targetOf(hostAddress: string, addresses: readonly string[]): readonly string[] {
-  const same = addresses.filter((address) => familyOf(address) === familyOf(hostAddress));
-  return same.length === 0 && familyOf(hostAddress) === 6 ? addresses : same;
+function targetAddresses(hostAddress: string, addresses: readonly string[]): readonly string[] {
+  const same = addresses.filter((address) => ipFamily(address) === ipFamily(hostAddress));
+  return same.length === 0 && ipFamily(hostAddress) === 6 ? addresses : same;
 }

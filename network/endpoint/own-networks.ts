@@ -1,10 +1,10 @@
 /** Creates and removes networks that Docker does not have, with their pools. */
 import { randomBytes } from 'node:crypto';
-import { familyOf, KeyedLock, type Log, UserError } from '../../base/core/index.ts';
+import { ipFamily, KeyedLock, type Log, UserError } from '../../base/core/index.ts';
 import type { Ipam, PoolRequest } from '../../ipam/index.ts';
 import type { EndpointView } from './endpoint.ts';
 import type { Endpoints } from './endpoints.ts';
-import { type NetworkConditions, networkOptionsOf, requireConditions } from './network-options.ts';
+import { type NetworkConditions, checkedNetworkOptions, requireConditions } from './network-options.ts';
 import type { DockerNetworkSpec } from './network-specs.ts';
 import { type Network, type Networks, OWN_RUNTIME } from './networks.ts';
 import { isOfDocker, type NetworkOptions } from './requests.ts';
@@ -70,7 +70,7 @@ export class OwnNetworks {
         networks.onRequest.emit(settings);
         if (options.isSpanned === true) await Promise.all(networks.onSpanRequest.emit(settings));
         const gateways = Object.fromEntries(
-          Config.map(({ Gateway }) => [`ipv${familyOf(Gateway)}`, Gateway]),
+          Config.map(({ Gateway }) => [`ipv${ipFamily(Gateway)}`, Gateway]),
         );
         const own = { name, runtime, spec: { ...spec, EnableIPv6, IPAM: { ...spec.IPAM, Config } } };
         const id = randomBytes(32).toString('hex');
@@ -101,7 +101,7 @@ export class OwnNetworks {
 
   /** Throws UserError NETWORK_IN_USE if a network of any runtime has endpoints that count. */
   requireUnused(id: string, counts: (endpoint: EndpointView) => boolean = () => true): void {
-    const members = this.#membersOf(id).filter(counts);
+    const members = this.#networkMembers(id).filter(counts);
     if (members.length === 0) return;
     const names = members
       .slice(0, MAX_NAMED)
@@ -117,7 +117,7 @@ export class OwnNetworks {
     const { networks } = this.#options;
     const network = networks.list().find(({ pools }) => pools.includes(subnet));
     if (network === undefined) return false;
-    if (!this.#membersOf(network.id).every(isOfDocker)) await networks.takeOver(network.id);
+    if (!this.#networkMembers(network.id).every(isOfDocker)) await networks.takeOver(network.id);
     return !isOfDocker(network);
   }
 
@@ -125,7 +125,7 @@ export class OwnNetworks {
   collect(): Promise<void> {
     return this.#change(async () => {
       for (const network of this.#options.networks.list())
-        if (network.isLeft === true && this.#membersOf(network.id).length === 0) await this.#remove(network);
+        if (network.isLeft === true && this.#networkMembers(network.id).length === 0) await this.#remove(network);
       await this.#releaseUnused();
     });
   }
@@ -136,14 +136,14 @@ export class OwnNetworks {
 
   async #plan(spec: DockerNetworkSpec, conditions: NetworkConditions): Promise<Plan> {
     this.#requireNewName(spec.Name);
-    const wanted = subnetsOf(spec);
+    const wanted = wantedSubnets(spec);
     const EnableIPv6 = wanted.some(({ family }) => family === 6);
-    const options = networkOptionsOf(spec.Options, { hasIpv6: EnableIPv6, internal: spec.Internal });
+    const options = checkedNetworkOptions(spec.Options, { hasIpv6: EnableIPv6, internal: spec.Internal });
     await requireConditions(options, conditions);
     return { wanted, EnableIPv6, options };
   }
 
-  #membersOf(id: string): EndpointView[] {
+  #networkMembers(id: string): EndpointView[] {
     return this.#options.endpoints.list().filter(({ networkId }) => networkId === id);
   }
 
@@ -192,11 +192,11 @@ export class OwnNetworks {
 }
 
 /** Returns one subnet of each family. There is one for IPv4 unless Docker's option turns that off. */
-function subnetsOf({ IPAM, EnableIPv6, Options }: DockerNetworkSpec): Plan['wanted'] {
+function wantedSubnets({ IPAM, EnableIPv6, Options }: DockerNetworkSpec): Plan['wanted'] {
   const isWanted = { 4: Options['com.docker.network.enable_ipv4'] !== 'false', 6: EnableIPv6 };
   return ([4, 6] as const).flatMap((family) => {
     const [subnet, other] = IPAM.Config.filter(
-      (each) => familyOf(each.Subnet ?? each.Gateway ?? '') === family,
+      (each) => ipFamily(each.Subnet ?? each.Gateway ?? '') === family,
     );
     if (other !== undefined)
       throw new UserError('SUBNET_INVALID', `a network without Docker has one IPv${family} subnet`, {

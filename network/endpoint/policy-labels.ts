@@ -27,7 +27,7 @@ import {
   labelledSecrets,
   POLICY_KEYS,
   type PolicyLabelsMode,
-  policyTextsOf,
+  readPolicyTexts,
   type Presets,
   presetsIn,
   type Rule,
@@ -231,7 +231,7 @@ export class PolicyLabels {
 
   #noteMistakes({ key, containerName, labels, imageRules = {}, networkId }: Member): void {
     const ofNetwork = this.#networks.policyOf(this.#networks.find(networkId)?.name ?? '');
-    this.#mistakes.set(key, containerName, [policyTextsOf(labels), imageRules, ofNetwork]);
+    this.#mistakes.set(key, containerName, [readPolicyTexts(labels), imageRules, ofNetwork]);
   }
 
   #rulesOfMember({ labels, imageRules = {}, networkId }: Member): Rule[] {

@@ -2,7 +2,7 @@
 import {
   type api,
   cidrContains,
-  familyOf,
+  ipFamily,
   parseAddress,
   parseCidr,
   UserError,
@@ -18,7 +18,7 @@ export function requestedSpec(request: api.NetworkSpec, driver: string): DockerN
   const { name, subnets = [], gateways = [], ipRanges = [], ipv6 = false, internal = false } = request;
   const Config = subnets.map((text) => ({ Subnet: parseCidr(text).text }));
   const second = Config.find(({ Subnet }, at) =>
-    Config.slice(0, at).some((other) => familyOf(other.Subnet) === familyOf(Subnet)),
+    Config.slice(0, at).some((other) => ipFamily(other.Subnet) === ipFamily(Subnet)),
   );
   if (second !== undefined)
     throw invalid(
@@ -30,7 +30,7 @@ export function requestedSpec(request: api.NetworkSpec, driver: string): DockerN
   return {
     Name: name,
     Driver: driver,
-    EnableIPv6: ipv6 || Config.some(({ Subnet }) => familyOf(Subnet) === 6),
+    EnableIPv6: ipv6 || Config.some(({ Subnet }) => ipFamily(Subnet) === 6),
     Internal: internal,
     Attachable: false,
     IPAM: { Driver: driver, Config },

@@ -4,7 +4,7 @@
  */
 import { cidrsOverlap, type Listeners, parseCidr } from '../../base/core/index.ts';
 import type { ExpectedNetworks } from './expected-networks.ts';
-import { asksForMesh, spanOf } from './network-options.ts';
+import { asksForMesh, networkSpan } from './network-options.ts';
 import type { DockerNetworkSpec, NetworkSpecs } from './network-specs.ts';
 import type { Network, Networks } from './networks.ts';
 import type { OwnNetworks } from './own-networks.ts';
@@ -80,7 +80,7 @@ function specOfLeft(network: Network): DockerNetworkSpec {
     Internal: internal,
     Attachable: false,
     IPAM: { Driver: 'weir', Config: pools.map((Subnet) => ({ Subnet })) },
-    Options: isSpanned === true ? { 'weir.span': spanOf(network) } : {},
+    Options: isSpanned === true ? { 'weir.span': networkSpan(network) } : {},
     Labels: {},
   };
 }

@@ -15,7 +15,7 @@ import {
 } from '../../policy/index.ts';
 import type { Owner } from '../datapath/index.ts';
 import type { Container, EndpointDatapath, IdentitySource, LabelFilter } from './contract.ts';
-import { addressesOf, type Endpoint } from './endpoint.ts';
+import { endpointAddresses, type Endpoint } from './endpoint.ts';
 import type { Network, Networks } from './networks.ts';
 import { isOfDocker } from './requests.ts';
 
@@ -56,10 +56,10 @@ export class Sandboxes {
    */
   async update(members: Endpoint[]): Promise<void> {
     const networks = members.map((member) => this.#options.networks.get(member.networkId));
-    const own = this.#labelsOf(members, networks);
+    const own = this.#identityLabels(members, networks);
     const labels = own && [
       ...own,
-      ...(this.#options.addressLabels?.(own, members.flatMap(addressesOf)) ?? []),
+      ...(this.#options.addressLabels?.(own, members.flatMap(endpointAddresses)) ?? []),
     ];
     const open = networks.filter((network) => network.isClosed !== true).map((network) => network.group);
     const shared = {
@@ -71,7 +71,7 @@ export class Sandboxes {
   }
 
   /** Returns undefined while the container or the name of one of its networks is unknown. */
-  #labelsOf(members: Endpoint[], networks: Network[]): string[] | undefined {
+  #identityLabels(members: Endpoint[], networks: Network[]): string[] | undefined {
     const container = members.find((member) => member.container !== undefined)?.container;
     const names = networks.map((network) => network.name).filter((name) => name !== undefined);
     if (container === undefined || names.length < networks.length) return undefined;
@@ -94,7 +94,7 @@ export class Sandboxes {
     ];
   }
 
-  async #identitiesOf(
+  async #acquireIdentities(
     { key, sandbox = '' }: Endpoint,
     labels: string[] | undefined,
   ): Promise<{ identity: { id: number; labels: string[] } } & Pick<Owner, 'former'>> {
@@ -113,7 +113,7 @@ export class Sandboxes {
     shared: Pick<Owner, 'groups' | 'noWorld' | 'isMultihomed'>,
   ): Promise<void> {
     const { identities, datapath, networks } = this.#options;
-    const { identity, ...former } = await this.#identitiesOf(member, labels);
+    const { identity, ...former } = await this.#acquireIdentities(member, labels);
     const owner: Owner = {
       containerId: member.container?.id ?? '',
       containerName: member.container?.name ?? '',
@@ -123,8 +123,8 @@ export class Sandboxes {
       ...shared,
       ...(member.audit === true && { audit: true }),
       ...(rejectsDenied(member.container?.labels ?? {}) && { rejectsDenied: true }),
-      ...resolverOf(member),
-      ...ownOf(networks.get(member.networkId), labels !== undefined),
+      ...resolverFields(member),
+      ...networkFields(networks.get(member.networkId), labels !== undefined),
     };
     if (sameOwner(member.owner, owner)) return;
     await datapath.activateEndpoint(member.key, owner);
@@ -133,12 +133,12 @@ export class Sandboxes {
   }
 }
 
-function resolverOf(member: Endpoint): Pick<Owner, 'lacksResolver' | 'isPod'> {
+function resolverFields(member: Endpoint): Pick<Owner, 'lacksResolver' | 'isPod'> {
   return isOfDocker(member) ? {} : { lacksResolver: true, ...(member.container?.pod && { isPod: true }) };
 }
 
 /** Returns the properties that depend only on the endpoint's own network. */
-function ownOf(network: Network, isKnown: boolean): Pick<Owner, 'network' | 'isRouted'> {
+function networkFields(network: Network, isKnown: boolean): Pick<Owner, 'network' | 'isRouted'> {
   const { group, isClosed = false, isRouted } = network;
   return { network: isKnown && !isClosed ? group : 0, ...(isRouted === true && { isRouted }) };
 }
@@ -149,7 +149,7 @@ export function formerHolder(key: string): string {
 }
 
 /** Returns the sandboxes of the endpoints, without duplicates. */
-export function sandboxesOf(endpoints: Endpoint[]): Set<string> {
+export function listSandboxes(endpoints: Endpoint[]): Set<string> {
   return new Set(endpoints.map(({ sandbox }) => sandbox).filter((sandbox) => sandbox !== undefined));
 }
 

@@ -12,7 +12,7 @@ const PREFIXES: Record<string, Match> = {
 };
 
 /** Returns the matchers for `id` in order of precedence. The first one that matches an endpoint is used. */
-function matchersOf(id: string): ((endpoint: api.Endpoint) => boolean)[] {
+function endpointMatchers(id: string): ((endpoint: api.Endpoint) => boolean)[] {
   if (/^\d{1,5}$/.test(id)) return [(endpoint) => endpoint.id === Number(id)];
   const colon = id.indexOf(':');
   const prefix = id.slice(0, colon);
@@ -27,7 +27,7 @@ function matchersOf(id: string): ((endpoint: api.Endpoint) => boolean)[] {
  * ENDPOINT_AMBIGUOUS if `id` is the start of several container IDs.
  */
 export function selectEndpoints(endpoints: api.Endpoint[], id: string): api.Endpoint[] {
-  for (const matches of matchersOf(id)) {
+  for (const matches of endpointMatchers(id)) {
     const found = endpoints.filter(matches);
     const containers = new Set(found.map((endpoint) => endpoint.containerId || endpoint.endpointId));
     if (containers.size > 1) throw ambiguous(found, id);

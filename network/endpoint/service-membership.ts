@@ -1,7 +1,7 @@
 /** Adds containers to the services that their labels declare. */
 import type { Log } from '../../base/core/index.ts';
 import type { Membership } from './contract.ts';
-import { addressesOf } from './endpoint.ts';
+import { endpointAddresses } from './endpoint.ts';
 import type { Endpoint } from './endpoint.ts';
 
 export interface ServiceMembershipOptions {
@@ -42,7 +42,7 @@ export class ServiceMembership {
       containerName,
       labels,
       networks,
-      addresses: addressesOf(addresses),
+      addresses: endpointAddresses(addresses),
       ...(imageRules && { imageRules }),
       ...((container.hookOf !== undefined || container.isOneOff === true) && { isTask: true }),
     });

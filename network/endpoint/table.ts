@@ -1,7 +1,7 @@
 /** Keeps all endpoints of this host in memory and in the store. */
 import { UserError } from '../../base/core/index.ts';
 import type { Records } from './contract.ts';
-import { addressesOf, type Endpoint, type EndpointRecord, ownedBy, recordOf } from './endpoint.ts';
+import { endpointAddresses, type Endpoint, type EndpointRecord, ownedBy, endpointRecord } from './endpoint.ts';
 import { macOfAddress } from './mac.ts';
 import type { EndpointRequest } from './requests.ts';
 
@@ -52,7 +52,7 @@ export class EndpointTable {
   }
 
   withAddress(address: string): Endpoint | undefined {
-    return this.all().find((endpoint) => addressesOf(endpoint).includes(address));
+    return this.all().find((endpoint) => endpointAddresses(endpoint).includes(address));
   }
 
   /** Returns the endpoints that the container in this sandbox uses. */
@@ -71,7 +71,7 @@ export class EndpointTable {
   /** Adds a new endpoint to the table without storing it. Throws UserError ADDRESS_IN_USE. */
   add(request: EndpointRequest): Endpoint {
     const { endpointId, networkId, mac, addresses } = request;
-    const own = addressesOf(addresses);
+    const own = endpointAddresses(addresses);
     for (const address of own) this.#requireUnused(address);
     const endpoint: Endpoint = {
       key: endpointId,
@@ -98,7 +98,7 @@ export class EndpointTable {
   }
 
   persist(endpoint: Endpoint): Promise<unknown> {
-    return this.#records.put(PREFIX + endpoint.key, recordOf(endpoint));
+    return this.#records.put(PREFIX + endpoint.key, endpointRecord(endpoint));
   }
 
   async forget(endpoint: Endpoint): Promise<void> {

@@ -4,7 +4,7 @@
  */
 import { readFileSync, statSync } from 'node:fs';
 import { type Datapath, SandboxLink } from '../datapath/index.ts';
-import { policyTextsOf } from '../../policy/index.ts';
+import { readPolicyTexts } from '../../policy/index.ts';
 import type { Container, Runtime } from './contract.ts';
 import type { Endpoints } from './endpoints.ts';
 import type { Guests } from './guests.ts';
@@ -38,7 +38,7 @@ export function unenforcedRules(
   if (others.length === 0) return [];
   const owners = ownersByNamespace(sources);
   return others.flatMap((container) => {
-    const inode = inodeOf(`/proc/${container.pid}/ns/net`);
+    const inode = readInode(`/proc/${container.pid}/ns/net`);
     const reason = owners.has(inode)
       ? faultOfGuest(container, owners.get(inode), sources)
       : faultOutside(container, inode);
@@ -54,13 +54,13 @@ export function unenforcedLine(runtime: string, name: string, reason: string): s
 }
 
 export function hasRules(labels: Labels): boolean {
-  return Object.keys(policyTextsOf(labels)).length > 0;
+  return Object.keys(readPolicyTexts(labels)).length > 0;
 }
 
 /** A container whose labels are not known yet is undefined. */
 function ownersByNamespace({ endpoints, runtime }: EnforcementSources): Map<number, Container | undefined> {
   const entries = [...endpoints.sandboxes()].map(
-    ([sandbox, container]) => [inodeOf(runtime.namespaceOf(sandbox) ?? ''), container] as const,
+    ([sandbox, container]) => [readInode(runtime.namespaceOf(sandbox) ?? ''), container] as const,
   );
   return new Map(entries.filter(([inode]) => inode !== 0));
 }
@@ -71,8 +71,8 @@ function faultOfGuest(
   { guests, datapath }: EnforcementSources,
 ): string | undefined {
   if (owner === undefined) return undefined; // everything is denied for it
-  const ofOwner: Labels = { ...owner.imageRules, ...policyTextsOf(owner.labels) };
-  if (Object.entries(policyTextsOf(labels)).every(([direction, text]) => ofOwner[direction] === text))
+  const ofOwner: Labels = { ...owner.imageRules, ...readPolicyTexts(owner.labels) };
+  if (Object.entries(readPolicyTexts(labels)).every(([direction, text]) => ofOwner[direction] === text))
     return undefined;
   if (!guests.all().some((rule) => rule.guest.id === id && rule.owner === owner.id))
     return `it is in the network namespace of ${owner.name}, so give these labels to that one`;
@@ -88,14 +88,14 @@ function faultOutside({ pid }: RunningWorkload, inode: number): string | undefin
     unlessEnded(() => readFileSync(`/proc/${pid}/net/${table}`, 'latin1')) ?? '';
   // the host may have a million routes; `route` has a heading, and nothing for the loopback device
   const hasNetwork =
-    inode === inodeOf('/proc/self/ns/net') ||
+    inode === readInode('/proc/self/ns/net') ||
     /\n./.test(read('route')) ||
     /(?<! lo)\n/.test(read('if_inet6'));
   return hasNetwork ? NO_WEIR_NETWORK : undefined;
 }
 
 /** Returns 0 if the namespace is gone. */
-function inodeOf(path: string): number {
+function readInode(path: string): number {
   return unlessEnded(() => statSync(path, { throwIfNoEntry: false })?.ino) ?? 0;
 }
 

@@ -1,5 +1,5 @@
 /** Finds stored rules that this version enforces differently than the version that has stored them. */
-import { clusterDnsOf } from '../../policy/index.ts';
+import { clusterDnsSelectors } from '../../policy/index.ts';
 import type { Rule } from '../../policy/index.ts';
 
 /** Stored with the policy. Increase it when a rule gets another meaning, and add an entry to `CORRECTIONS`. */
@@ -31,19 +31,19 @@ const CORRECTIONS: readonly Correction[] = [
   {
     since: 2,
     concerns: (rule) =>
-      portsOf(rule).some(({ rules }) => rules?.http?.some(({ path = '' }) => hasInnerWildcard(path))),
+      rulePorts(rule).some(({ rules }) => rules?.http?.some(({ path = '' }) => hasInnerWildcard(path))),
     text: `${LESS}a wildcard in a path reaches into the query only at the end, and [^/]+ does not match %2F`,
   },
   {
     since: 2,
     concerns: (rule) =>
-      portsOf(rule).some(({ serverNames = [], rules }) => serverNames.length > 0 && !rules?.http),
+      rulePorts(rule).some(({ serverNames = [], rules }) => serverNames.length > 0 && !rules?.http),
     text: `${LESS}serverNames allows only TLS`,
   },
   {
     since: 2,
     concerns: (rule) =>
-      portsOf(rule).some(({ rules }) => rules?.kafka?.some(({ role }) => role === 'produce')),
+      rulePorts(rule).some(({ rules }) => rules?.kafka?.some(({ role }) => role === 'produce')),
     text: `${LESS}to commit offsets in a transaction, a Kafka client needs the role consume for their topics`,
   },
 ];
@@ -72,7 +72,7 @@ export function correctionWarning(
   return `${warnings.join('; ')} (check with \`weir policy trace\`, then import these rules again to confirm them)`;
 }
 
-function portsOf({ ingress = [], egress = [] }: Rule): NonNullable<Item['toPorts']> {
+function rulePorts({ ingress = [], egress = [] }: Rule): NonNullable<Item['toPorts']> {
   return [...ingress, ...egress].flatMap(({ toPorts = [] }) => toPorts);
 }
 
@@ -95,7 +95,7 @@ function restrictsOtherPeers(rule: Rule, all: readonly Rule[]): boolean {
 }
 
 function namesClusterDns({ egress = [], egressDeny = [] }: Rule): boolean {
-  return [...egress, ...egressDeny].some((item) => clusterDnsOf(item).length > 0);
+  return [...egress, ...egressDeny].some((item) => clusterDnsSelectors(item).length > 0);
 }
 
 function hasRequirement({ fromRequires, toRequires }: Item): boolean {

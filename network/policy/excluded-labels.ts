@@ -1,12 +1,12 @@
 /** Rules can only select labels that are part of identities. */
 import { LabelFilter } from '../../base/identity/index.ts';
-import { labelKeysOf } from '../../policy/index.ts';
+import { usedLabelKeys } from '../../policy/index.ts';
 import type { Rule } from '../../policy/index.ts';
 
 /** Describes the labels by which rules select containers and which `--labels` excludes; undefined if there are none. */
 export function excludedLabels(rules: readonly Rule[], labels: string): string | undefined {
   const filter = LabelFilter.parse(labels);
-  const excluded = labelKeysOf(rules).filter((key) => !filter.includes(key));
+  const excluded = usedLabelKeys(rules).filter((key) => !filter.includes(key));
   if (excluded.length === 0) return undefined;
   return `rules select by ${excluded.join(', ')}, which --labels excludes from identities: they select no container`;
 }

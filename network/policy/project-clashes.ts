@@ -9,7 +9,7 @@ interface Sources {
   policyLabels: Pick<PolicyLabels, 'rulesOf'>;
 }
 
-export function projectClashOf(
+export function findProjectClash(
   { datapath, policyLabels }: Sources,
   cluster: string,
 ): ProjectClash | undefined {
@@ -22,7 +22,7 @@ export function projectClashOf(
 /** Returns a warning for each name in the mesh that makes rules ambiguous. */
 export function ambiguousClusters(sources: Sources & { meshSettings: MeshSettings | undefined }): string[] {
   return clusterNames(sources.meshSettings).flatMap((name) => {
-    const clash = projectClashOf(sources, name);
+    const clash = findProjectClash(sources, name);
     return clash?.hasContainers === true && clash.hasRules ? `${clash.message}: ${clash.hint}` : [];
   });
 }

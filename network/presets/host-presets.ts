@@ -36,7 +36,7 @@ export class HostPresets {
     this.builtIn = new Presets(options.builtIn);
     this.upgrades = options.upgrades;
     this.#folder = readFolder(options.folder);
-    this.#current = new Presets(options.builtIn, this.#filesOf(this.#folder));
+    this.#current = new Presets(options.builtIn, this.#presetFiles(this.#folder));
   }
 
   get current(): Presets {
@@ -73,13 +73,13 @@ export class HostPresets {
   }
 
   /** Any built-in preset may have been replaced in a folder that cannot be read. */
-  #filesOf({ files, problem }: Folder): PresetFile[] {
+  #presetFiles({ files, problem }: Folder): PresetFile[] {
     if (problem === undefined) return files;
     return this.#options.builtIn.map(({ name }) => ({ name, path: this.#options.folder, problem }));
   }
 
   #change(folder: Folder): void {
-    const [before, files] = [this.#current, this.#filesOf(folder)];
+    const [before, files] = [this.#current, this.#presetFiles(folder)];
     try {
       this.#apply(files);
     } catch (error) {

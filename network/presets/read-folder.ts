@@ -35,16 +35,16 @@ export function readFolder(folder: string): Folder {
   }
 }
 
-function nameOf(entry: string): string {
+function presetName(entry: string): string {
   return entry.slice(0, -EXTENSION.length);
 }
 
 function isPresetFile(entry: string): boolean {
-  return entry.endsWith(EXTENSION) && PRESET_NAME.test(nameOf(entry));
+  return entry.endsWith(EXTENSION) && PRESET_NAME.test(presetName(entry));
 }
 
 function readPreset(folder: string, entry: string): PresetFile {
-  const file = { name: nameOf(entry), path: join(folder, entry) };
+  const file = { name: presetName(entry), path: join(folder, entry) };
   try {
     const stats = statSync(file.path);
     if (!stats.isFile()) return { ...file, problem: 'is not a regular file' };

@@ -26,7 +26,7 @@ export class PresetUpgrades {
     for (const { name, items } of builtIn) {
       const value = entries.get(PREFIX + name);
       const before = isStored(value) ? value : undefined;
-      const upgrade = before && upgradeOf(before.items, items, now);
+      const upgrade = before && describeUpgrade(before.items, items, now);
       const after = upgrade === undefined ? { ...before, items } : { items, upgrade };
       this.#presets.set(name, after);
       if (!isDeepStrictEqual(before, after)) this.#unsaved.add(name);
@@ -52,7 +52,7 @@ function isStored(value: unknown): value is Stored {
   return typeof value === 'object' && value !== null && 'items' in value && Array.isArray(value.items);
 }
 
-function upgradeOf(before: string[], after: string[], now: Date): api.PresetUpgrade | undefined {
+function describeUpgrade(before: string[], after: string[], now: Date): api.PresetUpgrade | undefined {
   const added = after.filter((item) => !before.includes(item));
   const removed = before.filter((item) => !after.includes(item));
   return added.length + removed.length === 0 ? undefined : { at: now.toISOString(), added, removed };

@@ -22,7 +22,7 @@ interface Sources {
 /** Containers, by the name of a preset in their label, in that of their image or in an option of their network. */
 type Users = Map<string, Set<string>>;
 
-function usersOf({ datapath, policyLabels }: Sources): Users {
+function findUsers({ datapath, policyLabels }: Sources): Users {
   const users: Users = new Map();
   for (const { owner } of datapath.endpoints.list()) {
     if (owner === undefined) continue;
@@ -32,7 +32,7 @@ function usersOf({ datapath, policyLabels }: Sources): Users {
   return users;
 }
 
-function viewOf({ presets }: Sources, preset: Preset, users: Users): api.Preset {
+function presetView({ presets }: Sources, preset: Preset, users: Users): api.Preset {
   const upgrade = presets.upgrades.of(preset.name);
   return {
     ...preset,
@@ -48,14 +48,14 @@ export function presetRoutes(parts: Sources): Routes {
   return {
     listPresets: async () => {
       await presets.refresh();
-      const users = usersOf(parts);
-      return presets.current.list().map((preset) => viewOf(parts, preset, users));
+      const users = findUsers(parts);
+      return presets.current.list().map((preset) => presetView(parts, preset, users));
     },
     getPreset: async ({ id }) => {
       const name = id.replace(/^@/, '');
       await presets.refresh();
       const preset = presets.current.find(name);
-      if (preset !== undefined) return viewOf(parts, preset, usersOf(parts));
+      if (preset !== undefined) return presetView(parts, preset, findUsers(parts));
       const hint = presets.current.hintFor(name);
       throw new UserError('PRESET_NOT_FOUND', `no preset @${name} on this host`, { hint });
     },
@@ -74,7 +74,7 @@ export function presetsStatus(parts: Sources, now = Date.now()): api.Component {
 }
 
 function missing(parts: Sources): string[] {
-  return [...usersOf(parts)]
+  return [...findUsers(parts)]
     .filter(([name]) => parts.presets.current.find(name) === undefined)
     .map(([name, users]) => {
       const more = users.size > MAX_NAMED ? ` and ${users.size - MAX_NAMED} more` : '';

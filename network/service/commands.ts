@@ -50,7 +50,7 @@ export class ServiceCommands {
           hint: 'change it with `weir service update`',
         },
       );
-    return this.#viewsOf(definition);
+    return this.#serviceViews(definition);
   }
 
   /**
@@ -74,12 +74,12 @@ export class ServiceCommands {
         `add --port with one of ${ports.map(({ port }) => port).join(', ')}`,
       );
     const changed = ports.map((port) => {
-      const before = this.#definitionOf(port);
+      const before = this.#toDefinition(port);
       requireEffect(port, before, spec);
       return changeDefinition(before, spec);
     });
     for (const definition of changed) await this.#registry.define(definition);
-    return this.#viewsOf(service);
+    return this.#serviceViews(service);
   }
 
   /**
@@ -107,7 +107,7 @@ export class ServiceCommands {
         hint: 'stop these containers first',
       });
     await this.#registry.undefine(service, definitions);
-    const left = this.#viewsOf(service).filter((view) => ports.some((port) => isSamePort(port, view)));
+    const left = this.#serviceViews(service).filter((view) => ports.some((port) => isSamePort(port, view)));
     return { count: ports.length - left.length, containers: labelledBy(left) };
   }
 
@@ -134,13 +134,13 @@ export class ServiceCommands {
   }
 
   /** Returns the definition of a port; a new one if only labels declare it. */
-  #definitionOf(view: ServiceView): Definition {
+  #toDefinition(view: ServiceView): Definition {
     const { name, networkId, port, protocol } = view;
     const known = this.#registry.definitionsOf(view).find((definition) => isSamePort(definition, view));
     return known ?? newDefinition({ name, port, protocol }, networkId);
   }
 
-  #viewsOf(service: ServiceRef): ServiceView[] {
+  #serviceViews(service: ServiceRef): ServiceView[] {
     return this.#registry.list().filter((view) => isSameService(view, service));
   }
 }

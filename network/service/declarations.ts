@@ -7,7 +7,7 @@ import { PUBLISH_LABEL, SERVICE_LABEL, splitPublish } from './sources/labels.ts'
 import { Members } from './members.ts';
 import { PeerPorts } from './peer-ports.ts';
 import { declaredPorts, type ServicePort } from './service-port.ts';
-import { keyOf, type ServiceRef, type ServiceSource } from './sources/source.ts';
+import { serviceKey, type ServiceRef, type ServiceSource } from './sources/source.ts';
 import { SWARM_LABEL, SwarmSource } from './sources/swarm-source.ts';
 
 /** The labels of a container that declare services. */
@@ -23,7 +23,7 @@ export interface Declaration {
 }
 
 /** Returns the labels that `Declarations` reads. */
-export function labelsOf({
+export function declarationLabels({
   ports,
   publish,
   floating,
@@ -70,7 +70,7 @@ export class Declarations {
   /** Returns the services that have a container as a backend. */
   servicesOf(member: Member): ServiceRef[] {
     const services = this.#sources.flatMap((source) => source.servicesOf(member));
-    return [...new Map(services.map((service) => [keyOf(service), service])).values()];
+    return [...new Map(services.map((service) => [serviceKey(service), service])).values()];
   }
 
   /** Returns the ports of a service; none if nothing declares it. */
@@ -82,7 +82,7 @@ export class Declarations {
   all(): ServiceRef[] {
     const members = this.members.containers().flatMap((id) => this.members.ofContainer(id));
     const services = [...members.flatMap((member) => this.servicesOf(member)), ...this.definitions.all()];
-    return [...new Map(services.map((service) => [keyOf(service), service])).values()];
+    return [...new Map(services.map((service) => [serviceKey(service), service])).values()];
   }
 
   /** Returns the defined ports that select a member, in the format of the label `weir.service`; undefined if none does. */

@@ -1,10 +1,10 @@
 import type { Networks } from './contract.ts';
-import { serviceKeyOf } from './service-port.ts';
+import { serviceInPortKey } from './service-port.ts';
 
 /** Returns "service web on network shop", or "Service shop/web of Kubernetes", for the key of a port. */
 export function describeService(portOfService: string, networks: Pick<Networks, 'find'>): string {
   const [, ofKubernetes] = /^kubernetes\/([^/]+\/[^:]+):/.exec(portOfService) ?? [];
   if (ofKubernetes !== undefined) return `Service ${ofKubernetes} of Kubernetes`;
-  const [networkId = '', name = ''] = serviceKeyOf(portOfService).split('/');
+  const [networkId = '', name = ''] = serviceInPortKey(portOfService).split('/');
   return `service ${name} on network ${networks.find(networkId)?.name ?? networkId.slice(0, 12)}`;
 }

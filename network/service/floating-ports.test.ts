@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { describeError } from '../../base/core/index.ts';
 import type { FloatingAddresses } from './contract.ts';
-import { labelsOf } from './declarations.ts';
+import { declarationLabels } from './declarations.ts';
 import { container, run, serviceHost } from './service.test-support.ts';
 import { parseLabels } from './sources/labels.ts';
 
@@ -50,7 +50,7 @@ test('other hosts get the floating ports in a field that earlier versions ignore
   await run(host, container('web', { ...WEB, 'weir.publish': 'lan:80:80, 8080:80' }));
   const declaration = host.registry.declarationOf('web') ?? {};
   assert.deepEqual(declaration, { ports: 'web:80', publish: '8080:80', floating: 'lan:80:80' });
-  assert.equal(labelsOf(declaration)['weir.publish'], '8080:80,lan:80:80');
+  assert.equal(declarationLabels(declaration)['weir.publish'], '8080:80,lan:80:80');
 });
 
 test('a taken port of an address refuses a container, and goes to a service of another host when it is free', async () => {

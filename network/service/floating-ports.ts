@@ -1,12 +1,12 @@
 /** The published ports that have an address of their own: finds their addresses, checks new ones, and lists them. */
-import { describeError, familyOf, Listeners, parseCidr, UserError } from '../../base/core/index.ts';
+import { describeError, ipFamily, Listeners, parseCidr, UserError } from '../../base/core/index.ts';
 import type { BalancedPort, FloatingAddresses, FloatingService, Networks, PortProtocol } from './contract.ts';
 import { describeService } from './describe-service.ts';
 import type { Members } from './members.ts';
 import { frontendId, type PortWriter } from './port-writer.ts';
-import { portKey, serviceKeyOf, type ServicePort } from './service-port.ts';
+import { portKey, serviceInPortKey, type ServicePort } from './service-port.ts';
 import { type FloatingPort, floatingText } from './sources/floating-port.ts';
-import { keyOf, type ServiceRef } from './sources/source.ts';
+import { serviceKey, type ServiceRef } from './sources/source.ts';
 
 /** A port on a floating address that is in force on this host. */
 export interface FloatingFrontend {
@@ -49,15 +49,15 @@ export class FloatingPorts {
 
   /** Replaces the ports of a service. Returns whether it has or had some on an address. */
   set(service: ServiceRef, ports: readonly ServicePort[]): boolean {
-    const entries = this.#entriesOf(service, ports);
-    if (entries.length === 0) return this.#entries.delete(keyOf(service));
-    this.#entries.set(keyOf(service), entries);
+    const entries = this.#serviceEntries(service, ports);
+    if (entries.length === 0) return this.#entries.delete(serviceKey(service));
+    this.#entries.set(serviceKey(service), entries);
     return true;
   }
 
   /** Returns the frontends that the port of a service declares, as far as their addresses are known. */
   frontendsOf(key: string): Pick<BalancedPort, 'floating' | 'bound'> {
-    const frontends = (this.#entries.get(serviceKeyOf(key)) ?? []).flatMap((entry) =>
+    const frontends = (this.#entries.get(serviceInPortKey(key)) ?? []).flatMap((entry) =>
       entry.key === key && entry.found !== undefined ? { ...entry.found, port: entry.port } : [],
     );
     const unique = [...new Map(frontends.map((each) => [frontendId(each), each])).values()];
@@ -69,8 +69,8 @@ export class FloatingPorts {
 
   /** Throws UserError if a port that this host declares cannot be published. */
   require(service: ServiceRef, ports: readonly ServicePort[]): void {
-    const known = new Set(this.#entries.get(keyOf(service))?.map(floatingText));
-    for (const entry of this.#entriesOf(service, ports)) {
+    const known = new Set(this.#entries.get(serviceKey(service))?.map(floatingText));
+    for (const entry of this.#serviceEntries(service, ports)) {
       const isKnown = known.has(floatingText(entry));
       if (entry.isRemote || this.#isInForce(entry) || (isKnown && this.#isElsewhere(entry))) continue;
       this.#check(entry);
@@ -79,7 +79,7 @@ export class FloatingPorts {
 
   /** Gives a service the addresses that it lacks, and writes it. Rejects if a range is full or cannot be changed. */
   async assign(service: ServiceRef): Promise<void> {
-    const own = this.#entries.get(keyOf(service))?.filter(({ isRemote }) => !isRemote) ?? [];
+    const own = this.#entries.get(serviceKey(service))?.filter(({ isRemote }) => !isRemote) ?? [];
     for (const entry of own) await this.#options.addresses.assign(entry.service, entry.on);
     if (own.length > 0) this.#options.update(service);
   }
@@ -92,7 +92,7 @@ export class FloatingPorts {
 
   /** Whether all ports that this host declares for a service are in force. */
   isComplete(service: ServiceRef): boolean {
-    const entries = this.#entries.get(keyOf(service)) ?? [];
+    const entries = this.#entries.get(serviceKey(service)) ?? [];
     return entries.every((entry) => entry.isRemote || this.#isInForce(entry) || this.#isElsewhere(entry));
   }
 
@@ -107,7 +107,7 @@ export class FloatingPorts {
       if (found === undefined || found.isOfHost || !this.#isInForce(entry)) return [];
       const hasBackend = (this.#options.ports.writtenOf(key)?.backends ?? []).some(
         ({ address, isRemote, acceptsRelay }) =>
-          familyOf(address) === familyOf(found.address) && (!isRemote || acceptsRelay),
+          ipFamily(address) === ipFamily(found.address) && (!isRemote || acceptsRelay),
       );
       return { address: found.address, port, protocol: target.protocol, service, hasBackend };
     });
@@ -116,12 +116,12 @@ export class FloatingPorts {
   /** Returns why ports are not in force or lack backends, with the keys of the ports of their services. */
   problems(): [key: string, reasons: string[]][] {
     return [...this.#entries.values()].flat().flatMap((entry): [string, string[]][] => {
-      const reason = this.#isInForce(entry) ? formerHostsOf(entry) : this.#problemOf(entry);
+      const reason = this.#isInForce(entry) ? formerHosts(entry) : this.#findProblem(entry);
       return reason === undefined ? [] : [[entry.key, [reason]]];
     });
   }
 
-  #problemOf(entry: Entry): string | undefined {
+  #findProblem(entry: Entry): string | undefined {
     if (this.#isElsewhere(entry) || (entry.isRemote && entry.found === undefined)) return undefined;
     try {
       this.#check(entry);
@@ -155,7 +155,7 @@ export class FloatingPorts {
 
   /** A container on two networks declares its services on both. The address leads to the first one. */
   #isSameOnOtherNetwork({ ref, service }: Entry, owner: string): boolean {
-    const [networkId = '', name] = serviceKeyOf(owner).split('/');
+    const [networkId = '', name] = serviceInPortKey(owner).split('/');
     const network = this.#options.networks.find(networkId)?.name ?? '';
     return networkId !== ref.networkId && name === ref.name && service.networks.includes(network);
   }
@@ -169,9 +169,9 @@ export class FloatingPorts {
     return [...floating, ...bound].some((each) => each.address === found?.address && each.port === port);
   }
 
-  #entriesOf(ref: ServiceRef, ports: readonly ServicePort[]): Entry[] {
+  #serviceEntries(ref: ServiceRef, ports: readonly ServicePort[]): Entry[] {
     if (!ports.some(({ floating = [] }) => floating.length > 0)) return [];
-    const service = { name: ref.name, networks: this.#networksOf(ref, ports) };
+    const service = { name: ref.name, networks: this.#serviceNetworks(ref, ports) };
     return ports.flatMap((target) =>
       (target.floating ?? []).map((port) => {
         const found = this.#options.addresses.find(service, port.on);
@@ -180,7 +180,7 @@ export class FloatingPorts {
     );
   }
 
-  #networksOf({ networkId }: ServiceRef, ports: readonly ServicePort[]): string[] {
+  #serviceNetworks({ networkId }: ServiceRef, ports: readonly ServicePort[]): string[] {
     const { members, networks } = this.#options;
     const containers = ports.flatMap(({ backends }) => backends.flatMap(({ member }) => member ?? []));
     const joined = containers.flatMap(({ containerId }) => members.ofContainer(containerId));
@@ -190,7 +190,7 @@ export class FloatingPorts {
   }
 }
 
-function formerHostsOf({ target, on }: Entry): string | undefined {
+function formerHosts({ target, on }: Entry): string | undefined {
   const hosts = new Set(
     target.backends.flatMap(({ member }) => (member?.knowsFloating ? [] : (member?.node ?? []))),
   );

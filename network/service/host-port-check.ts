@@ -3,7 +3,7 @@ import { UserError } from '../../base/core/index.ts';
 import type { Networks } from './contract.ts';
 import type { KnownServices } from './known-services.ts';
 import type { Members } from './members.ts';
-import { portKey, serviceKeyOf, type ServicePort } from './service-port.ts';
+import { portKey, serviceInPortKey, type ServicePort } from './service-port.ts';
 import type { ServiceWriter } from './service-writer.ts';
 import type { ServiceRef } from './sources/source.ts';
 
@@ -28,7 +28,7 @@ export class HostPortCheck {
         this.#options.writer.release(hostPort, port.protocol);
         const key = this.#options.writer.ownerOf(hostPort, port.protocol);
         if (key === undefined || key === portKey(service, port)) continue;
-        const owner = this.#options.known.find(serviceKeyOf(key));
+        const owner = this.#options.known.find(serviceInPortKey(key));
         if (owner === undefined || this.#isSameOnOtherNetwork(service, port, owner)) continue;
         throw new UserError(
           'PORT_IN_USE',

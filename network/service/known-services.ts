@@ -2,9 +2,9 @@
  * The services with their addresses. A service keeps its address while no container declares it, until it is deleted or
  * its network is removed.
  */
-import { familyOf, parseCidr } from '../../base/core/index.ts';
+import { ipFamily, parseCidr } from '../../base/core/index.ts';
 import type { Addresses, Networks, PortProtocol, Records } from './contract.ts';
-import { keyOf, type ServiceRef } from './sources/source.ts';
+import { serviceKey, type ServiceRef } from './sources/source.ts';
 
 export interface KnownPort {
   port: number;
@@ -44,7 +44,7 @@ export class KnownServices {
 
   async load(): Promise<void> {
     const services = (await this.#records.list(PREFIX)).map(({ value }) => value as KnownService);
-    for (const service of services.toSorted((a, b) => orderOf(a) - orderOf(b))) this.#add(service);
+    for (const service of services.toSorted((a, b) => sortOrder(a) - sortOrder(b))) this.#add(service);
   }
 
   /** In the order in which they were created. */
@@ -71,7 +71,7 @@ export class KnownServices {
     { virtual, needsAddresses, cluster }: Origin,
   ): Promise<boolean> {
     const { networkId, name } = service;
-    const key = keyOf(service);
+    const key = serviceKey(service);
     const before = this.#byKey.get(key);
     const own = ownAddresses(before);
     const addresses = virtual ?? own ?? (needsAddresses ? await this.#reserve(service) : []);
@@ -80,30 +80,30 @@ export class KnownServices {
       name,
       addresses,
       ports: ports.map(({ port, protocol }) => ({ port, protocol })),
-      order: isOwn(before) ? orderOf(before) : this.#nextOrder(),
+      order: isOwn(before) ? sortOrder(before) : this.#nextOrder(),
       ...(cluster !== undefined && { cluster }),
     };
-    if (before !== undefined && textOf(before) === textOf(known)) return false;
+    if (before !== undefined && serviceText(before) === serviceText(known)) return false;
     await this.#replace(before, known);
     return !isOwn(before);
   }
 
   async #replace(before: KnownService | undefined, known: KnownService): Promise<void> {
     try {
-      await this.#records.put(PREFIX + keyOf(known), known);
+      await this.#records.put(PREFIX + serviceKey(known), known);
     } catch (error) {
       if (known.addresses !== ownAddresses(before)) await this.#release(known.addresses);
       throw error;
     }
     if (before !== undefined && before.addresses !== known.addresses) await this.#remove(before);
     // another cluster must not decide which of two services is older
-    if (!isOwn(before)) this.#byKey.delete(keyOf(known));
+    if (!isOwn(before)) this.#byKey.delete(serviceKey(known));
     this.#add(known);
   }
 
   /** Removes a service and releases its addresses. Idempotent. */
   async delete(service: ServiceRef): Promise<void> {
-    const key = keyOf(service);
+    const key = serviceKey(service);
     const known = this.#byKey.get(key);
     if (known === undefined) return;
     await this.#records.delete(PREFIX + key);
@@ -112,11 +112,11 @@ export class KnownServices {
   }
 
   #nextOrder(): number {
-    return Math.max(0, ...this.all().map(orderOf)) + 1;
+    return Math.max(0, ...this.all().map(sortOrder)) + 1;
   }
 
   #add(service: KnownService): void {
-    this.#byKey.set(keyOf(service), service);
+    this.#byKey.set(serviceKey(service), service);
     for (const address of service.addresses) this.#byAddress.set(address, service);
   }
 
@@ -124,12 +124,12 @@ export class KnownServices {
   async #reserve(service: ServiceRef): Promise<string[]> {
     const pools = this.#networks.find(service.networkId)?.pools ?? [];
     const subnets = ([4, 6] as const).flatMap((family) => {
-      const subnet = pools.find((pool) => familyOf(parseCidr(pool).address) === family);
+      const subnet = pools.find((pool) => ipFamily(parseCidr(pool).address) === family);
       return subnet === undefined ? [] : [subnet];
     });
     const addresses: string[] = [];
     try {
-      for (const subnet of subnets) addresses.push(await this.#addresses.reserve(subnet, keyOf(service)));
+      for (const subnet of subnets) addresses.push(await this.#addresses.reserve(subnet, serviceKey(service)));
       return addresses;
     } catch (error) {
       await this.#release(addresses);
@@ -163,11 +163,11 @@ function ownAddresses(service: KnownService | undefined): readonly string[] | un
   return !service?.addresses.length || isVirtual(service) ? undefined : service.addresses;
 }
 
-function orderOf({ order = 0 }: KnownService): number {
+function sortOrder({ order = 0 }: KnownService): number {
   return order;
 }
 
-function textOf({ addresses, ports, cluster }: KnownService): string {
+function serviceText({ addresses, ports, cluster }: KnownService): string {
   const names = ports.map(({ port, protocol }) => `${port}/${protocol}`).sort();
   return [...addresses, ...names, cluster].join();
 }

@@ -1,7 +1,7 @@
 /** Services whose backends run on other hosts. */
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { labelsOf } from './declarations.ts';
+import { declarationLabels } from './declarations.ts';
 import { container, run, serviceHost } from './service.test-support.ts';
 
 const KEY = 'app/web:80/tcp';
@@ -43,7 +43,7 @@ test('a backend that stops still accepts the open connections of other hosts', a
   const host = await serviceHost();
   const near = container('near', LABELS);
   await run(host, near);
-  assert.deepEqual(labelsOf(host.registry.declarationOf('near')!), LABELS);
+  assert.deepEqual(declarationLabels(host.registry.declarationOf('near')!), LABELS);
   host.registry.setContainerState('near', 'stopping');
   assert.deepEqual(host.balancer.ports.get(KEY)?.relayed, [{ address: near.addresses[0], port: 80 }]);
 });

@@ -3,7 +3,7 @@ import { isDeepStrictEqual } from 'node:util';
 import type { BackendState } from './backend-states.ts';
 import type { Protocol } from './contract.ts';
 import type { KnownPort } from './known-services.ts';
-import { keyOf, type ServiceRef } from './sources/source.ts';
+import { serviceKey, type ServiceRef } from './sources/source.ts';
 
 /** An address of a container in another cluster. */
 export interface PeerBackend {
@@ -31,7 +31,7 @@ export class PeerPorts {
 
   /** Replaces the ports that a cluster has for a service. Returns whether they have changed. */
   set(service: ServiceRef, cluster: string, ports: readonly PeerPort[]): boolean {
-    const key = keyOf(service);
+    const key = serviceKey(service);
     const clusters = this.#ports.get(key) ?? new Map<string, readonly PeerPort[]>();
     if (isDeepStrictEqual(clusters.get(cluster) ?? [], ports)) return false;
     if (ports.length > 0) clusters.set(cluster, ports);
@@ -43,7 +43,7 @@ export class PeerPorts {
 
   /** Returns the clusters that have a service. */
   clustersOf(service: ServiceRef): string[] {
-    return [...(this.#ports.get(keyOf(service))?.keys() ?? [])];
+    return [...(this.#ports.get(serviceKey(service))?.keys() ?? [])];
   }
 
   /** Returns each port once. */
@@ -61,6 +61,6 @@ export class PeerPorts {
   }
 
   #of(service: ServiceRef): PeerPort[] {
-    return [...(this.#ports.get(keyOf(service))?.values() ?? [])].flat();
+    return [...(this.#ports.get(serviceKey(service))?.values() ?? [])].flat();
   }
 }

@@ -8,7 +8,7 @@ import type { KnownService, KnownServices } from './known-services.ts';
 import type { PeerPort } from './peer-ports.ts';
 import type { ServiceStore } from './service-store.ts';
 import type { ServiceWriter } from './service-writer.ts';
-import { keyOf, type ServiceRef } from './sources/source.ts';
+import { serviceKey, type ServiceRef } from './sources/source.ts';
 
 /** @limit services | services that only one other cluster declares | Further ones get no address, and status warns. */
 const MAX_SERVICES = 64;
@@ -40,7 +40,7 @@ export class PeerServices {
   /** Whether `settle` has something to do. */
   isDue(service: ServiceRef): boolean {
     const { known, declared, store, isOpen } = this.#options;
-    const [before, ports] = [known.find(keyOf(service)), declared.peers.portsOf(service)];
+    const [before, ports] = [known.find(serviceKey(service)), declared.peers.portsOf(service)];
     if (!isOpen() || ports.length === 0) return false;
     if (before === undefined) return declared.portsOf(service).length === 0;
     if (before.cluster === undefined) return false;
@@ -58,7 +58,7 @@ export class PeerServices {
     const { known, declared, store, writer, change } = this.#options;
     return change(async () => {
       if (!this.isDue(service)) return;
-      const before = known.find(keyOf(service));
+      const before = known.find(serviceKey(service));
       const ports = declared.peers.portsOf(service);
       const cluster = before?.cluster ?? (await this.#clusterWithRoom(declared.peers.clustersOf(service)));
       await known.set(service, ports, { virtual: undefined, needsAddresses: store.isUsed(service), cluster });

@@ -3,7 +3,7 @@ import { describeError, HostError, type Log, UserError } from '../../base/core/i
 import type { BalancedPort, Balancer } from './contract.ts';
 import { writeFreeFrontends } from './frontends.ts';
 import { HostPorts } from './host-ports.ts';
-import { serviceKeyOf } from './service-port.ts';
+import { serviceInPortKey } from './service-port.ts';
 import { floatingText } from './sources/floating-port.ts';
 
 /** Returns "192.168.1.240:80". */
@@ -63,7 +63,7 @@ export class PortWriter {
 
   /** Returns a service port as it is in force. */
   writtenOf(key: string): BalancedPort | undefined {
-    return this.#written.get(serviceKeyOf(key))?.get(key);
+    return this.#written.get(serviceInPortKey(key))?.get(key);
   }
 
   /** Returns why host ports are not in force, by port key. Writing the service again tries them again. */
@@ -85,9 +85,9 @@ export class PortWriter {
       port: Pick<BalancedPort, 'key' | 'hostPorts' | 'floating' | 'bound' | 'protocol'>,
     ): void => {
       for (const newOwner of this.#hostPorts.claim(port.key, publishedIds(port), port.protocol))
-        newOwners.add(serviceKeyOf(newOwner));
+        newOwners.add(serviceInPortKey(newOwner));
     };
-    const refused = [...this.#refused.keys()].filter((key) => serviceKeyOf(key) === service);
+    const refused = [...this.#refused.keys()].filter((key) => serviceInPortKey(key) === service);
     for (const key of new Set([...written.keys(), ...refused])) {
       if (ports.some((port) => port.key === key)) continue;
       this.#options.balancer.remove(key);

@@ -28,7 +28,7 @@ import { PUBLISH_LABEL } from './sources/labels.ts';
 import { requireContainers } from './service-port.ts';
 import { ServiceStore } from './service-store.ts';
 import { ServiceWriter } from './service-writer.ts';
-import { keyOf, type ServiceRef } from './sources/source.ts';
+import { serviceKey, type ServiceRef } from './sources/source.ts';
 import type { VirtualService } from './sources/swarm-source.ts';
 import { Removals } from './removals.ts';
 import type { ServiceView } from './view.ts';
@@ -391,7 +391,7 @@ export class ServiceRegistry {
     undo: () => void | Promise<void>,
   ): Promise<void> {
     const added: ServiceRef[] = [];
-    const before = services.map((service) => this.#known.find(keyOf(service)));
+    const before = services.map((service) => this.#known.find(serviceKey(service)));
     const isUnnamed = before.some((known) => !isOwn(known) || known.addresses.length === 0);
     try {
       for (const service of services) {

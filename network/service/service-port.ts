@@ -9,7 +9,7 @@ import { floatingText, uniqueFloating } from './sources/floating-port.ts';
 import {
   type DeclaredBackend,
   type DeclaredPort,
-  keyOf,
+  serviceKey,
   type Origin,
   type ServiceRef,
   type ServiceSource,
@@ -83,11 +83,11 @@ export function portKey(
   service: ServiceRef,
   { port, protocol }: Pick<DeclaredPort, 'port' | 'protocol'>,
 ): string {
-  return `${keyOf(service)}:${port}/${protocol}`;
+  return `${serviceKey(service)}:${port}/${protocol}`;
 }
 
 /** Returns the key of the service that a port key belongs to. */
-export function serviceKeyOf(key: string): string {
+export function serviceInPortKey(key: string): string {
   return key.slice(0, key.lastIndexOf(':'));
 }
 
@@ -97,7 +97,7 @@ export function pingPort(service: KnownService, ports: readonly BalancedPort[]):
   const all = own.length > 0 ? own : ports.flatMap((port) => port.backends);
   const backends = new Map(all.map((backend) => [backend.address, backend]));
   return {
-    key: `${keyOf(service)}:0/icmp`,
+    key: `${serviceKey(service)}:0/icmp`,
     protocol: 'icmp',
     port: 0,
     hostPorts: [],

@@ -8,7 +8,7 @@ import type { Declarations } from './declarations.ts';
 import { isOwn, type KnownPort, type KnownServices } from './known-services.ts';
 import { isSamePort } from './peer-ports.ts';
 import type { Removals } from './removals.ts';
-import { keyOf, type ServiceRef } from './sources/source.ts';
+import { serviceKey, type ServiceRef } from './sources/source.ts';
 
 export interface ServiceStoreOptions {
   known: KnownServices;
@@ -33,7 +33,7 @@ export class ServiceStore {
    */
   set(service: ServiceRef, ports: readonly KnownPort[], isWanted = false): Promise<boolean> {
     const { known, declared } = this.#options;
-    const before = known.find(keyOf(service));
+    const before = known.find(serviceKey(service));
     const kept = (isOwn(before) ? before.ports : []).filter(
       (port) => declared.peers.has(service, port) && !ports.some((each) => isSamePort(each, port)),
     );
@@ -78,7 +78,7 @@ export class ServiceStore {
   /** Whether this cluster has declared a service, and another one still has a port of it. */
   #isOnPeers(service: ServiceRef): boolean {
     const { known, declared } = this.#options;
-    const found = known.find(keyOf(service));
+    const found = known.find(serviceKey(service));
     return isOwn(found) && found.ports.some((port) => declared.peers.has(service, port));
   }
 

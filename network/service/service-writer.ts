@@ -12,11 +12,11 @@ import {
   isOfOtherHosts,
   pingPort,
   portKey,
-  serviceKeyOf,
+  serviceInPortKey,
   type ServicePort,
 } from './service-port.ts';
-import { keyOf, type ServiceRef } from './sources/source.ts';
-import { namesOf, type ServiceView, viewOf } from './view.ts';
+import { serviceKey, type ServiceRef } from './sources/source.ts';
+import { serviceNames, type ServiceView, serviceView } from './view.ts';
 import { describeService } from './describe-service.ts';
 
 export interface ServiceWriterOptions {
@@ -57,7 +57,7 @@ export class ServiceWriter {
   /** Writes all services for the first time. Throws HostError MAP_FULL if a map is too small. */
   start(): void {
     this.#ports.isStarting = true;
-    const rank = (service: ServiceRef): number => Number(this.#portsOf(service).every(isOfOtherHosts));
+    const rank = (service: ServiceRef): number => Number(this.#servicePorts(service).every(isOfOtherHosts));
     for (const service of this.#options.known.all().toSorted((a, b) => rank(a) - rank(b)))
       this.update(service);
     this.#ports.isStarting = false;
@@ -67,25 +67,25 @@ export class ServiceWriter {
   /** Writes a service as it is declared now. See `PortWriter.write` for `isStrict`. */
   update(ref: ServiceRef, isStrict = false): void {
     const { known, isOpen } = this.#options;
-    const service = known.find(keyOf(ref));
-    if (isOpen() && service !== undefined) this.#writePorts(service, this.#portsOf(service), isStrict);
+    const service = known.find(serviceKey(ref));
+    if (isOpen() && service !== undefined) this.#writePorts(service, this.#servicePorts(service), isStrict);
   }
 
   /** Frees a host port if its service has it only for other hosts. `publishAgain` takes it again if it is still free. */
   release(hostPort: number, protocol: PortProtocol): void {
     const key = this.#ports.ownerOf(hostPort, protocol);
-    const service = this.#options.known.find(serviceKeyOf(key ?? ''));
+    const service = this.#options.known.find(serviceInPortKey(key ?? ''));
     if (service === undefined) return;
     const without = (port: ServicePort): ServicePort =>
       portKey(service, port) === key && isOfOtherHosts(port)
         ? { ...port, publish: port.publish.filter((each) => each !== hostPort) }
         : port;
-    this.#writePorts(service, this.#portsOf(service).map(without), false);
+    this.#writePorts(service, this.#servicePorts(service).map(without), false);
   }
 
   remove(service: ServiceRef): void {
     const hadFloating = this.floating.set(service, []);
-    this.#write(keyOf(service), [], false);
+    this.#write(serviceKey(service), [], false);
     if (hadFloating) this.floating.onChange.emit();
   }
 
@@ -93,7 +93,7 @@ export class ServiceWriter {
     const { known, networks, names, log, isOpen } = this.#options;
     if (!isOpen()) return;
     try {
-      names.set(namesOf(known.all(), networks));
+      names.set(serviceNames(known.all(), networks));
     } catch (error) {
       log.error('cannot update the names of services', { reason: describeError(error) });
     }
@@ -110,12 +110,12 @@ export class ServiceWriter {
 
   /** Returns the ports of other hosts whose host ports belong to a service with another name, each with the reason. */
   #displaced(service: ServiceRef): [key: string, reasons: string[]][] {
-    return this.#portsOf(service)
+    return this.#servicePorts(service)
       .filter(isOfOtherHosts)
       .flatMap((port) =>
         port.publish.flatMap((hostPort): [string, string[]][] => {
           const owner = this.#ports.ownerOf(hostPort, port.protocol);
-          if (owner === undefined || serviceKeyOf(owner).endsWith(`/${service.name}`)) return [];
+          if (owner === undefined || serviceInPortKey(owner).endsWith(`/${service.name}`)) return [];
           const reason = `port ${hostPort}/${port.protocol} is published for ${this.textOf(owner)}`;
           return [[portKey(service, port), [reason]]];
         }),
@@ -126,18 +126,18 @@ export class ServiceWriter {
   isComplete(service: ServiceRef): boolean {
     return (
       this.floating.isComplete(service) &&
-      this.#portsOf(service).every(
+      this.#servicePorts(service).every(
         (port) =>
-          port.publish.length === this.#ports.publishedOf(keyOf(service), portKey(service, port)).length,
+          port.publish.length === this.#ports.publishedOf(serviceKey(service), portKey(service, port)).length,
       )
     );
   }
 
   /** Tries again to publish services on host ports that were taken. */
   publishAgain(): void {
-    const refused = new Set([...this.#ports.refused.keys()].map(serviceKeyOf));
+    const refused = new Set([...this.#ports.refused.keys()].map(serviceInPortKey));
     for (const service of this.#options.known.all())
-      if (refused.has(keyOf(service)) || !this.isComplete(service)) this.update(service);
+      if (refused.has(serviceKey(service)) || !this.isComplete(service)) this.update(service);
   }
 
   /** Returns "service web on network shop" for the key of a port. */
@@ -152,11 +152,11 @@ export class ServiceWriter {
     return known.all().flatMap((service) => {
       const network = networks.find(service.networkId);
       const members = declared.members.onNetwork(service.networkId);
-      return this.#portsOf(service).map((port) => {
+      return this.#servicePorts(service).map((port) => {
         const key = portKey(service, port);
-        const publish = this.#ports.publishedOf(keyOf(service), key);
+        const publish = this.#ports.publishedOf(serviceKey(service), key);
         const { floating = [], bound = [] } = this.#ports.writtenOf(key) ?? {};
-        const view = viewOf(
+        const view = serviceView(
           { id: ids.get(key) ?? 0, service, port: { ...port, publish }, network, members },
           states,
         );
@@ -166,10 +166,10 @@ export class ServiceWriter {
   }
 
   /** Returns the declared ports, or the last ones: without backends of other clusters, clients are refused at once. */
-  #portsOf(service: ServiceRef): ServicePort[] {
+  #servicePorts(service: ServiceRef): ServicePort[] {
     const { known, declared } = this.#options;
     const ports = declared.portsOf(service);
-    const former = (known.find(keyOf(service))?.ports ?? [])
+    const former = (known.find(serviceKey(service))?.ports ?? [])
       .filter((port) => !ports.some((each) => isSamePort(each, port)))
       .map((port): ServicePort => {
         const origins = declared.peers.has(service, port) ? (['mesh'] as const) : [];
@@ -188,7 +188,7 @@ export class ServiceWriter {
       ...balancedPort(service, port, this.#options.states),
       ...(hasFloating && this.floating.frontendsOf(portKey(service, port))),
     }));
-    this.#write(keyOf(service), [...ports, pingPort(service, ports)], isStrict);
+    this.#write(serviceKey(service), [...ports, pingPort(service, ports)], isStrict);
     if (hasFloating && !this.#ports.isStarting) this.floating.onChange.emit();
   }
 

@@ -4,7 +4,7 @@
  */
 import type { Clock } from '../../base/core/index.ts';
 import type { KnownService } from './known-services.ts';
-import { keyOf, type ServiceRef } from './sources/source.ts';
+import { serviceKey, type ServiceRef } from './sources/source.ts';
 
 const KEPT_MS = 24 * 60 * 60 * 1_000;
 
@@ -18,24 +18,24 @@ export class UnusedServices {
 
   /** Call it when the last container of a service has left. */
   add(service: ServiceRef): void {
-    this.#since.set(keyOf(service), this.#clock.now());
+    this.#since.set(serviceKey(service), this.#clock.now());
   }
 
   /** Returns those that nothing has declared for a day. `unused` are all services that nothing declares now. */
   expired(unused: readonly KnownService[]): KnownService[] {
-    const keys = new Set(unused.map(keyOf));
+    const keys = new Set(unused.map(serviceKey));
     for (const key of this.#since.keys()) if (!keys.has(key)) this.#since.delete(key);
-    for (const service of unused) if (!this.#since.has(keyOf(service))) this.add(service);
-    return unused.filter((service) => this.#clock.now() - this.#sinceOf(service) >= KEPT_MS);
+    for (const service of unused) if (!this.#since.has(serviceKey(service))) this.add(service);
+    return unused.filter((service) => this.#clock.now() - this.#unusedSince(service) >= KEPT_MS);
   }
 
   /** Returns the one that has been unused for the longest time. */
   oldest(unused: readonly KnownService[]): KnownService | undefined {
-    return unused.toSorted((a, b) => this.#sinceOf(a) - this.#sinceOf(b))[0];
+    return unused.toSorted((a, b) => this.#unusedSince(a) - this.#unusedSince(b))[0];
   }
 
   /** Services from before the start of the agent are the oldest. */
-  #sinceOf(service: ServiceRef): number {
-    return this.#since.get(keyOf(service)) ?? 0;
+  #unusedSince(service: ServiceRef): number {
+    return this.#since.get(serviceKey(service)) ?? 0;
   }
 }

@@ -43,7 +43,7 @@ export interface ServiceView extends Pick<ServicePort, 'port' | 'protocol' | 'af
 }
 
 /** Returns the names of all services. If a network group has two services with a name, it leads to the older one. */
-export function namesOf(services: readonly KnownService[], networks: Networks): ServiceName[] {
+export function serviceNames(services: readonly KnownService[], networks: Networks): ServiceName[] {
   const names = new Map<string, ServiceName>();
   const ofPeers: ServiceName[] = [];
   for (const { networkId, name: service, addresses, cluster } of services) {
@@ -61,7 +61,7 @@ export function namesOf(services: readonly KnownService[], networks: Networks): 
   return [...names.values(), ...ofPeers];
 }
 
-export function viewOf(
+export function serviceView(
   found: {
     id: number;
     service: KnownService;

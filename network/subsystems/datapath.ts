@@ -12,7 +12,7 @@ import { tunnelSources } from '../node.ts';
 import { followMesh } from '../policy/follow-mesh.ts';
 import { clusterRanges } from '../prefixes.ts';
 import { describeService } from '../service/index.ts';
-import { mapSizesOf } from '../settings.ts';
+import { parseMapSizes } from '../settings.ts';
 import { policyLabelsSubsystem, presetsSubsystem } from './declared-rules.ts';
 import { identitiesSubsystem } from './identities.ts';
 import { networksSubsystem } from './networks.ts';
@@ -57,7 +57,7 @@ export const datapathSubsystem = defineSubsystem({
         supervisor,
         uplinks: config.uplink === undefined ? [] : [config.uplink],
         masqueradePorts: config.masqueradePorts,
-        mapSizes: mapSizesOf(config),
+        mapSizes: parseMapSizes(config),
         localSegments: config.localSegments === 'on',
         routing: config.routing,
         tunnel: config.tunnel,
@@ -67,7 +67,7 @@ export const datapathSubsystem = defineSubsystem({
         nativeCidrs: [...config.nativeCidr, ...inputs.extensions.nativeCidrs],
         nodeAddresses: ipam.nodeAddresses,
         subnets: () => networks.subnets(),
-        owners: () => ownersOf(networks.list(), datapath),
+        owners: () => networkOwners(networks.list(), datapath),
         ...(cluster && { tunnelSources: () => tunnelSources({ config, datapath }, cluster.id) }),
         hostAddress: () => addressOfNode({ config, datapath }),
         context: {
@@ -97,7 +97,7 @@ export const datapathSubsystem = defineSubsystem({
   },
 });
 
-function ownersOf(networks: Parameters<typeof isOfDocker>[0][], datapath: Datapath): NetworkOwners {
+function networkOwners(networks: Parameters<typeof isOfDocker>[0][], datapath: Datapath): NetworkOwners {
   return {
     docker: networks.some(isOfDocker),
     others: !networks.every(isOfDocker),

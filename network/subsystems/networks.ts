@@ -6,7 +6,7 @@ import { clusterSubsystem, meshSettingsSubsystem } from '../../cluster/feature.t
 import { type Cluster, MeshPrefixes } from '../../cluster/index.ts';
 import { type ClaimsSource, type Ipam, type IpamOptions, ipamStatus } from '../../ipam/index.ts';
 import { asksForMesh, ExpectedNetworks, Networks, requireMeshSubnets } from '../endpoint/index.ts';
-import { overlapOf, type OverlapSources } from '../mesh-overlap.ts';
+import { findMeshOverlap, type OverlapSources } from '../mesh-overlap.ts';
 import { poolUse } from '../pool-use.ts';
 import { clusterRanges, hostRoutes, openIpam } from '../prefixes.ts';
 import { networkSettings } from '../settings.ts';
@@ -57,7 +57,7 @@ export const networksSubsystem = defineSubsystem({
         routes: ipam.hostRoutes(),
       });
       /** Names what a range overlaps on this host, other than the ranges of the mesh. */
-      const meshOverlap = (range: string): string | undefined => overlapOf(range, overlapSources());
+      const meshOverlap = (range: string): string | undefined => findMeshOverlap(range, overlapSources());
       return {
         networks,
         expectedNetworks,

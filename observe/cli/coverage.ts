@@ -30,7 +30,7 @@ function hostsText(items: readonly { node: string }[], [one, many] = ['', '']): 
   return `hosts ${names.slice(0, NAMED_HOSTS).join(', ')}${more} ${many}`.trimEnd();
 }
 
-const secondsOf = (items: readonly { seconds?: number }[]): number[] =>
+const listSeconds = (items: readonly { seconds?: number }[]): number[] =>
   items.map(({ seconds = 0 }) => seconds);
 
 function timeLines(hosts: readonly api.ObservedTime[], wanted: number, isAll: boolean): string[] {
@@ -38,14 +38,14 @@ function timeLines(hosts: readonly api.ObservedTime[], wanted: number, isAll: bo
     seconds < wanted && reason !== 'asked';
   const [short, full] = [hosts.filter(isShort), hosts.filter((host) => !isShort(host))];
   const lines = byReason(short).map(([reason, group]) => {
-    const ends = [Math.min(...secondsOf(group)), Math.max(...secondsOf(group))].map(durationText);
+    const ends = [Math.min(...listSeconds(group)), Math.max(...listSeconds(group))].map(durationText);
     const time = `${[...new Set(ends)].join(' to ')} of ${durationText(wanted)}`;
     return `the observations of ${hostsText(group)} cover only the last ${time}: ${LIMITS[reason] ?? reason}`;
   });
   if (full.length === 0) return lines;
   const all = full.length > 1 ? ` of all ${full.length} hosts` : '';
   const whose = isAll && short.length === 0 ? all : ` of ${hostsText(full)}`;
-  return [`the observations${whose} cover the last ${durationText(Math.min(...secondsOf(full)))}`, ...lines];
+  return [`the observations${whose} cover the last ${durationText(Math.min(...listSeconds(full)))}`, ...lines];
 }
 
 function gapsText(gaps: readonly api.Gap[]): string {

@@ -2,7 +2,7 @@
 import { hostPort, inCluster, isUnmatched } from '../../base/command/index.ts';
 import type { api } from '../../base/core/index.ts';
 import { toHubbleFlow } from '../hubble/flow.ts';
-import { summaryOf } from '../hubble/summary.ts';
+import { flowSummary } from '../hubble/summary.ts';
 
 export interface Style {
   numeric: boolean;
@@ -20,11 +20,11 @@ export function visible(text: string): string {
   return text.replace(/[\p{Cc}\p{Cf}\u2028\u2029]/gu, (found) => found.split('').map(escape).join(''));
 }
 
-function timeOf({ time }: api.Flow): string {
+function timeText({ time }: api.Flow): string {
   return `${MONTHS[Number(time.slice(5, 7)) - 1]} ${time.slice(8, 10).replace(/^0/, ' ')} ${time.slice(11, 23)}`;
 }
 
-function nameOf({ containerName, composeProject, serviceName, dnsNames }: api.FlowPeer): string | undefined {
+function peerName({ containerName, composeProject, serviceName, dnsNames }: api.FlowPeer): string | undefined {
   if (containerName === undefined) return serviceName ?? dnsNames?.[0];
   // the name of a pod begins with its namespace
   return composeProject === undefined || containerName.includes('/')
@@ -32,66 +32,66 @@ function nameOf({ containerName, composeProject, serviceName, dnsNames }: api.Fl
     : `${composeProject}/${containerName}`;
 }
 
-function peerOf(peer: api.FlowPeer, { numeric }: Style): string {
-  const name = numeric ? peer.ip : inCluster(nameOf(peer) ?? peer.ip, peer);
+function peerText(peer: api.FlowPeer, { numeric }: Style): string {
+  const name = numeric ? peer.ip : inCluster(peerName(peer) ?? peer.ip, peer);
   return peer.port === undefined ? name : hostPort(name, peer.port);
 }
 
-function identityOf({ identity, labels }: api.FlowPeer): string {
+function identityText({ identity, labels }: api.FlowPeer): string {
   return labels.find((label) => label.startsWith('reserved:'))?.slice('reserved:'.length) ?? `ID:${identity}`;
 }
 
-function typeOf({ type, reason, reasonCode, direction, request }: api.Flow): string {
+function typeText({ type, reason, reasonCode, direction, request }: api.Flow): string {
   if (type === 'l7' || type === 'dns') return `${request?.kind ?? 'dns'}-request`;
   if (type !== 'policy-verdict') return reason;
   return `policy-verdict:${reasonCode === 0 ? reason : 'none'} ${direction.toUpperCase()}`;
 }
 
-function verdictOf({ type, verdict }: api.Flow): string {
+function verdictText({ type, verdict }: api.Flow): string {
   if (type === 'policy-verdict') return verdict.toUpperCase();
   if (verdict === 'audited') return 'AUDIT';
   return verdict === 'allowed' || verdict === 'forwarded' ? 'FORWARDED' : 'DROPPED';
 }
 
-function ruleOf({ rule, ruleLabels }: api.Flow | api.FlowDecision): string[] {
+function ruleText({ rule, ruleLabels }: api.Flow | api.FlowDecision): string[] {
   if (rule === 0) return ruleLabels.length === 0 ? [] : [`default deny by ${ruleLabels.join(' and ')}`];
   return [ruleLabels.length === 0 ? `rule ${rule}` : `rule ${rule} (${ruleLabels.join(' ')})`];
 }
 
 /** Returns the reason and rule of a denial, as far as type and summary do not have them. */
-function denialOf(flow: api.Flow, summary: string): string[] {
+function denialText(flow: api.Flow, summary: string): string[] {
   const { type, verdict, egress, reason } = flow;
-  const ofClient = egress?.verdict === 'audited' ? ['egress AUDITED', ...ruleOf(egress)] : [];
+  const ofClient = egress?.verdict === 'audited' ? ['egress AUDITED', ...ruleText(egress)] : [];
   if (verdict === 'allowed' || verdict === 'forwarded') return ofClient;
   const isKnown = type === 'drop' || summary.includes(`Reason: ${reason}`);
-  const rule = ruleOf(flow).map((text) => (isUnmatched(flow) ? `no match in ${text}` : text));
+  const rule = ruleText(flow).map((text) => (isUnmatched(flow) ? `no match in ${text}` : text));
   const hint = flow.hint === undefined ? [] : [`hint: ${flow.hint}`];
   return [...(isKnown ? [] : [reason]), ...rule, ...ofClient, ...hint];
 }
 
-function detailsOf(flow: api.Flow): string {
-  const summary = summaryOf(flow);
-  return [summary, ...denialOf(flow, summary), ...(flow.encrypted === true ? ['encrypted'] : [])].join('; ');
+function detailsText(flow: api.Flow): string {
+  const summary = flowSummary(flow);
+  return [summary, ...denialText(flow, summary), ...(flow.encrypted === true ? ['encrypted'] : [])].join('; ');
 }
 
 function compactLine(flow: api.Flow, style: Style): string {
   const host = style.showsHost && flow.node !== undefined ? ` [${flow.node}]` : '';
   const [from, to] = [flow.source, flow.destination].map(
-    (peer) => `${peerOf(peer, style)} (${identityOf(peer)})`,
+    (peer) => `${peerText(peer, style)} (${identityText(peer)})`,
   );
   const ends = flow.ctState === 'reply' ? `${to} <- ${from}` : `${from} -> ${to}`;
-  return `${timeOf(flow)}${host}: ${ends} ${typeOf(flow)} ${verdictOf(flow)} (${detailsOf(flow)})`;
+  return `${timeText(flow)}${host}: ${ends} ${typeText(flow)} ${verdictText(flow)} (${detailsText(flow)})`;
 }
 
-function columnsOf(flow: api.Flow, style: Style): [title: string, text: string][] {
+function flowColumns(flow: api.Flow, style: Style): [title: string, text: string][] {
   const columns = {
-    TIMESTAMP: timeOf(flow),
+    TIMESTAMP: timeText(flow),
     ...(style.showsHost && { NODE: flow.node ?? '' }),
-    SOURCE: peerOf(flow.source, style),
-    DESTINATION: peerOf(flow.destination, style),
-    TYPE: typeOf(flow),
-    VERDICT: verdictOf(flow),
-    SUMMARY: detailsOf(flow),
+    SOURCE: peerText(flow.source, style),
+    DESTINATION: peerText(flow.destination, style),
+    TYPE: typeText(flow),
+    VERDICT: verdictText(flow),
+    SUMMARY: detailsText(flow),
   };
   return Object.entries(columns).map(([title, text]) => [title, visible(text)]);
 }
@@ -101,7 +101,7 @@ function dict(): Format {
   return (flows, style) =>
     flows
       .map((flow) => {
-        const lines = columnsOf(flow, style).map(([title, text]) => `${title.padStart(11)}: ${text}\n`);
+        const lines = flowColumns(flow, style).map(([title, text]) => `${title.padStart(11)}: ${text}\n`);
         return (count++ === 0 ? '' : '------------\n') + lines.join('');
       })
       .join('');
@@ -111,8 +111,8 @@ function dict(): Format {
 function table(): Format {
   let widths: number[] = [];
   return (flows, style) => {
-    const rows = flows.map((flow) => columnsOf(flow, style).map(([, text]) => text));
-    const titles = flows[0] === undefined ? undefined : columnsOf(flows[0], style).map(([title]) => title);
+    const rows = flows.map((flow) => flowColumns(flow, style).map(([, text]) => text));
+    const titles = flows[0] === undefined ? undefined : flowColumns(flows[0], style).map(([title]) => title);
     if (titles !== undefined && titles.length !== widths.length) {
       rows.unshift(titles);
       widths = titles.map(() => 0);

@@ -18,7 +18,7 @@ const PROBLEMS: Record<string, string> = {
 };
 
 /** Of a line that is too long, only the start is kept. */
-async function* linesOf(file: string, signal: AbortSignal): AsyncGenerator<string[]> {
+async function* readLines(file: string, signal: AbortSignal): AsyncGenerator<string[]> {
   let rest = '';
   try {
     const stream = addAbortSignal(signal, file === '-' ? process.stdin : createReadStream(file));
@@ -36,7 +36,7 @@ async function* linesOf(file: string, signal: AbortSignal): AsyncGenerator<strin
   yield [rest];
 }
 
-async function* recordsOf(file: string, context: Context): Batches {
+async function* readRecords(file: string, context: Context): Batches {
   const name = file === '-' ? 'standard input' : file;
   let [number, damaged] = [0, 0];
   const parse = (line: string): api.FlowRecord[] => {
@@ -51,14 +51,14 @@ async function* recordsOf(file: string, context: Context): Batches {
       return [];
     }
   };
-  for await (const lines of linesOf(file, context.io.interrupted)) yield lines.flatMap(parse);
+  for await (const lines of readLines(file, context.io.interrupted)) yield lines.flatMap(parse);
   if (damaged > MAX_DAMAGED) context.io.err(`weir: ${damaged - MAX_DAMAGED} more lines are skipped\n`);
 }
 
 /** The file that was written first comes first, as rotated files need it. */
 async function* recordsOfAll(files: readonly string[], context: Context): Batches {
   const timeOf = (file: string): number => (existsSync(file) ? statSync(file).mtimeMs : 0);
-  for (const file of files.toSorted((a, b) => timeOf(a) - timeOf(b))) yield* recordsOf(file, context);
+  for (const file of files.toSorted((a, b) => timeOf(a) - timeOf(b))) yield* readRecords(file, context);
 }
 
 export function isFlow(record: api.FlowRecord): record is api.Flow {

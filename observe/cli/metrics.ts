@@ -15,7 +15,7 @@ interface Options extends OutputOptions {
   matchPattern?: string;
 }
 
-function patternOf(text: string): RegExp {
+function parsePattern(text: string): RegExp {
   try {
     return new RegExp(text);
   } catch {
@@ -43,7 +43,7 @@ export function addMetrics(program: Command, context: Context): void {
     .argument('[pattern]', 'regular expression for a part of the name')
     .option('-p, --match-pattern <pattern>', 'the same as the argument')
     .action(async (pattern: string | undefined, options: Options, command: Command) => {
-      const patterns = [pattern, options.matchPattern].flatMap((text) => (text ? patternOf(text) : []));
+      const patterns = [pattern, options.matchPattern].flatMap((text) => (text ? parsePattern(text) : []));
       const all = await context.client(command).call('metrics');
       const found = all.filter(({ name }) => patterns.every((item) => item.test(name)));
       await show(context.io, options, found, list);

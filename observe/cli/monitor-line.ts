@@ -10,7 +10,7 @@ export interface LineOptions {
 }
 
 /** Returns the name of the container or service, a DNS name, the name of a reserved identity, or the address. */
-function nameOf(peer: api.FlowPeer): string {
+function peerName(peer: api.FlowPeer): string {
   const { containerName, serviceName, dnsNames = [], labels, ip } = peer;
   const reserved = labels.find((label) => label.startsWith('reserved:'));
   const [dnsName, ...others] = dnsNames;
@@ -22,16 +22,16 @@ function nameOf(peer: api.FlowPeer): string {
 
 function identities({ source, destination }: api.Flow, numeric: boolean): string {
   const numbers = `identity ${source.identity}->${destination.identity}`;
-  return numeric ? numbers : `${numbers} (${nameOf(source)}->${nameOf(destination)})`;
+  return numeric ? numbers : `${numbers} (${peerName(source)}->${peerName(destination)})`;
 }
 
 /** Returns the destination endpoint, or the source endpoint if the destination is not on this host. */
-function endpointOf({ source, destination }: api.Flow): string {
+function endpointText({ source, destination }: api.Flow): string {
   if (destination.endpointId !== undefined) return `to endpoint ${destination.endpointId}`;
   return source.endpointId === undefined ? 'to endpoint 0' : `from endpoint ${source.endpointId}`;
 }
 
-function ruleOf({ rule, ruleLabels }: api.Flow): string {
+function ruleText({ rule, ruleLabels }: api.Flow): string {
   if (rule === 0) return ruleLabels.length === 0 ? '' : `, default deny by ${ruleLabels.join(' and ')}`;
   return ruleLabels.length === 0 ? `, rule ${rule}` : `, rule ${rule} (${ruleLabels.join(' ')})`;
 }
@@ -48,7 +48,7 @@ function action({ verdict, reason }: api.Flow): string {
 }
 
 /** Returns " (last: web, stopped 12 s ago)" for an unused address. */
-function lastContainerOf({ time, destination: { lastContainer } }: api.Flow): string {
+function lastContainerText({ time, destination: { lastContainer } }: api.Flow): string {
   if (lastContainer === undefined) return '';
   const seconds = Math.max(0, Math.round((Date.parse(time) - Date.parse(lastContainer.stoppedAt)) / 1000));
   return ` (last: ${lastContainer.name}, stopped ${duration(seconds)} ago)`;
@@ -61,10 +61,10 @@ function duration(seconds: number): string {
 
 function requestLine(flow: api.Flow, peers: string): string {
   const { verdict, request } = flow;
-  const start = `${verdict === 'denied' ? 'xx' : '->'} Request ${request?.kind} ${endpointOf(flow)}, ${peers}`;
+  const start = `${verdict === 'denied' ? 'xx' : '->'} Request ${request?.kind} ${endpointText(flow)}, ${peers}`;
   const decision = verdict === 'allowed' ? 'allow' : action(flow);
   const by =
-    verdict === 'allowed' || !isUnmatched(flow) ? ruleOf(flow) : `, no match in${ruleOf(flow).slice(1)}`;
+    verdict === 'allowed' || !isUnmatched(flow) ? ruleText(flow) : `, no match in${ruleText(flow).slice(1)}`;
   return `${start}, ${flow.direction}, action ${decision}: ${flow.summary}${by}`;
 }
 
@@ -72,11 +72,11 @@ function body(flow: api.Flow, { numeric }: LineOptions): string {
   const peers = identities(flow, numeric);
   switch (flow.type) {
     case 'drop':
-      return `xx drop (${flow.reason}${lastContainerOf(flow)}) flow ${endpointOf(flow)}, ${peers}: ${flow.summary}${ruleOf(flow)}`;
+      return `xx drop (${flow.reason}${lastContainerText(flow)}) flow ${endpointText(flow)}, ${peers}: ${flow.summary}${ruleText(flow)}`;
     case 'trace':
       return `${observationPoint(flow)}, ${peers} state ${flow.ctState} interface ${flow.interface}: ${flow.summary}`;
     case 'policy-verdict':
-      return `Policy verdict flow ${endpointOf(flow)}, ${peers}, ${flow.direction}, action ${action(flow)}: ${flow.summary}${ruleOf(flow)}`;
+      return `Policy verdict flow ${endpointText(flow)}, ${peers}, ${flow.direction}, action ${action(flow)}: ${flow.summary}${ruleText(flow)}`;
     case 'dns':
     case 'l7':
       return requestLine(flow, peers);

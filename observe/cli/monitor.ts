@@ -39,7 +39,7 @@ function jsonLine(record: api.MonitorRecord): string {
   return `${JSON.stringify(record).replace(/\p{Cc}/gu, escape)}\n`;
 }
 
-function lineOf({ output, json, verbose = false, numeric = false }: Options): Line {
+function chooseLine({ output, json, verbose = false, numeric = false }: Options): Line {
   if (json === true || output === 'json') return jsonLine;
   return output ?? ((record) => monitorLine(record, { verbose, numeric }));
 }
@@ -51,7 +51,7 @@ async function watch(client: Client, options: Options, { io }: Context): Promise
     to: await endpointNumbers(client, options.to),
     relatedTo: await endpointNumbers(client, options.relatedTo),
   };
-  const line = lineOf(options);
+  const line = chooseLine(options);
   for await (const record of client.lines('monitor', { query }, io.interrupted)) {
     io.out(await line(record));
   }

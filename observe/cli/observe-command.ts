@@ -6,12 +6,12 @@ import type { GivenFlag, ObserveOptions } from './options.ts';
 
 const FORMATS = ['compact', 'dict', 'table', 'json', 'jsonpb'];
 
-function countOf(text: string): number {
+function parseCount(text: string): number {
   if (!/^\d{1,15}$/.test(text)) throw new InvalidArgumentError('Write a whole number, such as 100.');
   return Number(text);
 }
 
-function formatOf(text: string): string {
+function parseFormat(text: string): string {
   const format = text.toLowerCase().replace(/^tab$/, 'table');
   if (!FORMATS.includes(format)) throw new InvalidArgumentError(`Write one of ${FORMATS.join(', ')}.`);
   return format;
@@ -43,10 +43,10 @@ export function addObserve(program: Command, context: Context): void {
     .option(
       '--last <count>',
       'the newest flows (default: 20, without --since, --follow or --input-file)',
-      countOf,
+      parseCount,
     )
     .addOption(
-      new Option('--first <count>', 'the oldest flows').argParser(countOf).conflicts(['last', 'follow']),
+      new Option('--first <count>', 'the oldest flows').argParser(parseCount).conflicts(['last', 'follow']),
     )
     .addOption(new Option('--all', 'all recorded flows').conflicts(['last', 'first']))
     .option('--since <time>', 'flows from this time on: 5m, 1h30m, 7d or 2026-01-31T12:00:00Z')
@@ -57,7 +57,7 @@ export function addObserve(program: Command, context: Context): void {
         'local',
       ),
     )
-    .option('-o, --output <format>', `${FORMATS.join(', ')} (default: compact)`, formatOf)
+    .option('-o, --output <format>', `${FORMATS.join(', ')} (default: compact)`, parseFormat)
     .option('--numeric', 'print addresses in place of names')
     .option('--print-node-name', 'print the host, also outside a cluster');
   const filters = addFilters(command);

@@ -3,11 +3,11 @@ import type { Client, Context, Io } from '../../base/command/index.ts';
 import type { api } from '../../base/core/index.ts';
 import { createFormat, jsonLine, visible } from './formats.ts';
 import { isFlow, readFlows } from './input-file.ts';
-import { type ObserveOptions, queryOf } from './options.ts';
+import { type ObserveOptions, toFlowQuery } from './options.ts';
 
 type Batches = AsyncIterable<api.FlowRecord[]>;
 
-function noticeOf(record: api.Lost | api.HostEvent): string {
+function noticeText(record: api.Lost | api.HostEvent): string {
   if (record.type === 'lost')
     return `${record.count} ${record.count === 1 ? 'event was' : 'events were'} lost, so flows may be missing`;
   if (record.state === 'connected') return `host ${record.node} answers again`;
@@ -16,7 +16,7 @@ function noticeOf(record: api.Lost | api.HostEvent): string {
 }
 
 function printNotices(records: api.FlowRecord[], io: Io): void {
-  for (const record of records) if (!isFlow(record)) io.err(`weir: ${visible(noticeOf(record))}\n`);
+  for (const record of records) if (!isFlow(record)) io.err(`weir: ${visible(noticeText(record))}\n`);
 }
 
 async function printJson(batches: Batches, io: Io): Promise<void> {
@@ -63,7 +63,7 @@ export async function observe(
 ): Promise<void> {
   const { io } = context;
   const { inputFile, output } = options;
-  const query = queryOf(options);
+  const query = toFlowQuery(options);
   const batches =
     inputFile === undefined
       ? client().batches('flows', { body: query }, io.interrupted)

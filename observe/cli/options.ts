@@ -24,7 +24,7 @@ export interface ObserveOptions {
 const DEFAULT_LAST = 20;
 
 /** Accepts a time before now, or a date with an optional time. Without a zone it is in UTC, like the output. */
-function timeOf(flag: string, original: string): string {
+function parseTime(flag: string, original: string): string {
   const text = original.trim().toLowerCase();
   try {
     const seconds = parseDuration(text);
@@ -38,14 +38,14 @@ function timeOf(flag: string, original: string): string {
   }
 }
 
-function countOf({ first, last, all, since, inputFile, follow }: ObserveOptions): api.FlowQuery {
+function countQuery({ first, last, all, since, inputFile, follow }: ObserveOptions): api.FlowQuery {
   if (first !== undefined) return { first };
   if (last !== undefined) return { last };
   if (all === true || since !== undefined || inputFile !== undefined) return {};
   return { last: follow === true ? 0 : DEFAULT_LAST };
 }
 
-function filtersOf(given: GivenFlag[]): api.FlowQuery {
+function filterQuery(given: GivenFlag[]): api.FlowQuery {
   try {
     return filtersOfFlags(given);
   } catch (error) {
@@ -54,10 +54,10 @@ function filtersOf(given: GivenFlag[]): api.FlowQuery {
   }
 }
 
-export function queryOf(options: ObserveOptions): api.FlowQuery {
-  const query = { ...filtersOf(options.filters), ...countOf(options) };
-  if (options.since !== undefined) query.since = timeOf('--since', options.since);
-  if (options.until !== undefined) query.until = timeOf('--until', options.until);
+export function toFlowQuery(options: ObserveOptions): api.FlowQuery {
+  const query = { ...filterQuery(options.filters), ...countQuery(options) };
+  if (options.since !== undefined) query.since = parseTime('--since', options.since);
+  if (options.until !== undefined) query.until = parseTime('--until', options.until);
   if (query.until !== undefined && query.until < (query.since ?? ''))
     throw usage('--until is before --since', 'write --since 10m --until 5m');
   if (options.follow === true) query.follow = true;

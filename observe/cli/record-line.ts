@@ -64,7 +64,7 @@ function check(object: object, shape: Shape, path = ''): void {
   }
 }
 
-function objectOf(line: string): object {
+function parseObject(line: string): object {
   let value: unknown;
   try {
     value = JSON.parse(line);
@@ -81,7 +81,7 @@ function objectOf(line: string): object {
 
 /** Throws an Error that says what is wrong with the line. */
 export function parseRecord(line: string): api.FlowRecord {
-  const record = objectOf(line) as api.FlowRecord;
+  const record = parseObject(line) as api.FlowRecord;
   if (record.type === 'lost') check(record, { count: 'number' });
   else if (record.type === 'host') check(record, { node: 'string', state: 'string', 'reason?': 'string' });
   else {

@@ -1,10 +1,10 @@
 /** weir top: the options. The work is in cli/top/. */
 import type { Command } from 'commander';
 import { type Context, sinceSeconds, usage, withOutput } from '../../base/command/index.ts';
-import { sortOf, SORTS, verdictsOf } from './top/selection.ts';
+import { parseSort, SORTS, parseVerdicts } from './top/selection.ts';
 import type { TopOptions } from './top/top.ts';
 
-function limitOf(text: string): number {
+function parseLimit(text: string): number {
   if (/^\d{1,15}$/.test(text) && Number(text) > 0) return Number(text);
   throw usage(`--limit: "${text}" is not a number of edges`, 'write a whole number from 1');
 }
@@ -15,9 +15,9 @@ export function addTop(program: Command, context: Context): void {
     .argument('[names...]', 'only edges with each of these in the name of the client or the server')
     .option('--since <time>', 'print the totals of this time once, not rates: 90m, 1h30m or 7d', sinceSeconds)
     .option('--project <name>', 'only edges from or to this Compose project or Swarm stack')
-    .option('--verdict <verdict>', 'only allowed, audited or denied edges; may be a list', verdictsOf)
-    .option('--sort <column>', `${SORTS.join(', ')} (default: bytes)`, sortOf)
-    .option('--limit <count>', 'only the first edges', limitOf)
+    .option('--verdict <verdict>', 'only allowed, audited or denied edges; may be a list', parseVerdicts)
+    .option('--sort <column>', `${SORTS.join(', ')} (default: bytes)`, parseSort)
+    .option('--limit <count>', 'only the first edges', parseLimit)
     .action(async (names: string[], options: Omit<TopOptions, 'names'>, command: Command) => {
       const { top } = await import('./top/top.ts');
       await top(context.io, context.client(command), { ...options, names });

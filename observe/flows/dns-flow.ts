@@ -1,7 +1,7 @@
 /** Turns a DNS query with its answer into the kind of a flow. */
 import { CtState } from '../../bpf/index.ts';
 import type { DnsEvent } from '../event.ts';
-import { encryptionOf, endsAt, type FlowNames, peerOf } from '../flow.ts';
+import { encryptionField, endsAt, type FlowNames, toFlowPeer } from '../flow.ts';
 import type { FlowKind } from '../occurrence.ts';
 import { protocolName } from '../protocol.ts';
 
@@ -13,16 +13,16 @@ export function dnsKind(event: DnsEvent, revision: number, names: FlowNames): Fl
     ctState: CtState.CT_ESTABLISHED,
     service: '::',
   };
-  const destination = peerOf(packet, 'destination', names);
+  const destination = toFlowPeer(packet, 'destination', names);
   return {
     type: 'dns',
     verdict: 'allowed',
     reason: 'DNS',
     reasonCode: 0,
     direction: 'egress',
-    source: peerOf(packet, 'source', names),
+    source: toFlowPeer(packet, 'source', names),
     destination,
-    ...encryptionOf([destination], names),
+    ...encryptionField([destination], names),
     protocol: protocolName(protocol),
     dns,
     ctState: 'established',

@@ -1,6 +1,6 @@
 /** Finds the containers of flows, on this host and on others. Events are read late, so it keeps those that have ended. */
 import { labelWithoutCredentials } from '../../base/core/index.ts';
-import { clusterOf } from '../../base/identity/index.ts';
+import { labelledCluster } from '../../base/identity/index.ts';
 import type { Datapath, Endpoint } from '../../network/datapath/index.ts';
 import type { FlowContainer } from '../flow.ts';
 import { namedBy } from '../named-by.ts';
@@ -28,7 +28,7 @@ export interface FlowContainerSources {
 
 function describe({ name, identity, labels }: Omit<Remote, 'host'>, node: string | undefined): FlowContainer {
   const { isService, subject, project } = namedBy(name, labels);
-  const cluster = clusterOf(labels);
+  const cluster = labelledCluster(labels);
   return {
     name,
     identity,

@@ -39,7 +39,7 @@ export function cachedForBatch<K, V>(lookUp: (key: K) => V): (key: K) => V {
   };
 }
 
-function dnsNamesOf({ containers, resolved, dnsNames }: FlowNameSources): FlowNames['dnsNames'] {
+function dnsNameLookup({ containers, resolved, dnsNames }: FlowNameSources): FlowNames['dnsNames'] {
   const learnedFor = cachedForBatch((address: string) => [...dnsNames(address)]);
   return (address, client) => {
     const own = resolved.namesOf(containers.endpoint(client)?.owner?.containerId ?? '', address);
@@ -66,7 +66,7 @@ export function flowNames(sources: FlowNameSources, revisions: PolicyRevisions):
     }),
     isEncrypted: cachedForBatch(sources.isEncrypted),
     serviceName: sources.serviceAt,
-    dnsNames: dnsNamesOf(sources),
+    dnsNames: dnsNameLookup(sources),
     lastContainer: (address) => {
       const last = sources.lastOwner(address);
       return last && { name: last.name, stoppedAt: new Date(last.freedAt).toISOString() };

@@ -1,8 +1,8 @@
 /** A fixed number of flows, in which a new one overwrites the oldest. */
 import type { api } from '../../base/core/index.ts';
-import { type FlowKind, flowOf, type Occurrence } from '../occurrence.ts';
+import { type FlowKind, assembleFlow, type Occurrence } from '../occurrence.ts';
 import { timeText } from '../wall-clock.ts';
-import { TextSlots } from './text-slots.ts';
+import { TextCells } from './text-cells.ts';
 
 /**
  * The numbers of its flows grow, but may have gaps. A flow becomes an object only when it is read: one that stayed in
@@ -12,7 +12,7 @@ export class FlowRing {
   readonly #capacity: number;
   readonly #kinds: FlowKind[] = [];
   readonly #numbers: Float64Array;
-  readonly #paths: TextSlots;
+  readonly #paths: TextCells;
   readonly #times: BigInt64Array;
   readonly #sourcePorts: Uint16Array;
   /** NaN for none. */
@@ -22,7 +22,7 @@ export class FlowRing {
   constructor(capacity: number) {
     this.#capacity = capacity;
     this.#numbers = new Float64Array(capacity);
-    this.#paths = new TextSlots(capacity);
+    this.#paths = new TextCells(capacity);
     this.#times = new BigInt64Array(capacity);
     this.#sourcePorts = new Uint16Array(capacity);
     this.#latencies = new Float64Array(capacity);
@@ -47,10 +47,10 @@ export class FlowRing {
   }
 
   at(number: number): api.Flow | undefined {
-    const at = this.#slotOf(number);
+    const at = this.#ringIndex(number);
     if (at === undefined) return undefined;
     const latency = this.#latencies[at]!;
-    return flowOf(this.#kinds[at]!, {
+    return assembleFlow(this.#kinds[at]!, {
       time: this.#times[at]!,
       sourcePort: this.#sourcePorts[at]!,
       path: this.#paths.get(at),
@@ -59,20 +59,20 @@ export class FlowRing {
   }
 
   timeAt(number: number): string | undefined {
-    const at = this.#slotOf(number);
+    const at = this.#ringIndex(number);
     return at === undefined ? undefined : timeText(this.#times[at]!);
   }
 
   /** Returns the lowest number above this one; Infinity if there is none. */
   after(number: number): number {
     const rank = this.countBefore(number + 1);
-    return rank < this.size ? this.#numbers[this.#slotAt(rank)]! : Infinity;
+    return rank < this.size ? this.#numbers[this.#cellAt(rank)]! : Infinity;
   }
 
   /** Returns the highest number below this one; -1 if there is none. */
   before(number: number): number {
     const rank = this.countBefore(number);
-    return rank > 0 ? this.#numbers[this.#slotAt(rank - 1)]! : -1;
+    return rank > 0 ? this.#numbers[this.#cellAt(rank - 1)]! : -1;
   }
 
   /** Counts the flows with a lower number. */
@@ -80,19 +80,19 @@ export class FlowRing {
     let [low, high] = [0, this.size];
     while (low < high) {
       const middle = (low + high) >> 1;
-      if (this.#numbers[this.#slotAt(middle)]! < number) low = middle + 1;
+      if (this.#numbers[this.#cellAt(middle)]! < number) low = middle + 1;
       else high = middle;
     }
     return low;
   }
 
-  #slotOf(number: number): number | undefined {
+  #ringIndex(number: number): number | undefined {
     const rank = this.countBefore(number);
-    return rank < this.size && this.#numbers[this.#slotAt(rank)] === number ? this.#slotAt(rank) : undefined;
+    return rank < this.size && this.#numbers[this.#cellAt(rank)] === number ? this.#cellAt(rank) : undefined;
   }
 
   /** The oldest flow has the rank 0. */
-  #slotAt(rank: number): number {
+  #cellAt(rank: number): number {
     return (this.#added - this.size + rank) % this.#capacity;
   }
 }

@@ -2,7 +2,7 @@
 import type { EventEnds } from '../event.ts';
 import type { FlowKind } from '../occurrence.ts';
 
-const SLOT_BITS = 13;
+const CELL_BITS = 13;
 
 export interface KindOptions<E> {
   /** Returns a number that is the same for events of one kind, and rarely for others with the same ends. */
@@ -24,7 +24,7 @@ interface Known<E> {
 export class RecentKinds<E extends EventEnds> {
   readonly #options: KindOptions<E>;
   /** A kind replaces an earlier one with the same hash. */
-  readonly #slots = new Map<number, Known<E>>();
+  readonly #cells = new Map<number, Known<E>>();
   #batch = 0;
   #isInBatch = false;
 
@@ -34,8 +34,8 @@ export class RecentKinds<E extends EventEnds> {
 
   kindOf(event: E, egress?: E): FlowKind {
     if (!this.#isInBatch) this.#beginBatch();
-    const slot = slotOf(event, this.#options.hash(event));
-    const known = this.#slots.get(slot);
+    const cell = cacheIndex(event, this.#options.hash(event));
+    const known = this.#cells.get(cell);
     const fits =
       known !== undefined && this.#isSame(known.event, event) && this.#isSame(known.egress, egress);
     if (fits && known.batch === this.#batch) return known.kind;
@@ -44,7 +44,7 @@ export class RecentKinds<E extends EventEnds> {
       known.batch = this.#batch;
       return known.kind;
     }
-    this.#slots.set(slot, { event: fits ? known.event : event, egress, kind, batch: this.#batch });
+    this.#cells.set(cell, { event: fits ? known.event : event, egress, kind, batch: this.#batch });
     return kind;
   }
 
@@ -66,9 +66,9 @@ export class RecentKinds<E extends EventEnds> {
   }
 }
 
-function slotOf({ source, destination, destinationPort }: EventEnds, hash: number): number {
+function cacheIndex({ source, destination, destinationPort }: EventEnds, hash: number): number {
   const mixed = withText(withText(Math.imul(hash, 65_537) + destinationPort, source), destination);
-  return Math.imul(mixed, 0x9e37_79b1) >>> (32 - SLOT_BITS);
+  return Math.imul(mixed, 0x9e37_79b1) >>> (32 - CELL_BITS);
 }
 
 function withText(hash: number, text: string): number {

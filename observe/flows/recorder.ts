@@ -1,7 +1,7 @@
 /** Records one flow for each new connection, dropped packet, DNS query and request. */
 import { CtState, DropReason, EventType, PolicyDirection } from '../../bpf/index.ts';
 import type { DnsEvent, FlowEvent, RequestEvent } from '../event.ts';
-import { decisionOf, type FlowNames, packetKind, packetOccurrence } from '../flow.ts';
+import { eventDecision, type FlowNames, packetKind, packetOccurrence } from '../flow.ts';
 import { type FlowKind, occurrenceAt } from '../occurrence.ts';
 import { requestKind, requestOccurrence } from '../request-flow.ts';
 import { dnsKind } from './dns-flow.ts';
@@ -67,7 +67,7 @@ export class FlowRecorder {
       isSame: isSamePacketKind,
       describe: (event, egress) => {
         const kind = this.#withNode(packetKind(event, names));
-        if (egress !== undefined) kind.egress = decisionOf(egress, names);
+        if (egress !== undefined) kind.egress = eventDecision(egress, names);
         return kind;
       },
     });

@@ -21,10 +21,10 @@ export function packetHash({ pid, protocol, reason, direction }: FlowEvent): num
 }
 
 export function requestHash({ request, status = 0, rule }: RequestEvent): number {
-  return (rule << 17) ^ (actionOf(request) << 10) ^ status;
+  return (rule << 17) ^ (requestAction(request) << 10) ^ status;
 }
 
-function actionOf(request: Request): number {
+function requestAction(request: Request): number {
   if (request.kind === 'tls') return request.serverName.length;
   return request.kind === 'kafka' ? request.apiKey : request.method.length ^ request.method.charCodeAt(0);
 }

@@ -2,8 +2,8 @@
 import { ABSENCE_DROP_REASONS, type api } from '../../base/core/index.ts';
 import { CtState } from '../../bpf/index.ts';
 import type { EventEnds } from '../event.ts';
-import { type FlowNames, peerOf } from '../flow.ts';
-import { type FlowKind, flowOf, type Occurrence } from '../occurrence.ts';
+import { type FlowNames, toFlowPeer } from '../flow.ts';
+import { type FlowKind, assembleFlow, type Occurrence } from '../occurrence.ts';
 import { protocolName } from '../protocol.ts';
 import { type EdgeKey, edgeKey, endOfPeer, endText, isContainer, outside, plain } from './edge-key.ts';
 import { Column, type EdgeTable, type Row } from './edge-table.ts';
@@ -35,13 +35,13 @@ const GROUP_ADDRESS = /^(ff|2(2[4-9]|3\d)\.|::$|$)/;
 /** Of the proxies: HTTP's status, and Kafka's codes for topics, groups and the cluster. */
 const REFUSALS = new Set([403, 29, 30, 31]);
 
-function verdictOf({ verdict, egress, reasonCode }: FlowKind): Verdict {
+function edgeVerdict({ verdict, egress, reasonCode }: FlowKind): Verdict {
   if (verdict === 'dropped' && ABSENCE_DROP_REASONS.has(reasonCode)) return 'allowed';
   if (verdict === 'dropped' || verdict === 'denied') return 'denied';
   return verdict === 'audited' || egress?.verdict === 'audited' ? 'audited' : 'allowed';
 }
 
-function codeOf(request: api.FlowRequest | undefined): number | undefined {
+function responseCode(request: api.FlowRequest | undefined): number | undefined {
   if (request?.kind === 'http') return request.status;
   return request?.kind === 'kafka' ? request.errorCode : undefined;
 }
@@ -49,19 +49,19 @@ function codeOf(request: api.FlowRequest | undefined): number | undefined {
 const hasRequest = ({ request }: FlowKind): boolean => request !== undefined && request.kind !== 'tls';
 
 function isError({ request }: FlowKind): boolean {
-  const code = codeOf(request) ?? 0;
+  const code = responseCode(request) ?? 0;
   return request?.kind === 'http' ? code >= 500 : code !== 0;
 }
 
 /** Requests that differ only in numbers and in the query have one cause. */
-function causeOf({ reasonCode, direction, request }: FlowKind, path = ''): string {
+function denialCause({ reasonCode, direction, request }: FlowKind, path = ''): string {
   const packet = `${reasonCode} ${direction}`;
   if (request?.kind === 'kafka') return plain(`${packet} ${request.apiKey} ${request.topics.join()}`);
   if (request?.kind !== 'http') return packet;
   return plain(`${packet} ${request.method} ${path.replace(/\?.*/s, '').replace(/\d+/g, '0')}`);
 }
 
-const siteOf = ({ dnsNames, ip }: api.FlowPeer): string => dnsNames?.[0] ?? ip;
+const siteName = ({ dnsNames, ip }: api.FlowPeer): string => dnsNames?.[0] ?? ip;
 
 /** Whether it is on another host of this cluster, which counts too. */
 function isElsewhere(peer: api.FlowPeer): boolean {
@@ -85,9 +85,9 @@ export class EdgeCounter {
   addTraffic(traffic: Traffic, now: number): void {
     const { names } = this.#options;
     const packet = { ...traffic, sourcePort: 0, ctState: CtState.CT_NEW, service: '::' };
-    const [source, destination] = [peerOf(packet, 'source', names), peerOf(packet, 'destination', names)];
+    const [source, destination] = [toFlowPeer(packet, 'source', names), toFlowPeer(packet, 'destination', names)];
     const ends = { source, destination, protocol: protocolName(traffic.protocol) };
-    const totals = this.#rowOf(this.#edgeOf(ends, traffic.isAudited ? 'audited' : 'allowed'))?.[1];
+    const totals = this.#findRow(this.#findEdge(ends, traffic.isAudited ? 'audited' : 'allowed'))?.[1];
     if (totals === undefined) return;
     totals[Column.lastSeen] = now;
     for (const name of ['opened', 'accepted', 'refused', 'sent', 'received'] as const)
@@ -96,12 +96,12 @@ export class EdgeCounter {
 
   /** Called for each flow. The datapath counts allowed connections itself. */
   addFlow(kind: FlowKind, occurrence: Occurrence): void {
-    const verdict = verdictOf(kind);
+    const verdict = edgeVerdict(kind);
     if (verdict === 'allowed' && kind.type !== 'drop' && !hasRequest(kind)) return;
     const hasOwnCause = verdict !== 'allowed' && occurrence.path !== undefined;
     let row = this.#rows.get(kind);
     if (hasOwnCause || (row === undefined && !this.#rows.has(kind)))
-      this.#rows.set(kind, (row = this.#rowOf(this.#edgeOfFlow(kind, verdict, occurrence.path))));
+      this.#rows.set(kind, (row = this.#findRow(this.#edgeOfFlow(kind, verdict, occurrence.path))));
     if (row === undefined) return;
     if (verdict !== 'allowed') this.#newest.set(row, [kind, occurrence]);
     count(row[1], kind, verdict, occurrence);
@@ -109,34 +109,34 @@ export class EdgeCounter {
 
   /** Completes the rows. Call it before the tables are read or replaced. */
   settle(): void {
-    for (const [row, [kind, occurrence]] of this.#newest) row[2] = JSON.stringify(flowOf(kind, occurrence));
+    for (const [row, [kind, occurrence]] of this.#newest) row[2] = JSON.stringify(assembleFlow(kind, occurrence));
     this.#newest.clear();
     this.#rows = new WeakMap();
   }
 
-  #rowOf(edge: EdgeKey | undefined): Row | undefined {
+  #findRow(edge: EdgeKey | undefined): Row | undefined {
     return edge && this.#tableOf(edge.verdict).rowOf(edgeKey(edge));
   }
 
   #edgeOfFlow(kind: FlowKind, verdict: Verdict, path: string | undefined): EdgeKey | undefined {
     const { request, dnsName, ctState } = kind;
     if (ctState === 'reply' || ctState === 'related') return undefined;
-    const edge = this.#edgeOf(kind, verdict, request?.kind === 'kafka' ? '' : request?.serverName);
+    const edge = this.#findEdge(kind, verdict, request?.kind === 'kafka' ? '' : request?.serverName);
     if (edge === undefined) return undefined;
     // the server's host has the last word
     if (verdict === 'allowed')
-      return edge.side === 'client' && REFUSALS.has(codeOf(request) ?? 0) ? undefined : edge;
+      return edge.side === 'client' && REFUSALS.has(responseCode(request) ?? 0) ? undefined : edge;
     return {
       ...edge,
-      cause: causeOf(kind, path),
+      cause: denialCause(kind, path),
       ...(dnsName !== undefined && { server: outside(dnsName) }),
     };
   }
 
-  #edgeOf({ source, destination, protocol }: Ends, verdict: Verdict, site = ''): EdgeKey | undefined {
+  #findEdge({ source, destination, protocol }: Ends, verdict: Verdict, site = ''): EdgeKey | undefined {
     if (GROUP_ADDRESS.test(destination.ip)) return undefined;
-    const client = this.#endOf(source) ?? WORLD;
-    const server = this.#endOf(destination) ?? outside(site || siteOf(destination));
+    const client = this.#endKey(source) ?? WORLD;
+    const server = this.#endKey(destination) ?? outside(site || siteName(destination));
     const edge = { client, server, verdict, protocol, port: String(destination.port ?? ''), cause: '' };
     // only one host gets to deny it
     if (verdict === 'denied') return { ...edge, side: '' };
@@ -145,7 +145,7 @@ export class EdgeCounter {
     return client === WORLD ? undefined : { ...edge, side: 'client' };
   }
 
-  #endOf(peer: api.FlowPeer): string | undefined {
+  #endKey(peer: api.FlowPeer): string | undefined {
     const { node, nodeAt } = this.#options;
     if (peer.labels.includes('reserved:host')) return endText({ kind: 'host', name: node });
     if (!peer.labels.includes('reserved:remote-node')) return endOfPeer(peer);

@@ -80,7 +80,7 @@ function containerEnd(fullName: string): string {
 /** The flows of a container share its list of labels. */
 const services = new WeakMap<readonly string[], string | undefined>();
 
-function serviceOf(labels: readonly string[]): string | undefined {
+function labelledService(labels: readonly string[]): string | undefined {
   if (services.has(labels)) return services.get(labels);
   const valueOf = (key: string): string | undefined =>
     labels.find((label) => label.startsWith(`${key}=`))?.slice(key.length + 1);
@@ -100,7 +100,7 @@ export function isContainer({ labels }: api.FlowPeer): boolean {
 
 /** Returns undefined if it is neither a container nor a service. */
 export function endOfPeer(peer: api.FlowPeer): string | undefined {
-  const service = serviceOf(peer.labels);
+  const service = labelledService(peer.labels);
   if (service) return endIn(service, peer.cluster);
   const name =
     peer.containerName || peer.serviceName || peer.lastContainer?.name || (isContainer(peer) ? peer.ip : '');

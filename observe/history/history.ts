@@ -13,7 +13,7 @@ import { readHistoryFile, SUFFIX, writeHistoryFile } from './history-file.ts';
 import type { HostHistory } from './host-history.ts';
 import type { Span } from './period-files.ts';
 import { Periods } from './periods.ts';
-import { patternsOf } from './request-patterns.ts';
+import { requestPatterns } from './request-patterns.ts';
 import { type CoveredTime, type SavedTimeline, Timeline } from './timeline.ts';
 
 export const HISTORY_FOLDER = 'history';
@@ -154,7 +154,7 @@ export class History {
       ];
       return {
         rows: parts.flatMap(({ rows }) => rows.filter(([, totals]) => totals[Column.lastSeen]! >= time)),
-        patterns: patternsOf(connections.requests.since(time).flatMap(withNames()), node),
+        patterns: requestPatterns(connections.requests.since(time).flatMap(withNames()), node),
         coverage: this.#timeline.covered(limits, at),
       };
     });
@@ -199,7 +199,7 @@ export class History {
     return { since: now - this.#options.days * DAY, reason: 'expired' };
   }
 
-  #pathOf(name: 'timeline' | 'connections'): string {
+  #filePath(name: 'timeline' | 'connections'): string {
     return join(this.#options.folder, `${name}${SUFFIX}`);
   }
 
@@ -232,9 +232,9 @@ export class History {
     const load = async (name: 'timeline' | 'connections', use: (content: never) => void): Promise<void> => {
       try {
         if (names.includes(`${name}${SUFFIX}`))
-          use((await readHistoryFile(this.#pathOf(name))).content as never);
+          use((await readHistoryFile(this.#filePath(name))).content as never);
       } catch (error) {
-        this.#lost({ start: this.#timeline.started, end }, this.#pathOf(name), error);
+        this.#lost({ start: this.#timeline.started, end }, this.#filePath(name), error);
       }
     };
     await load('timeline', (saved: SavedTimeline) => {
@@ -266,7 +266,7 @@ export class History {
     if (changes === saved.changes) saved.at = now;
     const pauseMs = Math.min(IDLE_MS, Math.floor(size / CONNECTIONS_A_MINUTE) * MINUTE);
     if (changes === saved.changes || (!isLast && Math.abs(now - saved.at) < pauseMs)) return false;
-    const bytes = await writeHistoryFile(this.#pathOf('connections'), connections.saved(withNames()));
+    const bytes = await writeHistoryFile(this.#filePath('connections'), connections.saved(withNames()));
     this.#saved.connections = { changes, at: now, bytes };
     return true;
   }
@@ -275,7 +275,7 @@ export class History {
     const [{ changes }, saved] = [this.#timeline, this.#saved.timeline];
     if (!isDue && changes === saved.changes && Math.abs(now - saved.at) < IDLE_MS) return;
     const until = Math.min(this.#saved.connections.at, this.#allowed.writtenUntil);
-    await writeHistoryFile(this.#pathOf('timeline'), this.#timeline.saved(until));
+    await writeHistoryFile(this.#filePath('timeline'), this.#timeline.saved(until));
     this.#saved.timeline = { changes, at: now };
   }
 }

@@ -38,7 +38,7 @@ export function linkKey({
 const UNNAMED = endText({ kind: 'container', name: '(unnamed)' });
 
 /** Returns a function that makes one end of all containers with generated names that have ended. */
-function joinerOf(running: ReadonlySet<string>): (end: string) => string {
+function endJoiner(running: ReadonlySet<string>): (end: string) => string {
   const known = new Map<string, string>();
   const join = (end: string): string => {
     const { kind, name, cluster } = parseEnd(end);
@@ -48,7 +48,7 @@ function joinerOf(running: ReadonlySet<string>): (end: string) => string {
   return (end) => known.get(end) ?? known.set(end, join(end)).get(end)!;
 }
 
-function linksOf(
+function reportedLinks(
   hosts: readonly Pick<HostHistory, 'rows'>[],
   join: (end: string) => string,
 ): Map<string, Link> {
@@ -67,7 +67,7 @@ function linksOf(
 }
 
 /** Takes the larger of the two reports. */
-function totalsOf({ sides: { client, server, '': own = noTotals() } }: Reports): number[] {
+function edgeTotals({ sides: { client, server, '': own = noTotals() } }: Reports): number[] {
   if (client === undefined || server === undefined) {
     addTotals(own, client ?? server ?? []);
     return own;
@@ -95,9 +95,9 @@ function reconcile({ allowed, audited, denied }: Link): void {
   if (server === undefined && !isUsed) delete sides.client;
 }
 
-function edgeOf(reports: Reports, patterns: ReadonlySet<string> | undefined): api.Edge {
+function mergedEdge(reports: Reports, patterns: ReadonlySet<string> | undefined): api.Edge {
   const { key, flows } = reports;
-  const totals = totalsOf(reports);
+  const totals = edgeTotals(reports);
   const value = (column: keyof typeof Column): number => totals[Column[column]]!;
   const edge: api.Edge = {
     client: parseEnd(key.client),
@@ -134,12 +134,12 @@ export function mergeEdges(
   const patterns = new Map<string, Set<string>>();
   for (const [link, texts] of hosts.flatMap((host) => host.patterns))
     patterns.set(link, new Set([...(patterns.get(link) ?? []), ...texts]));
-  return [...linksOf(hosts, joinerOf(running))]
+  return [...reportedLinks(hosts, endJoiner(running))]
     .toSorted(([a], [b]) => (a < b ? -1 : 1))
     .flatMap(([name, link]) => {
       reconcile(link);
       return Object.values(link)
         .filter(({ sides }) => Object.keys(sides).length > 0)
-        .map((reports) => edgeOf(reports, patterns.get(name)));
+        .map((reports) => mergedEdge(reports, patterns.get(name)));
     });
 }

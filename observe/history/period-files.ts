@@ -36,7 +36,7 @@ export interface PeriodFilesOptions {
   onLost: (span: Span, path: string, error: unknown) => void;
 }
 
-function blockOf({ start }: Span, now: number): string | undefined {
+function blockName({ start }: Span, now: number): string | undefined {
   const fitting = LENGTHS.find(({ length, age }) => start - (start % length) + length + age <= now);
   return fitting && `${fitting.length} ${Math.floor(start / fitting.length)}`;
 }
@@ -84,7 +84,7 @@ export class PeriodFiles {
 
   async add(span: Span, rows: readonly Row[]): Promise<void> {
     await mkdir(this.#options.folder, { recursive: true, mode: 0o700 }); // a user may have deleted it
-    this.#insert({ ...span, bytes: await writeRows(this.#pathOf(span), rows) });
+    this.#insert({ ...span, bytes: await writeRows(this.#filePath(span), rows) });
   }
 
   /**
@@ -119,7 +119,7 @@ export class PeriodFiles {
   async compact(now: number): Promise<void> {
     const blocks = new Map<string, Period[]>();
     for (const period of this.#periods) {
-      const block = blockOf(period, now);
+      const block = blockName(period, now);
       if (block !== undefined) blocks.set(block, [...(blocks.get(block) ?? []), period]);
     }
     for (const periods of blocks.values()) if (periods.length > 1) await this.#join(periods);
@@ -135,13 +135,13 @@ export class PeriodFiles {
     const span = { start: periods[0]!.start, end: Math.max(...periods.map(({ end }) => end)) };
     await this.#replace(periods, {
       ...span,
-      bytes: await writeRows(this.#pathOf(span) + JOINED, table.rows()),
+      bytes: await writeRows(this.#filePath(span) + JOINED, table.rows()),
     });
   }
 
   async #replace(parts: readonly Period[], joined: Period): Promise<void> {
     for (const part of parts) await this.#remove(part);
-    await rename(this.#pathOf(joined) + JOINED, this.#pathOf(joined));
+    await rename(this.#filePath(joined) + JOINED, this.#filePath(joined));
     this.#insert(joined);
   }
 
@@ -151,20 +151,20 @@ export class PeriodFiles {
 
   async #read(span: Span): Promise<Iterable<Row> | undefined> {
     try {
-      return await readRows(this.#pathOf(span));
+      return await readRows(this.#filePath(span));
     } catch (error) {
-      this.#options.onLost(span, this.#pathOf(span), error);
+      this.#options.onLost(span, this.#filePath(span), error);
       if (isDamage(error)) await this.#remove(span).catch(() => {});
       return undefined;
     }
   }
 
   async #remove(span: Span): Promise<void> {
-    await rm(this.#pathOf(span), { force: true });
+    await rm(this.#filePath(span), { force: true });
     this.#periods = this.#periods.filter((period) => period !== span);
   }
 
-  #pathOf({ start, end }: Span): string {
+  #filePath({ start, end }: Span): string {
     return join(this.#options.folder, `${start}-${end}${SUFFIX}`);
   }
 }

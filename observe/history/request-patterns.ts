@@ -11,7 +11,7 @@ function peerEnd({ other, peer, serverName }: SeenConnection, node: string): str
 }
 
 /** `node` is the name of this host. */
-export function patternsOf(seen: readonly SeenConnection[], node: string): Patterns[] {
+export function requestPatterns(seen: readonly SeenConnection[], node: string): Patterns[] {
   return seen.flatMap((each): Patterns[] => {
     const { direction, other, port, requests: { http = [], kafka = [] } = {} } = each;
     // requests between containers are kept for both ends

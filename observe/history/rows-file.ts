@@ -32,10 +32,10 @@ export async function readRows(path: string): Promise<Iterable<Row>> {
   const size = header.rows * header.columns * DOUBLE;
   const keys = rest.toString('utf8', size).split('\0');
   if (keys.length !== header.rows || rest.length < size) throw new Error('rows are missing');
-  return rowsOf(header, keys, new DataView(rest.buffer, rest.byteOffset, size));
+  return decodeRows(header, keys, new DataView(rest.buffer, rest.byteOffset, size));
 }
 
-function* rowsOf({ columns, flows }: Header, keys: readonly string[], doubles: DataView): Generator<Row> {
+function* decodeRows({ columns, flows }: Header, keys: readonly string[], doubles: DataView): Generator<Row> {
   const [totals, known] = [noTotals(), Math.min(columns, COLUMNS)];
   for (let row = 0; row < keys.length; row++) {
     for (let column = 0; column < known; column++)

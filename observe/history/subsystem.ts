@@ -2,7 +2,7 @@
 import { join } from 'node:path';
 import { type api, backgroundTasks, describeError } from '../../base/core/index.ts';
 import { defineSubsystem, type HostConfig } from '../../base/feature/index.ts';
-import { clusterOf } from '../../base/identity/index.ts';
+import { labelledCluster } from '../../base/identity/index.ts';
 import { clusterSubsystem, questionsSubsystem } from '../../cluster/feature.ts';
 import type { Questions } from '../../cluster/index.ts';
 import type { Datapath, TrafficCount } from '../../network/datapath/index.ts';
@@ -108,6 +108,6 @@ async function clusterHistory(parts: Sources, seconds: number): Promise<api.Hist
 export function containerNames({ datapath }: Pick<Sources, 'datapath'>): Set<string> {
   return new Set([
     ...datapath.endpoints.list().flatMap(({ owner }) => owner?.containerName ?? []),
-    ...Array.from(datapath.overlay.list().values(), ({ name, labels }) => inCluster(name, clusterOf(labels))),
+    ...Array.from(datapath.overlay.list().values(), ({ name, labels }) => inCluster(name, labelledCluster(labels))),
   ]);
 }

@@ -1,8 +1,8 @@
 /** Converts a flow to Hubble's JSON form. The command line uses this file too, so it imports neither gRPC nor the kernel. */
 import type { api } from '../../base/core/index.ts';
-import { clusterNameOf, podNameOf, workloadKindOf } from '../peer-names.ts';
+import { peerClusterName, barePodName, workloadKind } from '../peer-names.ts';
 import { DROP_REASON_NAMES, EVENT_TYPES, MATCH_TYPES, TRACE_POINTS } from './enums.ts';
-import { summaryOf, urlOf } from './summary.ts';
+import { flowSummary, requestUrl } from './summary.ts';
 
 /** A message with the field names of the protocol. Enums and 64-bit numbers are strings. */
 export type Message = Record<string, unknown>;
@@ -26,41 +26,41 @@ function message(fields: Message): Message {
 }
 
 /** Returns the Compose project of a container, which Hubble shows as its namespace. */
-export function namespaceOf(peer: api.FlowPeer): string | undefined {
+export function hubbleNamespace(peer: api.FlowPeer): string | undefined {
   return peer.composeProject ?? (peer.containerName === undefined ? undefined : 'default');
 }
 
-function endpointOf(peer: api.FlowPeer, flow: api.Flow): Message {
+function endpointMessage(peer: api.FlowPeer, flow: api.Flow): Message {
   return message({
     ID: peer.endpointId,
     identity: peer.identity,
-    namespace: namespaceOf(peer),
+    namespace: hubbleNamespace(peer),
     labels: peer.labels,
-    pod_name: podNameOf(peer),
-    workloads: peer.composeService && [{ name: peer.composeService, kind: workloadKindOf(peer) }],
-    cluster_name: clusterNameOf(peer, flow),
+    pod_name: barePodName(peer),
+    workloads: peer.composeService && [{ name: peer.composeService, kind: workloadKind(peer) }],
+    cluster_name: peerClusterName(peer, flow),
   });
 }
 
-function serviceOf(peer: api.FlowPeer): Message | undefined {
+function serviceMessage(peer: api.FlowPeer): Message | undefined {
   if (peer.serviceName === undefined) return undefined;
   const [name, namespace = peer.composeProject ?? 'default'] = peer.serviceName.split('/').toReversed();
   return { name, namespace };
 }
 
-function layer4Of({ protocol, source, destination, tcpFlags = [], icmp }: api.Flow): Message | undefined {
+function layer4Message({ protocol, source, destination, tcpFlags = [], icmp }: api.Flow): Message | undefined {
   if (icmp !== undefined) return { [protocol]: message({ type: icmp.type, code: icmp.code }) };
   if (protocol !== 'TCP' && protocol !== 'UDP' && protocol !== 'SCTP') return undefined;
   const flags = tcpFlags.length > 0 && Object.fromEntries(tcpFlags.map((flag) => [flag, true]));
   return { [protocol]: message({ source_port: source.port, destination_port: destination.port, flags }) };
 }
 
-function headerOf(header: string): Message {
+function headerMessage(header: string): Message {
   const at = header.indexOf(': ');
   return at < 0 ? { key: header } : { key: header.slice(0, at), value: header.slice(at + 2) };
 }
 
-function requestOf(request: api.FlowRequest): Message {
+function requestMessage(request: api.FlowRequest): Message {
   if (request.kind === 'tls') return {};
   const latency_ns = request.latencyMs && String(Math.round(request.latencyMs * 1e6));
   if (request.kind === 'kafka') {
@@ -68,20 +68,20 @@ function requestOf(request: api.FlowRequest): Message {
     return { latency_ns, kafka: message({ error_code, api_version, api_key, topic: topics.join() }) };
   }
   const { status: code, method, protocol } = request;
-  const headers = request.headers?.map(headerOf);
-  return { latency_ns, http: message({ code, method, url: urlOf(request), protocol, headers }) };
+  const headers = request.headers?.map(headerMessage);
+  return { latency_ns, http: message({ code, method, url: requestUrl(request), protocol, headers }) };
 }
 
 /** A request and its answer are one flow, from the client to the server. */
-function layer7Of({ request, dns, dnsName }: api.Flow): Message | undefined {
-  if (request !== undefined) return message({ type: 'REQUEST', ...requestOf(request) });
+function layer7Message({ request, dns, dnsName }: api.Flow): Message | undefined {
+  if (request !== undefined) return message({ type: 'REQUEST', ...requestMessage(request) });
   if (dns === undefined)
     return dnsName === undefined ? undefined : { type: 'REQUEST', dns: { query: `${dnsName}.` } };
   const { query, addresses: ips, ttl, rcode, type } = dns;
   return { type: 'REQUEST', dns: message({ query: `${query}.`, ips, ttl, rcode, qtypes: [type] }) };
 }
 
-function eventOf({ type, reason, reasonCode, ctState }: api.Flow): Message {
+function eventMessage({ type, reason, reasonCode, ctState }: api.Flow): Message {
   if (type === 'l7' || type === 'dns') return { Type: 'L7', event_type: { type: EVENT_TYPES.l7 } };
   const [subtype, point] = type === 'trace' ? (TRACE_POINTS[reason] ?? []) : [type === 'drop' && reasonCode];
   return {
@@ -94,7 +94,7 @@ function eventOf({ type, reason, reasonCode, ctState }: api.Flow): Message {
 }
 
 /** Returns the fields that name the deciding rules, such as `ingress_allowed_by`. */
-function rulesOf(flow: api.Flow): Message {
+function rulesMessage(flow: api.Flow): Message {
   const fields: Message = {};
   const add = (
     direction: string,
@@ -127,22 +127,22 @@ export function toHubbleFlow(flow: api.Flow): Message {
       ipVersion: source.ip.includes(':') ? 'IPv6' : 'IPv4',
       ...(flow.encrypted === true && { encrypted: true }),
     },
-    l4: layer4Of(flow),
-    source: endpointOf(source, flow),
-    destination: endpointOf(destination, flow),
+    l4: layer4Message(flow),
+    source: endpointMessage(source, flow),
+    destination: endpointMessage(destination, flow),
     node_name: flow.node,
     source_names: source.dnsNames,
     destination_names: destination.dnsNames,
-    l7: layer7Of(flow),
-    ...eventOf(flow),
-    source_service: serviceOf(source),
-    destination_service: serviceOf(destination),
+    l7: layer7Message(flow),
+    ...eventMessage(flow),
+    source_service: serviceMessage(source),
+    destination_service: serviceMessage(destination),
     traffic_direction: flow.direction !== 'unknown' && flow.direction.toUpperCase(),
     drop_reason_desc: isDropped && (DROP_REASON_NAMES[reasonCode] ?? reasonCode),
     interface: flow.interface && { name: flow.interface },
-    ...rulesOf(flow),
+    ...rulesMessage(flow),
     policy_log: flow.policyLog && [flow.policyLog],
-    Summary: summaryOf(flow),
+    Summary: flowSummary(flow),
   });
   result['is_reply'] = flow.ctState === 'reply'; // false is not the same as unknown
   return result;

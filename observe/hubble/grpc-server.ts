@@ -7,7 +7,7 @@ import { describeError, UserError } from '../../base/core/index.ts';
 import type { FlowSource } from '../flow-source.ts';
 import type { Message } from './flow.ts';
 import { loadServices } from './protocol.ts';
-import { type FlowsRequest, queryOf, refusal } from './request.ts';
+import { type FlowsRequest, parseFlowsRequest, refusal } from './request.ts';
 import { namespaceList, nodeList, recordResponse, serverStatus } from './responses.ts';
 
 export interface GrpcServer {
@@ -24,13 +24,13 @@ const OPTIONS = {
 
 type CheckedRequest = FlowsRequest & { hasUnknownFields: boolean };
 
-function failureOf(error: unknown): { code: status; details: string } {
+function toGrpcError(error: unknown): { code: status; details: string } {
   const code = error instanceof UserError ? status.INVALID_ARGUMENT : status.INTERNAL;
   return { code, details: describeError(error) };
 }
 
 /** Returns a signal that aborts when the call is over for any reason. */
-function signalOf(call: EventEmitter): AbortSignal {
+function abortSignal(call: EventEmitter): AbortSignal {
   const controller = new AbortController();
   call.once('cancelled', () => controller.abort());
   return controller.signal;
@@ -38,9 +38,9 @@ function signalOf(call: EventEmitter): AbortSignal {
 
 function unary(answer: (signal: AbortSignal) => Promise<Message>): handleUnaryCall<unknown, Message> {
   return (call, respond) => {
-    answer(signalOf(call)).then(
+    answer(abortSignal(call)).then(
       (response) => respond(null, response),
-      (error: unknown) => respond(failureOf(error)),
+      (error: unknown) => respond(toGrpcError(error)),
     );
   };
 }
@@ -49,9 +49,9 @@ async function sendFlows(
   source: FlowSource,
   call: ServerWritableStream<CheckedRequest, Message>,
 ): Promise<void> {
-  const signal = signalOf(call);
+  const signal = abortSignal(call);
   try {
-    const query = queryOf(call.request);
+    const query = parseFlowsRequest(call.request);
     if (call.request.hasUnknownFields)
       throw refusal('the request has a filter or option that weir does not know');
     for await (const records of source.observe(query, signal)) {
@@ -60,7 +60,7 @@ async function sendFlows(
     }
     call.end();
   } catch (error) {
-    if (!signal.aborted) call.emit('error', failureOf(error));
+    if (!signal.aborted) call.emit('error', toGrpcError(error));
   }
 }
 

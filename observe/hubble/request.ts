@@ -89,7 +89,7 @@ function narrow(filter: api.FlowFilter, wanted: EventTypeFilter): api.FlowFilter
 }
 
 /** Returns filters that together match the same flows; none if no flow can match. */
-function filtersOf({ event_type: types, ...fields }: Filter): api.FlowFilter[] {
+function toFlowFilters({ event_type: types, ...fields }: Filter): api.FlowFilter[] {
   const entries = Object.entries(fields).map(([field, values]): [string, string[]] => {
     const convert = FIELDS.get(field);
     if (convert === undefined) throw refusal(`weir cannot filter by ${field}`);
@@ -111,7 +111,7 @@ function timeText(field: string, { seconds = 0, nanos = 0 }: Timestamp): string 
   return `${date.toISOString().slice(0, 19)}.${String(nanos).padStart(9, '0')}Z`;
 }
 
-function limitOf({ number = '0', first, follow, since }: FlowsRequest): api.FlowQuery {
+function limitQuery({ number = '0', first, follow, since }: FlowsRequest): api.FlowQuery {
   if (first && follow) throw refusal('first and follow cannot be combined');
   const count = Number(number);
   if (count === 0) return follow && since === undefined ? { last: 0 } : {};
@@ -120,14 +120,14 @@ function limitOf({ number = '0', first, follow, since }: FlowsRequest): api.Flow
 }
 
 /** Throws UserError for what weir cannot answer exactly. */
-export function queryOf(request: FlowsRequest): api.FlowQuery {
+export function parseFlowsRequest(request: FlowsRequest): api.FlowQuery {
   const { whitelist = [], blacklist = [], since, until, follow } = request;
-  const [allow, deny] = [whitelist.flatMap(filtersOf), blacklist.flatMap(filtersOf)];
+  const [allow, deny] = [whitelist.flatMap(toFlowFilters), blacklist.flatMap(toFlowFilters)];
   if (whitelist.length > 0 && allow.length === 0) deny.push({}); // an empty list would allow all
   return {
     allow,
     deny,
-    ...limitOf(request),
+    ...limitQuery(request),
     ...(since && { since: timeText('since', since) }),
     ...(until && { until: timeText('until', until) }),
     ...(follow && { follow }),

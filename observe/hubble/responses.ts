@@ -1,19 +1,19 @@
 /** Builds the answers of Hubble's API, in the form that the encoder takes. */
 import type { api } from '../../base/core/index.ts';
 import type { FlowSource } from '../flow-source.ts';
-import { type Message, namespaceOf, toHubbleFlow } from './flow.ts';
+import { type Message, hubbleNamespace, toHubbleFlow } from './flow.ts';
 import type { Timestamp } from './request.ts';
 
 const NODE_STATES = { connected: 'NODE_CONNECTED', unavailable: 'NODE_UNAVAILABLE' } as const;
 const HOUR_MS = 3_600_000;
 
-function timestampOf(time: string): Timestamp {
+function toTimestamp(time: string): Timestamp {
   const fraction = /\.(\d{1,9})/.exec(time)?.[1] ?? '';
   return { seconds: Math.floor(Date.parse(time) / 1000), nanos: Number(fraction.padEnd(9, '0')) };
 }
 
 function flowResponse(record: api.Flow): Message {
-  const time = timestampOf(record.time);
+  const time = toTimestamp(record.time);
   const flow = toHubbleFlow(record);
   // the fields whose JSON form differs
   Object.assign(flow, { time, is_reply: { value: flow['is_reply'] }, drop_reason_desc: flow['drop_reason'] });
@@ -22,7 +22,7 @@ function flowResponse(record: api.Flow): Message {
 
 export function recordResponse(record: api.FlowRecord): Message {
   if (record.type !== 'lost' && record.type !== 'host') return flowResponse(record);
-  const time = timestampOf(new Date().toISOString());
+  const time = toTimestamp(new Date().toISOString());
   if (record.type === 'lost')
     return { lost_events: { source: 'HUBBLE_RING_BUFFER', num_events_lost: record.count }, time };
   const { node, state, reason } = record;
@@ -33,14 +33,14 @@ export function recordResponse(record: api.FlowRecord): Message {
   };
 }
 
-function numbersOf(hosts: api.FlowHost[]): Message {
+function flowNumbers(hosts: api.FlowHost[]): Message {
   const sum = (field: 'kept' | 'capacity' | 'seen'): number =>
     hosts.reduce((total, host) => total + host[field], 0);
   const uptime_ns = Math.round(Math.max(0, ...hosts.map((host) => host.uptimeSeconds)) * 1e9);
   return { num_flows: sum('kept'), max_flows: sum('capacity'), seen_flows: sum('seen'), uptime_ns };
 }
 
-function versionOf(host: api.FlowHost | undefined): string {
+function versionText(host: api.FlowHost | undefined): string {
   return host?.version ? `weir ${host.version}` : '';
 }
 
@@ -48,21 +48,21 @@ export async function serverStatus(source: FlowSource): Promise<Message> {
   const hosts = await source.hosts('cluster');
   const unavailable = hosts.filter((host) => host.state === 'unavailable').map((host) => host.node);
   return {
-    ...numbersOf(hosts),
+    ...flowNumbers(hosts),
     num_connected_nodes: { value: hosts.length - unavailable.length },
     num_unavailable_nodes: { value: unavailable.length },
     unavailable_nodes: unavailable,
-    version: versionOf(hosts.find((host) => host.local)),
+    version: versionText(hosts.find((host) => host.local)),
   };
 }
 
 export async function nodeList(source: FlowSource): Promise<Message> {
   const nodes = (await source.hosts('cluster')).map((host) => ({
     name: host.node,
-    version: versionOf(host),
+    version: versionText(host),
     address: host.address,
     state: NODE_STATES[host.state],
-    ...numbersOf([host]),
+    ...flowNumbers([host]),
   }));
   return { nodes };
 }
@@ -75,7 +75,7 @@ export async function namespaceList(source: FlowSource, signal: AbortSignal): Pr
     signal,
   )) {
     for (const record of records)
-      if ('source' in record) names.add(namespaceOf(record.source)).add(namespaceOf(record.destination));
+      if ('source' in record) names.add(hubbleNamespace(record.source)).add(hubbleNamespace(record.destination));
   }
   return {
     namespaces: [...names]

@@ -2,7 +2,7 @@
 import type { api } from '../../base/core/index.ts';
 import { DROP_REASON_NAMES } from './enums.ts';
 
-export function urlOf({ host, path, serverName }: api.FlowHttp): string {
+export function requestUrl({ host, path, serverName }: api.FlowHttp): string {
   const scheme = serverName === undefined ? 'http' : 'https';
   return host !== '' && path.startsWith('/') ? `${scheme}://${host}${path}` : path;
 }
@@ -17,7 +17,7 @@ export function notesOn({ secrets = [], mismatches = [] }: api.FlowHttp): string
 
 function httpText(request: api.FlowHttp): string {
   const { protocol = 'HTTP/1.1', method, status, latencyMs = 0 } = request;
-  const asked = `${method} ${urlOf(request)}`;
+  const asked = `${method} ${requestUrl(request)}`;
   return status === undefined
     ? `${protocol} ${asked}`
     : `${protocol} ${status} ${Math.round(latencyMs)}ms (${asked})`;
@@ -51,7 +51,7 @@ function hasOwnReason({ type, reason, reasonCode }: api.Flow): boolean {
 }
 
 /** Also has what Hubble has no field for: the process, and weir's own drop reasons. */
-export function summaryOf(flow: api.Flow): string {
+export function flowSummary(flow: api.Flow): string {
   const parts = [contentText(flow)];
   if (flow.request?.kind === 'http') parts.push(...notesOn(flow.request));
   if (hasOwnReason(flow)) parts.push(`Reason: ${flow.reason}`);

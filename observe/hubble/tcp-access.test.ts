@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { credentials, status } from '@grpc/grpc-js';
 import { connect, fixedSource, serve, temporaryFolder } from '../hubble.test-support.ts';
-import { tcpAccessOf, type TcpSettings } from './tcp-access.ts';
+import { loadTcpAccess, type TcpSettings } from './tcp-access.ts';
 
 const LOOPBACK = { host: '127.0.0.1', port: 0 };
 const PLAIN = {
@@ -25,7 +25,7 @@ function createPair(folder: string, name: string): { cert: string; key: string }
 
 test('loopback needs no TLS, and a port can be tried again', async (t) => {
   const [first, second] = [await serve(t, fixedSource()), await serve(t, fixedSource())];
-  const port = await first.server.listenOnTcp((await tcpAccessOf(PLAIN))!);
+  const port = await first.server.listenOnTcp((await loadTcpAccess(PLAIN))!);
   await assert.rejects(second.server.listenOnTcp({ ...LOOPBACK, port }), { code: 'EADDRINUSE' });
   await first.server.close();
   await second.server.listenOnTcp({ ...LOOPBACK, port });
@@ -42,7 +42,7 @@ test('with TLS, only clients with a certificate of the authority get answers', a
     hubbleTlsClientCa: client!.cert,
   };
   const { server } = await serve(t, fixedSource());
-  const address = `localhost:${await server.listenOnTcp((await tcpAccessOf(settings))!)}`;
+  const address = `localhost:${await server.listenOnTcp((await loadTcpAccess(settings))!)}`;
   const tlsWith = (pair?: typeof own) =>
     credentials.createSsl(
       readFileSync(own!.cert),
@@ -68,5 +68,5 @@ test('unsafe or incomplete settings are refused', async (t) => {
     [{ ...tls, hubbleTlsKey: other.key }, /is not the key of/],
   ];
   for (const [change, message] of cases)
-    await assert.rejects(tcpAccessOf({ ...PLAIN, ...change }), { code: 'CONFIG_INVALID', message });
+    await assert.rejects(loadTcpAccess({ ...PLAIN, ...change }), { code: 'CONFIG_INVALID', message });
 });

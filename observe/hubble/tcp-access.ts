@@ -65,7 +65,7 @@ function isLoopback(host: string | undefined): boolean {
 }
 
 /** Returns undefined if TCP is off. Throws UserError CONFIG_INVALID. */
-export async function tcpAccessOf(settings: TcpSettings): Promise<TcpAccess | undefined> {
+export async function loadTcpAccess(settings: TcpSettings): Promise<TcpAccess | undefined> {
   const { hubbleListen: address, hubbleTlsCert: cert, hubbleTlsKey: key, hubbleTlsClientCa: ca } = settings;
   if ((cert ?? key ?? ca) === undefined) {
     if (address === undefined || isLoopback(address.host)) return address;

@@ -34,7 +34,7 @@ function isCountedElsewhere({ type, verdict, source, node }: FlowKind): boolean 
   );
 }
 
-function reporterOf({ direction }: FlowKind): string {
+function reporterLabel({ direction }: FlowKind): string {
   return direction === 'egress' ? 'client' : 'server';
 }
 
@@ -107,15 +107,15 @@ export class FlowMetrics {
     if (flow.egress !== undefined) this.#verdict(flow.egress, 'egress', group);
     if (type === 'drop') this.#drop(flow, group);
     if (dns !== undefined) this.#dns(dns, group);
-    if (request?.kind === 'http') this.#http(request, group, reporterOf(flow));
-    if (request?.kind === 'kafka') this.#kafka(request, group, reporterOf(flow));
+    if (request?.kind === 'http') this.#http(request, group, reporterLabel(flow));
+    if (request?.kind === 'kafka') this.#kafka(request, group, reporterLabel(flow));
   }
 
   #flow(flow: FlowKind, { from, to, count }: Group): void {
     const { flows, world, ports } = this.#series;
     const { type, destination } = flow;
     const [verdict, protocol] = [label.VERDICTS[flow.verdict], label.protocolOf(flow.protocol)];
-    flows.count([from, to, label.TYPES[type], label.subtypeOf(flow), verdict, protocol], count);
+    flows.count([from, to, label.TYPES[type], label.subtypeLabel(flow), verdict, protocol], count);
     if (type !== 'policy-verdict' && type !== 'drop') return;
     if (isWorld(destination)) world.count([from, to, protocol, verdict], count);
     // in audit mode, a scan of the host would use up the series
@@ -134,7 +134,7 @@ export class FlowMetrics {
 
   #drop(flow: FlowKind, { from, to, count }: Group): void {
     const { drops, verdicts } = this.#series;
-    drops.count([from, to, label.dropNameOf(flow), label.protocolOf(flow.protocol)], count);
+    drops.count([from, to, label.dropLabel(flow), label.protocolOf(flow.protocol)], count);
     if (POLICY_DROP_REASONS.has(flow.reasonCode))
       verdicts.count([from, to, flow.direction, 'none', 'dropped'], count);
   }
@@ -142,7 +142,7 @@ export class FlowMetrics {
   #dns({ type, rcode }: api.FlowDns, { from, to, count }: Group): void {
     const values = [from, to, label.queryTypeOf(type)];
     this.#series.queries.count(values, count);
-    if (rcode !== undefined) this.#series.responses.count([...values, label.rcodeOf(rcode)], count);
+    if (rcode !== undefined) this.#series.responses.count([...values, label.rcodeLabel(rcode)], count);
   }
 
   #http(request: api.FlowHttp, { from, to, count, seconds }: Group, reporter: string): void {
@@ -150,7 +150,7 @@ export class FlowMetrics {
     const { protocol, status } = request;
     const method = label.methodOf(request.method);
     http.count(
-      [from, to, method, label.httpVersionOf(protocol), label.codeOf(status, 100, 599), reporter],
+      [from, to, method, label.httpVersionOf(protocol), label.codeLabel(status, 100, 599), reporter],
       count,
     );
     httpSeconds.observe([from, to, method, reporter], seconds);
@@ -159,9 +159,9 @@ export class FlowMetrics {
   #kafka(request: api.FlowKafka, { from, to, count, seconds }: Group, reporter: string): void {
     const { kafka, kafkaSeconds } = this.#series;
     const { topics, errorCode } = request;
-    const apiKey = label.apiKeyOf(request.apiKey);
-    for (const topic of topics.length === 0 ? [''] : topics.map(label.topicOf)) {
-      kafka.count([from, to, topic, apiKey, label.codeOf(errorCode, -1, 255), reporter], count);
+    const apiKey = label.apiKeyLabel(request.apiKey);
+    for (const topic of topics.length === 0 ? [''] : topics.map(label.topicLabel)) {
+      kafka.count([from, to, topic, apiKey, label.codeLabel(errorCode, -1, 255), reporter], count);
       kafkaSeconds.observe([from, to, topic, apiKey, reporter], seconds);
     }
   }

@@ -7,7 +7,7 @@ import type { api, Metric } from '../../base/core/index.ts';
 const MANY_VALUES = 200;
 
 /** Returns all series, sorted by the name of their metric. */
-export function samplesOf(metrics: readonly Metric[]): api.MetricSample[] {
+export function listSamples(metrics: readonly Metric[]): api.MetricSample[] {
   return metrics
     .toSorted((a, b) => (a.name < b.name ? -1 : 1))
     .flatMap(({ name, values }) =>
@@ -16,7 +16,7 @@ export function samplesOf(metrics: readonly Metric[]): api.MetricSample[] {
 }
 
 /** Returns the text format of Prometheus. The first call loads prom-client. */
-export async function expositionOf(metrics: readonly Metric[]): Promise<{ type: string; text: string }> {
+export async function formatExposition(metrics: readonly Metric[]): Promise<{ type: string; text: string }> {
   const { default: client } = await import('prom-client');
   const registry = new client.Registry();
   const texts: string[] = [];

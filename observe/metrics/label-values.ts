@@ -31,7 +31,7 @@ export const VERDICTS: Record<api.Flow['verdict'], string> = {
 
 const SUBTYPES = { http: 'HTTP', kafka: 'Kafka', tls: 'TLS' };
 
-export function subtypeOf({ request, dns }: FlowKind): string {
+export function subtypeLabel({ request, dns }: FlowKind): string {
   if (request !== undefined) return SUBTYPES[request.kind];
   return dns === undefined ? '' : 'DNS';
 }
@@ -45,26 +45,26 @@ const RCODES = [
   'Query Refused',
 ];
 
-export function rcodeOf(rcode: number): string {
+export function rcodeLabel(rcode: number): string {
   return RCODES[rcode] ?? OTHER;
 }
 
 /** Returns the name that filters of flows use, such as POLICY_DENIED. */
-export function dropNameOf({ reasonCode }: FlowKind): string {
+export function dropLabel({ reasonCode }: FlowKind): string {
   return DROP_REASONS[reasonCode]?.[0] ?? String(reasonCode);
 }
 
 /** Returns the empty text if there was no answer. */
-export function codeOf(code: number | undefined, lowest: number, highest: number): string {
+export function codeLabel(code: number | undefined, lowest: number, highest: number): string {
   if (code === undefined) return '';
   return code >= lowest && code <= highest ? String(code) : OTHER;
 }
 
 /** A key without a name is a number that the client chose. */
-export function apiKeyOf(apiKey: string): string {
+export function apiKeyLabel(apiKey: string): string {
   return /^[a-z]{1,64}$/i.test(apiKey) ? apiKey : OTHER;
 }
 
-export function topicOf(topic: string): string {
+export function topicLabel(topic: string): string {
   return /^[\w.-]{1,249}$/.test(topic) ? topic : OTHER;
 }

@@ -4,7 +4,7 @@ import { type AddressInfo, createServer } from 'node:net';
 import { test } from 'node:test';
 import { type api, gauge } from '../../base/core/index.ts';
 import { FlowMetrics } from './flow-metrics.ts';
-import { samplesOf } from './formats.ts';
+import { listSamples } from './formats.ts';
 import { MAX_NAMES } from './peers.ts';
 import { MAX_SERIES } from './series.ts';
 import { MetricsServer } from './server.ts';
@@ -38,7 +38,7 @@ function counted(flows: api.Flow[]): FlowMetrics {
 }
 
 function seriesOf(metrics: FlowMetrics, name: string): api.MetricSample[] {
-  return samplesOf(metrics.read()).filter((sample) => sample.name === `hubble_${name}`);
+  return listSamples(metrics.read()).filter((sample) => sample.name === `hubble_${name}`);
 }
 
 /** Returns "LABEL VALUES… VALUE" for each series. */

@@ -27,7 +27,7 @@ function clusterSuffix(peer: string): string | undefined {
 }
 
 /** Returns whose share a series uses. Another cluster chooses its names, so it has one share for all of them. */
-function ownerOf([source = '', destination = '']: readonly string[]): string {
+function seriesOwner([source = '', destination = '']: readonly string[]): string {
   return clusterSuffix(source) ?? clusterSuffix(destination) ?? source;
 }
 
@@ -37,7 +37,7 @@ export class Series {
   readonly #labels: readonly string[];
   readonly #limit: number;
   readonly #entries = new Map<string, Entry>();
-  /** Number of series by `ownerOf`. */
+  /** Number of series by `seriesOwner`. */
   readonly #byOwner = new Map<string, number>();
   #overflows = 0;
 
@@ -108,7 +108,7 @@ export class Series {
 
   #withinLimits(values: readonly string[], events: number): readonly string[] {
     const isFull = this.#entries.size >= this.#limit;
-    if (!isFull && (this.#byOwner.get(ownerOf(values)) ?? 0) < this.#limit * SOURCE_SHARE) return values;
+    if (!isFull && (this.#byOwner.get(seriesOwner(values)) ?? 0) < this.#limit * SOURCE_SHARE) return values;
     this.#overflows += events;
     return this.#labels.map((label, i) => {
       const value = values[i] ?? '';
@@ -119,7 +119,7 @@ export class Series {
   }
 
   #countOwn(values: readonly string[], change: number): void {
-    const owner = ownerOf(values);
+    const owner = seriesOwner(values);
     const count = (this.#byOwner.get(owner) ?? 0) + change;
     if (count > 0) this.#byOwner.set(owner, count);
     else this.#byOwner.delete(owner);

@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import type { IncomingMessage, Server } from 'node:http';
 import { type api, describeError, http, type Metric, monotonicClock } from '../../base/core/index.ts';
 import { hostPort } from '../summary.ts';
-import { expositionOf } from './formats.ts';
+import { formatExposition } from './formats.ts';
 
 /** Clients are not authenticated, so each answer is computed at most once in this time. */
 const KEPT_MS = 1_000;
@@ -50,7 +50,7 @@ export class MetricsServer {
       return { code: state === 'failure' ? 503 : 200, text: `${state}\n` };
     };
     this.#routes = new Map([
-      ['/metrics', kept(async () => ({ code: 200, ...(await expositionOf(await metrics())) }))],
+      ['/metrics', kept(async () => ({ code: 200, ...(await formatExposition(await metrics())) }))],
       ['/healthz', kept(healthz)],
     ]);
     this.#server = http.createServer((request, response) => {

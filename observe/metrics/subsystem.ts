@@ -7,13 +7,13 @@ import {
   monotonicClock,
   type Subsystem,
 } from '../../base/core/index.ts';
-import { defineSubsystem, type InputsOf, statusOf } from '../../base/feature/index.ts';
+import { defineSubsystem, type InputsOf, collectStatus } from '../../base/feature/index.ts';
 import { datapathSubsystem } from '../../network/feature.ts';
 import { lostEvents } from '../../network/index.ts';
 import { containerNames } from '../history/subsystem.ts';
 import { monitorSubsystem } from '../monitor/subsystem.ts';
 import { FlowMetrics } from './flow-metrics.ts';
-import { samplesOf } from './formats.ts';
+import { listSamples } from './formats.ts';
 import { MetricsServer } from './server.ts';
 
 const EXPIRE_MS = 5_000;
@@ -37,7 +37,7 @@ export const metricsSubsystem = defineSubsystem({
       ...lossMetrics(inputs, lostSources),
       ...flows.read(),
     ];
-    const provided = { lostSources, routes: { metrics: async () => samplesOf(await read()) } };
+    const provided = { lostSources, routes: { metrics: async () => listSamples(await read()) } };
     const expiry = {
       name: 'delete the metrics of former containers',
       afterMs: EXPIRE_MS,
@@ -46,7 +46,7 @@ export const metricsSubsystem = defineSubsystem({
     };
     if (!config.metricsListen) return { ...provided, ...backgroundTasks(supervisor, [expiry]) };
 
-    const health = async (): Promise<api.Health> => (await statusOf(all.checks, supervisor)).state;
+    const health = async (): Promise<api.Health> => (await collectStatus(all.checks, supervisor)).state;
     const server = new MetricsServer({ address: config.metricsListen, metrics: read, health });
     const retry = {
       name: 'serve metrics',

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { FlowNames } from '../flow.ts';
 import { FlowMetrics } from './flow-metrics.ts';
-import { samplesOf } from './formats.ts';
+import { listSamples } from './formats.ts';
 import { MAX_SERIES } from './series.ts';
 import type { EdgeTraffic } from './traffic-metrics.ts';
 
@@ -31,7 +31,7 @@ function counted(changes: Partial<EdgeTraffic>[]): FlowMetrics {
 
 /** Returns "LABEL VALUES… VALUE" for each series. */
 function lines(metrics: FlowMetrics, name: string): string[] {
-  const samples = samplesOf(metrics.read()).filter((sample) => sample.name === `weir_${name}_total`);
+  const samples = listSamples(metrics.read()).filter((sample) => sample.name === `weir_${name}_total`);
   return samples.map(({ labels, value }) => [...Object.values(labels), value].join(' '));
 }
 

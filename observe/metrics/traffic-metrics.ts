@@ -3,7 +3,7 @@ import type { api } from '../../base/core/index.ts';
 import { CtState } from '../../bpf/index.ts';
 import { isMeshIdentity } from '../../base/identity/index.ts';
 import type { EventEnds } from '../event.ts';
-import { type FlowNames, peerOf } from '../flow.ts';
+import { type FlowNames, toFlowPeer } from '../flow.ts';
 import { protocolName } from '../protocol.ts';
 import { protocolOf } from './label-values.ts';
 import { isContainerIdentity, type Peers } from './peers.ts';
@@ -38,7 +38,7 @@ export class TrafficMetrics {
     const { sourceEndpoint, sourceIdentity } = traffic;
     if (sourceEndpoint === 0 && isContainerIdentity(sourceIdentity) && !isMeshIdentity(sourceIdentity))
       return;
-    const ends = endsOf(traffic, names).map((peer) => this.#peers.labelOf(peer));
+    const ends = trafficEnds(traffic, names).map((peer) => this.#peers.labelOf(peer));
     const values = [...ends, protocolOf(protocolName(traffic.protocol))];
     for (const direction of DIRECTIONS) this.bytes.count([...values, direction], traffic[direction]);
     // also with 0, so that `rate()` sees the first refusal
@@ -46,11 +46,11 @@ export class TrafficMetrics {
   }
 }
 
-function endsOf(traffic: EdgeTraffic, names: FlowNames): api.FlowPeer[] {
+function trafficEnds(traffic: EdgeTraffic, names: FlowNames): api.FlowPeer[] {
   const packet = { ...traffic, sourcePort: 0, ctState: CtState.CT_NEW, service: '::' };
   const outside = { ip: '', identity: traffic.sourceIdentity, labels: [] };
   return [
-    traffic.source === '' ? outside : peerOf(packet, 'source', names),
-    peerOf(packet, 'destination', names),
+    traffic.source === '' ? outside : toFlowPeer(packet, 'source', names),
+    toFlowPeer(packet, 'destination', names),
   ];
 }

@@ -27,7 +27,7 @@ const REQUEST_TYPES: Record<RequestEvent['verdict'], api.FlowType[]> = {
   denied: ['l7', 'policy-verdict', 'drop'],
 };
 
-function typesOf(event: FlowEvent | RequestEvent): api.FlowType[] {
+function eventTypes(event: FlowEvent | RequestEvent): api.FlowType[] {
   return 'request' in event ? REQUEST_TYPES[event.verdict] : (PACKET_TYPES[event.type] ?? []);
 }
 
@@ -35,7 +35,7 @@ function typesOf(event: FlowEvent | RequestEvent): api.FlowType[] {
 export function compileFilter(filter: FlowFilter): (event: FlowEvent | RequestEvent) => boolean {
   const { types, from, to, relatedTo } = filter;
   return (event) =>
-    (types === undefined || typesOf(event).some((type) => types.includes(type))) &&
+    (types === undefined || eventTypes(event).some((type) => types.includes(type))) &&
     (from === undefined || from.includes(event.sourceEndpoint)) &&
     (to === undefined || to.includes(event.destinationEndpoint)) &&
     (relatedTo === undefined ||

@@ -17,7 +17,7 @@ import {
   servicesSubsystem,
 } from '../../network/feature.ts';
 import { lostEvents } from '../../network/index.ts';
-import { defaultDenyOf } from '../../policy/index.ts';
+import { defaultDenyOrigins } from '../../policy/index.ts';
 import { ConnectionLog, type ConnectionLogOptions } from '../connections.ts';
 import type { FlowEvent } from '../event.ts';
 import type { FlowNames } from '../flow.ts';
@@ -71,9 +71,9 @@ export const monitorSubsystem = defineSubsystem({
   open: (inputs) => {
     const { config, supervisor, datapath, revisions } = inputs;
     const netlink = Netlink.open();
-    const containers = containersOf(inputs, config.nodeName);
+    const containers = containerLookups(inputs, config.nodeName);
     const resolved = new ResolvedNames();
-    const names = namesOf(inputs, { containers, resolved, netlink });
+    const names = monitorNames(inputs, { containers, resolved, netlink });
     const flowLog = new FlowLog();
     const recorder = new FlowRecorder({
       log: flowLog,
@@ -157,7 +157,7 @@ function searchDomains({ datapath, runtime }: Inputs): (event: FlowEvent) => rea
   return ({ sourceEndpoint }) => ofEndpoint(sourceEndpoint);
 }
 
-function containersOf({ datapath, cluster }: Inputs, node: string): FlowContainers {
+function containerLookups({ datapath, cluster }: Inputs, node: string): FlowContainers {
   const containers = new FlowContainers({
     endpoints: datapath.endpoints,
     remotes: () => datapath.overlay.list(),
@@ -168,7 +168,7 @@ function containersOf({ datapath, cluster }: Inputs, node: string): FlowContaine
   return containers;
 }
 
-function namesOf(
+function monitorNames(
   { datapath, labelsOf, ipam, services, extensions, revisions }: Inputs,
   { netlink, ...known }: { containers: FlowContainers; resolved: ResolvedNames; netlink: Netlink },
 ): FlowNames {
@@ -191,7 +191,7 @@ function namesOf(
       dnsNames: (address) => datapath.enforcement.namesOf(address),
       defaultDeny: (id, direction) => {
         const { compiled, context } = datapath.enforcement;
-        return defaultDenyOf(compiled, { id, labels: labelsOf(id) }, direction, context);
+        return defaultDenyOrigins(compiled, { id, labels: labelsOf(id) }, direction, context);
       },
     },
     revisions,

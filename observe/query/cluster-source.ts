@@ -2,7 +2,7 @@
 import { once } from 'node:events';
 import type { api } from '../../base/core/index.ts';
 import type { FlowLog } from '../flows/flow-log.ts';
-import { type HostReader, reasonOf } from './cursor.ts';
+import { type HostReader, failureReason } from './cursor.ts';
 import { compileFlowQuery } from './filter.ts';
 import { mergeHosts } from './merge.ts';
 import { FlowPages, type OlderDenials, type Page, type PageRequest } from './pages.ts';
@@ -62,7 +62,7 @@ export class ClusterFlows implements FlowSource {
       try {
         return { ...(await this.#ask<api.FlowHost>(node, 'flow-host', {})), node, local: false };
       } catch (error) {
-        return { node, local: false, state: 'unavailable', reason: reasonOf(error), ...NO_FLOWS };
+        return { node, local: false, state: 'unavailable', reason: failureReason(error), ...NO_FLOWS };
       }
     });
     return [this.#state(), ...(await Promise.all(others))].map((host) => {

@@ -12,7 +12,7 @@ export interface HostReader {
   read: (request: PageRequest) => Promise<Page>;
 }
 
-export function reasonOf(error: unknown): string {
+export function failureReason(error: unknown): string {
   return error instanceof Error ? error.message : String(error);
 }
 
@@ -76,7 +76,7 @@ export class Cursor {
 
   #fail(error: unknown): void {
     if (!this.#hasFailed)
-      this.notices.push({ type: 'host', node: this.node, state: 'unavailable', reason: reasonOf(error) });
+      this.notices.push({ type: 'host', node: this.node, state: 'unavailable', reason: failureReason(error) });
     this.#hasFailed = true;
     // if the host first answers later, all that it has recorded in the meantime is new
     const { last, ...query } = this.#query;

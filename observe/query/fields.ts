@@ -8,7 +8,7 @@ import {
   tryAddress,
 } from '../../base/core/index.ts';
 import { RESERVED } from '../../base/identity/index.ts';
-import { clusterNameOf, podNameOf, workloadKindOf } from '../peer-names.ts';
+import { peerClusterName, barePodName, workloadKind } from '../peer-names.ts';
 import { selectorTest } from './label-selector.ts';
 import { globTest, invalidValue, patternTest } from './text-match.ts';
 
@@ -49,7 +49,7 @@ const PEER = {
     const cidr = parseCidr(value);
     return ({ ip }) => tryAddress(ip) !== undefined && cidrContains(cidr, ip);
   },
-  Pod: named(podNameOf),
+  Pod: named(barePodName),
   Service: named((peer) => peer.serviceName),
   Fqdn: (value) => {
     if (!/^[\w*.-]+$/.test(value)) throw invalidValue(value, 'a DNS name', 'write api.test or "*.test"');
@@ -68,7 +68,7 @@ const PEER = {
   Workload: (value) => {
     const [name, kind = ''] = value.toLowerCase().split('/').toReversed();
     return (peer) =>
-      peer.composeService?.toLowerCase() === name && ['', workloadKindOf(peer).toLowerCase()].includes(kind);
+      peer.composeService?.toLowerCase() === name && ['', workloadKind(peer).toLowerCase()].includes(kind);
   },
   Identity: (value) => {
     const hint = `write a number or one of ${Object.keys(RESERVED).join(', ')}`;
@@ -80,7 +80,7 @@ const PEER = {
     if (!/^[\w.-]+$/.test(value))
       throw invalidValue(value, 'the name of a cluster', 'write us, or "*" for each other one');
     const wanted = value.toLowerCase();
-    return (peer, flow) => clusterNameOf(peer, flow) === wanted;
+    return (peer, flow) => peerClusterName(peer, flow) === wanted;
   },
 } satisfies Record<string, PeerField>;
 

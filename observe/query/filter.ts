@@ -17,7 +17,7 @@ function invalid(message: string, hint?: string): UserError {
   return new UserError('REQUEST_INVALID', message, hint === undefined ? {} : { hint });
 }
 
-function listOf<T>(list: readonly T[] | undefined, name: string): readonly T[] {
+function nonEmpty<T>(list: readonly T[] | undefined, name: string): readonly T[] {
   if (list === undefined) return [];
   if (Array.isArray(list) && list.length <= MAX_ITEMS) return list as T[];
   throw invalid(`${name} must be a list of at most ${MAX_ITEMS} items`);
@@ -42,7 +42,7 @@ function filterTest(filter: api.FlowFilter): FlowTest {
   checkFields(filter, 'a filter', Object.keys(FIELDS));
   const fields = Object.entries(filter)
     .map(([name, values]) =>
-      listOf<unknown>(values, name).map((value) => {
+      nonEmpty<unknown>(values, name).map((value) => {
         if (typeof value !== 'string' || value === '' || value.length > MAX_VALUE_LENGTH)
           throw invalid(`a value of ${name} must be a text of 1 to ${MAX_VALUE_LENGTH} characters`);
         return FIELDS[name as FieldName](value);
@@ -55,8 +55,8 @@ function filterTest(filter: api.FlowFilter): FlowTest {
 
 /** A flow passes if one of `allow` matches, or there are none, and none of `deny`. Throws UserError for a bad value. */
 export function compileFlowFilters({ allow, deny }: FlowFilters): FlowTest {
-  const allowed = listOf(allow, 'allow').map(filterTest);
-  const denied = listOf(deny, 'deny').map(filterTest);
+  const allowed = nonEmpty(allow, 'allow').map(filterTest);
+  const denied = nonEmpty(deny, 'deny').map(filterTest);
   return (flow) =>
     (allowed.length === 0 || allowed.some((test) => test(flow))) && !denied.some((test) => test(flow));
 }

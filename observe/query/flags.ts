@@ -93,7 +93,7 @@ function allOf(groups: Filter[][]): Filter[] {
   return groups.reduce((sofar, group) => sofar.flatMap((a) => group.flatMap((b) => both(a, b))), [{}]);
 }
 
-function filtersOf(condition: Condition): Filter[] {
+function conditionFilters(condition: Condition): Filter[] {
   const { end, field } = condition.flag;
   if (end === undefined) return [{ [field]: condition.values }];
   return (end === 'either' ? ENDS : [end]).flatMap((at) => filtersAt(at, condition));
@@ -102,7 +102,7 @@ function filtersOf(condition: Condition): Filter[] {
 function allowFilters(conditions: Condition[]): Filter[] {
   if (conditions.length === 0) return [];
   const names = conditions.filter(({ flag }) => flag.end === 'either' && NAMES.has(flag.field));
-  const groups = conditions.filter((condition) => !names.includes(condition)).map(filtersOf);
+  const groups = conditions.filter((condition) => !names.includes(condition)).map(conditionFilters);
   if (names.length > 0) groups.push(ENDS.flatMap((end) => allOf(names.map((name) => filtersAt(end, name)))));
   const filters = allOf(groups);
   if (filters.length === 0) throw invalid('no flow can match all these filters', 'leave one of them out');
@@ -110,11 +110,11 @@ function allowFilters(conditions: Condition[]): Filter[] {
 }
 
 /** Checks the values of a flag, so that an error can name it. */
-function conditionOf(flag: FilterFlag, value: string): Condition {
+function parseCondition(flag: FilterFlag, value: string): Condition {
   const values = WITH_COMMAS.has(flag.field) ? [value] : value.split(',').map((part) => part.trim());
   if (values.includes('')) throw invalid(`--${flag.name} has an empty value`, `it selects: ${flag.help}`);
   try {
-    compileFlowFilters({ allow: filtersOf({ flag, values }) });
+    compileFlowFilters({ allow: conditionFilters({ flag, values }) });
   } catch (error) {
     if (!(error instanceof UserError)) throw error;
     throw invalid(`--${flag.name}: ${error.message}`, error.hint ?? flag.help);
@@ -131,9 +131,9 @@ export function filtersOfFlags(given: readonly GivenFlag[]): Filters {
       if (typeof given[at + 1] === 'object') continue;
       throw invalid('--not needs a filter after it', 'write --not --to-port 53');
     }
-    const { flag, values } = conditionOf(item.flag, item.value);
+    const { flag, values } = parseCondition(item.flag, item.value);
     const key = `${flag.end} ${flag.field}`;
-    if (given[at - 1] === 'not') deny.push(...filtersOf({ flag, values }));
+    if (given[at - 1] === 'not') deny.push(...conditionFilters({ flag, values }));
     else wanted.set(key, { flag, values: [...(wanted.get(key)?.values ?? []), ...values] });
   }
   const filters = { allow: allowFilters([...wanted.values()]), deny };
@@ -142,13 +142,13 @@ export function filtersOfFlags(given: readonly GivenFlag[]): Filters {
 }
 
 /** Splits at spaces outside of quotes. */
-function wordsOf(text: string): string[] {
+function splitWords(text: string): string[] {
   const quoted = /"([^"]*)"|'([^']*)'/g;
   if (/["']/.test(text.replace(quoted, ''))) throw invalid('a quote of the filter is not closed', 'close it');
   return (text.match(/(?:[^\s"']|"[^"]*"|'[^']*')+/g) ?? []).map((word) => word.replace(quoted, '$1$2'));
 }
 
-function flagOf(word: string): { flag: FilterFlag; attached: string | undefined } {
+function readFlag(word: string): { flag: FilterFlag; attached: string | undefined } {
   const [, long, short, attached] = /^(?:--([^=]+)|-(\w))(?:=?(.+))?$/s.exec(word) ?? [];
   const flag = FILTER_FLAGS.find((known) =>
     short === undefined ? known.name === long : known.short === short,
@@ -160,12 +160,12 @@ function flagOf(word: string): { flag: FilterFlag; attached: string | undefined 
 
 /** Parses filter flags in one text, such as `--verdict DROPPED --not --to-port 53`. Throws UserError. */
 export function parseFilterFlags(text: string): Filters {
-  const words = wordsOf(text);
+  const words = splitWords(text);
   const given: GivenFlag[] = [];
   for (let word = words.shift(); word !== undefined; word = words.shift()) {
     if (word === '--not') given.push('not');
     else {
-      const { flag, attached } = flagOf(word);
+      const { flag, attached } = readFlag(word);
       const value = flag.fixed ?? attached ?? words.shift();
       if (value === undefined || value.startsWith('--'))
         throw invalid(`${word} needs a value`, `write ${word} ${flag.value?.toUpperCase()}`);

@@ -1,7 +1,7 @@
 /** Matches names and patterns of filters. Nothing here backtracks, so no pattern can hang the agent. */
 import { UserError } from '../../base/core/index.ts';
 // past the index: `weir observe` loads this file, and needs only the patterns of policy/
-import { automatonOf } from '../../policy/requests/automaton.ts';
+import { compileAutomaton } from '../../policy/requests/automaton.ts';
 import { parsePattern, type Pattern } from '../../policy/requests/pattern.ts';
 
 export type TextTest = (text: string) => boolean;
@@ -45,7 +45,7 @@ function opened(pattern: Pattern, side: 'start' | 'end'): Pattern {
 export function patternTest(pattern: string, ignoresCase = false): TextTest {
   if (!ignoresCase && /^[\w/=:-]+$/.test(pattern)) return (text) => text.includes(pattern);
   try {
-    return automatonOf(opened(opened(parsePattern(pattern, ignoresCase), 'start'), 'end'));
+    return compileAutomaton(opened(opened(parsePattern(pattern, ignoresCase), 'start'), 'end'));
   } catch (error) {
     if (!(error instanceof UserError)) throw error;
     throw invalidValue(pattern, `a pattern: it ${error.message}`, error.hint ?? 'use the syntax of RE2');

@@ -23,7 +23,7 @@ export interface FlowFileOptions {
 }
 
 /** weir's fields, and beside them the two that `hubble observe --input-file` reads. */
-function lineOf(flow: api.Flow): string {
+function formatLine(flow: api.Flow): string {
   return `${JSON.stringify({ ...flow, flow: toHubbleFlow(flow), node_name: flow.node })}\n`;
 }
 
@@ -113,7 +113,7 @@ export class FlowFile {
     const lost = this.#skipped + this.#options.lostBefore() - this.#noted;
     let text = lost > 0 ? `${JSON.stringify({ type: 'lost', count: lost } satisfies api.Lost)}\n` : '';
     let count = 0;
-    while (count < this.#waiting.length && text.length < limit) text += lineOf(this.#waiting[count++]!);
+    while (count < this.#waiting.length && text.length < limit) text += formatLine(this.#waiting[count++]!);
     await this.#file.append(Buffer.from(text));
     this.#waiting.splice(0, count);
     this.#written += count;

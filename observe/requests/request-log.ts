@@ -41,7 +41,7 @@ const MAX_KINDS = 200;
 const TCP = 6;
 
 /** Requests that differ only in numbers and in the query are of one kind. */
-function kindOf(request: HttpRequest | KafkaRequest): string {
+function requestKind(request: HttpRequest | KafkaRequest): string {
   if (request.kind === 'kafka') return `${request.apiKey} ${request.topics.join()}`;
   const { method, path } = request;
   const query = path.indexOf('?');
@@ -49,7 +49,7 @@ function kindOf(request: HttpRequest | KafkaRequest): string {
 }
 
 /** Sites outside share addresses. */
-function siteOf({ serverName, request, destinationIdentity }: RequestEvent): string | undefined {
+function requestSite({ serverName, request, destinationIdentity }: RequestEvent): string | undefined {
   return serverName ?? (request.kind === 'http' && isOutside(destinationIdentity) ? request.host : undefined);
 }
 
@@ -76,7 +76,7 @@ function hasSameEnds(a: RequestEvent, b: RequestEvent): boolean {
     a.sourceIdentity === b.sourceIdentity &&
     a.destination === b.destination &&
     a.destinationPort === b.destinationPort &&
-    siteOf(a) === siteOf(b) &&
+    requestSite(a) === requestSite(b) &&
     mayBeDenied(a) === mayBeDenied(b)
   );
 }
@@ -112,8 +112,8 @@ export class RequestLog {
     const { request } = event;
     if (!hasPassed(event) || request.kind === 'tls') return;
     const now = this.#options.now();
-    const { group, kinds } = this.#recentOf(event, now);
-    if (group === undefined || kinds.size >= MAX_KINDS || kinds.size === kinds.add(kindOf(request)).size)
+    const { group, kinds } = this.#findRecent(event, now);
+    if (group === undefined || kinds.size >= MAX_KINDS || kinds.size === kinds.add(requestKind(request)).size)
       return;
     const { seen } = group;
     const before = seen.size;
@@ -174,16 +174,16 @@ export class RequestLog {
     });
   }
 
-  #recentOf(event: RequestEvent, now: number): Recent {
+  #findRecent(event: RequestEvent, now: number): Recent {
     const interval = Math.floor(now / INTERVAL_MS);
     if (interval !== this.#interval) this.#forgetRecent();
     this.#interval = interval;
     if (this.#last !== undefined && hasSameEnds(this.#last.first, event)) return this.#last;
     const client = isOutside(event.sourceIdentity) ? event.sourceIdentity : event.source;
-    const key = `${client} ${event.destination} ${event.destinationPort} ${siteOf(event)} ${mayBeDenied(event)}`;
+    const key = `${client} ${event.destination} ${event.destinationPort} ${requestSite(event)} ${mayBeDenied(event)}`;
     let recent = this.#recent.get(key);
     if (recent === undefined)
-      this.#recent.set(key, (recent = { first: event, group: this.#groupOf(event, now), kinds: new Set() }));
+      this.#recent.set(key, (recent = { first: event, group: this.#findGroup(event, now), kinds: new Set() }));
     return (this.#last = recent);
   }
 
@@ -192,7 +192,7 @@ export class RequestLog {
     this.#last = undefined;
   }
 
-  #groupOf(event: RequestEvent, lastSeen: number): Group | undefined {
+  #findGroup(event: RequestEvent, lastSeen: number): Group | undefined {
     const sides = this.#options
       .describeRequest(event)
       .map((side): Side => (mayBeDenied(event) ? { ...side, isUnconfirmed: true } : side));

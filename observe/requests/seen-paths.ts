@@ -15,7 +15,7 @@ export interface Entry {
 }
 
 /** Groups entries by their segment at a depth. Leaves out shorter ones. */
-function childrenOf(entries: readonly Entry[], depth: number): Map<string, Entry[]> {
+function groupChildren(entries: readonly Entry[], depth: number): Map<string, Entry[]> {
   const children = new Map<string, Entry[]>();
   for (const entry of entries) {
     const name = entry.segments[depth];
@@ -41,18 +41,18 @@ function fit(segments: string[], entries: readonly Entry[]): void {
 
 /** Widens the entries in place in each folder that has too many names. */
 function widenSiblings(entries: readonly Entry[], depth: number): void {
-  const children = childrenOf(entries, depth);
+  const children = groupChildren(entries, depth);
   const isWide = children.size > MAX_SIBLINGS;
   if (isWide)
     for (const [name, below] of children)
       if (fitsAny(name)) for (const { segments } of below) segments[depth] = ANY;
-  for (const below of (isWide ? childrenOf(entries, depth) : children).values())
+  for (const below of (isWide ? groupChildren(entries, depth) : children).values())
     if (below.length > MAX_SIBLINGS) widenSiblings(below, depth + 1);
 }
 
 /** Widens the entries in place in the deepest folder that has many. */
 function widenFolder(entries: readonly Entry[], depth: number): void {
-  const [fullest = []] = [...childrenOf(entries, depth).values()].toSorted((a, b) => b.length - a.length);
+  const [fullest = []] = [...groupChildren(entries, depth).values()].toSorted((a, b) => b.length - a.length);
   if (depth < 2 || fullest.length >= FULL_FOLDER) return widenFolder(fullest, depth + 1);
   for (const { segments } of entries) if (segments.length > depth) segments.splice(depth, Infinity, REST);
 }

@@ -26,7 +26,7 @@ export class SeenHttp {
   }
 
   add({ method, path }: HttpRequest, now: number): void {
-    this.#pathsOf(method).add(pathWithoutTokens(path), now);
+    this.#methodPaths(method).add(pathWithoutTokens(path), now);
   }
 
   saved(): SavedPaths {
@@ -34,10 +34,10 @@ export class SeenHttp {
   }
 
   restore(saved: SavedPaths): void {
-    for (const [method, entries] of saved) for (const entry of entries) this.#pathsOf(method).restore(entry);
+    for (const [method, entries] of saved) for (const entry of entries) this.#methodPaths(method).restore(entry);
   }
 
-  #pathsOf(method: string): SeenPaths {
+  #methodPaths(method: string): SeenPaths {
     const hasRoom = this.#methods.has(method) || this.#methods.size < MAX_METHODS;
     const key = hasRoom && /^[A-Z]{1,16}$/.test(method) ? method : '';
     const paths = this.#methods.get(key) ?? new SeenPaths();
@@ -70,7 +70,7 @@ function ruleFor({ apiKey, topic }: Pair): KafkaRule {
 }
 
 /** Roles with topics come first, because they allow most other requests too. */
-function rankOf(pair: Pair): number {
+function pairRank(pair: Pair): number {
   if (pair.topic === undefined) return 2;
   return ruleFor(pair).role === undefined ? 1 : 0;
 }
@@ -106,7 +106,7 @@ export class SeenKafka {
   since(time: number): KafkaRule[] {
     const pairs = [...this.#pairs.values()].filter(({ lastSeen }) => lastSeen >= time);
     const layer: { rule: number; match: KafkaRule }[] = [];
-    for (const pair of pairs.toSorted((a, b) => rankOf(a) - rankOf(b))) {
+    for (const pair of pairs.toSorted((a, b) => pairRank(a) - pairRank(b))) {
       const topics = pair.topic === undefined ? [] : [pair.topic];
       const request = { kind: 'kafka' as const, apiKey: pair.apiKey, apiVersion: 0, clientID: '', topics };
       if (!decideKafka([layer], request).isAllowed) layer.push({ rule: 0, match: ruleFor(pair) });

@@ -1,6 +1,6 @@
 /** The hints for items that were probably meant to allow a container of another cluster. */
 import { cidrContains, cidrsOverlap, parseCidr } from '../../base/core/index.ts';
-import { CLUSTER_LABEL, clusterOf, NETWORK_LABEL } from '../../base/identity/index.ts';
+import { CLUSTER_LABEL, labelledCluster, NETWORK_LABEL } from '../../base/identity/index.ts';
 import { isNetworkName } from '../parse/selector.ts';
 import { LabelIndex } from '../resolve/label-index.ts';
 import { Selector } from '../resolve/selector.ts';
@@ -31,7 +31,7 @@ export function missingCluster(
   items: readonly string[],
   ends: DeniedEnds,
 ): RuleMistake | undefined {
-  const cluster = clusterOf(ends.peer ?? []);
+  const cluster = labelledCluster(ends.peer ?? []);
   if (cluster === undefined) return undefined;
   if (selects(item, ends))
     return items.some((each) => allows(each, ends))
@@ -40,7 +40,7 @@ export function missingCluster(
           message: `the container of cluster ${cluster} is on no common network`,
           hint: networkHint(item, ends),
         };
-  const [meant, cause] = correctionsOf(item, cluster, ends).find(([each]) => selects(each, ends)) ?? [];
+  const [meant, cause] = findCorrections(item, cluster, ends).find(([each]) => selects(each, ends)) ?? [];
   if (meant === undefined || cause === undefined || items.some((each) => selects(each, ends)))
     return undefined;
   return allows(meant, ends)
@@ -48,7 +48,7 @@ export function missingCluster(
     : { message: `${cause}, and the container is on no common network`, hint: networkHint(meant, ends) };
 }
 
-function correctionsOf(item: string, cluster: string, ends: DeniedEnds): Correction[] {
+function findCorrections(item: string, cluster: string, ends: DeniedEnds): Correction[] {
   const whole = `${CLUSTER_LABEL}=${cluster}`;
   const cidr = validItem(item)?.cidr;
   if (cidr !== undefined)

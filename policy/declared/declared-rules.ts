@@ -18,10 +18,10 @@ import { checkRuleKeys } from './label-keys.ts';
 import { ORIGIN } from './origin.ts';
 import { doubtAbout, explain, rejectMistake } from './peer-mistakes.ts';
 import { parseItem, type PeerItem, STACK_LABEL, withBothMeanings } from './peer-text.ts';
-import { isPreset, presetNameOf, Presets, presetsIn } from './presets.ts';
+import { isPreset, parsePresetName, Presets, presetsIn } from './presets.ts';
 import { splitItems } from './request-text.ts';
 import {
-  exemptNamesOf,
+  parseExemptNames,
   INSPECT_KEY,
   INSPECT_LABEL,
   ONLY_LABELS,
@@ -91,7 +91,7 @@ export function guestRuleLabel(direction: Direction, text: string): string {
 }
 
 /** Returns the policy labels of a container. */
-export function policyTextsOf(labels: Readonly<Record<string, string>>): PolicyTexts {
+export function readPolicyTexts(labels: Readonly<Record<string, string>>): PolicyTexts {
   const texts = DIRECTIONS.map((direction) => [direction, labels[POLICY_KEYS[direction]]] as const);
   return Object.fromEntries(texts.filter(([, text]) => text !== undefined));
 }
@@ -99,7 +99,7 @@ export function policyTextsOf(labels: Readonly<Record<string, string>>): PolicyT
 /** Checks the labels of a container. A misspelt key is an error too, because the container would have no rules. */
 export function checkPolicyLabels(labels: Readonly<Record<string, string>>, presets?: Presets): void {
   checkRuleKeys(labels);
-  checkPolicyTexts(policyTextsOf(labels), 'label', presets);
+  checkPolicyTexts(readPolicyTexts(labels), 'label', presets);
 }
 
 /**
@@ -111,9 +111,9 @@ export function checkPolicyTexts(texts: PolicyTexts, what: string, presets?: Pre
     const text = texts[direction];
     if (text === undefined) continue;
     mapItems(text, `${what} ${POLICY_KEYS[direction]}`, (item) => {
-      if (isPreset(item)) presets?.require(presetNameOf(item, direction));
+      if (isPreset(item)) presets?.require(parsePresetName(item, direction));
       else rejectMistake(item);
-      return itemOf(item, direction);
+      return parseEntry(item, direction);
     });
   }
 }
@@ -178,7 +178,7 @@ export class DeclaredRules {
     const addition = (layer: string | undefined, own = ''): Rule => {
       const [repeated, isValid] = [splitItems(own), itemsOrNone(own, 'egress') !== NONE];
       const text = [...(isValid ? repeated : []), ...items].join('\n') || 'none';
-      const adds = isValid ? { repeats: originOf(POLICY_KEYS.egress, own) } : {};
+      const adds = isValid ? { repeats: originLabel(POLICY_KEYS.egress, own) } : {};
       return this.#rule({
         direction: 'egress',
         label: ALLOW_LABEL,
@@ -239,7 +239,7 @@ export class DeclaredRules {
     return this.#cached({ inspect: value }, () => ({
       labels: [`${ORIGIN}=${INSPECT_KEY}=${value}`],
       endpointSelector: { matchLabels: { [INSPECT_LABEL]: value } },
-      inspect: { except: exemptNamesOf(value) },
+      inspect: { except: parseExemptNames(value) },
     }));
   }
 
@@ -247,7 +247,7 @@ export class DeclaredRules {
     const { checksServerNames = false, presets } = this.#sources;
     const contents = presetsIn(declaration.text).map((name) => presets?.find(name)?.items);
     return this.#cached([declaration, checksServerNames, contents], () =>
-      ruleOf({ ...declaration, presets }, checksServerNames),
+      declaredRule({ ...declaration, presets }, checksServerNames),
     );
   }
 
@@ -277,7 +277,7 @@ interface Declaration extends Scope {
   addition?: NonNullable<Rule['addition']>;
 }
 
-function ruleOf(declaration: Declaration, checksServerNames: boolean): Rule {
+function declaredRule(declaration: Declaration, checksServerNames: boolean): Rule {
   const { direction, label, value, text, layer, stack, addition } = declaration;
   const isOfGuest = label === GUEST_LABELS[direction];
   const owner = label === NETWORK_LABEL ? `${layer} ` : isOfGuest ? 'guest ' : '';
@@ -288,30 +288,30 @@ function ruleOf(declaration: Declaration, checksServerNames: boolean): Rule {
   const isOfImage = isOfGuest || label === IMAGE_LABELS[direction];
   const items = isOfImage && isTooLarge(listed) ? NONE : listed;
   const egress = (list: readonly PeerItem[]): EgressItem[] => {
-    const checked = checksServerNames ? withSiteNames(egressOf(list)) : undefined;
+    const checked = checksServerNames ? withSiteNames(egressItems(list)) : undefined;
     // an image's list only restricts what the image could leave open
-    return checked === undefined || (isOfImage && isTooLargeWhenSplit(checked)) ? egressOf(list) : checked;
+    return checked === undefined || (isOfImage && isTooLargeWhenSplit(checked)) ? egressItems(list) : checked;
   };
   return {
-    labels: [originOf(origin, text), ...(addition ? [`${ORIGIN}=weir allow`] : [])],
+    labels: [originLabel(origin, text), ...(addition ? [`${ORIGIN}=weir allow`] : [])],
     endpointSelector: {
       matchLabels: { [label]: value, ...(stack !== undefined && { [STACK_LABEL]: stack }) },
     },
     ...(direction === 'ingress'
       ? { ingress: items.map(ingressItem) }
-      : { egress: [...egress(items), ...containersOf(items).map(egressItem)] }),
+      : { egress: [...egress(items), ...containerItems(items).map(egressItem)] }),
     ...(layer !== undefined && { layer }),
     ...(addition && { addition }),
     ...(presets.length > 0 && { presets }),
   };
 }
 
-function originOf(origin: string, text: string): string {
+function originLabel(origin: string, text: string): string {
   return `${ORIGIN}=${origin}=${/[\r\n]/.test(text) ? splitItems(text).join(', ') : text}`;
 }
 
 /** Returns items for containers whose names have dots, like DNS names. Docker resolves such a name to the container. */
-function containersOf(items: readonly PeerItem[]): PeerItem[] {
+function containerItems(items: readonly PeerItem[]): PeerItem[] {
   return items.flatMap(({ name, ...ports }) =>
     name?.matchName === undefined
       ? []
@@ -320,7 +320,7 @@ function containersOf(items: readonly PeerItem[]): PeerItem[] {
 }
 
 /** Returns items for the DNS queries that a list needs: for its names, or for all if it contains the world. */
-function queriesOf(items: readonly PeerItem[]): EgressItem[] {
+function queryItems(items: readonly PeerItem[]): EgressItem[] {
   const dns = items.flatMap(({ name }) => name ?? []);
   const ports = (['UDP', 'TCP'] as const).map((protocol) => ({ port: '53', protocol }));
   const isWorld = items.some(
@@ -337,8 +337,8 @@ function queriesOf(items: readonly PeerItem[]): EgressItem[] {
 export function ruleOfTexts(matchLabels: Record<string, string>, { ingress, egress }: PolicyTexts): Rule {
   return {
     endpointSelector: { matchLabels },
-    ...(ingress !== undefined && { ingress: itemsOf(ingress, 'label', 'ingress').map(ingressItem) }),
-    ...(egress !== undefined && { egress: egressOf(itemsOf(egress, 'label', 'egress')) }),
+    ...(ingress !== undefined && { ingress: parseItems(ingress, 'label', 'ingress').map(ingressItem) }),
+    ...(egress !== undefined && { egress: egressItems(parseItems(egress, 'label', 'egress')) }),
   };
 }
 
@@ -346,35 +346,35 @@ export function ruleOfTexts(matchLabels: Record<string, string>, { ingress, egre
 export function ingressOfText(text: string, where: string, check: (item: PeerItem) => void): IngressItem[] {
   return mapItems(text, where, (item) => {
     rejectMistake(item);
-    const items = [itemOf(item, 'ingress')].flat();
+    const items = [parseEntry(item, 'ingress')].flat();
     items.forEach(check);
     return items;
   }).map(ingressItem);
 }
 
-function egressOf(items: readonly PeerItem[]): EgressItem[] {
-  return [...items.map(egressItem), ...queriesOf(items)];
+function egressItems(items: readonly PeerItem[]): EgressItem[] {
+  return [...items.map(egressItem), ...queryItems(items)];
 }
 
 function itemsOrNone(text: string, direction: Direction, scope?: Scope): PeerItem[] {
   try {
-    return itemsOf(text, 'label', direction, scope);
+    return parseItems(text, 'label', direction, scope);
   } catch {
     return NONE;
   }
 }
 
-function itemsOf(text: string, where: string, direction: Direction, scope?: Scope): PeerItem[] {
-  return mapItems(text, where, (item) => itemOf(item, direction, scope));
+function parseItems(text: string, where: string, direction: Direction, scope?: Scope): PeerItem[] {
+  return mapItems(text, where, (item) => parseEntry(item, direction, scope));
 }
 
 /** A preset stands for several items. */
-function itemOf(
+function parseEntry(
   text: string,
   direction: Direction,
   { stack, presets = NO_PRESETS }: Scope = {},
 ): PeerItem | PeerItem[] {
-  if (isPreset(text)) return presets.itemsOf(presetNameOf(text, direction));
+  if (isPreset(text)) return presets.itemsOf(parsePresetName(text, direction));
   if (text === '') throw invalidItem('is empty', 'write PEER:PORT, or none to deny everything');
   const item = parseItem(text, stack);
   if (item.name === undefined || direction === 'egress') return item;

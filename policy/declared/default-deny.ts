@@ -5,7 +5,7 @@ import { RuleIndex } from '../resolve/rule-index.ts';
 import { isDeclared } from './origin.ts';
 
 /** Returns the origins of the labels and network options that turn on default deny for an endpoint. */
-export function defaultDenyOf(
+export function defaultDenyOrigins(
   policy: CompiledPolicy,
   subject: Peer,
   direction: Direction,

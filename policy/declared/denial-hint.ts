@@ -1,6 +1,6 @@
 /** Finds the item of a label that was probably meant to allow what has been denied. */
 import { HTTPS, sharesTcpPort } from '../parse/ports.ts';
-import { automatonOf } from '../requests/automaton.ts';
+import { compileAutomaton } from '../requests/automaton.ts';
 import { parsePattern } from '../requests/pattern.ts';
 import { selectorName, selectsName } from '../resolve/dns-name.ts';
 import type { HttpRule, PortRule } from '../rule.ts';
@@ -28,7 +28,7 @@ const checksByOrigin = new Map<string, [item: string, check: Check][]>();
 
 /** Returns the item, what it means and its right spelling, as one line. `origins` are labels of the denying rules, or of the client. */
 export function denialHint(origins: readonly string[], denial: Denial): string | undefined {
-  for (const [item, check] of origins.flatMap(checksOf)) {
+  for (const [item, check] of origins.flatMap(originChecks)) {
     const mistake = check(denial);
     if (mistake !== undefined) return mistakeText(item, mistake);
   }
@@ -36,13 +36,13 @@ export function denialHint(origins: readonly string[], denial: Denial): string |
 }
 
 /** Certain mistakes come first, and addresses last, because their hint allows a whole cluster. */
-function checksOf(origin: string): [string, Check][] {
+function originChecks(origin: string): [string, Check][] {
   const text = ORIGIN.exec(origin)?.[1];
   if (text === undefined) return [];
   const known = checksByOrigin.get(origin);
   if (known !== undefined) return known;
   const items = splitItems(text);
-  const listed = items.flatMap((item) => nameOf(validItem(item)) ?? []);
+  const listed = items.flatMap((item) => itemName(validItem(item)) ?? []);
   const certain = items.filter((item) => ruleMistake(item) !== undefined);
   const named = items.filter((item) => validItem(item)?.cidr === undefined);
   const checks = [...new Set([...certain, ...named, ...items])].flatMap((item) =>
@@ -56,7 +56,7 @@ function checksOf(origin: string): [string, Check][] {
 function checksOfItem(item: string, listed: readonly string[]): Check[] {
   const parsed = validItem(item);
   if (parsed === undefined) return [];
-  const [name, [rule] = []] = [nameOf(parsed), parsed.toPorts];
+  const [name, [rule] = []] = [itemName(parsed), parsed.toPorts];
   const ofName = name === undefined ? [] : [otherName(item, name, listed)];
   if (rule?.rules?.http !== undefined) return [ofRequests(item, name, rule), ...ofName];
   if (name === undefined) return [misreadSite(item)];
@@ -69,7 +69,7 @@ function otherCluster(item: string, items: readonly string[]): Check {
 
 function misreadSite(item: string): Check {
   const mistake = ruleMistake(item);
-  const meant = mistake && nameOf(validItem(respellItem(item) ?? ''));
+  const meant = mistake && itemName(validItem(respellItem(item) ?? ''));
   return ({ names }) => (meant !== undefined && selectsAny(meant, names) ? mistake : undefined);
 }
 
@@ -85,9 +85,9 @@ function ofRequests(item: string, name: string | undefined, rule: PortRule): Che
 
 function otherRequest(item: string, { method, path }: HttpRule = {}): Check {
   const start = item.slice(0, item.length - (path ?? '').length);
-  const matches = matcherOf(path ?? '.*');
+  const matches = pathMatcher(path ?? '.*');
   const candidates = (path === undefined ? [] : pathsMeantBy(path)).map(([meant, message]) => ({
-    matches: matcherOf(meant),
+    matches: pathMatcher(meant),
     mistake: ruleMistake(item) ?? { message, hint: `write ${start}${meant}` },
   }));
   return ({ request, port }) => {
@@ -116,9 +116,9 @@ function pathsMeantBy(path: string): [meant: string, message: string][] {
 }
 
 /** Flows have no query, so only the part before it counts. */
-function matcherOf(pattern: string): (path: string) => boolean {
+function pathMatcher(pattern: string): (path: string) => boolean {
   try {
-    return automatonOf(parsePattern(pattern.replace(/\\\?.*/, '')));
+    return compileAutomaton(parsePattern(pattern.replace(/\\\?.*/, '')));
   } catch {
     return () => false;
   }
@@ -151,7 +151,7 @@ function otherPort(selector: string): Check {
   };
 }
 
-function nameOf(item: PeerItem | undefined): string | undefined {
+function itemName(item: PeerItem | undefined): string | undefined {
   return item?.name && selectorName(item.name);
 }
 

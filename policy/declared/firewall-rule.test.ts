@@ -1,21 +1,21 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { describeError } from '../../base/core/index.ts';
-import { firewallRuleOf } from './firewall-rule.ts';
+import { parseFirewallRule } from './firewall-rule.ts';
 
 test('a list becomes a rule for one host or for all, each with its own label', () => {
-  assert.deepEqual(firewallRuleOf('203.0.113.0/24:22/tcp', 'edge').rule, {
+  assert.deepEqual(parseFirewallRule('203.0.113.0/24:22/tcp', 'edge').rule, {
     labels: ['weir:firewall=edge'],
     nodeSelector: { matchLabels: { 'weir:name': 'edge' } },
     ingress: [{ fromCIDR: ['203.0.113.0/24'], toPorts: [{ ports: [{ port: '22', protocol: 'TCP' }] }] }],
   });
-  const { labels, nodeSelector } = firewallRuleOf('all:443', undefined).rule;
+  const { labels, nodeSelector } = parseFirewallRule('all:443', undefined).rule;
   assert.deepEqual([labels, nodeSelector], [['weir:firewall=all'], {}]);
 });
 
 test('a list may have lines, comments and spare commas', () => {
-  const { rule } = firewallRuleOf('# web\r\nall:80,, all:443 ,\r\n', 'edge');
-  assert.deepEqual(rule, firewallRuleOf('all:80, all:443', 'edge').rule);
+  const { rule } = parseFirewallRule('# web\r\nall:80,, all:443 ,\r\n', 'edge');
+  assert.deepEqual(rule, parseFirewallRule('all:80, all:443', 'edge').rule);
 });
 
 test('a wrong item is refused with its position and a correct form', () => {
@@ -29,14 +29,14 @@ test('a wrong item is refused with its position and a correct form', () => {
   ];
   for (const [entries, message] of cases)
     assert.throws(
-      () => firewallRuleOf(entries, 'edge'),
+      () => parseFirewallRule(entries, 'edge'),
       (error) => message.test(describeError(error)),
       entries,
     );
 });
 
 test('a word of other firewalls is read as a container, with a warning', () => {
-  const { warnings } = firewallRuleOf('any:443, ssh, tailscale0:22, web:80', 'edge');
+  const { warnings } = parseFirewallRule('any:443, ssh, tailscale0:22, web:80', 'edge');
   assert.deepEqual(
     warnings.map((warning) => warning.split(' ')[0]),
     ['"any"', '"ssh"', '"tailscale0"'],

@@ -19,7 +19,7 @@ export function isFirewallRule({ labels = [] }: Rule): boolean {
 }
 
 /** Returns the rule, and warnings about items that may mean something else. Throws UserError POLICY_LABEL_INVALID. */
-export function firewallRuleOf(
+export function parseFirewallRule(
   entries: string,
   host: string | undefined,
 ): { rule: Rule; warnings: string[] } {

@@ -1,6 +1,6 @@
 /** Limits the rules of images. All containers share the policy map, and no image may fill it. */
 import { cidrContains, parseCidr } from '../../base/core/index.ts';
-import { portSetsOf } from '../resolve/item-ports.ts';
+import { itemPortSets } from '../resolve/item-ports.ts';
 import type { EgressItem } from '../rule.ts';
 import type { PeerItem } from './peer-text.ts';
 
@@ -14,7 +14,7 @@ const MAX_SPLIT_ENTRIES = 2560;
 
 /** Whether the items of a list need too many entries after `withSiteNames`. */
 export function isTooLargeWhenSplit(items: readonly EgressItem[]): boolean {
-  return items.reduce((sum, item) => sum + portSetsOf(item).length, 0) > MAX_SPLIT_ENTRIES;
+  return items.reduce((sum, item) => sum + itemPortSets(item).length, 0) > MAX_SPLIT_ENTRIES;
 }
 
 /** Whether a list needs more entries than an image may use, if each of its peers has one identity. */
@@ -25,7 +25,7 @@ export function isTooLarge(items: readonly PeerItem[]): boolean {
     const outer = cidr === undefined ? undefined : parseCidr(cidr);
     // the ports of a range are repeated for each range inside it
     const peers = outer === undefined ? 1 : ranges.filter((range) => cidrContains(outer, range)).length;
-    return peers * Math.max(1, portSetsOf({ toPorts }).length);
+    return peers * Math.max(1, itemPortSets({ toPorts }).length);
   });
   return entries.reduce((sum, count) => sum + count, 0) > MAX_ENTRIES;
 }

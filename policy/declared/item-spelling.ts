@@ -19,29 +19,29 @@ const MAX_LENGTH = 1000;
 /** Returns a valid item, or undefined if the meaning is not clear. */
 export function respellItem(item: string): string | undefined {
   const parts = item.length > MAX_LENGTH || NO_REQUEST.test(item) ? undefined : LOOSE.exec(item)?.groups;
-  const meant = parts && itemOf(parts);
+  const meant = parts && assembleItem(parts);
   return meant !== undefined && meant !== item && validItem(meant) !== undefined ? meant : undefined;
 }
 
-function itemOf(parts: Partial<Record<string, string>>): string | undefined {
+function assembleItem(parts: Partial<Record<string, string>>): string | undefined {
   const { before, scheme, host = '', port, joined, after, path } = parts;
   const methods = before ?? after;
-  const target = pathOf(path ?? joined, host, methods);
+  const target = respellWord(path ?? joined, host, methods);
   if (target === undefined || (before && after) || (joined && path)) return undefined;
-  return [`${host}:${port ?? portOf(scheme, host)}`, methodsOf(methods), target].filter(Boolean).join(' ');
+  return [`${host}:${port ?? schemePort(scheme, host)}`, respellMethods(methods), target].filter(Boolean).join(' ');
 }
 
-function portOf(scheme: string | undefined, host: string): number {
+function schemePort(scheme: string | undefined, host: string): number {
   const isTls = scheme === undefined ? validItem(host)?.name !== undefined : scheme.toLowerCase() === 'https';
   return isTls ? 443 : 80;
 }
 
-function methodsOf(text = ''): string {
+function respellMethods(text = ''): string {
   return /^(ANY|ALL|\*)$/i.test(text) ? '' : text.toUpperCase().replaceAll(/[|,\s]+/g, '|');
 }
 
 /** Returns undefined for a word that is no path. */
-function pathOf(word: string | undefined, host: string, methods: string | undefined): string | undefined {
+function respellWord(word: string | undefined, host: string, methods: string | undefined): string | undefined {
   if (word === undefined || /^\*+$/.test(word)) return '';
   const [, site, rest = ''] = /^https?:\/\/([^/:]+)(?::\d+)?(.*)$/i.exec(word) ?? [];
   if (site !== undefined) return site === host ? respellPath(rest).text : undefined;

@@ -17,7 +17,7 @@ const LIKE_KEYWORD =
   /^(any(where)?|internet|external|localhost|dns|tcp|udp|icmp|true|false|allow|deny|world-ipv[46]|remote_?node)$/i;
 
 /** Returns an item without its port and protocol. */
-function peerOf(item: string): string {
+function itemPeer(item: string): string {
   return item.replace(/(:[\d-]+)?(\/[a-z]+)?$/i, '');
 }
 
@@ -27,7 +27,7 @@ function peerOf(item: string): string {
  */
 export function rejectMistake(text: string): void {
   const [item] = splitRequest(text);
-  const peer = peerOf(item);
+  const peer = itemPeer(item);
   const keyword = KEYWORDS.find((name) => name !== peer && name === peer.toLowerCase());
   if (keyword !== undefined) {
     const hint = `write ${keyword}${text.slice(peer.length)}, or weir:name=${text} for a container with this name`;
@@ -54,7 +54,7 @@ export function explain(item: string, before: readonly string[]): UserError | un
       `write ${host}:${port ?? DEFAULT_PORTS.get(scheme.toLowerCase()) ?? 'PORT'}`,
     );
   if (PORT.test(item)) {
-    const peer = peerOf(splitRequest(before.findLast((each) => !PORT.test(each)) ?? 'world')[0]);
+    const peer = itemPeer(splitRequest(before.findLast((each) => !PORT.test(each)) ?? 'world')[0]);
     return invalidItem('is a port without a peer', `write the peer before each port, as in ${peer}:${item}`);
   }
   const found = CAUSES.find(([pattern]) => pattern.test(item));
@@ -97,7 +97,7 @@ const CAUSES: readonly [item: RegExp, problem: string, hint: string][] = [
 
 /** Returns how an item is read if that may be a surprise, but may also be intended. */
 export function doubtAbout(item: string): string | undefined {
-  const peer = peerOf(splitRequest(item)[0]);
+  const peer = itemPeer(splitRequest(item)[0]);
   if (LIKE_KEYWORD.test(peer))
     return `"${peer}" means a service or container with this name; other peers are ${ENTITIES.join(', ')}`;
   if (/^(GET|HEAD|POST|PUT|PATCH|DELETE)$/.test(item))

@@ -64,7 +64,7 @@ function parsePeerAndPorts(text: string, stack?: string): PeerItem {
   const [, address = '', protocolText] = /^(.*?)(?:\/([a-z]+))?$/i.exec(text) ?? [];
   const [, peerText = address, portText] = /^(.*?):([^:=\]]*)$/.exec(requireBrackets(address)) ?? [];
   if (peerText === '') throw invalidItem('the peer is missing', 'write PEER:PORT, as in web:8080');
-  const ports = portsOf(portText, protocolText);
+  const ports = parsePorts(portText, protocolText);
   const peer = parsePeer(peerText === 'host.docker.internal' ? 'host' : peerText, stack);
   if (peer.entity === 'none' && ports !== undefined)
     throw invalidItem('"none" has no ports', 'write none alone, or another peer');
@@ -97,9 +97,9 @@ function requireBrackets(text: string): string {
 function parsePeer(text: string, stack?: string): PeerItem {
   const entity = ENTITIES.find((name) => name === text);
   if (entity !== undefined) return { entity };
-  if (text.includes('=') || OF_PROJECT.test(text) || OF_ALL_CLUSTERS.test(text)) return containersOf(text);
+  if (text.includes('=') || OF_PROJECT.test(text) || OF_ALL_CLUSTERS.test(text)) return parseContainers(text);
   const address = text.replace(/^\[(.*)\](\/\d+)?$/, '$1$2');
-  if (address !== text || LIKE_ADDRESS.test(text)) return { cidr: cidrOf(address) };
+  if (address !== text || LIKE_ADDRESS.test(text)) return { cidr: parseAddressRange(address) };
   if (NAME.test(text)) return { endpoints: selectorsOfName(text, stack) };
   if (DNS_NAME.test(text)) {
     const name = canonicalName(text);
@@ -118,17 +118,17 @@ function parsePeer(text: string, stack?: string): PeerItem {
 
 type Containers = Required<Pick<PeerItem, 'endpoints'>> & Pick<PeerItem, 'orInCluster'>;
 
-/** Reads `NAME@CLUSTER` and what `selectorOf` does, also after `weir:network=NAME+` and `weir:cluster=NAME+`. */
-function containersOf(text: string): Containers {
+/** Reads `NAME@CLUSTER` and what `parseSelector` does, also after `weir:network=NAME+` and `weir:cluster=NAME+`. */
+function parseContainers(text: string): Containers {
   const [, network, peer] = ON_NETWORK.exec(text) ?? [];
-  if (network !== undefined && peer !== undefined) return onNetwork(network, containersOf(peer));
+  if (network !== undefined && peer !== undefined) return onNetwork(network, parseContainers(peer));
   const [, cluster, inside] = IN_CLUSTER.exec(text) ?? [];
   if (cluster !== undefined)
     return { endpoints: selectorsInside(inside).map((each) => inCluster(cluster, each)) };
   const [, name, word = '*'] = OF_PROJECT.exec(text) ?? OF_ALL_CLUSTERS.exec(text) ?? [];
-  if (name === undefined) return { endpoints: [selectorOf(text)] };
+  if (name === undefined) return { endpoints: [parseSelector(text)] };
   const named = selectorsOfName(name).map((each) => inCluster(word, each));
-  return word === '*' ? { endpoints: named } : { endpoints: [selectorOf(text)], orInCluster: named };
+  return word === '*' ? { endpoints: named } : { endpoints: [parseSelector(text)], orInCluster: named };
 }
 
 function onNetwork(network: string, { endpoints, orInCluster }: Containers): Containers {
@@ -142,15 +142,15 @@ function onNetwork(network: string, { endpoints, orInCluster }: Containers): Con
 /** Reads what follows `weir:cluster=NAME+`. */
 function selectorsInside(text: string | undefined): LabelSelector[] {
   if (text === undefined) return [{}];
-  if (/[@=]/.test(text)) return containersOf(text).endpoints;
+  if (/[@=]/.test(text)) return parseContainers(text).endpoints;
   if (/^[-\w.]+$/.test(text)) return selectorsOfName(text);
   throw invalidItem(`${JSON.stringify(text)} is not a container`, 'write a name or key=value after the +');
 }
 
 /** Reads `key=value`, `SERVICE@PROJECT`, and labels of pods joined by `+`. */
-function selectorOf(text: string): LabelSelector {
+function parseSelector(text: string): LabelSelector {
   const [, first, others] = OF_PODS.exec(text) ?? [];
-  if (first !== undefined && others !== undefined) return bothOf(selectorOf(first), selectorOf(others));
+  if (first !== undefined && others !== undefined) return bothOf(parseSelector(first), parseSelector(others));
   const [, service, project] = OF_PROJECT.exec(text) ?? [];
   if (service !== undefined && project !== undefined)
     return { matchLabels: { [SERVICE_LABELS[0]]: service, [PROJECT_LABEL]: project } };
@@ -176,7 +176,7 @@ function selectorsOfName(name: string, stack?: string): LabelSelector[] {
     : [...named, { matchLabels: { [SERVICE_LABELS[1]]: `${stack}_${name}` } }];
 }
 
-function cidrOf(text: string): string {
+function parseAddressRange(text: string): string {
   try {
     return parseCidr(text).text;
   } catch {
@@ -187,7 +187,7 @@ function cidrOf(text: string): string {
   }
 }
 
-function portsOf(port: string | undefined, protocol: string | undefined): PortSpec[] | undefined {
+function parsePorts(port: string | undefined, protocol: string | undefined): PortSpec[] | undefined {
   if (port === undefined && protocol === undefined) return undefined;
   const range = port === undefined ? { port: '0' } : parseRange(port);
   const protocols = protocol === undefined ? BOTH : [parseProtocol(protocol)];

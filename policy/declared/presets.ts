@@ -47,7 +47,7 @@ export function isPreset(item: string): boolean {
 }
 
 /** Returns the name in an item such as `@npm`. Throws UserError POLICY_LABEL_INVALID. */
-export function presetNameOf(item: string, direction: Direction): string {
+export function parsePresetName(item: string, direction: Direction): string {
   if (direction === 'ingress')
     throw invalidItem('a preset is possible in weir.egress only', 'write the peers that may connect');
   const [, name = '', rest = ''] = /^@([\w-]*)(.*)$/s.exec(item) ?? [];
@@ -114,12 +114,12 @@ export class Presets {
     const { name, path } = file;
     const description = 'text' in file ? (/^\s*#+(.*)/.exec(file.text)?.[1]?.trim() ?? '') : '';
     const source = this.#own.get(name) === file ? 'user' : 'built-in';
-    const preset: Preset = { name, path, source, description, ...this.#contentOf(file) };
+    const preset: Preset = { name, path, source, description, ...this.#parseContent(file) };
     this.#parsed.set(file, preset);
     return preset;
   }
 
-  #contentOf(file: PresetFile): Pick<Preset, 'items' | 'problem'> {
+  #parseContent(file: PresetFile): Pick<Preset, 'items' | 'problem'> {
     if ('problem' in file) return { items: [], problem: `${file.path}: ${file.problem}` };
     const items = new Set<string>();
     let place = file.path;
@@ -145,7 +145,7 @@ export class Presets {
   /** In a user's file, its own name stands for the built-in preset that it replaces. */
   #expand(item: string, within: PresetFile): string[] {
     if (!isPreset(item)) return [checked(item)];
-    const name = presetNameOf(item, 'egress');
+    const name = parsePresetName(item, 'egress');
     const replaced = name === within.name ? this.#builtIn.get(name) : undefined;
     const file = replaced ?? this.#own.get(name) ?? this.#builtIn.get(name);
     if (file !== undefined && this.#open.includes(file))

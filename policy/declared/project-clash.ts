@@ -1,5 +1,5 @@
 /** `NAME@WORD` in a label stands for a Compose project and for a cluster. Finds the words that are both. */
-import { CLUSTER_LABEL, clusterOf } from '../../base/identity/index.ts';
+import { CLUSTER_LABEL, labelledCluster } from '../../base/identity/index.ts';
 import { LabelIndex } from '../resolve/label-index.ts';
 import type { Rule } from '../rule.ts';
 import { PROJECT_LABEL } from './peer-text.ts';
@@ -25,7 +25,7 @@ export function projectClash(
   cluster: string,
   { identities, rulesOf }: ProjectUsers,
 ): ProjectClash | undefined {
-  const own = identities.filter((labels) => clusterOf(labels) === undefined);
+  const own = identities.filter((labels) => labelledCluster(labels) === undefined);
   const isCluster = (word: string): boolean => word.toLowerCase() === cluster;
   const projects = new Set(
     own.flatMap((labels) => [...(LabelIndex.of(labels).values(PROJECT_LABEL) ?? [])]).filter(isCluster),

@@ -36,10 +36,10 @@ export function parseRequest(text: string): NonNullable<PortRule['rules']> {
     );
   const words = text.split(/\s+/);
   const role = ROLES.find((each) => each === words[0]?.toLowerCase());
-  return role === undefined ? { http: [httpRuleOf(words)] } : { kafka: kafkaRulesOf(role, words.slice(1)) };
+  return role === undefined ? { http: [parseHttpRule(words)] } : { kafka: parseKafkaRules(role, words.slice(1)) };
 }
 
-function kafkaRulesOf(role: (typeof ROLES)[number], [topics, next]: string[]): KafkaRule[] {
+function parseKafkaRules(role: (typeof ROLES)[number], [topics, next]: string[]): KafkaRule[] {
   if (next !== undefined) throw unexpected(next);
   return (topics?.split('|') ?? [undefined]).map((topic) => {
     if (topic === undefined) return { role };
@@ -48,7 +48,7 @@ function kafkaRulesOf(role: (typeof ROLES)[number], [topics, next]: string[]): K
   });
 }
 
-function httpRuleOf(words: string[]): HttpRule {
+function parseHttpRule(words: string[]): HttpRule {
   const methods = (words[0] ?? '').toUpperCase().replace(/^\((.*)\)$/, '$1');
   const hasMethod = methods.split('|').every((each) => LABEL_METHODS.includes(each));
   const [path, next] = words.slice(hasMethod ? 1 : 0);

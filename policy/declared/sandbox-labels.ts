@@ -63,7 +63,7 @@ export function sandboxLabels(exempt: readonly string[]): Record<string, string>
 }
 
 /** Returns the names that the value of the identity label exempts. */
-export function exemptNamesOf(value: string): string[] {
+export function parseExemptNames(value: string): string[] {
   return value.split(EXCEPT)[1]?.split(',') ?? [];
 }
 

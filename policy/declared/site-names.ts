@@ -34,15 +34,15 @@ export function withSiteNames(items: readonly EgressItem[]): EgressItem[] {
 
 function isChecked(item: EgressItem, ports: readonly PortSpec[]): boolean {
   const isPlain = (item.toPorts ?? []).every(({ rules }) => rules === undefined);
-  return item.toFQDNs !== undefined && isPlain && sharesTcpPort(portsOf(item), ports);
+  return item.toFQDNs !== undefined && isPlain && sharesTcpPort(itemPorts(item), ports);
 }
 
-function portsOf({ toPorts }: EgressItem): PortSpec[] {
+function itemPorts({ toPorts }: EgressItem): PortSpec[] {
   return toPorts?.flatMap(({ ports }) => ports) ?? EVERY_PORT;
 }
 
 function withOtherPorts(item: EgressItem): EgressItem[] {
-  const ports = portsOf(item)
+  const ports = itemPorts(item)
     .flatMap((spec) => (spec.protocol === 'SCTP' ? spec : withoutPort(spec, HTTPS)))
     .flatMap((spec) => (spec.protocol === 'TCP' ? withoutPort(spec, HTTP) : spec));
   return [

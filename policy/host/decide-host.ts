@@ -23,13 +23,13 @@ export function decideHost(policy: HostPolicy, query: HostQuery): HostVerdict {
 
 function matches({ clients, ranges, ports }: HostEntry, query: HostQuery): boolean {
   return (
-    clients.includes(clientOf(query)) &&
+    clients.includes(queryClient(query)) &&
     ports.some((each) => coversPort(each, query.protocol, query.port)) &&
     (ranges?.some((range) => contains(range, query.source)) ?? true)
   );
 }
 
-function clientOf({ isClusterHost = false, isMasqueraded = false }: HostQuery): HostClient {
+function queryClient({ isClusterHost = false, isMasqueraded = false }: HostQuery): HostClient {
   if (!isClusterHost) return 'world';
   return isMasqueraded ? 'remote-container' : 'remote-node';
 }

@@ -36,9 +36,9 @@ export function resolveHost(
   const rules = policy.rules.filter(({ rule }) => selectsHost(rule, host));
   if (rules.length === 0) return undefined;
   const subject = new SubjectPolicy(policy, HOST, peers, CONTEXT);
-  const open = rules.some(({ enforces }) => enforces.ingress) ? WEIR_PORTS.flatMap(portSetsOf) : [EVERY_PORT];
+  const open = rules.some(({ enforces }) => enforces.ingress) ? WEIR_PORTS.flatMap(toPortSets) : [EVERY_PORT];
   const entries = new EntryTable([
-    ...rules.flatMap((rule) => entriesOf(rule, subject)),
+    ...rules.flatMap((rule) => ruleEntries(rule, subject)),
     ...open.map((ports) => allowed(PEER_ANY, ports)),
   ]).list();
   return rules.some(({ items }) => items.ingress.some(namesSsh))
@@ -46,7 +46,7 @@ export function resolveHost(
     : [...entries, ...openSsh(entries)];
 }
 
-function entriesOf(rule: CompiledRule, subject: SubjectPolicy): PolicyEntry[] {
+function ruleEntries(rule: CompiledRule, subject: SubjectPolicy): PolicyEntry[] {
   return rule.items.ingress.flatMap((item) =>
     [...subject.peersOf('ingress', item, rule)].flatMap((peer) =>
       item.ports.map((ports) => ({ ...allowed(peer, ports), verdict: item.verdict, rule: rule.number })),
@@ -56,7 +56,7 @@ function entriesOf(rule: CompiledRule, subject: SubjectPolicy): PolicyEntry[] {
 
 /** A deny for any of a client's peers would win, so each one for all ports gets a longer match. */
 function openSsh(entries: readonly PolicyEntry[]): PolicyEntry[] {
-  return portSetsOf(SSH).flatMap((ssh) => {
+  return toPortSets(SSH).flatMap((ssh) => {
     const denied = entries.filter((entry) => entry.verdict === 'deny' && entryCovers(entry, ssh));
     return [...new Set([PEER_ANY, ...denied.map(({ peer }) => peer)])].map((peer) => allowed(peer, ssh));
   });
@@ -66,6 +66,6 @@ function allowed(peer: number, ports: PortSet): PolicyEntry {
   return { direction: 'ingress', peer, ...ports, verdict: 'allow', rule: 0 };
 }
 
-function portSetsOf({ protocol, first, last }: HostPorts): PortSet[] {
+function toPortSets({ protocol, first, last }: HostPorts): PortSet[] {
   return portPrefixes(first, last).map((prefix) => portSet(protocol, prefix));
 }

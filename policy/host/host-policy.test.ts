@@ -7,7 +7,7 @@ import type { Peer } from '../resolve/isolation.ts';
 import { resolve } from '../resolve/resolve.ts';
 import { decideHost, type HostQuery } from './decide-host.ts';
 import { resolveHost } from './host-entries.ts';
-import { hostPolicyOf } from './host-policy.ts';
+import { compileHostPolicy } from './host-policy.ts';
 
 const HOST = { name: 'one', labels: ['role=edge'], storePorts: [2379] };
 const WEB: Peer = { id: 256, labels: ['container:app=web', 'weir:network=shop'] };
@@ -16,7 +16,7 @@ const ports = (port: number, more = ''): string => `toPorts: [{ports: [{port: "$
 const DENY_ALL = 'ingressDeny: [{fromEntities: [all]}]';
 
 function reasonOf(fields: string, query: Partial<HostQuery>): string {
-  const policy = hostPolicyOf(parsePolicy(`[{nodeSelector: {}, ${fields}}]`, 'f'), HOST);
+  const policy = compileHostPolicy(parsePolicy(`[{nodeSelector: {}, ${fields}}]`, 'f'), HOST);
   return decideHost(policy, { source: '198.51.100.7', protocol: 6, port: 80, ...query }).reason;
 }
 
@@ -94,15 +94,15 @@ test('rules select a host by its name and labels, and keep their numbers', () =>
     'kubernetes.io/hostname: one',
   ];
   const text = selectors.map((each) => `{nodeSelector: {matchLabels: {${each}}}, ingress: [{}]}`).join();
-  const numbers = (host: Parameters<typeof hostPolicyOf>[1]): number[] =>
-    hostPolicyOf(parsePolicy(`[${text}]`, 'f'), host).rules.map(({ number }) => number);
+  const numbers = (host: Parameters<typeof compileHostPolicy>[1]): number[] =>
+    compileHostPolicy(parsePolicy(`[${text}]`, 'f'), host).rules.map(({ number }) => number);
   assert.deepEqual(numbers(HOST), [1, 3, 5]);
   assert.deepEqual(numbers({ name: 'three', formerName: 'two', labels: [] }), [2]);
 });
 
 test('rules for containers never select the host, and rules for hosts no container', () => {
   const ofContainers = parsePolicy('[{endpointSelector: {}, ingress: [{}]}]', 'f');
-  assert.equal(hostPolicyOf(ofContainers, HOST).isEnforced, false);
+  assert.equal(compileHostPolicy(ofContainers, HOST).isEnforced, false);
   assert.equal(resolveHost(compile(ofContainers), HOST, [WEB]), undefined);
   const ofHosts = compile(parsePolicy(`[{nodeSelector: {}, ${DENY_ALL}}]`, 'f'));
   const context = { mode: 'default', groupOf: () => 1 } as const;

@@ -3,12 +3,12 @@ import { RESERVED } from '../../base/identity/index.ts';
 import { type CompiledItem, compileRule, type PeerSpec } from '../resolve/compile.ts';
 import { PEER_ANY, PEER_WORLD, TCP } from '../resolve/entry.ts';
 import type { CidrRange } from '../rule.ts';
-import { type Host, hostRulesOf, type NumberedRule } from './host-rules.ts';
+import { type Host, selectHostRules, type NumberedRule } from './host-rules.ts';
 import {
   CONTROL_MESSAGES,
   coversPort,
   hasAllPorts,
-  rangesOf,
+  toPortRanges,
   SSH,
   tcpPorts,
   WEIR_PORTS,
@@ -60,8 +60,8 @@ const CLIENTS = new Map<number, readonly HostClient[]>([
 ]);
 const NO_RULES: HostVerdict = { allowed: true, reason: 'no-rules' };
 
-export function hostPolicyOf(rules: readonly Rule[], host: Host): HostPolicy {
-  return hostPolicyFrom(hostRulesOf(rules, host), host.storePorts);
+export function compileHostPolicy(rules: readonly Rule[], host: Host): HostPolicy {
+  return hostPolicyFrom(selectHostRules(rules, host), host.storePorts);
 }
 
 /** Returns the policy of a host that all these rules select. */
@@ -72,7 +72,7 @@ export function hostPolicyFrom(
   if (rules.length === 0) return { isEnforced: false, rules, entries: [], otherwise: NO_RULES };
   const compiled = rules.map(({ rule, number }) => compileRule(rule, number));
   const own = compiled.flatMap(({ items, number }) =>
-    items.ingress.flatMap((item) => entriesOf(item, number)),
+    items.ingress.flatMap((item) => itemEntries(item, number)),
   );
   const entries = [
     open('always', EVERYONE, CONTROL_MESSAGES),
@@ -90,7 +90,7 @@ export function hostPolicyFrom(
 /** Whether an item has port 22, alone or in a range. An item for all ports does not name it. */
 export function namesSsh({ ports }: CompiledItem): boolean {
   return ports.some((set) =>
-    rangesOf([set]).some((each) => !hasAllPorts(each) && coversPort(each, TCP, SSH.first)),
+    toPortRanges([set]).some((each) => !hasAllPorts(each) && coversPort(each, TCP, SSH.first)),
   );
 }
 
@@ -102,15 +102,15 @@ function open(
   return { verdict: { allowed: true, reason }, clients, ports };
 }
 
-function entriesOf(item: CompiledItem, rule: number): HostEntry[] {
+function itemEntries(item: CompiledItem, rule: number): HostEntry[] {
   const verdict: HostVerdict = { allowed: item.verdict === 'allow', reason: item.verdict, rule };
-  const [clients, ports, { ranges }] = [clientsOf(item.peers), rangesOf(item.ports), item.peers];
+  const [clients, ports, { ranges }] = [peerClients(item.peers), toPortRanges(item.ports), item.peers];
   return [
     ...(clients.length > 0 ? [{ verdict, clients, ports }] : []),
     ...(ranges.length > 0 ? [{ verdict, clients: EVERYONE, ranges, ports }] : []),
   ];
 }
 
-function clientsOf({ ids }: PeerSpec): HostClient[] {
+function peerClients({ ids }: PeerSpec): HostClient[] {
   return EVERYONE.filter((client) => ids.some((id) => CLIENTS.get(id)?.includes(client)));
 }

@@ -35,6 +35,6 @@ export function selectsHost({ nodeSelector }: Rule, { name, formerName = name, l
   );
 }
 
-export function hostRulesOf(rules: readonly Rule[], host: Host): NumberedRule[] {
+export function selectHostRules(rules: readonly Rule[], host: Host): NumberedRule[] {
   return rules.flatMap((rule, at) => (selectsHost(rule, host) ? [{ number: at + 1, rule }] : []));
 }

@@ -41,7 +41,7 @@ export function coversPort(ports: HostPorts, protocol: number, port: number): bo
 }
 
 /** Joins prefixes to as few ranges as possible, in ascending order. */
-export function rangesOf(sets: readonly PortSet[]): HostPorts[] {
+export function toPortRanges(sets: readonly PortSet[]): HostPorts[] {
   const sorted = sets
     .map(({ protocol, port, portBits }) => range(protocol, port, port + 2 ** (16 - portBits) - 1))
     .toSorted((a, b) => a.protocol - b.protocol || a.first - b.first);

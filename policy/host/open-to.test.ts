@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Family } from '../../base/core/index.ts';
-import { firewallRuleOf } from '../declared/firewall-rule.ts';
+import { parseFirewallRule } from '../declared/firewall-rule.ts';
 import { parsePolicy } from '../parse/parse.ts';
-import { hostPolicyOf } from './host-policy.ts';
-import { opennessOf } from './open-to.ts';
+import { compileHostPolicy } from './host-policy.ts';
+import { opennessCheck } from './open-to.ts';
 
 const TCP = 6;
 
@@ -15,9 +15,9 @@ function describe(
   more: { deny?: object[]; families?: Family[]; hasContainers?: boolean } = {},
 ): string {
   const { deny, families = [4, 6], hasContainers = true } = more;
-  const rule = { ...firewallRuleOf(entries, 'edge').rule, ...(deny && { ingressDeny: deny }) };
-  const policy = hostPolicyOf(parsePolicy(JSON.stringify([rule]), 'test'), { name: 'edge', labels: [] });
-  const { openTo, except } = opennessOf(policy)({ protocol: TCP, port, families, hasContainers });
+  const rule = { ...parseFirewallRule(entries, 'edge').rule, ...(deny && { ingressDeny: deny }) };
+  const policy = compileHostPolicy(parsePolicy(JSON.stringify([rule]), 'test'), { name: 'edge', labels: [] });
+  const { openTo, except } = opennessCheck(policy)({ protocol: TCP, port, families, hasContainers });
   return [openTo.join(' '), ...except].join(' - ');
 }
 

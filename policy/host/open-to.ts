@@ -3,10 +3,10 @@ import { cidrContains, cidrsOverlap, type Family, parseCidr } from '../../base/c
 import { NAME_LABEL } from '../../base/identity/index.ts';
 import { PROJECT_LABEL, SERVICE_LABELS } from '../declared/peer-text.ts';
 import { selectorText } from '../report/selector-text.ts';
-import { EVERY_PORT, portSetsOf } from '../resolve/item-ports.ts';
+import { EVERY_PORT, itemPortSets } from '../resolve/item-ports.ts';
 import type { CidrRange, IngressItem, LabelSelector } from '../rule.ts';
 import type { HostClient, HostEntry, HostPolicy } from './host-policy.ts';
-import { coversPort, type HostPorts, rangesOf } from './open-ports.ts';
+import { coversPort, type HostPorts, toPortRanges } from './open-ports.ts';
 
 export interface Openness {
   /** Empty if the port is closed. */
@@ -27,10 +27,10 @@ export interface PortQuery {
 type Range = Required<CidrRange>;
 
 /** Returns a function that describes a port, as the mode `enforce` has it. */
-export function opennessOf(policy: HostPolicy): (query: PortQuery) => Openness {
+export function opennessCheck(policy: HostPolicy): (query: PortQuery) => Openness {
   const rules = policy.rules.map(({ rule }) => rule);
-  const allowed = rules.flatMap(({ ingress = [] }) => ingress.flatMap(containersOf));
-  const denied = rules.flatMap(({ ingressDeny = [] }) => ingressDeny.flatMap(containersOf));
+  const allowed = rules.flatMap(({ ingress = [] }) => ingress.flatMap(containerPeers));
+  const denied = rules.flatMap(({ ingressDeny = [] }) => ingressDeny.flatMap(containerPeers));
   return (query) => {
     const applies = ({ ports }: { ports: readonly HostPorts[] }): boolean =>
       ports.some((each) => coversPort(each, query.protocol, query.port));
@@ -87,11 +87,11 @@ function rangeText({ cidr, except }: Range): string {
   return except.length === 0 ? cidr : `${cidr} without ${except.join(' and ')}`;
 }
 
-function containersOf(item: IngressItem): { peers: string[]; ports: HostPorts[] }[] {
+function containerPeers(item: IngressItem): { peers: string[]; ports: HostPorts[] }[] {
   const { fromEndpoints = [], fromEntities = [] } = item;
   const peers = [...fromEndpoints.map(peerText), ...fromEntities.filter((entity) => entity === 'cluster')];
-  const ports = portSetsOf(item);
-  return peers.length === 0 ? [] : [{ peers, ports: rangesOf(ports.length > 0 ? ports : [EVERY_PORT]) }];
+  const ports = itemPortSets(item);
+  return peers.length === 0 ? [] : [{ peers, ports: toPortRanges(ports.length > 0 ? ports : [EVERY_PORT]) }];
 }
 
 function peerText(selector: LabelSelector): string {

@@ -75,7 +75,7 @@ export function parseApiObject(
     };
     return withOrigin(own, { kind, name, network: namespace, uid });
   };
-  const specs = specsOf(object);
+  const specs = objectSpecs(object);
   const parsed =
     refusal?.problem ?? attempt(() => specs.map(([path, spec]) => parseSpec(object, spec, path)));
   if (typeof parsed !== 'string') return { rules: parsed.map(finish) };
@@ -93,7 +93,7 @@ function attempt<T extends object>(parse: () => T): T | string {
   }
 }
 
-function specsOf({ spec, specs }: ApiObject): [path: string, spec: Spec][] {
+function objectSpecs({ spec, specs }: ApiObject): [path: string, spec: Spec][] {
   const all = [specs ?? []].flat().map((each, at): [string, Spec] => [`specs[${at}]`, asSpec(each)]);
   return spec === undefined || spec === null ? all : [['spec', asSpec(spec)], ...all];
 }
@@ -102,7 +102,7 @@ function asSpec(value: unknown): Spec {
   return Object.fromEntries(Object.entries(value ?? {}).filter(([, each]) => each !== null));
 }
 
-function fieldOf(node: unknown, path = 'spec'): Field {
+function toField(node: unknown, path = 'spec'): Field {
   return new Field({ source: SOURCE, node, path, offset: 0, depth: 0 });
 }
 
@@ -113,14 +113,14 @@ function isEmptyList(value: unknown): boolean {
 function parseSpec({ kind, namespace }: ApiObject, spec: Spec, path: string): Rule {
   const shared = { port: parsePodPort, cidr: parseLooseCidr };
   if (kind === 'NetworkPolicy') {
-    return parseNetworkPolicy(fieldOf({ podSelector: {}, ...spec }), {
+    return parseNetworkPolicy(toField({ podSelector: {}, ...spec }), {
       ...shared,
       subject: (field) => readPods(namespace, field),
       peer: (pods, namespaces) => readPods(namespace, pods, namespaces),
       ignoresOmitted: true,
     });
   }
-  const field = fieldOf(
+  const field = toField(
     Object.fromEntries(Object.entries(spec).filter(([, value]) => !isEmptyList(value))),
     path,
   );
@@ -159,7 +159,7 @@ function closedRules(object: ApiObject, spec: Spec, keepsDenials: boolean): Rule
   const endpointSelector = closedSubject(object, spec);
   if (endpointSelector === undefined) return [];
   const defaults = asSpec(spec['enableDefaultDeny']);
-  return directionsOf(object, spec).map((direction): Rule => {
+  return objectDirections(object, spec).map((direction): Rule => {
     const section = `${direction}Deny` as const;
     const own = { endpointSelector: {}, [section]: spec[section] };
     const isRestricting = RESTRICTING.test(JSON.stringify(spec[direction] ?? []));
@@ -176,7 +176,7 @@ function closedRules(object: ApiObject, spec: Spec, keepsDenials: boolean): Rule
 function closedSubject({ kind, namespace }: ApiObject, spec: Spec): LabelSelector | undefined {
   const selector = spec[kind === 'NetworkPolicy' ? 'podSelector' : 'endpointSelector'];
   if (selector === undefined) return 'nodeSelector' in spec ? undefined : podsIn(namespace);
-  const field = fieldOf(selector);
+  const field = toField(selector);
   const read = attempt(() =>
     kind === 'NetworkPolicy' ? readPods(namespace, field) : readCiliumSubject(field, namespace),
   );
@@ -185,7 +185,7 @@ function closedSubject({ kind, namespace }: ApiObject, spec: Spec): LabelSelecto
 }
 
 /** Returns both directions if they are unknown. */
-function directionsOf({ kind }: ApiObject, spec: Spec): readonly Direction[] {
+function objectDirections({ kind }: ApiObject, spec: Spec): readonly Direction[] {
   if (Object.keys(spec).some((key) => !SECTIONS.includes(key) && !OTHER_FIELDS.includes(key)))
     return DIRECTIONS;
   const named = kind === 'NetworkPolicy' ? [spec['policyTypes'] ?? []].flat() : Object.keys(spec);

@@ -49,7 +49,7 @@ export function readPods(namespace: string | undefined, pods?: Field, namespaces
 /** Parses the `endpointSelector` of Cilium's kinds. As there, the object's namespace replaces that of `matchLabels`. */
 export function readCiliumSubject(field: Field, namespace: string | undefined): LabelSelector {
   const selector = readCilium(field);
-  if (!keysOf(selector).every(isOfPods))
+  if (!selectorKeys(selector).every(isOfPods))
     field.fail('selects something other than pods', 'write such a rule for `weir policy import`');
   if (namespace !== undefined) delete selector.matchLabels?.[NAMESPACE];
   return intersectSelectors(selector, podsIn(namespace));
@@ -58,7 +58,7 @@ export function readCiliumSubject(field: Field, namespace: string | undefined): 
 /** Parses a peer of Cilium's kinds. It is in the object's namespace unless it has a condition on namespaces. */
 export function readCiliumPeer(field: Field, namespace: string | undefined): LabelSelector {
   const selector = readCilium(field);
-  const keys = keysOf(selector);
+  const keys = selectorKeys(selector);
   if (keys.every(isOfPods)) {
     const hasScope = keys.some((key) => key === NAMESPACE || key.startsWith(NAMESPACE_LABELS));
     return intersectSelectors(selector, podsIn(hasScope ? undefined : namespace));
@@ -114,7 +114,7 @@ function isOfPods(key: string): boolean {
   return parseLabel(key).source === POD_SOURCE;
 }
 
-function keysOf({ matchLabels = {}, matchExpressions = [] }: LabelSelector): string[] {
+function selectorKeys({ matchLabels = {}, matchExpressions = [] }: LabelSelector): string[] {
   return [...Object.keys(matchLabels), ...matchExpressions.map(({ key }) => key)];
 }
 

@@ -11,19 +11,19 @@ export function isBackup(field: Field): boolean {
 
 /** Returns the rules of a backup. Its other entries are ignored. */
 export function rulesOfBackup(backup: Field): Field[] {
-  const version = memberOf(backup, 'version');
+  const version = findMember(backup, 'version');
   if (version !== undefined && version.numberOrText() !== VERSION)
     version.fail(
       `format version ${quote(version.numberOrText())} is not supported, only ${VERSION}`,
       'use the version of weir that wrote the backup',
     );
-  const entries = memberOf(backup, 'entries')?.list() ?? [];
-  const entry = entries.find((each) => memberOf(each, 'key')?.text() === KEY);
-  const rules = memberOf(memberOf(entry, 'value'), 'rules');
+  const entries = findMember(backup, 'entries')?.list() ?? [];
+  const entry = entries.find((each) => findMember(each, 'key')?.text() === KEY);
+  const rules = findMember(findMember(entry, 'value'), 'rules');
   if (rules !== undefined) return rules.list();
   return backup.fail('the backup has no policy', `use one with rules in the entry ${KEY}`);
 }
 
-function memberOf(field: Field | undefined, name: string): Field | undefined {
+function findMember(field: Field | undefined, name: string): Field | undefined {
   return field?.entries().find(([key]) => key === name)?.[1];
 }

@@ -18,10 +18,10 @@ export function isCompose(field: Field): boolean {
  * get it as a label, so that the next import of the file replaces them all. Other parts of the file are ignored.
  */
 export function parseCompose(file: Field): Rule[] {
-  const nameField = memberOf(file, 'name');
+  const nameField = findMember(file, 'name');
   const project = nameField === undefined ? undefined : parseProject(nameField);
-  const topLevel = memberOf(file, POLICY);
-  const services = servicesOf(file);
+  const topLevel = findMember(file, POLICY);
+  const services = readServices(file);
   const policies = [topLevel, ...services.map(({ policy }) => policy)].filter(
     (policy) => policy !== undefined,
   );
@@ -39,22 +39,22 @@ interface Service {
   policy: Field | undefined;
 }
 
-function servicesOf(file: Field): Service[] {
-  const services = memberOf(file, 'services');
+function readServices(file: Field): Service[] {
+  const services = findMember(file, 'services');
   if (services === undefined || !services.isObject()) return [];
   const byName = new Map(services.children());
-  return [...byName].map(([name, field]) => ({ name, policy: policyOf(field, byName) }));
+  return [...byName].map(([name, field]) => ({ name, policy: readPolicy(field, byName) }));
 }
 
 /** Returns the rules of a service, or those of the service in this file that it extends. */
-function policyOf(service: Field, services: ReadonlyMap<string, Field>): Field | undefined {
+function readPolicy(service: Field, services: ReadonlyMap<string, Field>): Field | undefined {
   const chain = new Set([service]);
   // the loop includes the services that it adds
   for (const each of chain) {
-    const base = services.get(baseOf(each) ?? '');
+    const base = services.get(readBase(each) ?? '');
     if (base !== undefined) chain.add(base);
   }
-  const [policy, inherited] = [...chain].flatMap((each) => memberOf(each, POLICY) ?? []);
+  const [policy, inherited] = [...chain].flatMap((each) => findMember(each, POLICY) ?? []);
   if (inherited !== undefined)
     policy?.fail(
       'is in a service that also gets rules from extends',
@@ -63,10 +63,10 @@ function policyOf(service: Field, services: ReadonlyMap<string, Field>): Field |
   return policy;
 }
 
-function baseOf(service: Field): string | undefined {
-  const base = memberOf(service, 'extends');
+function readBase(service: Field): string | undefined {
+  const base = findMember(service, 'extends');
   if (base === undefined || !base.isObject()) return base?.text();
-  return memberOf(base, 'file') === undefined ? memberOf(base, 'service')?.text() : undefined;
+  return findMember(base, 'file') === undefined ? findMember(base, 'service')?.text() : undefined;
 }
 
 function parseProject(field: Field): string {
@@ -97,7 +97,7 @@ function parseRules(field: Field, dialect: Dialect): Rule[] {
   return (field.isObject() ? [field] : field.list()).map((rule) => parseRule(rule, dialect));
 }
 
-function memberOf(field: Field, name: string): Field | undefined {
+function findMember(field: Field, name: string): Field | undefined {
   return field.children().find(([key]) => key.toLowerCase() === name)?.[1];
 }
 

@@ -3,7 +3,7 @@ import { UserError, yaml } from '../../base/core/index.ts';
 import { MAX_EXPANSION } from './aliases.ts';
 import { Field, MAX_DEPTH, Source } from './field.ts';
 import { VARIABLE, VARIABLE_HINT } from './mistakes.ts';
-import { COMPOSE_TAGS, offsetOf } from './view.ts';
+import { COMPOSE_TAGS, nodeOffset } from './view.ts';
 
 /**
  * Parses a JSON text many times faster than `readDocuments`, but without positions for error messages. Returns
@@ -39,7 +39,7 @@ export function readDocuments(written: string, file: string): Field[] {
   }
   if (source.aliases.excess !== undefined) {
     const problem = `its aliases stand for more than ${MAX_EXPANSION / 2 ** 20} MiB of text`;
-    throw source.error(offsetOf(source.aliases.excess) ?? 0, '$', `${problem}; use fewer aliases of aliases`);
+    throw source.error(nodeOffset(source.aliases.excess) ?? 0, '$', `${problem}; use fewer aliases of aliases`);
   }
   // Ignores empty documents, which templates often create.
   const present = documents.filter(({ contents }) => !(yaml().isScalar(contents) && contents.source === ''));

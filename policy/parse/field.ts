@@ -2,7 +2,7 @@ import type { LineCounter } from 'yaml';
 import { isYamlNode, UserError, yaml } from '../../base/core/index.ts';
 import { Aliases } from './aliases.ts';
 import { hintFor, VARIABLE, VARIABLE_HINT } from './mistakes.ts';
-import { COMPOSE_TAGS, isMergeKey, offsetOf, type View, view } from './view.ts';
+import { COMPOSE_TAGS, isMergeKey, nodeOffset, type View, view } from './view.ts';
 
 /** Maximum nesting. A rule needs eight levels; without a limit, a malicious file could overflow the stack. */
 export const MAX_DEPTH = 40;
@@ -63,7 +63,7 @@ export class Field {
     this.#node = source.aliases.resolve(node);
     this.#view = view(this.#node);
     this.path = path;
-    this.#offset = offsetOf(node) ?? offset;
+    this.#offset = nodeOffset(node) ?? offset;
     this.#depth = depth;
     if (depth > MAX_DEPTH) this.fail('is nested too deeply', 'a rule has at most eight levels');
   }
@@ -145,8 +145,8 @@ export class Field {
         merged.push(...this.#merged(valueNode));
         continue;
       }
-      const key = this.#keyOf(keyNode);
-      const value = this.#child(valueNode, pathStep(key), offsetOf(keyNode));
+      const key = this.#keyText(keyNode);
+      const value = this.#child(valueNode, pathStep(key), nodeOffset(keyNode));
       if (found.has(key)) value.fail('is a duplicate key', 'remove one of them');
       found.set(key, value);
     }
@@ -209,7 +209,7 @@ export class Field {
     return this.fail(typeof found.value === 'string' ? 'is a string' : `is a ${typeof found.value}`, hint);
   }
 
-  #keyOf(node: unknown): string {
+  #keyText(node: unknown): string {
     const key = view(this.#source.aliases.resolve(node));
     if (key.kind === 'object') return this.#reject('write the key as a string');
     if (key.kind === 'scalar') return typeof key.value === 'string' ? key.value : key.source;

@@ -1,6 +1,6 @@
 /** Parses the conditions of an HTTP rule on headers. */
 import { suggest } from '../nearest-name.ts';
-import { headerMatchesOf } from '../requests/http.ts';
+import { ruleHeaderMatches } from '../requests/http.ts';
 import type { HeaderMatch } from '../rule.ts';
 import { type Field, quote } from './field.ts';
 import { parsePatternText } from './pattern-text.ts';
@@ -20,7 +20,7 @@ export function parseHeader(field: Field): string {
   if (second !== undefined || /^(name|value|regex)$/i.test(entry?.[0] ?? ''))
     field.fail('is an object', 'write "Name: value" in quotes, or use headerMatches');
   const text = entry === undefined ? field.text().trim() : `${entry[0]}: ${entry[1].numberOrText()}`;
-  const [{ name, value = '' } = { name: '' }] = headerMatchesOf({ headers: [text] });
+  const [{ name, value = '' } = { name: '' }] = ruleHeaderMatches({ headers: [text] });
   if (!HEADER_NAME.test(name)) field.fail(`${quote(text)} is not a header`, 'write "Name" or "Name: value"');
   checkValue(field, value);
   return text;

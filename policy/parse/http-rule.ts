@@ -1,5 +1,5 @@
-import { headerMatchesOf } from '../requests/http.ts';
-import { MAX_PATTERN_SIZE, parsePattern, sizeOf } from '../requests/pattern.ts';
+import { ruleHeaderMatches } from '../requests/http.ts';
+import { MAX_PATTERN_SIZE, parsePattern, patternSize } from '../requests/pattern.ts';
 import { literalToPcre, patternToPcre } from '../requests/pcre.ts';
 import type { HttpRule } from '../rule.ts';
 import type { Field } from './field.ts';
@@ -31,7 +31,7 @@ export function parseHttpRule(field: Field): HttpRule {
 
 /** Whether the proxy cannot take all conditions of a rule together. Throws as `parsePattern`. */
 export function isTooLarge(rule: HttpRule): boolean {
-  const headers = headerMatchesOf(rule);
+  const headers = ruleHeaderMatches(rule);
   const patterns = [rule.method, rule.path, rule.host, ...headers.map(({ regex }) => regex)].filter(
     (text) => text !== undefined,
   );
@@ -39,6 +39,6 @@ export function isTooLarge(rule: HttpRule): boolean {
     ...patterns.map((text) => patternToPcre(text)),
     ...headers.map(({ name, value = '' }) => literalToPcre(name + value)),
   ];
-  const size = patterns.reduce((sum, text) => sum + sizeOf(parsePattern(text)), 0);
+  const size = patterns.reduce((sum, text) => sum + patternSize(parsePattern(text)), 0);
   return size > MAX_PATTERN_SIZE || written.join('').length > MAX_WRITTEN;
 }

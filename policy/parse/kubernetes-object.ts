@@ -85,7 +85,7 @@ function parseCilium(field: Field, kind: Kind): Rule[] {
   const origin = parseOrigin(field, metadata, kind);
   const rules = [...(spec === undefined ? [] : [spec]), ...(specs?.list() ?? [])];
   if (rules.length === 0) return field.fail('has no rules', 'add spec, or specs with a list of rules');
-  const dialect = dialectOf(origin);
+  const dialect = chooseDialect(origin);
   const descriptionField =
     parts.description ?? metadata?.entries().find(([key]) => key === 'description')?.[1];
   const description = descriptionField?.text();
@@ -115,7 +115,7 @@ function parseOrigin(field: Field, metadata: Field | undefined, kind: Kind): Ori
 /**
  * Returns how to parse selectors: limited to the network of the policy, or to all networks for a clusterwide policy.
  */
-function dialectOf({ kind, network }: Origin): Dialect {
+function chooseDialect({ kind, network }: Origin): Dialect {
   const subject = (field: Field): LabelSelector => readSubjects(field, network);
   if (kind === 'CiliumClusterwideNetworkPolicy') {
     return { subject, peer: (field) => withDefaultScope(readPodSelector(field), onAnyNetwork) };

@@ -49,10 +49,10 @@ export function parseNetworkPolicy(spec: Field, dialect: NetworkPolicyDialect): 
   const types = parseTypes(parts.policyTypes) ?? defaultTypes(parts.egress);
   const used = (type: PolicyType, field: Field | undefined): Field | undefined =>
     dialect.ignoresOmitted && !types.includes(type) ? undefined : field;
-  const ingress = sectionOf('Ingress', used('Ingress', parts.ingress), types, (item) =>
+  const ingress = readSection('Ingress', used('Ingress', parts.ingress), types, (item) =>
     parseIngress(item, dialect),
   );
-  const egress = sectionOf('Egress', used('Egress', parts.egress), types, (item) =>
+  const egress = readSection('Egress', used('Egress', parts.egress), types, (item) =>
     parseEgress(item, dialect),
   );
   return {
@@ -78,7 +78,7 @@ function defaultTypes(egress: Field | undefined): PolicyType[] {
   return (egress?.listOrEmpty() ?? []).length > 0 ? ['Ingress', 'Egress'] : ['Ingress'];
 }
 
-function sectionOf<Item>(
+function readSection<Item>(
   type: PolicyType,
   field: Field | undefined,
   types: PolicyType[],

@@ -1,7 +1,7 @@
 import {
   UserError,
   addressBits,
-  familyOf,
+  ipFamily,
   cidrContains,
   parseCidr,
   prefixAround,
@@ -51,7 +51,7 @@ export function parseCidrText(field: Field): string {
 export function parseLooseCidr(field: Field): string {
   const [, text = '', length] = /^(.+)\/(\d{1,3})$/.exec(field.text()) ?? [];
   const address = tryAddress(text);
-  if (address === undefined || MAPPED_IPV4.test(address) || Number(length) > addressBits(familyOf(address)))
+  if (address === undefined || MAPPED_IPV4.test(address) || Number(length) > addressBits(ipFamily(address)))
     return parseCidrText(field);
   return prefixAround(address, Number(length)).text;
 }

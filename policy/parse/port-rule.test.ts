@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { requestKindsOf } from '../requests/kinds.ts';
+import { usedRequestKinds } from '../requests/kinds.ts';
 import { rejects, rule } from './invalid-policy.test-support.ts';
 import { parsePolicy } from './parse.ts';
 
@@ -49,7 +49,7 @@ for (const [text, expected, kind] of [
     );
     assert.deepEqual(rules[0]?.egress, [{ toPorts: [{ ports: TCP, ...expected }] }]);
     assert.deepEqual(parsePolicy(JSON.stringify(rules), 'f'), rules);
-    assert.deepEqual([...requestKindsOf(rules)], [kind]);
+    assert.deepEqual([...usedRequestKinds(rules)], [kind]);
   });
 }
 

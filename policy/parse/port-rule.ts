@@ -1,6 +1,6 @@
 /** Parses an item of `toPorts`: ports, and what may be sent to them. */
-import { requestKindOf } from '../requests/kinds.ts';
-import { partsOf } from '../requests/port-rule.ts';
+import { portRequestKind } from '../requests/kinds.ts';
+import { splitPortRule } from '../requests/port-rule.ts';
 import { DNS_POD_PORT } from '../resolve/cluster-dns.ts';
 import type { Direction } from '../resolve/entry.ts';
 import type { PortRule, PortSpec } from '../rule.ts';
@@ -31,10 +31,10 @@ export interface PortPlace {
 
 export function parsePortRules(field: Field, place: PortPlace): PortRule[] {
   const rules = field.list().map((each) => parsePortRule(each, place));
-  const parts = rules.flatMap((rule) => partsOf(rule, place.names ?? []));
+  const parts = rules.flatMap((rule) => splitPortRule(rule, place.names ?? []));
   const portsOf = (kind: string): PortSpec[] =>
     parts
-      .filter((part) => (part.opened ? 'tls' : requestKindOf(part)) === kind)
+      .filter((part) => (part.opened ? 'tls' : portRequestKind(part)) === kind)
       .flatMap(({ ports }) => ports);
   const [http, kafka, tls] = [portsOf('http'), portsOf('kafka'), portsOf('tls')];
   if (sharesTcpPort(http, [...kafka, ...tls]) || sharesTcpPort(kafka, tls))
@@ -53,7 +53,7 @@ function parsePortRule(field: Field, place: PortPlace): PortRule {
   const rules = (parts.rules && parseRules(parts.rules, ports, place)) ?? (tls && { http: [{}] });
   const rule: PortRule = { ports, ...parseTls(parts), ...(rules && { rules }) };
   checkTls(tls ?? parts.serverNames ?? field, rule, place);
-  if (requestKindOf(rule) === undefined) return rule;
+  if (portRequestKind(rule) === undefined) return rule;
   return { ...rule, ports: ports.map((port, at) => asTcp(port, () => parts.ports?.list()[at] ?? field)) };
 }
 
@@ -64,7 +64,7 @@ function parsePorts(field: Field | undefined, rule: Field, { port }: PortPlace):
 }
 
 function parseTls(parts: Partial<Record<keyof PortRule, Field>>): Omit<PortRule, 'ports'> {
-  const serverNames = clausesOf(parts.serverNames).map(parseServerName);
+  const serverNames = readClauses(parts.serverNames).map(parseServerName);
   return {
     ...(serverNames.length > 0 && { serverNames }),
     ...(parts.terminatingTLS && { terminatingTLS: parseTlsContext(parts.terminatingTLS) }),
@@ -80,7 +80,7 @@ function checkTls(field: Field, rule: PortRule, { names = [] }: PortPlace): void
       `cannot be combined with ${rules.dns ? 'DNS' : 'Kafka'} rules`,
       'only HTTP rules apply inside TLS; remove one of them',
     );
-  if (serverNames && !partsOf(rule, names).every(({ opened }) => opened))
+  if (serverNames && !splitPortRule(rule, names).every(({ opened }) => opened))
     field.fail(
       'needs a certificate to see the requests to these server names',
       'weir makes one for port 443 of toFQDNs; for other peers and ports, add terminatingTLS',
@@ -98,7 +98,7 @@ function parseRules(
   if (first === undefined)
     field.fail('has no dns, http or kafka', 'write {http: [{method: GET}]}, or remove it');
   if (second !== undefined) field.fail(`has both ${first} and ${second}`, 'a port has one kind of rules');
-  const [http, kafka] = [clausesOf(parts.http), clausesOf(parts.kafka)];
+  const [http, kafka] = [readClauses(parts.http), readClauses(parts.kafka)];
   if (http.length > 0) return { http: http.map(parseHttpRule) };
   if (kafka.length > 0) return { kafka: kafka.map(parseKafkaRule) };
   if (parts.dns === undefined) return undefined;
@@ -111,7 +111,7 @@ function parseRules(
   return { dns: parts.dns.list().map(parseNameSelector) };
 }
 
-function clausesOf(field: Field | undefined): Field[] {
+function readClauses(field: Field | undefined): Field[] {
   const clauses = field?.list() ?? [];
   if (clauses.length > MAX_CLAUSES) field?.fail(`has more than ${MAX_CLAUSES} items`, 'combine some of them');
   return clauses;

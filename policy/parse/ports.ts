@@ -16,14 +16,14 @@ export const HTTPS: PortSpec = { port: '443', protocol: 'TCP' };
 
 /** Whether both lists include the same port of TCP. */
 export function sharesTcpPort(some: readonly PortSpec[], others: readonly PortSpec[]): boolean {
-  const ranges = rangesOf(others, 'TCP');
-  return rangesOf(some, 'TCP').some(([first, last]) =>
+  const ranges = portRanges(others, 'TCP');
+  return portRanges(some, 'TCP').some(([first, last]) =>
     ranges.some(([from, to]) => first <= to && from <= last),
   );
 }
 
 export function includesUdpHttps(specs: readonly PortSpec[]): boolean {
-  return rangesOf(specs, 'UDP').some(([first, last]) => first <= 443 && 443 <= last);
+  return portRanges(specs, 'UDP').some(([first, last]) => first <= 443 && 443 <= last);
 }
 
 /** Returns the parts of a range below and above a port. */
@@ -36,7 +36,7 @@ export function withoutPort({ port, endPort, protocol }: PortSpec, left: PortSpe
   return [...range(first, Math.min(last, gap - 1)), ...range(Math.max(first, gap + 1), last)];
 }
 
-function rangesOf(specs: readonly PortSpec[], wanted: Protocol): [first: number, last: number][] {
+function portRanges(specs: readonly PortSpec[], wanted: Protocol): [first: number, last: number][] {
   return specs
     .filter(({ protocol }) => protocol === wanted || protocol === 'ANY')
     .map(({ port, endPort }) => {

@@ -3,7 +3,7 @@ import { canonicalLabels, formatLabel, isLabelSource } from '../../base/identity
 import { type Field, quote } from './field.ts';
 import { checkHostRule, parseNodeSelector } from './host-rule.ts';
 import { type ItemDialect, type SelectorParser, parseEgress, parseIngress } from './item.ts';
-import { requestKindOf } from '../requests/kinds.ts';
+import { portRequestKind } from '../requests/kinds.ts';
 import type { IngressItem, LabelSelector, PortRule, Rule } from '../rule.ts';
 import { members } from './shape.ts';
 
@@ -95,13 +95,13 @@ function section<Name extends string>(
   if (items.length === 0) return field.fail('is empty', 'write [{}] to allow no peer, or remove it');
   const parsed = items.map(parseItem);
   const checked = name.endsWith('Deny')
-    ? parsed.map((item, at) => denialOf(items[at] ?? field, item))
+    ? parsed.map((item, at) => readDenial(items[at] ?? field, item))
     : parsed;
   return { [name]: checked } as Partial<Record<Name, object[]>>;
 }
 
 /** Accepts the mode `disabled`, which changes nothing in a deny rule. */
-function denialOf(field: Field, { authentication, ...item }: IngressItem): object {
+function readDenial(field: Field, { authentication, ...item }: IngressItem): object {
   if ((authentication?.mode ?? 'disabled') !== 'disabled')
     field.fail('has authentication in a deny rule', 'move it to an item of ingress or egress');
   checkDenial(field, item);
@@ -115,7 +115,7 @@ function checkDenial(field: Field, item: object): void {
   const { toPorts = [] } = item as { toPorts?: PortRule[] };
   if (toPorts.some(({ rules }) => rules?.dns !== undefined))
     field.fail('has DNS rules in a deny rule', 'list the allowed names in egress');
-  if (toPorts.some((each) => requestKindOf(each) !== undefined))
+  if (toPorts.some((each) => portRequestKind(each) !== undefined))
     field.fail('has rules on requests in a deny rule', 'list the allowed requests in ingress or egress');
   const requires = Object.keys(item).find((name) => name.endsWith('Requires'));
   if (requires === undefined) return;

@@ -36,6 +36,6 @@ export function isMergeKey(key: unknown): boolean {
 }
 
 /** Returns the position of a YAML node in its file. */
-export function offsetOf(node: unknown): number | undefined {
+export function nodeOffset(node: unknown): number | undefined {
   return isYamlNode(node) ? node.range?.[0] : undefined;
 }

@@ -1,8 +1,8 @@
 /** What the items of a rule allow, divided by the protocol that the proxy expects. */
-import { requestKindOf } from '../requests/kinds.ts';
-import { partsOf, type PortPart } from '../requests/port-rule.ts';
+import { portRequestKind } from '../requests/kinds.ts';
+import { splitPortRule, type PortPart } from '../requests/port-rule.ts';
 import type { CompiledRule } from '../resolve/compile.ts';
-import { exampleOf, selectorName, selectsName } from '../resolve/dns-name.ts';
+import { exampleName, selectorName, selectsName } from '../resolve/dns-name.ts';
 import type { Direction } from '../resolve/entry.ts';
 import type { EgressItem, HttpRule, IngressItem, KafkaRule, PortRule, PortSpec } from '../rule.ts';
 
@@ -20,21 +20,21 @@ export interface Grant extends PortPart {
   allowsAll: boolean;
 }
 
-export function grantsOf(owner: CompiledRule): Grant[] {
+export function ruleGrants(owner: CompiledRule): Grant[] {
   return (['ingress', 'egress'] as const).flatMap((direction) =>
     (owner.rule[direction] ?? []).flatMap((item: Grant['item']) =>
-      portRulesOf(item)
-        .flatMap((rule) => partsOf(rule, item.toFQDNs?.map(selectorName) ?? []))
+      itemPortRules(item)
+        .flatMap((rule) => splitPortRule(rule, item.toFQDNs?.map(selectorName) ?? []))
         .map((part): Grant => {
           const allowsAll = (part.rules?.http ?? part.rules?.kafka ?? []).some(matchesAll);
-          const kind = part.opened ? 'opened' : (requestKindOf(part) ?? 'open');
+          const kind = part.opened ? 'opened' : (portRequestKind(part) ?? 'open');
           return { ...part, owner, direction, item, kind, allowsAll };
         }),
     ),
   );
 }
 
-export function portRulesOf({ toPorts = [], icmps = [] }: IngressItem): PortRule[] {
+export function itemPortRules({ toPorts = [], icmps = [] }: IngressItem): PortRule[] {
   return toPorts.length + icmps.length > 0 ? toPorts : [EVERY_PORT];
 }
 
@@ -43,17 +43,17 @@ function matchesAll({ headerMatches = [], ...others }: HttpRule & KafkaRule): bo
 }
 
 /** Returns the patterns of the server names that a grant on TLS is for. */
-export function namesOf({ serverNames, item }: Grant): string[] {
+export function grantNames({ serverNames, item }: Grant): string[] {
   return serverNames ?? item.toFQDNs?.map(selectorName) ?? ['*'];
 }
 
 /** Whether one of the patterns `outer` surely includes one of `inner`. */
 export function includesName(outer: readonly string[], inner: readonly string[]): boolean {
-  return inner.some((name) => outer.some((pattern) => selectsName(pattern, exampleOf(name))));
+  return inner.some((name) => outer.some((pattern) => selectsName(pattern, exampleName(name))));
 }
 
 /** Returns the start of a warning about a grant. */
-export function subjectOf(grant: Grant, spec: PortSpec | undefined): string {
+export function grantSubject(grant: Grant, spec: PortSpec | undefined): string {
   const what = grant.rules?.http ? 'HTTP rules' : grant.rules?.kafka ? 'Kafka rules' : 'server names';
   const port = [spec?.port, spec?.endPort].filter((each) => each !== undefined).join('-');
   return `its ${what} for ${grant.direction} on port ${port}`;

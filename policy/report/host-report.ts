@@ -1,7 +1,7 @@
 /** Reports which hosts a rule of the host firewall selects, and warns about likely mistakes. */
 import { namesSsh } from '../host/host-policy.ts';
 import { type Host, selectsHost } from '../host/host-rules.ts';
-import { hasAllPorts, rangesOf } from '../host/open-ports.ts';
+import { hasAllPorts, toPortRanges } from '../host/open-ports.ts';
 import type { CompiledItem, CompiledRule } from '../resolve/compile.ts';
 import { TCP } from '../resolve/entry.ts';
 import type { RuleWarning } from './rule-warning.ts';
@@ -41,7 +41,7 @@ export function reportHostRule(
 function deniesAllOfTcp({ verdict, ports }: CompiledItem): boolean {
   return (
     verdict === 'deny' &&
-    rangesOf(ports).some((each) => [0, TCP].includes(each.protocol) && hasAllPorts(each))
+    toPortRanges(ports).some((each) => [0, TCP].includes(each.protocol) && hasAllPorts(each))
   );
 }
 

@@ -1,6 +1,6 @@
 /** Finds HTTP rules that are valid, but probably match other requests than they are meant to. */
 import { quote } from '../parse/field.ts';
-import { headerMatchesOf } from '../requests/http.ts';
+import { ruleHeaderMatches } from '../requests/http.ts';
 import type { HeaderMatch, HttpRule } from '../rule.ts';
 
 const LIKE_PATTERN = /\.[*+]|\][*+{]|\\[dws]|\[\w-\w|^\^|\(\w+\|\w+/;
@@ -8,9 +8,9 @@ const LIKE_PATTERN = /\.[*+]|\][*+{]|\\[dws]|\[\w-\w|^\^|\(\w+\|\w+/;
 const GLOB = /(?<![\\[^])\/\*(?=$|[/.])/;
 
 /** Returns one line for each likely mistake. */
-export function httpMistakesOf(rule: HttpRule): string[] {
+export function findHttpMistakes(rule: HttpRule): string[] {
   const { method = '', path = '' } = rule;
-  const mistakes = headerMatchesOf(rule).flatMap(headerMistake);
+  const mistakes = ruleHeaderMatches(rule).flatMap(headerMistake);
   if (GLOB.test(path)) {
     const meant = path.replace(new RegExp(`${GLOB.source}(\\.)?`, 'g'), (_, dot) => (dot ? '/.*\\.' : '/.*'));
     mistakes.push(`the path ${path} is a regular expression, in which /* means only slashes; write ${meant}`);

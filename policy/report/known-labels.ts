@@ -3,7 +3,7 @@ import { LabelIndex } from '../resolve/label-index.ts';
 import { nearestName } from '../nearest-name.ts';
 import type { HostState, RuleWarning } from './rule-warning.ts';
 import type { LabelSelector } from '../rule.ts';
-import { type Requirement, requirementsOf } from '../resolve/selector.ts';
+import { type Requirement, selectorRequirements } from '../resolve/selector.ts';
 
 /**
  * Limits searches for similar names, which compare with every name in use and would take seconds for a large policy.
@@ -36,11 +36,11 @@ export class KnownLabels {
 
   /** Returns a warning for each network, label key and label value that does not exist on this host. */
   check(selectors: readonly LabelSelector[]): RuleWarning[] {
-    const found = selectors.flatMap(requirementsOf).flatMap((requirement) => this.#warningsOf(requirement));
+    const found = selectors.flatMap(selectorRequirements).flatMap((requirement) => this.#requirementWarnings(requirement));
     return [...new Map(found.map((warning) => [warning.message, warning])).values()];
   }
 
-  #warningsOf(requirement: Requirement): RuleWarning[] {
+  #requirementWarnings(requirement: Requirement): RuleWarning[] {
     const { name, values } = requirement;
     if (name === NETWORK_LABEL) {
       const missing = [...values].filter((value) => !this.#networks.includes(value));

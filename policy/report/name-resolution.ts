@@ -1,5 +1,5 @@
 import type { CompiledItem, CompiledPolicy, CompiledRule } from '../resolve/compile.ts';
-import { exampleOf, selectorName, selectsName } from '../resolve/dns-name.ts';
+import { exampleName, selectorName, selectsName } from '../resolve/dns-name.ts';
 import { PEER_ANY, PEER_WORLD, type PortSet, entryCovers } from '../resolve/entry.ts';
 import { type Peer, type PolicyContext, isOutside } from '../resolve/isolation.ts';
 import { RuleIndex } from '../resolve/rule-index.ts';
@@ -48,7 +48,7 @@ export class NameResolution {
     if (names.length === 0 && !restricts) return [];
     const external = subjects.filter(({ internal }) => !internal);
     const checked = subjects.length === 0 ? [matchingPeer(endpointSelector)] : external;
-    const all = checked.filter((peer) => rule.subject.matches(peer)).map((peer) => this.#queriesOf(peer));
+    const all = checked.filter((peer) => rule.subject.matches(peer)).map((peer) => this.#allowedQueries(peer));
     const missing = names.filter((name) => all.some(({ covered }) => !overlaps(covered, selectorName(name))));
     if (missing.length > 0) return [namesWarning(rule.rule, missing)];
     if (!restricts || isSuggested(rule.rule) || all.every(({ isMentioned }) => isMentioned)) return [];
@@ -56,7 +56,7 @@ export class NameResolution {
     return [{ kind: 'no-name-resolution', message, fix: { endpointSelector, egress: [ALLOW_DNS] } }];
   }
 
-  #queriesOf(subject: Peer): Queries {
+  #allowedQueries(subject: Peer): Queries {
     const known = this.#bySubject.get(subject);
     if (known !== undefined) return known;
     const rules = RuleIndex.of(this.#rules).selecting(subject);
@@ -92,8 +92,8 @@ function namesWarning(
 /** Whether a selector has names in common with any of the others. */
 function overlaps(others: ReadonlySet<string>, selector: string): boolean {
   if (others.has(selector)) return true;
-  const example = exampleOf(selector);
-  return [...others].some((other) => selectsName(other, example) || selectsName(selector, exampleOf(other)));
+  const example = exampleName(selector);
+  return [...others].some((other) => selectsName(other, example) || selectsName(selector, exampleName(other)));
 }
 
 /** `toRequires` counts too: it excludes the world, because only endpoints can match it. */

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { ruleOfTexts } from '../declared/declared-rules.ts';
 import { compile } from '../resolve/compile.ts';
 import type { Rule } from '../rule.ts';
-import { allowedProxyWarning, allowedProxyWarnings, proxyVariablesOf } from '../index.ts';
+import { allowedProxyWarning, allowedProxyWarnings, findProxyVariables } from '../index.ts';
 
 const CASES: [egress: string, variable: string, warns: boolean][] = [
   ['proxy.test:3128', 'HTTPS_PROXY=http://proxy.test:3128', true],
@@ -25,7 +25,7 @@ const CASES: [egress: string, variable: string, warns: boolean][] = [
 test('warns only about an item that allows the host and the port of a proxy variable', () => {
   for (const [egress, variable, warns] of CASES)
     assert.equal(
-      allowedProxyWarnings(egress, proxyVariablesOf([variable])).length,
+      allowedProxyWarnings(egress, findProxyVariables([variable])).length,
       Number(warns),
       `${egress} ${variable}`,
     );
@@ -34,7 +34,7 @@ test('warns only about an item that allows the host and the port of a proxy vari
 test('a warning names item, variable and remedy, but no credentials', () => {
   const [warning = ''] = allowedProxyWarnings(
     'a.test:443, proxy.test',
-    proxyVariablesOf(['HTTPS_PROXY=http://me:hu/s@h@proxy.test:3128']),
+    findProxyVariables(['HTTPS_PROXY=http://me:hu/s@h@proxy.test:3128']),
   );
   assert.match(
     warning,
@@ -44,7 +44,7 @@ test('a warning names item, variable and remedy, but no credentials', () => {
 });
 
 test('the rules of a container count together: secrets, other sources, denials and resolved addresses', () => {
-  const variables = proxyVariablesOf(['HTTPS_PROXY=http://proxy.test:3128']);
+  const variables = findProxyVariables(['HTTPS_PROXY=http://proxy.test:3128']);
   const warns = (...rules: Rule[]): boolean =>
     allowedProxyWarning(compile(rules).rules, variables, () => ({ addresses: ['10.0.0.1'], peers: [] })) !==
     undefined;

@@ -33,7 +33,7 @@ export interface ProxyHost {
 }
 
 /** Reads entries of the form NAME=VALUE. */
-export function proxyVariablesOf(environment: readonly string[]): ProxyVariable[] {
+export function findProxyVariables(environment: readonly string[]): ProxyVariable[] {
   return environment.flatMap((entry) => {
     const [, variable, scheme = 'http', name = '', port] = VARIABLE.exec(entry) ?? [];
     const host = tryAddress(name.replaceAll(/^\[|\]$/g, '')) ?? name.toLowerCase().replace(/\.$/, '');
@@ -48,7 +48,7 @@ export function allowedProxyWarnings(egress: string, variables: readonly ProxyVa
   return splitItems(variables.length === 0 ? '' : egress).flatMap((item) => {
     const rules = rulesOfItem(item);
     const found = variables.find((variable) => ruleAllowing(variable, rules) !== undefined);
-    return found === undefined ? [] : warningOf(`the rule ${item}`, found);
+    return found === undefined ? [] : proxyWarning(`the rule ${item}`, found);
   });
 }
 
@@ -60,7 +60,7 @@ export function allowedProxyWarning(
 ): string | undefined {
   for (const variable of variables) {
     const rule = ruleAllowing(variable, rules, resolve(variable.host));
-    if (rule !== undefined) return warningOf(titleOf(rule), variable);
+    if (rule !== undefined) return proxyWarning(ruleTitle(rule), variable);
   }
   return undefined;
 }
@@ -73,12 +73,12 @@ function rulesOfItem(item: string): CompiledRule[] {
   }
 }
 
-function titleOf({ number, rule: { labels = [] } }: CompiledRule): string {
+function ruleTitle({ number, rule: { labels = [] } }: CompiledRule): string {
   const origin = /^weir:from=([^=]+)/.exec(labels[0] ?? '')?.[1];
   return origin === undefined ? `rule ${number}` : `a rule of ${origin}`;
 }
 
-function warningOf(rule: string, { variable, host, port }: ProxyVariable): string {
+function proxyWarning(rule: string, { variable, host, port }: ProxyVariable): string {
   const proxy = `${host.includes(':') ? `[${host}]` : host}:${port}`;
   return (
     `${rule} allows ${proxy}, the proxy in ${variable}, so every site and request passes and no secret is added: ` +

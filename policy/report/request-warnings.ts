@@ -1,14 +1,14 @@
 /** Finds rules on requests that do not do what they seem to. */
 import { sharesTcpPort } from '../parse/ports.ts';
-import { requestKindsOf } from '../requests/kinds.ts';
+import { usedRequestKinds } from '../requests/kinds.ts';
 import { hasMismatch } from '../requests/server-name.ts';
 import type { CompiledPolicy, CompiledRule } from '../resolve/compile.ts';
 import type { Peer } from '../resolve/isolation.ts';
 import { RuleIndex } from '../resolve/rule-index.ts';
-import { endpointSelectorOf, matchingPeer } from '../resolve/selector.ts';
+import { subjectSelector, matchingPeer } from '../resolve/selector.ts';
 import type { SecretLookup } from '../secret-use.ts';
-import { type Grant, grantsOf, includesName, KINDS, namesOf, ownerText, subjectOf } from './grant.ts';
-import { httpMistakesOf } from './http-mistakes.ts';
+import { type Grant, ruleGrants, includesName, KINDS, grantNames, ownerText, grantSubject } from './grant.ts';
+import { findHttpMistakes } from './http-mistakes.ts';
 import { includesPeerOf } from './shared-peer.ts';
 import { quicWarnings, secretWarnings, type Surroundings, tlsMistakes } from './tls-warnings.ts';
 
@@ -26,14 +26,14 @@ export class RequestWarnings {
 
   /** Returns lines that continue "The rule …". `subjects` are the identities that it selects. */
   check(rule: CompiledRule, subjects: readonly Peer[]): string[] {
-    if (requestKindsOf([rule.rule]).size === 0) return [];
-    const own = grantsOf(rule);
-    const peers = subjects.length === 0 ? [matchingPeer(endpointSelectorOf(rule.rule))] : subjects;
-    const all = peers.map((peer) => this.#surroundingsOf(peer));
+    if (usedRequestKinds([rule.rule]).size === 0) return [];
+    const own = ruleGrants(rule);
+    const peers = subjects.length === 0 ? [matchingPeer(subjectSelector(rule.rule))] : subjects;
+    const all = peers.map((peer) => this.#findSurroundings(peer));
     const warnings = own.flatMap((grant) => {
       const lifted = overridden(grant, [own, ...all.map(({ grants }) => grants)]);
       return [
-        ...(grant.rules?.http ?? []).flatMap(httpMistakesOf),
+        ...(grant.rules?.http ?? []).flatMap(findHttpMistakes),
         ...secretWarnings(grant, this.#secretOf),
         ...tlsMistakes(grant),
         ...(lifted.length > 0 ? lifted : all.flatMap((each) => quicWarnings(grant, each))),
@@ -42,11 +42,11 @@ export class RequestWarnings {
     return [...new Set(warnings)];
   }
 
-  #surroundingsOf(subject: Peer): Surroundings {
+  #findSurroundings(subject: Peer): Surroundings {
     let found = this.#bySubject.get(subject);
     if (found === undefined) {
       const rules = RuleIndex.of(this.#rules).selecting(subject);
-      this.#bySubject.set(subject, (found = { rules, grants: rules.flatMap(grantsOf) }));
+      this.#bySubject.set(subject, (found = { rules, grants: rules.flatMap(ruleGrants) }));
     }
     return found;
   }
@@ -58,7 +58,7 @@ function overridden(grant: Grant, lists: readonly (readonly Grant[])[]): string[
     const other = list.find((each) => overrides(each, grant));
     if (other === undefined) continue;
     const port = grant.ports.find((each) => sharesTcpPort([each], other.ports));
-    const [subject, peers] = [subjectOf(grant, port), `peers for which ${ownerText(other, grant)}`];
+    const [subject, peers] = [grantSubject(grant, port), `peers for which ${ownerText(other, grant)}`];
     if (displaces(other, grant))
       return [`${subject} have no effect on ${peers} has ${NAMES[other.kind]}, which take precedence`];
     return [
@@ -89,7 +89,7 @@ function lifts(other: Grant, grant: Grant): boolean {
   if (other.kind === 'open') return true;
   const allowsMore = other.kind === grant.kind && other.allowsAll && !grant.allowsAll;
   if (grant.kind !== 'opened') return allowsMore;
-  return (allowsMore || other.kind === 'tls') && includesName(namesOf(other), namesOf(grant));
+  return (allowsMore || other.kind === 'tls') && includesName(grantNames(other), grantNames(grant));
 }
 
 /** What a grant does to TLS and headers stays in force beside a plain allow. */

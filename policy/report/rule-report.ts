@@ -1,7 +1,7 @@
 /** Reports how many endpoints each rule selects, and warns about likely mistakes. Warnings never change a verdict. */
 import { cidrContains, parseCidr } from '../../base/core/index.ts';
 import { isChangingPodKey, isMeshIdentity, POD_SOURCE, NAME_LABEL } from '../../base/identity/index.ts';
-import { clusterDnsOf } from '../resolve/cluster-dns.ts';
+import { clusterDnsSelectors } from '../resolve/cluster-dns.ts';
 import type { CompiledPolicy, CompiledRule } from '../resolve/compile.ts';
 import { LabelIndex } from '../resolve/label-index.ts';
 import { authenticationWarnings } from './authentication-warnings.ts';
@@ -11,7 +11,7 @@ import { NameResolution } from './name-resolution.ts';
 import { RequestWarnings } from './request-warnings.ts';
 import type { HostState, RuleWarning } from './rule-warning.ts';
 import type { CidrRange, EgressItem, IngressItem, LabelSelector, Rule } from '../rule.ts';
-import { namesCluster, requirementsOf } from '../resolve/selector.ts';
+import { namesCluster, selectorRequirements } from '../resolve/selector.ts';
 import { selectorText } from './selector-text.ts';
 
 export interface RuleReport {
@@ -35,7 +35,7 @@ export function reportRules(
 ): RuleReport[] {
   const wanted = new Set(imported);
   const { remote = [] } = host;
-  const checkLabels = labelCheckOf(host);
+  const checkLabels = labelCheck(host);
   const names = new NameResolution(policy, host.context);
   const requests = new RequestWarnings(policy, host.secretOf);
   const ofHostRule = (compiled: CompiledRule): RuleReport => {
@@ -74,7 +74,7 @@ export function reportRules(
 }
 
 /** The labels and networks of other clusters count only for denials, and for selectors that name a cluster. */
-function labelCheckOf(host: HostState): (rule: Rule) => RuleWarning[] {
+function labelCheck(host: HostState): (rule: Rule) => RuleWarning[] {
   const identities = [...host.identities, ...(host.remote ?? [])];
   const own = new KnownLabels({ ...host, identities: identities.filter(({ id }) => !isMeshIdentity(id)) });
   const ofMesh = identities
@@ -82,7 +82,7 @@ function labelCheckOf(host: HostState): (rule: Rule) => RuleWarning[] {
     .flatMap(({ labels }) => [...LabelIndex.of(labels).networks]);
   let all: KnownLabels | undefined;
   return (rule) => {
-    const selectors = containerSelectorsOf(rule);
+    const selectors = containerSelectors(rule);
     const denied = [
       ...(rule.ingressDeny ?? []).flatMap(({ fromEndpoints = [] }) => fromEndpoints),
       ...(rule.egressDeny ?? []).flatMap(({ toEndpoints = [] }) => toEndpoints),
@@ -111,15 +111,15 @@ function isForWorldOnly(items: readonly (IngressItem & EgressItem)[] = []): bool
   );
 }
 
-function itemsOf({ ingress, ingressDeny, egress, egressDeny }: Rule): (IngressItem & EgressItem)[] {
+function ruleItems({ ingress, ingressDeny, egress, egressDeny }: Rule): (IngressItem & EgressItem)[] {
   return [ingress, ingressDeny, egress, egressDeny].flatMap((items) => items ?? []);
 }
 
 /** Returns the keys of container labels by which rules select subjects and peers. */
-export function labelKeysOf(rules: readonly Rule[]): string[] {
+export function usedLabelKeys(rules: readonly Rule[]): string[] {
   const names = rules
-    .flatMap(selectorsOf)
-    .flatMap(requirementsOf)
+    .flatMap(ruleSelectors)
+    .flatMap(selectorRequirements)
     .map(({ name }) => name);
   const keys = names
     .filter((name) => /^(any|container):/.test(name))
@@ -129,17 +129,17 @@ export function labelKeysOf(rules: readonly Rule[]): string[] {
 
 /** Returns the container names by which rules select subjects and peers, and the changing labels of pods as `k8s:KEY`. */
 export function containerNamesIn(rules: readonly Rule[]): string[] {
-  const named = rules.flatMap(selectorsOf).flatMap(requirementsOf);
-  return named.flatMap(({ name, values }) => (name === NAME_LABEL ? [...values] : changingKeyOf(name)));
+  const named = rules.flatMap(ruleSelectors).flatMap(selectorRequirements);
+  return named.flatMap(({ name, values }) => (name === NAME_LABEL ? [...values] : changingKey(name)));
 }
 
-function changingKeyOf(name: string): string[] {
+function changingKey(name: string): string[] {
   const key = /^(?:any|k8s):(.*)$/.exec(name)?.[1];
   return key !== undefined && isChangingPodKey(key) ? [`${POD_SOURCE}:${key}`] : [];
 }
 
-function selectorsOf(rule: Rule): LabelSelector[] {
-  const peers = itemsOf(rule).flatMap((item) => [
+function ruleSelectors(rule: Rule): LabelSelector[] {
+  const peers = ruleItems(rule).flatMap((item) => [
     ...(item.fromEndpoints ?? item.toEndpoints ?? []),
     ...(item.fromRequires ?? item.toRequires ?? []),
   ]);
@@ -147,14 +147,14 @@ function selectorsOf(rule: Rule): LabelSelector[] {
 }
 
 /** Leaves out the selectors for the DNS server, which need no container. */
-function containerSelectorsOf(rule: Rule): LabelSelector[] {
-  const ofDns = new Set(itemsOf(rule).flatMap(clusterDnsOf));
-  return selectorsOf(rule).filter((selector) => !ofDns.has(selector));
+function containerSelectors(rule: Rule): LabelSelector[] {
+  const ofDns = new Set(ruleItems(rule).flatMap(clusterDnsSelectors));
+  return ruleSelectors(rule).filter((selector) => !ofDns.has(selector));
 }
 
 /** Warns about CIDRs that cover container addresses: a CIDR never matches containers. */
 function rangeWarnings(rule: Rule, containerRanges: readonly string[]): RuleWarning[] {
-  const ranges = itemsOf(rule).flatMap((item): CidrRange[] => [
+  const ranges = ruleItems(rule).flatMap((item): CidrRange[] => [
     ...(item.fromCIDRSet ?? item.toCIDRSet ?? []),
     ...(item.fromCIDR ?? item.toCIDR ?? []).map((cidr) => ({ cidr })),
   ]);

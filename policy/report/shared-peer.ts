@@ -1,8 +1,8 @@
 /** Compares the peers of two items by their text, whichever endpoints exist. */
 import { cidrContains, parseCidr } from '../../base/core/index.ts';
 import { NETWORK_LABEL } from '../../base/identity/index.ts';
-import { exampleOf, selectorName, selectsName } from '../resolve/dns-name.ts';
-import { namesCluster, requirementsOf } from '../resolve/selector.ts';
+import { exampleName, selectorName, selectsName } from '../resolve/dns-name.ts';
+import { namesCluster, selectorRequirements } from '../resolve/selector.ts';
 import type { CidrRange, EgressItem, Entity, IngressItem, LabelSelector } from '../rule.ts';
 
 type Item = IngressItem & EgressItem;
@@ -16,7 +16,7 @@ interface Peers {
 
 /** Whether `outer` surely includes one of the peers that `inner` lists. */
 export function includesPeerOf(outer: Item, inner: Item): boolean {
-  const [wide, { endpoints, ranges, entities, names }] = [peersOf(outer), peersOf(inner)];
+  const [wide, { endpoints, ranges, entities, names }] = [itemPeers(outer), itemPeers(inner)];
   const has = (entity: Entity): boolean => wide.entities.includes(entity) || wide.entities.includes('all');
   return (
     entities.some((entity) => has(entity) || (entity === 'host' && has('cluster'))) ||
@@ -29,7 +29,7 @@ export function includesPeerOf(outer: Item, inner: Item): boolean {
       (each) =>
         has('world') ||
         hasAllOfFamily(wide) ||
-        wide.names.some((other) => selectsName(other, exampleOf(each))),
+        wide.names.some((other) => selectsName(other, exampleName(each))),
     )
   );
 }
@@ -38,7 +38,7 @@ function hasAllOfFamily({ entities, ranges }: Peers): boolean {
   return entities.some((each) => each.startsWith('world-')) || ranges.some(({ cidr }) => cidr.endsWith('/0'));
 }
 
-function peersOf(item: Item): Peers {
+function itemPeers(item: Item): Peers {
   const either = <Peer>(from: Peer[] = [], to: Peer[] = []): Peer[] => [...from, ...to];
   const hasPeerField = Object.keys(item).some((key) => /^(from|to)(?!Ports)/.test(key));
   const entities = either(item.fromEntities, item.toEntities).filter((entity) => entity !== 'none');
@@ -56,13 +56,13 @@ function peersOf(item: Item): Peers {
 /** A selector without a network is limited to those of the subject, so it does not include one with a network. */
 function includes(outer: LabelSelector, inner: LabelSelector): boolean {
   if (namesCluster(inner) && !namesCluster(outer)) return false;
-  const [wide, narrow] = [conditionsOf(outer), conditionsOf(inner)];
+  const [wide, narrow] = [selectorConditions(outer), selectorConditions(inner)];
   const namesNetwork = (text: string): boolean => text.startsWith(`${NETWORK_LABEL} `);
   return wide.every((each) => narrow.includes(each)) && wide.some(namesNetwork) === narrow.some(namesNetwork);
 }
 
-function conditionsOf(selector: LabelSelector): string[] {
-  return requirementsOf(selector).map(({ name, operator, values }) =>
+function selectorConditions(selector: LabelSelector): string[] {
+  return selectorRequirements(selector).map(({ name, operator, values }) =>
     [name.replace(/^container:/, 'any:'), operator, ...values].join(' '),
   );
 }

@@ -3,7 +3,7 @@ import { HTTPS, includesUdpHttps, sharesTcpPort } from '../parse/ports.ts';
 import type { CompiledRule } from '../resolve/compile.ts';
 import type { HeaderMatch } from '../rule.ts';
 import { bindingProblem, namesForRules, type SecretLookup, secretProblem } from '../secret-use.ts';
-import { type Grant, includesName, namesOf, ownerText, portRulesOf, subjectOf } from './grant.ts';
+import { type Grant, includesName, grantNames, ownerText, itemPortRules, grantSubject } from './grant.ts';
 import { includesPeerOf } from './shared-peer.ts';
 
 /** The rules that select one subject, and what they allow. */
@@ -16,7 +16,7 @@ export function tlsMistakes(grant: Grant): string[] {
   const { kind, direction, originatingTLS, ports, opened } = grant;
   if (kind === 'http' && originatingTLS === undefined && sharesTcpPort(ports, [HTTPS])) {
     const fix = direction === 'egress' ? 'write a DNS name as the peer, or use' : 'use';
-    return [`${subjectOf(grant, HTTPS)} expect plain HTTP, so they deny all HTTPS; ${fix} terminatingTLS`];
+    return [`${grantSubject(grant, HTTPS)} expect plain HTTP, so they deny all HTTPS; ${fix} terminatingTLS`];
   }
   if (direction === 'ingress' || !opened?.some(({ inside }) => !inside?.hasOrigin)) return [];
   return [
@@ -30,14 +30,14 @@ export function quicWarnings(grant: Grant, { rules, grants }: Surroundings): str
   if (grant.kind !== 'opened' || !sharesTcpPort(grant.ports, [HTTPS])) return [];
   const denials = rules.flatMap(({ rule }) => rule[`${direction}Deny`] ?? []);
   const isDenied = denials.some(
-    (each) => portRulesOf(each).some(({ ports }) => includesUdpHttps(ports)) && includesPeerOf(each, item),
+    (each) => itemPortRules(each).some(({ ports }) => includesUdpHttps(ports)) && includesPeerOf(each, item),
   );
   if (isDenied) return [];
   const beside = grants.filter(
     (each) => each.direction === direction && each.owner.rule.layer === owner.rule.layer,
   );
   const other = beside.find((each) => includesUdpHttps(each.ports) && includesPeerOf(each.item, item));
-  const start = `${subjectOf(grant, HTTPS)} do not apply to QUIC`;
+  const start = `${grantSubject(grant, HTTPS)} do not apply to QUIC`;
   if (other !== undefined)
     return [`${start}, which ${ownerText(other, grant)} allows; remove UDP port 443 there`];
   const isOpen = [grant, ...beside].every((each) => each.owner.rule.enableDefaultDeny?.[direction] === false);
@@ -65,11 +65,11 @@ function headerWarning(
   if (known === undefined || problem !== undefined)
     return `${problem}, so its HTTP rule allows nothing; see \`weir secret set --help\``;
   const unbound = reaches(grant, namesForRules(known)) ? undefined : bindingProblem(known, undefined);
-  return unbound && `${unbound}, so ${subjectOf(grant, grant.ports[0])} allow nothing with it`;
+  return unbound && `${unbound}, so ${grantSubject(grant, grant.ports[0])} allow nothing with it`;
 }
 
 /** Whether some of these names get the requests of a grant in TLS on port 443. */
 function reaches(grant: Grant, names: readonly string[]): boolean {
   const isHttps = grant.opened?.some(({ inside }) => inside?.isHttps) === true;
-  return isHttps && (includesName(names, namesOf(grant)) || includesName(namesOf(grant), names));
+  return isHttps && (includesName(names, grantNames(grant)) || includesName(grantNames(grant), names));
 }

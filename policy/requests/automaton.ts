@@ -9,7 +9,7 @@ export interface State {
 }
 
 /** Returns a function that tells whether the pattern matches a whole value. */
-export function automatonOf(pattern: Pattern): (value: string) => boolean {
+export function compileAutomaton(pattern: Pattern): (value: string) => boolean {
   const end: State = { next: [] };
   const start = build(pattern, end);
   return (value) => {

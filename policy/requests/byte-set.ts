@@ -12,7 +12,7 @@ export function hasByte(set: ByteSet, byte: number): boolean {
 export const ALL_BYTES: ByteSet = byteRange(0, 255);
 
 /** `pairs` has the first and the last character of each range. */
-function rangesOf(pairs: string): ByteSet {
+function fromRanges(pairs: string): ByteSet {
   let set = 0n;
   for (let at = 0; at < pairs.length; at += 2)
     set |= byteRange(pairs.charCodeAt(at), pairs.charCodeAt(at + 1));
@@ -42,18 +42,18 @@ const CLASSES = new Map([
 /** Returns a class of POSIX, or `\d`, `\s` or `\w`. */
 export function namedClass(name: string): ByteSet | undefined {
   const pairs = CLASSES.get(name);
-  return pairs === undefined ? undefined : rangesOf(pairs);
+  return pairs === undefined ? undefined : fromRanges(pairs);
 }
 
-const UPPER = rangesOf('AZ');
-const LOWER = rangesOf('az');
+const UPPER = fromRanges('AZ');
+const LOWER = fromRanges('az');
 
 /** Adds the other case of each ASCII letter. */
 export function withBothCases(set: ByteSet): ByteSet {
   return set | ((set & UPPER) << 32n) | ((set & LOWER) >> 32n);
 }
 
-export function bytesOf(text: string): ByteSet {
+export function toByteSet(text: string): ByteSet {
   return Buffer.from(text).reduce((set, byte) => set | byteRange(byte), 0n);
 }
 

@@ -22,21 +22,21 @@ export interface Grant {
  * A plain grant lifts all restrictions, but not what else the proxy does: it still ends and opens TLS with the secrets of
  * a rule, and acts on headers.
  */
-export function unionOf(grants: readonly Grant[]): RequestFilter | undefined {
+export function uniteGrants(grants: readonly Grant[]): RequestFilter | undefined {
   const opened = grants.flatMap(({ rule, requests }) =>
     (requests?.opened ?? []).map((clause) => ({ rule, ...clause })),
   );
   if (opened.length > 0) return withOpened(grants, opened);
   const plain = grants.find(({ requests }) => requests === undefined);
-  const http = httpOf(grants);
+  const http = uniteHttp(grants);
   if (plain !== undefined) return lifted(http, plain.rule);
   if (http.layers.flat().length > 0) return http;
-  const kafka = clausesOf(grants, ({ requests }) => requests?.rules?.kafka);
+  const kafka = grantClauses(grants, ({ requests }) => requests?.rules?.kafka);
   if (kafka.length > 0) return { kind: 'kafka', layers: [kafka] };
-  return { kind: 'tls', layers: [grants.flatMap(serverNamesOf)] };
+  return { kind: 'tls', layers: [grants.flatMap(nameClauses)] };
 }
 
-function serverNamesOf({ rule, requests }: Grant): NameClause[] {
+function nameClauses({ rule, requests }: Grant): NameClause[] {
   const { serverNames = [], otherProtocols } = requests ?? {};
   return serverNames.map((match) => ({ rule, match, ...(!otherProtocols && { isTlsOnly: true }) }));
 }
@@ -51,14 +51,14 @@ function withOpened(grants: readonly Grant[], opened: NameClause[]): TlsFilter |
       : { kind: 'tls', layers: [[...kept, { rule: open.rule, match: '' }]] };
   }
   const plain = grants.flatMap((grant) => {
-    if (grant.requests === undefined) return clausesOf([grant], ({ names }) => names);
-    return isHttp(grant.requests) ? [] : serverNamesOf(grant);
+    if (grant.requests === undefined) return grantClauses([grant], ({ names }) => names);
+    return isHttp(grant.requests) ? [] : nameClauses(grant);
   });
   return { kind: 'tls', layers: [[...opened, ...plain]] };
 }
 
-function httpOf(grants: readonly Grant[]): HttpFilter {
-  const clauses = clausesOf<HttpRule>(grants, ({ requests }) => {
+function uniteHttp(grants: readonly Grant[]): HttpFilter {
+  const clauses = grantClauses<HttpRule>(grants, ({ requests }) => {
     if (requests === undefined || !isHttp(requests)) return [];
     return requests.rules?.http?.length ? requests.rules.http : [{}];
   });
@@ -72,7 +72,7 @@ function lifted(filter: HttpFilter, rule: number): HttpFilter | undefined {
   return { ...filter, layers: [[...kept, { rule, match: {} }]] };
 }
 
-function clausesOf<Match>(
+function grantClauses<Match>(
   grants: readonly Grant[],
   listOf: (grant: Grant) => readonly Match[] | undefined,
 ): Clause<Match>[] {
@@ -80,7 +80,7 @@ function clausesOf<Match>(
 }
 
 /** Returns the filter that lets pass what all filters allow; undefined for none. No request is of two kinds. */
-export function intersectionOf(filters: readonly RequestFilter[]): RequestFilter | undefined {
+export function intersectFilters(filters: readonly RequestFilter[]): RequestFilter | undefined {
   const first = filters.find(({ kind }) => kind !== 'tls') ?? filters[0];
   if (first === undefined) return undefined;
   if (filters.some(({ kind }) => kind !== first.kind)) return { kind: first.kind, layers: [[]] };

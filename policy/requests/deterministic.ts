@@ -35,10 +35,10 @@ class Node {
 /** Returns a pattern over bytes that can be part of a sequence, or undefined if it would be too large. */
 export function writeDeterministic(pattern: Pattern, style: Style): string | undefined {
   const [start, end] = [new Node(), new Node()];
-  const nodes = nodesOf(pattern, start, end, style);
+  const nodes = patternNodes(pattern, start, end, style);
   if (nodes === undefined) return undefined;
   while (nodes.size > 0) {
-    const costs = Array.from(nodes, costOf);
+    const costs = Array.from(nodes, nodeCost);
     const node = [...nodes][costs.lastIndexOf(Math.min(...costs))] as Node;
     nodes.delete(node);
     if (!eliminate(node, style)) return undefined;
@@ -47,7 +47,7 @@ export function writeDeterministic(pattern: Pattern, style: Style): string | und
 }
 
 /** Links the automaton between `start` and `end`. Values have no line breaks, so these get no edge. */
-function nodesOf(pattern: Pattern, start: Node, end: Node, style: Style): Set<Node> | undefined {
+function patternNodes(pattern: Pattern, start: Node, end: Node, style: Style): Set<Node> | undefined {
   const accepted: State = { next: [] };
   const numbers = new Map<State, number>();
   const found = new Map<string, [Node, State[]]>();
@@ -96,7 +96,7 @@ function partition(states: readonly State[]): ByteSet[] {
 }
 
 /** Returns by how much the patterns grow if the node is eliminated. */
-function costOf(node: Node): number {
+function nodeCost(node: Node): number {
   const loop = node.to.get(node);
   const [ins, outs] = [node.from.size, node.to.size].map((size) => size - Number(loop !== undefined)) as [
     number,

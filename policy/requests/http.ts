@@ -1,6 +1,6 @@
 /** Decides on HTTP requests, as the proxy does. */
 import type { HeaderMatch, HttpRule } from '../rule.ts';
-import { automatonOf } from './automaton.ts';
+import { compileAutomaton } from './automaton.ts';
 import type { Clause } from './filter.ts';
 import { decideLayers } from './layers.ts';
 import { parsePattern } from './pattern.ts';
@@ -15,7 +15,7 @@ export function allowsEveryRequest(layers: Layers): boolean {
 }
 
 /** Returns the conditions of both `headers` and `headerMatches`, with names in lower case. */
-export function headerMatchesOf({ headers = [], headerMatches = [] }: HttpRule): HeaderMatch[] {
+export function ruleHeaderMatches({ headers = [], headerMatches = [] }: HttpRule): HeaderMatch[] {
   const literals = headers.map((text): HeaderMatch => {
     const [, name = '', value = ''] = /^([^:\s]*):?\s*(.*)$/s.exec(text) ?? [];
     return value === '' ? { name } : { name, value };
@@ -27,7 +27,7 @@ export function headerMatchesOf({ headers = [], headerMatches = [] }: HttpRule):
 export function decideHttp(layers: Layers, request: HttpRequest): RequestVerdict {
   const verdict = decideLayers(layers, (layer) => layer.find(({ match }) => allows(match, request)));
   // the answer to TRACE repeats the request
-  const showsSecret = request.method.toUpperCase() === 'TRACE' && changesOf(layers, request).some(putsSecret);
+  const showsSecret = request.method.toUpperCase() === 'TRACE' && headerChanges(layers, request).some(putsSecret);
   return showsSecret ? { ...verdict, isAllowed: false } : verdict;
 }
 
@@ -35,11 +35,11 @@ export function decideHttp(layers: Layers, request: HttpRequest): RequestVerdict
  * Returns the matches whose `mismatch` acts on a request that passes, with names in lower case. Every clause that fits
  * counts, not only the first. For each header, the last one decides on its change.
  */
-export function changesOf(layers: Layers, request: HttpRequest): HeaderMatch[] {
+export function headerChanges(layers: Layers, request: HttpRequest): HeaderMatch[] {
   const actions = layers
     .flat()
     .filter(({ match }) => allows(match, request))
-    .flatMap(({ match }) => headerMatchesOf(match).filter(({ mismatch }) => mismatch !== undefined));
+    .flatMap(({ match }) => ruleHeaderMatches(match).filter(({ mismatch }) => mismatch !== undefined));
   const differs = (match: HeaderMatch): boolean => !hasHeader(match, request.headers);
   const lastOfEach = (all: HeaderMatch[]) => [...new Map(all.map((match) => [match.name, match])).values()];
   return [
@@ -59,7 +59,7 @@ function allows(rule: HttpRule, { method, path, host, headers }: HttpRequest): b
     matches(rule.method, method) &&
     matchesTarget(rule, path) &&
     [host, host.replace(/:\d+$/, '')].some((each) => matches(rule.host, each, true)) &&
-    headerMatchesOf(rule).every(
+    ruleHeaderMatches(rule).every(
       (match) =>
         (match.secret === undefined || match.value !== undefined) &&
         (match.mismatch !== undefined || hasHeader(match, headers)),
@@ -73,5 +73,5 @@ function hasHeader({ name, value, regex }: HeaderMatch, headers: HttpRequest['he
 }
 
 function matches(pattern: string | undefined, value: string, ignoresCase = false): boolean {
-  return pattern === undefined || automatonOf(parsePattern(pattern, ignoresCase))(value);
+  return pattern === undefined || compileAutomaton(parsePattern(pattern, ignoresCase))(value);
 }

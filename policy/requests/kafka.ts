@@ -33,20 +33,20 @@ export function kafkaApiName(apiKey: number): string {
   return NAMES[apiKey] ?? String(apiKey);
 }
 
-function keysOf(names: string): ReadonlySet<number> {
+function toApiKeys(names: string): ReadonlySet<number> {
   return new Set(names.split(/\s+/).map((name) => NAMES.indexOf(name)));
 }
 
 const EVERY_CLIENT = 'apiversions saslhandshake saslauthenticate metadata';
 const EVERY_ROLE = `${EVERY_CLIENT} findcoordinator gettelemetrysubscriptions pushtelemetry`;
-const BASIC_KEYS = keysOf(EVERY_CLIENT);
+const BASIC_KEYS = toApiKeys(EVERY_CLIENT);
 /**
  * TxnOffsetCommit moves a group's offsets, as OffsetCommit does. AddOffsetsToTxn moves none: it only adds the group's
  * coordinator to the producer's transaction.
  */
 const ROLE_KEYS = {
-  produce: keysOf(`${EVERY_ROLE} produce initproducerid addpartitionstotxn addoffsetstotxn endtxn`),
-  consume: keysOf(
+  produce: toApiKeys(`${EVERY_ROLE} produce initproducerid addpartitionstotxn addoffsetstotxn endtxn`),
+  consume: toApiKeys(
     `${EVERY_ROLE} fetch listoffsets offsetcommit offsetfetch joingroup heartbeat leavegroup syncgroup
     txnoffsetcommit offsetforleaderepoch consumergroupheartbeat sharegroupheartbeat sharefetch shareacknowledge`,
   ),

@@ -3,7 +3,7 @@ import type { RequestKind } from './filter.ts';
 import { isHttp } from './port-rule.ts';
 
 /** Returns the kind of requests that a port rule restricts, if any. */
-export function requestKindOf(rule: PortRule): RequestKind | undefined {
+export function portRequestKind(rule: PortRule): RequestKind | undefined {
   const { rules, serverNames } = rule;
   if (rules?.http !== undefined || isHttp(rule)) return 'http';
   if (rules?.kafka !== undefined) return 'kafka';
@@ -11,9 +11,9 @@ export function requestKindOf(rule: PortRule): RequestKind | undefined {
 }
 
 /** Returns the kinds of requests that rules restrict, inspect, or give a secret. Each needs a proxy. */
-export function requestKindsOf(rules: readonly Rule[]): Set<RequestKind> {
+export function usedRequestKinds(rules: readonly Rule[]): Set<RequestKind> {
   const items = rules.flatMap(({ ingress = [], egress = [] }) => [...ingress, ...egress]);
-  const kinds = items.flatMap(({ toPorts = [] }) => toPorts.flatMap((each) => requestKindOf(each) ?? []));
+  const kinds = items.flatMap(({ toPorts = [] }) => toPorts.flatMap((each) => portRequestKind(each) ?? []));
   return new Set(
     rules.some(({ secret, inspect }) => (secret ?? inspect) !== undefined) ? [...kinds, 'tls'] : kinds,
   );

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
 import test from 'node:test';
 import * as fc from '../../base/core/random.test-support.ts';
-import { automatonOf } from './automaton.ts';
+import { compileAutomaton } from './automaton.ts';
 import { parsePattern } from './pattern.ts';
 import { literalToPcre, patternToPcre } from './pcre.ts';
 
@@ -22,7 +22,7 @@ const CASES: [pattern: string, matching: string[], others: string[]][] = [
 for (const [pattern, matching, others] of CASES) {
   test(`the matcher and PCRE read ${pattern} alike`, () => {
     const values = [...matching, ...others];
-    assert.deepEqual(values.filter(automatonOf(parsePattern(pattern))), matching);
+    assert.deepEqual(values.filter(compileAutomaton(parsePattern(pattern))), matching);
     const pcre = patternToPcre(pattern);
     assert.doesNotMatch(pcre, /[^!-~]|["'#$]/);
     const options = { input: `${values.join('\n')}\n`, env: { ...process.env, LC_ALL: 'C' } };
@@ -47,7 +47,7 @@ test('random patterns match as in JavaScript, also after they are written again'
   const value = fc.string({ unit: fc.constantFrom('a', 'b', '/'), maxLength: 4 });
   const property = fc.property(choice, value, (pattern, text) => {
     const expected = new RegExp(`^(?:${pattern})$`).test(text);
-    assert.equal(automatonOf(parsePattern(pattern))(text), expected);
+    assert.equal(compileAutomaton(parsePattern(pattern))(text), expected);
     assert.equal(new RegExp(`^${patternToPcre(pattern)}$`).test(text), expected);
   });
   fc.assert(property, { numRuns: 500 });
@@ -61,7 +61,7 @@ test('no pattern or literal matches a line break', () => {
 });
 
 test('a pattern on which backtracking would never end gets an answer', () => {
-  assert.equal(automatonOf(parsePattern('(a|aa)*(a*)*b'))('a'.repeat(500)), false);
+  assert.equal(compileAutomaton(parsePattern('(a|aa)*(a*)*b'))('a'.repeat(500)), false);
 });
 
 for (const [pattern, message] of [

@@ -16,7 +16,7 @@ export type Pattern =
 const MAX_LENGTH = 1024;
 const MAX_REPEAT = 1000;
 const MAX_DEPTH = 20;
-/** Of `sizeOf`. PCRE compiles a pattern into at most 64 KB, and needs 33 bytes for a class. */
+/** Of `patternSize`. PCRE compiles a pattern into at most 64 KB, and needs 33 bytes for a class. */
 export const MAX_PATTERN_SIZE = 1500;
 export const IN_LINE = ALL_BYTES ^ byteRange(10) ^ byteRange(13);
 const REPEAT = /^(?:[*+?]|\{(\d+)(,(\d*))?\})/;
@@ -26,16 +26,16 @@ const CONTROLS = new Map(Object.entries({ a: 7, t: 9, n: 10, v: 11, f: 12, r: 13
 export function parsePattern(text: string, ignoresCase = false): Pattern {
   if (text.length > MAX_LENGTH) fail(`is longer than ${MAX_LENGTH} characters`, 'write several rules');
   const pattern = new Parser(text, ignoresCase).whole();
-  if (sizeOf(pattern) > MAX_PATTERN_SIZE) fail('repeats too much', 'write * or + instead of large counts');
+  if (patternSize(pattern) > MAX_PATTERN_SIZE) fail('repeats too much', 'write * or + instead of large counts');
   checkAnchors(pattern, true, true);
   return pattern;
 }
 
 /** Returns the number of bytes, classes and groups, with counted repeats written out. */
-export function sizeOf(pattern: Pattern): number {
+export function patternSize(pattern: Pattern): number {
   if (pattern.kind === 'repeat')
-    return sizeOf(pattern.part) * Math.max(1, pattern.max === Infinity ? pattern.min + 1 : pattern.max);
-  return 'parts' in pattern ? pattern.parts.reduce((sum, part) => sum + sizeOf(part), 1) : 1;
+    return patternSize(pattern.part) * Math.max(1, pattern.max === Infinity ? pattern.min + 1 : pattern.max);
+  return 'parts' in pattern ? pattern.parts.reduce((sum, part) => sum + patternSize(part), 1) : 1;
 }
 
 function fail(problem: string, hint: string): never {

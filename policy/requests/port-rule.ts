@@ -24,7 +24,7 @@ export function isHttp({ rules, terminatingTLS, originatingTLS }: PortRule): boo
  * Separates the ports on which the proxy ends TLS: port 443 of DNS names, and all with `terminatingTLS`. `names` are
  * those of the item.
  */
-export function partsOf(rule: PortRule, names: readonly string[]): PortPart[] {
+export function splitPortRule(rule: PortRule, names: readonly string[]): PortPart[] {
   if (!isHttp(rule)) return [rule];
   if (rule.inspect !== undefined) return [opened(rule, names, true)];
   const other = (part: PortRule): PortPart => (rule.terminatingTLS ? opened(part, names, false) : part);

@@ -4,11 +4,11 @@
  * The first `?` of a target, the **mark**, matches a `\?` of the pattern. It matches a wildcard only where the path alone
  * fulfils the pattern and no `\?` follows, as in `/public/.*`.
  */
-import { type ByteSet, bytesOf, hasAtMost } from './byte-set.ts';
+import { type ByteSet, toByteSet, hasAtMost } from './byte-set.ts';
 import { byte, choice, contains, EMPTY, matchesEmpty, partsIn, repeat, sequence } from './compose.ts';
 import type { Pattern } from './pattern.ts';
 
-export const MARK = bytesOf('?');
+export const MARK = toByteSet('?');
 
 export type BytePattern = Extract<Pattern, { kind: 'byte' }>;
 type Repeat = Extract<Pattern, { kind: 'repeat' }>;

@@ -1,5 +1,5 @@
 /** What a filter of the kind `tls` does with the server name of a handshake. */
-import { exampleOf, selectsName } from '../resolve/dns-name.ts';
+import { exampleName, selectsName } from '../resolve/dns-name.ts';
 import type { HttpRule, SecretName } from '../rule.ts';
 import { SECRET_PORT, secretNames } from '../secret-target.ts';
 import type { Clause, HttpFilter, NameClause, TlsFilter } from './filter.ts';
@@ -33,8 +33,8 @@ export function treatName(filter: TlsFilter, serverName: string, namesOf?: Names
   const name = serverName.toLowerCase();
   const layers = filter.layers.map((layer) => layer.filter((clause) => isFor(clause, name)));
   const refusing = layers.findIndex((layer) => layer.length === 0);
-  if (refusing >= 0) return { action: 'refuse', rule: ruleOf(filter.layers[refusing]) };
-  const rule = layers[0]?.find(isPlain)?.rule ?? ruleOf(layers[0]);
+  if (refusing >= 0) return { action: 'refuse', rule: firstRule(filter.layers[refusing]) };
+  const rule = layers[0]?.find(isPlain)?.rule ?? firstRule(layers[0]);
   const opening = layers.map(withoutLifted).filter((layer) => !layer.every(isPlain));
   const secrets = (filter.secrets ?? []).filter((secret) =>
     selects(secretNames(namesOf?.(secret), filter.secretPort ?? SECRET_PORT), name),
@@ -43,7 +43,7 @@ export function treatName(filter: TlsFilter, serverName: string, namesOf?: Names
   return opened(rule, opening, secrets);
 }
 
-function ruleOf([first]: readonly NameClause[] = []): number {
+function firstRule([first]: readonly NameClause[] = []): number {
   return first?.rule ?? 0;
 }
 
@@ -63,7 +63,7 @@ export function hasMismatch({ headerMatches = [] }: HttpRule): boolean {
   return headerMatches.some(({ mismatch }) => mismatch !== undefined);
 }
 
-function requestsOf({ rule, inside }: NameClause): Clause<HttpRule>[] {
+function clauseRequests({ rule, inside }: NameClause): Clause<HttpRule>[] {
   return (inside?.http ?? [{}]).map((match) => ({ rule, match }));
 }
 
@@ -74,7 +74,7 @@ function opened(rule: number, layers: NameClause[][], secrets: string[]): Opened
   return {
     action: 'open',
     rule,
-    filter: { kind: 'http', layers: layers.map((layer) => layer.flatMap(requestsOf)) },
+    filter: { kind: 'http', layers: layers.map((layer) => layer.flatMap(clauseRequests)) },
     secrets,
     isResolved: secrets.length > 0 || all.some(({ isResolved }) => isResolved),
     isHttps: secrets.length > 0 || all.some(({ isHttps }) => isHttps),
@@ -116,7 +116,7 @@ export function opensMore(before: TlsFilter, after: TlsFilter): boolean {
   return (
     openedPatterns(after).length > 0 &&
     [...patterns]
-      .map(exampleOf)
+      .map(exampleName)
       .some((name) => treatName(after, name).action === 'open' && treatName(before, name).action === 'pass')
   );
 }

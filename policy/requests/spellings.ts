@@ -32,7 +32,7 @@ export const SPELLINGS = {
 } satisfies Record<string, Spelling>;
 
 /** Returns the spelling for the escapes of these characters. */
-export function escapesOf(characters: readonly string[]): Spelling {
+export function escapedSpelling(characters: readonly string[]): Spelling {
   const codes = characters.map((character) =>
     Buffer.from(character)
       .toString('hex')

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { sized } from '../../base/core/long.test-support.ts';
-import { automatonOf } from './automaton.ts';
+import { compileAutomaton } from './automaton.ts';
 import { parsePattern } from './pattern.ts';
 import { lineToPcre } from './pcre.ts';
-import { matchesTarget, targetOf } from './target.ts';
+import { matchesTarget, compileTarget } from './target.ts';
 
 /** A pattern, the targets that it allows, and those that it denies. */
 type Row = [path: string, allowed: string, denied: string];
@@ -126,7 +126,7 @@ const TARGETS = LENGTHS.reduce(
 
 test('a target passes only if the pattern matches it, and without \\? also its path alone', () => {
   for (const path of PIECES.flatMap((first) => PIECES.map((second) => first + second))) {
-    const [whole, split] = [automatonOf(parsePattern(path)), automatonOf(targetOf({ path })!.plain)];
+    const [whole, split] = [compileAutomaton(parsePattern(path)), compileAutomaton(compileTarget({ path })!.plain)];
     for (const target of TARGETS) {
       const [alone = ''] = target.split('?');
       const where = `${path} ${target}`;
@@ -145,7 +145,7 @@ test('a path that passes still matches after a server has removed its parameters
   );
   for (const path of pieces.flatMap((first) => pieces.map((second) => `/${first}${second}`))) {
     if (/\/\(?\//.test(path)) continue; // it spells out an empty segment
-    const whole = automatonOf(parsePattern(path));
+    const whole = compileAutomaton(parsePattern(path));
     for (const sent of paths.filter((each) => whole(each) && matchesTarget({ path }, each)))
       assert.ok(whole(sent.replaceAll(/;[^/]*/g, '').replaceAll(/\/+/g, '/')), `${path} ${sent}`);
   }
@@ -153,7 +153,7 @@ test('a path that passes still matches after a server has removed its parameters
 
 test('the form for PCRE matches the same targets as the pattern', () => {
   for (const path of PIECES.flatMap((first) => PIECES.map((second) => first + second))) {
-    const { plain } = targetOf({ path })!;
+    const { plain } = compileTarget({ path })!;
     // JavaScript has no possessive repeats, but a lookahead does not give back either
     let [written, count] = [lineToPcre(plain), 0];
     for (let at = written.indexOf('*+'); at >= 0; at = written.indexOf('*+')) {
@@ -161,7 +161,7 @@ test('the form for PCRE matches the same targets as the pattern', () => {
       const atomic = `(?=(?<g${++count}>${written.slice(start, at)}*))\\k<g${count}>`;
       written = written.slice(0, start) + atomic + written.slice(at + 2);
     }
-    const [regex, matches] = [new RegExp(`^${written}$`), automatonOf(plain)];
+    const [regex, matches] = [new RegExp(`^${written}$`), compileAutomaton(plain)];
     for (const target of TARGETS) assert.equal(regex.test(target), matches(target), `${path} ${target}`);
   }
 });

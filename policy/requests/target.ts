@@ -1,7 +1,7 @@
 /** What the `path` of a rule means for the target of a request, which a server may read in several ways. */
 import type { HttpRule } from '../rule.ts';
-import { automatonOf } from './automaton.ts';
-import { ALL_BYTES, type ByteSet, bytesOf, hasAtMost, withBothCases } from './byte-set.ts';
+import { compileAutomaton } from './automaton.ts';
+import { ALL_BYTES, type ByteSet, toByteSet, hasAtMost, withBothCases } from './byte-set.ts';
 import { byte, choice, contains, NEVER, partsIn, sequence } from './compose.ts';
 import { IN_LINE, parsePattern, type Pattern } from './pattern.ts';
 import { type BytePattern, namesMark, QuerySplit } from './query-split.ts';
@@ -18,8 +18,8 @@ export interface Target {
   refused: Spelling[];
 }
 
-const [SLASH, BACKSLASH, PERCENT] = [bytesOf('/'), bytesOf('\\'), bytesOf('%')];
-const [DOTS, SEPARATORS] = [bytesOf('.%'), bytesOf('/\\;')];
+const [SLASH, BACKSLASH, PERCENT] = [toByteSet('/'), toByteSet('\\'), toByteSet('%')];
+const [DOTS, SEPARATORS] = [toByteSet('.%'), toByteSet('/\\;')];
 const ANY_QUERY = parsePattern(String.raw`(\?.*)?`);
 /** The escapes are valid: see `pathProblem`. */
 const OTHER_ESCAPE = parsePattern('%([^25?][^?]|2[^fF?]|5[^cC?])');
@@ -59,14 +59,14 @@ export function targetHint(target: string): string | undefined {
 }
 
 export function matchesTarget(rule: HttpRule, text: string): boolean {
-  const target = targetOf(rule);
+  const target = compileTarget(rule);
   if (target === undefined) return true;
   if (pathProblem(text) !== undefined || target.refused.some((each) => hasSpelling(text, each))) return false;
-  return automatonOf(hasSpelling(text, SPELLINGS.encodedSlash) ? target.encoded : target.plain)(text);
+  return compileAutomaton(hasSpelling(text, SPELLINGS.encodedSlash) ? target.encoded : target.plain)(text);
 }
 
 /** Returns undefined for a rule without a path. Throws as `parsePattern`. */
-export function targetOf({ path, anyQuery }: HttpRule): Target | undefined {
+export function compileTarget({ path, anyQuery }: HttpRule): Target | undefined {
   if (path === undefined) return undefined;
   const parsed = parsePattern(path);
   const { guarded, refused } = guardWildcards(parsed, path);

@@ -2,17 +2,17 @@
  * Keeps the wildcards of a path from matching text that a server removes or decodes. Servlet containers remove the
  * **parameters** of a segment, from `;` to the next slash. Most servers merge slashes, and all decode `%5F` to `_`.
  */
-import { type ByteSet, byteRange, bytesOf, hasAtMost } from './byte-set.ts';
+import { type ByteSet, byteRange, toByteSet, hasAtMost } from './byte-set.ts';
 import type { Pattern } from './pattern.ts';
 import { type BytePattern, MARK } from './query-split.ts';
-import { escapesOf, hasSpelling, type Spelling, SPELLINGS } from './spellings.ts';
+import { escapedSpelling, hasSpelling, type Spelling, SPELLINGS } from './spellings.ts';
 
-const [SLASH, SEMICOLON] = [bytesOf('/'), bytesOf(';')];
+const [SLASH, SEMICOLON] = [toByteSet('/'), toByteSet(';')];
 /** The end of a pattern counts as the mark of a query: both end the path. */
 const END = MARK;
 const SEGMENT_ENDS = SLASH | SEMICOLON | END;
 /** A class with both is negated, and matches escapes without naming them. */
-const NEGATED = bytesOf('%') | byteRange(255);
+const NEGATED = toByteSet('%') | byteRange(255);
 /** RFC 3986 gives these the same meaning as their escapes. */
 const UNRESERVED = Array.from('-._~0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz');
 
@@ -39,15 +39,15 @@ export function bytesInPath(part: BytePattern): ByteSet {
 export function guardWildcards(pattern: Pattern, text: string): { guarded: Pattern; refused: Spelling[] } {
   const runs: Run[] = [];
   const guarded = mapRuns(pattern, 0n, END, (run) => (runs.push(run), guardParameters(run)));
-  const literals = literalsOf(text);
+  const literals = literalText(text);
   const isSpelled = (spelling: Spelling): boolean => hasSpelling(literals, spelling);
   const negated = runs.filter(({ part }) => (part.set & NEGATED) === NEGATED);
   const common = negated.reduce((set, { part }) => set & part.set, -1n);
-  const excluded = UNRESERVED.filter((each) => !has(common, bytesOf(each)) && !isSpelled(escapesOf([each])));
+  const excluded = UNRESERVED.filter((each) => !has(common, toByteSet(each)) && !isSpelled(escapedSpelling([each])));
   const refused = [
     ...new Set([...runs.flatMap(emptySpellings), ...negated.flatMap(semicolonSpellings)]),
   ].filter((spelling) => spelling === SPELLINGS.emptyEnd || !isSpelled(spelling));
-  return { guarded, refused: excluded.length === 0 ? refused : [...refused, escapesOf(excluded)] };
+  return { guarded, refused: excluded.length === 0 ? refused : [...refused, escapedSpelling(excluded)] };
 }
 
 function has(set: ByteSet, bytes: ByteSet): boolean {
@@ -94,7 +94,7 @@ function emptySpellings({ part, min, before, after }: Run): Spelling[] {
 }
 
 /** Returns the text of a pattern with its escapes resolved, and `x` for each class and each `?`. */
-function literalsOf(text: string): string {
+function literalText(text: string): string {
   return text
     .replaceAll(/\\x([\da-f]{2})|\\(.)|\[(?:\\.|[^\]])*\]/gi, (_, hex?: string, sign?: string) =>
       hex === undefined ? (sign ?? 'x') : String.fromCodePoint(Number.parseInt(hex, 16)),
@@ -107,15 +107,15 @@ function mapRuns(pattern: Pattern, before: ByteSet, after: ByteSet, map: (run: R
   if (pattern.kind === 'repeat') {
     const { part, min, max } = pattern;
     if (part.kind === 'byte') return map({ part, min, max, before, after });
-    const [last, first] = max > 1 ? [edgeOf(part, before, 'last'), edgeOf(part, after, 'first')] : [0n, 0n];
+    const [last, first] = max > 1 ? [edgeBytes(part, before, 'last'), edgeBytes(part, after, 'first')] : [0n, 0n];
     return { ...pattern, part: mapRuns(part, before | last, after | first, map) };
   }
   if (!('parts' in pattern)) return pattern;
   if (pattern.kind === 'choice')
     return { ...pattern, parts: pattern.parts.map((part) => mapRuns(part, before, after, map)) };
   const [befores, afters] = [[before], [after]];
-  for (const part of pattern.parts) befores.push(edgeOf(part, befores.at(-1)!, 'last'));
-  for (const part of pattern.parts.toReversed()) afters.unshift(edgeOf(part, afters[0]!, 'first'));
+  for (const part of pattern.parts) befores.push(edgeBytes(part, befores.at(-1)!, 'last'));
+  for (const part of pattern.parts.toReversed()) afters.unshift(edgeBytes(part, afters[0]!, 'first'));
   return {
     ...pattern,
     parts: pattern.parts.map((part, at) => mapRuns(part, befores[at]!, afters[at + 1]!, map)),
@@ -123,13 +123,13 @@ function mapRuns(pattern: Pattern, before: ByteSet, after: ByteSet, map: (run: R
 }
 
 /** Returns the first or last bytes of a pattern's matches. `beyond` has those that take their place in an empty one. */
-function edgeOf(pattern: Pattern, beyond: ByteSet, edge: 'first' | 'last'): ByteSet {
+function edgeBytes(pattern: Pattern, beyond: ByteSet, edge: 'first' | 'last'): ByteSet {
   if (pattern.kind === 'byte') return pattern.set;
   if (pattern.kind === 'repeat')
-    return edgeOf(pattern.part, beyond, edge) | (pattern.min === 0 ? beyond : 0n);
+    return edgeBytes(pattern.part, beyond, edge) | (pattern.min === 0 ? beyond : 0n);
   if (!('parts' in pattern)) return beyond;
   if (pattern.kind === 'choice')
-    return pattern.parts.reduce((set, part) => set | edgeOf(part, beyond, edge), 0n);
+    return pattern.parts.reduce((set, part) => set | edgeBytes(part, beyond, edge), 0n);
   const outward = edge === 'first' ? pattern.parts.toReversed() : pattern.parts;
-  return outward.reduce((set, part) => edgeOf(part, set, edge), beyond);
+  return outward.reduce((set, part) => edgeBytes(part, set, edge), beyond);
 }

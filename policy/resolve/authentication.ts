@@ -13,7 +13,7 @@ import {
   PEER_WORLD,
   type PolicyEntry,
   type PortSet,
-  prefixLengthOf,
+  portPrefixLength,
 } from './entry.ts';
 
 /** The two lowest bits of a claim. Same as in bpf/lib/policy/policy.h. */
@@ -33,19 +33,19 @@ interface Claim extends PortSet {
   rule: number;
 }
 
-export function authenticationModeOf(claim: number): AuthenticationMode | undefined {
+export function claimMode(claim: number): AuthenticationMode | undefined {
   return MODES[claim % MODES.length];
 }
 
 /** Returns the mode of a claim, unless it requires nothing. */
-export function requirementOf(claim = 0): Exclude<AuthenticationMode, 'disabled'> | undefined {
-  const mode = authenticationModeOf(claim);
+export function claimRequirement(claim = 0): Exclude<AuthenticationMode, 'disabled'> | undefined {
+  const mode = claimMode(claim);
   return mode === 'disabled' ? undefined : mode;
 }
 
 /** Whether a peer satisfies a claim. */
 export function satisfies(claim: number | undefined, isAuthenticated: boolean): boolean {
-  const mode = requirementOf(claim);
+  const mode = claimRequirement(claim);
   return mode === undefined || (mode === 'required' && isAuthenticated);
 }
 
@@ -57,20 +57,20 @@ export function highest<T extends { authentication?: number }>(claims: readonly 
 }
 
 /** Returns 0 for all peers, 1 for a whole network, the cluster or the world, and 2 for selected peers. */
-function narrownessOf({ ids, allOnNetwork, allEndpoints, ranges }: PeerSpec): number {
+function peerNarrowness({ ids, allOnNetwork, allEndpoints, ranges }: PeerSpec): number {
   if (ids.includes(PEER_ANY)) return 0;
   const isWorld = ids.includes(PEER_WORLD) || ranges.some(({ cidr }) => cidr.endsWith('/0'));
   return allOnNetwork || allEndpoints || isWorld ? 1 : 2;
 }
 
 /** Returns the claims of a subject's items. */
-export function claimsOf(direction: Direction, subject: Subject): Claim[] {
+export function listClaims(direction: Direction, subject: Subject): Claim[] {
   return subject.rules.flatMap((rule) =>
     rule.items[direction].flatMap((item) => {
       if (item.authentication === undefined) return [];
       const mode = MODES.indexOf(item.authentication);
       const rank = (ports: PortSet): number =>
-        (ports.protocol === 0 ? 0 : 1 + ports.portBits) * WIDTHS + narrownessOf(item.peers);
+        (ports.protocol === 0 ? 0 : 1 + ports.portBits) * WIDTHS + peerNarrowness(item.peers);
       return [...subject.peersOf(direction, item, rule)].flatMap((peer) =>
         item.ports.map((ports) => {
           return { ...ports, peer, rule: rule.number, authentication: rank(ports) * MODES.length + mode };
@@ -89,7 +89,7 @@ export function withAuthentication(
   direction: Direction,
   subject: Subject,
 ): PolicyEntry[] {
-  const claims = byPeer(claimsOf(direction, subject));
+  const claims = byPeer(listClaims(direction, subject));
   if (claims.size === 0) return entries;
   const present = byPeer(entries);
   for (const [peer, own] of claims) {
@@ -107,7 +107,7 @@ function addEntryAt(group: PolicyEntry[], claim: Claim, direction: Direction): v
   const { peer, protocol, port, portBits, rule } = claim;
   const [longest] = group
     .filter((entry) => entryCovers(entry, claim))
-    .toSorted((a, b) => prefixLengthOf(b) - prefixLengthOf(a));
+    .toSorted((a, b) => portPrefixLength(b) - portPrefixLength(a));
   if (longest !== undefined && (longest.verdict === 'deny' || entryCovers(claim, longest))) return;
   group.push({
     ...(longest ?? { direction, peer, verdict: 'allow', only: 0, rule }),
@@ -122,5 +122,5 @@ function withClaim(entry: PolicyEntry, claims: readonly Claim[]): PolicyEntry {
   const claim = highest(claims.filter((each) => entryCovers(each, entry)));
   if (claim === undefined || entry.verdict === 'deny') return entry;
   const { authentication, rule } = claim;
-  return { ...entry, authentication, ...(requirementOf(authentication) !== undefined && { rule }) };
+  return { ...entry, authentication, ...(claimRequirement(authentication) !== undefined && { rule }) };
 }

@@ -5,8 +5,8 @@
 import { NETWORK_LABEL } from '../../base/identity/index.ts';
 import type { EgressItem, LabelSelector } from '../rule.ts';
 import { DNS_PORT, DNS_PROTOCOLS, entryCovers, type PortSet } from './entry.ts';
-import { portSetsOf } from './item-ports.ts';
-import { type Requirement, requirementsOf } from './selector.ts';
+import { itemPortSets } from './item-ports.ts';
+import { type Requirement, selectorRequirements } from './selector.ts';
 
 export const DNS_NAMESPACES = ['kube-system', 'openshift-dns'];
 export const DNS_NAMES = ['kube-dns', 'coredns', 'rke2-coredns', 'node-local-dns', 'nodelocaldns'];
@@ -33,18 +33,18 @@ const LABELS = new Map([
 ]);
 
 /** Returns the selectors of an item that stand for the DNS server. */
-export function clusterDnsOf(item: EgressItem): LabelSelector[] {
+export function clusterDnsSelectors(item: EgressItem): LabelSelector[] {
   const { toEndpoints = [], toPorts = [] } = item;
   const hasDnsPort = toPorts.some(({ ports }) =>
     ports.some(({ port, endPort }) => port === '53' && !endPort),
   );
   const found = toEndpoints.filter((each) => isClusterDns(each) || (hasDnsPort && isEveryNamespace(each)));
-  return found.length > 0 && dnsPortsOf(item).length > 0 ? found : [];
+  return found.length > 0 && itemDnsPorts(item).length > 0 ? found : [];
 }
 
 /** Returns port 53 of each protocol with which an item reaches the DNS server. */
-export function dnsPortsOf(item: EgressItem): PortSet[] {
-  const sets = portSetsOf(item);
+export function itemDnsPorts(item: EgressItem): PortSet[] {
+  const sets = itemPortSets(item);
   const covers = (protocol: number, port: number): boolean =>
     sets.length === 0 || sets.some((set) => entryCovers(set, { protocol, port, portBits: 16 }));
   const hasPodPort = (protocol: number): boolean =>
@@ -56,9 +56,9 @@ export function dnsPortsOf(item: EgressItem): PortSet[] {
 
 /** Whether a selector names the DNS server or its namespace, and has no condition that excludes the server. */
 export function isClusterDns(selector: LabelSelector): boolean {
-  const all = requirementsOf(selector);
-  const isNamed = all.some((each) => each.operator === 'In' && OWN_LABELS.has(keyOf(each)) && isMet(each));
-  const isNamespace = (each: Requirement): boolean => keyOf(each) === NETWORK_LABEL && each.operator === 'In';
+  const all = selectorRequirements(selector);
+  const isNamed = all.some((each) => each.operator === 'In' && OWN_LABELS.has(requirementKey(each)) && isMet(each));
+  const isNamespace = (each: Requirement): boolean => requirementKey(each) === NETWORK_LABEL && each.operator === 'In';
   // a selector without a namespace has got that of its policy
   return isNamed
     ? all.every((each) => isNamespace(each) || isMet(each))
@@ -66,19 +66,19 @@ export function isClusterDns(selector: LabelSelector): boolean {
 }
 
 function isEveryNamespace(selector: LabelSelector): boolean {
-  const all = requirementsOf(selector);
-  return all.length > 0 && all.every((each) => keyOf(each) === NETWORK_LABEL && each.operator === 'Exists');
+  const all = selectorRequirements(selector);
+  return all.length > 0 && all.every((each) => requirementKey(each) === NETWORK_LABEL && each.operator === 'Exists');
 }
 
 function isMet(requirement: Requirement): boolean {
   const { operator, values } = requirement;
-  const own = LABELS.get(keyOf(requirement));
+  const own = LABELS.get(requirementKey(requirement));
   if (operator === 'Exists' || operator === 'DoesNotExist')
     return (own !== undefined) === (operator === 'Exists');
   return (own ?? []).some((value) => values.has(value)) === (operator === 'In');
 }
 
-function keyOf({ name }: Requirement): string {
+function requirementKey({ name }: Requirement): string {
   const key = name.replace(/^(any|k8s|container):/, '');
   return NAMESPACE_KEYS.includes(key) ? NETWORK_LABEL : key;
 }

@@ -1,8 +1,8 @@
 import { parseCidr } from '../../base/core/index.ts';
 import { RESERVED } from '../../base/identity/index.ts';
-import { clusterDnsOf, dnsPortsOf } from './cluster-dns.ts';
+import { clusterDnsSelectors, itemDnsPorts } from './cluster-dns.ts';
 import { type Direction, PEER_ANY, PEER_DNS, PEER_WORLD, type PortSet, type Verdict } from './entry.ts';
-import { EVERY_PORT, portSetsOf, portSetsOfRule } from './item-ports.ts';
+import { EVERY_PORT, itemPortSets, portSetsOfRule } from './item-ports.ts';
 import { NameSelectors } from './name-selectors.ts';
 import { nestedRanges } from './nested-ranges.ts';
 import { selectorName } from './dns-name.ts';
@@ -17,8 +17,8 @@ import type {
   Rule,
 } from '../rule.ts';
 import { secretNames } from '../secret-target.ts';
-import { hasRequestRules, partsOf, type PortPart } from '../requests/port-rule.ts';
-import { endpointSelectorOf, Selector, type SelectorScope } from './selector.ts';
+import { hasRequestRules, splitPortRule, type PortPart } from '../requests/port-rule.ts';
+import { subjectSelector, Selector, type SelectorScope } from './selector.ts';
 
 /** The peers that an item matches, independent of which endpoints exist. */
 export interface PeerSpec {
@@ -81,13 +81,13 @@ export interface CompiledPolicy {
 
 export function compile(rules: readonly Rule[], cluster?: string): CompiledPolicy {
   const compiled = rules.map((rule, at) => compileRule(rule, at + 1, cluster));
-  const cidrs = cidrsOf(compiled);
+  const cidrs = usedCidrs(compiled);
   return {
     rules: compiled,
     cluster,
     cidrs,
     nested: nestedRanges(cidrs.map(parseCidr)),
-    names: new NameSelectors(namesOf(compiled)),
+    names: new NameSelectors(usedNames(compiled)),
   };
 }
 
@@ -112,8 +112,8 @@ export function withRules(policy: CompiledPolicy, added: readonly Rule[]): Compi
     return isRetired && missing.delete(rule.rule) ? active : rule;
   });
   const rules = [...missing].map((rule, at) => compileRule(rule, before.length + at + 1, policy.cluster));
-  const names = new NameSelectors([...policy.names, ...namesOf(rules)]);
-  return withCidrs({ ...policy, names, rules: [...before, ...rules] }, cidrsOf(rules));
+  const names = new NameSelectors([...policy.names, ...usedNames(rules)]);
+  return withCidrs({ ...policy, names, rules: [...before, ...rules] }, usedCidrs(rules));
 }
 
 /** Returns the policy without the rules that `isUsed` rejects. The numbers of the others stay. */
@@ -134,7 +134,7 @@ export function withCluster(policy: CompiledPolicy, cluster: string | undefined)
 /** Numbers the rules anew, without the retired ones, if these and their address ranges are more than `most`. */
 export function compacted(policy: CompiledPolicy, most: number): CompiledPolicy {
   const retired = policy.rules.filter(({ isRetired }) => isRetired);
-  if (retired.length + cidrsOf(retired).length <= most) return policy;
+  if (retired.length + usedCidrs(retired).length <= most) return policy;
   return compile(
     policy.rules.flatMap(({ rule, isRetired }) => (isRetired ? [] : rule)),
     policy.cluster,
@@ -178,27 +178,27 @@ function compileNew(rule: Rule, number: number, cluster: string | undefined): Co
     egress: rule.enableDefaultDeny?.egress ?? items.egress.length > 0,
   };
   const requires = {
-    ingress: requirementsOf(
+    ingress: compileRequirements(
       rule.ingress?.map((item) => item.fromRequires),
       scope,
     ),
-    egress: requirementsOf(
+    egress: compileRequirements(
       rule.egress?.map((item) => item.toRequires),
       scope,
     ),
   };
-  const subject = new Selector(endpointSelectorOf(rule), { cluster, isOfSubjects: true });
+  const subject = new Selector(subjectSelector(rule), { cluster, isOfSubjects: true });
   return { number, rule, subject, items, requires, enforces, cluster };
 }
 
-function requirementsOf(
+function compileRequirements(
   requires: (LabelSelector[] | undefined)[] | undefined,
   scope: SelectorScope,
 ): Selector[] {
-  return (requires ?? []).flatMap((each) => selectorsOf(each, scope) ?? []);
+  return (requires ?? []).flatMap((each) => compileSelectors(each, scope) ?? []);
 }
 
-function selectorsOf(selectors: LabelSelector[] | undefined, scope: SelectorScope): Selector[] | undefined {
+function compileSelectors(selectors: LabelSelector[] | undefined, scope: SelectorScope): Selector[] | undefined {
   return selectors?.map((selector) => new Selector(selector, scope));
 }
 
@@ -212,13 +212,13 @@ interface PeerFields {
 
 function fromIngress(item: IngressItem, scope: SelectorScope): PeerFields {
   const cidrs = item.fromCIDRSet ?? item.fromCIDR?.map((cidr) => ({ cidr }));
-  return { selectors: selectorsOf(item.fromEndpoints, scope), cidrs, entities: item.fromEntities };
+  return { selectors: compileSelectors(item.fromEndpoints, scope), cidrs, entities: item.fromEntities };
 }
 
 function fromEgress(item: EgressItem, scope: SelectorScope): PeerFields {
   const cidrs = item.toCIDRSet ?? item.toCIDR?.map((cidr) => ({ cidr }));
   return {
-    selectors: selectorsOf(item.toEndpoints, scope),
+    selectors: compileSelectors(item.toEndpoints, scope),
     cidrs,
     entities: item.toEntities,
     names: item.toFQDNs,
@@ -233,21 +233,21 @@ function compileEgress(
   scope: SelectorScope,
 ): CompiledItem[] {
   const compiled = compileItem(verdict, fromEgress(item, scope), item);
-  if (isOfKubernetes || clusterDnsOf(item).length === 0) return [compiled];
+  if (isOfKubernetes || clusterDnsSelectors(item).length === 0) return [compiled];
   const names = compiled.dns === undefined && { dns: ['*'], isPlain: true as const };
   return [
     compiled,
-    { ...compiled, peers: { ...NO_PEERS, ids: [PEER_DNS] }, ports: dnsPortsOf(item), ...names },
+    { ...compiled, peers: { ...NO_PEERS, ids: [PEER_DNS] }, ports: itemDnsPorts(item), ...names },
   ];
 }
 
 function compileItem(verdict: Verdict, fields: PeerFields, item: IngressItem | EgressItem): CompiledItem {
-  const ports = portSetsOf(item);
+  const ports = itemPortSets(item);
   // An item without peer fields matches every peer if it has ports, and no peer if it is empty.
   const isWildcard = Object.values(fields).every((field) => field === undefined) && ports.length > 0;
   const dns = item.toPorts?.flatMap(({ rules }) => rules?.dns ?? []).map(selectorName) ?? [];
   const peers = isWildcard ? { ...NO_PEERS, ids: [PEER_ANY] } : compilePeers(fields);
-  const parts = item.toPorts?.flatMap((rule) => partsOf(rule, peers.names)) ?? [];
+  const parts = item.toPorts?.flatMap((rule) => splitPortRule(rule, peers.names)) ?? [];
   return {
     verdict,
     peers,
@@ -313,7 +313,7 @@ const ENTITY_RANGES: Partial<Record<Entity, CidrRange[]>> = {
   'world-ipv6': [{ cidr: '::/0' }],
 };
 
-function namesOf(rules: CompiledRule[]): string[] {
+function usedNames(rules: CompiledRule[]): string[] {
   return rules.flatMap(({ items, rule }) => [
     ...items.egress.flatMap(({ peers }) => peers.names),
     ...secretNames(rule.secret?.names),
@@ -321,7 +321,7 @@ function namesOf(rules: CompiledRule[]): string[] {
   ]);
 }
 
-function cidrsOf(rules: CompiledRule[]): string[] {
+function usedCidrs(rules: CompiledRule[]): string[] {
   const cidrs = new Set<string>();
   for (const { items } of rules) {
     for (const { peers } of [...items.ingress, ...items.egress]) {

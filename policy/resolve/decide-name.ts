@@ -1,10 +1,10 @@
 import { passesOtherProtocols } from '../requests/server-name.ts';
-import { claimsOf, highest, satisfies } from './authentication.ts';
+import { listClaims, highest, satisfies } from './authentication.ts';
 import type { CompiledPolicy } from './compile.ts';
 import { allowsDns, decide, type Query } from './decide.ts';
 import { selectsName } from './dns-name.ts';
 import { DNS_PORT, entryCovers, PEER_ANY, PEER_DNS } from './entry.ts';
-import { type Peer, type PolicyContext, classOf } from './isolation.ts';
+import { type Peer, type PolicyContext, classifyPeer } from './isolation.ts';
 import { decideFilter } from './request-entry.ts';
 import { resolve, SubjectPolicy } from './resolve.ts';
 
@@ -33,9 +33,9 @@ export function resolvableNames(
   context: PolicyContext,
 ): string[][] {
   const subjectPolicy = new SubjectPolicy(policy, subject, [server], context);
-  const ids = [server.id, classOf(server, sameNetwork), PEER_ANY];
+  const ids = [server.id, classifyPeer(server, sameNetwork), PEER_ANY];
   if (!isForeign) ids.push(PEER_DNS);
-  const claims = claimsOf('egress', subjectPolicy).filter(({ peer }) => ids.includes(peer));
+  const claims = listClaims('egress', subjectPolicy).filter(({ peer }) => ids.includes(peer));
   for (const each of [DNS_PORT, port ?? DNS_PORT]) {
     const claim = highest(claims.filter((set) => entryCovers(set, { protocol, port: each, portBits: 16 })));
     if (!satisfies(claim?.authentication, isAuthenticated)) return [[]];

@@ -1,5 +1,5 @@
 import { RESERVED } from '../../base/identity/index.ts';
-import { highest, requirementOf, satisfies } from './authentication.ts';
+import { highest, claimRequirement, satisfies } from './authentication.ts';
 import {
   CONNECTIONS,
   type Direction,
@@ -10,12 +10,12 @@ import {
   DNS_PORT,
   DNS_PROTOCOLS,
   PEER_NETWORK,
-  connectionsOf,
+  entryConnections,
   entryCovers,
-  matchOf,
-  prefixLengthOf,
+  entryMatch,
+  portPrefixLength,
 } from './entry.ts';
-import { type Peer, classOf, isOtherMachine } from './isolation.ts';
+import { type Peer, classifyPeer, isOtherMachine } from './isolation.ts';
 
 const UDP = 17;
 
@@ -57,23 +57,23 @@ export interface Decision {
 export function decide(entries: readonly PolicyEntry[], query: Query): Decision {
   if (isRedirected(entries, query))
     return { verdict: 'allow', reason: 0, rule: 0, match: 'none', redirected: true };
-  const peerClass = classOf(query.peer, query.sameNetwork);
+  const peerClass = classifyPeer(query.peer, query.sameNetwork);
   const connection = connectionBit(query, peerClass);
   const peers = [...new Set([query.peer.id, peerClass, PEER_ANY])];
   const found = peers.flatMap((peer) => longestMatch(entries, peer, query) ?? []);
-  const hits = found.filter((hit) => (connectionsOf(hit) & connection) !== 0);
+  const hits = found.filter((hit) => (entryConnections(hit) & connection) !== 0);
   const deny = hits.find((entry) => entry.verdict === 'deny');
-  if (deny !== undefined) return { verdict: 'deny', reason: 181, rule: deny.rule, match: matchOf(deny) };
+  if (deny !== undefined) return { verdict: 'deny', reason: 181, rule: deny.rule, match: entryMatch(deny) };
   const [allow] = hits;
   if (allow === undefined) return { verdict: 'deny', reason: 133, rule: 0, match: 'none' };
-  const isPublished = (connectionsOf(allow) & ~CONNECTIONS.published) === 0;
+  const isPublished = (entryConnections(allow) & ~CONNECTIONS.published) === 0;
   const published = isPublished ? { published: true as const } : {};
-  const allowed = { verdict: 'allow', reason: 0, rule: allow.rule, match: matchOf(allow) } as const;
+  const allowed = { verdict: 'allow', reason: 0, rule: allow.rule, match: entryMatch(allow) } as const;
   return authenticate({ ...allowed, ...published }, highest(found), query);
 }
 
 function authenticate(allowed: Decision, claim: PolicyEntry | undefined, query: Query): Decision {
-  const authentication = requirementOf(claim?.authentication);
+  const authentication = claimRequirement(claim?.authentication);
   if (claim === undefined || authentication === undefined) return allowed;
   const { isAuthenticated = !isOtherMachine(query.peer.id) } = query;
   if (satisfies(claim.authentication, isAuthenticated)) return { ...allowed, authentication };
@@ -117,7 +117,7 @@ function longestMatch(
   for (const entry of entries) {
     if (entry.peer !== peer || entry.direction !== direction) continue;
     if (!entryCovers(entry, { protocol, port, portBits: 16 })) continue;
-    if (best === undefined || prefixLengthOf(entry) > prefixLengthOf(best)) best = entry;
+    if (best === undefined || portPrefixLength(entry) > portPrefixLength(best)) best = entry;
   }
   return best;
 }

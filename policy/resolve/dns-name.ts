@@ -40,7 +40,7 @@ function selectsLabel(pattern: string, label: string): boolean {
 }
 
 /** Returns a name that a selector selects, and no narrower one does. */
-export function exampleOf(selector: string): string {
+export function exampleName(selector: string): string {
   return selector.replace(/^\*\*\./, '_._.').replaceAll('*', '_');
 }
 

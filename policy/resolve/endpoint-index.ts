@@ -42,7 +42,7 @@ export class EndpointIndex implements Iterable<Peer> {
   }
 
   #insert(endpoint: Peer): void {
-    this.#setOf(endpoint).add(endpoint);
+    this.#findSet(endpoint).add(endpoint);
     this.#byId.set(endpoint.id, endpoint);
     for (const label of LabelIndex.of(endpoint.labels).texts()) {
       const present = this.#byLabel.get(label);
@@ -51,13 +51,13 @@ export class EndpointIndex implements Iterable<Peer> {
     }
   }
 
-  #setOf({ id }: Peer): Set<Peer> {
+  #findSet({ id }: Peer): Set<Peer> {
     return isMeshIdentity(id) ? this.#ofMesh : this.#all;
   }
 
   /** Removes a peer that was added, the same object. */
   delete(endpoint: Peer): void {
-    if (!this.#setOf(endpoint).delete(endpoint)) return;
+    if (!this.#findSet(endpoint).delete(endpoint)) return;
     if (this.#byId.get(endpoint.id) === endpoint) this.#byId.delete(endpoint.id);
     for (const label of LabelIndex.of(endpoint.labels).texts()) {
       const present = this.#byLabel.get(label);

@@ -43,7 +43,7 @@ export interface PolicyEntry {
 }
 
 /** Returns the connections that an entry applies to. */
-export function connectionsOf({ only = CONNECTIONS.all }: Pick<PolicyEntry, 'only'>): number {
+export function entryConnections({ only = CONNECTIONS.all }: Pick<PolicyEntry, 'only'>): number {
   return only;
 }
 
@@ -69,7 +69,7 @@ export interface PortSet {
 }
 
 /** Returns the bits of protocol and port that a set specifies. */
-export function prefixLengthOf({ protocol, portBits }: PortSet): number {
+export function portPrefixLength({ protocol, portBits }: PortSet): number {
   return protocol === 0 ? 0 : 8 + portBits;
 }
 
@@ -87,7 +87,7 @@ export function byPeer<T extends { peer: number }>(items: readonly T[]): Map<num
   return groups;
 }
 
-export function matchOf(entry: PolicyEntry): Match {
+export function entryMatch(entry: PolicyEntry): Match {
   if (entry.portBits > 0) return entry.peer === PEER_ANY ? 'L4-Only' : 'L3-L4';
   if (entry.protocol > 0) return entry.peer === PEER_ANY ? 'Proto-Only' : 'L3-Proto';
   return entry.peer === PEER_ANY ? 'all' : 'L3-Only';
@@ -103,7 +103,7 @@ class EntryGroup {
 
   /** Adds an entry. For the same ports, a deny replaces an allow, and two allows are merged. */
   add(entry: PolicyEntry): void {
-    const level = levelOf(entry.protocol, entry.portBits);
+    const level = matchLevel(entry.protocol, entry.portBits);
     let ports = this.#levels.get(level);
     if (ports === undefined) this.#levels.set(level, (ports = new Map()));
     const present = ports.get(entry.port);
@@ -115,10 +115,10 @@ class EntryGroup {
       for (const entry of ports.values()) {
         const wider = [...this.#widerThan(entry)];
         if (wider.some(({ verdict }) => verdict === 'deny')) continue;
-        const allowed = wider.reduce((sum, each) => sum | connectionsOf(each), 0);
+        const allowed = wider.reduce((sum, each) => sum | entryConnections(each), 0);
         if (entry.verdict === 'deny') yield entry;
-        else if ((connectionsOf(entry) | allowed) !== allowed)
-          yield limitedTo(entry, connectionsOf(entry) | allowed);
+        else if ((entryConnections(entry) | allowed) !== allowed)
+          yield limitedTo(entry, entryConnections(entry) | allowed);
       }
     }
   }
@@ -128,10 +128,10 @@ class EntryGroup {
     if (entry.protocol === 0) return;
     for (let bits = entry.portBits - 1; bits >= 0; bits--) {
       const port = bits === 0 ? 0 : entry.port & (0xffff << (16 - bits)) & 0xffff;
-      const wider = this.#levels.get(levelOf(entry.protocol, bits))?.get(port);
+      const wider = this.#levels.get(matchLevel(entry.protocol, bits))?.get(port);
       if (wider !== undefined) yield wider;
     }
-    const widest = this.#levels.get(levelOf(0, 0))?.get(0);
+    const widest = this.#levels.get(matchLevel(0, 0))?.get(0);
     if (widest !== undefined) yield widest;
   }
 }
@@ -159,10 +159,10 @@ export class EntryTable {
 /** Returns an entry that denies if one of two does, and otherwise allows what either allows. */
 function merge(present: PolicyEntry, added: PolicyEntry): PolicyEntry {
   if (present.verdict !== added.verdict) return present.verdict === 'deny' ? present : added;
-  const [before, after] = [connectionsOf(present), connectionsOf(added)];
+  const [before, after] = [entryConnections(present), entryConnections(added)];
   return limitedTo((before | after) === before ? present : added, before | after);
 }
 
-function levelOf(protocol: number, bits: number): number {
+function matchLevel(protocol: number, bits: number): number {
   return protocol * 17 + bits;
 }

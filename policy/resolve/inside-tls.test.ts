@@ -5,7 +5,7 @@ import * as fc from '../../base/core/random.test-support.ts';
 import { parsePolicy } from '../parse/parse.ts';
 import type { RequestFilter, TlsFilter } from '../requests/filter.ts';
 import { filterContent } from '../requests/filter-text.ts';
-import { requestKindsOf } from '../requests/kinds.ts';
+import { usedRequestKinds } from '../requests/kinds.ts';
 import { decideRequest } from '../requests/match.ts';
 import { type OpenedName, treatName, unopenedFilter } from '../requests/server-name.ts';
 import type { Rule } from '../rule.ts';
@@ -170,7 +170,7 @@ test('terminatingTLS opens any name or none for other peers, also in ingress', (
   const filter = decideFilter(requests, query);
   assert.ok(filter?.kind === 'tls');
   assert.equal(actionsOf(filter), 'open open open open');
-  assert.equal(requestKindsOf(rules).size, 1);
+  assert.equal(usedRequestKinds(rules).size, 1);
   const narrowed = egress(to('world', '443', { ...ENDS, serverNames: ['*.a.io'] }));
   assert.equal(actionsOf(tlsOf(narrowed)), 'open open refuse refuse');
 });

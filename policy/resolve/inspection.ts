@@ -28,14 +28,14 @@ export function withInspection(rules: CompiledRule[]): CompiledRule[] {
   return rules.map((rule) => {
     const { egress = [] } = rule.rule;
     if (egress.every(({ toFQDNs }) => toFQDNs === undefined)) return rule;
-    const items = (): EgressItem[] => egress.flatMap((item) => itemsOf(item, except));
+    const items = (): EgressItem[] => egress.flatMap((item) => inspectedItems(item, except));
     const result = known.get(rule) ?? withEgress(rule, items());
     known.set(rule, result);
     return result;
   });
 }
 
-function itemsOf(item: EgressItem, except: readonly string[]): EgressItem[] {
+function inspectedItems(item: EgressItem, except: readonly string[]): EgressItem[] {
   if (item.toFQDNs === undefined || item.icmps !== undefined) return [item];
   const names = item.toFQDNs.map(selectorName);
   const intercepted = names.filter((name) => !except.some((each) => includesSelector(each, name)));
@@ -43,7 +43,7 @@ function itemsOf(item: EgressItem, except: readonly string[]): EgressItem[] {
   const itemFor = (selectors: string[], toPorts: PortRule[]): EgressItem[] => {
     const used = toPorts.filter(({ ports }) => ports.length > 0);
     return selectors.length > 0 && used.length > 0
-      ? [{ ...item, toFQDNs: selectors.map(selectorOf), toPorts: used }]
+      ? [{ ...item, toFQDNs: selectors.map(nameSelector), toPorts: used }]
       : [];
   };
   return (item.toPorts?.length ? item.toPorts : [EVERY_PORT]).flatMap((rule) => {
@@ -69,7 +69,7 @@ function withRequests(rule: PortRule, except: readonly string[]): PortRule[] {
 /** A rule for every port keeps only 80 and 443: on others, the server of a name could serve other sites unseen. */
 function interceptedRules(rule: PortRule, names: readonly string[], except: readonly string[]): PortRule[] {
   const { serverNames } = rule;
-  const isWide = countOf(rule) > NEARLY_ALL;
+  const isWide = countClauses(rule) > NEARLY_ALL;
   const https = (isWide ? [HTTPS] : HTTPS_PORTS).filter((port) => sharesTcpPort(rule.ports, [port]));
   const http = serverNames === undefined && sharesTcpPort(rule.ports, [HTTP]) ? [HTTP] : [];
   const isNarrower = serverNames !== undefined && !names.every((name) => serverNames.includes(name));
@@ -95,13 +95,13 @@ function without(ports: PortSpec[], removed: readonly PortSpec[]): PortSpec[] {
 }
 
 /** Returns the number of ports of the protocol that has most. */
-function countOf(rule: PortRule): number {
+function countClauses(rule: PortRule): number {
   const counts = new Map<number, number>();
   for (const { protocol, portBits } of portSetsOfRule(rule))
     counts.set(protocol, (counts.get(protocol) ?? 0) + 2 ** (16 - portBits));
   return Math.max(0, ...counts.values());
 }
 
-function selectorOf(name: string): NameSelector {
+function nameSelector(name: string): NameSelector {
   return name.includes('*') ? { matchPattern: name } : { matchName: name };
 }

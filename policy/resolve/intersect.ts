@@ -7,7 +7,7 @@ import {
   PEER_NETWORK,
   PEER_WORLD,
   type PolicyEntry,
-  connectionsOf,
+  entryConnections,
   entryCovers,
   limitedTo,
 } from './entry.ts';
@@ -35,7 +35,7 @@ export function intersect(
       const common = commonPeer(entry.peer, limit.peer, isOnNetwork);
       const ports = entryCovers(limit, entry) ? entry : entryCovers(entry, limit) ? limit : undefined;
       if (common === undefined || ports === undefined) continue;
-      const only = common.only & connectionsOf(entry) & connectionsOf(limit);
+      const only = common.only & entryConnections(entry) & entryConnections(limit);
       if (only === 0) continue;
       const { protocol, port, portBits } = ports;
       const rule = entry.rule || limit.rule;

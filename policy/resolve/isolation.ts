@@ -46,14 +46,14 @@ export function hasPolicy({ id }: Peer): boolean {
 }
 
 /** Returns the network groups of a peer. Containers of other clusters have none. */
-export function groupsOf(peer: Peer, context: PolicyContext): number[] {
+export function peerGroups(peer: Peer, context: PolicyContext): number[] {
   if (isMeshIdentity(peer.id)) return [];
   const networks = [...LabelIndex.of(peer.labels).networks];
   return networks.map((network) => context.groupOf(network)).filter((group) => group !== 0);
 }
 
-/** Returns the network groups in which a peer reaches others without a rule: `groupsOf` without closed networks. */
-export function openGroupsOf(peer: Peer, context: PolicyContext): number[] {
+/** Returns the network groups in which a peer reaches others without a rule: `peerGroups` without closed networks. */
+export function openGroups(peer: Peer, context: PolicyContext): number[] {
   if (isMeshIdentity(peer.id)) return [];
   const networks = [...LabelIndex.of(peer.labels).networks].filter((network) => !context.isClosed?.(network));
   return networks.map((network) => context.groupOf(network)).filter((group) => group !== 0);
@@ -65,17 +65,17 @@ export function openGroupsOf(peer: Peer, context: PolicyContext): number[] {
  */
 export function isOnNetwork(client: Peer, network: string, context: PolicyContext): boolean {
   const group = context.isClosed?.(network) === true ? 0 : context.groupOf(network);
-  return group !== 0 && openGroupsOf(client, context).includes(group);
+  return group !== 0 && openGroups(client, context).includes(group);
 }
 
 /** Whether two peers have a network group in common, closed networks excluded. */
 export function shareOpenNetwork(a: Peer, b: Peer, context: PolicyContext): boolean {
-  const groups = openGroupsOf(a, context);
-  return openGroupsOf(b, context).some((group) => groups.includes(group));
+  const groups = openGroups(a, context);
+  return openGroups(b, context).some((group) => groups.includes(group));
 }
 
 /** Returns the networks of a container of this cluster that other clusters see. */
-export function meshNetworksOf(subject: Peer, context: PolicyContext): string[] {
+export function peerMeshNetworks(subject: Peer, context: PolicyContext): string[] {
   return [...LabelIndex.of(subject.labels).networks].filter((network) => context.isMesh?.(network));
 }
 
@@ -100,7 +100,7 @@ export function isOtherMachine(id: number): boolean {
 }
 
 /** Returns the peer class that policy is looked up for in addition to the identity; PEER_ANY if there is none. */
-export function classOf(peer: Peer, isSameNetwork: boolean): number {
+export function classifyPeer(peer: Peer, isSameNetwork: boolean): number {
   if (isOutside(peer.id)) return PEER_WORLD;
   if (peer.range !== undefined) return peer.range;
   return isSameNetwork && !isMeshIdentity(peer.id) ? PEER_NETWORK : PEER_ANY;

@@ -12,7 +12,7 @@ const ICMP: Record<IcmpFamily, number> = { IPv4: 1, IPv6: 58 };
 export const EVERY_PORT: PortSet = portSet(0, { port: 0, bits: 0 });
 
 /** Returns the ports and ICMP types of an item; empty if it has neither. */
-export function portSetsOf({ toPorts = [], icmps = [] }: IngressItem | EgressItem): PortSet[] {
+export function itemPortSets({ toPorts = [], icmps = [] }: IngressItem | EgressItem): PortSet[] {
   const ports = toPorts.flatMap(portSetsOfRule);
   return [...ports, ...icmps.flatMap((rule) => rule.fields).map(icmpSet)];
 }

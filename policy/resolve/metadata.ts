@@ -39,7 +39,7 @@ export function withoutOverridden(rules: CompiledRule[]): CompiledRule[] {
       : [rules.filter(({ rule }) => rule.layer === undefined && !isOfNamespace(rule))];
   const allowing = sources.map(allowedRanges);
   return rules.flatMap((rule) =>
-    rule.rule.isDefault === true ? [...new Set(allowing.flatMap((items) => remainderOf(rule, items)))] : rule,
+    rule.rule.isDefault === true ? [...new Set(allowing.flatMap((items) => remainingRules(rule, items)))] : rule,
   );
 }
 
@@ -49,10 +49,10 @@ function allowedRanges(rules: readonly CompiledRule[]): CompiledItem[] {
     .filter(({ verdict, peers }) => verdict === 'allow' && peers.ranges.length > 0);
 }
 
-function remainderOf(rule: CompiledRule, allowing: readonly CompiledItem[]): CompiledRule[] {
-  const denied = rangesOf(rule.items.egress);
+function remainingRules(rule: CompiledRule, allowing: readonly CompiledItem[]): CompiledRule[] {
+  const denied = itemRanges(rule.items.egress);
   const named = allowing
-    .filter((item) => rangesOf([item]).some((cidr) => denied.includes(cidr)))
+    .filter((item) => itemRanges([item]).some((cidr) => denied.includes(cidr)))
     .flatMap(({ ports }) => ports);
   if (named.every(({ port }) => port === DNS_PORT)) return [rule];
   const ports = CREDENTIALS.filter((port) => !named.some((set) => entryCovers(set, port)));
@@ -62,6 +62,6 @@ function remainderOf(rule: CompiledRule, allowing: readonly CompiledItem[]): Com
   ];
 }
 
-function rangesOf(items: readonly CompiledItem[]): string[] {
+function itemRanges(items: readonly CompiledItem[]): string[] {
   return items.flatMap(({ peers }) => peers.ranges.map(({ cidr }) => cidr));
 }

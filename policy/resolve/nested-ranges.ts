@@ -11,7 +11,7 @@ export function nestedRanges(cidrs: readonly Cidr[]): Map<string, string[]> {
   const nested = new Map<string, string[]>();
   // Sorted by start and prefix length, each range follows its enclosing ranges, so a stack holds them.
   const enclosing: Range[] = [];
-  for (const range of cidrs.map(boundsOf).toSorted(byStart)) {
+  for (const range of cidrs.map(cidrBounds).toSorted(byStart)) {
     while (enclosing.length > 0 && !isWithin(range, enclosing.at(-1))) enclosing.pop();
     enclosing.push(range);
     nested.set(range.cidr.text, []);
@@ -20,7 +20,7 @@ export function nestedRanges(cidrs: readonly Cidr[]): Map<string, string[]> {
   return nested;
 }
 
-function boundsOf(cidr: Cidr): Range {
+function cidrBounds(cidr: Cidr): Range {
   const first = BigInt(`0x${addressBytes(cidr.address).toString('hex')}`);
   const bits = (cidr.family === 4 ? 32 : 128) - cidr.length;
   return { cidr, first, last: first + (1n << BigInt(bits)) - 1n };

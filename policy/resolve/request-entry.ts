@@ -3,7 +3,7 @@ import { isMeshIdentity, RESERVED } from '../../base/identity/index.ts';
 import type { RequestFilter } from '../requests/filter.ts';
 import type { Query } from './decide.ts';
 import { type Direction, PEER_ANY, PEER_NETWORK, PEER_WORLD, TCP } from './entry.ts';
-import { classOf, isOutside } from './isolation.ts';
+import { classifyPeer, isOutside } from './isolation.ts';
 import { prefixCovers } from './port-prefix.ts';
 
 /** See `CONNECTIONS`. */
@@ -56,7 +56,7 @@ export function lookUp<Entry extends RequestKey>(
 export function decideFilter(entries: readonly RequestEntry[], query: Query): RequestFilter | undefined {
   const { direction, peer, protocol, port } = query;
   if (protocol !== TCP) return undefined;
-  const isNear = classOf(peer, query.sameNetwork) === PEER_NETWORK || peer.id === RESERVED['remote-node'];
+  const isNear = classifyPeer(peer, query.sameNetwork) === PEER_NETWORK || peer.id === RESERVED['remote-node'];
   const distance = isNear ? 'near' : 'far';
   const key = { direction, peer: peer.range ?? peer.id, port, portBits: 16 };
   return lookUp((id) => entries.filter((entry) => entry.peer === id), key, distance)?.[distance];

@@ -3,7 +3,7 @@
  * of each source. Within a layer, allows add up, so one without rules on requests lifts the restriction. The default
  * isolation does not. Secrets belong to no layer: they only join the filter for the ports of their names.
  */
-import { type Grant, intersectionOf, type LabelSecrets, unionOf, withSecrets } from '../requests/combine.ts';
+import { type Grant, intersectFilters, type LabelSecrets, uniteGrants, withSecrets } from '../requests/combine.ts';
 import type { RequestFilter } from '../requests/filter.ts';
 import { SECRET_PORT, secretNames, secretTarget } from '../secret-target.ts';
 import type { CompiledItem, CompiledRule } from './compile.ts';
@@ -33,8 +33,8 @@ interface Allow extends Grant {
  */
 export function resolveRequests(direction: Direction, subject: Subject, isShared: boolean): RequestEntry[] {
   const restricted = distinct([
-    ...subject.rules.flatMap(({ items }) => items[direction]).flatMap((item) => restrictedPortsOf(item)),
-    ...secretRulesOf(direction, subject).flatMap(secretPortsOf),
+    ...subject.rules.flatMap(({ items }) => items[direction]).flatMap((item) => restrictedPorts(item)),
+    ...secretRules(direction, subject).flatMap(secretPorts),
   ]);
   if (restricted.length === 0) return [];
   const allows = new Allows(direction, subject, restricted);
@@ -45,11 +45,11 @@ export function resolveRequests(direction: Direction, subject: Subject, isShared
   });
 }
 
-function secretRulesOf(direction: Direction, { rules }: Subject): CompiledRule[] {
+function secretRules(direction: Direction, { rules }: Subject): CompiledRule[] {
   return direction === 'egress' ? rules.filter(({ rule }) => rule.secret !== undefined) : [];
 }
 
-function secretPortsOf({ rule }: CompiledRule): PortSet[] {
+function secretPorts({ rule }: CompiledRule): PortSet[] {
   return distinct(
     (rule.secret?.names ?? []).map((text) => ({
       protocol: TCP,
@@ -63,19 +63,19 @@ function hasNames({ rule }: CompiledRule): boolean {
   return (rule.secret?.names ?? []).length > 0;
 }
 
-function labelSecretsOf(rules: readonly CompiledRule[]): LabelSecrets {
+function labelSecrets(rules: readonly CompiledRule[]): LabelSecrets {
   const namesOf = (some: CompiledRule[]): string[] =>
     some.flatMap(({ rule }) => rule.secret?.name ?? []).toSorted();
   const missing = namesOf(rules.filter((rule) => !hasNames(rule)));
   return { secrets: namesOf(rules.filter(hasNames)), ...(missing.length > 0 && { missing }) };
 }
 
-function sourceOf({ number, rule }: CompiledRule): Pick<Allow, 'rule' | 'layer' | 'isOfSecret'> {
+function allowSource({ number, rule }: CompiledRule): Pick<Allow, 'rule' | 'layer' | 'isOfSecret'> {
   return { rule: number, layer: rule.layer ?? '', isOfSecret: rule.secret !== undefined };
 }
 
-function restrictedPortsOf({ portRules = [] }: CompiledItem): PortSet[] {
-  return portRules.flatMap(({ ports, requests }) => (requests === undefined ? [] : tcpOf(ports)));
+function restrictedPorts({ portRules = [] }: CompiledItem): PortSet[] {
+  return portRules.flatMap(({ ports, requests }) => (requests === undefined ? [] : tcpPorts(ports)));
 }
 
 /** The allows of a subject that concern ports with rules on requests, by peer. */
@@ -99,18 +99,18 @@ class Allows {
         if (item.verdict === 'deny' || item.dns !== undefined) continue;
         for (const { ports, requests } of item.portRules ?? [{ ports: item.ports }]) {
           const { names } = item.peers;
-          const allow = { ...sourceOf(rule), ports: tcpOf(ports).filter(isRestricted), requests, names };
+          const allow = { ...allowSource(rule), ports: tcpPorts(ports).filter(isRestricted), requests, names };
           if (allow.ports.length > 0) this.#add(allow, subject.peersOf(direction, item, rule));
         }
       }
     }
-    const ofSecrets = secretRulesOf(direction, subject);
-    this.#secrets = labelSecretsOf(ofSecrets);
+    const ofSecrets = secretRules(direction, subject);
+    this.#secrets = labelSecrets(ofSecrets);
     for (const rule of ofSecrets)
-      for (const set of secretPortsOf(rule)) {
+      for (const set of secretPorts(rule)) {
         const names = secretNames(rule.rule.secret?.names, set.port);
         this.#add(
-          { ...sourceOf(rule), ports: [set], requests: undefined, names },
+          { ...allowSource(rule), ports: [set], requests: undefined, names },
           subject.namedPeersOf(names),
         );
       }
@@ -126,9 +126,9 @@ class Allows {
    */
   portsOf(peer: number): PortSet[] {
     const all = this.#of(DISTANCES.flatMap((distance) => lookupOrder(peer, distance)));
-    const own = portsOf(this.#of([peer]));
-    const restricted = portsOf(all.filter((allow) => allow.requests !== undefined || allow.isOfSecret));
-    return portsOf(all).filter((set) => covers(own, set) && covers(restricted, set));
+    const own = allowedPorts(this.#of([peer]));
+    const restricted = allowedPorts(all.filter((allow) => allow.requests !== undefined || allow.isOfSecret));
+    return allowedPorts(all).filter((set) => covers(own, set) && covers(restricted, set));
   }
 
   entryOf(peer: number, set: PortSet, isShared: boolean): RequestEntry {
@@ -137,7 +137,7 @@ class Allows {
       const covering = this.#of(lookupOrder(peer, distance)).filter(({ ports }) => covers(ports, set));
       const isNamed = isShared && covering.some(({ names }) => names.length > 0);
       const named = isNamed ? this.#named.filter(({ ports }) => covers(ports, set)) : [];
-      const filter = this.#filterOf(
+      const filter = this.#combineAllows(
         covering.toSorted((a, b) => a.order - b.order),
         named,
       );
@@ -160,10 +160,10 @@ class Allows {
     return [...new Set([...new Set(peers)].flatMap((peer) => this.#byPeer.get(peer) ?? []))];
   }
 
-  #filterOf(allows: readonly Allow[], named: readonly Allow[]): RequestFilter | undefined {
+  #combineAllows(allows: readonly Allow[], named: readonly Allow[]): RequestFilter | undefined {
     const key = [allows, named].map((list) => list.map(({ order }) => order).join()).join(' ');
     if (!this.#filters.has(key)) {
-      const filter = filterOf(this.#direction, allows, named);
+      const filter = directionFilter(this.#direction, allows, named);
       const ofSecret = [...allows, ...(filter === undefined ? [] : named)].find((allow) => allow.isOfSecret);
       const secretPort = ofSecret?.ports[0]?.port ?? SECRET_PORT;
       const label = { ...this.#secrets, ...(secretPort !== SECRET_PORT && { secretPort }) };
@@ -173,7 +173,7 @@ class Allows {
   }
 }
 
-function filterOf(
+function directionFilter(
   direction: Direction,
   allows: readonly Allow[],
   named: readonly Allow[],
@@ -183,21 +183,21 @@ function filterOf(
     const isOwn = ({ layer, isOfSecret }: Allow): boolean => layer === name && !isOfSecret;
     return sharedLayer(allows.filter(isOwn), named.filter(isOwn));
   });
-  const unions = layers.map(({ grants }) => unionOf(grants));
+  const unions = layers.map(({ grants }) => uniteGrants(grants));
   const limits = unions.slice(names.has('') ? 1 : 0).filter((union) => union !== undefined).length;
-  const all = intersectionOf(unions.filter((union) => union !== undefined));
+  const all = intersectFilters(unions.filter((union) => union !== undefined));
   const filter = all && limits > 0 && direction === 'egress' ? { ...all, limits } : all;
   const unopenedAt = layers.flatMap((layer) => (layer.unopenedAt ? [[...layer.unopenedAt]] : []));
   return filter?.kind === 'tls' && unopenedAt.length > 0 ? { ...filter, unopenedAt } : filter;
 }
 
-function tcpOf(sets: readonly PortSet[]): PortSet[] {
+function tcpPorts(sets: readonly PortSet[]): PortSet[] {
   return sets
     .filter(({ protocol }) => protocol === 0 || protocol === TCP)
     .map((set) => ({ ...set, protocol: TCP }));
 }
 
-function portsOf(allows: readonly Allow[]): PortSet[] {
+function allowedPorts(allows: readonly Allow[]): PortSet[] {
   return distinct(allows.flatMap(({ ports }) => ports));
 }
 

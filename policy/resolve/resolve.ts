@@ -24,10 +24,10 @@ import {
   type Peer,
   type PolicyContext,
   defaultEntries,
-  groupsOf,
+  peerGroups,
   isOnAny,
-  meshNetworksOf,
-  openGroupsOf,
+  peerMeshNetworks,
+  openGroups,
   shareOpenNetwork,
 } from './isolation.ts';
 import { LabelIndex } from './label-index.ts';
@@ -140,7 +140,7 @@ export class PeerIndex {
 
 const peerIndexes = new WeakMap<readonly Peer[], PeerIndex>();
 
-function peerIndexOf(peers: readonly Peer[] | PeerIndex): PeerIndex {
+function toPeerIndex(peers: readonly Peer[] | PeerIndex): PeerIndex {
   if (peers instanceof PeerIndex) return peers;
   const cached = peerIndexes.get(peers);
   if (cached !== undefined) return cached;
@@ -178,16 +178,16 @@ export class SubjectPolicy {
     this.#policy = policy;
     this.#subject = subject;
     this.#context = context;
-    this.#peers = peerIndexOf(peers);
-    this.#groups = groupsOf(subject, context);
-    this.#isOnClosedNetwork = openGroupsOf(subject, context).length < this.#groups.length;
+    this.#peers = toPeerIndex(peers);
+    this.#groups = peerGroups(subject, context);
+    this.#isOnClosedNetwork = openGroups(subject, context).length < this.#groups.length;
     const rules = withAdditions(RuleIndex.of(policy.rules).selecting(subject), context.mode === 'always');
     this.rules =
       context.mode === 'never'
         ? rules.filter(isOfSecret)
         : withInspection(withoutOverridden(withOnlyLabels(rules)));
     this.#networks = [...LabelIndex.of(subject.labels).networks];
-    this.#meshNetworks = meshNetworksOf(subject, context);
+    this.#meshNetworks = peerMeshNetworks(subject, context);
     this.isOnSpanned = this.#networks.some((network) => context.isSpanned?.(network));
   }
 
@@ -279,8 +279,8 @@ export class SubjectPolicy {
 
   /** Returns the identities and peer classes that an item of a rule matches. */
   peersOf(direction: Direction, { peers, verdict }: CompiledItem, { rule }: CompiledRule): Set<number> {
-    const requires = verdict === 'allow' ? this.#requirementsOf(direction, rule.layer) : [];
-    if (requires.length > 0) return this.#requiredPeersOf(peers, requires);
+    const requires = verdict === 'allow' ? this.#directionRequirements(direction, rule.layer) : [];
+    if (requires.length > 0) return this.#requiredPeers(peers, requires);
     const ids = new Set(peers.ids);
     if (peers.allOnNetwork) ids.add(PEER_NETWORK);
     for (const peer of this.#selected(peers)) ids.add(peer.id);
@@ -288,12 +288,12 @@ export class SubjectPolicy {
     // PEER_NETWORK does not include peers on closed networks, so each of them gets an entry.
     if (peers.allOnNetwork && this.#isOnClosedNetwork)
       for (const peer of this.#peers.endpoints) if (this.#sharesNetwork(peer)) ids.add(peer.id);
-    for (const id of [...this.namedPeersOf(peers.names), ...this.#cidrIdsOf(peers)]) ids.add(id);
+    for (const id of [...this.namedPeersOf(peers.names), ...this.#cidrIds(peers)]) ids.add(id);
     return ids;
   }
 
   /** Returns what peers must match in addition to an item, whichever rule of the same layer contains it. */
-  #requirementsOf(direction: Direction, layer: string | undefined): readonly Selector[] {
+  #directionRequirements(direction: Direction, layer: string | undefined): readonly Selector[] {
     const key = `${direction} ${layer ?? ''}`;
     let found = this.#requirements.get(key);
     if (found === undefined) {
@@ -306,7 +306,7 @@ export class SubjectPolicy {
   /**
    * Returns the endpoints that match the item and all requirements. The host and the world never match a requirement.
    */
-  #requiredPeersOf(spec: PeerSpec, requires: readonly Selector[]): Set<number> {
+  #requiredPeers(spec: PeerSpec, requires: readonly Selector[]): Set<number> {
     const isMatch = (peer: Peer): boolean =>
       spec.ids.includes(PEER_ANY) ||
       spec.ids.includes(peer.id) ||
@@ -325,7 +325,7 @@ export class SubjectPolicy {
   }
 
   /** Yields the identities of the CIDRs inside the ranges of an item, without those inside `except`. */
-  *#cidrIdsOf(spec: PeerSpec): Generator<number> {
+  *#cidrIds(spec: PeerSpec): Generator<number> {
     const nested = (cidr: string): readonly string[] => this.#policy.nested.get(cidr) ?? [];
     for (const { cidr, except } of spec.ranges) {
       const excluded = new Set(except.flatMap(nested));
@@ -407,7 +407,7 @@ function addRules(
     for (const item of rule.items[direction]) {
       if (item.dns !== undefined) continue; // the agent forwards the queries that the item allows
       for (const peer of policy.peersOf(direction, item, rule)) {
-        for (const ports of item.ports) entries.add(entryOf({ direction, peer, item, rule }, ports));
+        for (const ports of item.ports) entries.add(buildEntry({ direction, peer, item, rule }, ports));
       }
     }
   }
@@ -420,6 +420,6 @@ interface EntryOrigin {
   rule: CompiledRule;
 }
 
-function entryOf({ direction, peer, item, rule }: EntryOrigin, ports: PortSet): PolicyEntry {
+function buildEntry({ direction, peer, item, rule }: EntryOrigin, ports: PortSet): PolicyEntry {
   return { direction, peer, ...ports, verdict: item.verdict, rule: rule.number };
 }

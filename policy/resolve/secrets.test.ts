@@ -6,7 +6,7 @@ import { RESERVED } from '../../base/identity/index.ts';
 import { DeclaredRules } from '../declared/declared-rules.ts';
 import { secretLabels } from '../declared/secret-label.ts';
 import { parsePolicy } from '../parse/parse.ts';
-import { requestKindsOf } from '../requests/kinds.ts';
+import { usedRequestKinds } from '../requests/kinds.ts';
 import { compile } from './compile.ts';
 import { decide } from './decide.ts';
 import { verdictWithoutSecrets } from './decide-name.ts';
@@ -107,7 +107,7 @@ test('a secret leaves rules for plain HTTP on port 443 as they are', () => {
 });
 
 test('only the label that the agent writes gives a secret, which needs the proxy', () => {
-  const kindsOf = (label: string): string[] => [...requestKindsOf(DECLARED.of([label]))];
+  const kindsOf = (label: string): string[] => [...usedRequestKinds(DECLARED.of([label]))];
   const labels = [
     'weir:secret=key',
     'container:secret=key',

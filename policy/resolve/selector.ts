@@ -48,7 +48,7 @@ export class Selector {
     selector: LabelSelector,
     { cluster, isOfSubjects = false, isOfDenial = false }: SelectorScope = {},
   ) {
-    const all = requirementsOf(selector);
+    const all = selectorRequirements(selector);
     this.#onCluster = all.filter(({ name }) => name === CLUSTER_LABEL);
     this.#requirements = all.filter(({ name }) => name !== CLUSTER_LABEL);
     this.reachesMesh = isOfDenial || (this.#onCluster.length > 0 && !isOfSubjects);
@@ -97,11 +97,11 @@ const NO_ENDPOINT: LabelSelector = { matchExpressions: [{ key: NETWORK_LABEL, op
 
 /** Whether a selector has a condition on `weir:cluster`. */
 export function namesCluster(selector: LabelSelector): boolean {
-  return requirementsOf(selector).some(({ name }) => name === CLUSTER_LABEL);
+  return selectorRequirements(selector).some(({ name }) => name === CLUSTER_LABEL);
 }
 
 /** Returns the selector for the endpoints of a rule. That of a rule for hosts matches none. */
-export function endpointSelectorOf({ endpointSelector = NO_ENDPOINT }: Rule): LabelSelector {
+export function subjectSelector({ endpointSelector = NO_ENDPOINT }: Rule): LabelSelector {
   return endpointSelector;
 }
 
@@ -125,17 +125,17 @@ function overlap(found: ReadonlySet<string>, values: ReadonlySet<string>): boole
   return false;
 }
 
-export function requirementsOf({ matchLabels = {}, matchExpressions = [] }: LabelSelector): Requirement[] {
-  const equal = Object.entries(matchLabels).map(([key, value]) => requirementOf(key, 'In', [value]));
+export function selectorRequirements({ matchLabels = {}, matchExpressions = [] }: LabelSelector): Requirement[] {
+  const equal = Object.entries(matchLabels).map(([key, value]) => toRequirement(key, 'In', [value]));
   const others = matchExpressions.map(({ key, operator, values = [] }) =>
-    requirementOf(key, operator, values),
+    toRequirement(key, operator, values),
   );
   return [...equal, ...others];
 }
 
 /** Clusters have names in lower case, however they were typed. */
-function requirementOf(key: string, operator: Operator, values: readonly string[]): Requirement {
-  const name = nameOf(key);
+function toRequirement(key: string, operator: Operator, values: readonly string[]): Requirement {
+  const name = qualifiedKey(key);
   return {
     name,
     operator,
@@ -145,7 +145,7 @@ function requirementOf(key: string, operator: Operator, values: readonly string[
 
 /** Creates a peer with labels that match the selector, to check rules that select no endpoint yet. */
 export function matchingPeer(selector: LabelSelector): Peer {
-  const expected = requirementsOf(selector).filter(
+  const expected = selectorRequirements(selector).filter(
     ({ name, operator }) => name !== CLUSTER_LABEL && (operator === 'In' || operator === 'Exists'),
   );
   const labels = expected.map(
@@ -154,7 +154,7 @@ export function matchingPeer(selector: LabelSelector): Peer {
   return { id: FIRST_ENDPOINT_IDENTITY, labels };
 }
 
-function nameOf(text: string): string {
+function qualifiedKey(text: string): string {
   const { source, key } = parseLabel(text, 'any');
   return `${source}:${key}`;
 }

@@ -1,7 +1,7 @@
-import { clusterOf, RESERVED } from '../../base/identity/index.ts';
+import { labelledCluster, RESERVED } from '../../base/identity/index.ts';
 import type { CompiledItem, CompiledPolicy, CompiledRule } from '../resolve/compile.ts';
 import { entryCovers, PEER_ANY, PEER_DNS } from '../resolve/entry.ts';
-import { classOf, hasPolicy, isOtherMachine, type PolicyContext } from '../resolve/isolation.ts';
+import { classifyPeer, hasPolicy, isOtherMachine, type PolicyContext } from '../resolve/isolation.ts';
 import { SubjectPolicy } from '../resolve/resolve.ts';
 import { hintFor } from './hint.ts';
 import type { NetworkVerdict, Probe, SideDecision, SideTrace, TraceQuery, TraceResult } from './query.ts';
@@ -23,22 +23,22 @@ export function reasonFor({ verdict, probes, sides }: Outcome): string {
       const isDenied = decision.verdict === 'deny' || side.deniedAsInternal || side.isOutsideMesh;
       if (isDenied !== (verdict === 'denied' || verdict === 'audited')) continue;
       const hint = side.isOutsideMesh ? '' : hintFor(side, decision, probes[at]?.port);
-      parts.push(`${side.direction} ${probes[at]?.text}: ${reasonOf(side, decision)}${hint}`);
+      parts.push(`${side.direction} ${probes[at]?.text}: ${sideReason(side, decision)}${hint}`);
     }
   }
   return [...new Set(parts)].join('; ');
 }
 
 /** Returns the cluster of the side that this one does not decide on. */
-export function otherClusterOf(sides: readonly SideTrace[]): TraceResult['otherCluster'] {
+export function otherClusterSide(sides: readonly SideTrace[]): TraceResult['otherCluster'] {
   return sides.flatMap(({ subject, direction }) => {
-    const name = clusterOf(subject.labels);
+    const name = labelledCluster(subject.labels);
     return name === undefined ? [] : { name, direction };
   })[0];
 }
 
 function withoutPolicy({ subject }: SideTrace): string | undefined {
-  const cluster = clusterOf(subject.labels);
+  const cluster = labelledCluster(subject.labels);
   return cluster && `cluster ${cluster} decides too, by its own policy; the path is encrypted`;
 }
 
@@ -49,7 +49,7 @@ function outsideMeshReason({ subject, direction }: SideTrace): string {
   return `${party} is on no network with the option weir.span=mesh (NOT_IN_MESH)`;
 }
 
-function reasonOf(side: SideTrace, decision: SideDecision): string {
+function sideReason(side: SideTrace, decision: SideDecision): string {
   if (side.isOutsideMesh) return outsideMeshReason(side);
   if (side.deniedAsInternal) {
     if (side.peer.id === RESERVED.host)
@@ -169,12 +169,12 @@ function explainSide(
       ? []
       : selected.has(rule)
         ? explainRule(rule, side, { subjectPolicy, probes })
-        : [`${titleOf(rule)}: not selected`],
+        : [`${ruleTitle(rule)}: not selected`],
   );
   return [title, ...rules, ...summary(policy, selected.size, side), ...decisionLines(side, probes), verdict];
 }
 
-function titleOf({ number, rule, subject }: CompiledRule): string {
+function ruleTitle({ number, rule, subject }: CompiledRule): string {
   const labels = rule.labels === undefined ? '' : ` ${formatLabels(rule.labels)}`;
   return `* Rule ${number} ${subject.text}${labels}`;
 }
@@ -185,7 +185,7 @@ function summary(policy: CompiledPolicy, selected: number, side: SideTrace): str
 }
 
 function decisionLines(side: SideTrace, probes: readonly Probe[]): string[] {
-  return side.decisions.map((decision, at) => `${probes[at]?.text}: ${reasonOf(side, decision)}`);
+  return side.decisions.map((decision, at) => `${probes[at]?.text}: ${sideReason(side, decision)}`);
 }
 
 interface RuleContext {
@@ -195,10 +195,10 @@ interface RuleContext {
 
 function explainRule(rule: CompiledRule, side: SideTrace, context: RuleContext): string[] {
   const items = rule.items[side.direction];
-  if (items.length === 0) return [`${titleOf(rule)}: selected, has no ${side.direction} items`];
+  if (items.length === 0) return [`${ruleTitle(rule)}: selected, has no ${side.direction} items`];
   const unmet = rule.requires[side.direction].filter((selector) => !selector.matches(side.peer));
   return [
-    `${titleOf(rule)}: selected`,
+    `${ruleTitle(rule)}: selected`,
     ...unmet.map(({ text }) => `    Found unsatisfied ${REQUIRES[side.direction]} constraint ${text}`),
     ...items.flatMap((item) => explainItem(item, rule, side, context)),
   ];
@@ -213,7 +213,7 @@ function explainItem(
   { subjectPolicy, probes }: RuleContext,
 ): string[] {
   const peers = subjectPolicy.peersOf(side.direction, item, rule);
-  const isPeer = [side.peer.id, classOf(side.peer, side.sameNetwork), PEER_ANY].some((peer) =>
+  const isPeer = [side.peer.id, classifyPeer(side.peer, side.sameNetwork), PEER_ANY].some((peer) =>
     peers.has(peer),
   );
   const covered = probes.filter((probe) => coversProbe(item, probe)).map((probe) => probe.text);

@@ -15,14 +15,14 @@ export function hintFor(
   const hint = denialHint(side.defaultDeny, {
     names: side.peer.labels.flatMap((label) => /^fqdn:(.*)/.exec(label)?.[1] ?? []),
     port,
-    request: httpOf(requests?.asked?.request),
+    request: httpFields(requests?.asked?.request),
     labels: side.subject.labels,
     peer: side.peer.labels,
   });
   return hint === undefined ? '' : `; hint: ${hint}`;
 }
 
-function httpOf(request: Request | undefined): Denial['request'] {
+function httpFields(request: Request | undefined): Denial['request'] {
   if (request?.kind === 'http') return request;
   return request?.kind === 'tls' ? { method: '', path: '' } : undefined;
 }

@@ -1,6 +1,6 @@
 /** Decides on an HTTP request with the secrets of its rules, and says what the proxy does to its headers. */
 import type { HttpFilter } from '../requests/filter.ts';
-import { changesOf, decideHttp } from '../requests/http.ts';
+import { headerChanges, decideHttp } from '../requests/http.ts';
 import type { HttpRequest } from '../requests/request.ts';
 import type { HeaderMatch } from '../rule.ts';
 import {
@@ -27,7 +27,7 @@ const VERBS = { ADD: 'adds', REPLACE: 'sets', DELETE: 'removes', LOG: 'reports' 
 export function answerHttp(written: Layers, request: HttpRequest, place: HttpPlace): RequestAnswer {
   const layers = withMatches(written, (match) => withValue(match, place));
   const verdict = { request, ...decideHttp(layers, request) };
-  const changes = withLabelled(changesOf(layers, request), place.labelled ?? []);
+  const changes = withLabelled(headerChanges(layers, request), place.labelled ?? []);
   if (request.method.toUpperCase() === 'TRACE' && changes.some(putsSecret))
     return { ...verdict, isAllowed: false, isFinal: true, cause: 'the answer would repeat a secret' };
   if (verdict.isAllowed) return { ...verdict, effects: changes.map(changeText) };
@@ -47,11 +47,11 @@ function withMatches(layers: Layers, change: (match: HeaderMatch) => HeaderMatch
 function withValue(match: HeaderMatch, place: HttpPlace): HeaderMatch {
   if (match.secret === undefined) return match;
   const { value: fallback, ...others } = match;
-  const value = problemOf(match, place) ? undefined : (place.secretOf(match.secret)?.value ?? fallback);
+  const value = matchProblem(match, place) ? undefined : (place.secretOf(match.secret)?.value ?? fallback);
   return { ...others, ...(value !== undefined && { value }) };
 }
 
-function problemOf({ secret, value }: HeaderMatch, { secretOf, verified }: HttpPlace): string | undefined {
+function matchProblem({ secret, value }: HeaderMatch, { secretOf, verified }: HttpPlace): string | undefined {
   if (secret === undefined) return undefined;
   const known = secretOf(secret);
   if (known === undefined && value !== undefined) return undefined;
@@ -60,7 +60,7 @@ function problemOf({ secret, value }: HeaderMatch, { secretOf, verified }: HttpP
 
 /** Returns the problem of a secret whose clause would otherwise fit the request. */
 function unusableSecret(layers: Layers, request: HttpRequest, place: HttpPlace): string | undefined {
-  const others = (match: HeaderMatch) => (problemOf(match, place) ? [] : withValue(match, place));
+  const others = (match: HeaderMatch) => (matchProblem(match, place) ? [] : withValue(match, place));
   const fits = (layer: Layers[number]): boolean =>
     decideHttp(withMatches([layer], others), request).isAllowed;
   if (!layers.every(fits)) return undefined;
@@ -68,7 +68,7 @@ function unusableSecret(layers: Layers, request: HttpRequest, place: HttpPlace):
     .flat()
     .filter((clause) => fits([clause]))
     .flatMap(({ match }) => match.headerMatches ?? [])
-    .map((match) => problemOf(match, place))
+    .map((match) => matchProblem(match, place))
     .find(Boolean);
 }
 

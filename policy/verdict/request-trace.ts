@@ -30,7 +30,7 @@ const TRAFFIC: Record<RequestKind, string> = {
 };
 
 /** Returns the ports to trace. Throws UserError TRACE_INVALID if a request has no port, or one that is not TCP. */
-export function portsOf({ dports, request }: TraceQuery): readonly TracePort[] {
+export function requestPorts({ dports, request }: TraceQuery): readonly TracePort[] {
   if (request === undefined) return dports;
   if (dports.length > 0 && dports.every(({ protocol }) => protocol === 'TCP' || protocol === 'ANY'))
     return dports.map(({ port }) => ({ port, protocol: 'TCP' }));
@@ -117,7 +117,7 @@ function openedReason(
     return asked ? verdictText(asked, 'http') : `a proxy refuses its TLS: ${problem}`;
   const opens = `opens TLS${serverName && ` for ${serverName}`}`;
   const sets = secrets.map((name) => `sets the secret ${name}`);
-  if (asked === undefined) return `a proxy ${sentenceOf([opens, 'checks its HTTP requests', ...sets])}`;
+  if (asked === undefined) return `a proxy ${joinSentence([opens, 'checks its HTTP requests', ...sets])}`;
   return withEffects(verdictText(asked, 'http'), [
     opens,
     ...(asked.effects ?? (asked.isAllowed ? sets : [])),
@@ -125,10 +125,10 @@ function openedReason(
 }
 
 function withEffects(verdict: string, effects: readonly string[]): string {
-  return effects.length === 0 ? verdict : `${verdict}; the proxy ${sentenceOf(effects)}`;
+  return effects.length === 0 ? verdict : `${verdict}; the proxy ${joinSentence(effects)}`;
 }
 
-function sentenceOf(parts: readonly string[]): string {
+function joinSentence(parts: readonly string[]): string {
   return [parts.slice(0, -1).join(', '), parts.at(-1)].filter(Boolean).join(' and ');
 }
 
@@ -151,21 +151,21 @@ function requestText(request: Request): string {
 }
 
 /** Returns the rules on requests that apply to one side. */
-export function requestRulesOf({ direction, decisions }: SideTrace, probes: readonly Probe[]): RequestRule[] {
+export function listRequestRules({ direction, decisions }: SideTrace, probes: readonly Probe[]): RequestRule[] {
   return decisions.flatMap(({ requests }, at) => {
     if (requests === undefined) return [];
     const { kind, layers } = requests.filter;
     const port = probes[at]?.port ?? 0;
     return layers.flatMap((clauses, layer) =>
       clauses.flatMap((clause) =>
-        matchesOf(kind, clause).map((match) => ({ direction, port, layer, rule: clause.rule, ...match })),
+        clauseMatches(kind, clause).map((match) => ({ direction, port, layer, rule: clause.rule, ...match })),
       ),
     );
   });
 }
 
 /** A name with rules inside its TLS has an HTTP clause for each of them. */
-function matchesOf(
+function clauseMatches(
   kind: RequestKind,
   { match, inside }: Clause<unknown> & { inside?: Inside },
 ): Pick<RequestRule, 'kind' | 'match'>[] {

@@ -23,7 +23,7 @@ export function decideTls(
   request: Asked | undefined,
   place: TlsPlace,
 ): RequestDecision | undefined {
-  const serverName = serverNameOf(request, place);
+  const serverName = askedServerName(request, place);
   const treatment = treatName(filter, serverName, (name) => place.secretOf({ name })?.names);
   if (treatment.action === 'open') {
     const opened = {
@@ -50,7 +50,7 @@ export function decideTls(
   };
 }
 
-function serverNameOf(request: Asked | undefined, { serverName, names }: TlsPlace): string {
+function askedServerName(request: Asked | undefined, { serverName, names }: TlsPlace): string {
   if (request?.kind === 'tls') return request.serverName.toLowerCase();
   const host = request && nameIn(request);
   const isOfDestination = host !== undefined && (names.length === 0 || names.includes(host));

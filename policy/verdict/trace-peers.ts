@@ -1,6 +1,6 @@
 import { cidrContains, labelWithoutCredentials, parseCidr, UserError } from '../../base/core/index.ts';
 import {
-  clusterOf,
+  labelledCluster,
   formatLabel,
   type Label,
   meshIdentity,
@@ -35,14 +35,14 @@ export interface TracePeers {
  * neither has one, both are on the same network. A network that does not exist gets a group of its own, and is a mesh network. Throws
  * UserError TRACE_INVALID.
  */
-export function tracePeersOf(
+export function resolveTracePeers(
   policy: CompiledPolicy,
   labels: { source: readonly string[]; destination: readonly string[] },
   context: PolicyContext,
 ): TracePeers {
-  const source = peerOf(policy, labels.source, 256);
-  const destination = peerOf(policy, labels.destination, 257);
-  if ([source, destination].every((peer) => clusterOf(peer.labels) !== undefined)) throw bothElsewhere();
+  const source = toPeer(policy, labels.source, 256);
+  const destination = toPeer(policy, labels.destination, 257);
+  if ([source, destination].every((peer) => labelledCluster(peer.labels) !== undefined)) throw bothElsewhere();
   const names = [LabelIndex.of(source.labels).networks, LabelIndex.of(destination.labels).networks];
   const common = names.every((networks) => networks.size === 0) ? [COMMON_NETWORK] : [];
   const networks = [...new Set([...(names[0] ?? []), ...(names[1] ?? []), ...common])];
@@ -63,10 +63,10 @@ function onNetworks(peer: Peer, networks: string[]): Peer {
   return { ...peer, labels: [...peer.labels, ...networks.map(networkLabel)] };
 }
 
-function peerOf(policy: CompiledPolicy, texts: readonly string[], id: number): Peer {
+function toPeer(policy: CompiledPolicy, texts: readonly string[], id: number): Peer {
   const labels = texts.map((text) => parseLabel(text, 'container'));
   const reserved = labels.find(({ source }) => ['reserved', 'cidr', 'fqdn'].includes(source));
-  const combined = otherHostOf(policy, labels) ?? namedPeer(policy, labels);
+  const combined = otherHostPeer(policy, labels) ?? namedPeer(policy, labels);
   if (combined !== undefined) return combined;
   if (reserved !== undefined && labels.length > 1) {
     throw invalid(`${formatLabel(reserved)} cannot be combined with other labels`, 'use it alone');
@@ -78,7 +78,7 @@ function peerOf(policy: CompiledPolicy, texts: readonly string[], id: number): P
     /^(any|unspec)$/.test(label.source) ? { ...label, source: 'container' } : label,
   );
   const all = [...new Set(own.map(formatLabel))].toSorted();
-  return { id: clusterOf(all) === undefined ? id : meshIdentity(1, id), labels: all };
+  return { id: labelledCluster(all) === undefined ? id : meshIdentity(1, id), labels: all };
 }
 
 function reservedPeer(policy: CompiledPolicy, name: string): Peer {
@@ -99,7 +99,7 @@ function externalPeer(policy: CompiledPolicy, text: string): Peer {
 }
 
 /** Returns another host if the labels are `reserved:remote-node` and its address. CIDRs in the policy match it, too. */
-function otherHostOf(policy: CompiledPolicy, [first, second, ...others]: readonly Label[]): Peer | undefined {
+function otherHostPeer(policy: CompiledPolicy, [first, second, ...others]: readonly Label[]): Peer | undefined {
   if (first?.key !== 'remote-node' || second?.source !== 'cidr' || others.length > 0) return undefined;
   const { id, cidr } = externalPeer(policy, second.key);
   const host = { id: RESERVED['remote-node'], labels: ['reserved:remote-node'] };

@@ -1,5 +1,5 @@
 import { isMeshIdentity, RESERVED } from '../../base/identity/index.ts';
-import { defaultDenyOf } from '../declared/default-deny.ts';
+import { defaultDenyOrigins } from '../declared/default-deny.ts';
 import type { CompiledPolicy } from '../resolve/compile.ts';
 import { decide, type Decision } from '../resolve/decide.ts';
 import type { Direction } from '../resolve/entry.ts';
@@ -13,7 +13,7 @@ import {
 } from '../resolve/isolation.ts';
 import { LabelIndex } from '../resolve/label-index.ts';
 import { resolve } from '../resolve/resolve.ts';
-import { explain, otherClusterOf, type Outcome, reasonFor } from './explain.ts';
+import { explain, otherClusterSide, type Outcome, reasonFor } from './explain.ts';
 import type {
   Path,
   Probe,
@@ -26,8 +26,8 @@ import type {
   TraceQuery,
   TraceResult,
 } from './query.ts';
-import { decideRequests, portsOf, requestRulesOf } from './request-trace.ts';
-import { type TracePeers, tracePeersOf } from './trace-peers.ts';
+import { decideRequests, requestPorts, listRequestRules } from './request-trace.ts';
+import { type TracePeers, resolveTracePeers } from './trace-peers.ts';
 
 export const PROTOCOLS = { TCP: [6], UDP: [17], SCTP: [132], ICMP: [1], ICMPv6: [58], ANY: [6, 17, 132] };
 
@@ -36,14 +36,14 @@ export const PROTOCOLS = { TCP: [6], UDP: [17], SCTP: [132], ICMP: [1], ICMPv6: 
  * UserError TRACE_INVALID or LABEL_INVALID for invalid labels.
  */
 export function trace(policy: CompiledPolicy, query: TraceQuery, context: PolicyContext): TraceResult {
-  const peers = tracePeersOf(policy, query, context);
-  const probes = portsOf(query).map(probeOf);
+  const peers = resolveTracePeers(policy, query, context);
+  const probes = requestPorts(query).map(toProbe);
   if (probes.length === 0) probes.push({ text: 'any port', port: 0, protocols: [0] });
   const at = (sameNetwork: boolean, network = query.destinationNetwork): Outcome => {
     const sides = evaluate(policy, peers, { probes, query, sameNetwork, network });
-    return { verdict: verdictOf(...sides), probes, sides };
+    return { verdict: overallVerdict(...sides), probes, sides };
   };
-  const networks = networksOf(peers, query);
+  const networks = networkCases(peers, query);
   const result = at(networks.some(({ isShared }) => isShared));
   const verdictOn = (side: Direction): SideVerdict =>
     result.sides.find(({ direction }) => direction === side)?.verdict ?? 'none';
@@ -51,13 +51,13 @@ export function trace(policy: CompiledPolicy, query: TraceQuery, context: Policy
     const outcome = at(isShared, network);
     return { network, verdict: outcome.verdict, reason: reasonFor(outcome) };
   });
-  const requestRules = result.sides.flatMap((side) => requestRulesOf(side, probes));
-  const otherCluster = otherClusterOf(result.sides);
+  const requestRules = result.sides.flatMap((side) => listRequestRules(side, probes));
+  const otherCluster = otherClusterSide(result.sides);
   return {
     verdict: result.verdict,
     ingress: verdictOn('ingress'),
     egress: verdictOn('egress'),
-    matched: result.sides.flatMap((side) => matchesOf(policy, side)),
+    matched: result.sides.flatMap((side) => traceMatches(policy, side)),
     ...(requestRules.length > 0 && { requestRules }),
     reason: reasonFor(result),
     ...(otherCluster && { otherCluster }),
@@ -67,7 +67,7 @@ export function trace(policy: CompiledPolicy, query: TraceQuery, context: Policy
 }
 
 /** Returns the networks of the possible destination addresses, and whether the source is on each of them. */
-function networksOf(
+function networkCases(
   { source, destination, context }: TracePeers,
   { destinationNetwork }: TraceQuery,
 ): { network: string; isShared: boolean }[] {
@@ -77,7 +77,7 @@ function networksOf(
   return selected.map((network) => ({ network, isShared: isOnNetwork(source, network, context) }));
 }
 
-function verdictOf(...sides: SideTrace[]): TraceResult['verdict'] {
+function overallVerdict(...sides: SideTrace[]): TraceResult['verdict'] {
   const verdicts = sides.map(({ verdict }) => verdict);
   if (verdicts.includes('denied')) return 'denied';
   if (verdicts.includes('audited')) return 'audited';
@@ -88,7 +88,7 @@ function isRedirected({ redirected, requests }: SideDecision): boolean {
   return redirected === true || (requests !== undefined && requests.asked === undefined);
 }
 
-function probeOf({ port, protocol }: TracePort): Probe {
+function toProbe({ port, protocol }: TracePort): Probe {
   return { text: `${port}/${protocol}`, port, protocols: PROTOCOLS[protocol] };
 }
 
@@ -103,14 +103,14 @@ interface Evaluation {
 function evaluate(policy: CompiledPolicy, peers: TracePeers, evaluation: Evaluation): SideTrace[] {
   const { source, destination, context } = peers;
   const { probes, query, sameNetwork } = evaluation;
-  const published = usesPublishedPorts(source, evaluation) ? publishedOf(query) : new Set<string>();
-  const egress = sideOf('egress', source, destination, published);
-  const ingress = sideOf('ingress', destination, source, published);
+  const published = usesPublishedPorts(source, evaluation) ? publishedKeys(query) : new Set<string>();
+  const egress = traceSide('egress', source, destination, published);
+  const ingress = traceSide('ingress', destination, source, published);
   const sides = [egress, ingress].filter(({ direction }) => direction === (query.side ?? direction));
   for (const side of sides) {
     side.sameNetwork = sameNetwork;
-    side.path = pathOf(side, query);
-    side.defaultDeny = defaultDenyOf(policy, side.subject, side.direction, context);
+    side.path = sidePath(side, query);
+    side.defaultDeny = defaultDenyOrigins(policy, side.subject, side.direction, context);
     if (hasPolicy(side.subject)) side.resolution = resolve(policy, side.subject, [side.peer], context);
   }
   for (const probe of probes) {
@@ -125,12 +125,12 @@ function evaluate(policy: CompiledPolicy, peers: TracePeers, evaluation: Evaluat
   ingress.isOutsideMesh = isOutsideMesh(ingress, evaluation.network, context);
   egress.audited = query.sourceAudited === true;
   ingress.audited = query.destinationAudited === true;
-  for (const side of sides) side.verdict = sideVerdictOf(side);
+  for (const side of sides) side.verdict = sideVerdict(side);
   return sides;
 }
 
 /** Connections to another host's own address, and to the world, never use the encrypted path. */
-function pathOf({ direction, peer }: SideTrace, { path }: TraceQuery): Path | undefined {
+function sidePath({ direction, peer }: SideTrace, { path }: TraceQuery): Path | undefined {
   if (peer.id === RESERVED['remote-node'] && direction === 'ingress') return path ?? 'clear';
   if (isMeshIdentity(peer.id)) return 'encrypted';
   return isOtherMachine(peer.id) ? 'clear' : path;
@@ -158,14 +158,14 @@ function usesPublishedPorts(source: Peer, { query, sameNetwork }: Evaluation): b
   );
 }
 
-function publishedOf({ publishedPorts: given = [], isUnprotected, dports }: TraceQuery): Set<string> {
+function publishedKeys({ publishedPorts: given = [], isUnprotected, dports }: TraceQuery): Set<string> {
   const publishedPorts = isUnprotected === true ? dports : given;
   return new Set(
     publishedPorts.flatMap(({ port, protocol }) => PROTOCOLS[protocol].map((number) => `${number} ${port}`)),
   );
 }
 
-function sideOf(direction: Direction, subject: Peer, peer: Peer, published: ReadonlySet<string>): SideTrace {
+function traceSide(direction: Direction, subject: Peer, peer: Peer, published: ReadonlySet<string>): SideTrace {
   return {
     direction,
     subject,
@@ -226,7 +226,7 @@ function withRequests(decision: Decision, requests: RequestDecision): SideDecisi
   return { ...decision, requests, rule, verdict: isAllowed ? 'allow' : 'deny' };
 }
 
-function sideVerdictOf({
+function sideVerdict({
   deniedAsInternal,
   isOutsideMesh: isDropped,
   decisions,
@@ -245,7 +245,7 @@ function sideVerdictOf({
     : 'none';
 }
 
-function matchesOf(policy: CompiledPolicy, side: SideTrace): TraceMatch[] {
+function traceMatches(policy: CompiledPolicy, side: SideTrace): TraceMatch[] {
   const { direction, decisions } = side;
   if (side.isOutsideMesh) return [];
   const matches = new Map<number, TraceMatch>();

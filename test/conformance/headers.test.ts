@@ -6,7 +6,7 @@ import { connect, createServer as createHttp2Server } from 'node:http2';
 import { text } from 'node:stream/consumers';
 import { after, beforeEach, test } from 'node:test';
 import type { RequestRecord, Slot } from '../../features/l7/index.ts';
-import { changesOf, decideRequest } from '../../policy/index.ts';
+import { headerChanges, decideRequest } from '../../policy/index.ts';
 import type { HeaderMatch, HttpRequest, HttpRule } from '../../policy/index.ts';
 import { enterOwnNamespace } from '../packets/own-namespace.ts';
 import { isLong, longTest } from '../support/long.ts';
@@ -272,7 +272,7 @@ function expectedOf({ egress, ingress }: Slot, request: HttpRequest): unknown {
   if (sides.some(({ filter, isAudited }) => !isAudited && !decideRequest(filter, request).isAllowed))
     return { headers: 403, secrets: [], mismatches: [] };
   const layers = sides.flatMap(({ filter }) => (filter.kind === 'http' ? filter.layers : []));
-  const changes = changesOf(layers, request);
+  const changes = headerChanges(layers, request);
   const having = (...actions: string[]) => changes.filter(({ mismatch = '' }) => actions.includes(mismatch));
   const kept = request.headers.filter(
     ([name]) => !having('REPLACE', 'DELETE').some((it) => it.name === name),

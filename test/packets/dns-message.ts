@@ -1,5 +1,5 @@
 /** DNS messages (RFC 1035), and a model of the queries that the datapath answers. */
-import { familyOf } from '../../base/core/index.ts';
+import { ipFamily } from '../../base/core/index.ts';
 import { ipBytes } from '../support/packet.ts';
 
 export const TYPE = { A: 1, SOA: 6, MX: 15, TXT: 16, AAAA: 28, OPT: 41, ANY: 255 } as const;
@@ -64,7 +64,7 @@ export function response(asked: Buffer, address?: string, code = NO_ERROR): Buff
   ];
   if (address === undefined) return Buffer.concat(header);
   const bytes = ipBytes(address);
-  const type = familyOf(address) === 4 ? TYPE.A : TYPE.AAAA;
+  const type = ipFamily(address) === 4 ? TYPE.A : TYPE.AAAA;
   return Buffer.concat([...header, words(POINTER, type, 1, 0, TTL, bytes.length), bytes]);
 }
 
@@ -135,6 +135,6 @@ export function responseTo(message: Buffer, names: Map<string, string[]>): Buffe
   const family = type === TYPE.A ? 4 : type === TYPE.AAAA ? 6 : 0;
   return response(
     asked,
-    addresses.find((address) => familyOf(address) === family),
+    addresses.find((address) => ipFamily(address) === family),
   );
 }

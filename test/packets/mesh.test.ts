@@ -5,7 +5,7 @@ import { after, before, beforeEach, describe, test } from 'node:test';
 import { addressBytes } from '../../base/core/index.ts';
 import { decodeHealthProbe, DropReason, encodeHealthProbe, EndpointFlag } from '../../bpf/index.ts';
 import { type Event, HealthKind, IpcacheFlag } from '../../bpf/index.ts';
-import { meshHostOf, writeMeshWays } from '../../network/datapath/index.ts';
+import { meshHostKey, writeMeshWays } from '../../network/datapath/index.ts';
 import { meshIdentity } from '../../base/identity/index.ts';
 import { RingBuffer } from '../../base/kernel/index.ts';
 import { CASTS, ROLES } from '../support/cast.ts';
@@ -114,7 +114,7 @@ for (const { family, web, webBack, db, host, uplink, world } of CASTS)
       setEntry(peer, {
         identity: IDENTITY,
         flags: IpcacheFlag.IPCACHE_REMOTE,
-        tunnel: meshHostOf(OWNER),
+        tunnel: meshHostKey(OWNER),
         announced: ANNOUNCED,
       });
       placeAway(rig, neighbour, { ...web, identity: NEIGHBOUR });
@@ -178,7 +178,7 @@ for (const { family, web, webBack, db, host, uplink, world } of CASTS)
         assert.equal(send(forwarded(web), packet), 'DROP_INVALID_SOURCE_IP');
         const inVxlan = async (sender: string, identity = ANNOUNCED): Promise<string | undefined> =>
           dropOf(await real.fromVxlan(sender, identity, packet.bytes()));
-        assert.equal(await inVxlan(meshHostOf(OWNER)), 'DROP_UNENCRYPTED');
+        assert.equal(await inVxlan(meshHostKey(OWNER)), 'DROP_UNENCRYPTED');
         assert.equal(await inVxlan(OTHER_HOST.ip), 'DROP_FOREIGN_SENDER');
         assert.equal(await inVxlan(OTHER_HOST.ip, RESERVED.relay), 'DROP_FOREIGN_SENDER');
       });
@@ -188,7 +188,7 @@ for (const { family, web, webBack, db, host, uplink, world } of CASTS)
         const reply = packet === syn ? answer('S') : answer('A');
         assert.equal(send(leaving(web), reply), undefined);
         // the bare map starts no new epoch, so the fast path finds the connection
-        assert.ok(rig.maps.node.map.delete(addressBytes(meshHostOf(OWNER))));
+        assert.ok(rig.maps.node.map.delete(addressBytes(meshHostKey(OWNER))));
         assert.equal(send(leaving(web), reply), 'DROP_NO_KEY');
       });
     }
@@ -225,7 +225,7 @@ for (const { family, web, webBack, db, host, uplink, world } of CASTS)
         host.ip,
         world.ip,
         neighbour,
-        ...(family === 'IPv4' ? [OTHER_HOST.ip] : [meshHostOf(OWNER)]),
+        ...(family === 'IPv4' ? [OTHER_HOST.ip] : [meshHostKey(OWNER)]),
       ])
         for (const [name, identity] of Object.entries(RESERVED))
           assert.equal(
@@ -250,7 +250,7 @@ for (const { family, web, webBack, db, host, uplink, world } of CASTS)
 
 function probe(kind: number): Buffer {
   const headers = Buffer.from(`${'02'.repeat(12)}08004500004400004000fffd0000c0000008c0000008`, 'hex');
-  const fields = { host: meshHostOf(OWNER), token: 99n, time: 0n, size: 0, boot: 0, idle: 0, kind };
+  const fields = { host: meshHostKey(OWNER), token: 99n, time: 0n, size: 0, boot: 0, idle: 0, kind };
   return Buffer.concat([headers, encodeHealthProbe(fields)]);
 }
 
@@ -266,8 +266,8 @@ test('only replies of another cluster reach the agent, in a ring of their own', 
       return hosts;
     });
   };
-  assert.deepEqual(reported('mesh', HealthKind.HEALTH_REPLY), [[meshHostOf(OWNER)], []]);
-  assert.deepEqual(reported('mesh', HealthKind.HEALTH_REPLY, SECOND), [[meshHostOf(SECOND)], []]);
+  assert.deepEqual(reported('mesh', HealthKind.HEALTH_REPLY), [[meshHostKey(OWNER)], []]);
+  assert.deepEqual(reported('mesh', HealthKind.HEALTH_REPLY, SECOND), [[meshHostKey(SECOND)], []]);
   assert.deepEqual(reported('mesh', HealthKind.HEALTH_REPLY, 77), [[], []]);
   assert.deepEqual(reported('mesh', HealthKind.HEALTH_ALERT), [[], []]);
   assert.deepEqual(reported('inside', HealthKind.HEALTH_REPLY), [[], [OTHER_HOST.ip]]);

@@ -91,8 +91,8 @@ const localFlow: fc.Arbitrary<Flow> = fc.constantFrom(...CASTS).chain((cast) => 
 const flow = fc
   .tuple(localFlow, fc.constantFrom(undefined, undefined, 'clear' as const, 'encrypted' as const))
   .map(([each, path]): Flow => {
-    const isDirect = typeof each.from === 'number' && typeof each.to === 'number' && !each.published;
-    return isDirect ? { ...each, path } : each;
+    const isBetweenContainers = typeof each.from === 'number' && typeof each.to === 'number' && !each.published;
+    return isBetweenContainers ? { ...each, path } : each;
   });
 
 /** The host's own connections to published ports are translated in the socket, so there is no packet to test. */

@@ -4,11 +4,11 @@ import { useState } from 'preact/hooks';
 import { counted } from '../model/flow-text.ts';
 import type { Fold, Folded, Wire } from '../model/fold.ts';
 import type { Graph } from '../model/graph.ts';
-import { type Reading, readingOf } from '../model/measure.ts';
-import { nameOf, type Party, titleOf } from '../model/party.ts';
+import { type Reading, measureEdges } from '../model/measure.ts';
+import { partyName, type Party, partyTitle } from '../model/party.ts';
 import { MARKS } from '../parts.tsx';
 import { type Camera, useCamera } from './camera.ts';
-import { type Drawing, Layout, pathOf, type Route, type Size } from './layout.ts';
+import { type Drawing, Layout, svgPath, type Route, type Size } from './layout.ts';
 import type { Point } from './router.ts';
 
 /** Below this scale, small texts cannot be read. */
@@ -68,7 +68,7 @@ function classes(flags: Record<string, unknown>): string {
 function edgeClass({ wire, route, state, reading }: EdgeProps): string {
   const flags = {
     idle: reading.isIdle,
-    direct: route.isDirect,
+    direct: route.isSelfRouted,
     covered: route.isCovered,
     failing: reading.trouble,
   };
@@ -76,7 +76,7 @@ function edgeClass({ wire, route, state, reading }: EdgeProps): string {
 }
 
 function EdgeLine(props: EdgeProps): JSX.Element {
-  const path = pathOf(props.route);
+  const path = svgPath(props.route);
   const width = (1.5 + Math.min(5, props.reading.weight)).toFixed(1);
   const arrow = props.reading.trouble === undefined ? props.wire.outcome : 'audited';
   return (
@@ -93,7 +93,7 @@ function EdgeLabel(props: EdgeProps): JSX.Element {
   const { from, to, outcome } = wire;
   const ports = [...new Set(wire.edges.flatMap((edge) => edge.summary.ports))];
   const at = props.route.label;
-  const name = `${titleOf(from)} to ${titleOf(to)}, port ${ports.join(', ')}, ${outcome}`;
+  const name = `${partyTitle(from)} to ${partyTitle(to)}, port ${ports.join(', ')}, ${outcome}`;
   const mark =
     (outcome === 'allowed' ? '' : `${MARKS[outcome]} `) + (trouble === undefined ? '' : `${FAILING} `);
   const short = `${mark}${ports[0]}${ports.length > 1 ? ` +${ports.length - 1}` : ''}`;
@@ -123,7 +123,7 @@ type PartyProps = Pressable & {
   hasErrors: boolean;
 };
 
-function captionOf({ party: { kind, cluster }, running, fold, hasErrors }: PartyProps): string {
+function partyCaption({ party: { kind, cluster }, running, fold, hasErrors }: PartyProps): string {
   if (fold !== undefined) {
     const mark = fold.denied > 0 ? `, ${MARKS.denied} ${fold.denied}` : '';
     return `${fold.members} folded${mark}${hasErrors ? `, ${FAILING}` : ''}`;
@@ -142,7 +142,7 @@ function partyClass({ party: { kind, cluster }, state, running, fold, hasErrors 
 function PartyShape(props: PartyProps): JSX.Element {
   const { party, at, size, fold } = props;
   const { width, height } = size.node;
-  const [name, caption] = [shortened(nameOf(party), size.isCompact ? 16 : 20), captionOf(props)];
+  const [name, caption] = [shortened(partyName(party), size.isCompact ? 16 : 20), partyCaption(props)];
   const where = party.project === undefined ? '' : `${party.project}: `;
   const hasCaption = !size.isCompact || fold !== undefined;
   const [nameY, captionY] = size.isCompact ? [hasCaption ? -1 : 5, 12] : [-2, 14];
@@ -152,7 +152,7 @@ function PartyShape(props: PartyProps): JSX.Element {
       transform={`translate(${at.x} ${at.y})`}
       {...button(props, `${where}${name} ${caption}`, at)}
     >
-      <title>{`${titleOf(party)}: ${caption}`}</title>
+      <title>{`${partyTitle(party)}: ${caption}`}</title>
       <rect
         x={-width / 2}
         y={-height / 2}
@@ -160,7 +160,7 @@ function PartyShape(props: PartyProps): JSX.Element {
         height={height}
         rx={party.kind === 'outside' ? height / 2 : 8}
       />
-      <text class={nameOf(party).length > (size.isCompact ? 12 : 14) ? 'name long' : 'name'} y={nameY}>
+      <text class={partyName(party).length > (size.isCompact ? 12 : 14) ? 'name long' : 'name'} y={nameY}>
         {name}{' '}
       </text>
       {hasCaption && (
@@ -220,7 +220,7 @@ const LEGEND = (
   </p>
 );
 
-function stateOf({ edges, from, to }: Wire, { edge, party }: Props): string {
+function wireState({ edges, from, to }: Wire, { edge, party }: Props): string {
   if (edges.some(({ id }) => id === edge)) return 'selected';
   if (party === undefined) return '';
   return from.id === party || to.id === party ? 'near' : 'faint';
@@ -231,20 +231,20 @@ interface Scene extends Pick<Camera, 'reveal'> {
   unfold(...boxes: Party[]): void;
 }
 
-function edgesOf(props: Props, { drawing, reveal, unfold }: Scene): EdgeProps[] {
+function edgeProps(props: Props, { drawing, reveal, unfold }: Scene): EdgeProps[] {
   const [{ folded, select }, { size }] = [props, drawing];
   return folded.wires.map((wire): EdgeProps => {
     const press = (): void =>
       wire.edges.length === 1 ? select({ edge: wire.edges[0]!.id }) : unfold(wire.from, wire.to);
     const [route, reading] = [
       drawing.routes.get(wire.id)!,
-      readingOf(wire.edges, props.recentSeconds, props.measure),
+      measureEdges(wire.edges, props.recentSeconds, props.measure),
     ];
-    return { wire, route, size, press, reveal, reading, state: stateOf(wire, props) };
+    return { wire, route, size, press, reveal, reading, state: wireState(wire, props) };
   });
 }
 
-function partiesOf(props: Props, { drawing, reveal, unfold }: Scene): JSX.Element[] {
+function partyElements(props: Props, { drawing, reveal, unfold }: Scene): JSX.Element[] {
   const [{ graph, folded, select }, { size }] = [props, drawing];
   return folded.parties.map((party) => (
     <PartyShape
@@ -293,7 +293,7 @@ export function Canvas(props: Props): JSX.Element {
       false,
     );
   const scene = { drawing, reveal, unfold };
-  const edges = edgesOf(props, scene);
+  const edges = edgeProps(props, scene);
   return (
     <div class="canvas">
       <svg
@@ -322,7 +322,7 @@ export function Canvas(props: Props): JSX.Element {
               <EdgeLabel key={each.wire.id} {...each} />
             ))}
           </g>
-          <g>{partiesOf(props, scene)}</g>
+          <g>{partyElements(props, scene)}</g>
         </g>
       </svg>
       <Zoom zoom={zoom} fit={fit} />

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { fold } from '../model/fold.ts';
-import { graphOf, type Graph } from '../model/graph.ts';
+import { buildGraph, type Graph } from '../model/graph.ts';
 import { allowed, container, denied, part, service, site } from '../model/sample.test-support.ts';
 import { thinOut } from '../model/thin-out.ts';
 import { Traffic } from '../model/traffic.ts';
@@ -21,7 +21,7 @@ function projects(count: number): Traffic {
 }
 
 const graph = (traffic: Traffic, filter = {}): Graph =>
-  graphOf([], traffic.edges.values(), { ...ALL, ...filter });
+  buildGraph([], traffic.edges.values(), { ...ALL, ...filter });
 
 for (const count of [2, 20])
   test(`the boxes of ${count * 10} services do not overlap, and further flows move nothing`, () => {

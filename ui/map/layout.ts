@@ -3,8 +3,8 @@
  * for each project, so that they fill the window, and a new edge changes only one of them.
  */
 import { Graph, layout } from '@dagrejs/dagre';
-import { groupOf, OTHERS } from '../model/fold.ts';
-import { type Party, projectOf } from '../model/party.ts';
+import { partyGroup, OTHERS } from '../model/fold.ts';
+import { type Party, frameTitle } from '../model/party.ts';
 import { type Area, CELL, type Extent, pathAround, type Point, Router } from './router.ts';
 
 export interface Size {
@@ -60,7 +60,7 @@ export interface Route {
   points: Point[];
   label: Point;
   /** Not placed by dagre. */
-  isDirect?: true;
+  isSelfRouted?: true;
   /** It leads around the boxes. Other direct routes may cross them. */
   isAround?: true;
   /** There is no free place for its label. */
@@ -122,10 +122,10 @@ function layered(parties: readonly Party[], links: readonly Link[], hasGroups: b
   });
   // dagre keeps names as keys of objects, where not every name is safe
   const keys = new Map(parties.map(({ id }, index) => [id, `n${index}`]));
-  const projects = hasGroups ? [...new Set(parties.flatMap((party) => projectOf(party) ?? []))] : [];
+  const projects = hasGroups ? [...new Set(parties.flatMap((party) => frameTitle(party) ?? []))] : [];
   for (const index of projects.keys()) graph.setNode(`g${index}`, {});
   for (const party of parties) {
-    const [{ id }, project] = [party, projectOf(party)];
+    const [{ id }, project] = [party, frameTitle(party)];
     graph.setNode(keys.get(id)!, { ...node });
     if (hasGroups && project !== undefined) graph.setParent(keys.get(id)!, `g${projects.indexOf(project)}`);
   }
@@ -212,7 +212,7 @@ function pack(parts: readonly Part[], size: Size): Drawing {
   return all;
 }
 
-/** Returns a point of the curve that `pathOf` draws between two points; `share` is from 0 to 1. */
+/** Returns a point of the curve that `svgPath` draws between two points; `share` is from 0 to 1. */
 function along(start: Point, end: Point, share: number): Point {
   const x = share * (1.5 - 1.5 * share + share ** 2);
   const y = share ** 2 * (3 - 2 * share);
@@ -244,7 +244,7 @@ function direct(
   return {
     points,
     label: free ?? (isColumn ? turn : along(start, end, 0.5)),
-    isDirect: true,
+    isSelfRouted: true,
     ...(free === undefined && { isCovered: true }),
   };
 }
@@ -253,10 +253,10 @@ function direct(
 function around(points: Point[], isFree: (at: Point) => boolean): Route {
   const free = points.slice(2, -3).findLast(isFree);
   const label = free ?? points[points.length >> 1]!;
-  return { points, label, isDirect: true, isAround: true, ...(free === undefined && { isCovered: true }) };
+  return { points, label, isSelfRouted: true, isAround: true, ...(free === undefined && { isCovered: true }) };
 }
 
-function routerOf(drawing: Drawing, boxes: Area[], texts: Area[]): Router {
+function createRouter(drawing: Drawing, boxes: Area[], texts: Area[]): Router {
   const router = new Router(drawing, boxes);
   for (const text of texts) router.avoidText(text);
   for (const { points } of drawing.routes.values()) router.avoidLine(points);
@@ -273,15 +273,15 @@ function routerOf(drawing: Drawing, boxes: Area[], texts: Area[]): Router {
   return router;
 }
 
-const outcomeOf = ({ id }: Link): string => id.slice(id.lastIndexOf(' '));
-const isAllowed = (link: Link): number => Number(outcomeOf(link) === ' allowed');
+const linkOutcome = ({ id }: Link): string => id.slice(id.lastIndexOf(' '));
+const isAllowed = (link: Link): number => Number(linkOutcome(link) === ' allowed');
 
 /** Lines of one outcome may join if they have the same client, or the same server. */
-function bundleOf(link: Link, links: readonly Link[]): string {
+function bundleKey(link: Link, links: readonly Link[]): string {
   const sharing = (end: 'from' | 'to'): number =>
     links.filter((other) => other[end].id === link[end].id).length;
   const end = sharing('to') > sharing('from') ? 'to' : 'from';
-  return `${end} ${link[end].id}${outcomeOf(link)}`;
+  return `${end} ${link[end].id}${linkOutcome(link)}`;
 }
 
 /** Adds the links that dagre has not placed. Denials get the free places for labels first. */
@@ -300,11 +300,11 @@ function addDirect(drawing: Drawing, all: readonly Link[]): void {
   const isFree = (at: Point): boolean =>
     boxes.every((box) => isApart(box, at)) && texts.every((text) => isApart(text, at));
   let left = Math.floor((MAX_SEARCH * CELL ** 2) / (width * height));
-  const router = left > 0 && links.length > 0 ? routerOf(drawing, boxes, texts) : undefined;
+  const router = left > 0 && links.length > 0 ? createRouter(drawing, boxes, texts) : undefined;
   for (const link of links) {
     const [from, to] = [nodes.get(link.from.id)!, nodes.get(link.to.id)!];
     const way =
-      left-- > 0 ? router?.find({ ...from, ...node }, { ...to, ...node }, bundleOf(link, links)) : undefined;
+      left-- > 0 ? router?.find({ ...from, ...node }, { ...to, ...node }, bundleKey(link, links)) : undefined;
     const route =
       way === undefined ? direct([from, to], isAllowed(link) ? 0 : 8, size, isFree) : around(way, isFree);
     routes.set(link.id, route);
@@ -314,7 +314,7 @@ function addDirect(drawing: Drawing, all: readonly Link[]): void {
   }
 }
 
-const partOf = (party: Party): string => (party.kind === 'fold' ? FOLDED : groupOf(party));
+const partyPart = (party: Party): string => (party.kind === 'fold' ? FOLDED : partyGroup(party));
 
 const byTitle = (a: string, b: string): number =>
   [FOLDED, ...OTHERS].indexOf(a) - [FOLDED, ...OTHERS].indexOf(b) ||
@@ -326,7 +326,7 @@ export class Layout {
   #parts = new Map<string, Drawing>();
 
   of(parties: readonly Party[], links: readonly Link[]): Drawing {
-    const key = keyOf(parties, links);
+    const key = layoutKey(parties, links);
     if (this.#last?.key !== key) {
       const drawing = this.#draw(
         parties,
@@ -375,12 +375,12 @@ export class Layout {
     before: Map<string, Drawing>,
   ): Drawing {
     const part = (members: Party[], inner: Link[]): Drawing => {
-      const key = `${size.isCompact} ${keyOf(members, inner)}`;
+      const key = `${size.isCompact} ${layoutKey(members, inner)}`;
       return this.#parts.set(key, before.get(key) ?? draw(members, inner, false, size)).get(key)!;
     };
-    const parts = [...new Set(parties.map(partOf))].toSorted(byTitle).flatMap((title): Part[] => {
-      const members = parties.filter((party) => partOf(party) === title);
-      const inner = links.filter(({ from, to }) => partOf(from) === title && partOf(to) === title);
+    const parts = [...new Set(parties.map(partyPart))].toSorted(byTitle).flatMap((title): Part[] => {
+      const members = parties.filter((party) => partyPart(party) === title);
+      const inner = links.filter(({ from, to }) => partyPart(from) === title && partyPart(to) === title);
       const linked = new Set(inner.flatMap(({ from, to }) => [from.id, to.id]));
       const idle = members.filter(({ id }) => !linked.has(id));
       if (inner.length === 0 || idle.length <= MAX_IDLE) return [[title, part(members, inner)]];
@@ -394,12 +394,12 @@ export class Layout {
   }
 }
 
-function keyOf(parties: readonly Party[], links: readonly Link[]): string {
+function layoutKey(parties: readonly Party[], links: readonly Link[]): string {
   return [...parties, ...links].map(({ id }) => id).join('\n');
 }
 
 /** Returns the path of a route. A curve is level at each of its points. */
-export function pathOf({ points, isAround }: Route): string {
+export function svgPath({ points, isAround }: Route): string {
   if (isAround) return pathAround(points);
   const steps = points.map(({ x, y }, index) => {
     const before = points[index - 1];

@@ -69,7 +69,7 @@ export class Router {
       starts.find(({ cell }) => cell === cells[0])!,
       ends.find(({ cell }) => cell === cells.at(-1))!,
     ];
-    return [start.at, ...cells.map((cell) => this.#pointOf(cell)), end.at];
+    return [start.at, ...cells.map((cell) => this.#cellCentre(cell)), end.at];
   }
 
   /** Dijkstra's search. A state is a cell and the step that has led to it. */
@@ -88,7 +88,7 @@ export class Router {
         for (let turn = 3; turn <= 5; turn++) {
           const step = (state + turn) % 4;
           const cell = (state >> 2) + offsets[step]!;
-          const extra = this.#costOf(cell, bundle) + (turn === 4 ? 0 : COST.turn);
+          const extra = this.#cellCost(cell, bundle) + (turn === 4 ? 0 : COST.turn);
           if (extra < Infinity) (queues[cost + 1 + extra] ??= []).push(cell * 4 + step, state);
         }
       }
@@ -96,7 +96,7 @@ export class Router {
     return undefined;
   }
 
-  #costOf(cell: number, bundle: string): number {
+  #cellCost(cell: number, bundle: string): number {
     return (this.#costs[cell] ?? Infinity) + ((this.#bundles[cell] ?? bundle) === bundle ? 0 : COST.line);
   }
 
@@ -107,27 +107,27 @@ export class Router {
         x: x + (dx * width) / 2 + Math.abs(dy) * shift * 2 * CELL,
         y: y + (dy * height) / 2 + Math.abs(dx) * shift * CELL,
       };
-      const cell = this.#cellOf({ x: side.x + dx * (CELL + 3), y: side.y + dy * (CELL + 3) });
-      const near = this.#pointOf(cell);
+      const cell = this.#cellAt({ x: side.x + dx * (CELL + 3), y: side.y + dy * (CELL + 3) });
+      const near = this.#cellCentre(cell);
       const at = dx === 0 ? { x: near.x, y: side.y } : { x: side.x, y: near.y };
       return this.#costs[cell] === Infinity ? [] : { at, cell, step };
     });
   }
 
   #charge({ x, y, width, height }: Area, cost: number): void {
-    const first = this.#cellOf({ x: x - width / 2, y: y - height / 2 });
-    const last = this.#cellOf({ x: x + width / 2, y: y + height / 2 });
+    const first = this.#cellAt({ x: x - width / 2, y: y - height / 2 });
+    const last = this.#cellAt({ x: x + width / 2, y: y + height / 2 });
     const span = (last - first) % this.#columns;
     for (let left = first; left <= last; left += this.#columns)
       for (let cell = left; cell <= left + span; cell++)
         this.#costs[cell] = Math.max(this.#costs[cell] ?? 0, cost);
   }
 
-  #cellOf({ x, y }: Point): number {
+  #cellAt({ x, y }: Point): number {
     return (Math.round(y / CELL) + BORDER) * this.#columns + Math.round(x / CELL) + BORDER;
   }
 
-  #pointOf(cell: number): Point {
+  #cellCentre(cell: number): Point {
     return {
       x: ((cell % this.#columns) - BORDER) * CELL,
       y: (Math.floor(cell / this.#columns) - BORDER) * CELL,

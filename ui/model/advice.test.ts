@@ -15,7 +15,7 @@ import {
 import { adviceFor } from './advice.ts';
 // past the index: the page does not load it
 import { findAllowance } from '../../policy/advice/allowance.ts';
-import { detailOf } from './flow-text.ts';
+import { detailText } from './flow-text.ts';
 import { forCompose, forShell, rulesText } from './quote.ts';
 import { container, denied, service, site } from './sample.test-support.ts';
 
@@ -138,7 +138,7 @@ test('a request that the proxy refuses whatever the rules say has its reason, an
     secrets: ['key'],
   };
   const flow = denied(job, db, { ...EGRESS, type: 'l7', request, reason: 'another host' });
-  assert.equal(detailOf(flow), 'GET / · HTTPS b.test · secret key · another host');
+  assert.equal(detailText(flow), 'GET / · HTTPS b.test · secret key · another host');
   assert.deepEqual(adviceFor(flow), { notes: ['Policy did not cause this drop, so no rule changes it.'] });
 });
 

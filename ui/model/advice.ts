@@ -16,8 +16,8 @@ import {
   serviceSelector,
 } from '../../policy/advice/peers.ts';
 import type { Direction } from '../../policy/index.ts';
-import { DNS_PORT, hasProxyReason, outcomeOf, portOf, requestOf, ruleName } from './flow-text.ts';
-import { partiesOf, titleOf } from './party.ts';
+import { DNS_PORT, hasProxyReason, flowOutcome, flowPortText, requestText, ruleName } from './flow-text.ts';
+import { flowParties, partyTitle } from './party.ts';
 
 export interface Decision {
   text: string;
@@ -34,7 +34,7 @@ export interface Advice {
 }
 
 function denialText(flow: api.Flow, side: string): string {
-  const mode = outcomeOf(flow) === 'audited' ? ' Audit mode let it pass.' : '';
+  const mode = flowOutcome(flow) === 'audited' ? ' Audit mode let it pass.' : '';
   if (flow.reasonCode === DROP_HOST_POLICY_DENY) return `A deny rule of the host firewall matches.${mode}`;
   if (flow.reasonCode === DROP_HOST_POLICY_DENIED) return `No rule of the host firewall allows it.${mode}`;
   if (flow.reasonCode === DROP_POLICY_DENY) return `A deny rule for the ${side} matches.${mode}`;
@@ -46,8 +46,8 @@ function denialText(flow: api.Flow, side: string): string {
 }
 
 /** Returns the decision of the client's policy, if the flow has it, and the last one. */
-export function decisionsOf(flow: api.Flow): Decision[] {
-  const [from, to] = partiesOf(flow).map(titleOf);
+export function explainDecisions(flow: api.Flow): Decision[] {
+  const [from, to] = flowParties(flow).map(partyTitle);
   const [egress, ingress] = [`egress of ${from}`, `ingress of ${to}`];
   const side = flow.direction === 'egress' ? egress : ingress;
   const passed = ({ rule, ruleLabels, verdict }: api.FlowDecision | api.Flow, where: string): Decision => {
@@ -56,11 +56,11 @@ export function decisionsOf(flow: api.Flow): Decision[] {
     return { text, rules: ruleLabels.map(ruleName) };
   };
   const last =
-    outcomeOf(flow) === 'allowed'
+    flowOutcome(flow) === 'allowed'
       ? passed(flow, side)
       : { text: denialText(flow, side), rules: flow.ruleLabels.map(ruleName) };
   const { cluster } = flow.destination;
-  if (cluster !== undefined && outcomeOf(flow) !== 'denied')
+  if (cluster !== undefined && flowOutcome(flow) !== 'denied')
     return [
       last,
       { text: `Cluster ${cluster} decides on the ${ingress}, and has its own flows.`, rules: [] },
@@ -97,7 +97,7 @@ function notesOn(flow: api.Flow, direction: Direction, item: string | undefined)
   else if (crossesNetworks(flow))
     notes.push('The containers share no network, so each of them needs a rule.');
   else if (direction === 'egress' && presentLabel(flow.destination, 'ingress') !== undefined)
-    notes.push(`The label weir.ingress of ${titleOf(partiesOf(flow)[1])} must allow it too.`);
+    notes.push(`The label weir.ingress of ${partyTitle(flowParties(flow)[1])} must allow it too.`);
   return notes;
 }
 
@@ -119,14 +119,14 @@ function imageNote(subject: api.FlowPeer, direction: Direction, item: string | u
 
 /** An import replaces the rule with the same labels, so each case has its own. */
 function ruleLabel(flow: api.Flow, direction: Direction): string {
-  const words = [...partiesOf(flow).map(titleOf), portOf(flow), requestOf(flow), direction];
+  const words = [...flowParties(flow).map(partyTitle), flowPortText(flow), requestText(flow), direction];
   return `allow=${words
     .join(' ')
     .replace(/[^\w./]+/g, '-')
     .slice(0, 200)}`;
 }
 
-function obstacleOf(flow: api.Flow): string | undefined {
+function findObstacle(flow: api.Flow): string | undefined {
   const { reasonCode } = flow;
   if (reasonCode === DROP_POLICY_DENY || reasonCode === DROP_HOST_POLICY_DENY)
     return 'A deny rule wins over every label and allow rule. Change or delete it: weir policy get shows it.';
@@ -135,11 +135,11 @@ function obstacleOf(flow: api.Flow): string | undefined {
   return lacksRule(flow) ? undefined : 'Policy did not cause this drop, so no rule changes it.';
 }
 
-const subjectOf = (flow: api.Flow, direction: Direction): api.FlowPeer =>
+const ruleSubject = (flow: api.Flow, direction: Direction): api.FlowPeer =>
   direction === 'egress' ? flow.source : flow.destination;
 
 function rulesFor(flow: api.Flow, direction: Direction): api.Rule[] {
-  const subject = subjectOf(flow, direction);
+  const subject = ruleSubject(flow, direction);
   const [matchLabels, { ruleItems }] = [serviceSelector(subject), findAllowance(flow, direction)];
   if (matchLabels === undefined || ruleItems.length === 0 || subject.cluster !== undefined) return [];
   const rule = { labels: [ruleLabel(flow, direction)], endpointSelector: { matchLabels } };
@@ -164,7 +164,7 @@ function hostAdvice(flow: api.Flow): Advice {
 /** Returns the advice for a flow that was denied or audited. */
 export function adviceFor(flow: api.Flow): Advice {
   if (flow.reasonCode === DROP_HOST_POLICY_DENIED) return hostAdvice(flow);
-  const obstacle = obstacleOf(flow);
+  const obstacle = findObstacle(flow);
   if (obstacle !== undefined) return { notes: [obstacle] };
   const direction = flow.direction === 'egress' ? 'egress' : 'ingress';
   // a denied request shows that its connection is allowed
@@ -178,7 +178,7 @@ export function adviceFor(flow: api.Flow): Advice {
         `No rule can be suggested: ${findAllowance(flow, direction).reason ?? 'a container is not known'}.`,
       ],
     };
-  const subject = subjectOf(flow, direction);
+  const subject = ruleSubject(flow, direction);
   const [present, item] = [presentLabel(subject, direction), findAllowance(flow, direction).item];
   const notes = [...notesOn(flow, direction, item), ...restrictionNotes(subject, direction, item)];
   if (present === undefined || hasPodLabels(subject) || item === undefined) return { rules, notes };

@@ -1,8 +1,8 @@
 /** The traffic from one party to another with one outcome. Its numbers are the history's; flows only explain it. */
 import type { api } from '../../base/core/index.ts';
-import { DNS_PORT, type Outcome, outcomeOf, portOf, portText, requestOf } from './flow-text.ts';
+import { DNS_PORT, type Outcome, flowOutcome, flowPortText, portText, requestText } from './flow-text.ts';
 import type { Party } from './party.ts';
-import { atLeast, sumOf, type Totals, troubleOf } from './totals.ts';
+import { atLeast, sumTotals, type Totals, troubleText } from './totals.ts';
 
 const MAX_ROWS = 20;
 const MAX_CASES = 12;
@@ -40,18 +40,18 @@ export function keep<T>(map: Map<string, T>, key: string, value: T, limit: numbe
   return removed;
 }
 
-/** As `portOf` names the port of a flow. */
+/** As `flowPortText` names the port of a flow. */
 export function portOfEdge({ port, protocol, flows = [] }: api.Edge): string {
-  if (port === DNS_PORT && flows.some((flow) => portOf(flow) === 'DNS')) return 'DNS';
+  if (port === DNS_PORT && flows.some((flow) => flowPortText(flow) === 'DNS')) return 'DNS';
   return port === undefined ? protocol || 'other' : portText(port, protocol);
 }
 
 /** An edge to further sites has several servers. */
-const keyOf = ({ server, port, protocol }: api.Edge): string => `${server.name} ${port} ${protocol}`;
+const edgeKey = ({ server, port, protocol }: api.Edge): string => `${server.name} ${port} ${protocol}`;
 
-function caseOf(flow: api.Flow): string {
-  const request = outcomeOf(flow) === 'allowed' ? '' : `${flow.reasonCode} ${requestOf(flow)}`;
-  return `${portOf(flow)} ${flow.direction} ${request}`;
+function flowCase(flow: api.Flow): string {
+  const request = flowOutcome(flow) === 'allowed' ? '' : `${flow.reasonCode} ${requestText(flow)}`;
+  return `${flowPortText(flow)} ${flow.direction} ${request}`;
 }
 
 const byNumber = (a: string, b: string): number => a.localeCompare(b, 'en', { numeric: true });
@@ -104,13 +104,13 @@ export class Edge {
     const samples = [...this.#totals.values(), ...this.#recent.values()].flatMap(({ flows = [] }) => flows);
     const found = new Map<string, api.Flow>();
     for (const flow of [...samples, ...this.#cases.values()].sort((a, b) => (a.time < b.time ? -1 : 1)))
-      keep(found, caseOf(flow), flow, MAX_CASES);
+      keep(found, flowCase(flow), flow, MAX_CASES);
     return new Map([...found].sort(([a], [b]) => byNumber(a, b)));
   }
 
   addRow(row: Row): void {
     if (this.rows.push(row) > MAX_ROWS) this.rows.shift();
-    keep(this.#cases, caseOf(row.flow), row.flow, MAX_CASES);
+    keep(this.#cases, flowCase(row.flow), row.flow, MAX_CASES);
     this.#summary = undefined;
   }
 
@@ -120,13 +120,13 @@ export class Edge {
   }
 
   addTotals(part: api.Edge): void {
-    this.#totals.set(keyOf(part), part);
+    this.#totals.set(edgeKey(part), part);
     this.#summary = undefined;
   }
 
   addRecent(part: api.Edge): void {
-    this.#recent.set(keyOf(part), part);
-    this.addTotals(atLeast(this.#totals.get(keyOf(part)), part));
+    this.#recent.set(edgeKey(part), part);
+    this.addTotals(atLeast(this.#totals.get(edgeKey(part)), part));
   }
 
   forget(what: 'flows' | 'open' | 'totals' | 'recent'): void {
@@ -140,16 +140,16 @@ export class Edge {
 
   #summarize(): Summary {
     const [parts, recent] = [this.parts, [...this.#recent.values()]];
-    const ports = [...parts.map(portOfEdge), ...[...this.#cases.values()].map(portOf), ...this.openPorts];
+    const ports = [...parts.map(portOfEdge), ...[...this.#cases.values()].map(flowPortText), ...this.openPorts];
     const times = [...parts.map(({ lastSeen }) => Date.parse(lastSeen)), ...this.rows.map(({ ms }) => ms)];
-    const failing = this.outcome === 'denied' ? [] : [...recent, ...parts].filter(troubleOf);
+    const failing = this.outcome === 'denied' ? [] : [...recent, ...parts].filter(troubleText);
     return {
       // a label has only the first one
       ports: [...new Set([...failing.map(portOfEdge), ...ports.sort(byNumber)])],
       lastMs: times.reduce((a, b) => Math.max(a, b), 0),
-      totals: sumOf(parts),
-      recent: sumOf(recent),
-      trouble: failing[0] && troubleOf(failing[0]),
+      totals: sumTotals(parts),
+      recent: sumTotals(recent),
+      trouble: failing[0] && troubleText(failing[0]),
     };
   }
 }

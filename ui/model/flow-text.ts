@@ -7,7 +7,7 @@ export const DNS_PORT = 53;
 
 export type Outcome = 'allowed' | 'denied' | 'audited';
 
-export function outcomeOf({ verdict }: api.Flow): Outcome {
+export function flowOutcome({ verdict }: api.Flow): Outcome {
   if (verdict === 'audited') return verdict;
   return verdict === 'dropped' || verdict === 'denied' ? 'denied' : 'allowed';
 }
@@ -16,7 +16,7 @@ export function portText(port: number, protocol: string): string {
   return protocol === 'TCP' ? String(port) : `${port}/${protocol.toLowerCase()}`;
 }
 
-export function portOf(flow: api.Flow): string {
+export function flowPortText(flow: api.Flow): string {
   const { protocol, destination } = flow;
   if (refusedName(flow) !== undefined) return 'DNS';
   if (destination.port === undefined) return protocol;
@@ -24,7 +24,7 @@ export function portOf(flow: api.Flow): string {
 }
 
 /** Returns the request or query of a flow; empty if it has none. */
-export function requestOf({ request, dns, dnsName, icmp }: api.Flow): string {
+export function requestText({ request, dns, dnsName, icmp }: api.Flow): string {
   if (request?.kind === 'http') return `${request.method} ${request.path}`;
   if (request?.kind === 'kafka') return `${request.apiKey} ${request.topics.join(', ')}`;
   if (request?.kind === 'tls') return `TLS ${request.serverName}`;
@@ -36,16 +36,16 @@ export function hasProxyReason({ type, reason }: api.Flow): boolean {
   return type === 'l7' && reason !== 'L7' && reason !== 'Policy denied';
 }
 
-export function detailOf(flow: api.Flow): string {
+export function detailText(flow: api.Flow): string {
   const answer = flow.request?.kind === 'http' ? flow.request.status : flow.dns?.addresses.join(', ');
-  const request = requestOf(flow) + (answer ? ` → ${answer}` : '');
+  const request = requestText(flow) + (answer ? ` → ${answer}` : '');
   const { serverName, secrets = [], mismatches = [] } = flow.request?.kind === 'http' ? flow.request : {};
   return [
     request,
     serverName === undefined ? '' : `HTTPS ${serverName}`.trim(),
     ...secrets.map((name) => `secret ${name}`),
     ...mismatches.map((name) => `header ${name} does not match`),
-    outcomeOf(flow) !== 'allowed' || hasProxyReason(flow) ? flow.reason : '',
+    flowOutcome(flow) !== 'allowed' || hasProxyReason(flow) ? flow.reason : '',
   ]
     .filter(Boolean)
     .join(' · ');
@@ -54,14 +54,14 @@ export function detailOf(flow: api.Flow): string {
 /** Returns a label of a rule without the key that marks rules from labels and options. */
 export const ruleName = (label: string): string => label.replace(/^weir:from=/, '');
 
-export function clockOf(ms: number): string {
+export function clockText(ms: number): string {
   return new Date(ms).toTimeString().slice(0, 8);
 }
 
 /** With the day, unless it is today. */
-export function momentOf(ms: number, now: number): string {
+export function momentText(ms: number, now: number): string {
   const day = new Date(ms).toDateString();
-  return day === new Date(now).toDateString() ? clockOf(ms) : `${day.slice(4, 10)} ${clockOf(ms)}`;
+  return day === new Date(now).toDateString() ? clockText(ms) : `${day.slice(4, 10)} ${clockText(ms)}`;
 }
 
 export function rateText(perSecond: number): string {

@@ -1,7 +1,7 @@
 /** Draws the members of a project as one box, and joins their edges. */
 import type { Outcome } from './flow-text.ts';
 import type { Graph } from './graph.ts';
-import { type Party, projectOf } from './party.ts';
+import { type Party, frameTitle } from './party.ts';
 import type { Edge } from './edge.ts';
 
 /** With more boxes, names are too small to read. */
@@ -41,13 +41,13 @@ export interface FoldChoices {
   unfolded: readonly string[];
 }
 
-export function groupOf(party: Party): string {
-  return projectOf(party) ?? OTHERS[party.kind === 'outside' || party.kind === 'host' ? 1 : 0]!;
+export function partyGroup(party: Party): string {
+  return frameTitle(party) ?? OTHERS[party.kind === 'outside' || party.kind === 'host' ? 1 : 0]!;
 }
 
 function foldedTitles(parties: readonly Party[], { folded, unfolded }: FoldChoices): Set<string> {
   const sizes = new Map<string, number>();
-  for (const title of parties.map(groupOf)) sizes.set(title, (sizes.get(title) ?? 0) + 1);
+  for (const title of parties.map(partyGroup)) sizes.set(title, (sizes.get(title) ?? 0) + 1);
   const inside = parties.length - (sizes.get(OTHERS[1]!) ?? 0);
   const isCrowded = (title: string): boolean => (title === OTHERS[1] ? parties.length : inside) > MAX_BOXES;
   const isLarge = (title: string): boolean =>
@@ -64,7 +64,7 @@ function foldedTitles(parties: readonly Party[], { folded, unfolded }: FoldChoic
 export function fold({ parties, edges }: Graph, choices: FoldChoices): Folded {
   const titles = foldedTitles(parties, choices);
   const boxOf = (party: Party): Party => {
-    const name = groupOf(party);
+    const name = partyGroup(party);
     return titles.has(name) ? { id: `fold:${name}`, kind: 'fold', name } : party;
   };
   const boxes = parties.map(boxOf);

@@ -1,6 +1,6 @@
 /** Selects the parties and edges that the map shows. */
 import type { api } from '../../base/core/index.ts';
-import { containerParty, type Party, projectOf, titleOf } from './party.ts';
+import { containerParty, type Party, frameTitle, partyTitle } from './party.ts';
 import type { Edge } from './edge.ts';
 
 export interface Graph {
@@ -41,14 +41,14 @@ export function byContainer(endpoints: readonly api.Endpoint[]): [api.Endpoint, 
 const byId = (a: { id: string }, b: { id: string }): number => (a.id < b.id ? -1 : 1);
 
 /** A filter keeps the parties that match, and those that they talk to. */
-export function graphOf(endpoints: readonly api.Endpoint[], all: Iterable<Edge>, filter: GraphFilter): Graph {
+export function buildGraph(endpoints: readonly api.Endpoint[], all: Iterable<Edge>, filter: GraphFilter): Graph {
   const words = filter.search.toLowerCase().match(/\S+/g) ?? [];
-  const has = (party: Party, word: string): boolean => titleOf(party).toLowerCase().includes(word);
+  const has = (party: Party, word: string): boolean => partyTitle(party).toLowerCase().includes(word);
   const isShown = (party: Party): boolean =>
     !filter.hidden?.includes(party.id) &&
     !words.some((word) => /^-./.test(word) && has(party, word.slice(1)));
   const matches = (party: Party): boolean =>
-    (filter.project === '' || projectOf(party) === filter.project) &&
+    (filter.project === '' || frameTitle(party) === filter.project) &&
     words.every((word) => word.startsWith('-') || has(party, word));
   const containers = byContainer(endpoints).flatMap(([first]) => endpointParty(first) ?? []);
   const running = new Map<string, number>();
@@ -68,7 +68,7 @@ export function graphOf(endpoints: readonly api.Endpoint[], all: Iterable<Edge>,
     edges: edges.toSorted(byId),
     running,
     projects: [
-      ...new Set([...containers, ...endsOf(recent)].flatMap((party) => projectOf(party) ?? [])),
+      ...new Set([...containers, ...endsOf(recent)].flatMap((party) => frameTitle(party) ?? [])),
     ].toSorted(),
   };
 }

@@ -1,7 +1,7 @@
 /** What the label and the width of a line on the map show. */
 import type { Edge } from './edge.ts';
 import { bytesText, rateText } from './flow-text.ts';
-import { eventsOf, sumOf } from './totals.ts';
+import { countEvents, sumTotals } from './totals.ts';
 
 /** The default is connections or requests per second. */
 export const MEASURES = [
@@ -27,10 +27,10 @@ const bothWays = (sent: number, received: number, per = ''): string =>
   `↑${bytesText(sent)}${per} ↓${bytesText(received)}${per}`;
 
 /** `seconds` is the time that the recent totals cover. */
-export function readingOf(edges: readonly Edge[], seconds: number, measure: string): Reading {
-  const totals = sumOf(edges.map(({ summary }) => summary.totals));
-  const recent = sumOf(edges.map(({ summary }) => summary.recent));
-  const [rate, sent, received] = [eventsOf(recent), recent.sentBytes, recent.receivedBytes].map(
+export function measureEdges(edges: readonly Edge[], seconds: number, measure: string): Reading {
+  const totals = sumTotals(edges.map(({ summary }) => summary.totals));
+  const recent = sumTotals(edges.map(({ summary }) => summary.recent));
+  const [rate, sent, received] = [countEvents(recent), recent.sentBytes, recent.receivedBytes].map(
     (value) => value / seconds,
   ) as [number, number, number];
   const [flow, bytes] = [sent + received, totals.sentBytes + totals.receivedBytes];

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { api } from '../../base/core/index.ts';
-import { adviceFor, decisionsOf } from './advice.ts';
-import { groupOf } from './fold.ts';
+import { adviceFor, explainDecisions } from './advice.ts';
+import { partyGroup } from './fold.ts';
 import { openLinks } from './open-links.ts';
-import { titleOf } from './party.ts';
+import { partyTitle } from './party.ts';
 import { allowed, container, denied, part, service } from './sample.test-support.ts';
 import { Traffic } from './traffic.ts';
 
@@ -22,8 +22,8 @@ test('the flows, history and open connections of a service in another cluster sh
   );
   assert.deepEqual(
     [...traffic.edges.values()].map(({ to, hasTotals, isOpen }) => [
-      titleOf(to),
-      groupOf(to),
+      partyTitle(to),
+      partyGroup(to),
       hasTotals,
       isOpen,
     ]),
@@ -53,6 +53,6 @@ test('no rule is offered for a server of another cluster, which decides itself',
     [{ matchLabels: { 'weir:name': 'api' } }],
   );
   assert.deepEqual(notes, ['The policy of cluster us must allow it too.']);
-  const decisions = decisionsOf(allowed(container('api'), server, { direction: 'egress' }));
+  const decisions = explainDecisions(allowed(container('api'), server, { direction: 'egress' }));
   assert.match(decisions.at(-1)!.text, /^Cluster us decides on the ingress of db@us/);
 });

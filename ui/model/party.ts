@@ -74,28 +74,28 @@ export function knownParty(peer: Omit<api.FlowPeer, 'identity'>, node = 'host'):
 }
 
 /** Returns the name by which the client knows an outside destination. */
-export function siteOf(flow: api.Flow): string | undefined {
+export function siteName(flow: api.Flow): string | undefined {
   const serverName = flow.request?.kind === 'kafka' ? '' : (flow.request?.serverName ?? '');
   return refusedName(flow) ?? (serverName || flow.destination.dnsNames?.[0]);
 }
 
-export function partiesOf(flow: api.Flow): [from: Party, to: Party] {
+export function flowParties(flow: api.Flow): [from: Party, to: Party] {
   const { source, destination, node } = flow;
   const known = refusedName(flow) === undefined ? knownParty(destination, node) : undefined;
-  return [knownParty(source, node) ?? outside('world'), known ?? outside(siteOf(flow) ?? destination.ip)];
+  return [knownParty(source, node) ?? outside('world'), known ?? outside(siteName(flow) ?? destination.ip)];
 }
 
 /** Returns NAME@CLUSTER for a party of another cluster. */
-export function nameOf({ name, cluster }: Party): string {
+export function partyName({ name, cluster }: Party): string {
   return cluster === undefined ? name : `${name}@${cluster}`;
 }
 
-export function titleOf(party: Party): string {
-  return party.project === undefined ? nameOf(party) : `${party.project}/${nameOf(party)}`;
+export function partyTitle(party: Party): string {
+  return party.project === undefined ? partyName(party) : `${party.project}/${partyName(party)}`;
 }
 
 /** Returns the title of the frame around it: its project, its other cluster, or both. */
-export function projectOf({ project, cluster }: Party): string | undefined {
+export function frameTitle({ project, cluster }: Party): string | undefined {
   if (cluster === undefined) return project;
   return project === undefined ? `Cluster ${cluster}` : `${project}@${cluster}`;
 }

@@ -1,26 +1,26 @@
 /** The filters of the flow table. */
-import { detailOf, ruleName } from './flow-text.ts';
-import { titleOf } from './party.ts';
+import { detailText, ruleName } from './flow-text.ts';
+import { partyTitle } from './party.ts';
 import type { Row } from './edge.ts';
 
 type Texts = Record<'from' | 'to' | 'search', string>;
 
 const cache = new WeakMap<Row, Texts>();
 
-function textsOf(row: Row): Texts {
+function rowTexts(row: Row): Texts {
   let texts = cache.get(row);
   if (texts !== undefined) return texts;
   const { source, destination, node, protocol, ruleLabels } = row.flow;
   const joined = (...parts: unknown[]): string => parts.join(' ').toLowerCase();
-  const from = joined(titleOf(row.from), source.containerName, source.ip, source.process?.command);
-  const to = joined(titleOf(row.to), destination.containerName, destination.ip, destination.serviceName);
+  const from = joined(partyTitle(row.from), source.containerName, source.ip, source.process?.command);
+  const to = joined(partyTitle(row.to), destination.containerName, destination.ip, destination.serviceName);
   const search = joined(
     from,
     to,
     destination.port,
     protocol,
     node,
-    detailOf(row.flow),
+    detailText(row.flow),
     ...ruleLabels.map(ruleName),
   );
   cache.set(row, (texts = { from, to, search }));
@@ -31,7 +31,7 @@ function textsOf(row: Row): Texts {
 function wordTest(field: keyof Texts, word: string): (row: Row) => boolean {
   const isNegated = word.length > 1 && word.startsWith('-');
   const part = word.slice(isNegated ? 1 : 0).toLowerCase();
-  return (row) => textsOf(row)[field].includes(part) !== isNegated;
+  return (row) => rowTexts(row)[field].includes(part) !== isNegated;
 }
 
 export function rowFilter(values: Readonly<Record<string, string | undefined>>): (row: Row) => boolean {

@@ -4,7 +4,7 @@ import type { Folded, Wire } from './fold.ts';
 const MAX_WIRES = 250;
 
 /** Bytes count by their number of digits, so that the choice rarely changes. */
-function rankOf({ outcome, edges }: Wire): number {
+function wireRank({ outcome, edges }: Wire): number {
   if (outcome !== 'allowed') return 200;
   if (edges.some(({ summary }) => summary.trouble)) return 100;
   const bytes = edges.reduce(
@@ -17,7 +17,7 @@ function rankOf({ outcome, edges }: Wire): number {
 /** Keeps the lines that are not allowed, then failing ones, then the busiest; and their boxes, and those that run. */
 export function thinOut(folded: Folded, running: ReadonlyMap<string, number>): Folded {
   if (folded.wires.length <= MAX_WIRES) return folded;
-  const ranked = folded.wires.map((wire) => ({ wire, rank: rankOf(wire) })).sort((a, b) => b.rank - a.rank);
+  const ranked = folded.wires.map((wire) => ({ wire, rank: wireRank(wire) })).sort((a, b) => b.rank - a.rank);
   const kept = new Set(ranked.slice(0, MAX_WIRES).map(({ wire }) => wire));
   const wires = folded.wires.filter((wire) => kept.has(wire));
   const ends = new Set(wires.flatMap(({ from, to }) => [from.id, to.id]));

@@ -17,7 +17,7 @@ const MAX_FAILED_CONNECTIONS = 0.5;
 
 export type Totals = Pick<api.Edge, (typeof COUNTS)[number] | 'meanLatencyMs' | 'maxLatencyMs'>;
 
-export function sumOf(all: readonly Totals[]): Totals {
+export function sumTotals(all: readonly Totals[]): Totals {
   const sum = {} as Totals;
   for (const name of COUNTS) sum[name] = all.reduce((total, each) => total + each[name], 0);
   let [weights, weighted] = [0, 0];
@@ -39,18 +39,18 @@ export function atLeast(long: api.Edge | undefined, recent: api.Edge): api.Edge 
   return edge;
 }
 
-const attemptsOf = ({ connections, refused, unanswered }: Totals): number =>
+const countAttempts = ({ connections, refused, unanswered }: Totals): number =>
   connections + refused + unanswered;
 
 /** Requests or connections, whichever are more, and drops. A request is not counted again as its connection. */
-export const eventsOf = (totals: Totals): number =>
-  Math.max(attemptsOf(totals), totals.requests) + totals.drops;
+export const countEvents = (totals: Totals): number =>
+  Math.max(countAttempts(totals), totals.requests) + totals.drops;
 
 /** Returns a short text if too many requests or connections fail. UDP needs no answer. */
-export function troubleOf(totals: Totals & { protocol?: string }): string | undefined {
+export function troubleText(totals: Totals & { protocol?: string }): string | undefined {
   const { errors, requests, refused } = totals;
   const unanswered = totals.protocol === 'UDP' ? 0 : totals.unanswered;
-  if (refused + unanswered > attemptsOf(totals) * MAX_FAILED_CONNECTIONS)
+  if (refused + unanswered > countAttempts(totals) * MAX_FAILED_CONNECTIONS)
     return refused >= unanswered ? 'refused' : 'unanswered';
   if (errors > requests * MAX_ERRORS) return `${Math.round((errors / requests) * 100)}% errors`;
   return undefined;

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { api } from '../../base/core/index.ts';
-import { graphOf } from './graph.ts';
-import { readingOf } from './measure.ts';
+import { buildGraph } from './graph.ts';
+import { measureEdges } from './measure.ts';
 import { openLinks } from './open-links.ts';
 import { allowed, container, denied, part, service, site } from './sample.test-support.ts';
-import { eventsOf } from './totals.ts';
+import { countEvents } from './totals.ts';
 import { Traffic } from './traffic.ts';
 
 const app = { ...container('app'), ip: '10.0.0.2', node: 'one' };
@@ -16,7 +16,7 @@ const ENDPOINTS = [app, db].map(
 );
 
 function drawn(traffic: Traffic, sinceMs = 0): string[] {
-  const { edges } = graphOf([], traffic.edges.values(), {
+  const { edges } = buildGraph([], traffic.edges.values(), {
     sinceMs,
     search: '',
     project: '',
@@ -24,7 +24,7 @@ function drawn(traffic: Traffic, sinceMs = 0): string[] {
   });
   return edges.map(
     ({ id, summary, isOpen }) =>
-      `${id} ${summary.ports.join()} ${eventsOf(summary.totals)}${isOpen ? ' open' : ''}`,
+      `${id} ${summary.ports.join()} ${countEvents(summary.totals)}${isOpen ? ' open' : ''}`,
   );
 }
 
@@ -143,7 +143,7 @@ test('a line shows its activity, or its bytes in both directions', () => {
   traffic.setTotals([part({ connections: 1, sentBytes: 2.5e6, receivedBytes: 999_600_000 })]);
   traffic.setRecent(minute(part({ sentBytes: 600, receivedBytes: 120_000 })));
   assert.deepEqual(
-    ['', 'throughput', 'bytes'].map((measure) => readingOf([...traffic.edges.values()], 60, measure).text),
+    ['', 'throughput', 'bytes'].map((measure) => measureEdges([...traffic.edges.values()], 60, measure).text),
     ['2.0 kB/s', '↑10 B/s ↓2.0 kB/s', '↑2.5 MB ↓1.0 GB'],
   );
 });

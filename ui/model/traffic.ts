@@ -3,8 +3,8 @@
 import { ABSENCE_DROP_REASONS } from '../../base/core/drop-reasons.ts';
 import type { api } from '../../base/core/index.ts';
 import { Edge, keep, type Link, type Row } from './edge.ts';
-import { DNS_PORT, outcomeOf } from './flow-text.ts';
-import { OTHER_SITES, outside, partiesOf, type Party, partyOfEnd } from './party.ts';
+import { DNS_PORT, flowOutcome } from './flow-text.ts';
+import { OTHER_SITES, outside, flowParties, type Party, partyOfEnd } from './party.ts';
 
 const MAX_ROWS = 10_000;
 /** Edges that keep flows. */
@@ -33,7 +33,7 @@ function isOnMap(row: Row): boolean {
 }
 
 const sitesKey = ({ from, outcome }: Link): string => `${from.id} ${outcome}`;
-const bytesOf = ({ sentBytes, receivedBytes }: api.Edge): number => sentBytes + receivedBytes;
+const edgeBytes = ({ sentBytes, receivedBytes }: api.Edge): number => sentBytes + receivedBytes;
 
 export class Traffic {
   /** The oldest first. */
@@ -52,8 +52,8 @@ export class Traffic {
   #hosts = new Map<string, string>();
 
   add(flow: api.Flow): void {
-    const [from, to] = partiesOf(flow);
-    const row = { id: ++this.#count, ms: Date.parse(flow.time), flow, from, to, outcome: outcomeOf(flow) };
+    const [from, to] = flowParties(flow);
+    const row = { id: ++this.#count, ms: Date.parse(flow.time), flow, from, to, outcome: flowOutcome(flow) };
     if (this.rows.push(row) > MAX_ROWS * 1.1) this.rows = this.rows.slice(-MAX_ROWS);
     if (!isOnMap(row)) return;
     if (to.kind === 'outside' && row.outcome === 'allowed')
@@ -62,7 +62,7 @@ export class Traffic {
   }
 
   #addToEdge(row: Row): void {
-    const edge = this.#edgeOf(row);
+    const edge = this.#findEdge(row);
     edge.addRow(row);
     const oldest = keep(this.#withFlows, edge.id, edge, MAX_EDGES);
     if (oldest !== undefined) this.#forget('flows', [oldest]);
@@ -72,7 +72,7 @@ export class Traffic {
   setTotals(parts: readonly api.Edge[]): void {
     this.#forget('recent');
     this.#forget('totals');
-    for (const part of parts.toSorted((a, b) => bytesOf(b) - bytesOf(a)))
+    for (const part of parts.toSorted((a, b) => edgeBytes(b) - edgeBytes(a)))
       this.#edgeOfPart(part)?.addTotals(part);
     for (const part of this.#recent) this.#edgeOfPart(part)?.addRecent(part);
   }
@@ -105,7 +105,7 @@ export class Traffic {
       // a connection that only audit mode lets through must not look allowed
       const audited = this.edges.get(`${from.id} ${ends.to.id} audited`);
       const isAudited = audited?.summary.ports.includes(port) === true;
-      (isAudited ? audited : this.#edgeOf({ ...ends, outcome: 'allowed' })).addOpen(port);
+      (isAudited ? audited : this.#findEdge({ ...ends, outcome: 'allowed' })).addOpen(port);
     }
   }
 
@@ -129,7 +129,7 @@ export class Traffic {
     const to =
       server.kind === 'outside' && server.name === 'other' ? outside(OTHER_SITES) : partyOfEnd(server);
     const link = { from: partyOfEnd(client), to, outcome: verdict };
-    return isAllowedQuery(link, port) ? undefined : this.#edgeOf(link);
+    return isAllowedQuery(link, port) ? undefined : this.#findEdge(link);
   }
 
   #named(party: Party): Party {
@@ -137,14 +137,14 @@ export class Traffic {
     return name === undefined || name === party.name ? party : partyOfEnd({ kind: 'host', name });
   }
 
-  #edgeOf({ from, to, outcome }: Link): Edge {
+  #findEdge({ from, to, outcome }: Link): Edge {
     const link = { from: this.#named(from), to: this.#named(to), outcome };
     const id = `${link.from.id} ${link.to.id} ${link.outcome}`;
     const known = this.edges.get(id);
     if (known !== undefined) return known;
     const isSite = link.to.kind === 'outside' && link.to.name !== OTHER_SITES;
     if (isSite && (this.#sites.get(sitesKey(link)) ?? 0) >= MAX_SITES)
-      return this.#edgeOf({ from: link.from, to: outside(OTHER_SITES), outcome: link.outcome });
+      return this.#findEdge({ from: link.from, to: outside(OTHER_SITES), outcome: link.outcome });
     const edge = new Edge(id, link);
     this.edges.set(id, edge);
     this.#countSite(edge, 1);

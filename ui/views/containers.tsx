@@ -5,7 +5,7 @@ import { linkTo } from '../address.ts';
 import type { Live } from '../live.ts';
 import { counted, ruleName } from '../model/flow-text.ts';
 import { byContainer, endpointParty } from '../model/graph.ts';
-import { titleOf } from '../model/party.ts';
+import { partyTitle } from '../model/party.ts';
 // past the index: the index needs Node.js
 import { Selector } from '../../policy/resolve/selector.ts';
 import { Head, NoContainers, TextField, type ViewProps } from '../parts.tsx';
@@ -22,12 +22,12 @@ function selects(rule: api.Rule, { identity, containerName }: Endpoint): boolean
 const COLUMNS = ['Container', 'Host', 'Addresses', 'Ports', 'Ingress', 'Egress'];
 const MAX_SHOWN = 300;
 
-function serviceOf(endpoint: Endpoint): string {
+function serviceText(endpoint: Endpoint): string {
   const party = endpointParty(endpoint);
-  return party?.kind === 'service' ? titleOf(party) : '';
+  return party?.kind === 'service' ? partyTitle(party) : '';
 }
 
-function portsOf(endpoints: Endpoint[], { inventory, traffic }: Live): string[] {
+function portTexts(endpoints: Endpoint[], { inventory, traffic }: Live): string[] {
   const addresses = endpoints.flatMap(({ ipv4, ipv6 }) => [ipv4, ipv6]);
   const offered = (inventory?.services ?? []).flatMap(({ name, frontend, protocol, backends }) =>
     backends
@@ -81,7 +81,7 @@ function Line({ endpoints, live }: { endpoints: [Endpoint, ...Endpoint[]]; live:
           {endpoint.containerName || `endpoint ${endpoint.id}`}
         </a>
         <div class="muted">
-          {serviceOf(endpoint)} {endpoint.state !== 'ready' && endpoint.state}
+          {serviceText(endpoint)} {endpoint.state !== 'ready' && endpoint.state}
         </div>
       </th>
       <td>{endpoint.node ?? nodes.find(({ local }) => local)?.name}</td>
@@ -93,7 +93,7 @@ function Line({ endpoints, live }: { endpoints: [Endpoint, ...Endpoint[]]; live:
         ))}
       </td>
       <td>
-        {portsOf(endpoints, live).map((text) => (
+        {portTexts(endpoints, live).map((text) => (
           <div>{text}</div>
         ))}
       </td>
@@ -109,7 +109,7 @@ export function ContainersView({ live, address }: ViewProps): JSX.Element {
   if (all.length === 0) return <NoContainers live={live} />;
   const search = (address.values['search'] ?? '').trim().toLowerCase();
   const matches = (each: Endpoint): boolean =>
-    [each.containerName, serviceOf(each), each.network, each.ipv4, each.ipv6, each.node]
+    [each.containerName, serviceText(each), each.network, each.ipv4, each.ipv6, each.node]
       .join(' ')
       .toLowerCase()
       .includes(search);

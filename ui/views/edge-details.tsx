@@ -2,9 +2,9 @@
 import type { JSX } from 'preact';
 import { linkTo } from '../address.ts';
 import { type Edge, portOfEdge } from '../model/edge.ts';
-import { bytesText, detailOf, latencyText, momentOf, portOf, rateText } from '../model/flow-text.ts';
-import { titleOf } from '../model/party.ts';
-import { type Totals, troubleOf } from '../model/totals.ts';
+import { bytesText, detailText, latencyText, momentText, flowPortText, rateText } from '../model/flow-text.ts';
+import { partyTitle } from '../model/party.ts';
+import { type Totals, troubleText } from '../model/totals.ts';
 import { Explanation } from './explanation.tsx';
 import { Head } from '../parts.tsx';
 
@@ -27,13 +27,13 @@ interface Props {
   recentSeconds: number;
 }
 
-function latencyOf({ meanLatencyMs, maxLatencyMs = 0 }: Totals): string {
+function edgeLatency({ meanLatencyMs, maxLatencyMs = 0 }: Totals): string {
   return meanLatencyMs === undefined
     ? '–'
     : `${latencyText(meanLatencyMs)}, up to ${latencyText(maxLatencyMs)}`;
 }
 
-function numbersOf({ edge, recentSeconds }: Props): string[][] {
+function numberRows({ edge, recentSeconds }: Props): string[][] {
   const { totals, recent } = edge.summary;
   const rows = COUNTS.filter(([, name]) => totals[name] > 0).map(([title, name]) => {
     const [isBytes, rate] = [name.endsWith('Bytes'), recent[name] / recentSeconds];
@@ -43,7 +43,7 @@ function numbersOf({ edge, recentSeconds }: Props): string[][] {
   });
   return totals.meanLatencyMs === undefined
     ? rows
-    : [...rows, ['Latency', latencyOf(totals), latencyOf(recent)]];
+    : [...rows, ['Latency', edgeLatency(totals), edgeLatency(recent)]];
 }
 
 function Numbers(props: Props): JSX.Element {
@@ -52,7 +52,7 @@ function Numbers(props: Props): JSX.Element {
     <table class="small numbers">
       <Head names={['Traffic', 'Chosen time', 'Last minute']} />
       <tbody>
-        {numbersOf(props).map(([title, ...cells]) => (
+        {numberRows(props).map(([title, ...cells]) => (
           <tr>
             <th scope="row">{title}</th>
             {cells.map((cell) => (
@@ -68,7 +68,7 @@ function Numbers(props: Props): JSX.Element {
 function Trouble({ edge }: Pick<Props, 'edge'>): JSX.Element | null {
   const { trouble } = edge.summary;
   if (trouble === undefined) return null;
-  const ports = [...new Set(edge.parts.filter((part) => troubleOf(part) === trouble).map(portOfEdge))];
+  const ports = [...new Set(edge.parts.filter((part) => troubleText(part) === trouble).map(portOfEdge))];
   const where = ports.length > 0 ? `to port ${ports.slice(0, 8).join(', ')}` : 'of the last minute';
   const isOfRequests = trouble.endsWith('errors');
   return (
@@ -96,7 +96,7 @@ function Patterns({ edge }: Pick<Props, 'edge'>): JSX.Element | null {
 function NewestFlows({ edge, now }: Props): JSX.Element | null {
   const newest = edge.rows.at(-1);
   if (newest === undefined) return null;
-  const filter = { from: titleOf(newest.from), to: titleOf(newest.to), verdict: edge.outcome };
+  const filter = { from: partyTitle(newest.from), to: partyTitle(newest.to), verdict: edge.outcome };
   return (
     <>
       <h3>Newest flows</h3>
@@ -105,10 +105,10 @@ function NewestFlows({ edge, now }: Props): JSX.Element | null {
         <tbody>
           {edge.rows.toReversed().map(({ ms, flow }) => (
             <tr>
-              <td>{momentOf(ms, now)}</td>
+              <td>{momentText(ms, now)}</td>
               <td>{flow.source.process?.command ?? flow.source.containerName ?? flow.source.ip}</td>
-              <td>{portOf(flow)}</td>
-              <td class="wrap">{detailOf(flow)}</td>
+              <td>{flowPortText(flow)}</td>
+              <td class="wrap">{detailText(flow)}</td>
             </tr>
           ))}
         </tbody>
@@ -128,7 +128,7 @@ export function EdgeDetails(props: Props): JSX.Element {
       {lastMs > 0 && (
         <p class="muted">
           Port {ports.slice(0, 20).join(', ')}
-          {ports.length > 20 && ', …'} · last seen {momentOf(lastMs, now)}
+          {ports.length > 20 && ', …'} · last seen {momentText(lastMs, now)}
         </p>
       )}
       {edge.isOpen && <p>Open connections to port {[...edge.openPorts].join(', ')}.</p>}

@@ -1,14 +1,14 @@
 /** Why a flow was allowed or denied, and what would allow it. */
 import type { JSX } from 'preact';
 import type { api } from '../../base/core/index.ts';
-import { adviceFor, decisionsOf } from '../model/advice.ts';
-import { outcomeOf, portOf, requestOf } from '../model/flow-text.ts';
-import { partiesOf, titleOf } from '../model/party.ts';
+import { adviceFor, explainDecisions } from '../model/advice.ts';
+import { flowOutcome, flowPortText, requestText } from '../model/flow-text.ts';
+import { flowParties, partyTitle } from '../model/party.ts';
 import { labelFlags, rulesText, serviceLines } from '../model/quote.ts';
 import { Badge, Snippet } from '../parts.tsx';
 
 function Remedy({ flow }: { flow: api.Flow }): JSX.Element {
-  const [from, to] = partiesOf(flow);
+  const [from, to] = flowParties(flow);
   const { label, rules, notes } = adviceFor(flow);
   const subject = flow.direction === 'egress' ? from : to;
   const labels = label && { [label.key]: label.value };
@@ -20,7 +20,7 @@ function Remedy({ flow }: { flow: api.Flow }): JSX.Element {
       {labels && (
         <Snippet
           title={
-            isService ? 'Change the label in the Compose file' : `Start ${titleOf(subject)} with this label`
+            isService ? 'Change the label in the Compose file' : `Start ${partyTitle(subject)} with this label`
           }
           text={
             isService ? ['services:', ...serviceLines(subject.name, labels)].join('\n') : labelFlags(labels)
@@ -41,15 +41,15 @@ function Remedy({ flow }: { flow: api.Flow }): JSX.Element {
 }
 
 export function Explanation({ flow }: { flow: api.Flow }): JSX.Element {
-  const outcome = outcomeOf(flow);
-  const port = portOf(flow);
+  const outcome = flowOutcome(flow);
+  const port = flowPortText(flow);
   return (
     <div class="case">
       <h3>
         <Badge outcome={outcome} /> {/^\d/.test(port) ? `Port ${port}` : port}{' '}
-        {outcome !== 'allowed' && requestOf(flow)}
+        {outcome !== 'allowed' && requestText(flow)}
       </h3>
-      {decisionsOf(flow).map(({ text, rules }) => (
+      {explainDecisions(flow).map(({ text, rules }) => (
         <p>
           {text}
           {rules.map((rule) => (

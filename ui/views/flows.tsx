@@ -1,8 +1,8 @@
 /** The flow table. Only the visible rows are in the document. */
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import { counted, detailOf, momentOf, portOf, ruleName } from '../model/flow-text.ts';
-import { titleOf } from '../model/party.ts';
+import { counted, detailText, momentText, flowPortText, ruleName } from '../model/flow-text.ts';
+import { partyTitle } from '../model/party.ts';
 import { rowFilter } from '../model/row-filter.ts';
 import type { Row } from '../model/edge.ts';
 import { Explanation } from './explanation.tsx';
@@ -26,18 +26,18 @@ function Line({ row, isOpen, open }: { row: Row; isOpen: boolean; open(row: Row)
   return (
     <tr class={isOpen ? 'open' : ''} onClick={() => open(row)}>
       <td>
-        <button class="link">{momentOf(ms, Date.now())}</button>
+        <button class="link">{momentText(ms, Date.now())}</button>
       </td>
       <td>
         <Badge outcome={outcome} />
       </td>
       <td>
-        {from.kind === 'outside' ? flow.source.ip : titleOf(from)}{' '}
+        {from.kind === 'outside' ? flow.source.ip : partyTitle(from)}{' '}
         <span class="muted">{flow.source.process?.command}</span>
       </td>
-      <td>{titleOf(to)}</td>
-      <td>{portOf(flow)}</td>
-      <td>{detailOf(flow)}</td>
+      <td>{partyTitle(to)}</td>
+      <td>{flowPortText(flow)}</td>
+      <td>{detailText(flow)}</td>
       <td class="muted">{flow.ruleLabels.map(ruleName).join(', ')}</td>
       <td class="muted">{flow.node}</td>
     </tr>
@@ -101,7 +101,7 @@ export function FlowsView({ live: { traffic }, address }: ViewProps): JSX.Elemen
         {opened && (
           <Panel
             key={opened.id}
-            title={`${titleOf(opened.from)} → ${titleOf(opened.to)}`}
+            title={`${partyTitle(opened.from)} → ${partyTitle(opened.to)}`}
             close={() => setOpened(undefined)}
           >
             <p class="muted">{opened.flow.summary}</p>

@@ -3,11 +3,11 @@ import type { JSX } from 'preact';
 import { linkTo } from '../address.ts';
 import { Canvas } from '../map/canvas.tsx';
 import type { Edge } from '../model/edge.ts';
-import { clockOf, counted } from '../model/flow-text.ts';
+import { clockText, counted } from '../model/flow-text.ts';
 import { fold } from '../model/fold.ts';
-import { type Graph, type GraphFilter, graphOf } from '../model/graph.ts';
+import { type Graph, type GraphFilter, buildGraph } from '../model/graph.ts';
 import { MEASURES } from '../model/measure.ts';
-import { type Party, titleOf } from '../model/party.ts';
+import { type Party, partyTitle } from '../model/party.ts';
 import { thinOut } from '../model/thin-out.ts';
 import { EdgeDetails } from './edge-details.tsx';
 import {
@@ -17,7 +17,7 @@ import {
   NoContainers,
   Panel,
   PERIODS,
-  secondsOf,
+  addressSeconds,
   sentences,
   TextField,
   type ViewProps,
@@ -28,10 +28,10 @@ const VERDICTS = [
   ['denied', 'not allowed'],
 ];
 
-const nameOf = ({ from, to }: Edge): string => `${titleOf(from)} → ${titleOf(to)}`;
+const edgeName = ({ from, to }: Edge): string => `${partyTitle(from)} → ${partyTitle(to)}`;
 
 /** A list in the address has one item a line. */
-const listOf = (value = ''): string[] => value.split('\n').filter(Boolean);
+const splitValues = (value = ''): string[] => value.split('\n').filter(Boolean);
 
 function PartyDetails({
   party,
@@ -46,25 +46,25 @@ function PartyDetails({
         {own.map((edge) => (
           <li key={edge.id}>
             <Badge outcome={edge.outcome} />{' '}
-            <a href={linkTo({ ...address.values, party: '', edge: edge.id })}>{nameOf(edge)}</a>{' '}
+            <a href={linkTo({ ...address.values, party: '', edge: edge.id })}>{edgeName(edge)}</a>{' '}
             {edge.summary.ports.join(', ')}
           </li>
         ))}
       </ul>
       <p class="links">
-        <a href={linkTo({ search: titleOf(party) })}>Only its neighbors</a>
+        <a href={linkTo({ search: partyTitle(party) })}>Only its neighbors</a>
         <a
           href={linkTo({
             ...address.values,
             party: '',
-            hide: [...listOf(address.values['hide']), party.id].join('\n'),
+            hide: [...splitValues(address.values['hide']), party.id].join('\n'),
           })}
         >
           Hide
         </a>
-        <a href={linkTo({ view: 'flows', search: titleOf(party) })}>Its flows</a>
+        <a href={linkTo({ view: 'flows', search: partyTitle(party) })}>Its flows</a>
         {(party.kind === 'service' || party.kind === 'container') && party.cluster === undefined && (
-          <a href={linkTo({ view: 'containers', search: titleOf(party) })}>Its containers</a>
+          <a href={linkTo({ view: 'containers', search: partyTitle(party) })}>Its containers</a>
         )}
       </p>
     </>
@@ -80,14 +80,14 @@ function Nothing({ live, isFiltered }: Pick<ViewProps, 'live'> & { isFiltered: b
   );
 }
 
-function filterOf({ address, live }: ViewProps): GraphFilter {
+function graphFilter({ address, live }: ViewProps): GraphFilter {
   const { search = '', project = '', verdict = '', hide } = address.values;
   return {
     search,
     project,
-    hidden: listOf(hide),
+    hidden: splitValues(hide),
     onlyDenied: verdict !== '',
-    sinceMs: live.now - secondsOf(address) * 1000,
+    sinceMs: live.now - addressSeconds(address) * 1000,
   };
 }
 
@@ -99,7 +99,7 @@ function Coverage({ live }: Pick<ViewProps, 'live'>): JSX.Element {
   return (
     <>
       <p class="coverage muted">
-        {coverage === undefined ? waiting : `${sentences(coverage.lines)} As of ${clockOf(coverage.atMs)}.`}
+        {coverage === undefined ? waiting : `${sentences(coverage.lines)} As of ${clockText(coverage.atMs)}.`}
       </p>
       {problem !== undefined && connection !== 'lost' && (
         <p class="notice">The history cannot be read: {problem}</p>
@@ -122,7 +122,7 @@ function Omitted({ drawn, all }: { drawn: number; all: number }): JSX.Element | 
 }
 
 function Hidden({ address }: Pick<ViewProps, 'address'>): JSX.Element | null {
-  const hidden = listOf(address.values['hide']);
+  const hidden = splitValues(address.values['hide']);
   if (hidden.length === 0) return null;
   return (
     <button title={hidden.join(', ')} onClick={() => address.set({ hide: '' })}>
@@ -134,7 +134,7 @@ function Hidden({ address }: Pick<ViewProps, 'address'>): JSX.Element | null {
 function setFolded(address: ViewProps['address'], titles: string[], isFolded: boolean): void {
   const changed = (name: string, isAdded: boolean): string =>
     [
-      ...listOf(address.values[name]).filter((title) => !titles.includes(title)),
+      ...splitValues(address.values[name]).filter((title) => !titles.includes(title)),
       ...(isAdded ? titles : []),
     ].join('\n');
   address.set({ fold: changed('fold', isFolded), unfold: changed('unfold', !isFolded) });
@@ -161,12 +161,12 @@ function Toolbar({ address, graph }: Pick<ViewProps, 'address'> & { graph: Graph
 
 export function MapView({ live, address }: ViewProps): JSX.Element {
   const { now, traffic } = live;
-  live.history.need(secondsOf(address));
-  const filter = filterOf({ live, address });
-  const graph = graphOf(live.inventory?.endpoints ?? [], traffic.edges.values(), filter);
+  live.history.need(addressSeconds(address));
+  const filter = graphFilter({ live, address });
+  const graph = buildGraph(live.inventory?.endpoints ?? [], traffic.edges.values(), filter);
   // the chosen project is open, unless the user folds it
-  const unfolded = [...listOf(address.values['unfold']), filter.project];
-  const whole = fold(graph, { folded: listOf(address.values['fold']), unfolded });
+  const unfolded = [...splitValues(address.values['unfold']), filter.project];
+  const whole = fold(graph, { folded: splitValues(address.values['fold']), unfolded });
   const folded = thinOut(whole, graph.running);
   const edge = traffic.edges.get(address.values['edge'] ?? '');
   const party = whole.parties.find(({ id }) => id === address.values['party']);
@@ -196,12 +196,12 @@ export function MapView({ live, address }: ViewProps): JSX.Element {
           />
         )}
         {edge && (
-          <Panel key={edge.id} title={nameOf(edge)} close={() => select({})}>
+          <Panel key={edge.id} title={edgeName(edge)} close={() => select({})}>
             <EdgeDetails edge={edge} now={now} recentSeconds={traffic.recentSeconds} />
           </Panel>
         )}
         {party && (
-          <Panel key={party.id} title={titleOf(party)} close={() => select({})}>
+          <Panel key={party.id} title={partyTitle(party)} close={() => select({})}>
             <PartyDetails party={party} edges={graph.edges} address={address} />
           </Panel>
         )}

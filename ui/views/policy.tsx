@@ -2,16 +2,16 @@
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import type { api } from '../../base/core/index.ts';
-import { get, messageOf } from '../live.ts';
+import { get, errorMessage } from '../live.ts';
 import { forShell, labelFlags, nameFor, serviceLines } from '../model/quote.ts';
-import { Choice, Empty, PERIODS, secondsOf, sentences, Snippet, type ViewProps } from '../parts.tsx';
+import { Choice, Empty, PERIODS, addressSeconds, sentences, Snippet, type ViewProps } from '../parts.tsx';
 
 const FORMS = [
   ['', 'labels'],
   ['file', 'policy file'],
 ];
 
-function labelsOf({ ingress, egress }: api.PolicySuggestion): Record<string, string> {
+function suggestedLabels({ ingress, egress }: api.PolicySuggestion): Record<string, string> {
   return { 'weir.ingress': ingress.join(', ') || 'none', 'weir.egress': egress.join(', ') || 'none' };
 }
 
@@ -36,13 +36,13 @@ function Suggestions({ all, form }: { all: api.PolicySuggestion[]; form: string 
   const services = all.filter(({ isService }) => isService);
   const commands = all
     .filter(({ isService }) => !isService)
-    .map((each) => `docker run --name ${nameFor(forShell, each.name)} ${labelFlags(labelsOf(each))} …`);
+    .map((each) => `docker run --name ${nameFor(forShell, each.name)} ${labelFlags(suggestedLabels(each))} …`);
   return (
     <>
       {[...new Set(services.map(({ project }) => project))].map((project) => {
         const lines = services
           .filter((each) => each.project === project)
-          .flatMap((each) => serviceLines(each.name, labelsOf(each)));
+          .flatMap((each) => serviceLines(each.name, suggestedLabels(each)));
         return (
           <Snippet
             key={project}
@@ -60,14 +60,14 @@ export function PolicyView({ live, address }: ViewProps): JSX.Element {
   const [answer, setAnswer] = useState<api.PolicySuggestion[] | string>('Loading…');
   const [coverage, setCoverage] = useState<string[]>([]);
   const [round, setRound] = useState(0);
-  const seconds = secondsOf(address);
+  const seconds = addressSeconds(address);
   useEffect(() => {
     let isCurrent = true;
     void get<api.PolicySuggestion[]>(`v1/policy/suggestions?seconds=${seconds}`)
-      .catch(messageOf)
+      .catch(errorMessage)
       .then((found) => isCurrent && setAnswer(found));
     void get<string[]>(`v1/policy/suggestions/coverage?seconds=${seconds}`)
-      .catch((error) => [`the covered time is not known: ${messageOf(error)}`])
+      .catch((error) => [`the covered time is not known: ${errorMessage(error)}`])
       .then((lines) => isCurrent && setCoverage(lines));
     return () => void (isCurrent = false);
   }, [seconds, round, live.connection === 'lost']);

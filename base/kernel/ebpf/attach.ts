@@ -125,7 +125,7 @@ const BPF_TC_F_REPLACE = 1;
 const HANDLE = { first: 0x7765, second: 0x7766, front: 0x7767, spare: 0x7768 } as const;
 const PRIORITY = 1;
 
-export type FilterSlot = keyof typeof HANDLE;
+export type FilterPosition = keyof typeof HANDLE;
 
 function clsactHook(ifindex: number, direction: Direction): Buffer {
   const hook = Buffer.alloc(24); // struct bpf_tc_hook: size, ifindex, attach_point, parent
@@ -135,12 +135,12 @@ function clsactHook(ifindex: number, direction: Direction): Buffer {
   return hook;
 }
 
-function clsactSlot(slot: FilterSlot, programFd = 0, flags = 0): Buffer {
+function clsactPosition(position: FilterPosition, programFd = 0, flags = 0): Buffer {
   const options = Buffer.alloc(32); // struct bpf_tc_opts: size, prog_fd, flags, prog_id, handle, priority
   options.writeBigUInt64LE(32n);
   options.writeInt32LE(programFd, 8);
   options.writeUInt32LE(flags, 12);
-  options.writeUInt32LE(HANDLE[slot], 20);
+  options.writeUInt32LE(HANDLE[position], 20);
   options.writeUInt32LE(PRIORITY, 24);
   return options;
 }
@@ -153,12 +153,12 @@ export function attachClsact(
   programFd: number,
   ifindex: number,
   direction: Direction,
-  slot: FilterSlot = 'first',
+  position: FilterPosition = 'first',
 ): void {
   const hook = createClsact(ifindex, direction);
-  const attached = libbpf().bpf_tc_attach(hook, clsactSlot(slot, programFd, BPF_TC_F_REPLACE));
+  const attached = libbpf().bpf_tc_attach(hook, clsactPosition(position, programFd, BPF_TC_F_REPLACE));
   expect(attached, tcxAction(ifindex, direction));
-  if (slot === 'first' || slot === 'second') renewFront(ifindex, direction);
+  if (position === 'first' || position === 'second') renewFront(ifindex, direction);
 }
 
 /**
@@ -198,7 +198,7 @@ function createClsact(ifindex: number, direction: Direction): Buffer {
 
 /** Makes the filter `front` the newest one, if it exists. A copy does its work meanwhile. */
 function renewFront(ifindex: number, direction: Direction): void {
-  const found = clsactSlot('front');
+  const found = clsactPosition('front');
   if (libbpf().bpf_tc_query(clsactHook(ifindex, direction), found) < 0) return;
   const program = expect(libbpf().bpf_prog_get_fd_by_id(found.readUInt32LE(16)), 'open a tc filter');
   try {
@@ -212,19 +212,19 @@ function renewFront(ifindex: number, direction: Direction): void {
 }
 
 /** Whether an interface has weir's filter. */
-export function hasClsact(ifindex: number, direction: Direction, slot: FilterSlot = 'first'): boolean {
-  return libbpf().bpf_tc_query(clsactHook(ifindex, direction), clsactSlot(slot)) >= 0;
+export function hasClsact(ifindex: number, direction: Direction, position: FilterPosition = 'first'): boolean {
+  return libbpf().bpf_tc_query(clsactHook(ifindex, direction), clsactPosition(position)) >= 0;
 }
 
 /** Removes weir's filter if there is one. The qdisc stays, because other software may use it. */
-export function detachClsact(ifindex: number, direction: Direction, slot: FilterSlot = 'first'): void {
-  const result = libbpf().bpf_tc_detach(clsactHook(ifindex, direction), clsactSlot(slot));
+export function detachClsact(ifindex: number, direction: Direction, position: FilterPosition = 'first'): void {
+  const result = libbpf().bpf_tc_detach(clsactHook(ifindex, direction), clsactPosition(position));
   if (result === -ERRNO.ENOENT || result === -ERRNO.EINVAL || result === -ERRNO.ENODEV) return;
   expect(result, `detach program from ${direction} of interface ${ifindex}`);
 }
 
 /** Removes all filters of weir from an interface. */
 export function detachAllClsact(ifindex: number): void {
-  for (const slot of ['first', 'second', 'front', 'spare'] as const)
-    for (const direction of ['ingress', 'egress'] as const) detachClsact(ifindex, direction, slot);
+  for (const position of ['first', 'second', 'front', 'spare'] as const)
+    for (const direction of ['ingress', 'egress'] as const) detachClsact(ifindex, direction, position);
 }

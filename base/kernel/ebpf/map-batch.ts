@@ -130,7 +130,7 @@ export function* readInBatches(map: Target): Generator<MapBatch> {
 }
 
 /** Returns copies of the entries of a batch. */
-export function* entriesOf({ keySize, valueSpan }: Target, batch: MapBatch): Generator<MapEntry> {
+export function* readEntries({ keySize, valueSpan }: Target, batch: MapBatch): Generator<MapEntry> {
   const { count } = batch;
   const keys = Buffer.from(batch.keys.subarray(0, count * keySize));
   const values = Buffer.from(batch.values.subarray(0, count * valueSpan));

@@ -3,7 +3,7 @@ import { closeSync } from 'node:fs';
 import { BugError } from '../../core/index.ts';
 import { ERRNO, expect, MapFullError } from '../failure.ts';
 import { libbpf } from './libbpf.ts';
-import { deleteInBatches, entriesOf, readInBatches, updateInBatches } from './map-batch.ts';
+import { deleteInBatches, readEntries, readInBatches, updateInBatches } from './map-batch.ts';
 import type { MapBatch } from './map-batch.ts';
 import { openPinned, pinObject } from './pin.ts';
 
@@ -178,7 +178,7 @@ export class BpfMap {
    * by others meanwhile may be missing, and some entries may be returned twice.
    */
   *entries(): Generator<{ key: Buffer; value: Buffer }> {
-    for (const batch of this.batches()) yield* entriesOf(this, batch);
+    for (const batch of this.batches()) yield* readEntries(this, batch);
   }
 
   /** Like `entries`, but allocates nothing for each entry. A batch is only valid until the next one is read. */

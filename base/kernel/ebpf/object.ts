@@ -39,12 +39,12 @@ function* walk(
   for (let at = step(object, null); at; at = step(object, at)) yield at;
 }
 
-function mapsOf(object: Pointer): Map<string, Pointer> {
+function listMaps(object: Pointer): Map<string, Pointer> {
   const lib = libbpf();
   return new Map(Array.from(walk(lib.bpf_object__next_map, object), (map) => [lib.bpf_map__name(map), map]));
 }
 
-function programsOf(object: Pointer): Map<string, Pointer> {
+function listPrograms(object: Pointer): Map<string, Pointer> {
   const lib = libbpf();
   const programs = walk(lib.bpf_object__next_program, object);
   return new Map(Array.from(programs, (program) => [lib.bpf_program__name(program), program]));
@@ -118,7 +118,7 @@ export class BpfObject {
     const maps = Object.values(mapPins);
     this.#pins = folder === undefined ? undefined : new ProgramPins({ folder, code: bytes, maps });
     this.#deferred = folder === undefined ? [] : deferred;
-    this.#privateMaps = [...mapsOf(this.#object).keys()].filter((map) => !(map in mapPins));
+    this.#privateMaps = [...listMaps(this.#object).keys()].filter((map) => !(map in mapPins));
   }
 
   /**
@@ -172,7 +172,7 @@ export class BpfObject {
 
   #prepareMaps({ mapPins = {}, maxEntries = {}, sharedMaps = {} }: LoadOptions): void {
     const lib = libbpf();
-    const known = mapsOf(this.#object);
+    const known = listMaps(this.#object);
     const find = (name: string): Pointer => {
       const map = known.get(name);
       if (map === undefined) throw new BugError(`object ${this.name} has no map ${name}`);
@@ -192,7 +192,7 @@ export class BpfObject {
 
   /** Uses the pinned programs, if there are any. */
   #findPrograms(): void {
-    const needed = [...programsOf(this.#object).keys()].filter((name) => !this.#deferred.includes(name));
+    const needed = [...listPrograms(this.#object).keys()].filter((name) => !this.#deferred.includes(name));
     for (const [name, fd] of this.#pins?.openAll(needed, this.#privateMaps) ?? []) this.#pinned.set(name, fd);
     this.#select(this.#pinned.size > 0 ? [] : needed, (name) => this.#pinned.get(name));
   }
@@ -200,9 +200,9 @@ export class BpfObject {
   /** Chooses the programs to load, and the existing maps to use. */
   #select(programs: readonly string[], descriptorOf: (map: string) => number | undefined): void {
     const lib = libbpf();
-    for (const [name, program] of programsOf(this.#object))
+    for (const [name, program] of listPrograms(this.#object))
       expect(lib.bpf_program__set_autoload(program, programs.includes(name)), `select program ${name}`);
-    for (const [name, map] of mapsOf(this.#object)) {
+    for (const [name, map] of listMaps(this.#object)) {
       const fd = descriptorOf(name);
       if (fd !== undefined) expect(lib.bpf_map__reuse_fd(map, fd), `use map ${name}`);
     }
@@ -236,7 +236,7 @@ export class BpfObject {
   #prepareLogs(): Map<string, Buffer> {
     const lib = libbpf();
     const logs = new Map<string, Buffer>();
-    for (const [name, program] of programsOf(this.#object)) {
+    for (const [name, program] of listPrograms(this.#object)) {
       const log = Buffer.allocUnsafeSlow(LOG_BYTES);
       log[0] = 0;
       lib.bpf_program__set_log_buf(program, log, log.length);
@@ -267,8 +267,8 @@ export class BpfObject {
 
   #collect(): void {
     const lib = libbpf();
-    for (const [name, map] of mapsOf(this.#object)) this.#maps.set(name, new BpfMap(lib.bpf_map__fd(map)));
-    for (const [name, program] of programsOf(this.#object))
+    for (const [name, map] of listMaps(this.#object)) this.#maps.set(name, new BpfMap(lib.bpf_map__fd(map)));
+    for (const [name, program] of listPrograms(this.#object))
       if (!this.#deferred.includes(name))
         this.#programs.set(name, this.#pinned.get(name) ?? lib.bpf_program__fd(program));
     if (this.#pinned.size > 0) return;

@@ -29,25 +29,25 @@ const META_PROTOCOL = 16;
 const PROTOCOL_LOAD = [1, 1, 9, 1];
 const ALL_PORTS = { first: 0, last: 0xffff };
 
-function numberOf({ data }: Expression, type: number): number | undefined {
+function expressionNumber({ data }: Expression, type: number): number | undefined {
   return data.get(type)?.readUInt32BE();
 }
 
-function valueOf(expression: Expression | undefined, type: number): Buffer | undefined {
+function expressionValue(expression: Expression | undefined, type: number): Buffer | undefined {
   return expression && readNested(expression.data, type).get(VALUE);
 }
 
 /** One expression loads a field, and the next ones compare it. */
-function spansOf([test, next]: readonly Expression[], readSet: ReadSet): Span[] {
+function testedSpans([test, next]: readonly Expression[], readSet: ReadSet): Span[] {
   const span = (first?: Buffer, last = first): Span[] => (first && last ? [[first, last]] : []);
   if (test === undefined) return [];
   switch (test.name) {
     case 'cmp': {
-      const isRange = numberOf(test, CMP.operator) === AT_LEAST && next?.name === 'cmp';
-      return span(valueOf(test, CMP.data), isRange ? valueOf(next, CMP.data) : undefined);
+      const isRange = expressionNumber(test, CMP.operator) === AT_LEAST && next?.name === 'cmp';
+      return span(expressionValue(test, CMP.data), isRange ? expressionValue(next, CMP.data) : undefined);
     }
     case 'range':
-      return span(valueOf(test, RANGE.from), valueOf(test, RANGE.to));
+      return span(expressionValue(test, RANGE.from), expressionValue(test, RANGE.to));
     case 'lookup':
       return readSet(readText(test.data, LOOKUP_SET) ?? '')
         .toSorted((a, b) => a.key.compare(b.key) || Number(b.isEnd) - Number(a.isEnd))
@@ -68,7 +68,7 @@ function before(key: Buffer): Buffer {
 }
 
 function loadsDevice(load: Expression | undefined, sides = DEVICE_NAMES): boolean {
-  return load?.name === 'meta' && sides.includes(numberOf(load, META_KEY) ?? 0);
+  return load?.name === 'meta' && sides.includes(expressionNumber(load, META_KEY) ?? 0);
 }
 
 /** See `FirewallRule.shape`. A set without a name counts by its elements. */
@@ -79,14 +79,14 @@ export function ruleShape(expressions: readonly Expression[], readSet: ReadSet):
     if (name === 'counter' || isComment || loadsDevice(expression) || loadsDevice(expressions[at - 1]))
       return [];
     const isAnonymous = name === 'lookup' && readText(data, LOOKUP_SET)?.startsWith('__');
-    const values = isAnonymous ? spansOf([expression], readSet).flat() : [...data.values()];
+    const values = isAnonymous ? testedSpans([expression], readSet).flat() : [...data.values()];
     return `${name}:${Buffer.concat(values).toString('base64')}`;
   });
   return parts.join();
 }
 
 /** A prefix ends with "+". */
-export function devicesOf(
+export function matchedDevices(
   expressions: readonly Expression[],
   readSet: ReadSet,
   sides = DEVICE_NAMES,
@@ -94,32 +94,32 @@ export function devicesOf(
   return expressions.flatMap((load, at) => {
     if (!loadsDevice(load, sides)) return [];
     // a prefix has no terminating zero, or is an interval
-    return spansOf(expressions.slice(at + 1), readSet).map(([first, last]) =>
+    return testedSpans(expressions.slice(at + 1), readSet).map(([first, last]) =>
       `${first.toString()}+`.replace(/\0.*$/s, first.equals(last) ? '' : '+'),
     );
   });
 }
 
 function loads(expression: Expression, field: readonly number[]): boolean {
-  return expression.name === 'payload' && field.every((value, at) => numberOf(expression, at + 1) === value);
+  return expression.name === 'payload' && field.every((value, at) => expressionNumber(expression, at + 1) === value);
 }
 
 /** Returns 0 unless the rule compares the protocol with one value. */
 export function namedProtocol(expressions: readonly Expression[]): number {
   const at = expressions.findIndex((load) =>
-    load.name === 'meta' ? numberOf(load, META_KEY) === META_PROTOCOL : loads(load, PROTOCOL_LOAD),
+    load.name === 'meta' ? expressionNumber(load, META_KEY) === META_PROTOCOL : loads(load, PROTOCOL_LOAD),
   );
   const test = at < 0 ? undefined : expressions[at + 1];
-  const isEqual = test?.name === 'cmp' && numberOf(test, CMP.operator) === 0;
-  return (isEqual ? valueOf(test, CMP.data)?.[0] : undefined) ?? 0;
+  const isEqual = test?.name === 'cmp' && expressionNumber(test, CMP.operator) === 0;
+  return (isEqual ? expressionValue(test, CMP.data)?.[0] : undefined) ?? 0;
 }
 
-export function portsOf(expressions: readonly Expression[], readSet: ReadSet): PortRange[] {
+export function matchedPorts(expressions: readonly Expression[], readSet: ReadSet): PortRange[] {
   return expressions.flatMap((load, at) => {
     if (load.name === 'match')
       return portsOfMatch(readText(load.data, MATCH.name) ?? '', load.data.get(MATCH.data));
     if (!loads(load, PORT_LOAD)) return [];
-    return spansOf(expressions.slice(at + 1), readSet).map(([first, last]) => ({
+    return testedSpans(expressions.slice(at + 1), readSet).map(([first, last]) => ({
       first: first.readUInt16BE(),
       last: last.readUInt16BE(),
     }));

@@ -1,5 +1,5 @@
 /** Entries of netfilter's connection tracking. */
-import { familyOf } from '../../core/index.ts';
+import { ipFamily } from '../../core/index.ts';
 import type { Family } from '../../core/index.ts';
 import { KernelError } from '../failure.ts';
 import {
@@ -77,7 +77,7 @@ export type Among =
   | { address: string; side: 'original' | 'reply' }
   | { protocol: number; port?: number };
 
-function endOf(tuple: Attributes, family: Family, side: 'source' | 'destination'): AddressAndPort {
+function decodeEnd(tuple: Attributes, family: Family, side: 'source' | 'destination'): AddressAndPort {
   return {
     address: addressText(readNested(tuple, TUPLE.addresses).get(FAMILIES[family][side]) ?? Buffer.alloc(4)),
     port: readNested(tuple, TUPLE.transport).get(TRANSPORT[side])?.readUInt16BE() ?? 0,
@@ -89,16 +89,16 @@ function decode(entry: Attributes, family: Family, label = 0): TrackedConnection
   const [original, reply] = [readNested(entry, ENTRY.original), readNested(entry, ENTRY.reply)];
   return {
     protocol: readNested(original, TUPLE.transport).get(TRANSPORT.protocol)?.readUInt8() ?? 0,
-    source: endOf(original, family, 'source'),
-    destination: endOf(original, family, 'destination'),
-    newSource: status & STATUS.snat ? endOf(reply, family, 'destination') : undefined,
-    newDestination: status & STATUS.dnat ? endOf(reply, family, 'source') : undefined,
+    source: decodeEnd(original, family, 'source'),
+    destination: decodeEnd(original, family, 'destination'),
+    newSource: status & STATUS.snat ? decodeEnd(reply, family, 'destination') : undefined,
+    newDestination: status & STATUS.dnat ? decodeEnd(reply, family, 'source') : undefined,
     hasLabel: ((entry.get(ENTRY.labels)?.[label >> 3] ?? 0) & (1 << (label & 7))) !== 0,
   };
 }
 
-function tupleOf(type: number, protocol: number, from: AddressAndPort, to: AddressAndPort): Buffer {
-  const { source, destination } = FAMILIES[familyOf(from.address)];
+function encodeTuple(type: number, protocol: number, from: AddressAndPort, to: AddressAndPort): Buffer {
+  const { source, destination } = FAMILIES[ipFamily(from.address)];
   const ports = [u16be(TRANSPORT.source, from.port), u16be(TRANSPORT.destination, to.port)];
   return nested(
     type,
@@ -107,17 +107,17 @@ function tupleOf(type: number, protocol: number, from: AddressAndPort, to: Addre
   );
 }
 
-function natOf(type: number, to: AddressAndPort | undefined): Buffer[] {
+function encodeNat(type: number, to: AddressAndPort | undefined): Buffer[] {
   if (to === undefined) return [];
-  const { nat } = FAMILIES[familyOf(to.address)];
+  const { nat } = FAMILIES[ipFamily(to.address)];
   return [nested(type, address(nat, to.address), nested(NAT_PORTS, u16be(1, to.port)))];
 }
 
-function headerOf(family: Family): Buffer {
+function encodeHeader(family: Family): Buffer {
   return Buffer.of(FAMILIES[family].number, 0, 0, 0);
 }
 
-function filterOf(among: Among): Buffer[] {
+function encodeFilter(among: Among): Buffer[] {
   const filter = (flags: number, tuple: Buffer, side: 'original' | 'reply' = 'original'): Buffer[] => [
     nested(ENTRY[side], tuple),
     nested(ENTRY.filter, u32(FILTER[side], flags)),
@@ -138,7 +138,7 @@ function filterOf(among: Among): Buffer[] {
 }
 
 /** An address is one of IPv4: some kernels invert the filter for IPv6. */
-function familiesOf(among: Among): Family[] {
+function askedFamilies(among: Among): Family[] {
   if (among === 'IPv6') return [6];
   return among !== 'all' && 'address' in among ? [4] : [4, 6];
 }
@@ -151,8 +151,8 @@ function isOpen(entry: Attributes): boolean {
 
 /** Returns the open connections that have ports. Throws KernelError. */
 export function openTrackedConnections(): Omit<TrackedConnection, 'hasLabel'>[] {
-  return familiesOf('all').flatMap((family) => {
-    const body = headerOf(family);
+  return askedFamilies('all').flatMap((family) => {
+    const body = encodeHeader(family);
     return dump(NETFILTER.protocol, { type: MESSAGE.get, body, action: 'list the connections of netfilter' })
       .map((message) => decodeAttributes(message.subarray(body.length)))
       .flatMap((entry) => (isOpen(entry) ? decode(entry, family) : []))
@@ -171,9 +171,9 @@ export class TrackedConnections {
 
   /** Deletes the selected connections. */
   delete(among: Among, selects: (connection: TrackedConnection) => boolean): void {
-    for (const family of familiesOf(among)) {
-      const header = headerOf(family);
-      const body = Buffer.concat([header, ...filterOf(among)]);
+    for (const family of askedFamilies(among)) {
+      const header = encodeHeader(family);
+      const body = Buffer.concat([header, ...encodeFilter(among)]);
       for (const message of this.#open().dump({
         type: MESSAGE.get,
         body,
@@ -196,21 +196,21 @@ export class TrackedConnections {
   /** Adds an established connection, in place of those that have its addresses and ports before or after translation. */
   replace(connection: TrackedConnection, seconds: number): void {
     const { protocol, source, destination, newSource, newDestination, hasLabel } = connection;
-    const header = headerOf(familyOf(source.address));
-    const original = tupleOf(ENTRY.original, protocol, source, destination);
+    const header = encodeHeader(ipFamily(source.address));
+    const original = encodeTuple(ENTRY.original, protocol, source, destination);
     this.#remove(header, original);
     this.#remove(
       header,
-      tupleOf(ENTRY.original, protocol, newDestination ?? destination, newSource ?? source),
+      encodeTuple(ENTRY.original, protocol, newDestination ?? destination, newSource ?? source),
     );
     const body = Buffer.concat([
       header,
       original,
-      tupleOf(ENTRY.reply, protocol, destination, source),
+      encodeTuple(ENTRY.reply, protocol, destination, source),
       u32be(ENTRY.status, STATUS.replied | STATUS.assured | STATUS.confirmed),
       u32be(ENTRY.timeout, seconds),
-      ...natOf(ENTRY.sourceNat, newSource),
-      ...natOf(ENTRY.destinationNat, newDestination),
+      ...encodeNat(ENTRY.sourceNat, newSource),
+      ...encodeNat(ENTRY.destinationNat, newDestination),
       ...(protocol === TCP ? [ESTABLISHED] : []),
       ...(hasLabel ? [bytes(ENTRY.labels, labelBytes(this.#label))] : []),
     ]);

@@ -2,7 +2,7 @@
  * The expressions of nf_tables that weir's rules consist of. They have the form that the command nft writes, so that it
  * can list a rule set and load it again.
  */
-import { familyOf } from '../../core/index.ts';
+import { ipFamily } from '../../core/index.ts';
 import type { Cidr, Family } from '../../core/index.ts';
 import { bytes, nested, rawAddress, text, u32be, u64be } from '../netlink/attribute.ts';
 import { encodeMarkMatch, encodeMarkTarget } from './chain.ts';
@@ -366,7 +366,7 @@ function nat(type: number, family: Family, ...portRegisters: number[]): Buffer {
 
 export function dnat({ address, port }: { address: string; port: number }): Term {
   const load = [immediate(rawAddress(address)), immediate(portBytes(port), 2)];
-  return [...load, nat(NAT.destination, familyOf(address), 2)];
+  return [...load, nat(NAT.destination, ipFamily(address), 2)];
 }
 
 /** The destination keeps its address, and later chains cannot translate it. */

@@ -17,7 +17,7 @@ import {
   INFO,
   readTable,
   TARGET,
-  textOf,
+  decodeText,
   VERDICT,
 } from './legacy.ts';
 import type { Entry, Table } from './legacy.ts';
@@ -63,13 +63,13 @@ export function writeLegacyBranch(from: Chain, name: string, branch: Branch | un
 function rewrite(from: Chain, name: string, branch: Branch | undefined): void {
   const table: Table = { family: from.family === 'ip6' ? 'ip6' : 'ip', table: from.table };
   const { info, entries } = readTable(table);
-  const blocks = blocksOf(info, entries);
+  const blocks = decodeBlocks(info, entries);
   const start = info.readUInt32LE(INFO.starts + 4 * HOOKS.indexOf(from.hook ?? 'forward'));
   const source = blocks.find((block) => block.start === start);
   if (source?.entries.length !== from.rules.length + 1)
     throw new KernelError(`write chain ${from.name} of iptables-legacy`, ERRNO.EAGAIN, 'it has just changed');
   const heading = blocks.findIndex(
-    ({ entries: [first] }) => first?.target === 'ERROR' && textOf(first.data) === name,
+    ({ entries: [first] }) => first?.target === 'ERROR' && decodeText(first.data) === name,
   );
   const [, former] = heading < 0 ? [] : blocks.splice(heading, 2);
   source.entries = source.entries.filter(
@@ -92,12 +92,12 @@ function lockTables(): Disposable {
   return lock;
 }
 
-function hooksOf(info: Buffer): number[] {
+function decodeHooks(info: Buffer): number[] {
   return [...HOOKS.keys()].filter((hook) => (info.readUInt32LE(INFO.hooks) & (1 << hook)) !== 0);
 }
 
-function blocksOf(info: Buffer, entries: readonly Entry[]): Block[] {
-  const starts = new Set(hooksOf(info).map((hook) => info.readUInt32LE(INFO.starts + 4 * hook)));
+function decodeBlocks(info: Buffer, entries: readonly Entry[]): Block[] {
+  const starts = new Set(decodeHooks(info).map((hook) => info.readUInt32LE(INFO.starts + 4 * hook)));
   const blocks: Block[] = [];
   for (const [index, entry] of entries.entries()) {
     if (starts.has(entry.at) || entry.target === 'ERROR' || entries[index - 1]?.target === 'ERROR')
@@ -110,7 +110,7 @@ function blocksOf(info: Buffer, entries: readonly Entry[]): Block[] {
 function newChain(table: Table, { name, rules }: Branch, start: number): Block[] {
   const title = Buffer.alloc(32);
   title.write(name);
-  const entries = rules.flatMap((rule) => newEntry(table, rule, targetOf(rule)));
+  const entries = rules.flatMap((rule) => newEntry(table, rule, encodeTarget(rule)));
   return [
     { start: -1, entries: newEntry(table, {}, extension('ERROR', title)) },
     { start, entries: [...entries, ...newEntry(table, {}, verdictTarget(VERDICT.return))] },
@@ -132,7 +132,7 @@ function newEntry(table: Table, { input, output, mark }: Partial<NewFirewallRule
   return decodeEntries(table, entry);
 }
 
-function targetOf({ action }: NewFirewallRule): Buffer {
+function encodeTarget({ action }: NewFirewallRule): Buffer {
   return typeof action === 'number'
     ? extension('MARK', encodeMarkTarget(action), 2)
     : verdictTarget(VERDICT[action]);
@@ -179,7 +179,7 @@ function replace(table: Table, info: Buffer, blocks: readonly Block[]): void {
   request.writeUInt32LE(info.readUInt32LE(INFO.hooks), REPLACE.hooks);
   request.writeUInt32LE(entries.length, REPLACE.count);
   request.writeUInt32LE(request.length - REPLACE.first, REPLACE.size);
-  for (const hook of hooksOf(info)) {
+  for (const hook of decodeHooks(info)) {
     const { first = 0, last = 0 } = moved.get(info.readUInt32LE(INFO.starts + 4 * hook)) ?? {};
     request.writeUInt32LE(first, REPLACE.starts + 4 * hook);
     request.writeUInt32LE(last, REPLACE.policies + 4 * hook);

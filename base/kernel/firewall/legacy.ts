@@ -50,7 +50,7 @@ export function legacyTables(): Table[] {
 }
 
 export function legacyChains(): Chain[] {
-  return legacyTables().flatMap(chainsOf);
+  return legacyTables().flatMap(decodeChains);
 }
 
 /**
@@ -71,7 +71,7 @@ export function readTable(table: Table): { info: Buffer; entries: Entry[] } {
   return { info, entries: decodeEntries(table, get(table, GET.entries, request).subarray(ENTRIES.first)) };
 }
 
-function chainsOf(table: Table): Chain[] {
+function decodeChains(table: Table): Chain[] {
   const { info, entries } = readTable(table);
   const common = { firewall: 'iptables-legacy', ...table, drops: false } as const;
   const chains = new Map<number, Chain>();
@@ -84,12 +84,12 @@ function chainsOf(table: Table): Chain[] {
   }
   for (const [index, { target, data }] of entries.entries()) {
     const first = entries[index + 1];
-    if (target === 'ERROR' && first) chains.set(first.at, { ...common, name: textOf(data), rules: [] });
+    if (target === 'ERROR' && first) chains.set(first.at, { ...common, name: decodeText(data), rules: [] });
   }
   let current: Chain | undefined;
   for (const entry of withoutFrames(entries, policies)) {
     current = chains.get(entry.at) ?? current;
-    const rule = ruleOf(entry, chains);
+    const rule = decodeRule(entry, chains);
     if (current !== undefined && policies.has(entry.at)) current.drops = rule.affects;
     else current?.rules.push(rule);
   }
@@ -105,7 +105,7 @@ function withoutFrames(entries: readonly Entry[], policies: ReadonlySet<number>)
 }
 
 /** `chains` are indexed by the offset of their first entry, which is the verdict of a jump. */
-function ruleOf(
+function decodeRule(
   { devices, outputs, shape, protocol, ports, hasConditions, target, data }: Entry,
   chains: ReadonlyMap<number, Chain>,
 ): FirewallRule {
@@ -134,16 +134,16 @@ export function decodeEntries({ family }: Table, all: Buffer): Entry[] {
   for (let at = 0; at < all.length; at += all.readUInt16LE(at + layout.next)) {
     const entry = all.subarray(at, at + all.readUInt16LE(at + layout.next));
     const target = entry.subarray(entry.readUInt16LE(layout.target));
-    const sides = [0, 1].map((side) => textOf(entry.subarray(layout.devices + side * DEVICE_NAME)));
+    const sides = [0, 1].map((side) => decodeText(entry.subarray(layout.devices + side * DEVICE_NAME)));
     const matches = matchesIn(entry.subarray(layout.size, entry.readUInt16LE(layout.target)));
     // a rule without a target jumps to the next one
     const hasTarget =
-      textOf(target.subarray(TARGET.name)) !== '' || target.readInt32LE(TARGET.data) !== at + entry.length;
+      decodeText(target.subarray(TARGET.name)) !== '' || target.readInt32LE(TARGET.data) !== at + entry.length;
     const shape = Buffer.concat([
       entry.subarray(0, layout.devices),
       entry.subarray(layout.protocol, layout.protocol + 2),
       ...matches.flatMap(({ name, data }) => (name === 'comment' ? [] : data)),
-      ...(hasTarget ? [Buffer.from(textOf(target.subarray(TARGET.name))), target.subarray(TARGET.data)] : []),
+      ...(hasTarget ? [Buffer.from(decodeText(target.subarray(TARGET.name))), target.subarray(TARGET.data)] : []),
     ]);
     entries.push({
       at,
@@ -155,7 +155,7 @@ export function decodeEntries({ family }: Table, all: Buffer): Entry[] {
       hasConditions:
         entry.readUInt16LE(layout.target) > layout.size || entry.subarray(0, layout.target).some(Boolean),
       ports: matches.flatMap(({ name, data }) => portsOfMatch(name, data)),
-      target: textOf(target.subarray(TARGET.name)),
+      target: decodeText(target.subarray(TARGET.name)),
       data: target.subarray(TARGET.data),
     });
   }
@@ -166,11 +166,11 @@ export function decodeEntries({ family }: Table, all: Buffer): Entry[] {
 function matchesIn(matches: Buffer): { name: string; data: Buffer }[] {
   if (matches.length === 0) return [];
   const size = matches.readUInt16LE();
-  const first = { name: textOf(matches.subarray(TARGET.name)), data: matches.subarray(TARGET.data, size) };
+  const first = { name: decodeText(matches.subarray(TARGET.name)), data: matches.subarray(TARGET.data, size) };
   return [first, ...matchesIn(matches.subarray(size))];
 }
 
-export function textOf(bytes: Buffer): string {
+export function decodeText(bytes: Buffer): string {
   return bytes.toString('utf8', 0, bytes.indexOf(0));
 }
 

@@ -34,10 +34,10 @@ export function flushChain(chain: string): Step {
 }
 
 export function appendRule(chain: string, rule: nft.Rule, ...more: Buffer[]): Step {
-  return ['newRule', FLAG.create | FLAG.append, text(RULE.chain, chain), expressionsOf(rule), ...more];
+  return ['newRule', FLAG.create | FLAG.append, text(RULE.chain, chain), encodeExpressions(rule), ...more];
 }
 
-function expressionsOf(rule: nft.Rule): Buffer {
+function encodeExpressions(rule: nft.Rule): Buffer {
   return nested(RULE.expressions, ...rule.flat());
 }
 
@@ -61,7 +61,7 @@ export function writeNftBranch(from: Chain, name: string, branch: Branch | undef
   steps.push(...branch.rules.map((rule) => appendRule(name, iptablesRule(rule))));
   const jump = [nft.count, nft.jump(name)];
   const previous = from.rules.filter((rule) => rule.jump !== name)[branch.position - 1];
-  if (previous === undefined) steps.push(['newRule', FLAG.create, inFrom, expressionsOf(jump)]);
+  if (previous === undefined) steps.push(['newRule', FLAG.create, inFrom, encodeExpressions(jump)]);
   else steps.push(appendRule(from.name, jump, u64be(RULE.position, previous.handle ?? 0n)));
   commitOnce(from, steps);
 }

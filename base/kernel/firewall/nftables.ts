@@ -3,7 +3,7 @@ import { decodeAttributes, decodeList, readNested, readText, text } from '../net
 import type { Attributes } from '../netlink/attribute.ts';
 import { HOOKS } from './chain.ts';
 import type { Chain, FirewallRule } from './chain.ts';
-import { devicesOf, namedProtocol, portsOf, ruleShape, SIDE } from './conditions.ts';
+import { matchedDevices, namedProtocol, matchedPorts, ruleShape, SIDE } from './conditions.ts';
 import type { Expression, ReadSet } from './conditions.ts';
 import { dump } from './dump.ts';
 
@@ -56,7 +56,7 @@ function readNumber(found: Attributes, type: number): number | undefined {
   return found.get(type)?.readUInt32BE();
 }
 
-function hookOf(chain: Attributes): Chain['hook'] {
+function decodeHook(chain: Attributes): Chain['hook'] {
   return HOOKS[readNumber(readNested(chain, CHAIN.hook), HOOK_NUMBER) ?? -1];
 }
 
@@ -77,7 +77,7 @@ export function listIn(
 /** Returns table and name of the first chain that has rules for packets of the host itself, or drops them. */
 export function findHostChain(isExcepted: (table: string) => boolean): string | undefined {
   const chain = list('chains').find(({ family, found }) => {
-    const hook = hookOf(found);
+    const hook = decodeHook(found);
     if (hook === undefined || readText(found, CHAIN.type) === 'nat') return false;
     if (isExcepted(readText(found, CHAIN.table) ?? '')) return false;
     if (family !== NETDEV && !HOST_HOOKS.includes(hook)) return false;
@@ -90,7 +90,7 @@ export function nftChains(): Chain[] {
   const chains = new Map<string, Chain>();
   for (const { family: number, found } of list('chains')) {
     const [table = '', name = ''] = [readText(found, CHAIN.table), readText(found, CHAIN.name)];
-    const [family, hook] = [FAMILIES[number], hookOf(found)];
+    const [family, hook] = [FAMILIES[number], decodeHook(found)];
     if (family === undefined) continue;
     const drops = readNumber(found, CHAIN.policy) === DROP;
     chains.set(`${number} ${table} ${name}`, {
@@ -105,7 +105,7 @@ export function nftChains(): Chain[] {
   }
   for (const { family, found } of list('rules')) {
     const chain = chains.get(`${family} ${readText(found, RULE.table)} ${readText(found, RULE.chain)}`);
-    chain?.rules.push(decodeRule(found, (set) => elementsOf(chain, set)));
+    chain?.rules.push(decodeRule(found, (set) => readElements(chain, set)));
   }
   return [...chains.values()];
 }
@@ -119,7 +119,7 @@ export interface Counter {
 export function readCounters(table: Pick<Chain, 'family' | 'table'>): Map<string, Counter> {
   const counters = new Map<string, Counter>();
   for (const rule of listIn(table, 'rules')) {
-    const { data } = expressionsOf(rule).find(({ name }) => name === 'counter') ?? {};
+    const { data } = decodeExpressions(rule).find(({ name }) => name === 'counter') ?? {};
     const read = (type: number): number => Number(data?.get(type)?.readBigUInt64BE() ?? 0n);
     if (data)
       counters.set(readText(rule, RULE.chain) ?? '', {
@@ -130,14 +130,14 @@ export function readCounters(table: Pick<Chain, 'family' | 'table'>): Map<string
   return counters;
 }
 
-function expressionsOf(rule: Attributes): Expression[] {
+function decodeExpressions(rule: Attributes): Expression[] {
   return decodeList(rule.get(RULE.expressions) ?? Buffer.alloc(0)).map(([, value]) => {
     const found = decodeAttributes(value);
     return { name: readText(found, EXPRESSION.name) ?? '', data: readNested(found, EXPRESSION.data) };
   });
 }
 
-function elementsOf(table: Chain, set: string): ReturnType<ReadSet> {
+function readElements(table: Chain, set: string): ReturnType<ReadSet> {
   return listIn(table, 'elements', text(SET_NAME, set))
     .flatMap((found) => decodeList(found.get(ELEMENTS) ?? Buffer.alloc(0)))
     .flatMap(([, value]) => {
@@ -148,15 +148,15 @@ function elementsOf(table: Chain, set: string): ReturnType<ReadSet> {
 }
 
 function decodeRule(rule: Attributes, readSet: ReadSet): FirewallRule {
-  const expressions = expressionsOf(rule);
+  const expressions = decodeExpressions(rule);
   const last = expressions.at(-1);
-  const jump = last?.name === 'immediate' ? readText(verdictOf(last), VERDICT.chain) : undefined;
+  const jump = last?.name === 'immediate' ? readText(decodeVerdict(last), VERDICT.chain) : undefined;
   return {
-    devices: devicesOf(expressions, readSet),
-    outputs: devicesOf(expressions, readSet, [SIDE.output]),
+    devices: matchedDevices(expressions, readSet),
+    outputs: matchedDevices(expressions, readSet, [SIDE.output]),
     shape: ruleShape(expressions, readSet),
     protocol: namedProtocol(expressions),
-    ports: portsOf(expressions, readSet),
+    ports: matchedPorts(expressions, readSet),
     handle: rule.get(RULE.handle)?.readBigUInt64BE() ?? 0n,
     affects: expressions.some(isAffecting),
     redirects: expressions.some(isRedirect),
@@ -178,7 +178,7 @@ function isRedirect({ name, data }: Expression): boolean {
   return name === 'redir' || (name === 'target' && readText(data, TARGET_NAME) === 'REDIRECT');
 }
 
-function verdictOf({ data }: Expression): Attributes {
+function decodeVerdict({ data }: Expression): Attributes {
   return readNested(readNested(data, IMMEDIATE_DATA), DATA.verdict);
 }
 
@@ -186,7 +186,7 @@ function isAffecting(expression: Expression): boolean {
   const { name, data } = expression;
   switch (name) {
     case 'immediate':
-      return readNumber(verdictOf(expression), VERDICT.code) === DROP;
+      return readNumber(decodeVerdict(expression), VERDICT.code) === DROP;
     case 'lookup': // a map of verdicts may contain any of them
       return readNumber(data, LOOKUP_RESULT) === 0;
     default:

@@ -24,7 +24,7 @@ export interface LoggedPacket {
   start: Buffer;
 }
 
-function packetOf({ payload }: Message): LoggedPacket {
+function decodePacket({ payload }: Message): LoggedPacket {
   const found = decodeAttributes(payload.subarray(HEADER));
   return {
     prefix: readText(found, PACKET.prefix) ?? '',
@@ -56,7 +56,7 @@ export function readPacketLog(group: number, onPackets: (packets: LoggedPacket[]
     throw error;
   }
   const listening = socket.listen((messages) =>
-    onPackets(messages.filter(({ type }) => type === MESSAGE.packet).map(packetOf)),
+    onPackets(messages.filter(({ type }) => type === MESSAGE.packet).map(decodePacket)),
   );
   return {
     [Symbol.dispose]() {

@@ -55,16 +55,16 @@ const ELEMENT = { key: 1, data: 2, flags: 3 } as const;
 const ELEMENTS_PER_MESSAGE = 500;
 
 /** A single field is not padded. */
-function sizeOf(fields: readonly Field[]): number {
+function totalSize(fields: readonly Field[]): number {
   return fields.length === 1 ? fields[0]!.size : lengthOf(fields);
 }
 
-function typeOf(fields: readonly Field[]): number {
+function concatenatedType(fields: readonly Field[]): number {
   return fields.reduce((all, { type }) => (all << 6) | type, 0);
 }
 
 function encode(fields: readonly Field[], values: string): Buffer {
-  const all = Buffer.alloc(sizeOf(fields));
+  const all = Buffer.alloc(totalSize(fields));
   for (const [index, value] of values.split(' ').entries()) {
     const [at, size] = [lengthOf(fields.slice(0, index)), fields[index]?.size ?? 0];
     if (fields[index]?.isHostOrder) all.writeUInt32LE(Number(value), at);
@@ -75,7 +75,7 @@ function encode(fields: readonly Field[], values: string): Buffer {
 }
 
 function decode(fields: readonly Field[], all: Buffer | undefined): string {
-  if (all?.length !== sizeOf(fields)) return '';
+  if (all?.length !== totalSize(fields)) return '';
   const values = fields.map(({ size, isHostOrder }, index) => {
     const at = lengthOf(fields.slice(0, index));
     if (isHostOrder) return all.readUInt32LE(at);
@@ -91,10 +91,10 @@ export function createSet({ name, key, data, elements, hasIntervals }: NftSet, i
     FLAG.create,
     text(SET.name, name),
     u32be(SET.flags, (data ? IS_MAP : 0) | (elements ? 0 : IS_DYNAMIC) | (hasIntervals ? HAS_INTERVALS : 0)),
-    u32be(SET.keyType, typeOf(key)),
-    u32be(SET.keyLength, sizeOf(key)),
+    u32be(SET.keyType, concatenatedType(key)),
+    u32be(SET.keyLength, totalSize(key)),
     u32be(SET.id, id),
-    ...(data ? [u32be(SET.dataType, typeOf(data)), u32be(SET.dataLength, sizeOf(data))] : []),
+    ...(data ? [u32be(SET.dataType, concatenatedType(data)), u32be(SET.dataLength, totalSize(data))] : []),
     ...(elements ? [] : [nested(SET.limits, u32be(1, DYNAMIC_SIZE))]),
   ];
 }

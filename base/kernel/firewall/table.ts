@@ -42,7 +42,7 @@ function createChain({ name, base }: NftChain): Step {
   return ['newChain', FLAG.create, text(CHAIN_NAME, name), hook, text(CHAIN.type, base.type)];
 }
 
-function bytesOf({ rules }: NftChain): Buffer {
+function encodeChain({ rules }: NftChain): Buffer {
   return Buffer.concat(rules.flat(2));
 }
 
@@ -160,7 +160,7 @@ export class NftTable {
   #steps({ sets, chains }: TableContent): Step[] {
     const changed = chains.filter((chain) => {
       const before = this.#chains.get(chain.name);
-      return before === undefined || (before !== chain && !bytesOf(before).equals(bytesOf(chain)));
+      return before === undefined || (before !== chain && !encodeChain(before).equals(encodeChain(chain)));
     });
     const formerChains = missingIn(chains, this.#chains);
     return [

@@ -2,7 +2,7 @@
  * Holds ports of the host by binding an unused socket to each. No other process can bind a held port, and the kernel
  * does not choose it for outgoing connections.
  */
-import { familyOf } from '../../core/index.ts';
+import { ipFamily } from '../../core/index.ts';
 import { closeSync } from 'node:fs';
 import { ERRNO, KernelError } from '../failure.ts';
 import { lastErrno, libc } from '../ebpf/libbpf.ts';
@@ -27,7 +27,7 @@ const FALSE = Buffer.alloc(4);
 function bindSocket(wanted: HostPort, shares: boolean): number {
   const { port, protocol, hasBothFamilies = false } = wanted;
   const address = hasBothFamilies ? '::' : wanted.address;
-  const isIpv4 = familyOf(address) === 4;
+  const isIpv4 = ipFamily(address) === 4;
   const type = (protocol === 'tcp' ? SOCK_STREAM : SOCK_DGRAM) | SOCK_CLOEXEC;
   const fd = libc().socket(isIpv4 ? AF_INET : AF_INET6, type, 0);
   if (fd < 0) return lastErrno();
@@ -45,7 +45,7 @@ function bindSocket(wanted: HostPort, shares: boolean): number {
 }
 
 /** Returns the port for each address family. */
-function familiesOf(port: HostPort): HostPort[] {
+function splitByFamily(port: HostPort): HostPort[] {
   return port.hasBothFamilies === true ? [port, { ...port, address: '::' }] : [port];
 }
 
@@ -56,7 +56,7 @@ function familiesOf(port: HostPort): HostPort[] {
 export function holdPort(wanted: HostPort): Disposable {
   let fd = bindSocket(wanted, false);
   // only closed connections (TIME_WAIT) use the port; binding works with SO_REUSEADDR
-  if (fd === -ERRNO.EADDRINUSE && wanted.protocol === 'tcp' && !familiesOf(wanted).some(isPortUsed))
+  if (fd === -ERRNO.EADDRINUSE && wanted.protocol === 'tcp' && !splitByFamily(wanted).some(isPortUsed))
     fd = bindSocket(wanted, true);
   if (fd < 0) throw new KernelError(`hold ${wanted.protocol} port ${wanted.port} of ${wanted.address}`, fd);
   let open = true;

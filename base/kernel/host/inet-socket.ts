@@ -1,7 +1,7 @@
 /** TCP and UDP sockets that Node cannot open. Node can use their descriptors. */
 import { closeSync } from 'node:fs';
 import type { Socket } from 'node:net';
-import { familyOf } from '../../core/index.ts';
+import { ipFamily } from '../../core/index.ts';
 import type { Family } from '../../core/index.ts';
 import { ERRNO, KernelError } from '../failure.ts';
 import { lastErrno, libc, writePointer } from '../ebpf/libbpf.ts';
@@ -14,7 +14,7 @@ import {
   SOCK_STREAM,
   socketAddress,
 } from '../netlink/socket-address.ts';
-import { descriptorOf } from './peer-credentials.ts';
+import { socketDescriptor } from './peer-credentials.ts';
 
 export type Transport = 'TCP' | 'UDP';
 
@@ -75,7 +75,7 @@ function bindServer(
   transport: Transport,
   reuse: (readonly [number, number])[],
 ): number {
-  const family = familyOf(address);
+  const family = ipFamily(address);
   const fd = open(family, transport);
   const at = socketAddress(address, port);
   const options = [...TRANSPARENT[family], ...reuse];
@@ -96,7 +96,7 @@ export function openUdpServers(address: string, port: number, count: number): nu
   const fds: number[] = [];
   try {
     while (fds.length < count) fds.push(bindServer(address, port, 'UDP', [REUSE_PORT]));
-    distribute(fds[0]!, familyOf(address), count);
+    distribute(fds[0]!, ipFamily(address), count);
     const size = Buffer.alloc(4);
     size.writeUInt32LE(RECEIVE_BUFFER);
     for (const fd of fds) libc().setsockopt(fd, SOL_SOCKET, SO_RCVBUFFORCE, size, 4);
@@ -133,7 +133,7 @@ function distribute(fd: number, family: Family, count: number): void {
 export function openBound(address: string, transport: Transport = 'TCP'): { fd: number; port: number } {
   const at = socketAddress(address, 0);
   const size = Buffer.from([at.length, 0, 0, 0]);
-  const fd = open(familyOf(address), transport);
+  const fd = open(ipFamily(address), transport);
   checked(
     fd,
     `bind a ${transport} socket to ${address}`,
@@ -149,7 +149,7 @@ export function openBound(address: string, transport: Transport = 'TCP'): { fd: 
 export function resetIfAborted(socket: Socket): void {
   const linger = (isOn: number): void =>
     void libc().setsockopt(
-      descriptorOf(socket),
+      socketDescriptor(socket),
       SOL_SOCKET,
       SO_LINGER,
       Buffer.from([isOn, 0, 0, 0, 0, 0, 0, 0]),

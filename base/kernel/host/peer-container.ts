@@ -2,7 +2,7 @@
 import { closeSync, fstatSync, readFileSync, statSync } from 'node:fs';
 import type { Socket } from 'node:net';
 import { libc } from '../ebpf/libbpf.ts';
-import { descriptorOf, peerCredentials } from './peer-credentials.ts';
+import { socketDescriptor, peerCredentials } from './peer-credentials.ts';
 
 const SIOCGSKNS = 0x894c;
 /** Container runtimes put the ID of a container into the path of its control group. */
@@ -12,9 +12,9 @@ const CONTAINER_ID = /[\da-f]{64}/g;
 export function isPeerInContainer(socket: Socket): boolean {
   const pid = peerCredentials(socket)?.pid ?? 0;
   try {
-    if (pid === 0 || hasOtherNetwork(socket) || depthOf(pid) !== depthOf('self')) return true;
-    const ofHost = new Set([...containersOf('self'), ...containersOf(1)]);
-    return containersOf(pid).some((id) => !ofHost.has(id));
+    if (pid === 0 || hasOtherNetwork(socket) || namespaceDepth(pid) !== namespaceDepth('self')) return true;
+    const ofHost = new Set([...cgroupContainers('self'), ...cgroupContainers(1)]);
+    return cgroupContainers(pid).some((id) => !ofHost.has(id));
   } catch {
     return true; // the process has ended
   }
@@ -25,7 +25,7 @@ export function isPeerInContainer(socket: Socket): boolean {
  * process. The request needs CAP_NET_ADMIN, which every agent has.
  */
 function hasOtherNetwork(socket: Socket): boolean {
-  const fd = libc().ioctl(descriptorOf(socket), SIOCGSKNS, Buffer.alloc(1));
+  const fd = libc().ioctl(socketDescriptor(socket), SIOCGSKNS, Buffer.alloc(1));
   if (fd < 0) return true;
   try {
     return fstatSync(fd).ino !== statSync('/proc/self/ns/net').ino;
@@ -35,11 +35,11 @@ function hasOtherNetwork(socket: Socket): boolean {
 }
 
 /** Returns the number of PID namespaces that a process is in. */
-function depthOf(pid: number | 'self'): number {
+function namespaceDepth(pid: number | 'self'): number {
   const [, ids = ''] = /^NSpid:(.*)/m.exec(readFileSync(`/proc/${pid}/status`, 'utf8')) ?? [];
   return ids.split('\t').length;
 }
 
-function containersOf(pid: number | 'self'): string[] {
+function cgroupContainers(pid: number | 'self'): string[] {
   return readFileSync(`/proc/${pid}/cgroup`, 'utf8').match(CONTAINER_ID) ?? [];
 }

@@ -6,7 +6,7 @@ import { SOL_SOCKET } from '../netlink/socket-address.ts';
 const SO_PEERCRED = 17;
 
 /** Returns -1 if the socket is closed. Node has no public way to the descriptor. */
-export function descriptorOf(socket: Socket): number {
+export function socketDescriptor(socket: Socket): number {
   return (Reflect.get(socket, '_handle') as { fd?: number } | null | undefined)?.fd ?? -1;
 }
 
@@ -14,6 +14,6 @@ export function descriptorOf(socket: Socket): number {
 export function peerCredentials(socket: Socket): { pid: number; uid: number } | undefined {
   const value = Buffer.alloc(12); // struct ucred
   const size = Buffer.from([value.length, 0, 0, 0]);
-  if (libc().getsockopt(descriptorOf(socket), SOL_SOCKET, SO_PEERCRED, value, size) < 0) return undefined;
+  if (libc().getsockopt(socketDescriptor(socket), SOL_SOCKET, SO_PEERCRED, value, size) < 0) return undefined;
   return { pid: value.readInt32LE(0), uid: value.readUInt32LE(4) };
 }

@@ -20,7 +20,7 @@ interface Socket {
 /** Returns the sockets of one family that are bound to a port, in this network namespace. */
 function socketsAt(table: string, port: number): Socket[] {
   const suffix = `:${port.toString(16).toUpperCase().padStart(4, '0')}`;
-  const rows = contentOf(`/proc/self/net/${table}`).split('\n').slice(1);
+  const rows = readContent(`/proc/self/net/${table}`).split('\n').slice(1);
   return rows.flatMap((row) => {
     const [, local = '', , state = '', , , , , , inode = ''] = row.trim().split(/\s+/);
     return local.endsWith(suffix) ? [{ address: local.slice(0, -suffix.length), state, inode }] : [];
@@ -40,7 +40,7 @@ export function isPortUsed(port: HostPort): boolean {
 export function portUser(port: HostPort): string | undefined {
   const wanted = filesOn(port);
   for (const pid of readdirSync('/proc').filter((name) => /^\d+$/.test(name)))
-    if (opens(pid, wanted)) return `${contentOf(`/proc/${pid}/comm`).trim()} (pid ${pid})`;
+    if (opens(pid, wanted)) return `${readContent(`/proc/${pid}/comm`).trim()} (pid ${pid})`;
   return undefined;
 }
 
@@ -61,7 +61,7 @@ function opens(pid: string, wanted: ReadonlySet<string>): boolean {
   }
 }
 
-function contentOf(path: string): string {
+function readContent(path: string): string {
   try {
     return readFileSync(path, 'utf8');
   } catch {

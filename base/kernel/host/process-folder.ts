@@ -16,13 +16,13 @@ const NAMESPACES = ['net', 'pid'];
  */
 export function processFolder(program: string, file: string): ProcessFolder | undefined {
   for (const pid of readdirSync('/proc').filter((name) => /^\d+$/.test(name))) {
-    const found = folderOf(pid, program, file);
+    const found = findOpenFolder(pid, program, file);
     if (found !== undefined) return { pid: Number(pid), path: `/proc/${pid}/root${found}` };
   }
   return undefined;
 }
 
-function folderOf(pid: string, program: string, file: string): string | undefined {
+function findOpenFolder(pid: string, program: string, file: string): string | undefined {
   try {
     if (readFileSync(`/proc/${pid}/comm`, 'utf8').trim() !== program) return undefined;
     const isHere = (name: string): boolean =>

@@ -17,21 +17,21 @@ const DESCRIPTORS_PER_TURN = 1000;
 
 /** Returns the inodes of the sockets that processes with one of these names have open. */
 export function socketsOfPrograms(names: readonly string[]): Set<number> {
-  const pids = processes().filter((pid) => names.includes(nameOf(pid)));
-  return new Set(pids.flatMap((pid) => descriptorsOf(pid).flatMap((fd) => socketAt(pid, fd) ?? [])));
+  const pids = processes().filter((pid) => names.includes(readName(pid)));
+  return new Set(pids.flatMap((pid) => listDescriptors(pid).flatMap((fd) => socketAt(pid, fd) ?? [])));
 }
 
 /** Returns the processes of this network namespace that have this name. */
 export function processesNamed(name: string): number[] {
   return processes()
-    .filter((pid) => nameOf(pid) === name)
+    .filter((pid) => readName(pid) === name)
     .filter(namespaceTest());
 }
 
 /** Returns the arguments of each process of this network namespace that has this name. */
 export function argumentsOfProgram(name: string): string[][] {
   return processesNamed(name).map(
-    (pid) => tryRead(() => readFileSync(pathOf(pid, 'cmdline'), 'utf8').split('\0')) ?? [],
+    (pid) => tryRead(() => readFileSync(descriptorPath(pid, 'cmdline'), 'utf8').split('\0')) ?? [],
   );
 }
 
@@ -48,10 +48,10 @@ export async function socketOwners(inodes: Iterable<number>): Promise<Map<number
   let read = 0;
   for (const range of [[0, FIRST_DESCRIPTORS], [FIRST_DESCRIPTORS]])
     for (const pid of pids)
-      for (const fd of descriptorsOf(pid).slice(...range)) {
+      for (const fd of listDescriptors(pid).slice(...range)) {
         if (missing.size === 0) return owners;
         const inode = socketAt(pid, fd);
-        if (inode !== undefined && missing.delete(inode)) owners.set(inode, ownerOf(pid));
+        if (inode !== undefined && missing.delete(inode)) owners.set(inode, readOwner(pid));
         if (++read % DESCRIPTORS_PER_TURN === 0) await yieldToLoop();
       }
   return owners;
@@ -60,36 +60,36 @@ export async function socketOwners(inodes: Iterable<number>): Promise<Map<number
 /** Returns a test for whether a process is in this network namespace. */
 function namespaceTest(): (pid: number) => boolean {
   const namespace = readlinkSync('/proc/thread-self/ns/net');
-  return (pid) => tryRead(() => readlinkSync(pathOf(pid, 'ns/net'))) === namespace;
+  return (pid) => tryRead(() => readlinkSync(descriptorPath(pid, 'ns/net'))) === namespace;
 }
 
-function ownerOf(pid: number): SocketOwner {
-  const cgroups = tryRead(() => readFileSync(pathOf(pid, 'cgroup'), 'utf8')) ?? '';
+function readOwner(pid: number): SocketOwner {
+  const cgroups = tryRead(() => readFileSync(descriptorPath(pid, 'cgroup'), 'utf8')) ?? '';
   const containerId = cgroups.match(/\b[0-9a-f]{64}\b/g)?.at(-1);
-  return { pid, name: nameOf(pid), ...(containerId !== undefined && { containerId }) };
+  return { pid, name: readName(pid), ...(containerId !== undefined && { containerId }) };
 }
 
 function processes(): number[] {
   return readdirSync(hostProc()).map(Number).filter(Number.isInteger);
 }
 
-function nameOf(pid: number): string {
-  return tryRead(() => readFileSync(pathOf(pid, 'comm'), 'utf8').trim()) ?? '';
+function readName(pid: number): string {
+  return tryRead(() => readFileSync(descriptorPath(pid, 'comm'), 'utf8').trim()) ?? '';
 }
 
-function descriptorsOf(pid: number): number[] {
-  const names = tryRead(() => readdirSync(pathOf(pid, 'fd'))) ?? [];
+function listDescriptors(pid: number): number[] {
+  const names = tryRead(() => readdirSync(descriptorPath(pid, 'fd'))) ?? [];
   return names.map(Number).toSorted((a, b) => a - b);
 }
 
 function socketAt(pid: number, fd: number): number | undefined {
-  const target = tryRead(() => readlinkSync(pathOf(pid, `fd/${fd}`)));
+  const target = tryRead(() => readlinkSync(descriptorPath(pid, `fd/${fd}`)));
   return target?.startsWith('socket:[') === true ? Number(target.slice('socket:['.length, -1)) : undefined;
 }
 
 let proc: string | undefined;
 
-function pathOf(pid: number, file: string): string {
+function descriptorPath(pid: number, file: string): string {
   proc ??= hostProc();
   return `${proc}/${pid}/${file}`;
 }

@@ -42,12 +42,12 @@ export function parseSocketTable(text: string, wanted: number): InetSocket[] {
   return text.split('\n').flatMap((row) => {
     const [, local = '', remote = '', state = '', , , , , , inode = ''] = row.trim().split(/\s+/);
     if (Number.parseInt(state, 16) !== wanted) return [];
-    return [{ local: endOf(local), remote: endOf(remote), inode: Number(inode), isIpv6Only: false }];
+    return [{ local: parseEnd(local), remote: parseEnd(remote), inode: Number(inode), isIpv6Only: false }];
   });
 }
 
 /** Parses "0100007F:0016". Each 32 bits of the address are in the host's byte order. */
-function endOf(text: string): ConnectionEnd {
+function parseEnd(text: string): ConnectionEnd {
   const [address = '', port = ''] = text.split(':');
   const bytes = Buffer.from(address, 'hex').swap32();
   return {

@@ -1,5 +1,5 @@
 /** Finds the SSH connections to this host, which a change of rules must not cut. */
-import { familyOf, UserError } from '../../core/index.ts';
+import { ipFamily, UserError } from '../../core/index.ts';
 import { socketsOfPrograms } from './socket-owners.ts';
 import { establishedSockets, listeningSockets } from './socket-table.ts';
 import { readSysctl } from './sysctl.ts';
@@ -58,5 +58,5 @@ export function lockoutError(
 }
 
 function endText(address: string, port: number): string {
-  return familyOf(address) === 6 ? `[${address}]:${port}` : `${address}:${port}`;
+  return ipFamily(address) === 6 ? `[${address}]:${port}` : `${address}:${port}`;
 }

@@ -1,6 +1,6 @@
 /** Reads copies of UDP datagrams that have passed the firewall, also if another socket has their port. */
 import { closeSync } from 'node:fs';
-import { familyOf } from '../../core/index.ts';
+import { ipFamily } from '../../core/index.ts';
 import { KernelError } from '../failure.ts';
 import { lastErrno, libc } from '../ebpf/libbpf.ts';
 import { AF_INET, AF_INET6, SOCK_CLOEXEC, SOCK_NONBLOCK, socketAddress } from '../netlink/socket-address.ts';
@@ -15,7 +15,7 @@ export class UdpTap implements Disposable {
 
   /** Starts to collect the datagrams from an address. Throws KernelError, for example without CAP_NET_RAW. */
   constructor(source: string) {
-    this.#hasIpHeader = familyOf(source) === 4;
+    this.#hasIpHeader = ipFamily(source) === 4;
     const type = SOCK_RAW | SOCK_CLOEXEC | SOCK_NONBLOCK;
     this.#fd = libc().socket(this.#hasIpHeader ? AF_INET : AF_INET6, type, IPPROTO_UDP);
     if (this.#fd < 0) throw new KernelError('open a raw socket', lastErrno());

@@ -1,5 +1,5 @@
 /** Finds listeners and ends connections of other processes, through the kernel's socket diagnostics. */
-import { addressBytes, addressFromBytes, familyOf } from '../../core/index.ts';
+import { addressBytes, addressFromBytes, ipFamily } from '../../core/index.ts';
 import { KernelError } from '../failure.ts';
 import { decodeAttributes } from './attribute.ts';
 import { NetlinkSocket } from './socket.ts';
@@ -33,7 +33,7 @@ export function endConnections(address: string, end: 'remote' | 'either' = 'remo
   const socket = new NetlinkSocket(NETLINK_SOCK_DIAG);
   const action = `end connections to ${address}`;
   try {
-    for (const family of familyOf(address) === 4 ? [AF_INET, AF_INET6] : [AF_INET6])
+    for (const family of ipFamily(address) === 4 ? [AF_INET, AF_INET6] : [AF_INET6])
       for (const protocol of PROTOCOLS) {
         const wanted = bytes.subarray(family === AF_INET ? 12 : 0);
         const list = { type: REQUEST.list, body: encode(family, protocol), action };
@@ -66,7 +66,7 @@ export function selectConnections(
         socket.dump({ type: REQUEST.list, body: encode(family, protocol), action }),
       )) {
         const id = found.subarray(ID.at, ID.at + ID.size);
-        if (shouldEnd(...endsOf(family, id), id.readBigUInt64LE(ID.cookie)))
+        if (shouldEnd(...decodeEnds(family, id), id.readBigUInt64LE(ID.cookie)))
           orNone(() => socket.request({ type: REQUEST.destroy, body: encode(family, protocol, id), action }));
       }
   } finally {
@@ -75,7 +75,7 @@ export function selectConnections(
 }
 
 /** Returns the local and the remote end in struct inet_diag_sockid. */
-function endsOf(family: number, id: Buffer): [ConnectionEnd, ConnectionEnd] {
+function decodeEnds(family: number, id: Buffer): [ConnectionEnd, ConnectionEnd] {
   const endAt = (port: number, at: number): ConnectionEnd => ({
     address: family === AF_INET ? id.subarray(at, at + 4).join('.') : addressFromBytes(id, at),
     port: id.readUInt16BE(port),
@@ -106,7 +106,7 @@ export function diagnoseSockets(
         .dump({ type: REQUEST.list, body, action: 'list sockets' })
         .filter((found) => isWanted(found.readUInt16BE(ID.at), found.readUInt32LE(MESSAGE.inode)))
         .map((found) => {
-          const [local, remote] = endsOf(family, found.subarray(ID.at));
+          const [local, remote] = decodeEnds(family, found.subarray(ID.at));
           const isIpv6Only = decodeAttributes(found.subarray(MESSAGE.size)).get(SKV6ONLY)?.[0] === 1;
           return { local, remote, inode: found.readUInt32LE(MESSAGE.inode), isIpv6Only };
         });

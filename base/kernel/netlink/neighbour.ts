@@ -1,5 +1,5 @@
 /** Encodes and decodes neighbours (ARP and ND entries) for rtnetlink (struct ndmsg and NDA_*). */
-import { familyOf } from '../../core/index.ts';
+import { ipFamily } from '../../core/index.ts';
 import type { Family } from '../../core/index.ts';
 import { AF, familyFrom } from './interface-address.ts';
 import { address, bytes, decodeAttributes, ifDefined, macBytes, macText, readAddress } from './attribute.ts';
@@ -34,7 +34,7 @@ export function encodeNeighbour(neighbour: { ifindex: number; address: string; m
   const { ifindex, address: at, mac } = neighbour;
   const known = ifDefined(mac, (value) => bytes(NDA.mac, macBytes(value)));
   const state = mac === undefined ? 0 : PERMANENT;
-  return Buffer.concat([header(AF[familyOf(at)], ifindex, state), address(NDA.address, at), known]);
+  return Buffer.concat([header(AF[ipFamily(at)], ifindex, state), address(NDA.address, at), known]);
 }
 
 export function encodeNeighbourUse(neighbour: { ifindex: number; address: string }): Buffer {

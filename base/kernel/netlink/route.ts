@@ -1,5 +1,5 @@
 /** Encodes and decodes routes for rtnetlink (struct rtmsg and RTA_*). */
-import { familyOf } from '../../core/index.ts';
+import { ipFamily } from '../../core/index.ts';
 import type { Family } from '../../core/index.ts';
 import { AF, familyFrom, SCOPE, scopeFrom, splitPrefix } from './interface-address.ts';
 import type { Scope } from './interface-address.ts';
@@ -144,7 +144,7 @@ export function encodeRouteFilter(family: Family, table?: number): Buffer {
 
 /** Encodes a request for the route to an address. */
 export function encodeRouteLookup(destination: string, mark?: number): Buffer {
-  const family = familyOf(destination);
+  const family = ipFamily(destination);
   const head = header(family, family === 4 ? 32 : 128, { protocol: 0, scope: 0, type: 0 });
   const marked = ifDefined(mark, (value) => u32(RTA.mark, value));
   return Buffer.concat([head, address(RTA.destination, destination), marked]);

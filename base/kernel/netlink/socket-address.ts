@@ -1,5 +1,5 @@
 /** Encodes socket addresses for libc. */
-import { addressBytes, familyOf } from '../../core/index.ts';
+import { addressBytes, ipFamily } from '../../core/index.ts';
 
 export const AF_INET = 2;
 export const AF_INET6 = 10;
@@ -11,7 +11,7 @@ export const SOL_SOCKET = 1;
 
 /** struct sockaddr_in or sockaddr_in6 */
 export function socketAddress(address: string, port: number): Buffer {
-  const isIpv4 = familyOf(address) === 4;
+  const isIpv4 = ipFamily(address) === 4;
   const bytes = Buffer.alloc(isIpv4 ? 16 : 28);
   bytes.writeUInt16LE(isIpv4 ? AF_INET : AF_INET6);
   bytes.writeUInt16BE(port, 2);

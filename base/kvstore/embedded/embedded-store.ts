@@ -125,7 +125,7 @@ class EmbeddedStore implements Store, GroupTarget {
   async get(key: string): Promise<Entry | undefined> {
     this.#mustBeOpen();
     const stored = this.state.entries.get(key);
-    return stored && entryOf(key, stored);
+    return stored && toEntry(key, stored);
   }
 
   async revisionOf(key: string): Promise<number> {
@@ -222,7 +222,7 @@ class EmbeddedStore implements Store, GroupTarget {
   async committed(transactions: Transaction[]): Promise<void> {
     this.#watchers.publish(
       transactions.flatMap(({ revision, writes }) =>
-        writes.map(([key, stored]) => changeOf(key, stored, revision)),
+        writes.map(([key, stored]) => toChange(key, stored, revision)),
       ),
     );
     const { journal, adapter } = this.#parts;
@@ -267,7 +267,7 @@ class EmbeddedStore implements Store, GroupTarget {
   #listNow(prefix: string): Entry[] {
     const entries: Entry[] = [];
     for (const [key, stored] of this.state.entries)
-      if (key.startsWith(prefix)) entries.push(entryOf(key, stored));
+      if (key.startsWith(prefix)) entries.push(toEntry(key, stored));
     return entries.toSorted((a, b) => (a.key < b.key ? -1 : 1));
   }
 
@@ -281,12 +281,12 @@ class EmbeddedStore implements Store, GroupTarget {
   }
 }
 
-function entryOf(key: string, stored: Stored): Entry {
+function toEntry(key: string, stored: Stored): Entry {
   return { key, value: JSON.parse(stored.json) as unknown, revision: stored.revision };
 }
 
-function changeOf(key: string, stored: Stored | undefined, revision: number): ChangeEvent {
+function toChange(key: string, stored: Stored | undefined, revision: number): ChangeEvent {
   return stored === undefined
     ? { type: 'delete', key, revision }
-    : { type: 'put', entry: entryOf(key, stored) };
+    : { type: 'put', entry: toEntry(key, stored) };
 }

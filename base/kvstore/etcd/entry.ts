@@ -2,7 +2,7 @@ import type { IKeyValue } from 'etcd3';
 import type { Entry } from '../store.ts';
 
 /** Converts an entry without the store's prefix. The value is undefined if it is not JSON. */
-export function entryOf({ key, value, mod_revision: revision }: IKeyValue): Entry {
+export function decodeEntry({ key, value, mod_revision: revision }: IKeyValue): Entry {
   return { key: key.toString(), value: parse(value.toString()), revision: Number(revision) };
 }
 

@@ -6,7 +6,7 @@ import { KeyedLock, monotonicClock, UserError } from '../../core/index.ts';
 import type { Log } from '../../core/index.ts';
 import type { Entry, Lease, Operation, Store, Watch, WatchEvent } from '../store.ts';
 import { checkedKey, encodeOperations, encodeValue } from '../value.ts';
-import { entryOf } from './entry.ts';
+import { decodeEntry } from './entry.ts';
 import { isUnanswered, isUnsent, storeError } from './failure.ts';
 import { EtcdLease } from './lease.ts';
 import { Members } from './members.ts';
@@ -128,7 +128,7 @@ export class EtcdStore implements Store {
 
   async get(key: string): Promise<Entry | undefined> {
     const { kvs } = await this.#read(`read ${key}`, (limit) => this.#keys.get(key).options(limit).exec());
-    return kvs[0] && entryOf({ ...kvs[0], key: Buffer.from(key) });
+    return kvs[0] && decodeEntry({ ...kvs[0], key: Buffer.from(key) });
   }
 
   async revisionOf(key: string): Promise<number> {
@@ -262,7 +262,7 @@ export class EtcdStore implements Store {
             .options(limit)
             .exec(),
         );
-        entries.push(...kvs.map(entryOf));
+        entries.push(...kvs.map(decodeEntry));
         revision ||= Number(header.revision);
         isMore = more;
       } catch (error) {

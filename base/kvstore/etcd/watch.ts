@@ -6,7 +6,7 @@ import type { Namespace, Watcher } from 'etcd3';
 import { describeError } from '../../core/index.ts';
 import type { Log } from '../../core/index.ts';
 import type { Entry, Watch, WatchEvent } from '../store.ts';
-import { entryOf } from './entry.ts';
+import { decodeEntry } from './entry.ts';
 import { isTooLarge } from './failure.ts';
 
 const FIRST_RETRY_MS = 100;
@@ -89,7 +89,7 @@ export class EtcdWatch implements Watch {
     this.#attempts++;
     watcher
       .on('put', (kv) => {
-        const entry = entryOf(kv);
+        const entry = decodeEntry(kv);
         this.#deliver({ type: 'put', entry }, entry.revision);
       })
       .on('delete', ({ key, mod_revision: at }) => {

@@ -99,7 +99,7 @@ export class Bouncer {
   async #pullAll(signal: AbortSignal): Promise<void> {
     const { api, store } = this.#options;
     const bans = (await listBans(api, 0, signal)) ?? (await this.#streamAll(signal));
-    await store.update(CROWDSEC_LIST, () => entriesOf(bans));
+    await store.update(CROWDSEC_LIST, () => toEntries(bans));
     // a new database starts with low IDs
     const highest = highestId(bans);
     this.#ids = [Math.min(this.#ids[0], highest), Math.min(this.#ids[1], highest)];
@@ -121,7 +121,7 @@ export class Bouncer {
       ({ prefix, seconds }) => seconds > 0 && known.until(prefix) < now + seconds - SLACK_SECONDS,
     );
     if (fresh.length > 0)
-      await this.#options.store.update(CROWDSEC_LIST, (former) => former.union(entriesOf(fresh)));
+      await this.#options.store.update(CROWDSEC_LIST, (former) => former.union(toEntries(fresh)));
   }
 }
 
@@ -129,7 +129,7 @@ function highestId(bans: readonly Ban[]): number {
   return bans.reduce((highest, { id }) => Math.max(highest, id), 0);
 }
 
-function entriesOf(bans: readonly Ban[]): Entries {
+function toEntries(bans: readonly Ban[]): Entries {
   const collector = new EntryCollector();
   for (const { prefix, seconds } of bans) if (seconds > 0) collector.add(prefix, untilAfter(seconds));
   return collector.finish();

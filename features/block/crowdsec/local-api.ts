@@ -36,13 +36,13 @@ export async function pullDecisions(
   isStartup: boolean,
   signal: AbortSignal,
 ): Promise<Decisions> {
-  const body = await bodyOf(
+  const body = await fetchBody(
     api,
     await get(api, `/v1/decisions/stream?startup=${isStartup}&scopes=ip,range`, signal),
   );
   if (typeof body !== 'object' || body === null || !('new' in body) || !('deleted' in body))
     throw new Error('the response is not a complete stream of decisions');
-  return { added: bansOf(body.new), deleted: bansOf(body.deleted) };
+  return { added: toBans(body.new), deleted: toBans(body.deleted) };
 }
 
 /**
@@ -60,13 +60,13 @@ export async function listBans(
     signal,
   );
   if (response.statusCode === 404) return void response.destroy();
-  const body = await bodyOf(api, response);
+  const body = await fetchBody(api, response);
   if (body === undefined) throw new Error('the response is not a complete list of decisions');
-  return body === null || Array.isArray(body) ? bansOf(body) : undefined;
+  return body === null || Array.isArray(body) ? toBans(body) : undefined;
 }
 
 /** Returns undefined if it is not JSON. */
-async function bodyOf({ keyFile }: LocalApi, response: IncomingMessage): Promise<unknown> {
+async function fetchBody({ keyFile }: LocalApi, response: IncomingMessage): Promise<unknown> {
   const { statusCode = 0 } = response;
   if (statusCode === 200) return json(response).catch(() => undefined);
   response.destroy();
@@ -95,18 +95,18 @@ async function get(
 }
 
 /** Leaves out other decisions: captchas, countries, simulations, and values that are no addresses. */
-function bansOf(decisions: unknown): Ban[] {
+function toBans(decisions: unknown): Ban[] {
   if (!Array.isArray(decisions)) return [];
   return decisions.flatMap((decision: Record<string, unknown> | null) => {
     const { id, type, scope, value, duration, simulated } = decision ?? {};
     const isBan = /^ban$/i.test(String(type)) && /^(?:ip|range)$/i.test(String(scope)) && simulated !== true;
     const prefix = isBan ? tryPrefix(String(value)) : undefined;
-    return prefix === undefined ? [] : { id: Number(id) || 0, prefix, seconds: secondsOf(String(duration)) };
+    return prefix === undefined ? [] : { id: Number(id) || 0, prefix, seconds: parseDuration(String(duration)) };
   });
 }
 
 /** Reads a duration of Go, such as "3h59m58.2s". */
-function secondsOf(duration: string): number {
+function parseDuration(duration: string): number {
   const parts = [...duration.matchAll(/([\d.]+)([^\d.]+)/g)];
   const seconds = parts.reduce(
     (sum, [, count, unit = '']) => sum + Number(count) * (UNIT_SECONDS[unit] ?? 0),

@@ -1,5 +1,5 @@
 /** Chooses the devices through which packets from outside arrive. */
-import { type HostView, uplinksOf } from '../../../network/datapath/index.ts';
+import { type HostView, chooseUplinks } from '../../../network/datapath/index.ts';
 import type { Link } from '../../../base/kernel/index.ts';
 
 /** These devices receive the packets of their ports again, as far as they are for the host. */
@@ -12,7 +12,7 @@ const OFTEN_INSIDE = new Set(['veth', 'macvlan', 'macvtap', 'ipvlan', 'netkit', 
  * and have an address, which may happen while no agent runs.
  */
 export function outsideDevices(host: HostView, named: readonly number[]): Link[] {
-  const uplinks = new Set([...named, ...uplinksOf(host, []).map(({ ifindex }) => ifindex)]);
+  const uplinks = new Set([...named, ...chooseUplinks(host, []).map(({ ifindex }) => ifindex)]);
   const aggregates = new Set(
     host.links.filter(({ kind = '' }) => AGGREGATES.has(kind)).map(({ index }) => index),
   );

@@ -12,7 +12,7 @@ const CELL = /\s*(?:"((?:[^"]|"")*)"|([^,;\t|]*))[^,;\t|]*(?:[,;\t|]|$)/g;
 const ADDRESS_TITLE =
   /^(?:(?:src|source|dst)[ _-]?)?(?:ip(?:v[46])?[ _-]?(?:addr(?:ess)?|range)?|address|cidr|network|prefix|range|subnet)$/i;
 
-function cellsOf(line: string): string[] {
+function splitCells(line: string): string[] {
   return Array.from(line.matchAll(CELL), ([, quoted, plain]) => (quoted ?? plain ?? '').trim());
 }
 
@@ -25,7 +25,7 @@ export class LineReader {
   read(untrimmed: string): Prefix[] {
     // `trim` removes byte order marks too, which joined files have in the middle
     const line = untrimmed.trim().replace(/[–—]/, '-');
-    if (this.#column !== undefined) return entryOfRow(cellsOf(untrimmed)[this.#column] ?? '', line);
+    if (this.#column !== undefined) return entryOfRow(splitCells(untrimmed)[this.#column] ?? '', line);
     if (COMMENT.test(line) || this.#takeHeader(line)) return [];
     if (line.startsWith('{')) return entryOfJson(line);
     return entryOfColumns(line);
@@ -34,7 +34,7 @@ export class LineReader {
   #takeHeader(line: string): boolean {
     if (!this.#isFirst) return false;
     this.#isFirst = false;
-    const cells = cellsOf(line);
+    const cells = splitCells(line);
     const column = cells.findIndex((cell) => ADDRESS_TITLE.test(cell));
     if (column < 0 || cells.some((cell) => tryPrefix(cell) !== undefined)) return false;
     this.#column = column;

@@ -24,7 +24,7 @@ export async function parseList({ name, chunks }: ListSource, until: number): Pr
   const [reader, collector] = [new LineReader(), new EntryCollector()];
   const counts = { addresses: 0, prefixes: 0 };
   let number = 0;
-  for await (const lines of linesOf(chunks)) {
+  for await (const lines of readLines(chunks)) {
     for (const line of lines)
       for (const prefix of readLine(reader, line, name, ++number)) {
         const kind = prefix[4] === ADDRESS_BITS ? 'addresses' : 'prefixes';
@@ -52,14 +52,14 @@ function readLine(
 }
 
 /** Yields the complete lines of each chunk, and the start of a line that is too long. */
-async function* linesOf(chunks: ListSource['chunks']): AsyncGenerator<string[]> {
+async function* readLines(chunks: ListSource['chunks']): AsyncGenerator<string[]> {
   let decoder: TextDecoder | undefined;
   let [start, rest] = [Buffer.alloc(0), ''];
   for await (const chunk of chunks) {
     if (decoder === undefined) start = Buffer.concat([start, chunk]);
     if (start.length < 2) continue;
     const bytes = decoder === undefined ? start : chunk;
-    decoder ??= new TextDecoder(encodingOf(start));
+    decoder ??= new TextDecoder(detectEncoding(start));
     const lines = (rest + decoder.decode(bytes, { stream: true })).split(LINE_END);
     rest = lines.pop() ?? '';
     yield rest.length > MAX_LINE ? [...lines, rest] : lines;
@@ -68,7 +68,7 @@ async function* linesOf(chunks: ListSource['chunks']): AsyncGenerator<string[]> 
 }
 
 /** Without a byte order mark, UTF-16 shows in the zero byte of its first character. */
-function encodingOf([first, second]: Buffer): string {
+function detectEncoding([first, second]: Buffer): string {
   if ((first === 0xff && second === 0xfe) || (first !== 0 && second === 0)) return 'utf-16le';
   return (first === 0xfe && second === 0xff) || (first === 0 && second !== 0) ? 'utf-16be' : 'utf-8';
 }

@@ -1,5 +1,5 @@
 /** Allocates the addresses of an attachment. */
-import { cidrContains, familyOf, parseCidr, prefixAround, UserError } from '../../../base/core/index.ts';
+import { cidrContains, ipFamily, parseCidr, prefixAround, UserError } from '../../../base/core/index.ts';
 import type { EndpointAddresses, Network } from '../../../network/endpoint/index.ts';
 import type { Ipam } from '../../../ipam/index.ts';
 import type { Attached, AttachRequest } from './contract.ts';
@@ -27,8 +27,8 @@ export async function allocate(
   const owner = { id: container.id, name: container.name };
   const allocated: EndpointAddresses = {};
   for (const family of [4, 6] as const) {
-    const address = fixed.find((each) => familyOf(each) === family) ?? '';
-    const ofFamily = pools.filter(({ subnet }) => familyOf(subnet) === family);
+    const address = fixed.find((each) => ipFamily(each) === family) ?? '';
+    const ofFamily = pools.filter(({ subnet }) => ipFamily(subnet) === family);
     const pool =
       ofFamily.find(({ subnet }) => address !== '' && cidrContains(parseCidr(subnet), address)) ??
       ofFamily[0];
@@ -47,6 +47,6 @@ export function withPrefixes(network: Network, addresses: readonly string[]): At
   const subnets = network.pools.map(parseCidr);
   return addresses.map((address) => ({
     prefix: `${address}/${subnets.find((subnet) => cidrContains(subnet, address))?.length}`,
-    gateway: (familyOf(address) === 4 ? network.gateway4 : network.gateway6) ?? '',
+    gateway: (ipFamily(address) === 4 ? network.gateway4 : network.gateway6) ?? '',
   }));
 }

@@ -23,12 +23,12 @@ import {
   type AttachmentName,
   type AttachmentRecord,
   type AttachRequest,
-  hashOf,
-  keyOf,
+  hashValue,
+  attachmentKey,
 } from './contract.ts';
 import { containerNamespace } from './namespace.ts';
 import { hostResolver } from './resolver.ts';
-import { type AttachmentTable, namespaceOf } from './table.ts';
+import { type AttachmentTable, attachmentNamespace } from './table.ts';
 
 export interface AttachmentsOptions {
   attachmentTable: AttachmentTable;
@@ -69,7 +69,7 @@ export class Attachments {
   add(request: AttachRequest): Promise<Attached> {
     return this.#calls.run(request.containerId, async () => {
       const network = this.network(request.network);
-      const record = this.#recordOf(request);
+      const record = this.#newRecord(request);
       const known = this.#table.find(record.key);
       if (known?.request === record.request && this.#isConnected(known))
         return this.#complete(known, request);
@@ -92,7 +92,7 @@ export class Attachments {
   /** Removes an attachment with its interface and its addresses. Idempotent. */
   remove(name: AttachmentName): Promise<void> {
     return this.#calls.run(name.containerId, async () => {
-      const record = this.#table.find(keyOf(name));
+      const record = this.#table.find(attachmentKey(name));
       if (record === undefined) return;
       await this.#drop(record);
       await this.#options.datapath.endpoints.settled();
@@ -123,12 +123,12 @@ export class Attachments {
 
   /** Returns the addresses of an attachment that works. Throws UserError ENDPOINT_UNKNOWN or ATTACHMENT_BROKEN. */
   check(name: AttachmentName): readonly string[] {
-    const record = this.#table.find(keyOf(name));
+    const record = this.#table.find(attachmentKey(name));
     const endpoint = record && this.#options.datapath.endpoints.get(record.key);
     const what = `interface ${name.interface} of container ${name.containerId}`;
     if (record === undefined || endpoint === undefined)
       throw new UserError('ENDPOINT_UNKNOWN', `${what} is not on network ${name.network}`);
-    const fault = this.#faultOf(record, endpoint);
+    const fault = this.#findFault(record, endpoint);
     if (fault === undefined) return endpoint.addresses;
     throw new UserError('ATTACHMENT_BROKEN', `${what} ${fault}`, { hint: 'start the container again' });
   }
@@ -149,14 +149,14 @@ export class Attachments {
     }
   }
 
-  #recordOf(request: AttachRequest): AttachmentRecord {
+  #newRecord(request: AttachRequest): AttachmentRecord {
     const { network, containerId, runtime, aliases, dns, container, addresses, mac, ports } = request;
     const namespace = containerNamespace(request.namespace);
     const sibling = this.#table
       .ofContainer(container.id)
       .find((each) => each.namespace.inode === namespace.inode && this.#isConnected(each));
     return {
-      key: keyOf(request),
+      key: attachmentKey(request),
       network,
       containerId,
       interface: request.interface,
@@ -169,7 +169,7 @@ export class Attachments {
       sandbox: sibling?.sandbox ?? `${runtime}/${randomUUID()}`,
       namespace,
       ...(ports.length > 0 && { ports }),
-      request: hashOf([namespace.inode, container.labels, aliases, dns, addresses, mac, ports]),
+      request: hashValue([namespace.inode, container.labels, aliases, dns, addresses, mac, ports]),
     };
   }
 
@@ -227,9 +227,9 @@ export class Attachments {
     return { hostInterface: { name, mac: gatewayMac }, mac, mtu, addresses, routes };
   }
 
-  #faultOf(record: AttachmentRecord, endpoint: Endpoint): string | undefined {
+  #findFault(record: AttachmentRecord, endpoint: Endpoint): string | undefined {
     const { object } = this.#options.datapath;
-    const path = namespaceOf(record);
+    const path = attachmentNamespace(record);
     const link = path === undefined ? undefined : new SandboxLink(path, record.interface).read();
     if (link?.peerIndex !== endpoint.ifindex) return 'does not exist';
     if (!link.up || !link.carrier) return 'is down';

@@ -75,10 +75,10 @@ export interface AttachmentRecord extends AttachmentName, Omit<Workload, 'contai
   request: string;
 }
 
-export function hashOf(value: unknown): string {
+export function hashValue(value: unknown): string {
   return createHash('sha256').update(JSON.stringify(value)).digest('hex');
 }
 
-export function keyOf(name: AttachmentName): string {
-  return hashOf([name.network, name.containerId, name.interface]);
+export function attachmentKey(name: AttachmentName): string {
+  return hashValue([name.network, name.containerId, name.interface]);
 }

@@ -51,6 +51,6 @@ export function resolverFor(
 }
 
 /** Returns the servers that runtimes give to containers without servers of their own. */
-export function defaultServersOf({ servers }: DnsSettings): string[] {
+export function defaultDnsServers({ servers }: DnsSettings): string[] {
   return servers.every(isLoopbackServer) ? [...PUBLIC_SERVERS] : servers;
 }

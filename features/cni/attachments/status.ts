@@ -3,7 +3,7 @@ import { type Datapath, SandboxLink } from '../../../network/datapath/index.ts';
 import type { Endpoints } from '../../../network/endpoint/index.ts';
 import { isPolicyKey } from '../../../policy/index.ts';
 import type { AttachmentRecord } from './contract.ts';
-import { type AttachmentTable, namespaceOf } from './table.ts';
+import { type AttachmentTable, attachmentNamespace } from './table.ts';
 
 interface Sources {
   attachmentTable: AttachmentTable;
@@ -37,7 +37,7 @@ export function attachmentsStatus({
 
 /** `own` has the host's sides of weir's interfaces. */
 function hasOtherNetwork(record: AttachmentRecord, own: ReadonlySet<number>): boolean {
-  const path = namespaceOf(record);
+  const path = attachmentNamespace(record);
   try {
     const links = path === undefined ? [] : new SandboxLink(path, record.interface).siblings();
     return links.some(({ peerIndex = 0 }) => !own.has(peerIndex));

@@ -3,7 +3,7 @@ import { statSync } from 'node:fs';
 import { searchDomainsIn } from '../../../base/core/index.ts';
 import type { Records, Runtime } from '../../../network/endpoint/index.ts';
 import type { AttachmentRecord } from './contract.ts';
-import { defaultServersOf, hostResolver } from './resolver.ts';
+import { defaultDnsServers, hostResolver } from './resolver.ts';
 
 const PREFIX = 'attachments/';
 
@@ -56,15 +56,15 @@ export class AttachmentTable {
       identify: (networkId, endpointId) => other.identify(networkId, endpointId),
       namespaceOf: (sandbox) => {
         const record = this.all().find((each) => each.sandbox === sandbox);
-        return record === undefined ? other.namespaceOf(sandbox) : namespaceOf(record);
+        return record === undefined ? other.namespaceOf(sandbox) : attachmentNamespace(record);
       },
       dnsServersOf: (id) => {
         const records = this.ofContainer(id);
-        return records.length === 0 ? other.dnsServersOf(id) : records.flatMap(serversOf);
+        return records.length === 0 ? other.dnsServersOf(id) : records.flatMap(attachmentServers);
       },
       searchDomainsOf: (id) => {
         const records = this.ofContainer(id);
-        return records.length === 0 ? other.searchDomainsOf(id) : records.flatMap(searchesOf);
+        return records.length === 0 ? other.searchDomainsOf(id) : records.flatMap(attachmentSearches);
       },
       aliasesOf: (id, network) =>
         this.ofContainer(id).find((each) => each.network === network.name)?.aliases ??
@@ -74,16 +74,16 @@ export class AttachmentTable {
 }
 
 /** Some runtimes follow a change of the host's servers. */
-function serversOf({ dns, hostDns }: AttachmentRecord): string[] {
-  return dns.servers.length > 0 ? dns.servers : [hostDns, hostResolver()].flatMap(defaultServersOf);
+function attachmentServers({ dns, hostDns }: AttachmentRecord): string[] {
+  return dns.servers.length > 0 ? dns.servers : [hostDns, hostResolver()].flatMap(defaultDnsServers);
 }
 
-function searchesOf({ dns, hostDns }: AttachmentRecord): string[] {
+function attachmentSearches({ dns, hostDns }: AttachmentRecord): string[] {
   return dns.searches.length > 0 ? searchDomainsIn(`search ${dns.searches.join(' ')}`) : hostDns.searches;
 }
 
 /** Returns the path of an attachment's network namespace; undefined if the path no longer leads to it. */
-export function namespaceOf({ namespace: { path, inode } }: AttachmentRecord): string | undefined {
+export function attachmentNamespace({ namespace: { path, inode } }: AttachmentRecord): string | undefined {
   try {
     return statSync(path).ino === inode ? path : undefined;
   } catch {

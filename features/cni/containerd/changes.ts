@@ -33,7 +33,7 @@ export async function changesInContainerd(
     for (const key of await ownWeirKeys(containerd, found, host.labels))
       if (!isPolicyKey(key)) changes.idleLabels.push({ key, guest: name, owner: host.name });
   };
-  for (const namespace of namespacesOf(connected))
+  for (const namespace of containerNamespaces(connected))
     for (const container of await containerd.list(namespace, `labels."${NAME}"`))
       await follow({ namespace, container });
   return changes;
@@ -45,7 +45,7 @@ export async function guestsInContainerd(
   connected: readonly Container[],
 ): Promise<ListedGuest[]> {
   const filter = `labels."${NERDCTL}networks"~="${GUEST}"`;
-  const lists = await Promise.all([...namespacesOf(connected)].map((each) => containerd.list(each, filter)));
+  const lists = await Promise.all([...containerNamespaces(connected)].map((each) => containerd.list(each, filter)));
   return lists.flat().flatMap(({ id, labels }) => {
     // it may be the label of an image, and no JSON
     const owner = /"container:(\w+)"/.exec(labels[`${NERDCTL}networks`] ?? '')?.[1];
@@ -53,7 +53,7 @@ export async function guestsInContainerd(
   });
 }
 
-function namespacesOf(containers: readonly Container[]): Set<string> {
+function containerNamespaces(containers: readonly Container[]): Set<string> {
   return new Set(containers.flatMap(({ labels }) => labels[NAMESPACE_LABEL] ?? []));
 }
 

@@ -81,14 +81,14 @@ export class ContainerdClient implements Containerd {
         .makeServerStreamRequest(path, requestSerialize, responseDeserialize, request, metadata, options)
         .on('data', (answer: Calls[Name]['answer']) => answers.push(answer))
         .on('error', (error: ServiceError) =>
-          error.code === status.NOT_FOUND ? resolve(undefined) : reject(new Error(reasonOf(error))),
+          error.code === status.NOT_FOUND ? resolve(undefined) : reject(new Error(errorReason(error))),
         )
         .on('end', () => resolve(answers));
     });
   }
 }
 
-function reasonOf({ code, details }: ServiceError): string {
+function errorReason({ code, details }: ServiceError): string {
   if (code === status.DEADLINE_EXCEEDED) return 'it does not answer in time';
   return code === status.UNAVAILABLE ? (/connect E[A-Z]+/.exec(details)?.[0] ?? details) : details;
 }

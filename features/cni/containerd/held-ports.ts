@@ -8,7 +8,7 @@ const NERDCTL_ID = /^(.+)-([0-9a-f]{64})$/;
 
 /** Marks the ports that this process has. nerdctl also goes on if another program has one, which stays an error. */
 export function withHeldPorts({ containerId, ports }: CniRequest): PortRequest[] {
-  const pid = ports.length === 0 ? undefined : holderOf(containerId);
+  const pid = ports.length === 0 ? undefined : findHolder(containerId);
   if (pid === undefined) return ports;
   return ports.map((each) => {
     const { hostAddress: address, hostPort: port, protocol } = each;
@@ -16,7 +16,7 @@ export function withHeldPorts({ containerId, ports }: CniRequest): PortRequest[]
   });
 }
 
-function holderOf(containerId: string): string | undefined {
+function findHolder(containerId: string): string | undefined {
   const [, namespace, id] = NERDCTL_ID.exec(containerId) ?? [];
   try {
     return id && readFileSync(`/run/nerdctl/${namespace}/${id}/port-reserver.pid`, 'utf8').trim();

@@ -28,7 +28,7 @@ export async function inheritedLabels(
 ): Promise<Labels | undefined> {
   if (container.image === '') return {};
   const stored = container.extensions[EXTENSION];
-  if (stored !== undefined) return textsOf(Field.parse(stored.value.toString()));
+  if (stored !== undefined) return readTexts(Field.parse(stored.value.toString()));
   const image = await containerd.image(namespace, container.image);
   if (image === undefined) return undefined;
   if (image.target.digest !== digest && isAfter(image.updatedAt, container.createdAt)) return undefined;
@@ -49,7 +49,7 @@ function isAfter(one: Timestamp, other: Timestamp): boolean {
   return (one.seconds - other.seconds || one.nanos - other.nanos) > 0;
 }
 
-function textsOf(object: Field): Labels {
+function readTexts(object: Field): Labels {
   return Object.fromEntries(object.entries().map(([key, value]) => [key, value.text()]));
 }
 
@@ -70,7 +70,7 @@ async function labelsBelow(containerd: Containerd, namespace: string, root: stri
   const found = await Promise.all([...configs].map(read));
   return found
     .filter((config) => config !== undefined)
-    .map((config) => textsOf(config.get('config').get('Labels')));
+    .map((config) => readTexts(config.get('config').get('Labels')));
 }
 
 /** Go merges the values of keys that are equal or differ in case. An image could hide labels from weir that way. */

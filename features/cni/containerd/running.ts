@@ -4,7 +4,7 @@ import { dirname, join } from 'node:path';
 import type { RunningWorkload } from '../../../network/endpoint/index.ts';
 import type { AttachmentTable } from '../attachments/table.ts';
 import { CONTAINERD_SOCKET, withContainerd } from './connect.ts';
-import { idOf, NERDCTL } from './workload.ts';
+import { workloadId, NERDCTL } from './workload.ts';
 
 /** In containerd's state folder. It has NAMESPACE/ID for each task. */
 const TASKS = 'io.containerd.runtime.v2.task';
@@ -58,7 +58,7 @@ async function read(socket: string, { namespace, id, pid }: Task): Promise<Runni
   const container = await withContainerd(socket, (client) => client.container(namespace, id));
   if (container === undefined) return undefined;
   const { labels } = container;
-  return { id: idOf({ namespace, container }), name: labels[`${NERDCTL}name`] || id, labels, pid };
+  return { id: workloadId({ namespace, container }), name: labels[`${NERDCTL}name`] || id, labels, pid };
 }
 
 function unlessGone<T>(get: () => T): T | undefined {

@@ -2,8 +2,8 @@
 import { UserError } from '../../../base/core/index.ts';
 import { countedLabels, needsImage, ownKeys } from '../../../network/endpoint/index.ts';
 import type { ImageLabelsMode, Labels } from '../../../network/endpoint/index.ts';
-import { type DnsSettings, hashOf, type Workload } from '../attachments/contract.ts';
-import { type CniRequest, searchDomainOf } from '../protocol/cni-request.ts';
+import { type DnsSettings, hashValue, type Workload } from '../attachments/contract.ts';
+import { type CniRequest, readSearchDomain } from '../protocol/cni-request.ts';
 import { Field } from '../protocol/fields.ts';
 import { type Found, inheritedLabels } from './image.ts';
 import type { Containerd } from './messages.ts';
@@ -33,9 +33,9 @@ export async function workloadOfContainerd(
   const networks = new Set([request.network, ...jsonIn(own, 'networks').texts()]);
   return {
     runtime: 'containerd',
-    container: { ...counted, id: idOf(found), name, labels, networks: [...networks] },
+    container: { ...counted, id: workloadId(found), name, labels, networks: [...networks] },
     aliases: [...new Set([...request.aliases, ...names.flatMap((each) => each || [])])],
-    dns: dnsOf(jsonIn(own, 'dns'), request.dns),
+    dns: readDns(jsonIn(own, 'dns'), request.dns),
   };
 }
 
@@ -56,8 +56,8 @@ async function find(containerd: Containerd, full: string): Promise<Found | undef
 }
 
 /** The user of `ctr` chooses the ID, and can use it again. weir needs one that is unique, also in its first digits. */
-export function idOf({ namespace, container: { id, createdAt } }: Found): string {
-  return RANDOM_ID.test(id) ? id : hashOf([namespace, id, createdAt.seconds, createdAt.nanos]);
+export function workloadId({ namespace, container: { id, createdAt } }: Found): string {
+  return RANDOM_ID.test(id) ? id : hashValue([namespace, id, createdAt.seconds, createdAt.nanos]);
 }
 
 /** Returns the labels that are not the image's; all, if no label that matters can be. */
@@ -95,10 +95,10 @@ export function jsonIn(labels: Labels, name: string): Field {
 }
 
 /** `--dns` and `--dns-search` take precedence over the configuration. */
-function dnsOf(flags: Field, configured: DnsSettings): DnsSettings {
+function readDns(flags: Field, configured: DnsSettings): DnsSettings {
   const [servers, searches] = [flags.get('DNSServers').list(), flags.get('DNSSearchDomains').list()];
   return {
     servers: servers.length > 0 ? servers.map((server) => server.address()) : configured.servers,
-    searches: searches.length > 0 ? searches.map(searchDomainOf) : configured.searches,
+    searches: searches.length > 0 ? searches.map(readSearchDomain) : configured.searches,
   };
 }

@@ -23,7 +23,7 @@ export interface Placement {
   from?: string;
 }
 
-export function configurationOf(name: string, cniVersion: string): string {
+export function cniConfiguration(name: string, cniVersion: string): string {
   const capabilities = { portMappings: true, dns: true, ips: true, mac: true, aliases: true };
   return `${JSON.stringify({ cniVersion, name, plugins: [{ type: 'weir', capabilities }] }, undefined, 2)}\n`;
 }

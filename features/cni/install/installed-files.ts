@@ -8,7 +8,7 @@ import { writeDurably } from '../../../base/core/index.ts';
 const LIST = 'cni-files';
 const FOLDER = 'folder';
 
-function hashOf(content: string | Uint8Array): string {
+function contentHash(content: string | Uint8Array): string {
   return createHash('sha256').update(content).digest('hex');
 }
 
@@ -34,13 +34,13 @@ export class InstalledFiles {
 
   /** Whether an existing file differs from what weir has written. */
   isEdited(path: string): boolean {
-    return this.#hashes.get(path) !== hashOf(readFileSync(path));
+    return this.#hashes.get(path) !== contentHash(readFileSync(path));
   }
 
   /** Replaces a file atomically. Resolves to whether its content has changed. */
   async write(path: string, content: string | Uint8Array, mode: number): Promise<boolean> {
-    const hash = hashOf(content);
-    const isSame = existsSync(path) && hashOf(readFileSync(path)) === hash;
+    const hash = contentHash(content);
+    const isSame = existsSync(path) && contentHash(readFileSync(path)) === hash;
     if (isSame && this.#hashes.get(path) === hash) return false;
     this.#createFolder(dirname(path));
     if (!isSame) await writeDurably(path, content, mode);
@@ -50,7 +50,7 @@ export class InstalledFiles {
   }
 
   async rename(from: string, to: string): Promise<void> {
-    this.#hashes.set(to, this.#hashes.get(from) ?? hashOf(''));
+    this.#hashes.set(to, this.#hashes.get(from) ?? contentHash(''));
     await this.#save();
     renameSync(from, to);
     this.#hashes.delete(from);

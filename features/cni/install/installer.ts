@@ -5,7 +5,7 @@ import { type api, badRequest, HostError, KeyedLock, UserError } from '../../../
 import { START_HOOK } from '../podman/start-hook.ts';
 import { RELAY_MARK, RELAY_RUN_DIR } from '../relay-program.ts';
 import {
-  configurationOf,
+  cniConfiguration,
   configurationsIn,
   networkIn,
   networkOfName,
@@ -59,7 +59,7 @@ export class Installer {
         result.push(await addHook(files));
       for (const placement of placements) {
         const text = networks.includes(placement.network)
-          ? configurationOf(placement.network, cniVersion)
+          ? cniConfiguration(placement.network, cniVersion)
           : undefined;
         result.push(await configure(placement, text, files));
       }

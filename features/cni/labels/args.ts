@@ -13,7 +13,7 @@ const NOMAD_LABELS = {
 };
 
 /** Returns the labels in CNI_ARGS, and those in the configuration, which take precedence. */
-function labelsOf({ args, config }: CniRequest): Record<string, string> {
+function labelsInArgs({ args, config }: CniRequest): Record<string, string> {
   const listed = config.get('args').get('cni').get('labels').list();
   return Object.fromEntries([
     ...[...args].filter(([key]) => !RESERVED.test(key)),
@@ -23,7 +23,7 @@ function labelsOf({ args, config }: CniRequest): Record<string, string> {
 
 export function workloadOfArgs(request: CniRequest): Workload {
   const { containerId: id, network, aliases, dns } = request;
-  const container = { id, name: id, labels: labelsOf(request), networks: [network] };
+  const container = { id, name: id, labels: labelsInArgs(request), networks: [network] };
   return { runtime: UNNAMED_RUNTIME, container, aliases, dns };
 }
 
@@ -34,7 +34,7 @@ export function workloadOfNomad(request: CniRequest): Workload {
     label,
     args.get(key) ?? '',
   ]);
-  const labels = { ...labelsOf(request), ...Object.fromEntries(own) };
+  const labels = { ...labelsInArgs(request), ...Object.fromEntries(own) };
   const group = `${args.get('NOMAD_JOB_ID')}-${args.get('NOMAD_GROUP_NAME')}`.replaceAll(/[^\w.-]/g, '-');
   const container = { id, name: `${group}-${id.slice(0, 8)}`, labels, networks: [network] };
   return { runtime: 'nomad', container, aliases: [...aliases, group], dns };

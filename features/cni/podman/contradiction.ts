@@ -3,7 +3,7 @@ import {
   type DockerNetworkSpec,
   type Network,
   parseNetworkOptions,
-  spanOf,
+  networkSpan,
 } from '../../../network/endpoint/index.ts';
 
 /** Options that say nothing if they have their default, and what a network must lack then. */
@@ -38,7 +38,7 @@ export function contradiction(
 function hasOption(network: Network, name: string, value: string): boolean {
   const { isolation, ports, ignored: _ignored, ...set } = parseNetworkOptions({ [name]: value });
   if (name === 'weir.isolation') return network.isolation === isolation;
-  if (name === 'weir.span') return spanOf(network) === value;
+  if (name === 'weir.span') return networkSpan(network) === value;
   if (name === 'weir.ports') return (network.ports === 'ignore') === (ports === 'ignore');
   const flag = DEFAULTS[name];
   if (flag !== undefined && !(flag in set)) return network[flag] === undefined;

@@ -13,7 +13,7 @@ export const DEFAULT_STORE = `/var/lib/containers/storage/${SQLITE}`;
 
 /** Returns the path of the SQLite database that a process or its nearest ancestor has open. */
 export function findStore(caller = 0): string {
-  for (let [pid, depth] = [caller, 0]; pid > 1 && depth < MAX_ANCESTORS; pid = parentOf(pid), depth++) {
+  for (let [pid, depth] = [caller, 0]; pid > 1 && depth < MAX_ANCESTORS; pid = parentPid(pid), depth++) {
     const open = openFiles(pid).find((path) => basename(path) === SQLITE);
     if (open !== undefined) return open;
   }
@@ -29,7 +29,7 @@ function unlessGone<T>(read: () => T): T | undefined {
   }
 }
 
-function parentOf(pid: number): number {
+function parentPid(pid: number): number {
   const status = unlessGone(() => readFileSync(`/proc/${pid}/status`, 'utf8'));
   return Number(/^PPid:\t(\d+)$/m.exec(status ?? '')?.[1] ?? 0);
 }

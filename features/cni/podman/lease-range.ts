@@ -3,7 +3,7 @@ import {
   addressNumber,
   cidrContains,
   cidrSize,
-  familyOf,
+  ipFamily,
   prefixAround,
   UserError,
 } from '../../../base/core/index.ts';
@@ -13,9 +13,9 @@ import type { Field } from '../protocol/fields.ts';
  * Returns the prefix that was given as --ip-range. Podman sends its second and its last address. Throws UserError
  * CNI_UNSUPPORTED for a range that is no prefix.
  */
-export function rangeOf(range: Field): string {
+export function readLeaseRange(range: Field): string {
   const [start, end] = [range.get('start_ip').address(), range.get('end_ip').address()];
-  let length: number = addressBits(familyOf(start));
+  let length: number = addressBits(ipFamily(start));
   while (length > 0 && !cidrContains(prefixAround(start, length), end)) length--;
   const prefix = prefixAround(start, length);
   const size = cidrSize(prefix);

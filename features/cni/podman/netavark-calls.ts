@@ -5,12 +5,12 @@ import type { Attachments } from '../attachments/attachments.ts';
 import type { AttachmentName, Workload } from '../attachments/contract.ts';
 import { resolverFor } from '../attachments/resolver.ts';
 import type { Answer, Call } from '../protocol/call.ts';
-import { messageOf } from '../protocol/cni-error.ts';
+import { cniMessage } from '../protocol/cni-error.ts';
 import { Field } from '../protocol/fields.ts';
 import { findStore } from './find-store.ts';
 import { PODMAN, type PodmanNetworks } from './networks.ts';
 import type { QuadletUnits } from './quadlet.ts';
-import { interfaceOf, nameOf, portsOf } from './setup-request.ts';
+import { readSetupInterface, readSetupName, readSetupPorts } from './setup-request.ts';
 import { PodmanStore } from './store.ts';
 import { readWorkload } from './workload.ts';
 
@@ -42,7 +42,7 @@ export class NetavarkCalls {
       this.#options.log.warn('a call of Podman has failed', { command, reason: describeError(error) });
       return {
         isFailure: true,
-        output: { error: messageOf(error) },
+        output: { error: cniMessage(error) },
         isTemporary: !(error instanceof UserError),
       };
     }
@@ -61,12 +61,12 @@ export class NetavarkCalls {
 
   async #setUp(input: Field, namespace: string, store: string): Promise<object> {
     const { attachments, networks, imageLabels } = this.#options;
-    const request = { ...nameOf(input), ...interfaceOf(input), namespace, runtime: PODMAN, store };
+    const request = { ...readSetupName(input), ...readSetupInterface(input), namespace, runtime: PODMAN, store };
     const workload = request.containerId.startsWith(BUILD)
       ? workloadOfBuild(request)
       : await readWorkload(new PodmanStore(store), request.containerId, imageLabels);
     const network = await networks.ensure(input.get('network'));
-    const ports = network.internal ? [] : portsOf(input);
+    const ports = network.internal ? [] : readSetupPorts(input);
     const { mac, addresses } = await attachments.add({ ...request, ...workload, ports });
     // Podman removes the servers of a network that the container leaves, and has no default then
     const { servers, searches } = resolverFor(
@@ -86,10 +86,10 @@ export class NetavarkCalls {
   /** One network has the published ports. After `podman network disconnect`, another one takes them. */
   async #tearDown(input: Field): Promise<void> {
     const { attachments } = this.#options;
-    const name = nameOf(input);
+    const name = readSetupName(input);
     await attachments.remove(name);
     if (attachments.list().some(({ containerId }) => containerId === name.containerId))
-      await attachments.publish(name.containerId, portsOf(input));
+      await attachments.publish(name.containerId, readSetupPorts(input));
   }
 }
 

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import type { Network } from '../../../network/endpoint/index.ts';
 import { Field } from '../protocol/fields.ts';
 import { contradiction } from './contradiction.ts';
-import { definitionOf, specOf } from './network-definition.ts';
+import { toPodmanDefinition, toNetworkSpec } from './network-definition.ts';
 
 const ranged = (start_ip: string, end_ip: string): object => ({
   subnets: [{ subnet: '10.9.0.0/24', gateway: '10.9.0.9', lease_range: { start_ip, end_ip } }],
@@ -11,13 +11,13 @@ const ranged = (start_ip: string, end_ip: string): object => ({
 
 test('the definition that Podman stores has no subnets, but gives the same settings', () => {
   const given = new Field({ name: 'shop', options: { mtu: '1400' }, ...ranged('10.9.0.129', '10.9.0.255') });
-  const stored = Field.parse(JSON.stringify(definitionOf(given, false)));
+  const stored = Field.parse(JSON.stringify(toPodmanDefinition(given, false)));
   assert.equal(stored.get('subnets').value, undefined);
-  assert.deepEqual(specOf(stored), specOf(given));
-  assert.deepEqual(specOf(stored).IPAM.Config, [
+  assert.deepEqual(toNetworkSpec(stored), toNetworkSpec(given));
+  assert.deepEqual(toNetworkSpec(stored).IPAM.Config, [
     { Subnet: '10.9.0.0/24', Gateway: '10.9.0.9', IPRange: '10.9.0.128/25' },
   ]);
-  assert.deepEqual(specOf(stored).Options, { 'com.docker.network.driver.mtu': '1400' });
+  assert.deepEqual(toNetworkSpec(stored).Options, { 'com.docker.network.driver.mtu': '1400' });
 });
 
 test("settings of Podman's networks that would have no effect are refused", () => {
@@ -28,7 +28,7 @@ test("settings of Podman's networks that would have no effect are refused", () =
     { network_interface: 'br0' },
     { ipam_options: { driver: 'dhcp' } },
   ])
-    assert.throws(() => specOf(new Field(setting)), { code: 'CNI_UNSUPPORTED' });
+    assert.throws(() => toNetworkSpec(new Field(setting)), { code: 'CNI_UNSUPPORTED' });
 });
 
 test('Podman shares a network only if it has each option that is given', () => {
@@ -43,7 +43,7 @@ test('Podman shares a network only if it has each option that is given', () => {
     policy: { ingress: 'none', egress: 'db' },
   };
   const lacks = (name: string, value: string): string | undefined =>
-    contradiction(specOf(new Field({ options: { [name]: value } })), network, []);
+    contradiction(toNetworkSpec(new Field({ options: { [name]: value } })), network, []);
   assert.equal(lacks('weir.egress', 'db'), undefined);
   assert.equal(lacks('weir.span', 'cluster'), undefined);
   for (const [name, value] of [

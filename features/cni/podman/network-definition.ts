@@ -1,8 +1,8 @@
 /** Translates between Podman's definition of a network and weir's settings. Throws UserError. */
-import { familyOf, UserError } from '../../../base/core/index.ts';
+import { ipFamily, UserError } from '../../../base/core/index.ts';
 import type { DockerNetworkSpec } from '../../../network/endpoint/index.ts';
 import { Field } from '../protocol/fields.ts';
-import { rangeOf } from './lease-range.ts';
+import { readLeaseRange } from './lease-range.ts';
 import { labelsIn } from './store.ts';
 
 /** Podman chooses the addresses of a network with subnets, so these are kept among the options of its IPAM driver. */
@@ -11,7 +11,7 @@ const SUBNETS = 'weir.subnets';
 const SHARED = 'weir.shared';
 
 /** Returns the settings that the user has given, from the input of `create` or from its result. */
-export function specOf(network: Field): DockerNetworkSpec {
+export function toNetworkSpec(network: Field): DockerNetworkSpec {
   refuseUnsupported(network);
   const Config = subnetsIn(network)
     .list()
@@ -24,24 +24,24 @@ export function specOf(network: Field): DockerNetworkSpec {
       return {
         Subnet,
         ...(gateway.value !== undefined && { Gateway: gateway.address() }),
-        ...(range.value !== undefined && { IPRange: rangeOf(range) }),
+        ...(range.value !== undefined && { IPRange: readLeaseRange(range) }),
       };
     });
   return {
     Name: network.get('name').text(),
     Driver: 'weir',
     EnableIPv6:
-      network.get('ipv6_enabled').value === true || Config.some(({ Subnet }) => familyOf(Subnet) === 6),
+      network.get('ipv6_enabled').value === true || Config.some(({ Subnet }) => ipFamily(Subnet) === 6),
     Internal: network.get('internal').value === true,
     Attachable: false,
     IPAM: { Driver: 'weir', Config },
-    Options: Object.fromEntries(Object.entries(labelsIn(network.get('options'))).flatMap(optionOf)),
+    Options: Object.fromEntries(Object.entries(labelsIn(network.get('options'))).flatMap(translateOption)),
     Labels: labelsIn(network.get('labels')),
   };
 }
 
 /** Returns the definition that Podman stores, and sends with each later call. */
-export function definitionOf(network: Field, shares: boolean): object {
+export function toPodmanDefinition(network: Field, shares: boolean): object {
   const { value: subnets } = subnetsIn(network);
   return {
     ...Object.fromEntries(network.entries().map(([key, { value }]) => [key, value])),
@@ -79,7 +79,7 @@ function refuseUnsupported(network: Field): void {
 }
 
 /** The options of Podman's own drivers have no dots. Most of them restrict something, so none is ignored. */
-function optionOf([name, value]: [string, string]): [string, string][] {
+function translateOption([name, value]: [string, string]): [string, string][] {
   if (name.includes('.')) return [[name, value]];
   if (name === 'mtu') return [['com.docker.network.driver.mtu', value]];
   if (name === 'isolate' && ['1', 'true', 'strict'].includes(value)) return [['weir.isolation', 'network']];

@@ -10,10 +10,10 @@ import type {
   Networks,
   NetworkSpecs,
 } from '../../../network/endpoint/index.ts';
-import { asksForSpan, networkOptionsOf, type OwnNetworks } from '../../../network/endpoint/index.ts';
+import { asksForSpan, checkedNetworkOptions, type OwnNetworks } from '../../../network/endpoint/index.ts';
 import type { Field } from '../protocol/fields.ts';
 import { contradiction } from './contradiction.ts';
-import { definitionOf, isShared, specOf } from './network-definition.ts';
+import { toPodmanDefinition, isShared, toNetworkSpec } from './network-definition.ts';
 
 export const PODMAN = 'podman';
 /** Has a file for each of Podman's networks, unless network_config_dir is set. */
@@ -39,8 +39,8 @@ export class PodmanNetworks {
   create(definition: Field, root: string): Promise<object> {
     return this.#changes.run('', async () => {
       const { ownNetworks } = this.#options;
-      const spec = specOf(definition);
-      networkOptionsOf(spec.Options, { hasIpv6: spec.EnableIPv6, internal: spec.Internal });
+      const spec = toNetworkSpec(definition);
+      checkedNetworkOptions(spec.Options, { hasIpv6: spec.EnableIPv6, internal: spec.Internal });
       await this.#removeForgotten(join(root, DEFINITIONS));
       const former = ownNetworks.named(spec.Name);
       // Podman refuses a name that it has, so it has removed this one
@@ -48,7 +48,7 @@ export class PodmanNetworks {
         await ownNetworks.remove(former.id);
       const known = ownNetworks.named(spec.Name);
       await (known === undefined ? this.#create(spec) : this.#requireSettings(known, spec));
-      return definitionOf(definition, known !== undefined && known.runtime !== PODMAN);
+      return toPodmanDefinition(definition, known !== undefined && known.runtime !== PODMAN);
     });
   }
 
@@ -56,7 +56,7 @@ export class PodmanNetworks {
   ensure(definition: Field): Promise<Network> {
     return this.#changes.run('', async () => {
       const { ownNetworks } = this.#options;
-      const spec = specOf(definition);
+      const spec = toNetworkSpec(definition);
       // the restrictions of a shared network are not in the definition
       if (ownNetworks.named(spec.Name) === undefined && !isShared(definition)) await this.#create(spec);
       const network = ownNetworks.named(spec.Name);

@@ -52,7 +52,7 @@ export class QuadletUnits {
     const units = (stats ? readdirSync(this.#folder) : []).filter(
       (name) => name.endsWith('.service') && existsSync(join(this.#folder, name)),
     );
-    this.#cut = units.flatMap((unit) => cutLinesOf(unit, readFileSync(join(this.#folder, unit), 'utf8')));
+    this.#cut = units.flatMap((unit) => findCutLines(unit, readFileSync(join(this.#folder, unit), 'utf8')));
     // the last file may still have been incomplete
     this.#version = Date.now() - (stats?.mtimeMs ?? 0) > 5_000 ? version : '';
     return this.#cut;
@@ -63,7 +63,7 @@ function refuse(cut: CutLine | undefined): void {
   if (cut !== undefined) throw new UserError('LABEL_INVALID', cut.message);
 }
 
-export function cutLinesOf(unit: string, text: string): CutLine[] {
+export function findCutLines(unit: string, text: string): CutLine[] {
   const sections = text.replaceAll(/\\\n/g, ' ').split(/^(?=\[)/m);
   const original = sections.filter((section) => /^\[X-(Container|Pod|Network)\]/.test(section)).join('');
   const network = /^ExecStart=\S+ .*\bnetwork create .* (\S+)$/m.exec(text)?.[1];

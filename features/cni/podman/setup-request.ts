@@ -1,12 +1,12 @@
 /** Parses the input of netavark's `setup` and `teardown`. Throws UserError. */
-import { familyOf } from '../../../base/core/index.ts';
+import { ipFamily } from '../../../base/core/index.ts';
 import type { PortRequest } from '../../../network/datapath/index.ts';
 import { parseMac } from '../../../network/endpoint/index.ts';
 import type { AttachmentName, AttachRequest } from '../attachments/contract.ts';
-import { INTERFACE, portOf } from '../protocol/cni-request.ts';
+import { INTERFACE, readPortMapping } from '../protocol/cni-request.ts';
 import { Field } from '../protocol/fields.ts';
 
-export function nameOf(input: Field): AttachmentName {
+export function readSetupName(input: Field): AttachmentName {
   const name = input.get('network_options').get('interface_name');
   if (!INTERFACE.test(name.text())) throw name.invalid('the name of an interface, with up to 15 characters');
   return {
@@ -16,18 +16,18 @@ export function nameOf(input: Field): AttachmentName {
   };
 }
 
-export function interfaceOf(input: Field): Pick<AttachRequest, 'addresses' | 'mac' | 'aliases'> {
+export function readSetupInterface(input: Field): Pick<AttachRequest, 'addresses' | 'mac' | 'aliases'> {
   const options = input.get('network_options');
   const [fixed, mac] = [options.get('static_ips'), options.get('static_mac').text()];
   // `podman network reload` adds the present addresses to the fixed ones
   const addresses = [...new Set(fixed.list().map((each) => each.address()))];
-  if (new Set(addresses.map(familyOf)).size < addresses.length)
+  if (new Set(addresses.map(ipFamily)).size < addresses.length)
     throw fixed.invalid('at most one address of each family');
   return { addresses, ...(mac !== '' && { mac: parseMac(mac) }), aliases: options.get('aliases').texts() };
 }
 
 /** Podman binds each of these ports itself while the container runs. */
-export function portsOf(input: Field): PortRequest[] {
+export function readSetupPorts(input: Field): PortRequest[] {
   return input
     .get('port_mappings')
     .list()
@@ -39,7 +39,7 @@ export function portsOf(input: Field): PortRequest[] {
       return protocols.flatMap((protocol) =>
         Array.from({ length: count }, (_, offset): PortRequest => {
           const ports = { port: portAt('container_port', offset), hostPort: portAt('host_port', offset) };
-          return { ...portOf(new Field(protocol), mapping.get('host_ip'), ports), isHeld: true };
+          return { ...readPortMapping(new Field(protocol), mapping.get('host_ip'), ports), isHeld: true };
         }),
       );
     });

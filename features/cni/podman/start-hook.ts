@@ -41,7 +41,7 @@ export class StartHook {
   async handle({ input }: Call): Promise<Answer> {
     const { log } = this.#options;
     try {
-      const refusal = await this.#refusalOf(Field.parse(input));
+      const refusal = await this.#findRefusal(Field.parse(input));
       if (refusal === undefined) return { isFailure: false };
       log.warn('a container of Podman does not start', { reason: refusal });
       return { isFailure: true, refusal: `weir: ${refusal}` };
@@ -52,10 +52,10 @@ export class StartHook {
     }
   }
 
-  async #refusalOf(state: Field): Promise<string | undefined> {
+  async #findRefusal(state: Field): Promise<string | undefined> {
     const [id, pid] = [state.get('id').text(), Number(state.get('pid').value)];
     if (this.#options.endpoints.containers().some((each) => each.id === id)) return undefined;
-    const store = await this.#storeOf(id, state.get('bundle').text());
+    const store = await this.#findStore(id, state.get('bundle').text());
     if (store === undefined) return undefined;
     const stored = await store.container(id);
     const { name, labels } = await allLabels(store, stored);
@@ -68,7 +68,7 @@ export class StartHook {
   }
 
   /** A bundle is ROOT/DRIVER-containers/ID/userdata. Builds and other programs run the hook too. */
-  async #storeOf(id: string, bundle: string): Promise<PodmanStore | undefined> {
+  async #findStore(id: string, bundle: string): Promise<PodmanStore | undefined> {
     const { podman } = this.#options;
     const beside = join(bundle, '../../..', SQLITE);
     if (bundle.endsWith(`/${id}/userdata`) && existsSync(beside)) podman.addStore(beside);

@@ -52,7 +52,7 @@ export class PodmanStore {
   async container(id: string): Promise<StoredContainer> {
     const schema = await this.#one('its version', 'SELECT SchemaVersion FROM DBConfig');
     if (schema !== SCHEMA) throw new Error(`${this.#path} has schema ${schema}, and weir knows ${SCHEMA}`);
-    return containerOf(await this.#one('the container', 'SELECT JSON FROM ContainerConfig WHERE ID = ?', id));
+    return parseContainer(await this.#one('the container', 'SELECT JSON FROM ContainerConfig WHERE ID = ?', id));
   }
 
   /** Returns the containers that use the network namespace of another one, running or not. */
@@ -61,7 +61,7 @@ export class PodmanStore {
       'SELECT JSON FROM ContainerConfig WHERE ID IN (SELECT ID FROM ContainerDependency WHERE DependencyID = ?)',
       id,
     );
-    return rows.map(containerOf).filter(({ networkOwner }) => networkOwner === id);
+    return rows.map(parseContainer).filter(({ networkOwner }) => networkOwner === id);
   }
 
   /** Returns all containers that use the network namespace of another one. */
@@ -70,7 +70,7 @@ export class PodmanStore {
       `SELECT JSON FROM ContainerConfig WHERE CAST(JSON AS TEXT) LIKE '%"netNsCtr"%'`,
     );
     return rows.flatMap((row) => {
-      const { id, name, labels, networkOwner: owner } = containerOf(row);
+      const { id, name, labels, networkOwner: owner } = parseContainer(row);
       return owner === '' ? [] : { id, name, labels, owner };
     });
   }
@@ -128,7 +128,7 @@ export class PodmanStore {
   }
 }
 
-function containerOf(json: string): StoredContainer {
+function parseContainer(json: string): StoredContainer {
   const config = Field.parse(json);
   const networks = config.get('newNetworks').entries();
   return {

@@ -1,13 +1,13 @@
 /** The commands of CNI 0.4.0 to 1.1.0. `relay.c` answers VERSION itself. */
 import { describeError, type Log, UserError } from '../../../base/core/index.ts';
 import type { Attachments } from '../attachments/attachments.ts';
-import { keyOf, type Workload } from '../attachments/contract.ts';
+import { attachmentKey, type Workload } from '../attachments/contract.ts';
 import { resolverFor } from '../attachments/resolver.ts';
 import { withHeldPorts } from '../containerd/held-ports.ts';
 import type { Answer, Call } from './call.ts';
-import { cniErrorOf } from './cni-error.ts';
-import { type CniRequest, nameOf, networkOf, parseAdd, type Version, versionOf } from './cni-request.ts';
-import { resultOf } from './cni-result.ts';
+import { toCniError } from './cni-error.ts';
+import { type CniRequest, readAttachmentName, readNetworkName, parseAdd, type Version, readVersion } from './cni-request.ts';
+import { cniResult } from './cni-result.ts';
 import { Field } from './fields.ts';
 
 /** The runtime of containers that are known only by what the call contains. */
@@ -33,7 +33,7 @@ export class CniCalls {
     let version: Version = '1.1.0';
     try {
       const config = Field.parse(call.input);
-      version = versionOf(config);
+      version = readVersion(config);
       if (command === 'ADD' && obstacle !== undefined) throw new Error(describeError(obstacle));
       return { isFailure: false, output: (await this.#run(command, call, config)) ?? undefined };
     } catch (error) {
@@ -41,7 +41,7 @@ export class CniCalls {
       if (command !== 'STATUS') this.#options.log.warn('a call of CNI has failed', fields);
       return {
         isFailure: true,
-        output: cniErrorOf(error, version),
+        output: toCniError(error, version),
         isTemporary: !(error instanceof UserError),
       };
     }
@@ -49,14 +49,14 @@ export class CniCalls {
 
   async #run(command: string, call: Call, config: Field): Promise<object | void> {
     if (command === 'ADD') return this.#add(call, config);
-    if (command === 'DEL') return this.#options.attachments.remove(nameOf(call, config));
+    if (command === 'DEL') return this.#options.attachments.remove(readAttachmentName(call, config));
     if (command === 'CHECK') return this.#check(call, config);
     if (command !== 'GC' && command !== 'STATUS')
       throw new UserError('CNI_VARIABLE', `CNI_COMMAND is ${JSON.stringify(command.slice(0, 80))}`, {
         hint: 'set it to ADD, DEL, CHECK, GC, STATUS or VERSION',
       });
-    if (versionOf(config) !== '1.1.0')
-      throw new UserError('CNI_VERSION', `cniVersion ${versionOf(config)} has no command ${command}`, {
+    if (readVersion(config) !== '1.1.0')
+      throw new UserError('CNI_VERSION', `cniVersion ${readVersion(config)} has no command ${command}`, {
         hint: 'write 1.1.0',
       });
     return command === 'GC' ? this.#collect(config) : this.#status(config);
@@ -70,11 +70,11 @@ export class CniCalls {
     const attached = await attachments.add({ ...request, ...workload, ports: withHeldPorts(request) });
     // kubelet chooses the DNS settings of a pod
     const dns = workload.container.pod === undefined ? resolverFor(network, workload.dns) : workload.dns;
-    return resultOf(versionOf(config), request, attached, dns);
+    return cniResult(readVersion(config), request, attached, dns);
   }
 
   #check(call: Call, config: Field): void {
-    const name = nameOf(call, config);
+    const name = readAttachmentName(call, config);
     const addresses = this.#options.attachments.check(name);
     const previous = config.get('prevResult');
     if (previous.value === undefined) return;
@@ -99,11 +99,11 @@ export class CniCalls {
    */
   async #collect(config: Field): Promise<void> {
     const { attachments } = this.#options;
-    const network = networkOf(config);
+    const network = readNetworkName(config);
     const listed = config.get('cni.dev/valid-attachments').list();
     const valid = new Set(
       listed.map((each) =>
-        keyOf({ network, containerId: each.get('containerID').text(), interface: each.get('ifname').text() }),
+        attachmentKey({ network, containerId: each.get('containerID').text(), interface: each.get('ifname').text() }),
       ),
     );
     const records = attachments.list().filter((record) => record.network === network);
@@ -115,7 +115,7 @@ export class CniCalls {
   }
 
   #status(config: Field): void {
-    const network = networkOf(config);
+    const network = readNetworkName(config);
     try {
       this.#options.attachments.network(network);
     } catch (cause) {

@@ -22,16 +22,16 @@ const CODES: Partial<Record<string, number>> = {
 };
 
 /** Runtimes print `msg` and `details` in one line. */
-export function cniErrorOf(
+export function toCniError(
   error: unknown,
   cniVersion: string,
 ): { cniVersion: string; code: number; msg: string } {
   const name = error instanceof WeirError ? error.code : undefined;
   const code = CODES[name ?? ''] ?? (error instanceof UserError ? OWN : TRY_LATER);
-  return { cniVersion, code, msg: messageOf(error) };
+  return { cniVersion, code, msg: cniMessage(error) };
 }
 
 /** Returns the line that a runtime shows to its user. */
-export function messageOf(error: unknown): string {
+export function cniMessage(error: unknown): string {
   return `weir: ${describeError(error)}${error instanceof WeirError ? ` [${error.code}]` : ''}`;
 }

@@ -1,5 +1,5 @@
 /** Parses the variables and the configuration of a CNI call. Throws UserError with a code of `cni-error.ts`. */
-import { familyOf, UserError } from '../../../base/core/index.ts';
+import { ipFamily, UserError } from '../../../base/core/index.ts';
 import type { PortRequest } from '../../../network/datapath/index.ts';
 import { parseMac } from '../../../network/endpoint/index.ts';
 import type { AttachmentName, AttachRequest, DnsSettings } from '../attachments/contract.ts';
@@ -21,7 +21,7 @@ export interface CniRequest extends Omit<AttachRequest, 'runtime' | 'container'>
   config: Field;
 }
 
-export function versionOf(config: Field): Version {
+export function readVersion(config: Field): Version {
   const given = config.get('cniVersion').text();
   const version = VERSIONS.find((each) => each === given);
   if (version !== undefined) return version;
@@ -30,7 +30,7 @@ export function versionOf(config: Field): Version {
   });
 }
 
-export function networkOf(config: Field): string {
+export function readNetworkName(config: Field): string {
   const name = config.get('name');
   if (!NAME.test(name.text())) throw name.invalid('the name of a weir network');
   return name.text();
@@ -43,17 +43,17 @@ function variable({ env }: Call, name: string, form: RegExp, right: string): str
   throw new UserError('CNI_VARIABLE', `${name} ${given}`, { hint: `set it to ${right}` });
 }
 
-export function nameOf(call: Call, config: Field): AttachmentName {
+export function readAttachmentName(call: Call, config: Field): AttachmentName {
   return {
-    network: networkOf(config),
+    network: readNetworkName(config),
     containerId: variable(call, 'CNI_CONTAINERID', NAME, 'letters, digits, dots, dashes and underscores'),
     interface: variable(call, 'CNI_IFNAME', INTERFACE, 'the name of an interface, with up to 15 characters'),
   };
 }
 
 export function parseAdd(call: Call, config: Field): CniRequest {
-  const name = nameOf(call, config);
-  const args = argsOf(call);
+  const name = readAttachmentName(call, config);
+  const args = parseArgs(call);
   const runtime = config.get('runtimeConfig');
   refuseUnsupported(config);
   const mac = runtime.get('mac').text() || args.get('MAC') || '';
@@ -62,15 +62,15 @@ export function parseAdd(call: Call, config: Field): CniRequest {
     namespace: variable(call, 'CNI_NETNS', /^\//, 'the absolute path of a network namespace'),
     args,
     config,
-    addresses: addressesOf(config, args),
+    addresses: readAddresses(config, args),
     ...(mac !== '' && { mac: parseMac(mac) }),
-    ports: portsOf(runtime.get('portMappings')),
-    aliases: aliasesOf(runtime.get('aliases'), name.network),
-    dns: dnsOf(config),
+    ports: readPortMappings(runtime.get('portMappings')),
+    aliases: readAliases(runtime.get('aliases'), name.network),
+    dns: readDns(config),
   };
 }
 
-function argsOf({ env }: Call): Map<string, string> {
+function parseArgs({ env }: Call): Map<string, string> {
   const pairs = (env['CNI_ARGS'] ?? '').split(';').filter((pair) => pair !== '');
   const wrong = pairs.find((pair) => pair.indexOf('=') < 1);
   if (wrong === undefined) return new Map(pairs.map(splitPair));
@@ -92,7 +92,7 @@ function refuseUnsupported(config: Field): void {
   if (bandwidth.entries().some(([, { value }]) => Boolean(value))) refuse(bandwidth, 'weir limits no rates');
 }
 
-function addressesOf(config: Field, args: ReadonlyMap<string, string>): string[] {
+function readAddresses(config: Field, args: ReadonlyMap<string, string>): string[] {
   const ofArgs = (args.get('IP') ?? '').split(',').filter((text) => text !== '');
   const given = [
     ...config.get('runtimeConfig').get('ips').list(),
@@ -100,12 +100,12 @@ function addressesOf(config: Field, args: ReadonlyMap<string, string>): string[]
     ...ofArgs.map((text) => new Field(text.trim(), 'IP in CNI_ARGS')),
   ];
   const addresses = [...new Set(given.map((field) => field.address()))];
-  if (new Set(addresses.map(familyOf)).size === addresses.length) return addresses;
+  if (new Set(addresses.map(ipFamily)).size === addresses.length) return addresses;
   throw new Field(addresses, 'ips').invalid('at most one address of each family');
 }
 
 /** Returns a published port. */
-export function portOf(
+export function readPortMapping(
   protocol: Field,
   hostAddress: Field,
   ports: { port: number; hostPort: number },
@@ -119,9 +119,9 @@ export function portOf(
   return { protocol: name, hostAddress: address, ...ports, hostPortEnd: ports.hostPort };
 }
 
-function portsOf(mappings: Field): PortRequest[] {
+function readPortMappings(mappings: Field): PortRequest[] {
   const ports = mappings.list().map((each) =>
-    portOf(each.get('protocol'), each.get('hostIP'), {
+    readPortMapping(each.get('protocol'), each.get('hostIP'), {
       port: each.get('containerPort').port(),
       hostPort: each.get('hostPort').port(0),
     }),
@@ -130,21 +130,21 @@ function portsOf(mappings: Field): PortRequest[] {
 }
 
 /** The convention is a list. Podman sends one for each network. */
-function aliasesOf(aliases: Field, network: string): string[] {
+function readAliases(aliases: Field, network: string): string[] {
   return (Array.isArray(aliases.value) ? aliases : aliases.get(network)).texts();
 }
 
 /** The runtime's settings take precedence over those of the configuration. */
-function dnsOf(config: Field): DnsSettings {
+function readDns(config: Field): DnsSettings {
   const [runtime, own] = [config.get('runtimeConfig').get('dns'), config.get('dns')];
   const first = (...fields: Field[]): Field[] =>
     fields.map((field) => field.list()).find((list) => list.length > 0) ?? [];
   return {
     servers: first(runtime.get('servers'), own.get('nameservers')).map((server) => server.address()),
-    searches: first(runtime.get('searches'), own.get('search')).map(searchDomainOf),
+    searches: first(runtime.get('searches'), own.get('search')).map(readSearchDomain),
   };
 }
 
-export function searchDomainOf(domain: Field): string {
+export function readSearchDomain(domain: Field): string {
   return domain.text().toLowerCase().replace(/\.$/, '');
 }

@@ -1,10 +1,10 @@
 /** The result of ADD. */
-import { familyOf } from '../../../base/core/index.ts';
+import { ipFamily } from '../../../base/core/index.ts';
 import type { Attached, DnsSettings } from '../attachments/contract.ts';
 import type { CniRequest, Version } from './cni-request.ts';
 
 /** Adds an attachment to the result of the plugins before weir. */
-export function resultOf(
+export function cniResult(
   cniVersion: Version,
   request: CniRequest,
   attached: Attached,
@@ -24,7 +24,7 @@ export function resultOf(
   };
   const interfaces = [...before('interfaces'), attached.hostInterface, inside];
   const ips = attached.addresses.map(({ prefix, gateway }) => ({
-    ...(cniVersion === '0.4.0' && { version: String(familyOf(prefix)) }),
+    ...(cniVersion === '0.4.0' && { version: String(ipFamily(prefix)) }),
     address: prefix,
     gateway,
     interface: interfaces.length - 1,

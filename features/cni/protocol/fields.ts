@@ -29,13 +29,13 @@ export class Field {
     const found =
       entries.find(([name]) => name === key) ??
       entries.find(([name]) => name.toLowerCase() === key.toLowerCase());
-    return found?.[1] ?? new Field(undefined, this.#pathOf(key));
+    return found?.[1] ?? new Field(undefined, this.#childPath(key));
   }
 
   entries(): [string, Field][] {
     const { value = {} } = this;
     if (!isObject(value)) throw this.invalid('an object');
-    return Object.entries(value).map(([key, item]) => [key, new Field(item, this.#pathOf(key))]);
+    return Object.entries(value).map(([key, item]) => [key, new Field(item, this.#childPath(key))]);
   }
 
   list(): Field[] {
@@ -73,7 +73,7 @@ export class Field {
     return new UserError('CNI_CONFIG', `${this.path} ${given}`, { hint: `write ${right}` });
   }
 
-  #pathOf(key: string): string {
+  #childPath(key: string): string {
     return this.path === '' ? key : `${this.path}.${key}`;
   }
 }

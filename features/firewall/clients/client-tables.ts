@@ -26,12 +26,12 @@ const ECHO_REQUESTS: Record<string, number> = { '1 0': 8, '58 129': 128 };
 
 type AnsweredClient = Omit<HostClient, 'lastSeen'>;
 
-function setOf(family: Family): NftSet {
+function clientSet(family: Family): NftSet {
   return { name: 'answered', key: [nft.DESTINATION[family], nft.PROTOCOL, nft.SOURCE_PORT] };
 }
 
-function contentOf(family: Family): TableContent {
-  const set = setOf(family);
+function clientTable(family: Family): TableContent {
+  const set = clientSet(family);
   const isAnswer = [nft.isReply, nft.state('established')];
   const note = [nft.isLocal(nft.SOURCE), nft.remember(set, KEPT_SECONDS)];
   const rules = [
@@ -46,7 +46,7 @@ function contentOf(family: Family): TableContent {
 }
 
 /** In place of a port, ICMP has its type and code. */
-function clientOf(key: string): AnsweredClient {
+function parseClient(key: string): AnsweredClient {
   const [address = '', ...numbers] = key.split(' ');
   const [protocol = 0, port = 0] = numbers.map(Number);
   if (hasPorts(protocol)) return { address, protocol, port };
@@ -66,14 +66,14 @@ export class ClientTables {
     const generation = (): number | undefined => this.#tables[0]?.table.generation();
     if (generation() === this.#generation) return;
     const chains = readChains();
-    for (const { family, table } of this.#tables) table.repair(contentOf(family), chains);
+    for (const { family, table } of this.#tables) table.repair(clientTable(family), chains);
     this.#generation = generation();
   }
 
   /** Returns the clients of the last seconds. With `isFull`, there were more. */
   read(): { clients: AnsweredClient[]; isFull: boolean } {
-    const sets = this.#tables.map(({ family, table }) => table.keysOf(setOf(family)));
-    return { clients: sets.flat().map(clientOf), isFull: sets.some(({ length }) => length >= DYNAMIC_SIZE) };
+    const sets = this.#tables.map(({ family, table }) => table.keysOf(clientSet(family)));
+    return { clients: sets.flat().map(parseClient), isFull: sets.some(({ length }) => length >= DYNAMIC_SIZE) };
   }
 
   /** The tables stay in the kernel. */

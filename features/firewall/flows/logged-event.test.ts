@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { addressBytes } from '../../../base/core/index.ts';
 import * as fc from '../../../base/core/random.test-support.ts';
-import { eventOf } from './logged-event.ts';
+import { toFlowEvent } from './logged-event.ts';
 
 const names = { partyAt: () => ({ endpoint: 0, identity: 2 }) };
 const hex = (text: string): Buffer => Buffer.from(text.replaceAll(' ', ''), 'hex');
@@ -18,7 +18,7 @@ const ipv6 = (next: string, rest: Buffer): Buffer =>
   ]);
 
 function summaryOf(prefix: string, start: Buffer): string | undefined {
-  const event = eventOf({ prefix, ifindex: 2, start }, names, 5);
+  const event = toFlowEvent({ prefix, ifindex: 2, start }, names, 5);
   if (event === undefined) return undefined;
   const { source, sourcePort, destination, destinationPort, protocol, tcpFlags, icmpType } = event;
   return `${source} ${sourcePort} ${destination} ${destinationPort} ${protocol} ${tcpFlags} ${icmpType}`;
@@ -42,7 +42,7 @@ test('a later fragment has no ports', () => {
 test('the prefix of a logged packet gives verdict, reason and rule', () => {
   const start = ipv4('45000028 00000000 40060000', SYN);
   const outcomes = ['drop 0', 'drop 3', 'audit 0', 'of another program'].map((prefix) => {
-    const event = eventOf({ prefix, ifindex: 2, start }, names, 5);
+    const event = toFlowEvent({ prefix, ifindex: 2, start }, names, 5);
     return event && [event.type, event.audit, event.reason, event.rule, event.destinationIdentity];
   });
   assert.deepEqual(outcomes, [[1, 0, 242, 0, 1], [1, 0, 243, 3, 1], [5, 1, 242, 0, 1], undefined]);

@@ -4,20 +4,20 @@ import { CtState, EventType, PolicyDirection, PolicyMatch } from '../../../bpf/i
 import { RESERVED } from '../../../base/identity/index.ts';
 import type { LoggedPacket } from '../../../base/kernel/index.ts';
 import type { FlowEvent, FlowNames } from '../../../observe/index.ts';
-import { headersOf } from './packet-headers.ts';
+import { parseHeaders } from './packet-headers.ts';
 
 const PREFIX = /^(drop|audit) (\d+)$/;
 /** The datapath reports the length of the frame. */
 const ETHERNET_HEADER = 14;
 
 /** Returns undefined for a packet that another program has sent to the group. */
-export function eventOf(
+export function toFlowEvent(
   { prefix, ifindex, start }: LoggedPacket,
   names: Pick<FlowNames, 'partyAt'>,
   revision: number,
 ): FlowEvent | undefined {
   const [, action, number] = PREFIX.exec(prefix) ?? [];
-  const headers = headersOf(start);
+  const headers = parseHeaders(start);
   if (action === undefined || headers === undefined) return undefined;
   const [rule, client] = [Number(number), names.partyAt(headers.source)];
   return {

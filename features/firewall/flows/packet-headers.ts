@@ -14,7 +14,7 @@ const FRAGMENT = 44;
 const EXTENSIONS = new Set([0, 43, FRAGMENT, 60]);
 
 /** What the bytes lack is 0. */
-function transportOf(protocol: number, header: Buffer): Transport {
+function parseTransport(protocol: number, header: Buffer): Transport {
   const portAt = (at: number): number =>
     hasPorts(protocol) && header.length >= at + 2 ? header.readUInt16BE(at) : 0;
   const [icmpType = 0, icmpCode = 0] = ICMP.has(protocol) ? header : [];
@@ -31,7 +31,7 @@ function ofIpv4(start: Buffer): PacketHeaders {
     destination: start.subarray(16, 20).join('.'),
     protocol,
     length: start.readUInt16BE(2),
-    ...transportOf(protocol, start.subarray(transportAt)),
+    ...parseTransport(protocol, start.subarray(transportAt)),
   };
 }
 
@@ -47,12 +47,12 @@ function ofIpv6(start: Buffer): PacketHeaders {
     destination: addressFromBytes(start, 24),
     protocol,
     length: IPV6_HEADER + start.readUInt16BE(4),
-    ...transportOf(protocol, start.subarray(at)),
+    ...parseTransport(protocol, start.subarray(at)),
   };
 }
 
 /** Returns undefined if the bytes do not begin with a whole IP header. `length` is that of the IP packet. */
-export function headersOf(start: Buffer): PacketHeaders | undefined {
+export function parseHeaders(start: Buffer): PacketHeaders | undefined {
   const version = (start[0] ?? 0) >> 4;
   if (version === 4 && start.length >= IPV4_HEADER) return ofIpv4(start);
   return version === 6 && start.length >= IPV6_HEADER ? ofIpv6(start) : undefined;

@@ -77,7 +77,7 @@ export class Follower<T> {
         metadata: Metadata;
         items: WatchEvent['object'][] | null;
       };
-      for (const item of page.items ?? []) all.set(keyOf(item.metadata), kind.reduce(item));
+      for (const item of page.items ?? []) all.set(objectKey(item.metadata), kind.reduce(item));
       ({ metadata } = page);
     } while (metadata.continue);
     this.objects.replace(all);
@@ -106,7 +106,7 @@ export class Follower<T> {
       this.#version = object.metadata.resourceVersion;
       if (type !== 'BOOKMARK')
         changed.set(
-          keyOf(object.metadata),
+          objectKey(object.metadata),
           type === 'DELETED' ? undefined : this.objects.kind.reduce(object),
         );
     }
@@ -120,6 +120,6 @@ export class Follower<T> {
   }
 }
 
-function keyOf({ namespace, name = '' }: Metadata): string {
+function objectKey({ namespace, name = '' }: Metadata): string {
   return namespace === undefined ? name : `${namespace}/${name}`;
 }

@@ -16,13 +16,13 @@ type Section = Partial<Record<string, unknown>>;
 /** Reads the files that it names too, so call it again for a renewed token. Throws UserError KUBECONFIG_INVALID. */
 export function readKubeconfig(path: string): Credentials {
   try {
-    const config = sectionOf(yaml().parse(readFileSync(path, 'utf8'), { logLevel: 'error' }));
+    const config = asSection(yaml().parse(readFileSync(path, 'utf8'), { logLevel: 'error' }));
     const context = named(config, 'context', config['current-context']);
     const [cluster, user] = [
       named(config, 'cluster', context['cluster']),
       named(config, 'user', context['user']),
     ];
-    return credentialsOf(cluster, user, dirname(path));
+    return readCredentials(cluster, user, dirname(path));
   } catch (cause) {
     // the parser's message quotes the file, which has secrets
     const reason =
@@ -31,15 +31,15 @@ export function readKubeconfig(path: string): Credentials {
   }
 }
 
-function credentialsOf(cluster: Section, user: Section, folder: string): Credentials {
-  const server = URL.canParse(textOf(cluster['server'])) ? new URL(textOf(cluster['server'])) : undefined;
+function readCredentials(cluster: Section, user: Section, folder: string): Credentials {
+  const server = URL.canParse(asText(cluster['server'])) ? new URL(asText(cluster['server'])) : undefined;
   if (server?.protocol !== 'https:') throw new Error('its cluster needs a server with https://');
   if (cluster['insecure-skip-tls-verify'] === true)
     throw new Error('weir verifies the server: replace insecure-skip-tls-verify by certificate-authority');
   const file = (name: unknown): Buffer | undefined =>
-    textOf(name) === '' ? undefined : readFileSync(resolve(folder, textOf(name)));
+    asText(name) === '' ? undefined : readFileSync(resolve(folder, asText(name)));
   const pem = (section: Section, key: string): Buffer | undefined => {
-    const data = textOf(section[`${key}-data`]);
+    const data = asText(section[`${key}-data`]);
     return data === '' ? file(section[key]) : Buffer.from(data, 'base64');
   };
   const [ca, cert, key] = [
@@ -47,10 +47,10 @@ function credentialsOf(cluster: Section, user: Section, folder: string): Credent
     pem(user, 'client-certificate'),
     pem(user, 'client-key'),
   ];
-  const token = (file(user['tokenFile'])?.toString() ?? textOf(user['token'])).trim();
+  const token = (file(user['tokenFile'])?.toString() ?? asText(user['token'])).trim();
   if (token === '' && cert === undefined)
     throw new Error('its user needs a token or a client certificate; weir runs no program for credentials');
-  const servername = textOf(cluster['tls-server-name']);
+  const servername = asText(cluster['tls-server-name']);
   const tls = Object.entries({ ca, cert, key, servername }).filter(([, value]) => Boolean(value));
   return { server, tls: Object.fromEntries(tls), ...(token !== '' && { token }) };
 }
@@ -58,17 +58,17 @@ function credentialsOf(cluster: Section, user: Section, folder: string): Credent
 /** Returns an entry of `clusters`, `contexts` or `users`. Without a name, it must be the only one. */
 function named(config: Section, kind: string, name: unknown): Section {
   const list = config[`${kind}s`];
-  const entries = Array.isArray(list) ? list.map(sectionOf) : [];
+  const entries = Array.isArray(list) ? list.map(asSection) : [];
   const found = entries.find((entry) => entry['name'] === name || (!name && entries.length === 1));
   if (found === undefined)
     throw new Error(name ? `it has no ${kind} ${JSON.stringify(name)}` : `it chooses no ${kind}`);
-  return sectionOf(found[kind]);
+  return asSection(found[kind]);
 }
 
-function sectionOf(value: unknown): Section {
+function asSection(value: unknown): Section {
   return typeof value === 'object' && value !== null ? { ...value } : {};
 }
 
-function textOf(value: unknown): string {
+function asText(value: unknown): string {
   return typeof value === 'string' ? value : '';
 }

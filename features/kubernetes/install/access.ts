@@ -38,7 +38,7 @@ export async function checkAccess(given: Credentials, role: Role): Promise<Acces
     const nodes = role === 'node' ? (await ask<{ items: unknown[] }>(credentials, NODES.path)).items : [];
     return { credentials, clusterIps, nodes: nodes.map((node) => NODES.reduce(node)) };
   } catch (error) {
-    throw error instanceof UserError ? error : failureOf(error, server);
+    throw error instanceof UserError ? error : accessFailure(error, server);
   }
 }
 
@@ -100,7 +100,7 @@ function isClusterIp({ origin }: URL): UserError {
   );
 }
 
-function failureOf(error: unknown, { origin }: URL): UserError {
+function accessFailure(error: unknown, { origin }: URL): UserError {
   if (hasStatus(error, 401))
     return new UserError('KUBERNETES_FORBIDDEN', `${origin} does not accept the credentials`, {
       hint: "a token from a Secret's data must be decoded with base64 -d",

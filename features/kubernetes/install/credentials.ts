@@ -19,7 +19,7 @@ export function credentialsIn({
   return { server: url, tls: { ca: Buffer.from(ca) }, token: token.trim() };
 }
 
-export function kubeconfigOf({ server, tls, token }: Credentials): string {
+export function formatKubeconfig({ server, tls, token }: Credentials): string {
   const name = 'weir';
   const cluster = {
     server: server.href.replace(/\/$/, ''),

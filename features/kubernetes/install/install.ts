@@ -5,11 +5,11 @@ import { basename, dirname, join } from 'node:path';
 import { type api, UserError, writeDurably } from '../../../base/core/index.ts';
 import { POD_NETWORK } from '../../../base/identity/index.ts';
 import { type Access, checkAccess } from './access.ts';
-import { credentialsIn, kubeconfigOf } from './credentials.ts';
+import { credentialsIn, formatKubeconfig } from './credentials.ts';
 import { findKubeProxy } from './kube-proxy.ts';
 import { planNetwork } from './network.ts';
 import { chooseNodeName } from './nodes.ts';
-import { type HostFacts, problemsOf } from './status.ts';
+import { type HostFacts, findNodeProblems } from './status.ts';
 
 export interface InstallHost {
   /** For the credentials and the settings. */
@@ -39,9 +39,9 @@ export async function install(
   requireSameNode(host.nodeName, nodeName);
   const { files = [], default: first } = isNode ? await installPlugin(host, request, access) : {};
   const confDir = first && dirname(first.path);
-  await store(host.folder, kubeconfigOf(credentials), { nodeName, confDir });
+  await store(host.folder, formatKubeconfig(credentials), { nodeName, confDir });
   const facts = host.facts(confDir);
-  const problems = problemsOf({ ...facts, nodeName, nodes, kubeProxy: findKubeProxy() });
+  const problems = findNodeProblems({ ...facts, nodeName, nodes, kubeProxy: findKubeProxy() });
   return {
     server: credentials.server.origin,
     ...(nodeName !== undefined && { nodeName }),

@@ -8,12 +8,12 @@ export const ACCOUNTS: Record<Role, string> = { node: 'weir', services: 'weir-se
 
 const RBAC = 'rbac.authorization.k8s.io';
 
-export function manifestOf(role: Role): string {
+export function buildManifest(role: Role): string {
   const definitions = [
-    definitionOf('CiliumNetworkPolicy', 'Namespaced', 'cnp'),
-    definitionOf('CiliumClusterwideNetworkPolicy', 'Cluster', 'ccnp'),
+    resourceDefinition('CiliumNetworkPolicy', 'Namespaced', 'cnp'),
+    resourceDefinition('CiliumClusterwideNetworkPolicy', 'Cluster', 'ccnp'),
   ];
-  const objects = [...accountOf(role), ...(role === 'node' ? definitions : [])];
+  const objects = [...accountObjects(role), ...(role === 'node' ? definitions : [])];
   return objects
     .map((object) => `---\n${yaml().stringify(object, { aliasDuplicateObjects: false })}`)
     .join('');
@@ -24,7 +24,7 @@ export function applyCommand(role: Role): string {
   return `sudo weir kubernetes install${role === 'node' ? '' : ' --services-only'} | kubectl apply -f -`;
 }
 
-function accountOf(role: Role): object[] {
+function accountObjects(role: Role): object[] {
   const name = ACCOUNTS[role];
   const account = { name, namespace: ACCOUNT_NAMESPACE };
   const rules = PERMISSIONS[role].map(({ group, resources, verbs }) => ({
@@ -52,7 +52,7 @@ function accountOf(role: Role): object[] {
 }
 
 /** The server keeps every field, so that the agents see a mistyped one and report it. */
-function definitionOf(kind: string, scope: string, shortName: string): object {
+function resourceDefinition(kind: string, scope: string, shortName: string): object {
   const singular = kind.toLowerCase();
   const plural = singular.replace(/y$/, 'ies');
   const schema = { openAPIV3Schema: { type: 'object', 'x-kubernetes-preserve-unknown-fields': true } };

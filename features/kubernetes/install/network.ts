@@ -1,5 +1,5 @@
 /** Chooses the subnets of the network of all pods. */
-import { type api, cidrContains, familyOf, parseCidr, UserError } from '../../../base/core/index.ts';
+import { type api, cidrContains, ipFamily, parseCidr, UserError } from '../../../base/core/index.ts';
 import { POD_NETWORK } from '../../../base/identity/index.ts';
 import type { Access } from './access.ts';
 
@@ -22,7 +22,7 @@ export function planNetwork(
       },
     );
   const subnets =
-    present ?? (wanted.some((subnet) => familyOf(subnet) === 4) ? wanted : [DEFAULT_SUBNET, ...wanted]);
+    present ?? (wanted.some((subnet) => ipFamily(subnet) === 4) ? wanted : [DEFAULT_SUBNET, ...wanted]);
   const taken = [
     ...clusterIps.map((address) => ({ address, owner: 'a Service' })),
     ...nodes.flatMap(({ name, addresses }) =>
@@ -40,13 +40,13 @@ export function planNetwork(
         },
       );
   }
-  return present === undefined ? specOf(subnets) : undefined;
+  return present === undefined ? podNetworkSpec(subnets) : undefined;
 }
 
 /** As in every Kubernetes, a client that has a route to a pod reaches it unless policy denies that. */
-function specOf(subnets: readonly string[]): api.NetworkSpec {
+function podNetworkSpec(subnets: readonly string[]): api.NetworkSpec {
   const options: Record<string, string> = { 'weir.span': 'cluster' };
   for (const subnet of subnets)
-    options[`com.docker.network.bridge.gateway_mode_ipv${familyOf(subnet)}`] = 'nat-unprotected';
+    options[`com.docker.network.bridge.gateway_mode_ipv${ipFamily(subnet)}`] = 'nat-unprotected';
   return { name: POD_NETWORK, subnets: [...subnets], options };
 }

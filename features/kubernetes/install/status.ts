@@ -26,7 +26,7 @@ export interface NodeFacts extends HostFacts {
 type Problem = [state: 'warning' | 'failure', message: string];
 
 export function nodeStatus(facts: NodeFacts): api.Component {
-  const problems = problemsOf(facts);
+  const problems = findNodeProblems(facts);
   if (problems.length === 0) {
     const { nodeName, network } = facts;
     const role = nodeName === undefined ? 'no node, only Services' : `node ${nodeName}`;
@@ -38,7 +38,7 @@ export function nodeStatus(facts: NodeFacts): api.Component {
   };
 }
 
-export function problemsOf(facts: NodeFacts): Problem[] {
+export function findNodeProblems(facts: NodeFacts): Problem[] {
   const { kubeProxy, nodeName } = facts;
   const checks = nodeName === undefined ? [wayToPods] : [network, configuration, ownNode, otherNodes];
   const problems = [

@@ -41,7 +41,7 @@ export function rulesOfPod({ annotations }: Pod, presets: Presets | undefined): 
 }
 
 /** Describes the labels of a pod that would configure weir on a container. */
-export function idleLabelsOf({ labels }: Pod): string[] {
+export function describeIdleLabels({ labels }: Pod): string[] {
   return CONTAINER_LABELS.filter(({ key }) => Object.hasOwn(labels, key)).map(
     ({ key }) =>
       `label ${key} has no effect on a pod${isPolicyKey(key) ? ': write it as an annotation' : ''}`,

@@ -81,8 +81,8 @@ function reducePod(object: unknown): Pod {
     ...ofMetadata(metadata),
     nodeName: spec.nodeName ?? '',
     serviceAccount: spec.serviceAccountName ?? '',
-    ports: lastingContainersOf(spec).flatMap(namedPortsOf),
-    ...nameserversOf(spec),
+    ports: lastingContainers(spec).flatMap(readNamedPorts),
+    ...readNameservers(spec),
     ...(status?.phase === 'Running' && spec.hostNetwork !== true && { isRunning: true }),
   };
 }
@@ -93,7 +93,7 @@ function ofMetadata(
   const { uid = '', labels = {}, annotations = {} } = metadata;
   const isMirror = 'kubernetes.io/config.mirror' in annotations;
   const staticUid = isMirror ? annotations['kubernetes.io/config.hash'] : undefined;
-  const workload = isMirror ? undefined : workloadOf(metadata);
+  const workload = isMirror ? undefined : readWorkload(metadata);
   return {
     uid,
     ...(staticUid !== undefined && { staticUid }),
@@ -103,12 +103,12 @@ function ofMetadata(
   };
 }
 
-function nameserversOf({ dnsConfig }: NonNullable<PodObject['spec']>): Pick<Pod, 'nameservers'> {
+function readNameservers({ dnsConfig }: NonNullable<PodObject['spec']>): Pick<Pod, 'nameservers'> {
   return dnsConfig?.nameservers === undefined ? {} : { nameservers: dnsConfig.nameservers };
 }
 
 /** Includes sidecars. */
-function lastingContainersOf({
+function lastingContainers({
   containers = [],
   initContainers = [],
 }: NonNullable<PodObject['spec']>): ContainerObject[] {
@@ -119,14 +119,14 @@ function isForWeir([key, value]: [string, string]): boolean {
   return key.startsWith('weir.') || isUnknownLabel(key) || meantLabels(key, value, () => false).length > 0;
 }
 
-function namedPortsOf({ ports = [] }: ContainerObject): NamedPort[] {
+function readNamedPorts({ ports = [] }: ContainerObject): NamedPort[] {
   return ports.flatMap(({ name, protocol = 'TCP', containerPort: number }) =>
     name ? { name, protocol, number } : [],
   );
 }
 
 /** The owner of a ReplicaSet or a Job shows in its name, so these kinds need no watch. */
-function workloadOf({ ownerReferences = [], labels = {} }: Metadata): Pod['workload'] {
+function readWorkload({ ownerReferences = [], labels = {} }: Metadata): Pod['workload'] {
   const owner = ownerReferences.find(({ controller }) => controller === true);
   if (owner === undefined) return undefined;
   const { kind, name } = owner;

@@ -5,7 +5,7 @@ import type { Container, Endpoints, PodFacts } from '../../../network/endpoint/i
 import type { Presets } from '../../../policy/index.ts';
 import type { Collection } from '../client/collection.ts';
 import type { View } from '../client/view.ts';
-import { idleLabelsOf, rulesOfPod } from './annotations.ts';
+import { describeIdleLabels, rulesOfPod } from './annotations.ts';
 import { type Namespace, NAMESPACES, type Pod, podsOfNode } from './kinds.ts';
 import { labelsOfPod } from './labels.ts';
 
@@ -56,8 +56,8 @@ export class Pods {
   /** Describes a pod that is about to start. Rejects with UserError LABELS_UNKNOWN or POLICY_LABEL_INVALID. */
   async find(wanted: PodName): Promise<PodFacts & Pick<Container, 'name'> & Pick<Pod, 'nameservers'>> {
     const { presets, hasPolicy } = this.#options;
-    const name = keyOf(wanted);
-    const [pod, namespace] = await this.#objectsOf(wanted).catch((cause: unknown) => {
+    const name = podKey(wanted);
+    const [pod, namespace] = await this.#fetchObjects(wanted).catch((cause: unknown) => {
       throw new UserError('LABELS_UNKNOWN', `cannot find the labels of pod ${name}`, { cause });
     });
     if (!hasPolicy())
@@ -68,7 +68,7 @@ export class Pods {
     const [cause] = rulesOfPod(pod, presets.current).mistakes;
     if (cause !== undefined) throw new UserError('POLICY_LABEL_INVALID', `pod ${name}`, { cause });
     const { nameservers } = pod;
-    return { name, ...this.#factsOf(wanted, pod, namespace), ...(nameservers && { nameservers }) };
+    return { name, ...this.#podFacts(wanted, pod, namespace), ...(nameservers && { nameservers }) };
   }
 
   /** Applies changed labels and annotations. A pod whose object is gone keeps its last ones. Can be repeated after a failure. */
@@ -77,7 +77,7 @@ export class Pods {
     this.#noteAttached();
     for (const id of this.#unfinished) if (!running.has(id)) this.#unfinished.delete(id);
     const results = await Promise.allSettled([...running.values()].map((each) => this.#updateOne(each)));
-    this.#warnings = [...running.values()].flatMap((each) => this.#warnAbout(nameOf(each)));
+    this.#warnings = [...running.values()].flatMap((each) => this.#warnAbout(containerPodName(each)));
     for (const result of results) if (result.status === 'rejected') throw result.reason;
   }
 
@@ -100,8 +100,8 @@ export class Pods {
   }
 
   #noteAttached(): void {
-    const existing = [...this.#pods.entries()].map(([, pod]) => uidOf(pod));
-    const running = [...this.#running().values()].map((container) => nameOf(container).uid);
+    const existing = [...this.#pods.entries()].map(([, pod]) => podUid(pod));
+    const running = [...this.#running().values()].map((container) => containerPodName(container).uid);
     this.#attached = new Set([...running, ...existing.filter((uid) => this.#attached.has(uid))]);
   }
 
@@ -110,7 +110,7 @@ export class Pods {
     const { nodeName } = this.#options;
     this.#noteAttached();
     return [...this.#pods.entries()]
-      .filter(([, pod]) => pod.isRunning && pod.nodeName === nodeName && !this.#attached.has(uidOf(pod)))
+      .filter(([, pod]) => pod.isRunning && pod.nodeName === nodeName && !this.#attached.has(podUid(pod)))
       .map(([key]) => key);
   }
 
@@ -119,12 +119,12 @@ export class Pods {
     return new Map(pods.map((container) => [container.id, container]));
   }
 
-  async #objectsOf(wanted: PodName): Promise<[Pod, Namespace]> {
+  async #fetchObjects(wanted: PodName): Promise<[Pod, Namespace]> {
     const { nodeName } = this.#options;
     if (wanted.uid === '') throw new Error('the runtime sends no K8S_POD_UID');
-    const pod = this.#podOf(wanted) ?? (await this.#pods.fetch(keyOf(wanted)));
+    const pod = this.#findPod(wanted) ?? (await this.#pods.fetch(podKey(wanted)));
     if (pod === undefined) throw new Error('the API server does not have it');
-    if (uidOf(pod) !== wanted.uid) throw new Error(`its UID is ${uidOf(pod)}, not ${wanted.uid}`);
+    if (podUid(pod) !== wanted.uid) throw new Error(`its UID is ${podUid(pod)}, not ${wanted.uid}`);
     if (pod.nodeName !== nodeName)
       throw new Error(
         `it is on node ${JSON.stringify(pod.nodeName)}, and weir was installed for ${nodeName}`,
@@ -135,13 +135,13 @@ export class Pods {
     return [pod, namespace];
   }
 
-  #podOf(wanted: PodName): Pod | undefined {
-    const pod = this.#pods.get(keyOf(wanted));
-    return pod !== undefined && uidOf(pod) === wanted.uid ? pod : undefined;
+  #findPod(wanted: PodName): Pod | undefined {
+    const pod = this.#pods.get(podKey(wanted));
+    return pod !== undefined && podUid(pod) === wanted.uid ? pod : undefined;
   }
 
   /** Ignores whether presets exist, so that the list applies again when a missing one is back. */
-  #factsOf({ namespace: namespaceName, uid }: PodName, pod: Pod, namespace: Namespace): PodFacts {
+  #podFacts({ namespace: namespaceName, uid }: PodName, pod: Pod, namespace: Namespace): PodFacts {
     return {
       pod: { uid, labels: labelsOfPod(pod, namespaceName, namespace) },
       imageRules: rulesOfPod(pod, undefined).rules,
@@ -149,20 +149,20 @@ export class Pods {
   }
 
   /** Returns undefined if the container needs no change. */
-  #changeOf(container: Container): PodFacts | undefined {
-    const name = nameOf(container);
-    const [pod, namespace] = [this.#podOf(name), this.#namespaces.get(name.namespace)];
+  #changedFacts(container: Container): PodFacts | undefined {
+    const name = containerPodName(container);
+    const [pod, namespace] = [this.#findPod(name), this.#namespaces.get(name.namespace)];
     if (pod === undefined || namespace === undefined) return undefined;
-    const facts = this.#factsOf(name, pod, namespace);
+    const facts = this.#podFacts(name, pod, namespace);
     const isSame = isDeepStrictEqual(facts, { pod: container.pod, imageRules: container.imageRules });
     return isSame && !this.#unfinished.has(container.id) ? undefined : facts;
   }
 
   async #updateOne(container: Container): Promise<void> {
-    if (this.#changeOf(container) === undefined) return;
+    if (this.#changedFacts(container) === undefined) return;
     await this.#confirm(this.#pods, container.name);
-    await this.#confirm(this.#namespaces, nameOf(container).namespace);
-    const facts = this.#changeOf(container);
+    await this.#confirm(this.#namespaces, containerPodName(container).namespace);
+    const facts = this.#changedFacts(container);
     if (facts === undefined) return;
     this.#unfinished.add(container.id);
     await this.#options.endpoints.relabel(container.id, facts);
@@ -179,32 +179,32 @@ export class Pods {
   /** Returns the mistakes of a running pod, and posts them as Events. */
   #warnAbout(wanted: PodName): string[] {
     const { view, presets } = this.#options;
-    const pod = this.#podOf(wanted);
+    const pod = this.#findPod(wanted);
     if (pod === undefined) return [];
     const object = { apiVersion: 'v1', kind: 'Pod', ...wanted, uid: pod.uid };
     const mistakes = rulesOfPod(pod, presets.current).mistakes.map((error) => describeError(error));
-    const idle = idleLabelsOf(pod);
+    const idle = describeIdleLabels(pod);
     if (this.#options.ignoresRules === true)
       mistakes.push(
         ...Object.keys(pod.annotations).map((key) => `annotation ${key} has no effect: policy-labels is off`),
       );
     for (const message of mistakes) view.event(object, 'InvalidAnnotation', message);
     for (const message of idle) view.event(object, 'IgnoredLabel', message);
-    return [...mistakes, ...idle].map((message) => `pod ${keyOf(wanted)}: ${message}`);
+    return [...mistakes, ...idle].map((message) => `pod ${podKey(wanted)}: ${message}`);
   }
 }
 
 /** Returns the UID by which kubelet knows a pod. */
-function uidOf(pod: Pod): string {
+function podUid(pod: Pod): string {
   return pod.staticUid ?? pod.uid;
 }
 
 /** Is also the name of its container. No other container has a slash in its name. */
-function keyOf({ namespace, name }: PodName): string {
+function podKey({ namespace, name }: PodName): string {
   return `${namespace}/${name}`;
 }
 
-function nameOf(container: Container): PodName {
+function containerPodName(container: Container): PodName {
   const [namespace = '', name = ''] = container.name.split('/');
   return { namespace, name, uid: container.pod?.uid ?? '' };
 }

@@ -4,7 +4,7 @@ import { type Datapath, PolicyTooLargeError } from '../../../network/datapath/in
 import { MapFullError } from '../../../base/kernel/index.ts';
 import type { Peer, Rule } from '../../../policy/index.ts';
 import { withClusterDns } from './cluster-dns.ts';
-import { type Size, sizeOf } from './size.ts';
+import { type Size, measureRules } from './size.ts';
 import { isSameList, type Translation } from './translation.ts';
 
 /** An object in force is closed in favour of others only if it takes at least this part of the policy map. */
@@ -30,7 +30,7 @@ export class Admission {
   apply(changed: readonly Translation[]): void {
     const { capacity } = this.#options;
     for (const [each, { entries, perPod }] of this.#sizes(changed))
-      if (Math.max(entries, perPod) > capacity) each.excess = this.#excessOf(Math.max(entries, perPod));
+      if (Math.max(entries, perPod) > capacity) each.excess = this.#describeExcess(Math.max(entries, perPod));
     let error = this.#attempt();
     while (error instanceof PolicyTooLargeError && this.closeLargest()) error = this.#attempt();
     if (error === undefined) return;
@@ -44,7 +44,7 @@ export class Admission {
   closeLargest(added?: Peer): boolean {
     const [largest, size] = this.#sizes(this.#options.translations(), added).at(-1) ?? [];
     if (!largest || !size || size.entries < this.#options.capacity * LARGE) return false;
-    largest.excess = this.#excessOf(size.entries);
+    largest.excess = this.#describeExcess(size.entries);
     return true;
   }
 
@@ -86,11 +86,11 @@ export class Admission {
     const subjects = added === undefined ? local : [...local, added];
     return some
       .filter(({ excess }) => excess === undefined)
-      .map((each): [Translation, Size] => [each, sizeOf(each.rules, subjects, all)])
+      .map((each): [Translation, Size] => [each, measureRules(each.rules, subjects, all)])
       .toSorted(([, a], [, b]) => a.entries - b.entries);
   }
 
-  #excessOf(entries: number): string {
+  #describeExcess(entries: number): string {
     const space = `the policy map has ${this.#options.capacity} for all rules`;
     return `it needs about ${entries} entries, and ${space}; write ranges of ports and addresses, or increase --bpf-map-size policy=…`;
   }

@@ -109,7 +109,7 @@ export class Facts {
   /** Returns the pods of Services with a selector, and the addresses of the others. */
   backendsOf(selector: ServiceSelector, uses: Set<string>): Backends {
     const backends: Backends = { pods: [], addresses: [] };
-    for (const [key, service] of this.#servicesOf(selector, uses)) {
+    for (const [key, service] of this.#selectedServices(selector, uses)) {
       if (service.selector === undefined) backends.addresses.push(...this.endpointsOf(key, uses));
       else backends.pods.push(podsIn(key.split('/')[0], service.selector));
     }
@@ -123,7 +123,7 @@ export class Facts {
     return [...new Set(this.#endpoints.get(service))].toSorted();
   }
 
-  #servicesOf({ namespace, name, labels = {} }: ServiceSelector, uses: Set<string>): [string, Service][] {
+  #selectedServices({ namespace, name, labels = {} }: ServiceSelector, uses: Set<string>): [string, Service][] {
     const { services } = this.#sources;
     if (namespace !== undefined && name !== undefined) {
       const key = `${namespace}/${name}`;

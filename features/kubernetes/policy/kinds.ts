@@ -8,7 +8,7 @@ interface Received {
   specs?: unknown;
 }
 
-function kindOf(kind: ApiObject['kind'], group: string, name: string): Kind<ApiObject> {
+function policyKind(kind: ApiObject['kind'], group: string, name: string): Kind<ApiObject> {
   const reduce = (object: unknown): ApiObject => {
     const { metadata: { name = '', namespace, uid = '' } = {}, spec, specs } = object as Received;
     return { kind, name, ...(namespace !== undefined && { namespace }), uid, spec, specs };
@@ -22,7 +22,7 @@ function kindOf(kind: ApiObject['kind'], group: string, name: string): Kind<ApiO
 }
 
 export const POLICY_KINDS: readonly Kind<ApiObject>[] = [
-  kindOf('NetworkPolicy', 'networking.k8s.io/v1', 'networkpolicies'),
-  kindOf('CiliumNetworkPolicy', 'cilium.io/v2', 'ciliumnetworkpolicies'),
-  kindOf('CiliumClusterwideNetworkPolicy', 'cilium.io/v2', 'ciliumclusterwidenetworkpolicies'),
+  policyKind('NetworkPolicy', 'networking.k8s.io/v1', 'networkpolicies'),
+  policyKind('CiliumNetworkPolicy', 'cilium.io/v2', 'ciliumnetworkpolicies'),
+  policyKind('CiliumClusterwideNetworkPolicy', 'cilium.io/v2', 'ciliumclusterwidenetworkpolicies'),
 ];

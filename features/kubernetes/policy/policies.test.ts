@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { UserError } from '../../../base/core/index.ts';
-import { compile, requestKindsOf, type Rule } from '../../../policy/index.ts';
+import { compile, usedRequestKinds, type Rule } from '../../../policy/index.ts';
 import { HOST, OTHER_HOST, type Received, TestNode } from './node.test-support.ts';
 import type { PoliciesOptions } from './policies.ts';
 
@@ -218,7 +218,7 @@ test("an object cannot use weir's secrets", async () => {
 test('an object with HTTP rules is closed until the proxy is there', async () => {
   let hasProxy = false;
   const requireProxy = (rules: readonly Rule[]): void => {
-    if (!hasProxy && requestKindsOf(rules).size > 0) throw new UserError('PROXY_MISSING', 'no proxy');
+    if (!hasProxy && usedRequestKinds(rules).size > 0) throw new UserError('PROXY_MISSING', 'no proxy');
   };
   const node = shop({ requireProxy });
   const toPorts = [{ ports: [{ port: 'http', protocol: 'TCP' }], rules: { http: [{ method: 'GET' }] } }];

@@ -14,7 +14,7 @@ export interface Size {
   perPod: number;
 }
 
-export function sizeOf(
+export function measureRules(
   rules: readonly Rule[],
   local: readonly Peer[],
   all: Pick<EndpointIndex, 'matching'>,

@@ -1,5 +1,5 @@
 /** Tells whose an address is, so that a Service takes none that is not its own. */
-import { type Cidr, cidrContains, cidrsOverlap, familyOf, parseCidr } from '../../../base/core/index.ts';
+import { type Cidr, cidrContains, cidrsOverlap, ipFamily, parseCidr } from '../../../base/core/index.ts';
 import { METADATA } from '../../../policy/index.ts';
 
 const SPECIAL = Object.entries({
@@ -43,8 +43,8 @@ const OWNERS: Record<Place, string | undefined> = {
 };
 
 /** Returns what an address is if no Service can have it or lead to it. */
-export function specialKindOf(address: string): string | undefined {
-  if (familyOf(address) === 4 && !HAS_SPECIAL[Number.parseInt(address, 10)]) return undefined;
+export function specialAddressKind(address: string): string | undefined {
+  if (ipFamily(address) === 4 && !HAS_SPECIAL[Number.parseInt(address, 10)]) return undefined;
   const parsed = parseCidr(address);
   return SPECIAL.find(({ cidr }) => cidrContains(cidr, parsed))?.what;
 }
@@ -82,7 +82,7 @@ export class Addresses {
 
   /** Returns what an address is if it cannot be that of a Service. */
   ownerOf(address: string): string | undefined {
-    return specialKindOf(address) ?? OWNERS[this.placeOf(address)];
+    return specialAddressKind(address) ?? OWNERS[this.placeOf(address)];
   }
 
   /** Whether it belongs to a container of this host that is not on the network of the pods. */

@@ -1,7 +1,7 @@
 /** Decides which Service gets an address that several name. All nodes come to the same result. */
 import type { Service, ServicePort } from './kinds.ts';
 
-function addressesOf(service: Service | undefined): string[] {
+function claimedAddresses(service: Service | undefined): string[] {
   if (service === undefined || service.hasOtherProxy || service.clusterIps.length === 0) return [];
   const { clusterIps, externalIps = [], loadBalancer } = service;
   return [...clusterIps, ...externalIps, ...(loadBalancer?.addresses ?? [])];
@@ -18,7 +18,7 @@ export class Claims {
 
   /** Returns the keys of all Services for which the change may matter. */
   change(key: string, before: Service | undefined, now: Service | undefined): string[] {
-    const [former, present] = [addressesOf(before), addressesOf(now)];
+    const [former, present] = [claimedAddresses(before), claimedAddresses(now)];
     const affected = [key];
     for (const address of new Set([...former, ...present])) {
       const others = (this.#byAddress.get(address) ?? []).filter((other) => other !== key);

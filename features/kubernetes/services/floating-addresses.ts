@@ -1,6 +1,6 @@
 /** Reserves floating addresses for LoadBalancers, writes them to their status, and releases them. */
 import { isDeepStrictEqual } from 'node:util';
-import { type api, describeError, familyOf, splitList, tryAddress } from '../../../base/core/index.ts';
+import { type api, describeError, ipFamily, splitList, tryAddress } from '../../../base/core/index.ts';
 import { POD_NETWORK } from '../../../base/identity/index.ts';
 import type { FloatingService } from '../../../network/service/index.ts';
 import type { Collection } from '../client/collection.ts';
@@ -35,7 +35,7 @@ export function floatingService(key: string): FloatingService {
 }
 
 /** Returns the ranges and addresses that a Service names. The annotation comes before the range of the class. */
-export function wishesOf(service: Service | undefined): string[] {
+export function wishedAddresses(service: Service | undefined): string[] {
   const { class: given = CLASS_PREFIX, floating } = service?.loadBalancer ?? {};
   if (!given.startsWith(CLASS_PREFIX) || service?.hasOtherProxy) return [];
   return splitList(floating ?? given.slice(CLASS_PREFIX.length)).map((on) => tryAddress(on) ?? on);
@@ -52,7 +52,7 @@ export class FloatingAddresses {
 
   /** Returns the addresses that a Service has now; undefined if it wants none. */
   of(key: string, service: Service | undefined): string[] | undefined {
-    const wishes = wishesOf(service);
+    const wishes = wishedAddresses(service);
     if (wishes.length === 0) return undefined;
     this.#keys.add(key);
     return [...new Set(wishes.flatMap((on) => this.#find(key, on) ?? []))];
@@ -68,7 +68,7 @@ export class FloatingAddresses {
       const service = services.get(key);
       if (!this.#isSettled(key, service)) return true;
       problems.set(key, service, []);
-      if (wishesOf(service).length === 0) this.#keys.delete(key);
+      if (wishedAddresses(service).length === 0) this.#keys.delete(key);
       return false;
     });
   }
@@ -80,7 +80,7 @@ export class FloatingAddresses {
     try {
       await table.compare();
       const service = await services.fetch(key);
-      for (const on of wishesOf(service))
+      for (const on of wishedAddresses(service))
         await this.#reserve(key, service, on).catch((error: unknown) => reasons.push(describeError(error)));
       if (!this.#hasStatus(key, service)) await this.#writeStatus(key, service);
       for (const address of this.#unwanted(key, service))
@@ -99,8 +99,8 @@ export class FloatingAddresses {
       throw new Error(
         `${JSON.stringify(on.slice(0, 80))} is neither a range of \`weir floating add\` nor in one`,
       );
-    const family = familyOf(range.first);
-    if (!service?.clusterIps.map(familyOf).includes(family))
+    const family = ipFamily(range.first);
+    if (!service?.clusterIps.map(ipFamily).includes(family))
       throw new Error(`${on} is for IPv${family}, which ipFamilies lacks`);
     await addresses.reserve(floatingService(key), on);
     if (this.#find(key, on) === undefined)
@@ -120,7 +120,7 @@ export class FloatingAddresses {
   }
 
   #isSettled(key: string, service: Service | undefined): boolean {
-    const hasAll = wishesOf(service).every((on) => this.#find(key, on) !== undefined);
+    const hasAll = wishedAddresses(service).every((on) => this.#find(key, on) !== undefined);
     return hasAll && this.#unwanted(key, service).length === 0 && this.#hasStatus(key, service);
   }
 

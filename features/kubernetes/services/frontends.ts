@@ -1,5 +1,5 @@
 /** Finds the addresses on which this host serves a port of a Service. */
-import { addressBits, familyOf, prefixAround, tryAddress } from '../../../base/core/index.ts';
+import { addressBits, ipFamily, prefixAround, tryAddress } from '../../../base/core/index.ts';
 import type { PublicPort } from '../../../network/datapath/index.ts';
 import { SSH_PORT } from '../../../base/kernel/index.ts';
 import type { Addresses, AddressFacts } from './addresses.ts';
@@ -28,7 +28,7 @@ export interface Frontends {
   problems: string[];
 }
 
-export function frontendsOf(
+export function serviceFrontends(
   { key, service }: { key: string; service: Service },
   port: ServicePort,
   sources: FrontendSources,
@@ -39,7 +39,7 @@ export function frontendsOf(
     given.filter((address) => {
       // otherwise the agent could not even learn that the Service is gone
       if (address === sources.server?.address && port.port === sources.server.port) return false;
-      const reason = refusalOf({ key, service, port, address, mayBeOfNode }, sources);
+      const reason = findRefusal({ key, service, port, address, mayBeOfNode }, sources);
       if (reason !== undefined) problems.push(`${field} ${address} is not served: ${reason}`);
       return reason === undefined;
     });
@@ -54,7 +54,7 @@ export function frontendsOf(
     ...inStatus,
     ...(floating ?? []),
   ]);
-  const ranges = sourceRangesOf(service, problems);
+  const ranges = sourceRangeField(service, problems);
   const restricted = (address: string): PublicPort => ({ address, port: port.port, ...ranges });
   const external = [
     ...admit('externalIP', ifTrusted(key, externalIps, sources, problems)).map((address) => ({
@@ -81,12 +81,12 @@ function ifTrusted(
 }
 
 /** Kubernetes accepts host bits. A range that is not valid admits no client. */
-function sourceRangesOf({ loadBalancer }: Service, problems: string[]): Pick<PublicPort, 'sourceRanges'> {
+function sourceRangeField({ loadBalancer }: Service, problems: string[]): Pick<PublicPort, 'sourceRanges'> {
   if (loadBalancer === undefined || loadBalancer.sourceRanges.length === 0) return {};
   const sourceRanges = loadBalancer.sourceRanges.flatMap((text) => {
     const [, given = '', length = ''] = /^(.+)\/(\d{1,3})$/.exec(text) ?? [];
     const address = tryAddress(given);
-    if (address !== undefined && Number(length) <= addressBits(familyOf(address)))
+    if (address !== undefined && Number(length) <= addressBits(ipFamily(address)))
       return prefixAround(address, Number(length)).text;
     problems.push(
       `source range ${JSON.stringify(text.slice(0, 80))} admits no client: write it as in 10.0.0.0/8`,
@@ -101,7 +101,7 @@ function without(all: readonly string[], others: readonly string[]): string[] {
 }
 
 /** A controller may give a load balancer the addresses of nodes. Ports that the node uses itself stay its own. */
-function refusalOf(
+function findRefusal(
   wish: { key: string; service: Service; port: ServicePort; address: string; mayBeOfNode: boolean },
   sources: FrontendSources,
 ): string | undefined {
@@ -112,8 +112,8 @@ function refusalOf(
   if (refusal !== undefined) return isOfNode ? refusal : `it is ${refusal}`;
   if (isFloating(address))
     return `it is a floating address, which a LoadBalancer gets by the annotation ${FLOATING_ANNOTATION}`;
-  if (!service.clusterIps.map(familyOf).includes(familyOf(address)))
-    return `ipFamilies lacks IPv${familyOf(address)}`;
+  if (!service.clusterIps.map(ipFamily).includes(ipFamily(address)))
+    return `ipFamilies lacks IPv${ipFamily(address)}`;
   const other = claims.ownerOf(address, port) ?? key;
   return other === key ? undefined : `Service ${other} has it on port ${port.port}/${port.protocol}`;
 }

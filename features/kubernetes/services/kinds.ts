@@ -121,29 +121,29 @@ interface ApiSlice {
 export const SERVICES: Kind<Service> = {
   name: 'services',
   path: '/api/v1/services',
-  reduce: (object) => serviceOf(object as ApiService),
+  reduce: (object) => readService(object as ApiService),
 };
 
 export const ENDPOINT_SLICES: Kind<EndpointSlice> = {
   name: 'endpointslices',
   path: '/apis/discovery.k8s.io/v1/endpointslices',
-  reduce: (object) => sliceOf(object as ApiSlice),
+  reduce: (object) => readSlice(object as ApiSlice),
 };
 
-function addressesOf(texts: readonly string[] = []): string[] {
+function readAddresses(texts: readonly string[] = []): string[] {
   return [...new Set(texts.flatMap((text) => tryAddress(text) ?? []))];
 }
 
-function portOf({ name = '', protocol, port = 0 }: ApiPort): EndpointSlice['ports'][number] {
+function readSlicePort({ name = '', protocol, port = 0 }: ApiPort): EndpointSlice['ports'][number] {
   return { name, protocol: protocol === 'UDP' ? 'udp' : protocol === 'SCTP' ? 'sctp' : 'tcp', port };
 }
 
-function servicePortOf(port: ApiPort): ServicePort {
+function readServicePort(port: ApiPort): ServicePort {
   const { targetPort = port.port ?? 0, nodePort } = port;
-  return { ...portOf(port), targetPort, ...(nodePort && { nodePort }) };
+  return { ...readSlicePort(port), targetPort, ...(nodePort && { nodePort }) };
 }
 
-function serviceOf(object: ApiService): Service {
+function readService(object: ApiService): Service {
   const { metadata: { uid = '', creationTimestamp = '', labels = {} } = {}, spec = {} } = object;
   const { type, selector = {}, ports = [] } = spec;
   return {
@@ -151,16 +151,16 @@ function serviceOf(object: ApiService): Service {
     createdAt: creationTimestamp,
     labels,
     ...(type !== 'ExternalName' && Object.keys(selector).length > 0 && { selector }),
-    clusterIps: addressesOf(spec.clusterIPs),
-    ports: ports.map(servicePortOf),
-    ...settingsOf(spec),
-    ...(type === 'LoadBalancer' && { loadBalancer: loadBalancerOf(object) }),
+    clusterIps: readAddresses(spec.clusterIPs),
+    ports: ports.map(readServicePort),
+    ...readSettings(spec),
+    ...(type === 'LoadBalancer' && { loadBalancer: readLoadBalancer(object) }),
     ...(OTHER_PROXY in labels && { hasOtherProxy: true }),
   };
 }
 
-function settingsOf(spec: NonNullable<ApiService['spec']>): Partial<Service> {
-  const externalIps = addressesOf(spec.externalIPs);
+function readSettings(spec: NonNullable<ApiService['spec']>): Partial<Service> {
+  const externalIps = readAddresses(spec.externalIPs);
   const affinitySeconds = spec.sessionAffinityConfig?.clientIP?.timeoutSeconds ?? DEFAULT_AFFINITY_SECONDS;
   return {
     ...(externalIps.length > 0 && { externalIps }),
@@ -170,15 +170,15 @@ function settingsOf(spec: NonNullable<ApiService['spec']>): Partial<Service> {
   };
 }
 
-function loadBalancerOf(object: ApiService): LoadBalancer {
+function readLoadBalancer(object: ApiService): LoadBalancer {
   const { metadata, spec: { loadBalancerClass, healthCheckNodePort } = {}, status } = object;
   const floating = metadata?.annotations?.[FLOATING_ANNOTATION];
   const ingress = status?.loadBalancer?.ingress ?? [];
-  const addresses = addressesOf(ingress.flatMap(({ ip = '', ipMode }) => (ipMode === 'Proxy' ? [] : ip)));
+  const addresses = readAddresses(ingress.flatMap(({ ip = '', ipMode }) => (ipMode === 'Proxy' ? [] : ip)));
   return {
     addresses,
     ...(ingress.length > addresses.length && { hasOthers: true }),
-    sourceRanges: sourceRangesOf(object),
+    sourceRanges: readSourceRanges(object),
     ...(loadBalancerClass !== undefined && { class: loadBalancerClass }),
     ...(floating !== undefined && { floating }),
     ...(healthCheckNodePort && { healthCheckNodePort }),
@@ -186,35 +186,35 @@ function loadBalancerOf(object: ApiService): LoadBalancer {
 }
 
 /** The field comes before the older annotation. */
-function sourceRangesOf({ metadata, spec }: ApiService): string[] {
+function readSourceRanges({ metadata, spec }: ApiService): string[] {
   const field = spec?.loadBalancerSourceRanges ?? [];
   const ranges = field.length > 0 ? field : (metadata?.annotations?.[SOURCE_RANGES] ?? '').split(',');
   return ranges.map((range) => range.trim()).filter(Boolean);
 }
 
-function sliceOf({ metadata = {}, addressType, ports, endpoints }: ApiSlice): EndpointSlice {
+function readSlice({ metadata = {}, addressType, ports, endpoints }: ApiSlice): EndpointSlice {
   const name = metadata.labels?.[SERVICE_NAME];
   return {
     service: name === undefined ? '' : `${metadata.namespace}/${name}`,
-    ports: (ports ?? []).map(portOf).filter(({ port }) => port > 0),
-    endpoints: addressType === 'FQDN' ? [] : (endpoints ?? []).flatMap(endpointOf),
+    ports: (ports ?? []).map(readSlicePort).filter(({ port }) => port > 0),
+    endpoints: addressType === 'FQDN' ? [] : (endpoints ?? []).flatMap(readEndpoint),
   };
 }
 
 /** Only the first address has a meaning. With publishNotReadyAddresses, Kubernetes marks every endpoint as ready. */
-function endpointOf({ addresses = [], conditions = {}, nodeName, targetRef }: ApiEndpoint): SliceEndpoint[] {
+function readEndpoint({ addresses = [], conditions = {}, nodeName, targetRef }: ApiEndpoint): SliceEndpoint[] {
   const address = tryAddress(addresses[0] ?? '');
   if (address === undefined) return [];
   return [
     {
       address,
-      ...stateOf(conditions),
+      ...readEndpointState(conditions),
       ...(nodeName !== undefined && { node: nodeName }),
       ...(targetRef?.kind === 'Pod' && targetRef.name !== undefined && { pod: targetRef.name }),
     },
   ];
 }
 
-function stateOf({ ready = true, serving = true, terminating = false }): Pick<SliceEndpoint, 'state'> {
+function readEndpointState({ ready = true, serving = true, terminating = false }): Pick<SliceEndpoint, 'state'> {
   return ready ? {} : { state: serving && terminating ? 'terminating' : 'unready' };
 }

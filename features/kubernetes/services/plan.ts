@@ -1,10 +1,10 @@
 /** Translates a Service and its EndpointSlices to ports of the balancer. */
-import { familyOf } from '../../../base/core/index.ts';
+import { ipFamily } from '../../../base/core/index.ts';
 import type { BalancedPort } from '../../../network/datapath/index.ts';
 import { POD_NETWORK } from '../../../base/identity/index.ts';
-import { backendOf, type Candidate, candidatesOf, localOf, refusalsOf, serving } from './backends.ts';
+import { toBackend, type Candidate, listCandidates, localCandidates, listRefusals, serving } from './backends.ts';
 import type { BackendSources } from './backends.ts';
-import { type Frontends, frontendsOf, type FrontendSources } from './frontends.ts';
+import { type Frontends, serviceFrontends, type FrontendSources } from './frontends.ts';
 import type { EndpointSlice, Service, ServicePort } from './kinds.ts';
 
 export type PlanSources = BackendSources & FrontendSources;
@@ -33,24 +33,24 @@ export function portKey(key: string, { port, protocol }: ServicePort): string {
   return `${POD_NETWORK}/${key}:${port}/${protocol}`;
 }
 
-export function planOf(subject: Subject, sources: PlanSources): Plan {
+export function planService(subject: Subject, sources: PlanSources): Plan {
   const { service, slices } = subject;
   if (service.hasOtherProxy || service.clusterIps.length === 0) return NOTHING;
-  const problems = refusalsOf(slices);
+  const problems = listRefusals(slices);
   const all: Candidate[][] = [];
   const ports = service.ports.flatMap((port) => {
-    const candidates = candidatesOf(subject, port, sources);
+    const candidates = listCandidates(subject, port, sources);
     all.push(candidates);
-    const frontends = frontendsOf(subject, port, sources);
+    const frontends = serviceFrontends(subject, port, sources);
     problems.push(...frontends.problems);
     const parts = { ...subject, port, frontends, candidates, problems };
-    return [...internalOf(parts), ...externalOf(parts, sources)];
+    return [...internalPorts(parts), ...externalPorts(parts, sources)];
   });
   const port = sources.nodeName === undefined ? undefined : service.loadBalancer?.healthCheckNodePort;
   return {
     ports,
     problems: [...new Set(problems)],
-    ...(port !== undefined && { health: { port, localEndpoints: readyCount(localOf(all.flat())) } }),
+    ...(port !== undefined && { health: { port, localEndpoints: readyCount(localCandidates(all.flat())) } }),
     isVolatile:
       all.flat().some(({ place, node }) => place === 'container' && node === undefined) ||
       (service.loadBalancer?.addresses ?? []).some(
@@ -67,7 +67,7 @@ interface Parts extends Subject {
   problems: string[];
 }
 
-function portOf({ key, service, port }: Parts, suffix: string, chosen: readonly Candidate[]): BalancedPort {
+function balancedPort({ key, service, port }: Parts, suffix: string, chosen: readonly Candidate[]): BalancedPort {
   return {
     key: portKey(key, port) + suffix,
     isKubernetes: true,
@@ -76,19 +76,19 @@ function portOf({ key, service, port }: Parts, suffix: string, chosen: readonly 
     port: port.port,
     hostPorts: [],
     affinitySeconds: service.affinitySeconds ?? 0,
-    backends: chosen.map(backendOf),
+    backends: chosen.map(toBackend),
   };
 }
 
-function internalOf(parts: Parts): BalancedPort[] {
+function internalPorts(parts: Parts): BalancedPort[] {
   const { service, candidates, frontends } = parts;
   if (frontends.clusterIps.length === 0) return [];
-  const chosen = serving(service.isInternalLocal ? localOf(candidates) : candidates);
-  return [{ ...portOf(parts, '', chosen), addresses: frontends.clusterIps }];
+  const chosen = serving(service.isInternalLocal ? localCandidates(candidates) : candidates);
+  return [{ ...balancedPort(parts, '', chosen), addresses: frontends.clusterIps }];
 }
 
 /** A host that is no node gets a port without frontends if nodes relay clients to its containers. */
-function externalOf(parts: Parts, { addresses, nodeName }: PlanSources): BalancedPort[] {
+function externalPorts(parts: Parts, { addresses, nodeName }: PlanSources): BalancedPort[] {
   const { service, port, frontends, problems } = parts;
   if (port.nodePort === undefined && !service.externalIps && !service.loadBalancer) return [];
   const candidates = parts.candidates.filter(({ address }) => {
@@ -98,19 +98,19 @@ function externalOf(parts: Parts, { addresses, nodeName }: PlanSources): Balance
     );
     return false;
   });
-  const relayed = localOf(candidates).flatMap(({ address, port: own, place }) =>
+  const relayed = localCandidates(candidates).flatMap(({ address, port: own, place }) =>
     place === 'container' ? { address, port: own } : [],
   );
   if (nodeName === undefined)
-    return relayed.length > 0 ? [{ ...portOf(parts, '/external', []), relayed }] : [];
+    return relayed.length > 0 ? [{ ...balancedPort(parts, '/external', []), relayed }] : [];
   const { external, floating } = frontends;
   return [
     {
-      ...portOf(parts, '/external', serving(candidates)),
+      ...balancedPort(parts, '/external', serving(candidates)),
       hostPorts: port.nodePort === undefined ? [] : [port.nodePort],
       ...(external.length > 0 && { external }),
       ...(floating.length > 0 && { floating }),
-      ...(service.isExternalLocal && { outsideBackends: serving(localOf(candidates)).map(backendOf) }),
+      ...(service.isExternalLocal && { outsideBackends: serving(localCandidates(candidates)).map(toBackend) }),
       relayed,
     },
   ];
@@ -119,6 +119,6 @@ function externalOf(parts: Parts, { addresses, nodeName }: PlanSources): Balance
 function readyCount(candidates: readonly Candidate[]): number {
   const ready = candidates.filter(({ state }) => state === undefined);
   const countOf = (family: number): number =>
-    new Set(ready.flatMap(({ address }) => (familyOf(address) === family ? address : []))).size;
+    new Set(ready.flatMap(({ address }) => (ipFamily(address) === family ? address : []))).size;
   return Math.max(countOf(4), countOf(6));
 }

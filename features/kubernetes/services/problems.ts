@@ -13,7 +13,7 @@ export interface ProblemsOptions {
   log: Log;
 }
 
-function firstOf(texts: readonly string[]): string[] {
+function firstFew(texts: readonly string[]): string[] {
   return texts.length > SHOWN ? [...texts.slice(0, SHOWN), `${texts.length - SHOWN} more`] : [...texts];
 }
 
@@ -29,7 +29,7 @@ export class Problems {
   set(key: string, service: Service | undefined, problems: readonly string[]): void {
     if (service === undefined || problems.length === 0) return void this.#byService.delete(key);
     const { view, reason, log } = this.#options;
-    const message = firstOf([...new Set(problems)]).join('; ');
+    const message = firstFew([...new Set(problems)]).join('; ');
     const [namespace, name = ''] = key.split('/');
     view?.event({ apiVersion: 'v1', kind: 'Service', namespace, name, uid: service.uid }, reason, message);
     if (this.#byService.get(key) !== message)
@@ -38,6 +38,6 @@ export class Problems {
   }
 
   list(): string[] {
-    return firstOf(Array.from(this.#byService, ([key, message]) => `Service ${key}: ${message}`));
+    return firstFew(Array.from(this.#byService, ([key, message]) => `Service ${key}: ${message}`));
   }
 }

@@ -6,13 +6,13 @@ import type { Change, Collection } from '../client/collection.ts';
 import type { View } from '../client/view.ts';
 import { Addresses, type AddressFacts } from './addresses.ts';
 import { Claims } from './claims.ts';
-import { FloatingAddresses, type FloatingRanges, wishesOf } from './floating-addresses.ts';
+import { FloatingAddresses, type FloatingRanges, wishedAddresses } from './floating-addresses.ts';
 import { HealthPorts } from './health-ports.ts';
 import { ENDPOINT_SLICES, type EndpointSlice, type Service, SERVICES } from './kinds.ts';
-import { NOTHING, type Plan, planOf, type PlanSources, type Subject } from './plan.ts';
+import { NOTHING, type Plan, planService, type PlanSources, type Subject } from './plan.ts';
 import { PortWriter } from './port-writer.ts';
 import { Problems } from './problems.ts';
-import { floatingFrontendsOf, viewsOf } from './views.ts';
+import { listFloatingFrontends, serviceViews } from './views.ts';
 
 /** Limits the work of `retry` while a map is full. */
 const MAX_RETRIES = 200;
@@ -121,14 +121,14 @@ export class Services {
   list(): api.Service[] {
     const ids = new Map(this.#options.balancer.list().map(({ key, id }) => [key, id]));
     return [...this.#writer.written.keys()].toSorted().flatMap((key) => {
-      const [subject, written = []] = [this.#subjectOf(key), this.#writer.written.get(key)];
-      return subject && this.#sources ? viewsOf(subject, { written, ids }, this.#sources) : [];
+      const [subject, written = []] = [this.#findSubject(key), this.#writer.written.get(key)];
+      return subject && this.#sources ? serviceViews(subject, { written, ids }, this.#sources) : [];
     });
   }
 
   floatingFrontends(): FloatingFrontend[] {
     return [...this.#withFloating].flatMap((key) =>
-      floatingFrontendsOf(key, this.#writer.written.get(key) ?? []),
+      listFloatingFrontends(key, this.#writer.written.get(key) ?? []),
     );
   }
 
@@ -172,7 +172,7 @@ export class Services {
     return services;
   }
 
-  #subjectOf(key: string): Subject | undefined {
+  #findSubject(key: string): Subject | undefined {
     const service = this.#services.get(key);
     const slices = (this.#slicesOf.get(key) ?? []).flatMap((slice) => this.#slices.get(slice) ?? []);
     return service && { key, service, slices };
@@ -196,8 +196,8 @@ export class Services {
   /** A failure for one Service must not end the batch. */
   #prepare(key: string, sources: PlanSources): { plan: Plan; errors: unknown[] } {
     try {
-      const subject = this.#subjectOf(key);
-      const plan = subject === undefined ? NOTHING : planOf(subject, sources);
+      const subject = this.#findSubject(key);
+      const plan = subject === undefined ? NOTHING : planService(subject, sources);
       this.#writer.release(key, plan.ports);
       return { plan, errors: [] };
     } catch (error) {
@@ -213,7 +213,7 @@ export class Services {
     this.#problems.ports.set(key, service, [...plan.problems, ...failures]);
     this.#unsettled.delete(key);
     if (failures.length > 0 || plan.isVolatile) this.#unsettled.add(key);
-    if (wishesOf(service).length > 0 && this.#options.nodeName !== undefined) this.#withFloating.add(key);
+    if (wishedAddresses(service).length > 0 && this.#options.nodeName !== undefined) this.#withFloating.add(key);
     else this.#withFloating.delete(key);
     return errors;
   }

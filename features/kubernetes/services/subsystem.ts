@@ -52,12 +52,12 @@ export const kubernetesServicesSubsystem = defineSubsystem({
     let [known, tasks] = ['', [] as Task[]];
     const trusted = followTrusted(kubernetes);
     const facts = (): Omit<AddressFacts, 'bridges'> => ({
-      ...factsOf(inputs, kubernetes),
+      ...addressFacts(inputs, kubernetes),
       server: kubernetes.view.server,
       trustedNamespaces: trusted(),
     });
     const stateOf = (): string => JSON.stringify([facts(), floatingRanges.table.ranges]);
-    const allFacts = (): AddressFacts => ({ ...facts(), bridges: bridgesOf(inputs) });
+    const allFacts = (): AddressFacts => ({ ...facts(), bridges: bridgeSubnets(inputs) });
     const check = (): void => {
       const state = stateOf();
       if (state === known) return services.retry();
@@ -137,13 +137,13 @@ function followTrusted({ view, code, nodeName }: Kubernetes): () => string[] {
 }
 
 /** Leaves out link-local addresses, which come and go with containers. */
-function factsOf(
+function addressFacts(
   { datapath, networks }: Inputs,
   { code }: Kubernetes,
 ): Omit<AddressFacts, 'bridges' | 'trustedNamespaces'> {
   const { host, nodes, cluster, external } = datapath.ipcache.sources;
   return {
-    host: host.filter((address) => code.specialKindOf(address) === undefined),
+    host: host.filter((address) => code.specialAddressKind(address) === undefined),
     nodes: nodes.map(({ address }) => address),
     cluster,
     external,
@@ -152,7 +152,7 @@ function factsOf(
 }
 
 /** They change only together with the addresses of the host. */
-function bridgesOf({ datapath, floatingRanges: { netlink } }: Inputs): string[] {
+function bridgeSubnets({ datapath, floatingRanges: { netlink } }: Inputs): string[] {
   const uplinks = datapath.uplinks.current.map(({ ifindex }) => ifindex);
   const bridges = netlink
     .links()

@@ -1,16 +1,16 @@
 /** Services in the formats of the API and of floating addresses. */
-import { type api, familyOf } from '../../../base/core/index.ts';
+import { type api, ipFamily } from '../../../base/core/index.ts';
 import type { BalancedPort } from '../../../network/datapath/index.ts';
 import { POD_NETWORK } from '../../../base/identity/index.ts';
 import type { FloatingFrontend } from '../../../network/service/index.ts';
-import { type BackendSources, type Candidate, candidatesOf } from './backends.ts';
+import { type BackendSources, type Candidate, listCandidates } from './backends.ts';
 import { floatingService } from './floating-addresses.ts';
 import { portKey, type Subject } from './plan.ts';
 
 const PROTOCOLS = { tcp: 'TCP', udp: 'UDP', sctp: 'SCTP' } as const;
 
 /** Returns one item for each port of a Service that is in force. `ids` has the numbers of the balancer's ports. */
-export function viewsOf(
+export function serviceViews(
   subject: Subject,
   { written, ids }: { written: readonly BalancedPort[]; ids: ReadonlyMap<string, number> },
   sources: BackendSources,
@@ -33,7 +33,7 @@ export function viewsOf(
       network: POD_NETWORK,
       origin: ['kubernetes'],
       frontend: { address: addresses[0] ?? '', port: port.port, protocol },
-      backends: candidatesOf(subject, port, sources).map((each) => backendOf(each, used.has(each.address))),
+      backends: listCandidates(subject, port, sources).map((each) => backendView(each, used.has(each.address))),
       containerId: '',
       containerName: '',
       endpoint: 0,
@@ -48,7 +48,7 @@ export function viewsOf(
   });
 }
 
-function backendOf(candidate: Candidate, isUsed: boolean): api.ServiceBackend {
+function backendView(candidate: Candidate, isUsed: boolean): api.ServiceBackend {
   const { address, port, pod = '', node = '', state = 'ready', place, isLocal } = candidate;
   const unused = ({ ready: 'draining', terminating: 'stopping', unready: 'unhealthy' } as const)[state];
   const remote = place === 'container' && !isLocal;
@@ -63,10 +63,10 @@ function backendOf(candidate: Candidate, isUsed: boolean): api.ServiceBackend {
   };
 }
 
-export function floatingFrontendsOf(key: string, written: readonly BalancedPort[]): FloatingFrontend[] {
+export function listFloatingFrontends(key: string, written: readonly BalancedPort[]): FloatingFrontend[] {
   return written.flatMap(({ floating = [], protocol, backends, outsideBackends = backends }) =>
     floating.flatMap(({ address, port }) => {
-      const hasBackend = outsideBackends.some((backend) => familyOf(backend.address) === familyOf(address));
+      const hasBackend = outsideBackends.some((backend) => ipFamily(backend.address) === ipFamily(address));
       return protocol === 'icmp'
         ? []
         : { address, port, protocol, service: floatingService(key), hasBackend };

@@ -1,6 +1,6 @@
 /** Translates clauses into conditions of Envoy's RBAC filters, which it calls permissions. */
-import { complementToRe2, headerMatchesOf, literalToPcre } from '../../../policy/index.ts';
-import { patternToRe2, SPELLINGS, targetOf } from '../../../policy/index.ts';
+import { complementToRe2, ruleHeaderMatches, literalToPcre } from '../../../policy/index.ts';
+import { patternToRe2, SPELLINGS, compileTarget } from '../../../policy/index.ts';
 import type { HeaderMatch, HttpRule, Spelling } from '../../../policy/index.ts';
 
 export type Condition = object;
@@ -42,13 +42,13 @@ export function httpCondition(rule: HttpRule): Condition {
     method === undefined ? not(CONNECT) : header(':method', patternToRe2(method)),
     ...targetConditions(rule),
     ...(host === undefined ? [] : [header(':authority', String.raw`${patternToRe2(host, true)}(?::\d+)?`)]),
-    ...headerMatchesOf(rule).flatMap(headerConditions),
+    ...ruleHeaderMatches(rule).flatMap(headerConditions),
   ]);
 }
 
 /** The target of CONNECT is its authority. */
 function targetConditions(rule: HttpRule): Condition[] {
-  const target = targetOf(rule);
+  const target = compileTarget(rule);
   if (target === undefined) return [];
   const plain = patternToRe2(target.plain);
   const mayConnect =
@@ -65,19 +65,19 @@ function targetConditions(rule: HttpRule): Condition[] {
 /** Every value must match. For Envoy, that is: the header is present, and no value is one of the others. */
 function headerConditions(match: HeaderMatch): Condition[] {
   const name = match.name === 'host' ? ':authority' : match.name;
-  const none = othersOf(match).map((others) => not(others === undefined ? ALWAYS : header(name, others)));
+  const none = otherValues(match).map((others) => not(others === undefined ? ALWAYS : header(name, others)));
   return [{ header: { name, present_match: true } }, ...none];
 }
 
 /** Returns patterns of the values that do not match; undefined for one that is too large. */
-export function othersOf({ value, regex }: HeaderMatch): (string | undefined)[] {
+export function otherValues({ value, regex }: HeaderMatch): (string | undefined)[] {
   return [
-    ...(value === undefined ? [] : [complementOf({ value })]),
-    ...(regex === undefined ? [] : [complementOf({ regex })]),
+    ...(value === undefined ? [] : [complementPattern({ value })]),
+    ...(regex === undefined ? [] : [complementPattern({ regex })]),
   ];
 }
 
-function complementOf(match: Pick<HeaderMatch, 'value' | 'regex'>): string | undefined {
+function complementPattern(match: Pick<HeaderMatch, 'value' | 'regex'>): string | undefined {
   const key = JSON.stringify(match);
   if (complements.size > MAX_COMPLEMENTS) complements.clear();
   if (!complements.has(key)) complements.set(key, complementToRe2(match));

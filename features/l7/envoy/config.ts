@@ -4,7 +4,7 @@ import { FIRST_PORT, SLOTS } from '../engine.ts';
 import { connectionLimits, HELLO_MS, MAX_HEADERS } from '../limits.ts';
 import { PASSES } from './decisions.ts';
 import { DECISION, logFormat } from './records.ts';
-import { CLUSTER, DECIDE, type EnvoyKind, fileOf, PORT_STATE } from './resources.ts';
+import { CLUSTER, DECIDE, type EnvoyKind, resourceFile, PORT_STATE } from './resources.ts';
 import { extension, typed, TYPES } from './types.ts';
 
 /** `SHARED` by the only name that Envoy accepts without resolving it, which the folders above do not permit. */
@@ -40,7 +40,7 @@ export interface ConfigOptions {
   maxFiles: number;
 }
 
-export function configOf(options: ConfigOptions): string {
+export function envoyConfig(options: ConfigOptions): string {
   const limit = { max_active_downstream_connections: connectionLimits(options.maxFiles).all };
   const monitor = 'envoy.resource_monitors.global_downstream_max_connections';
   return JSON.stringify({
@@ -91,7 +91,7 @@ function listener(kind: EnvoyKind, filters: object[], { hasIpv6 }: ConfigOptions
 }
 
 function source(kind: EnvoyKind): object {
-  return { path_config_source: { path: `${WORK}/${fileOf(kind)}` } };
+  return { path_config_source: { path: `${WORK}/${resourceFile(kind)}` } };
 }
 
 function decisionIs(kind: EnvoyKind, regex: string): object {

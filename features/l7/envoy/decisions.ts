@@ -32,20 +32,20 @@ interface Side {
 export const PASSES = String.raw`\S+ (?:allowed|audited) .*`;
 
 /** Envoy tries decisions in the order of their names. */
-function nameOf(slot: number, at: number, { verdict, direction, rule }: Verdict): string {
+function decisionName(slot: number, at: number, { verdict, direction, rule }: Verdict): string {
   return `${slot}.${String(at).padStart(7, '0')} ${verdict} ${direction} ${rule}`;
 }
 
-export function verdictOf(name: string): Verdict | undefined {
+export function parseVerdict(name: string): Verdict | undefined {
   const [, verdict, direction, rule] = name.split(' ');
   return rule === undefined ? undefined : ({ verdict, direction, rule: Number(rule) } as Verdict);
 }
 
-export function decisionsOf(slot: Slot): Decisions {
+export function slotDecisions(slot: Slot): Decisions {
   const problems: string[] = [];
   const sides = (['egress', 'ingress'] as const).flatMap((direction): Side[] => {
     const side = slot[direction];
-    return side === undefined ? [] : [{ ...side, direction, layers: layersOf(side, problems) }];
+    return side === undefined ? [] : [{ ...side, direction, layers: sideLayers(side, problems) }];
   });
   const { direction = 'ingress', layers: [first] = [] } = sides.at(-1) ?? {};
   const allowing = first?.clauses ?? [{ rule: 0, match: ALWAYS }];
@@ -55,17 +55,17 @@ export function decisionsOf(slot: Slot): Decisions {
       { verdict: 'denied', direction: sides[0]?.direction ?? direction, rule: 0 },
       condition,
     ]),
-    ...sides.filter(({ isAudited }) => !isAudited).flatMap(denialsOf),
-    ...sides.filter(({ isAudited }) => isAudited).flatMap(denialsOf),
+    ...sides.filter(({ isAudited }) => !isAudited).flatMap(sideDenials),
+    ...sides.filter(({ isAudited }) => isAudited).flatMap(sideDenials),
     ...allowing.map(({ rule, match }): [Verdict, Condition] => [
       { verdict: 'allowed', direction, rule },
       match,
     ]),
   ];
-  return { list: list.map(([verdict, when], at) => [nameOf(slot.number, at, verdict), when]), problems };
+  return { list: list.map(([verdict, when], at) => [decisionName(slot.number, at, verdict), when]), problems };
 }
 
-function denialsOf({ direction, isAudited, layers }: Side): [Verdict, Condition][] {
+function sideDenials({ direction, isAudited, layers }: Side): [Verdict, Condition][] {
   const verdict = isAudited ? 'audited' : 'denied';
   return layers.map(({ first, allows }) => [{ verdict, direction, rule: first }, not(allows)]);
 }
@@ -102,7 +102,7 @@ function unlistedIn({ unopenedAt }: Slot): Condition[] {
   return unopenedAt === undefined ? [] : [not(some(unopenedAt.map(isAt)))];
 }
 
-function layersOf({ filter }: SlotSide, problems: string[]): Layer[] {
+function sideLayers({ filter }: SlotSide, problems: string[]): Layer[] {
   if (filter.kind === 'http') return filter.layers.map((layer) => httpLayer(layer, problems));
   return filter.layers.map((layer) => {
     const clauses = layer.flatMap(({ rule, match }) =>

@@ -10,13 +10,13 @@ import { ProxyProcess, stopProxyProcess, workFolder } from '../process.ts';
 import { readRecords, STOP_MS, writeRecord } from '../process-record.ts';
 import { AccessLog, MAX_FILE_SIZE } from './access-log.ts';
 import { ask, total } from './admin.ts';
-import { configOf, SOCKET, WORK } from './config.ts';
-import { type Decisions, decisionsOf, refusedNamesIn } from './decisions.ts';
+import { envoyConfig, SOCKET, WORK } from './config.ts';
+import { type Decisions, slotDecisions, refusedNamesIn } from './decisions.ts';
 import { findEnvoy } from './find.ts';
 import { load } from './load.ts';
 import { probeWorker } from './probe.ts';
 import { RecordReader } from './records.ts';
-import { KINDS, resourceOf } from './resources.ts';
+import { KINDS, buildResource } from './resources.ts';
 
 const CONFIG_FILE = 'envoy.json';
 const READ_MS = 50;
@@ -81,7 +81,7 @@ class Envoy implements Engine {
     const resources = KINDS.map((kind) => {
       const own = this.#slots.filter((slot) => slot.kind === kind);
       const lists = own.map((slot) => [slot.number, this.#translate(slot, known).list] as const);
-      return [kind, resourceOf(kind, lists)] as const;
+      return [kind, buildResource(kind, lists)] as const;
     });
     await load(process, new Map(resources));
   }
@@ -109,7 +109,7 @@ class Envoy implements Engine {
 
   #translate(slot: Slot, known: ReadonlyMap<string, Decisions>): Decisions {
     const json = JSON.stringify(slot);
-    const decisions = known.get(json) ?? decisionsOf(slot);
+    const decisions = known.get(json) ?? slotDecisions(slot);
     if (!known.has(json)) for (const problem of decisions.problems) this.#options.log.warn(problem);
     this.#decisions.set(json, decisions);
     return decisions;
@@ -119,7 +119,7 @@ class Envoy implements Engine {
     const { folder } = this.#options;
     const program = findEnvoy(this.#program);
     if ('problem' in program) throw new HostError('PROXY_FAILED', program.problem);
-    const config = configOf({ hasIpv6: existsSync('/proc/net/if_inet6'), maxFiles: fileLimit() });
+    const config = envoyConfig({ hasIpv6: existsSync('/proc/net/if_inet6'), maxFiles: fileLimit() });
     const process: ProxyProcess = new ProxyProcess({
       ...this.#options,
       name: 'the HTTP proxy',

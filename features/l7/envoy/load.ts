@@ -5,7 +5,7 @@ import { HostError, monotonicClock } from '../../../base/core/index.ts';
 import type { ProxyProcess } from '../process.ts';
 import { statistics } from './admin.ts';
 import { SOCKET } from './config.ts';
-import { type EnvoyKind, fileOf, type Resource } from './resources.ts';
+import { type EnvoyKind, resourceFile, type Resource } from './resources.ts';
 
 const LOAD_MS = 30_000;
 const POLL_MS = 5;
@@ -23,10 +23,10 @@ export async function load(
 ): Promise<void> {
   const before = await loadedBy(process);
   for (const [kind, { version, text }] of resources) {
-    const path = process.path(fileOf(kind));
+    const path = process.path(resourceFile(kind));
     const isLoaded = before?.versions.has(version) === true && existsSync(path);
     // The file can have a later version, which Envoy has refused or not read yet.
-    if (!isLoaded || readFileSync(path, 'utf8') !== text) process.write(fileOf(kind), text);
+    if (!isLoaded || readFileSync(path, 'utf8') !== text) process.write(resourceFile(kind), text);
   }
   for (
     const deadline = monotonicClock.now() + LOAD_MS;

@@ -1,8 +1,8 @@
 /** The format of Envoy's access log, and its translation into records. */
 import type { Direction, HttpRequest } from '../../../policy/index.ts';
 import { FIRST_PORT, type RequestRecord, type SocketAddress } from '../engine.ts';
-import { NOT_HTTP, pathWithoutValues, refusalOf } from '../record-text.ts';
-import { verdictOf } from './decisions.ts';
+import { NOT_HTTP, pathWithoutValues, describeRefusal } from '../record-text.ts';
+import { parseVerdict } from './decisions.ts';
 import type { EnvoyKind } from './resources.ts';
 
 /** Where the metadata of a request has the name of its decision. */
@@ -58,12 +58,12 @@ export class RecordReader {
   read(text: string): RequestRecord | undefined {
     const line = parse(text);
     if (line === undefined || !this.#isFirst(line)) return undefined;
-    const decided = verdictOf(String(line.decision));
+    const decided = parseVerdict(String(line.decision));
     const direction = this.#directionOf(Number(line.port) - FIRST_PORT);
     const record = {
       time: Math.floor(Number(line.start) * 1000),
-      client: addressOf(line.client),
-      server: addressOf(line.server),
+      client: parseSocketAddress(line.client),
+      server: parseSocketAddress(line.server),
       ...(decided ?? { verdict: 'denied' as const, direction, rule: 0 }),
     };
     return line.kind === 'tls' ? tlsRecord(record, line) : this.#httpRecord(record, line);
@@ -81,15 +81,15 @@ export class RecordReader {
     const target = String(line.path ?? (method === 'CONNECT' ? host : ''));
     const path = this.#recordsValues ? target : pathWithoutValues(target);
     const request: HttpRequest = { kind: 'http', method, path, host, headers: [] };
-    const record: RequestRecord = { ...base, request, ...exchangeOf(line) };
+    const record: RequestRecord = { ...base, request, ...parseExchange(line) };
     if (record.verdict === 'allowed') return record;
     const isDecided = typeof line.decision === 'string' || record.status === 403;
-    const reason = isDecided ? refusalOf(request) : NOT_HTTP;
+    const reason = isDecided ? describeRefusal(request) : NOT_HTTP;
     return reason === undefined ? record : { ...record, reason };
   }
 }
 
-function exchangeOf({ status, latency, duration, protocol, type }: Line): Partial<RequestRecord> {
+function parseExchange({ status, latency, duration, protocol, type }: Line): Partial<RequestRecord> {
   const isGrpc = protocol === 'HTTP/2' && type === 'application/grpc';
   return {
     // an answer of Envoy's own has only a duration
@@ -106,7 +106,7 @@ function parse(text: string): Line | undefined {
   }
 }
 
-function addressOf(field: Line['client']): SocketAddress {
+function parseSocketAddress(field: Line['client']): SocketAddress {
   const [, address = '', port] = /^\[?(.*?)\]?:(\d+)$/.exec(String(field)) ?? [];
   return { address, port: Number(port) };
 }

@@ -23,11 +23,11 @@ export interface Resource {
 
 type Lists = readonly (readonly [slot: number, list: Decisions['list']])[];
 
-export function fileOf(kind: EnvoyKind): string {
+export function resourceFile(kind: EnvoyKind): string {
   return `${kind}.json`;
 }
 
-export function resourceOf(kind: EnvoyKind, lists: Lists): Resource {
+export function buildResource(kind: EnvoyKind, lists: Lists): Resource {
   const resource = JSON.stringify(kind === 'http' ? routes(lists) : nameFilter(lists));
   const version = createHash('sha256').update(resource).digest('hex');
   return { version, text: `{"version_info":"${version}","resources":[${resource}]}` };

@@ -1,7 +1,7 @@
 /** What weir can do with HAProxy, but not with Envoy. */
-import { headerMatchesOf, partsOf } from '../../../policy/index.ts';
+import { ruleHeaderMatches, splitPortRule } from '../../../policy/index.ts';
 import type { HeaderMatch, HttpRule, Rule } from '../../../policy/index.ts';
-import { othersOf } from './conditions.ts';
+import { otherValues } from './conditions.ts';
 
 export const INSIDE_TLS = 'rules and secrets inside TLS';
 export const TLS_TO_SERVERS = 'originatingTLS';
@@ -25,13 +25,13 @@ function inPortRule(rule: PortRule, { toFQDNs = [] }: Item): string | undefined 
   if (rule.terminatingTLS !== undefined) return 'terminatingTLS';
   if (rule.originatingTLS !== undefined) return TLS_TO_SERVERS;
   const names = toFQDNs.map(({ matchName, matchPattern = '' }) => matchName ?? matchPattern);
-  if (partsOf(rule, names).some(({ opened }) => opened !== undefined))
+  if (splitPortRule(rule, names).some(({ opened }) => opened !== undefined))
     return `${INSIDE_TLS}, as for ${names[0]}:443`;
   return rule.rules?.http?.flatMap((each) => unsupportedInHttp(each) ?? [])[0];
 }
 
 export function unsupportedInHttp(rule: HttpRule): string | undefined {
-  return headerMatchesOf(rule).flatMap((match) => inHeader(match) ?? [])[0];
+  return ruleHeaderMatches(rule).flatMap((match) => inHeader(match) ?? [])[0];
 }
 
 /** Returns a rule for the requests whose headers a rule may change, if there are any. */
@@ -46,7 +46,7 @@ function inHeader(match: HeaderMatch): string | undefined {
   if (secret !== undefined) return `a secret for the header ${name}`;
   if (mismatch !== undefined) return `mismatch: ${mismatch} for the header ${name}`;
   if (REWRITTEN.test(name)) return `a rule on the header ${name}`;
-  return othersOf(match).includes(undefined)
+  return otherValues(match).includes(undefined)
     ? `so large a pattern or value for the header ${name}`
     : undefined;
 }

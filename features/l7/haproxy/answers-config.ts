@@ -28,7 +28,7 @@ const STREAM_TYPES = [
   'application/vnd.amazon.eventstream',
 ];
 
-export function socketOf(listener: string): string {
+export function listenerSocket(listener: string): string {
   return `unix@${SHARED}/${listener}.sock`;
 }
 
@@ -85,12 +85,12 @@ export function bodyRules(condition: string): string[] {
 
 export const DRAIN_SERVER = [
   `use-server ${DRAIN} if ${IS_DRAINED}`,
-  `server ${DRAIN} ${socketOf(DRAIN)} weight 0`,
+  `server ${DRAIN} ${listenerSocket(DRAIN)} weight 0`,
 ];
 
 /** Only the page of statistics discards a body. Without `stats admin`, it answers a POST with an empty redirect. */
 export const DRAIN_RULES = [
-  `bind ${socketOf(DRAIN)} mode 600`,
+  `bind ${listenerSocket(DRAIN)} mode 600`,
   'stats uri /',
   'http-request set-uri /',
   'http-after-response set-status 403 reason "Access denied"',

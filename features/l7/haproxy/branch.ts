@@ -2,8 +2,8 @@
  * Translates clauses into patterns for the keys that rules-config.ts and config.ts build. After its tag, the key has these lines:
  * target, method, host, the ruler and the headers; or server name and the ruler.
  */
-import { headerMatchesOf, lineToPcre, literalToPcre } from '../../../policy/index.ts';
-import { parsePattern, patternToPcre, SPELLINGS, targetOf } from '../../../policy/index.ts';
+import { ruleHeaderMatches, lineToPcre, literalToPcre } from '../../../policy/index.ts';
+import { parsePattern, patternToPcre, SPELLINGS, compileTarget } from '../../../policy/index.ts';
 import type { Clause, HeaderMatch, HttpRule, Spelling } from '../../../policy/index.ts';
 import { type Branch, isTooLarge } from './combine.ts';
 
@@ -24,7 +24,7 @@ const FLAGGED: Spelling[] = [
   ...[SPELLINGS.dot, SPELLINGS.encodedSlash, SPELLINGS.emptySegment, SPELLINGS.emptyEnd],
   ...[SPELLINGS.onlyParameter, SPELLINGS.encodedSemicolon],
 ];
-const flagOf = (spelling: Spelling): number => FLAGGED.indexOf(spelling) + 2;
+const spellingFlag = (spelling: Spelling): number => FLAGGED.indexOf(spelling) + 2;
 const FLAGS = `(?>${IS_USUAL}|${[HAS_PROBLEM, ...FLAGGED.map(inPath)]
   .map((condition) => `(?:(?=${condition})()|)`)
   .join('')})`;
@@ -38,12 +38,12 @@ export function httpPattern(branches: string): string {
 
 /** `condition` is a further assertion about the headers. */
 export function httpBranch(clause: Clause<HttpRule>, condition = ''): Branch {
-  const branch = branchOf(clause, condition, false);
-  return isTooLarge(branch) ? branchOf(clause, condition, true) : branch;
+  const branch = toBranch(clause, condition, false);
+  return isTooLarge(branch) ? toBranch(clause, condition, true) : branch;
 }
 
 /** A compact branch fails on more long values, and on most paths with an encoded slash. */
-function branchOf({ rule, match }: Clause<HttpRule>, condition: string, isCompact: boolean): Branch {
+function toBranch({ rule, match }: Clause<HttpRule>, condition: string, isCompact: boolean): Branch {
   const { method, host } = match;
   // After CONNECT, nothing is checked. So only a clause that has a method, or no field at all, allows it.
   const anyMethod = Object.keys(match).length === 0 ? ANY_LINE : String.raw`(?!(?i:CONNECT)\n)${ANY_LINE}`;
@@ -52,7 +52,7 @@ function branchOf({ rule, match }: Clause<HttpRule>, condition: string, isCompac
     ...(method === undefined ? [anyMethod] : lineTokens(patternToPcre(method).slice(3, -1))),
     host === undefined ? ANY_LINE : String.raw`${patternToPcre(host, true)}(?::\d+)?\n`,
   ];
-  const conditions = headerMatchesOf(match).flatMap((each) => {
+  const conditions = ruleHeaderMatches(match).flatMap((each) => {
     if (each.secret !== undefined && each.value === undefined) return ['(?!)'];
     return each.mismatch === undefined ? [headerCondition(each, isCompact)] : [];
   });
@@ -61,7 +61,7 @@ function branchOf({ rule, match }: Clause<HttpRule>, condition: string, isCompac
 }
 
 function targetTokens(rule: HttpRule, isCompact: boolean): string[] {
-  const target = targetOf(rule);
+  const target = compileTarget(rule);
   if (target === undefined) return [ANY_LINE];
   const plain = lineTokens(lineToPcre(target.plain, isCompact));
   const written = lineTokens(lineToPcre(target.encoded, isCompact));
@@ -70,8 +70,8 @@ function targetTokens(rule: HttpRule, isCompact: boolean): string[] {
   const encoded = isRefused ? [...plain.slice(0, -1), '(?!)'] : written;
   const shared = plain.findIndex((token, at) => token !== encoded[at] || at === plain.length - 1);
   const [ofPlain, ofEncoded] = [plain, encoded].map((tokens) => tokens.slice(shared).join(''));
-  const rest = isSame ? ofPlain : `(?(${flagOf(SPELLINGS.encodedSlash)})${ofEncoded}|${ofPlain})`;
-  const flags = [1, ...target.refused.filter((each) => FLAGGED.includes(each)).map(flagOf)];
+  const rest = isSame ? ofPlain : `(?(${spellingFlag(SPELLINGS.encodedSlash)})${ofEncoded}|${ofPlain})`;
+  const flags = [1, ...target.refused.filter((each) => FLAGGED.includes(each)).map(spellingFlag)];
   return [
     ...target.refused.filter((each) => !FLAGGED.includes(each)).map((each) => `(?!${inPath(each)})`),
     ...plain.slice(0, shared),

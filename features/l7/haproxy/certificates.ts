@@ -42,7 +42,7 @@ export class Certificates {
     ]);
     for (const file of [...plan.certificates, ...origins])
       if (file !== undefined && this.#kept.has(file.name)) this.#save(process, file);
-    this.#wanted = Array.from({ length: setup.lists }, (_, at) => entriesOf(plan.lists[at]));
+    this.#wanted = Array.from({ length: setup.lists }, (_, at) => certificateEntries(plan.lists[at]));
     this.#writeLists(process);
   }
 
@@ -51,7 +51,7 @@ export class Certificates {
       for (const [name, entry] of wanted) {
         if (loaded.has(name)) continue;
         await load(socket, entry.file);
-        await expect(socket, `add ssl crt-list ${list} <<\n${lineOf(entry)}\n`, /Success/);
+        await expect(socket, `add ssl crt-list ${list} <<\n${certificateLine(entry)}\n`, /Success/);
         loaded.add(name);
       }
     });
@@ -80,7 +80,7 @@ export class Certificates {
     this.#first = first;
     for (const [at, entries] of this.#wanted.entries()) {
       for (const { file } of entries.values()) this.#save(process, file);
-      const text = Array.from(entries.values(), (entry) => `${lineOf(entry)}\n`).join('');
+      const text = Array.from(entries.values(), (entry) => `${certificateLine(entry)}\n`).join('');
       if (this.#written[at] !== text) process.write(listName(at), text);
       this.#written[at] = text;
     }
@@ -101,7 +101,7 @@ export class Certificates {
     this.#loaded = undefined; // after an error, the process is asked again
     for (const [at, wanted] of this.#wanted.entries()) {
       const list = `${SHARED}/${listName(at)}`;
-      const loaded = known?.[at] ?? (await filesOf(socket, list));
+      const loaded = known?.[at] ?? (await listFiles(socket, list));
       await run(socket, list, loaded, wanted);
       lists.push(loaded);
     }
@@ -109,7 +109,7 @@ export class Certificates {
   }
 }
 
-function entriesOf(list: ReadonlyMap<string, PemFile> = new Map()): Map<string, Entry> {
+function certificateEntries(list: ReadonlyMap<string, PemFile> = new Map()): Map<string, Entry> {
   const entries = new Map<string, Entry>();
   for (const [name, file] of list) {
     if (entries.size === 0)
@@ -120,11 +120,11 @@ function entriesOf(list: ReadonlyMap<string, PemFile> = new Map()): Map<string, 
 }
 
 /** Some clients keep the final dot of a name. */
-function lineOf({ name, file }: Entry): string {
+function certificateLine({ name, file }: Entry): string {
   return `${SHARED}/${file.name} ${name} ${name}.`;
 }
 
-async function filesOf(socket: string, list: string): Promise<Set<string>> {
+async function listFiles(socket: string, list: string): Promise<Set<string>> {
   const lines = await expect(socket, `show ssl crt-list ${list}`, /^# /);
   return new Set(lines.match(/\w+\.pem/g));
 }

@@ -6,7 +6,7 @@ import { existsSync, mkdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { replaceFile } from '../../../base/core/index.ts';
 import type { Slot } from '../engine.ts';
-import { headerUsesOf } from '../secret-headers.ts';
+import { listHeaderUses } from '../secret-headers.ts';
 
 /** The most common ones come first, because HAProxy tries them in turn. */
 const USUAL = `
@@ -35,7 +35,7 @@ export class ChangedNames {
    * replace the process, and reset the handshakes in progress.
    */
   add(slots: readonly Slot[], expected: readonly string[] = []): boolean {
-    const changed = headerUsesOf(slots).filter(
+    const changed = listHeaderUses(slots).filter(
       ({ mismatch }) => mismatch !== undefined && mismatch !== 'LOG',
     );
     const needed = [...changed.map(({ name }) => name), ...expected.map((name) => name.toLowerCase())].filter(

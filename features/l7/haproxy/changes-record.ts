@@ -10,11 +10,11 @@ let last = { notes: '-', changes: {} as Changes };
 /** Adds to a record. `notes` is the field `NOTES`. */
 export function withChanges(record: RequestRecord, notes = '-'): RequestRecord {
   if (notes === '-') return record;
-  if (notes !== last.notes) last = { notes, changes: changesOf(notes) };
+  if (notes !== last.notes) last = { notes, changes: parseChanges(notes) };
   return Object.assign(record, last.changes);
 }
 
-function changesOf(notes: string): Changes {
+function parseChanges(notes: string): Changes {
   const namesOf = (letter: string): string[] => {
     const found = notes.split('/').filter((each) => each.startsWith(letter));
     return [...new Set(found.map((each) => Buffer.from(each.slice(1), 'hex').toString()))].toSorted();

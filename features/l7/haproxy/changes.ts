@@ -9,10 +9,10 @@
  * name in hex. The token that adds a header also has `=VALUE`. If a request only gets one header replaced, as with most
  * secrets, the result starts with `SINGLE` and that name, and the request takes a shorter way through the configuration.
  */
-import { AMBIGUOUS_PATH, headerMatchesOf } from '../../../policy/index.ts';
+import { AMBIGUOUS_PATH, ruleHeaderMatches } from '../../../policy/index.ts';
 import type { HeaderMatch, HttpRule } from '../../../policy/index.ts';
 import type { SecretHeader } from '../engine.ts';
-import { clausesOf, type Sides } from '../secret-headers.ts';
+import { secretClauses, type Sides } from '../secret-headers.ts';
 import { headerCondition, HTTP_RULER, httpBranch, httpPattern } from './branch.ts';
 import { type Branch, combine, type Combined } from './combine.ts';
 
@@ -68,7 +68,7 @@ export function changeLines(id: string, sides: Sides, headers: readonly SecretHe
   const fixed = new Map(
     headers.filter(({ paths }) => !paths).map((header) => [header.name.toLowerCase(), header]),
   );
-  const choices = actionsOf(sides, headers, new Set(fixed.keys())).map(choicesOf);
+  const choices = headerActions(sides, headers, new Set(fixed.keys())).map(actionChoices);
   const always = Array.from(fixed.values(), replacement);
   if (choices.length === 0 && always.length === 0) return { lines: [], problems: [], mark: '' };
   const usable = choices.filter((each) => each !== undefined);
@@ -102,7 +102,7 @@ function stepLines(id: string, headers: readonly Choices[], always: readonly Hea
     const resultOf = (matches: readonly HeaderMatch[]): string =>
       at === headers.length - 1
         ? lastResult([...always, ...matches], at === 0)
-        : `+${stepName(next)}${tokensOf(matches)}`;
+        : `+${stepName(next)}${matchTokens(matches)}`;
     for (const { pattern, firstRule, lastRule } of patterns) {
       const name = stepName(step++) + id;
       // without a clause, the group has the first letter of the key
@@ -120,11 +120,11 @@ function stepLines(id: string, headers: readonly Choices[], always: readonly Hea
  * Returns the actions on each header: the secrets of the label, then the last clause first. Those that only log are apart
  * from the others.
  */
-function actionsOf(sides: Sides, headers: readonly SecretHeader[], fixed: ReadonlySet<string>): Action[][] {
+function headerActions(sides: Sides, headers: readonly SecretHeader[], fixed: ReadonlySet<string>): Action[][] {
   const steps = new Map<string, Action[]>();
   const actions: Action[] = [
-    ...clausesOf(sides).flatMap(({ match: clause }) =>
-      headerMatchesOf(clause).map((match) => ({ clause, match })),
+    ...secretClauses(sides).flatMap(({ match: clause }) =>
+      ruleHeaderMatches(clause).map((match) => ({ clause, match })),
     ),
     ...headers.flatMap((header) =>
       (header.paths ?? []).map((clause) => ({ clause, match: replacement(header), isOfLabel: true })),
@@ -141,13 +141,13 @@ function actionsOf(sides: Sides, headers: readonly SecretHeader[], fixed: Readon
 }
 
 /** Returns undefined if a clause is too large. */
-function choicesOf(actions: readonly Action[]): Choices | undefined {
+function actionChoices(actions: readonly Action[]): Choices | undefined {
   const outcomes: HeaderMatch[][] = [];
   const branchesOf = (clauses: readonly HttpRule[], matches: HeaderMatch[], condition: string): Branch[] => {
     const rule = outcomes.push(matches) - 1;
     return clauses.map((match) => httpBranch({ rule, match }, condition));
   };
-  const branches = runsOf(actions).flatMap(({ match, clauses, isOfLabel }, at, { length }) =>
+  const branches = actionRuns(actions).flatMap(({ match, clauses, isOfLabel }, at, { length }) =>
     isOfLabel
       ? branchesOf(clauses, [match], '').map(unambiguous)
       : [
@@ -165,10 +165,10 @@ function unambiguous(branch: Branch): Branch {
 }
 
 /** Joins neighbours that have the same match. */
-function runsOf(
+function actionRuns(
   actions: readonly Action[],
 ): { match: HeaderMatch; clauses: HttpRule[]; isOfLabel: boolean }[] {
-  const runs: ReturnType<typeof runsOf> = [];
+  const runs: ReturnType<typeof actionRuns> = [];
   for (const { clause, match, isOfLabel = false } of actions) {
     const last = runs.at(-1);
     if (last?.isOfLabel === isOfLabel && JSON.stringify(last.match) === JSON.stringify(match))
@@ -180,13 +180,13 @@ function runsOf(
 
 function lastResult(matches: readonly HeaderMatch[], isOnlyStep: boolean): string {
   const [first, second] = matches;
-  const tokens = tokensOf(matches);
+  const tokens = matchTokens(matches);
   const isSingle =
     isOnlyStep && first?.mismatch === 'REPLACE' && second === undefined && tokens.includes('=');
   return `${isSingle ? token(SINGLE, first.name) : ''}.${tokens}`;
 }
 
-function tokensOf(matches: readonly HeaderMatch[]): string {
+function matchTokens(matches: readonly HeaderMatch[]): string {
   const tokens = matches.map(({ name, value = '', secret, mismatch }) => {
     if (mismatch === 'LOG') return `${token(TOKEN.log, name)}.`;
     const removal = mismatch === 'ADD' ? '' : `${token(TOKEN.remove, name)}.`;

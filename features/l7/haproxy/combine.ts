@@ -34,7 +34,7 @@ export function combine(branches: readonly Branch[]): { patterns: Combined[]; to
   const groups: { firstRule: number; size: number; members: Branch[] }[] = [];
   const tooLarge: Branch[] = [];
   for (const branch of branches) {
-    const size = sizeOf(branch);
+    const size = branchSize(branch);
     const last = groups.at(-1);
     if (size > MAX_SIZE) tooLarge.push(branch);
     else if (last !== undefined && last.size + size <= MAX_SIZE && hasRoom(last.members, branch)) {
@@ -52,7 +52,7 @@ export function combine(branches: readonly Branch[]): { patterns: Combined[]; to
 }
 
 export function isTooLarge(branch: Branch): boolean {
-  return sizeOf(branch) > MAX_SIZE;
+  return branchSize(branch) > MAX_SIZE;
 }
 
 function hasRoom(members: readonly Branch[], { rule }: Branch): boolean {
@@ -62,7 +62,7 @@ function hasRoom(members: readonly Branch[], { rule }: Branch): boolean {
 
 /** Writes the tokens from `depth` on, and those that branches have in common only once. */
 function tree(branches: readonly Branch[], depth: number, firstRule: number): string {
-  const choices = groupsOf(branches, depth).map(({ token, members }) =>
+  const choices = groupBranches(branches, depth).map(({ token, members }) =>
     token === undefined
       ? members.map(({ rule, conditions }) => `${conditions}(x{${rule - firstRule}})`).join('|')
       : token + tree(members, depth + 1, firstRule),
@@ -73,8 +73,8 @@ function tree(branches: readonly Branch[], depth: number, firstRule: number): st
 }
 
 /** A branch may move before others only if they cannot match the same request: if all continue with different bytes. */
-function groupsOf(branches: readonly Branch[], depth: number): { token?: string; members: Branch[] }[] {
-  const groups: ReturnType<typeof groupsOf> = [];
+function groupBranches(branches: readonly Branch[], depth: number): { token?: string; members: Branch[] }[] {
+  const groups: ReturnType<typeof groupBranches> = [];
   for (const branch of branches) {
     const token = branch.tokens[depth];
     const isByte = BYTE.test(token ?? '');
@@ -88,7 +88,7 @@ function groupsOf(branches: readonly Branch[], depth: number): { token?: string;
 }
 
 /** Returns an upper limit for the bytes that a branch adds to the text of a pattern and to its code. */
-function sizeOf({ tokens, conditions }: Branch): number {
+function branchSize({ tokens, conditions }: Branch): number {
   const text = tokens.join('') + conditions;
   if (text.length > MAX_SIZE) return Infinity;
   const outer: number[] = [];

@@ -34,7 +34,7 @@ export interface ConfigOptions {
   tls: TlsSetup;
 }
 
-export function configOf(options: ConfigOptions): string {
+export function haproxyConfig(options: ConfigOptions): string {
   const frontends = (['http', 'tls'] as const).flatMap((kind) =>
     Array.from({ length: MAP_COUNTS[kind] }, (_, at) => frontend(kind, mapName(kind, at), options)),
   );

@@ -51,10 +51,10 @@ export async function replaceMap(socket: string, map: string, lines: readonly st
 }
 
 export async function extendMap(socket: string, map: string, lines: readonly string[]): Promise<void> {
-  for (const payload of payloadsOf(lines)) await expect(socket, `add map ${map} <<\n${payload}`);
+  for (const payload of splitIntoPayloads(lines)) await expect(socket, `add map ${map} <<\n${payload}`);
 }
 
-function payloadsOf(lines: readonly string[]): string[] {
+function splitIntoPayloads(lines: readonly string[]): string[] {
   const payloads: string[] = [];
   for (const line of lines) {
     const hasRoom = (payloads.at(-1)?.length ?? Infinity) + line.length < PAYLOAD_SIZE;
@@ -64,7 +64,7 @@ function payloadsOf(lines: readonly string[]): string[] {
 }
 
 /** The last one is incomplete or empty. Parts of one large string would keep all of it in memory. */
-function linesOf(bytes: Buffer): string[] {
+function splitLines(bytes: Buffer): string[] {
   const text = bytes.toString('latin1');
   const lines: string[] = [];
   let start = 0;
@@ -88,7 +88,7 @@ export async function followRing(
   let rest = '';
   let pauseMs = BATCH_MS;
   const callback = (length: number): boolean => {
-    const lines = linesOf(buffer.subarray(0, length));
+    const lines = splitLines(buffer.subarray(0, length));
     lines[0] = rest + lines[0]!;
     rest = lines.pop()!;
     try {

@@ -7,9 +7,9 @@ import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { FAILURES_MAP, FAILURES_TEXT } from './causes.ts';
 import { ChangedNames } from './changed-names.ts';
-import { configOf } from './config.ts';
+import { haproxyConfig } from './config.ts';
 import { EXAMPLE_SLOTS, PEM } from './example.test-support.ts';
-import { linesOf, MAP_COUNTS, mapsOf } from './maps.ts';
+import { slotLines, MAP_COUNTS, joinMaps } from './maps.ts';
 import { SitePlanner } from './site-plan.ts';
 import { SavedTlsSetup } from './tls-setup.ts';
 
@@ -27,7 +27,7 @@ function generate(): { config: string; maps: Map<string, string[]> } {
   const folder = mkdtempSync(join(tmpdir(), 'weir-haproxy-'));
   try {
     const sites = new SitePlanner().plan(EXAMPLE_SLOTS, PEM);
-    const slots = new Map(EXAMPLE_SLOTS.map((slot) => [slot, linesOf(slot)]));
+    const slots = new Map(EXAMPLE_SLOTS.map((slot) => [slot, slotLines(slot)]));
     assert.deepEqual(
       [sites, ...slots.values()].flatMap(({ problems }) => problems),
       [],
@@ -36,8 +36,8 @@ function generate(): { config: string; maps: Map<string, string[]> } {
     names.add(EXAMPLE_SLOTS);
     setup.cover(sites);
     return {
-      config: configOf({ ...HOST, changedNames: names.all, tls: setup.current }),
-      maps: new Map([...mapsOf(slots), ...sites.maps]),
+      config: haproxyConfig({ ...HOST, changedNames: names.all, tls: setup.current }),
+      maps: new Map([...joinMaps(slots), ...sites.maps]),
     };
   } finally {
     rmSync(folder, { recursive: true });

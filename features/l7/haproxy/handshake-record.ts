@@ -1,7 +1,7 @@
 /** Reads what the log says about an opened connection that has failed outside of a valid request. */
 import { type RequestRecord, UNTRUSTED } from '../engine.ts';
 import { NOT_HTTP } from '../record-text.ts';
-import { type DirectionOf, ENDS, endsOf, textOf } from './records.ts';
+import { type DirectionOf, ENDS, parseEnds, decodeField } from './records.ts';
 
 export const HANDSHAKE = 'handshake';
 export const HANDSHAKE_FORMAT = [
@@ -23,17 +23,17 @@ export function parseHandshake(
   const [, now, slot, total, handshake, state = '', name, error = '', detail = '-', ...ends] =
     line.split('\t');
   if (Number(now) < since) return undefined;
-  const serverName = textOf(name);
+  const serverName = decodeField(name);
   const record: RequestRecord = {
     time: Number(now) - Math.max(0, Number(total)),
-    ...endsOf(ends),
+    ...parseEnds(ends),
     request: { kind: 'tls', serverName },
     verdict: 'denied',
     direction: directionOf(Number(slot), serverName),
     rule: 0,
   };
   // the slot is noted after the handshake, unless the client has too many connections
-  if (slot === '-') return error.includes('handshake') ? { ...record, reason: reasonOf(detail) } : undefined;
+  if (slot === '-') return error.includes('handshake') ? { ...record, reason: handshakeReason(detail) } : undefined;
   const status = /^([1-9]\d\d)P/.exec(state)?.[1];
   if (status === undefined)
     return Number(total) - Number(handshake) < CHECK_MS ? { ...record, reason: UNTRUSTED } : undefined;
@@ -41,7 +41,7 @@ export function parseHandshake(
   return { ...record, request, serverName, status: Number(status), reason: NOT_HTTP };
 }
 
-function reasonOf(error: string): string {
+function handshakeReason(error: string): string {
   if (REJECTION.test(error)) return UNTRUSTED;
   return `the TLS handshake with the client failed: ${error.slice(error.lastIndexOf(':') + 1)}`;
 }

@@ -13,12 +13,12 @@ import { SecretHeaders } from '../secret-headers.ts';
 import { FAILURES_MAP, FAILURES_TEXT } from './causes.ts';
 import { Certificates } from './certificates.ts';
 import { ChangedNames } from './changed-names.ts';
-import { configOf, FINISH_MS, SOCKET } from './config.ts';
+import { haproxyConfig, FINISH_MS, SOCKET } from './config.ts';
 import { ask, busyKeys, followRing, processId } from './control.ts';
 import { findHaproxy } from './find.ts';
 import { HANDSHAKE, parseHandshake } from './handshake-record.ts';
 import { LoadedMaps } from './loaded-maps.ts';
-import { linesOf, mapsOf, type SlotLines } from './maps.ts';
+import { slotLines, joinMaps, type SlotLines } from './maps.ts';
 import { ReadPosition } from './read-position.ts';
 import { loggedAt, parseRecord, RING } from './records.ts';
 import { ReplacedLogs } from './replaced.ts';
@@ -141,12 +141,12 @@ class Haproxy implements Engine {
     this.#slots = slots.filter(({ kind }) => kind !== 'kafka').toSorted((a, b) => a.number - b.number);
     const entries = this.#slots.map((slot): [Slot, SlotLines] => {
       const json = JSON.stringify([slot.number, slot.egress, slot.ingress]);
-      const lines = known.get(json) ?? linesOf(slot);
+      const lines = known.get(json) ?? slotLines(slot);
       if (!known.has(json)) for (const problem of lines.problems) this.#options.log.warn(problem);
       this.#lines.set(json, lines);
       return [slot, lines];
     });
-    return mapsOf(new Map(entries));
+    return joinMaps(new Map(entries));
   }
 
   #createProcess(reason: string | undefined): ProxyProcess {
@@ -154,7 +154,7 @@ class Haproxy implements Engine {
     const program = find();
     if ('problem' in program) throw new HostError('PROXY_FAILED', program.problem);
     const [hasIpv6, changedNames] = [existsSync('/proc/net/if_inet6'), this.#changedNames.all];
-    const config = configOf({
+    const config = haproxyConfig({
       version: program.version,
       hasIpv6,
       recordsValues,

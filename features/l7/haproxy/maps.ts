@@ -55,7 +55,7 @@ export function mapName(kind: HaproxyKind, slot: number): string {
   return `${kind}${slot % MAP_COUNTS[kind]}.map`;
 }
 
-export function linesOf(slot: Slot): SlotLines {
+export function slotLines(slot: Slot): SlotLines {
   const lines = linesOfSides(`s${slot.number}`, slot, slot.kind === 'http');
   if (slot.kind === 'tls') lines.defaults.push(...otherProtocolLines(slot));
   return lines;
@@ -66,7 +66,7 @@ export function linesOfSides(id: string, sides: Sides & Partial<Site>, isHttp = 
   const lines: SlotLines = { matches: [], defaults: [], problems: [] };
   const steps = DIRECTIONS.flatMap((direction) => {
     const side = sides[direction];
-    return side === undefined ? [] : stepsOf(side, direction, lines.problems);
+    return side === undefined ? [] : sideSteps(side, direction, lines.problems);
   });
   if (steps.length === 0 && sides.names !== undefined)
     steps.push({ direction: 'egress', isAudited: false, branches: [], otherwise: 0 });
@@ -100,7 +100,7 @@ function otherProtocolLines(slot: Slot): string[] {
     : [String.raw`\A${OTHER_PROTOCOL}s${slot.number}\n ${result}${side.slice(0, 1)}${rule}`];
 }
 
-function stepsOf(
+function sideSteps(
   { filter, isAudited, isLimited }: SlotSide,
   direction: Direction,
   problems: string[],
@@ -157,7 +157,7 @@ function addStep(
 }
 
 /** Returns the lines of every map by its name. */
-export function mapsOf(slots: ReadonlyMap<Slot, SlotLines>): Map<string, string[]> {
+export function joinMaps(slots: ReadonlyMap<Slot, SlotLines>): Map<string, string[]> {
   const maps = new Map<string, string[]>();
   for (const kind of ['http', 'tls'] as const)
     for (let at = 0; at < MAP_COUNTS[kind]; at++) maps.set(mapName(kind, at), []);

@@ -14,17 +14,17 @@ const MAX_SIZE = 60_000;
 /** Debian's OpenSSL refuses short keys and weak signatures. */
 const CIPHERS = 'DEFAULT@SECLEVEL=2';
 
-export function digestOf(text: string): string {
+export function pemDigest(text: string): string {
   return createHash('sha256').update(text).digest('hex').slice(0, 20);
 }
 
 /** Returns undefined unless the text has a certificate and its key. `use` makes the name differ. */
 export function keyPairFile(pem: string, use = ''): PemFile | undefined {
-  const text = [...blocksOf(pem, /^CERTIFICATE$/), ...blocksOf(pem, /PRIVATE KEY$/)].join('');
+  const text = [...pemBlocks(pem, /^CERTIFICATE$/), ...pemBlocks(pem, /PRIVATE KEY$/)].join('');
   try {
     if (text.length > MAX_SIZE || text === '') return undefined;
     createSecureContext({ cert: text, key: text, ca: [], ciphers: CIPHERS });
-    return { name: `${digestOf(use + text)}.pem`, text };
+    return { name: `${pemDigest(use + text)}.pem`, text };
   } catch {
     return undefined;
   }
@@ -32,12 +32,12 @@ export function keyPairFile(pem: string, use = ''): PemFile | undefined {
 
 /** Leaves out what is not a certificate. Returns undefined if nothing remains. */
 export function authorityFile(pem: string): PemFile | undefined {
-  const text = [...new Set(blocksOf(pem, /^CERTIFICATE$/))].filter(isCertificate).join('');
-  return text === '' ? undefined : { name: `${digestOf(text)}.pem`, text };
+  const text = [...new Set(pemBlocks(pem, /^CERTIFICATE$/))].filter(isCertificate).join('');
+  return text === '' ? undefined : { name: `${pemDigest(text)}.pem`, text };
 }
 
 /** Returns them without empty lines, which would end a command. */
-function blocksOf(pem: string, type: RegExp): string[] {
+function pemBlocks(pem: string, type: RegExp): string[] {
   return [...pem.matchAll(BLOCK)]
     .filter(([, label = '']) => type.test(label))
     .map(([, label, body = '']) => {

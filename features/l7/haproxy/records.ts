@@ -2,7 +2,7 @@
 import type { Direction, HttpRequest } from '../../../policy/index.ts';
 import type { RequestRecord } from '../engine.ts';
 import { HELLO_MS } from '../limits.ts';
-import { NOT_HTTP, pathWithoutValues, refusalOf } from '../record-text.ts';
+import { NOT_HTTP, pathWithoutValues, describeRefusal } from '../record-text.ts';
 import { CAUSE, withCause } from './causes.ts';
 import { NOTES } from './changes-config.ts';
 import { withChanges } from './changes-record.ts';
@@ -52,9 +52,9 @@ export function parseRecord(
     direction: directionOf(Number.parseInt(place, 10)),
     rule: 0,
   };
-  const { client, server } = endsOf(fields.slice(5, 9));
+  const { client, server } = parseEnds(fields.slice(5, 9));
   const request =
-    kind === 'tls' ? { kind: 'tls' as const, serverName: textOf(rest[2]) } : httpRequestOf(rest);
+    kind === 'tls' ? { kind: 'tls' as const, serverName: decodeField(rest[2]) } : parseHttpRequest(rest);
   const record: RequestRecord = {
     time: Number(now) - elapsedMs,
     client,
@@ -64,7 +64,7 @@ export function parseRecord(
     direction,
     rule,
   };
-  if (slash >= 0) record.serverName = textOf(place.slice(slash + 1));
+  if (slash >= 0) record.serverName = decodeField(place.slice(slash + 1));
   const progress = { isDecided: results !== '-', elapsedMs };
   const detailed =
     kind === 'tls'
@@ -74,7 +74,7 @@ export function parseRecord(
 }
 
 /** Reads the fields `ENDS`. */
-export function endsOf([client = '', from, server = '', to]: string[]): Pick<
+export function parseEnds([client = '', from, server = '', to]: string[]): Pick<
   RequestRecord,
   'client' | 'server'
 > {
@@ -85,12 +85,12 @@ let last = { results: '-', decision: undefined as Decision | undefined };
 
 /** Most requests have the same results as the one before. */
 function cachedDecisionOf(results: string): Decision | undefined {
-  if (results !== last.results) last = { results, decision: decisionOf(results) };
+  if (results !== last.results) last = { results, decision: parseDecision(results) };
   return last.decision;
 }
 
 /** `results` has those of the last step first. */
-function decisionOf(results: string): Decision | undefined {
+function parseDecision(results: string): Decision | undefined {
   let decision: Decision | undefined;
   for (const result of results.split('/').toReversed()) {
     const [, letter, side, rule, ruler = ''] = /^.([aud])([ei])(\d+)(x*)$/.exec(result) ?? [];
@@ -133,7 +133,7 @@ function withTlsDetails(
   return record;
 }
 
-function httpRequestOf([, , method = '', captured = '', , target = '', key]: string[]): HttpRequest {
+function parseHttpRequest([, , method = '', captured = '', , target = '', key]: string[]): HttpRequest {
   if (method === '<BADREQ>') return { kind: 'http', method: '', path: '', host: '', headers: [] };
   const host = unescape(captured.slice(1, captured.indexOf('|')));
   const whole = unescape(target.startsWith('/') ? target : target.replace(AUTHORITY, ''));
@@ -143,7 +143,7 @@ function httpRequestOf([, , method = '', captured = '', , target = '', key]: str
     method: unescape(method),
     path,
     host,
-    headers: key === undefined ? [] : headersOf(key),
+    headers: key === undefined ? [] : parseHeaders(key),
   };
 }
 
@@ -159,18 +159,18 @@ function withHttpDetails(
   if (version === 'HTTP/2.0') record.protocol = captured.endsWith('|application/grpc}') ? 'gRPC' : 'HTTP/2';
   else if (version?.startsWith('HTTP/') === true) record.protocol = version;
   if (record.verdict === 'allowed') return record;
-  const reason = isDecided ? refusalOf(record.request as HttpRequest) : NOT_HTTP;
+  const reason = isDecided ? describeRefusal(record.request as HttpRequest) : NOT_HTTP;
   return reason === undefined ? record : { ...record, reason };
 }
 
-function headersOf(key: string): HttpRequest['headers'] {
+function parseHeaders(key: string): HttpRequest['headers'] {
   const lines = Buffer.from(key, 'base64')
     .toString()
     .matchAll(/^([^:\s]+): (.*)\r$/gm);
   return Array.from(lines, ([, name = '', value = '']) => [name, value]);
 }
 
-export function textOf(field = '-'): string {
+export function decodeField(field = '-'): string {
   return field === '-' ? '' : field;
 }
 

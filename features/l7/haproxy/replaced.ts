@@ -25,7 +25,7 @@ export class ReplacedLogs {
     const ended = new AbortController();
     // a process that has ended has no more records
     void followRing(socket, RING, ended.signal, report).catch(() => undefined);
-    const [info, timer] = [infoOf(socket, ended.signal), setTimeout(() => ended.abort(), CONNECT_MS)];
+    const [info, timer] = [readInfo(socket, ended.signal), setTimeout(() => ended.abort(), CONNECT_MS)];
     // HAProxy accepts connections in turn, so it has both when it answers
     const first = await info().catch(() => '');
     clearTimeout(timer);
@@ -51,7 +51,7 @@ export class ReplacedLogs {
 }
 
 /** Opens a connection, and returns a function that runs `show info` on it. */
-function infoOf(socket: string, signal: AbortSignal): () => Promise<string> {
+function readInfo(socket: string, signal: AbortSignal): () => Promise<string> {
   const connection = addAbortSignal(signal, connect(socket)).setEncoding('latin1');
   const parts = connection[Symbol.asyncIterator]() as AsyncIterator<string, undefined>;
   connection.on('error', () => undefined).write('prompt\n'); // the next read rejects

@@ -8,7 +8,7 @@ import { selectsName } from '../../../policy/index.ts';
 import type { Origin, Site, SiteName, Slot } from '../engine.ts';
 import { linesOfSides, type SlotLines } from './maps.ts';
 import { Memo } from './memo.ts';
-import { authorityFile, digestOf, keyPairFile, type PemFile } from './pem.ts';
+import { authorityFile, pemDigest, keyPairFile, type PemFile } from './pem.ts';
 import { nameLines, NAMES_MAP, ORIGINS_MAP, patternLine, PATTERNS_MAP } from './site-maps.ts';
 import { drainingLines, PLAIN, REFUSED, RULE_MAPS, unopenedLines } from './site-maps.ts';
 import { listName, type TlsNeeds, type OriginFiles } from './tls-setup.ts';
@@ -98,7 +98,7 @@ class Round {
       lists: this.#lists,
       certificates: [...this.#certificates.values()],
       origins: [...this.#origins.values()],
-      spareOrigins: this.#roots === undefined ? [] : [originOf(this.#roots)],
+      spareOrigins: this.#roots === undefined ? [] : [originFiles(this.#roots)],
       problems: [...this.#problems, ...rules.flatMap(({ lines }) => lines.problems)],
     };
   }
@@ -112,7 +112,7 @@ class Round {
     const origin = site.origin === undefined ? PLAIN : this.#origin(site.origin, first.name);
     if (origin === undefined) return undefined;
     const json = JSON.stringify([site.egress, site.ingress, site.headers]);
-    const rules = this.#memos.rules.get(json, () => rulesOf(site, digestOf(json)));
+    const rules = this.#memos.rules.get(json, () => siteRules(site, pemDigest(json)));
     this.#rules.add(rules);
     return `${rules.map}/${rules.id}/${origin}`;
   }
@@ -160,7 +160,7 @@ class Round {
     const client = origin.client === undefined ? undefined : this.#keyPair(origin.client, '');
     if (client === undefined && origin.client !== undefined)
       return this.#refuse(user, 'its client certificate or key is not valid, or too weak');
-    const files = originOf(authority, client);
+    const files = originFiles(authority, client);
     this.#origins.set(files.name, files);
     return files.name;
   }
@@ -180,12 +180,12 @@ class Round {
   }
 }
 
-function rulesOf(site: Site, id: string): Rules {
+function siteRules(site: Site, id: string): Rules {
   const map = RULE_MAPS[Number.parseInt(id.slice(0, 4), 16) % RULE_MAPS.length] ?? '';
   return { map, id, lines: linesOfSides(`s${id}`, site) };
 }
 
-function originOf(authority: PemFile, client?: PemFile): OriginFiles {
-  const name = digestOf(authority.name + (client?.name ?? ''));
+function originFiles(authority: PemFile, client?: PemFile): OriginFiles {
+  const name = pemDigest(authority.name + (client?.name ?? ''));
   return { name, authority, ...(client !== undefined && { client }) };
 }

@@ -6,7 +6,7 @@
  * sessions, so each connection has a server name of its own, and a certificate that was checked for it.
  */
 import { SHARED } from '../process.ts';
-import { DRAIN_SERVER, socketOf, unansweredRules } from './answers-config.ts';
+import { DRAIN_SERVER, listenerSocket, unansweredRules } from './answers-config.ts';
 import { failureAnswers, note, refuse } from './causes.ts';
 import { changeRules } from './changes-config.ts';
 import { HANDSHAKE_FORMAT } from './handshake-record.ts';
@@ -104,7 +104,7 @@ export function siteSections(options: Options): string[] {
       'no option abortonclose',
       `use-server %[${site('listener')}] if TRUE`,
       ...listeners.map(
-        ([name]) => `server ${name} ${socketOf(name)} weight 0 send-proxy-v2 proxy-v2-options unique-id`,
+        ([name]) => `server ${name} ${listenerSocket(name)} weight 0 send-proxy-v2 proxy-v2-options unique-id`,
       ),
     ]),
     section('frontend sites', [
@@ -143,7 +143,7 @@ function backends({ tls, changedNames, version }: Options): string[] {
  * when a server sends GOAWAY, and in version 2 ends a broken answer as if it were complete.
  */
 function bind([name, certificates]: [string, string]): string {
-  return `bind ${socketOf(name)} mode 600 accept-proxy ssl ${certificates} alpn http/1.1,h2 ssl-min-ver TLSv1.2 no-tls-tickets`;
+  return `bind ${listenerSocket(name)} mode 600 accept-proxy ssl ${certificates} alpn http/1.1,h2 ssl-min-ver TLSv1.2 no-tls-tickets`;
 }
 
 /** An opened connection has twice as many sockets as another one, so it counts once more. */

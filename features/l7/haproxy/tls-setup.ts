@@ -54,7 +54,7 @@ export class SavedTlsSetup {
     if (!this.#isRead) this.current = this.#read() ?? this.current;
     this.#isRead = true;
     if (covers(this.current, needs)) return false;
-    const setup = setupOf(needs);
+    const setup = chooseSetup(needs);
     mkdirSync(this.#folder, { recursive: true, mode: 0o700 });
     replaceFile(this.#file, JSON.stringify(setup));
 
@@ -87,7 +87,7 @@ function covers({ lists, certificates, origins }: TlsSetup, needs: TlsNeeds): bo
   );
 }
 
-function setupOf({ lists, certificates, origins, spareOrigins }: TlsNeeds): TlsSetup {
+function chooseSetup({ lists, certificates, origins, spareOrigins }: TlsNeeds): TlsSetup {
   const all = new Map([...spareOrigins, ...origins].map((origin) => [origin.name, origin]));
   return {
     lists: Math.max(MIN_LISTS, 2 * lists.length),

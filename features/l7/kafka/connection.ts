@@ -106,7 +106,7 @@ export class Connection {
 
   async #follow({ outcome, forward, expected, answer, next }: Plan): Promise<void> {
     const { client, broker, report } = this.#options;
-    const record = this.#recordOf(outcome);
+    const record = this.#toRecord(outcome);
     if (expected === undefined) report(record);
     else this.#pending.push({ ...expected, record, start: performance.now() });
     if (next === 'tunnel') this.#isTunnel = true;
@@ -165,7 +165,7 @@ export class Connection {
     }
   }
 
-  #recordOf(outcome: Outcome): RequestRecord {
+  #toRecord(outcome: Outcome): RequestRecord {
     const topics = outcome.request.topics.slice(0, MAX_RECORDED.topics);
     const clientID = outcome.request.clientID.slice(0, MAX_RECORDED.clientID);
     const request = { ...outcome.request, topics, clientID };

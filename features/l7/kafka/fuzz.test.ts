@@ -6,7 +6,7 @@ import { requestFrame, responseTo, slotOf } from '../kafka.test-support.ts';
 import { Malformed } from './decode.ts';
 import type { Structure } from './decode.ts';
 import type { Field } from './layout.ts';
-import { API, messageOf } from './messages.ts';
+import { API, messageSchema } from './messages.ts';
 import { planRequest } from './plan.ts';
 import { inspect } from './request.ts';
 import { encodeResponse } from './response.ts';
@@ -28,13 +28,13 @@ function values({ name, type, fields }: Field): fc.Arbitrary<unknown> {
 }
 
 const KNOWN = Array.from({ length: 100 * 20 }, (_, at) => [Math.floor(at / 20), at % 20] as const).filter(
-  ([key, version]) => messageOf(key, version)?.request !== undefined,
+  ([key, version]) => messageSchema(key, version)?.request !== undefined,
 );
 
 function requests(known = KNOWN): fc.Arbitrary<Buffer> {
   return fc.oneof(
     ...known.map(([key, version]) =>
-      structures(messageOf(key, version)!.request!.fields).map((body) => requestFrame(key, version, body)),
+      structures(messageSchema(key, version)!.request!.fields).map((body) => requestFrame(key, version, body)),
     ),
   );
 }

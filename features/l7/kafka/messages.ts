@@ -123,11 +123,11 @@ export interface Message {
 const BY_KEY = new Map(ROWS.map((row) => [row[0], { row, versions: [] as Message[] }]));
 
 /** Returns the highest version of a request that the proxy knows, if any. */
-export function maxVersionOf(apiKey: number): number | undefined {
+export function highestVersion(apiKey: number): number | undefined {
   return BY_KEY.get(apiKey)?.row[1];
 }
 
-export function messageOf(apiKey: number, version: number): Message | undefined {
+export function messageSchema(apiKey: number, version: number): Message | undefined {
   const known = BY_KEY.get(apiKey);
   if (known === undefined || version < 0 || version > known.row[1]) return undefined;
   const [, , firstFlexible, request, response] = known.row;

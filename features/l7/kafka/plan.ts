@@ -2,7 +2,7 @@
 import type { KafkaRequest } from '../../../policy/index.ts';
 import type { RequestRecord, Slot } from '../engine.ts';
 import type { Structure } from './decode.ts';
-import { API, maxVersionOf } from './messages.ts';
+import { API, highestVersion } from './messages.ts';
 import { ANY_TOPIC, encodeRequest, inspect, NO_REQUEST, topicName } from './request.ts';
 import type { Inspected } from './request.ts';
 import { denial, encodeResponse, filterMetadata, lowerVersions, olderApiVersions } from './response.ts';
@@ -50,7 +50,7 @@ export function planRequest(slot: Slot, frame: Buffer): Plan {
     return plan.next === 'tunnel' ? { ...plan, forward: frame } : plan;
   }
   const { request, reason } = inspected;
-  if (request.apiKey === API.apiVersions && request.apiVersion > maxVersionOf(API.apiVersions)!) {
+  if (request.apiKey === API.apiVersions && request.apiVersion > highestVersion(API.apiVersions)!) {
     const outcome = { request, ...decide(slot, { ...request, topics: [] }), status: UNSUPPORTED_VERSION };
     return { outcome, answer: olderApiVersions(inspected) };
   }

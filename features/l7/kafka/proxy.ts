@@ -72,7 +72,7 @@ export class KafkaProxy {
   }
 
   async #serve(open: OpenSlot, socket: Socket): Promise<void> {
-    const addresses = addressesOf(socket);
+    const addresses = socketAddresses(socket);
     if (addresses === undefined || !this.#admit(open.slot, addresses)) return void socket.destroy();
     let connection: Connection | undefined;
     try {
@@ -113,7 +113,7 @@ async function finish({ servers, connections }: OpenSlot): Promise<void> {
 }
 
 /** Undefined if the client has reset the connection already. */
-function addressesOf({ remoteAddress, remotePort, localAddress, localPort }: Socket): Addresses | undefined {
+function socketAddresses({ remoteAddress, remotePort, localAddress, localPort }: Socket): Addresses | undefined {
   if (remoteAddress === undefined || localAddress === undefined) return undefined;
   return {
     client: { address: remoteAddress, port: remotePort! },

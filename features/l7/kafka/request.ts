@@ -5,7 +5,7 @@ import type { Structure } from './decode.ts';
 import { Encoder } from './encode.ts';
 import { parseFields } from './layout.ts';
 import type { Layout } from './layout.ts';
-import { API, messageOf } from './messages.ts';
+import { API, messageSchema } from './messages.ts';
 import type { Message } from './messages.ts';
 
 /** Stands for topics that the proxy cannot name. No topic has this name, so only clauses without a topic allow it. */
@@ -69,7 +69,7 @@ function readHeader(decoder: Decoder): Inspected {
 
 function readBody(decoder: Decoder, inspected: Inspected): void {
   const { request } = inspected;
-  const message = messageOf(request.apiKey, request.apiVersion);
+  const message = messageSchema(request.apiKey, request.apiVersion);
   if (message?.request === undefined) {
     inspected.reason =
       'weir cannot tell the topics of this request or version, so it needs a rule without a topic';

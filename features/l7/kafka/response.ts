@@ -4,7 +4,7 @@ import type { Structure } from './decode.ts';
 import { Encoder } from './encode.ts';
 import { parseFields } from './layout.ts';
 import type { Layout } from './layout.ts';
-import { API, maxVersionOf, messageOf } from './messages.ts';
+import { API, highestVersion, messageSchema } from './messages.ts';
 import { NO_TAGS, topicName } from './request.ts';
 import type { Inspected } from './request.ts';
 
@@ -23,13 +23,13 @@ function hasHeaderTags({ request }: Asked, layout: Layout): boolean {
   return layout.isFlexible && request.apiKey !== API.apiVersions;
 }
 
-function layoutOf({ request }: Asked): Layout {
-  return messageOf(request.apiKey, request.apiVersion)!.response;
+function responseLayout({ request }: Asked): Layout {
+  return messageSchema(request.apiKey, request.apiVersion)!.response;
 }
 
 /** Returns a response to a known request. Each of its error codes that `body` lacks is `error`. */
 export function encodeResponse(asked: Asked, body: Structure, error = 0): Buffer {
-  const layout = layoutOf(asked);
+  const layout = responseLayout(asked);
   const encoder = new Encoder(error).write(HEADER, { correlation: asked.correlation });
   if (hasHeaderTags(asked, layout)) encoder.write(NO_TAGS, {});
   return encoder.write(layout, body).frame();
@@ -37,7 +37,7 @@ export function encodeResponse(asked: Asked, body: Structure, error = 0): Buffer
 
 /** Throws Malformed. */
 export function decodeResponse(asked: Asked, frame: Buffer): Structure {
-  const layout = layoutOf(asked);
+  const layout = responseLayout(asked);
   const decoder = new Decoder(frame, 8, MAX_ITEMS);
   if (hasHeaderTags(asked, layout)) decoder.skipTags();
   const body = decoder.read(layout);
@@ -60,7 +60,7 @@ function repeated(structure: Structure): Structure {
 
 /** Returns what a broker responds to a version of ApiVersions that is too new. The client then sends an older one. */
 export function olderApiVersions({ request, correlation }: Asked): Buffer {
-  const apis = [{ key: API.apiVersions, min: 0, max: maxVersionOf(API.apiVersions) }];
+  const apis = [{ key: API.apiVersions, min: 0, max: highestVersion(API.apiVersions) }];
   return encodeResponse(
     { request: { ...request, apiVersion: 0 }, correlation },
     { apis },
@@ -73,7 +73,7 @@ export function lowerVersions(asked: Asked, frame: Buffer): Buffer {
   if (frame.length >= 10 && frame.readInt16BE(8) !== 0) return frame; // an error has the layout of version 0
   const body = decodeResponse(asked, frame);
   for (const api of (body['apis'] ?? []) as { key: number; min: number; max: number }[]) {
-    const known = maxVersionOf(api.key);
+    const known = highestVersion(api.key);
     if (known !== undefined && known >= api.min) api.max = Math.min(api.max, known);
   }
   return encodeResponse(asked, body);

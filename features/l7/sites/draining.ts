@@ -9,7 +9,7 @@ type Draining = NonNullable<Slot['draining']>;
 const MAX_DRAINING = 256;
 
 /** Returns the names for which a new connection to the same address would pass unopened, so they allow nothing more. */
-export function drainingOf(slot: Slot, former: Slot | undefined, secrets: SecretValues): Draining {
+export function drainingSites(slot: Slot, former: Slot | undefined, secrets: SecretValues): Draining {
   const opened = (former?.sites ?? []).flatMap(({ names, origin }) =>
     origin === undefined || Object.keys(origin).length > 0 ? [] : names,
   );

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { RequestFilter } from '../../../policy/index.ts';
-import { limitOf } from './limited.ts';
+import { limitField } from './limited.ts';
 
 const GET = { method: 'GET' };
 
 function isLimited(filter: RequestFilter, name?: string): boolean {
-  return limitOf({ filter, isAudited: false }, name).isLimited === true;
+  return limitField({ filter, isAudited: false }, name).isLimited === true;
 }
 
 test('plain HTTP is limited only by a limit that restricts requests', () => {

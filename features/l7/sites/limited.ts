@@ -3,7 +3,7 @@ import { allowsEveryRequest, treatName } from '../../../policy/index.ts';
 import type { Slot, SlotSide } from '../engine.ts';
 
 /** Returns the field for the requests of a side; with `name`, for those inside its TLS. */
-export function limitOf(side: SlotSide, name?: string): Pick<SlotSide, 'isLimited'> {
+export function limitField(side: SlotSide, name?: string): Pick<SlotSide, 'isLimited'> {
   return side.isLimited === true || limitsRequests(side, name) ? { isLimited: true } : {};
 }
 

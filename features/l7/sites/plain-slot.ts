@@ -2,7 +2,7 @@
 import { hostPattern, passesOtherProtocols } from '../../../policy/index.ts';
 import type { HttpFilter, HttpRule, RequestKind, TlsFilter } from '../../../policy/index.ts';
 import type { Slot, SlotSide } from '../engine.ts';
-import { limitOf } from './limited.ts';
+import { limitField } from './limited.ts';
 import type { SecretValues } from './secret-values.ts';
 
 /** Rules for another protocol allow nothing. The server names of a label restrict only TLS. */
@@ -22,7 +22,7 @@ function forHosts(pattern: string, entry: HttpRule): HttpRule[] {
  * Returns the server's rules on TLS as rules on requests, for a client whose `originatingTLS` would open that TLS with
  * the host as server name. If the server's side ends TLS for any name, only such names pass.
  */
-function insideOf({ layers }: TlsFilter): { filter: HttpFilter; endsTls: boolean } {
+function insideTls({ layers }: TlsFilter): { filter: HttpFilter; endsTls: boolean } {
   const opening = layers.flat().flatMap(({ inside }) => inside ?? []);
   const originatingTLS = opening.find((inside) => inside.originatingTLS)?.originatingTLS;
   const requests = layers.map((layer) =>
@@ -39,23 +39,23 @@ function insideOf({ layers }: TlsFilter): { filter: HttpFilter; endsTls: boolean
   };
 }
 
-function originatingOf(side: SlotSide | undefined): HttpFilter['originatingTLS'] {
+function originatingTls(side: SlotSide | undefined): HttpFilter['originatingTLS'] {
   return side?.filter.kind === 'http' ? side.filter.originatingTLS : undefined;
 }
 
 /** Returns the server's side, and the secret for the TLS that the server gets. */
-function serverOf({ kind, egress, ingress }: Slot): [SlotSide | undefined, HttpFilter['originatingTLS']] {
+function serverSide({ kind, egress, ingress }: Slot): [SlotSide | undefined, HttpFilter['originatingTLS']] {
   if (kind !== 'http') return [ingress, undefined];
-  const ofClient = originatingOf(egress);
+  const ofClient = originatingTls(egress);
   if (ofClient === undefined || ingress?.filter.kind !== 'tls')
-    return [ingress, originatingOf(ingress) ?? ofClient];
-  const { filter, endsTls } = insideOf(ingress.filter);
+    return [ingress, originatingTls(ingress) ?? ofClient];
+  const { filter, endsTls } = insideTls(ingress.filter);
   return [{ ...ingress, filter }, endsTls ? filter.originatingTLS : ofClient];
 }
 
 export function plainSlot(slot: Slot, secrets: SecretValues): Slot {
   const { number, kind, egress } = slot;
-  const [server, originatingTLS] = serverOf(slot);
+  const [server, originatingTLS] = serverSide(slot);
   const origin = originatingTLS !== undefined && secrets.origin(originatingTLS);
   const complete = (side: SlotSide): SlotSide => {
     // audit mode must not send in plain text what is meant for TLS
@@ -66,7 +66,7 @@ export function plainSlot(slot: Slot, secrets: SecretValues): Slot {
   return {
     number,
     kind,
-    ...(egress && { egress: { ...complete(egress), ...limitOf(egress) } }),
+    ...(egress && { egress: { ...complete(egress), ...limitField(egress) } }),
     ...(server && { ingress: complete(server) }),
     ...(origin && { origin }),
   };

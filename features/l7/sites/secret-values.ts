@@ -1,7 +1,7 @@
 /** Looks up the secrets that rules and labels name. What is missing or not allowed is undefined, and one of `problems`. */
 import { bindingProblem, secretPaths, secretProblem } from '../../../policy/index.ts';
 import type { HttpFilter, HttpRule, SecretUse } from '../../../policy/index.ts';
-import { headerValueOf, type Secret, type SecretName } from '../../secrets/index.ts';
+import { secretHeaderValue, type Secret, type SecretName } from '../../secrets/index.ts';
 import type { Origin, SecretHeader } from '../engine.ts';
 import type { SiteSources } from './sources.ts';
 
@@ -27,7 +27,7 @@ export class SecretValues {
   /** Returns the header for the requests to a server. Default port: 443. */
   header(name: string, server: string, port?: number): SecretHeader | undefined {
     const secret = this.#secrets.get({ name });
-    const value = secret && headerValueOf(secret);
+    const value = secret && secretHeaderValue(secret);
     const paths = secretPaths(secret?.names ?? [], server, port);
     return secret?.header && value !== undefined
       ? { secret: name, name: secret.header.name, value, ...(paths && { paths }) }
@@ -36,13 +36,13 @@ export class SecretValues {
 
   certificate(name: SecretName): string | undefined {
     const secret = this.#usable('terminatingTLS', name);
-    return secret && pemOf(secret);
+    return secret && secretPem(secret);
   }
 
   origin(name: SecretName): Origin | undefined {
     const secret = this.#usable('originatingTLS', name);
     if (secret === undefined) return undefined;
-    const [{ authority }, client] = [secret, pemOf(secret)];
+    const [{ authority }, client] = [secret, secretPem(secret)];
     return { ...(authority !== undefined && { authority }), ...(client !== undefined && { client }) };
   }
 
@@ -81,7 +81,7 @@ export class SecretValues {
   }
 }
 
-function pemOf({ certificate, key }: Secret): string | undefined {
+function secretPem({ certificate, key }: Secret): string | undefined {
   return certificate === undefined || key === undefined
     ? undefined
     : `${certificate.trim()}\n${key.trim()}\n`;

@@ -1,14 +1,14 @@
 /** Turns the filters of slots, resolved names, secrets and certificates into what an engine needs. */
 import { describeError, monotonicClock } from '../../../base/core/index.ts';
 import { type RequestRecord, type Slot, UNTRUSTED } from '../engine.ts';
-import { drainingOf } from './draining.ts';
+import { drainingSites } from './draining.ts';
 import { HiddenValues } from './hidden-values.ts';
 import { MAX_NAMES, OpenedNames } from './opened-names.ts';
 import { plainSlot } from './plain-slot.ts';
 import { SecretValues } from './secret-values.ts';
 import type { SiteSources } from './sources.ts';
-import { releasedSlot, resolvedPatternsOf, tlsSlot } from './tls-slot.ts';
-import { treatmentOf } from './treatment.ts';
+import { releasedSlot, resolvedPatterns, tlsSlot } from './tls-slot.ts';
+import { slotTreatment } from './treatment.ts';
 import { UnopenedAddresses } from './unopened-addresses.ts';
 
 /** Certificates are renewed, and addresses expire. */
@@ -104,7 +104,7 @@ export class Sites {
       if (slot.kind !== 'tls') return plainSlot(slot, secrets);
       const former = this.#slots.get(slot.number);
       const released = releasedSlot(slot, former);
-      const draining = released ? (former?.draining ?? []) : drainingOf(slot, former, secrets);
+      const draining = released ? (former?.draining ?? []) : drainingSites(slot, former, secrets);
       const completed = released ?? (await tlsSlot(slot, { secrets, resolved, certificateFor }));
       return draining.length === 0 ? completed : { ...completed, draining };
     };
@@ -131,12 +131,12 @@ export class Sites {
 
   #choose(slots: readonly Slot[], secrets: SecretValues): void {
     this.#unopened.follow(slots);
-    const opening = slots.filter((slot) => resolvedPatternsOf(slot, secrets).length > 0);
-    const patterns = new Set(opening.flatMap((slot) => resolvedPatternsOf(slot, secrets)));
+    const opening = slots.filter((slot) => resolvedPatterns(slot, secrets).length > 0);
+    const patterns = new Set(opening.flatMap((slot) => resolvedPatterns(slot, secrets)));
     const learned = patterns.size === 0 ? [] : this.#sources.names.list();
     const resolved = new Set(learned.toSorted((a, b) => b.expires - a.expires).map(({ name }) => name));
     this.#names.follow(patterns, resolved, (name) =>
-      opening.some((slot) => treatmentOf(slot, name, secrets)?.isResolved === true),
+      opening.some((slot) => slotTreatment(slot, name, secrets)?.isResolved === true),
     );
     this.#reviewAt = patterns.size === 0 ? Infinity : monotonicClock.now() + REVIEW_MS;
   }

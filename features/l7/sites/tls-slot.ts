@@ -1,6 +1,6 @@
 /** Gives a slot of the kind `tls` its sites. */
 import {
-  exampleOf,
+  exampleName,
   openedPatterns,
   SECRET_PORT,
   secretNames,
@@ -10,7 +10,7 @@ import {
 import type { TlsFilter } from '../../../policy/index.ts';
 import type { Site, SiteName, Slot, SlotSide } from '../engine.ts';
 import type { SecretValues } from './secret-values.ts';
-import { treatmentOf } from './treatment.ts';
+import { slotTreatment } from './treatment.ts';
 
 export interface ResolvedName {
   name: string;
@@ -24,28 +24,28 @@ export interface TlsSources {
   certificateFor(name: string): Promise<string | undefined>;
 }
 
-function filtersOf({ egress, ingress }: Slot): TlsFilter[] {
+function tlsFilters({ egress, ingress }: Slot): TlsFilter[] {
   return [egress, ingress].flatMap((side) => (side?.filter.kind === 'tls' ? side.filter : []));
 }
 
-function secretPatternsOf({ egress }: Slot, secrets: SecretValues): string[] {
+function secretPatterns({ egress }: Slot, secrets: SecretValues): string[] {
   if (egress?.filter.kind !== 'tls') return [];
   const { secrets: names = [], secretPort = SECRET_PORT } = egress.filter;
   return secretNames(names.flatMap(secrets.namesOf), secretPort);
 }
 
 /** Returns the patterns of the DNS names whose TLS a slot may end. */
-export function resolvedPatternsOf(slot: Slot, secrets: SecretValues): string[] {
-  const ofRules = filtersOf(slot).flatMap(openedPatterns);
+export function resolvedPatterns(slot: Slot, secrets: SecretValues): string[] {
+  const ofRules = tlsFilters(slot).flatMap(openedPatterns);
   return [
     ...ofRules.flatMap(({ pattern, isResolved }) => (isResolved ? pattern : [])),
-    ...secretPatternsOf(slot, secrets),
+    ...secretPatterns(slot, secrets),
   ];
 }
 
 /** Returns the patterns that may need a site whatever the address is, the narrowest first. */
-function unresolvedPatternsOf(slot: Slot): string[] {
-  const filters = filtersOf(slot);
+function unresolvedPatterns(slot: Slot): string[] {
+  const filters = tlsFilters(slot);
   if (filters.flatMap(openedPatterns).every(({ isResolved }) => isResolved)) return [];
   const patterns = new Set(filters.flatMap(({ layers }) => layers.flat().map(({ match }) => match)));
   const rankOf = (pattern: string): number =>
@@ -58,16 +58,16 @@ function unresolvedPatternsOf(slot: Slot): string[] {
 }
 
 /** Returns the patterns of which no name may pass unopened. */
-function openedOf(slot: Slot, secrets: SecretValues): string[] {
-  const ofRules = filtersOf(slot).flatMap((filter) => {
+function openedNames(slot: Slot, secrets: SecretValues): string[] {
+  const ofRules = tlsFilters(slot).flatMap((filter) => {
     const plain = unopenedFilter(filter).layers.flat();
     const exempt = filter.layers.flat().flatMap(({ inside }) => inside?.except ?? []);
     const passing = [...plain.map(({ match }) => match), ...exempt];
     const patterns = openedPatterns(filter).map(({ pattern }) => pattern);
     return patterns.filter((pattern) => !passing.some((each) => mayLift(each, pattern)));
   });
-  const patterns = [...ofRules, ...secretPatternsOf(slot, secrets)];
-  return patterns.filter((pattern) => treatmentOf(slot, exampleOf(pattern), secrets) !== undefined);
+  const patterns = [...ofRules, ...secretPatterns(slot, secrets)];
+  return patterns.filter((pattern) => slotTreatment(slot, exampleName(pattern), secrets) !== undefined);
 }
 
 /** Whether a plain clause may allow some names of a wildcard. */
@@ -84,12 +84,12 @@ function unopened({ filter, isAudited }: SlotSide): SlotSide {
 }
 
 /** Returns no site for a name that is opened, but lacks a secret or a certificate. */
-async function entryOf(
+async function findEntry(
   slot: Slot,
   { name, addresses }: Omit<SiteName, 'certificate'>,
   { secrets, certificateFor }: TlsSources,
 ): Promise<{ name: string; isResolved: boolean; site?: Site } | undefined> {
-  const treatment = treatmentOf(slot, addresses === undefined ? exampleOf(name) : name, secrets);
+  const treatment = slotTreatment(slot, addresses === undefined ? exampleName(name) : name, secrets);
   if (treatment?.isResolved !== (addresses !== undefined)) return undefined;
   const { isResolved, terminatingTLS } = treatment;
   const rules = treatment.site();
@@ -121,7 +121,7 @@ function grouped(sites: readonly Site[]): Site[] {
  */
 export function releasedSlot(slot: Slot, former: Slot | undefined): Slot | undefined {
   const isReleased = [slot.egress, slot.ingress].every((side) => (side?.filter.layers.length ?? 0) === 0);
-  if (!isReleased || filtersOf(slot).some(({ secrets }) => secrets !== undefined)) return undefined;
+  if (!isReleased || tlsFilters(slot).some(({ secrets }) => secrets !== undefined)) return undefined;
   const sites = (former?.sites ?? []).flatMap(({ names, origin }) =>
     origin?.client === undefined ? { names, headers: [], ...(origin && { origin }) } : [],
   );
@@ -135,15 +135,15 @@ export async function tlsSlot(slot: Slot, sources: TlsSources): Promise<Slot> {
     ...(egress && { egress: unopened(egress) }),
     ...(ingress && { ingress: unopened(ingress) }),
   };
-  const patterns = resolvedPatternsOf(slot, sources.secrets);
+  const patterns = resolvedPatterns(slot, sources.secrets);
   const names = [
     ...sources.resolved.filter(({ name }) => patterns.some((pattern) => selectsName(pattern, name))),
-    ...unresolvedPatternsOf(slot).map((name) => ({ name })),
+    ...unresolvedPatterns(slot).map((name) => ({ name })),
   ];
-  const entries = (await Promise.all(names.map((name) => entryOf(slot, name, sources)))).flatMap(
+  const entries = (await Promise.all(names.map((name) => findEntry(slot, name, sources)))).flatMap(
     (entry) => entry ?? [],
   );
-  const opened = openedOf(slot, sources.secrets);
+  const opened = openedNames(slot, sources.secrets);
   const isCovered = (name: string): boolean => opened.some((pattern) => selectsName(pattern, name));
   const others = entries.flatMap(({ name, isResolved }) => (isResolved && !isCovered(name) ? name : []));
   if (entries.length + opened.length === 0) return plain;

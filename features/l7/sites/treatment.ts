@@ -2,7 +2,7 @@
 import { type Direction, type HttpFilter, type OpenedName, treatName } from '../../../policy/index.ts';
 import type { SecretName } from '../../secrets/index.ts';
 import type { Origin, Site, Slot, SlotSide } from '../engine.ts';
-import { limitOf } from './limited.ts';
+import { limitField } from './limited.ts';
 import type { SecretValues } from './secret-values.ts';
 
 const NOTHING: HttpFilter = { kind: 'http', layers: [[]] };
@@ -33,7 +33,7 @@ export interface Treatment {
 }
 
 /** Returns undefined if the name is refused. */
-function stageOf(side: SlotSide | undefined, name: string, secrets: SecretValues): Stage | undefined {
+function sideStage(side: SlotSide | undefined, name: string, secrets: SecretValues): Stage | undefined {
   if (side === undefined) return {};
   const { filter, isAudited } = side;
   if (filter.kind !== 'tls') return { filter: filter.kind === 'http' ? filter : NOTHING };
@@ -50,28 +50,28 @@ function stageOf(side: SlotSide | undefined, name: string, secrets: SecretValues
  * Returns undefined for a name that the filters alone decide on. One proxy does the work of both sides: the client sees
  * the certificate of the first side that ends TLS, and the server what the last one sends.
  */
-export function treatmentOf(slot: Slot, name: string, secrets: SecretValues): Treatment | undefined {
-  const [egress, ingress] = [stageOf(slot.egress, name, secrets), stageOf(slot.ingress, name, secrets)];
+export function slotTreatment(slot: Slot, name: string, secrets: SecretValues): Treatment | undefined {
+  const [egress, ingress] = [sideStage(slot.egress, name, secrets), sideStage(slot.ingress, name, secrets)];
   const first = egress?.opened ?? ingress?.opened;
   if (egress === undefined || ingress === undefined || first === undefined) return undefined;
-  const site = (): Omit<Site, 'names'> | undefined => siteOf(slot, name, { egress, ingress, first }, secrets);
+  const site = (): Omit<Site, 'names'> | undefined => buildSite(slot, name, { egress, ingress, first }, secrets);
   return { isResolved: first.isResolved, terminatingTLS: first.terminatingTLS, site };
 }
 
 /** Returns false for plain HTTP, and undefined if the secret cannot be used. */
-function originOf({ ingress, first }: Stages, secrets: SecretValues): Origin | false | undefined {
+function findOrigin({ ingress, first }: Stages, secrets: SecretValues): Origin | false | undefined {
   const last = ingress.opened ?? first;
   const originatingTLS = ingress.filter?.originatingTLS ?? last.originatingTLS;
   return originatingTLS === undefined ? last.hasOrigin && {} : secrets.origin(originatingTLS);
 }
 
-function siteOf(
+function buildSite(
   slot: Slot,
   name: string,
   stages: Stages,
   secrets: SecretValues,
 ): Omit<Site, 'names'> | undefined {
-  const origin = originOf(stages, secrets);
+  const origin = findOrigin(stages, secrets);
   if (origin === undefined) return undefined;
   const verified = origin && stages.first.isHttps ? name : undefined;
   const port = slot.egress?.filter.kind === 'tls' ? slot.egress.filter.secretPort : undefined;
@@ -88,7 +88,7 @@ function siteOf(
       ? {
           [direction]: {
             ...side,
-            ...limitOf(side, name),
+            ...limitField(side, name),
             filter: secrets.withValues(filter, port === undefined ? verified : undefined),
           },
         }

@@ -4,7 +4,7 @@ import type { Slot } from '../engine.ts';
 import type { ResolvedNames } from './sources.ts';
 
 /** Audit mode lets pass what the rules deny. */
-function listsOf({ egress }: Slot): string[][] | undefined {
+function addressLists({ egress }: Slot): string[][] | undefined {
   return egress?.filter.kind === 'tls' && !egress.isAudited ? egress.filter.unopenedAt : undefined;
 }
 
@@ -21,7 +21,7 @@ export class UnopenedAddresses {
 
   /** Takes the slots in force, and forgets the addresses that have expired. */
   follow(slots: readonly Slot[]): void {
-    const selectors = slots.flatMap((slot) => listsOf(slot)?.flat() ?? []);
+    const selectors = slots.flatMap((slot) => addressLists(slot)?.flat() ?? []);
     this.#addresses = new Map(selectors.map((selector) => [selector, new Set()]));
     if (selectors.length > 0)
       for (const name of new Set(this.#names.list().map((each) => each.name))) this.lacks(name);
@@ -47,7 +47,7 @@ export class UnopenedAddresses {
     const addressesOf = (selectors: string[]): Set<string> =>
       new Set(selectors.flatMap((selector) => [...(known.get(selector) ?? [])]));
     const complete = (slot: Slot): Slot => {
-      const [first, ...others] = listsOf(slot)?.map(addressesOf) ?? [];
+      const [first, ...others] = addressLists(slot)?.map(addressesOf) ?? [];
       if (first === undefined) return slot;
       const inAll = [...first].filter((address) => others.every((each) => each.has(address)));
       return { ...slot, unopenedAt: inAll.toSorted() };

@@ -48,14 +48,14 @@ export function connectorProcess(
     finishMs: FINISH_MS,
     isOnHost: true,
     inherit: () => [device.openListener(), openSync(`/proc/self/fd/${device.namespace}`, 'r')],
-    probe: (pid, signal) => reportOf(process, pid, signal).then(onReport),
-    isReady: (pid) => reportOf(process, pid).then((report) => (onReport(report), true)),
+    probe: (pid, signal) => readConnectorReport(process, pid, signal).then(onReport),
+    isReady: (pid) => readConnectorReport(process, pid).then((report) => (onReport(report), true)),
   });
   return process;
 }
 
 /** Takes the failures since the last call. Rejects if the connector does not answer; with a signal, only when that aborts. */
-export async function reportOf(
+export async function readConnectorReport(
   process: ProxyProcess,
   pid: number,
   signal = AbortSignal.timeout(REPLY_MS),

@@ -32,7 +32,7 @@ function readSettings(): ConnectorSettings {
 }
 
 /** Returns undefined for an unknown client, and throws for an address without a name. */
-function targetOf(socket: Socket): Target | undefined {
+function findTarget(socket: Socket): Target | undefined {
   const client = { address: socket.remoteAddress ?? '', port: socket.remotePort ?? 0 };
   const server = { address: socket.localAddress ?? '', port: socket.localPort ?? 0 };
   const { proxy, clients } = readSettings();
@@ -61,7 +61,7 @@ function count(socket: Socket): number {
 }
 
 function serve(socket: Socket): void {
-  const target = targetOf(socket);
+  const target = findTarget(socket);
   if (target === undefined) return reset(socket);
   if (count(socket) <= MAX_PER_CLIENT)
     return (target.port === HTTP_PORT ? servePlainHttp : tunnel)(socket, target);

@@ -21,7 +21,7 @@ export interface Target {
 }
 
 /** Returns `host:port`, without credentials. */
-export function addressOf({ host, port }: ProxyAccess): string {
+export function proxyAddress({ host, port }: ProxyAccess): string {
   return `${isIPv6(host) ? `[${host}]` : host}:${port}`;
 }
 
@@ -55,7 +55,7 @@ export function requestTo(
 /** Explains an error on the connection to the proxy. */
 export function errorProblem(proxy: ProxyAccess, error: NodeJS.ErrnoException): Problem {
   const { code = error.message, syscall } = error;
-  const subject = `the upstream proxy ${addressOf(proxy)}`;
+  const subject = `the upstream proxy ${proxyAddress(proxy)}`;
   if (code.startsWith('HPE_')) return { cause: 'site', reason: `${subject} has sent no valid HTTP answer` };
   if (code === 'ECONNRESET' || code === 'EPIPE')
     return { cause: 'site', reason: `${subject} has closed the connection without an answer` };
@@ -66,7 +66,7 @@ export function errorProblem(proxy: ProxyAccess, error: NodeJS.ErrnoException): 
 /** Explains a refusal. It quotes no text of the proxy, which may contain the credentials. */
 export function answerProblem({ proxy, name, port }: Target, answer: IncomingMessage): Problem {
   const { statusCode: status = 0, headers } = answer;
-  const subject = `the upstream proxy ${addressOf(proxy)}`;
+  const subject = `the upstream proxy ${proxyAddress(proxy)}`;
   const text = `${status} ${http.STATUS_CODES[status] ?? ''}`.trim();
   // tinyproxy answers a wrong password with 401
   if (status !== 407 && status !== 401)

@@ -1,7 +1,7 @@
 /** Leads a connection through the upstream proxy with CONNECT. */
 import type { Socket } from 'node:net';
 import {
-  addressOf,
+  proxyAddress,
   answerProblem,
   errorProblem,
   type Problem,
@@ -21,7 +21,7 @@ export function tunnel(client: Socket, target: Target, start: Buffer = Buffer.al
     if (!client.destroyed) target.onFailure(problem);
     reset(client);
   };
-  const reason = `the upstream proxy ${addressOf(proxy)} does not answer in time for ${site}`;
+  const reason = `the upstream proxy ${proxyAddress(proxy)} does not answer in time for ${site}`;
   const timer = setTimeout(() => fail({ cause: 'site', reason }), ANSWER_MS);
   const cancel = (): void => {
     clearTimeout(timer);

@@ -12,11 +12,11 @@ import {
   type ConnectorOptions,
   connectorProcess,
   namespaceOfConnector,
-  reportOf,
+  readConnectorReport,
 } from './connector-process.ts';
 import { type ConnectorSettings, type Failure, NAMES_FOLDER, SETTINGS_FILE } from './control.ts';
 import type { ProxyAccess, Report } from './control.ts';
-import { addressOf, connectTo, errorProblem } from './proxy-request.ts';
+import { proxyAddress, connectTo, errorProblem } from './proxy-request.ts';
 import { SyntheticAddresses } from './synthetic-addresses.ts';
 
 const CHECK_MS = 1_000;
@@ -96,7 +96,7 @@ export class UpstreamProxy {
     if (failure !== undefined) return { state: 'failure', message: `sites cannot be reached: ${failure}` };
     const warnings = this.#warnings();
     if (warnings.length > 0) return { state: 'warning', message: warnings.join('; ') };
-    return { state: 'ok', message: `allowed names are reached through ${addressOf(this.#proxy)}` };
+    return { state: 'ok', message: `allowed names are reached through ${proxyAddress(this.#proxy)}` };
   }
 
   comparisons(): Comparison[] {
@@ -143,7 +143,7 @@ export class UpstreamProxy {
   /** Resolves to whether the connector has answered. */
   async #collect(): Promise<boolean> {
     const { pid } = this.#process;
-    const report = pid === undefined ? pid : await reportOf(this.#process, pid).catch(() => undefined);
+    const report = pid === undefined ? pid : await readConnectorReport(this.#process, pid).catch(() => undefined);
     if (report !== undefined) this.#publish(report);
     return report !== undefined;
   }

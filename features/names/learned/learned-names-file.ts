@@ -28,12 +28,12 @@ export class LearnedNamesFile {
   }
 
   append(entries: readonly LearnedName[]): void {
-    appendFileSync(this.#path, entries.map(lineOf).join(''));
+    appendFileSync(this.#path, entries.map(formatLine).join(''));
     this.#lines += entries.length;
   }
 
   replace(entries: readonly LearnedName[]): void {
-    replaceFile(this.#path, entries.map(lineOf).join(''), 0o600);
+    replaceFile(this.#path, entries.map(formatLine).join(''), 0o600);
     this.#lines = entries.length;
   }
 }
@@ -46,6 +46,6 @@ function parseLine(line: string): LearnedName[] {
   }
 }
 
-function lineOf(entry: LearnedName): string {
+function formatLine(entry: LearnedName): string {
   return `${JSON.stringify(entry)}\n`;
 }

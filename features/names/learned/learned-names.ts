@@ -61,7 +61,7 @@ export class LearnedNames {
 
   /** Whether a container has resolved a name to an address. */
   has(entry: Omit<LearnedName, 'expires'>): boolean {
-    return this.#entries.has(keyOf(entry));
+    return this.#entries.has(learnedKey(entry));
   }
 
   /** Returns the addresses to which any container has resolved a name, sorted. */
@@ -72,7 +72,7 @@ export class LearnedNames {
   /** Returns each address of a name once, with the latest time at which it expires. */
   list(): Omit<LearnedName, 'container'>[] {
     const entries = [...this.#entries.values()].toSorted((a, b) => a.expires - b.expires);
-    const latest = entries.map(({ container: _, ...entry }) => [pairOf(entry), entry] as const);
+    const latest = entries.map(({ container: _, ...entry }) => [pairKey(entry), entry] as const);
     return [...new Map(latest).values()];
   }
 
@@ -88,7 +88,7 @@ export class LearnedNames {
   add(name: string, addresses: readonly string[], ttlSeconds: number, container: string): string[] {
     const validUntil = this.#options.now() + Math.min(ttlSeconds, LONGEST_TTL_SECONDS) * 1000;
     const answer = addresses.map((address) => ({ name, address, expires: validUntil + GRACE_MS, container }));
-    for (const entry of answer) this.#room.renew(this.#entries.get(keyOf(entry)) ?? entry, validUntil);
+    for (const entry of answer) this.#room.renew(this.#entries.get(learnedKey(entry)) ?? entry, validUntil);
     const added = answer.filter((entry) => this.#isNew(entry));
     if (added.length === 0) return [];
     let reason = `a container can have ${MAX_PER_CONTAINER} addresses of DNS names that have not expired`;
@@ -112,11 +112,11 @@ export class LearnedNames {
     const connected = isNeeded ? await this.#room.readConnections() : new Set();
     /** One entry for each address in use, whichever containers have resolved it. */
     const kept = new Map(
-      unused.filter(({ address }) => connected.has(address)).map((entry) => [pairOf(entry), entry]),
+      unused.filter(({ address }) => connected.has(address)).map((entry) => [pairKey(entry), entry]),
     );
     // a container may have resolved the name again in the meantime
-    const isUnused = (entry: LearnedName): boolean => this.#entries.get(keyOf(entry)) === entry;
-    const removed = unused.filter((entry) => isUnused(entry) && kept.get(pairOf(entry)) !== entry);
+    const isUnused = (entry: LearnedName): boolean => this.#entries.get(learnedKey(entry)) === entry;
+    const removed = unused.filter((entry) => isUnused(entry) && kept.get(pairKey(entry)) !== entry);
     this.#remove(removed);
     if (removed.length > 0 || this.#file.lines > 2 * this.#entries.size) this.#write();
   }
@@ -137,13 +137,13 @@ export class LearnedNames {
 
   #remove(entries: readonly LearnedName[]): void {
     for (const entry of entries) this.#delete(entry);
-    const resolved = new Set([...this.#entries.values()].map(pairOf));
-    const removed = entries.filter((entry) => !resolved.has(pairOf(entry)));
+    const resolved = new Set([...this.#entries.values()].map(pairKey));
+    const removed = entries.filter((entry) => !resolved.has(pairKey(entry)));
     if (removed.length > 0) this.#options.enforcement.removeNames(removed);
   }
 
   #isNew(entry: LearnedName): boolean {
-    const known = this.#entries.get(keyOf(entry));
+    const known = this.#entries.get(learnedKey(entry));
     // within the grace time, an entry does not have to be written again
     return known === undefined || known.expires < entry.expires - GRACE_MS;
   }
@@ -185,12 +185,12 @@ export class LearnedNames {
   }
 
   #set(entry: LearnedName): void {
-    if (!this.#entries.has(keyOf(entry))) this.#count(entry, 1);
-    this.#entries.set(keyOf(entry), entry);
+    if (!this.#entries.has(learnedKey(entry))) this.#count(entry, 1);
+    this.#entries.set(learnedKey(entry), entry);
   }
 
   #delete(entry: LearnedName): void {
-    if (this.#entries.delete(keyOf(entry))) this.#count(entry, -1);
+    if (this.#entries.delete(learnedKey(entry))) this.#count(entry, -1);
   }
 
   #count({ container, name, address }: LearnedName, change: number): void {
@@ -238,10 +238,10 @@ function addTo(counts: Map<string, number>, key: string, change: number): void {
 }
 
 /** Returns a text for an address of a name. */
-function pairOf({ name, address }: Pick<LearnedName, 'name' | 'address'>): string {
+function pairKey({ name, address }: Pick<LearnedName, 'name' | 'address'>): string {
   return `${name} ${address}`;
 }
 
-function keyOf(entry: Omit<LearnedName, 'expires'>): string {
-  return `${entry.container} ${pairOf(entry)}`;
+function learnedKey(entry: Omit<LearnedName, 'expires'>): string {
+  return `${entry.container} ${pairKey(entry)}`;
 }

@@ -28,7 +28,7 @@ export class NameRoom {
 
   /** Records that an answer has repeated an address. */
   renew(entry: LearnedName, validUntil: number): void {
-    this.#validUntil.set(entry, Math.max(validUntil, this.#endOf(entry)));
+    this.#validUntil.set(entry, Math.max(validUntil, this.#endTime(entry)));
   }
 
   /** Returns the external addresses to which containers have connections. They make no room. */
@@ -52,18 +52,18 @@ export class NameRoom {
     for (const [key, end] of this.#paused) if (end <= now) this.#paused.delete(key);
     if (this.#paused.has(container)) return [];
     const own = [...entries].filter((entry) => container === undefined || entry.container === container);
-    const weights = this.#weightsOf(own);
+    const weights = this.#weighNames(own);
     const weightOf = ({ name }: LearnedName): number => weights.get(name) ?? 0;
     const found = own
-      .filter((entry) => weightOf(entry) === Number.MAX_VALUE || this.#endOf(entry) < now)
+      .filter((entry) => weightOf(entry) === Number.MAX_VALUE || this.#endTime(entry) < now)
       .filter(({ address }) => !this.#connected.has(address))
-      .sort((a, b) => weightOf(b) - weightOf(a) || this.#endOf(a) - this.#endOf(b));
+      .sort((a, b) => weightOf(b) - weightOf(a) || this.#endTime(a) - this.#endTime(b));
     if (found.length < BATCH) this.#paused.set(container, now + PAUSE_MS);
     return found.slice(0, Math.max(count, BATCH));
   }
 
   /** Returns the number of entries for each name; the largest number for names in no rule. */
-  #weightsOf(entries: readonly LearnedName[]): Map<string, number> {
+  #weighNames(entries: readonly LearnedName[]): Map<string, number> {
     const weights = new Map<string, number>();
     for (const { name } of entries) weights.set(name, (weights.get(name) ?? 0) + 1);
     for (const name of weights.keys())
@@ -71,7 +71,7 @@ export class NameRoom {
     return weights;
   }
 
-  #endOf(entry: LearnedName): number {
+  #endTime(entry: LearnedName): number {
     return this.#validUntil.get(entry) ?? entry.expires - this.#options.graceMs;
   }
 }

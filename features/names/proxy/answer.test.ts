@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { answerWithAll } from './answer.ts';
-import { answerOf, questionOf } from './message.ts';
+import { readAnswer, parseQuestion } from './message.ts';
 
 const [A, MX, AAAA] = [1, 15, 28];
 const FOUR = ['10.0.0.1', '10.0.0.2', '10.0.0.3', '10.0.0.4'];
@@ -9,7 +9,7 @@ const FOUR = ['10.0.0.1', '10.0.0.2', '10.0.0.3', '10.0.0.4'];
 function ask(type: number, all: string[], isDatagram = true) {
   const text = `\x12\x34\x01\0\0\x01\0\0\0\0\0\0\x03api\0\0${String.fromCharCode(type)}\0\x01`;
   const response = answerWithAll(Buffer.from(text, 'latin1'), all, isDatagram)!;
-  const { addresses, ttl } = answerOf(response, questionOf(response)!);
+  const { addresses, ttl } = readAnswer(response, parseQuestion(response)!);
   assert.equal(response.readUInt16BE(6), addresses.length);
   return { addresses, ttl, size: response.length, isTruncated: (response[2]! & 2) !== 0 };
 }

@@ -1,7 +1,7 @@
 /** Answers DNS queries for names of services and containers as the datapath does (bpf/lib/dns/dns.h). */
 import { randomInt } from 'node:crypto';
-import { addressBytes, familyOf } from '../../../base/core/index.ts';
-import { HEADER, QUESTION_END, questionOf } from './message.ts';
+import { addressBytes, ipFamily } from '../../../base/core/index.ts';
+import { HEADER, QUESTION_END, parseQuestion } from './message.ts';
 import { PREFIX } from './stream.ts';
 
 /**
@@ -61,7 +61,7 @@ function isComplete(message: Buffer, end: number): boolean {
 
 /** Returns the offset of the byte after the question for a query with one question of the Internet class, else undefined. */
 function readQuestion(message: Buffer): number | undefined {
-  const end = questionOf(message)?.end;
+  const end = parseQuestion(message)?.end;
   if (end === undefined || (message.readUInt16BE(2) & FLAG.notQuery) !== 0) return undefined;
   const [answers, authorities, additional = 0] = [6, 8, 10].map((at) => message.readUInt16BE(at));
   if (answers !== 0 || authorities !== 0 || additional > 1) return undefined;
@@ -69,24 +69,24 @@ function readQuestion(message: Buffer): number | undefined {
   return isInternet && isComplete(message, end) ? end : undefined;
 }
 
-function recordOf(type: number, address: string, ttl: number): Buffer {
-  const bytes = addressBytes(address).subarray(familyOf(address) === 4 ? 12 : 0);
+function addressRecord(type: number, address: string, ttl: number): Buffer {
+  const bytes = addressBytes(address).subarray(ipFamily(address) === 4 ? 12 : 0);
   return Buffer.concat([words(NAME_POINTER, type, INTERNET, 0, ttl, bytes.length), bytes]);
 }
 
 /** Returns the addresses of the family that a question, which ends at `end`, asks for. */
-function askedOf(query: Buffer, end: number, addresses: readonly string[]): string[] {
+function askedAddresses(query: Buffer, end: number, addresses: readonly string[]): string[] {
   const family = FAMILIES[query.readUInt16BE(end - QUESTION_END)];
-  return addresses.filter((address) => familyOf(address) === family);
+  return addresses.filter((address) => ipFamily(address) === family);
 }
 
-function responseOf(query: Buffer, end: number, { addresses, ttl, flags }: Content): Buffer {
+function buildResponse(query: Buffer, end: number, { addresses, ttl, flags }: Content): Buffer {
   const type = query.readUInt16BE(end - QUESTION_END);
   const allFlags = (query.readUInt16BE(2) & FLAG.kept) | FLAG.response | flags;
   return Buffer.concat([
     words(query.readUInt16BE(), allFlags, 1, addresses.length, 0, 0),
     query.subarray(HEADER, end),
-    ...addresses.map((address) => recordOf(type, address, ttl)),
+    ...addresses.map((address) => addressRecord(type, address, ttl)),
   ]);
 }
 
@@ -97,9 +97,9 @@ export function answerQuery(message: Buffer, resolve: Resolve): Buffer | undefin
   const name = message.toString('latin1', HEADER, end - QUESTION_END - 1);
   const found = resolve(name.replaceAll(/[A-Z]/g, (letter) => letter.toLowerCase()));
   if (found === undefined) return undefined;
-  const addresses = askedOf(message, end, found ?? []).slice(0, 1);
+  const addresses = askedAddresses(message, end, found ?? []).slice(0, 1);
   const flags = found === null ? NAME_ERROR : 0;
-  return responseOf(message, end, { addresses, ttl: TTL_SECONDS, flags });
+  return buildResponse(message, end, { addresses, ttl: TTL_SECONDS, flags });
 }
 
 /**
@@ -114,11 +114,11 @@ export function answerWithAll(
 ): Buffer | undefined {
   const end = readQuestion(query);
   if (end === undefined) return undefined;
-  const asked = shuffle(askedOf(query, end, all));
-  const size = RECORD_SIZE[familyOf(asked[0] ?? '::')];
+  const asked = shuffle(askedAddresses(query, end, all));
+  const size = RECORD_SIZE[ipFamily(asked[0] ?? '::')];
   const room = Math.floor(((isDatagram ? DATAGRAM_MAX : MESSAGE_MAX) - end) / size);
   const flags = isDatagram && asked.length > room ? FLAG.truncated : 0;
-  return responseOf(query, end, { addresses: asked.slice(0, room), ttl, flags });
+  return buildResponse(query, end, { addresses: asked.slice(0, room), ttl, flags });
 }
 
 function shuffle(items: string[]): string[] {

@@ -6,7 +6,7 @@ import { connect, createServer } from 'node:net';
 import type { AddressInfo, Server } from 'node:net';
 import { after, before, test } from 'node:test';
 import { ContainerDns } from './container.ts';
-import { questionOf } from './message.ts';
+import { parseQuestion } from './message.ts';
 import type { NameRules } from './name-rules.ts';
 
 const LOCAL = '127.0.0.1';
@@ -96,7 +96,7 @@ before(async () => {
     hasUnknownNames: () => isInSwarm,
     resolve: (name) => (name === WEB ? [ADDRESSES['web']!] : undefined),
     isWaiting: () => isWaiting,
-    onResponse: (response, { protocol }) => reported.push(`${protocol} ${questionOf(response)?.name}`),
+    onResponse: (response, { protocol }) => reported.push(`${protocol} ${parseQuestion(response)?.name}`),
     ...{ docker: DOCKER, port },
     routesOf: () => {
       if (isBroken) throw new Error('an unexpected state');

@@ -6,7 +6,7 @@ import type { Socket as Datagrams } from 'node:dgram';
 import type { Server, Socket } from 'node:net';
 import { resetIfAborted } from '../../../base/kernel/index.ts';
 import { answerQuery, answerWithAll, type Resolve } from './answer.ts';
-import { HEADER, isFailure, questionOf, refusalOf } from './message.ts';
+import { HEADER, isFailure, parseQuestion, refusalResponse } from './message.ts';
 import {
   type ClientPort,
   type NameRules,
@@ -169,7 +169,7 @@ export class ContainerDns {
   #route(query: Buffer, client: Client): Buffer | readonly Route[] | undefined {
     const { docker, resolve, routesOf } = this.#options;
     const toDocker = docker === undefined ? undefined : [{ server: docker, rules: UNRESTRICTED }];
-    const name = questionOf(query)?.name ?? '';
+    const name = parseQuestion(query)?.name ?? '';
     const onResponse = (response: Buffer): void => this.#options.onResponse?.(response, client);
     if (this.#mustWait(name, client)) return undefined;
     const ofReplicas = this.#answerReplicas(query, name, client);
@@ -185,7 +185,7 @@ export class ContainerDns {
     };
     const result = handleQuery(query, { client, resolve, onResponse, routes });
     if (Buffer.isBuffer(result) || result.length > 0) return result;
-    return toDocker ?? refusalOf(query, questionOf(query)?.end, 'nameError');
+    return toDocker ?? refusalResponse(query, parseQuestion(query)?.end, 'nameError');
   }
 
   /** Whether Docker gets a name that no rule allows. If it does not know it, the host's server and the root servers see it. */
@@ -235,7 +235,7 @@ export class ContainerDns {
 
   #handleMessage(message: Buffer, client: Socket): void {
     const query = message.subarray(PREFIX);
-    const result = query.length < HEADER ? query : this.#route(query, clientOf(client));
+    const result = query.length < HEADER ? query : this.#route(query, connectedClient(client));
     if (result === undefined) {
       this.#await(client, 1);
       this.#hold(() => {
@@ -265,7 +265,7 @@ export class ContainerDns {
   /** Opens a connection for each query, because the next one may be for another server. */
   #forward(message: Buffer, client: Socket, [route, ...others]: readonly Route[]): void {
     const deliver = (response: Buffer): void => {
-      this.#reportForwarded(response, clientOf(client));
+      this.#reportForwarded(response, connectedClient(client));
       send(client, withLength(response), client);
       this.#await(client, -1);
     };
@@ -305,6 +305,6 @@ export class ContainerDns {
   }
 }
 
-function clientOf(socket: Socket): Client {
+function connectedClient(socket: Socket): Client {
   return { port: socket.remotePort ?? 0, protocol: PROTOCOL.TCP };
 }

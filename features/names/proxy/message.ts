@@ -39,7 +39,7 @@ export interface Question {
 }
 
 /** Returns the question of a query or response; undefined if the message has not exactly one valid question. */
-export function questionOf(message: Buffer): Question | undefined {
+export function parseQuestion(message: Buffer): Question | undefined {
   if (message.length < HEADER || message.readUInt16BE(4) !== 1) return undefined;
   if ((message.readUInt16BE(2) & FLAG.opcode) !== 0) return undefined;
   const limit = Math.min(message.length - QUESTION_END, HEADER + NAME_MAX);
@@ -54,9 +54,9 @@ export function questionOf(message: Buffer): Question | undefined {
   return undefined;
 }
 
-/** Returns name, type and class of the question as a key; undefined if `questionOf` returns undefined. */
+/** Returns name, type and class of the question as a key; undefined if `parseQuestion` returns undefined. */
 export function questionKey(message: Buffer): string | undefined {
-  const question = questionOf(message);
+  const question = parseQuestion(message);
   return question && `${question.name} ${message.readUInt32BE(question.end - QUESTION_END)}`;
 }
 
@@ -65,13 +65,13 @@ export function isResponse(message: Buffer): boolean {
 }
 
 /** Returns the response code. */
-export function codeOf(response: Buffer): number {
+export function responseCode(response: Buffer): number {
   return response.readUInt16BE(2) & 0xf;
 }
 
 /** Whether a response says that the server cannot answer, so that another one may. */
 export function isFailure(response: Buffer): boolean {
-  const code = codeOf(response);
+  const code = responseCode(response);
   return code === CODE.serverFailure || code === CODE.refused;
 }
 
@@ -114,7 +114,7 @@ export interface Answer {
 }
 
 /** Returns the addresses in the answer section of a response, including those of other names (CNAME). */
-export function answerOf(message: Buffer, { name, end }: Question): Answer {
+export function readAnswer(message: Buffer, { name, end }: Question): Answer {
   const answer: Answer = { addresses: [], targets: [], ttl: Infinity };
   const aliases: AliasRecord[] = [];
   let at = end;
@@ -130,11 +130,11 @@ export function answerOf(message: Buffer, { name, end }: Question): Answer {
     if (type === TYPE.A && at - data === SIZE[4]) answer.addresses.push(ipv4At(message, data));
     if (type === TYPE.AAAA && at - data === SIZE[6]) answer.addresses.push(addressFromBytes(message, data));
   }
-  return { ...answer, targets: chainOf(message, name, aliases.slice(0, MAX_ALIASES)) };
+  return { ...answer, targets: aliasChain(message, name, aliases.slice(0, MAX_ALIASES)) };
 }
 
 /** Follows aliases from a name. Records about other names do not count. */
-function chainOf(message: Buffer, name: string, records: readonly AliasRecord[]): Target[] {
+function aliasChain(message: Buffer, name: string, records: readonly AliasRecord[]): Target[] {
   const aliases = new Map<string | undefined, Target>();
   for (const { start, data, ttl } of records) {
     const target = nameAt(message, data);
@@ -146,7 +146,7 @@ function chainOf(message: Buffer, name: string, records: readonly AliasRecord[])
   return chain;
 }
 
-/** Returns a name, which may end with a pointer, as `questionOf` does; undefined if it is invalid. */
+/** Returns a name, which may end with a pointer, as `parseQuestion` does; undefined if it is invalid. */
 function nameAt(message: Buffer, start: number): string | undefined {
   const labels: string[] = [];
   // pointers count too, because they can form a loop
@@ -182,7 +182,7 @@ function endOfName(message: Buffer, start: number): number | undefined {
  * Returns a response without its records and with the truncation flag, so that the client repeats the query over TCP.
  */
 export function truncate(response: Buffer): Buffer {
-  const short = Buffer.from(response.subarray(0, questionOf(response)?.end ?? HEADER));
+  const short = Buffer.from(response.subarray(0, parseQuestion(response)?.end ?? HEADER));
   short.writeUInt16BE(response.readUInt16BE(2) | FLAG.truncated, 2);
   short.writeUInt16BE(short.length > HEADER ? 1 : 0, 4);
   short.fill(0, 6, HEADER);
@@ -190,7 +190,7 @@ export function truncate(response: Buffer): Buffer {
 }
 
 /** Returns the response to a query that no server can answer. */
-export function failureOf(query: Buffer): Buffer {
+export function failureResponse(query: Buffer): Buffer {
   const response = truncate(query);
   response.writeUInt16BE((query.readUInt16BE(2) & FLAG.kept) | FLAG.response | CODE.serverFailure, 2);
   return response;
@@ -202,7 +202,7 @@ export function hasEdnsAt(query: Buffer, end: number): boolean {
 }
 
 /** Returns the response to a query that is not allowed. Clients with EDNS also get the error "Prohibited". */
-export function refusalOf(query: Buffer, end = HEADER, code: 'refused' | 'nameError' = 'refused'): Buffer {
+export function refusalResponse(query: Buffer, end = HEADER, code: 'refused' | 'nameError' = 'refused'): Buffer {
   const hasName = end > HEADER;
   const hasEdns = hasName && hasEdnsAt(query, end);
   const response = Buffer.concat([query.subarray(0, end), hasEdns ? PROHIBITED : Buffer.alloc(0)]);

@@ -1,5 +1,5 @@
 /** The DNS rules of one container for one server. */
-import { answerOf, isSuccess, questionOf, type Target } from './message.ts';
+import { readAnswer, isSuccess, parseQuestion, type Target } from './message.ts';
 
 export interface NameRules {
   /** Whether the container may resolve a name. */
@@ -50,9 +50,9 @@ export function passes(name: string, rules: NameRules, client: ClientPort): bool
 
 /** Reports the addresses and aliases in a response. Ignores an invalid one. Returns the name, if it has addresses. */
 export function report(response: Buffer, rules: NameRules): string | undefined {
-  const question = questionOf(response);
+  const question = parseQuestion(response);
   if (question === undefined || !isSuccess(response)) return undefined;
-  const { addresses, targets, ttl } = answerOf(response, question);
+  const { addresses, targets, ttl } = readAnswer(response, question);
   if (targets.length > 0) rules.onAlias?.(question.name, targets);
   if (addresses.length === 0) return undefined;
   rules.onAnswer(question.name, addresses, ttl);

@@ -1,13 +1,13 @@
 /** Decides what becomes of a container's DNS query, whatever transport it has arrived by. */
 import { answerQuery, answerWithAll, type Resolve } from './answer.ts';
 import {
-  failureOf,
+  failureResponse,
   hasEdnsAt,
   HEADER,
   isPlainQuery,
   QUESTION_END,
-  questionOf,
-  refusalOf,
+  parseQuestion,
+  refusalResponse,
 } from './message.ts';
 import { type ClientPort, type NameRules, orIgnore, passes, reportAndDeliver } from './name-rules.ts';
 
@@ -42,7 +42,7 @@ export function handleQuery<Route extends { rules: NameRules }>(
     return known;
   }
   const all = asker.routes();
-  const routes = all.length > 1 ? preferAllowing(all, questionOf(query)?.name ?? '') : all;
+  const routes = all.length > 1 ? preferAllowing(all, parseQuestion(query)?.name ?? '') : all;
   return (routes[0] && refuse(query, routes[0].rules, asker.client)) ?? routes;
 }
 
@@ -58,8 +58,8 @@ export function preferAllowing<Route extends { rules: NameRules }>(
 /** Returns the response that refuses a query if it is invalid or its name is denied, else undefined. */
 export function refuse(query: Buffer, rules: NameRules, client: ClientPort): Buffer | undefined {
   if (query.length < HEADER) return Buffer.alloc(0);
-  const question = questionOf(query);
-  if (question === undefined || !isPlainQuery(query)) return refusalOf(query, question?.end);
+  const question = parseQuestion(query);
+  if (question === undefined || !isPlainQuery(query)) return refusalResponse(query, question?.end);
   const { name, end } = question;
   if (passes(name, rules, client)) {
     rules.onForwarded?.(name, client);
@@ -67,7 +67,7 @@ export function refuse(query: Buffer, rules: NameRules, client: ClientPort): Buf
   }
   // musl, which has no EDNS, ignores REFUSED and waits for five seconds
   const mayBeMusl = client.protocol === UDP && !hasEdnsAt(query, end);
-  return refusalOf(query, end, mayBeMusl || isSearch(name, rules) ? 'nameError' : 'refused');
+  return refusalResponse(query, end, mayBeMusl || isSearch(name, rules) ? 'nameError' : 'refused');
 }
 
 /** Whether a resolver may continue with another search domain, which it does not after REFUSED. */
@@ -83,12 +83,12 @@ export function answerItself(
   isDatagram: boolean,
   reply: (response: Buffer) => void,
 ): boolean {
-  const question = rules.ownAddresses && questionOf(query);
+  const question = rules.ownAddresses && parseQuestion(query);
   if (question === undefined || !ADDRESS_TYPES.has(query.readUInt16BE(question.end - QUESTION_END)))
     return false;
   const answer = (addresses: readonly string[] | undefined): void => {
     const response =
-      (addresses && answerWithAll(query, addresses, isDatagram, TTL_SECONDS)) ?? failureOf(query);
+      (addresses && answerWithAll(query, addresses, isDatagram, TTL_SECONDS)) ?? failureResponse(query);
     reportAndDeliver(response, rules, () => reply(response));
   };
   const chosen = rules.ownAddresses?.(question.name);

@@ -5,7 +5,7 @@
 import { randomInt } from 'node:crypto';
 import type { Socket } from 'node:dgram';
 import type { Clock } from '../../../base/core/index.ts';
-import { failureOf, HEADER, questionKey, truncate, withId } from './message.ts';
+import { failureResponse, HEADER, questionKey, truncate, withId } from './message.ts';
 import { type NameRules, orIgnore, reportAndDeliver } from './name-rules.ts';
 import { ServerSocket } from './server-socket.ts';
 
@@ -158,7 +158,7 @@ export class Upstream {
   #fail(port: Port): void {
     const queries = [...port.queries];
     this.#close(port);
-    for (const client of queries.flatMap(({ waiting }) => waiting)) client.reply(failureOf(client.query));
+    for (const client of queries.flatMap(({ waiting }) => waiting)) client.reply(failureResponse(client.query));
   }
 
   #close(port: Port): void {
@@ -169,7 +169,7 @@ export class Upstream {
   }
 
   #receive(response: Buffer, port: Port): void {
-    const query = this.#queryOf(response, port);
+    const query = this.#findQuery(response, port);
     if (query !== undefined) {
       this.#end(query);
       this.#answer(query, response);
@@ -177,7 +177,7 @@ export class Upstream {
   }
 
   /** Returns the query that a response answers. Errors may have no question. */
-  #queryOf(response: Buffer, port: Port): Query | undefined {
+  #findQuery(response: Buffer, port: Port): Query | undefined {
     if (response.length < HEADER) return undefined;
     const id = response.readUInt16BE();
     const question = questionKey(response);

@@ -143,7 +143,7 @@ export class DnsRules {
           client: { ...port, address: client, endpoint },
           server: { address, port: DNS_PORT, identity: servers[0]!.peer.id },
         }),
-      onForwarded: this.#reporterOf(servers, query),
+      onForwarded: this.#denialReporter(servers, query),
     };
   }
 
@@ -202,7 +202,7 @@ export class DnsRules {
   }
 
   /** Returns a function that reports forwarded queries. The datapath sees only the host as their client. */
-  #reporterOf(servers: readonly DnsServer[], query: Query): (name: string, port: ClientPort) => void {
+  #denialReporter(servers: readonly DnsServer[], query: Query): (name: string, port: ClientPort) => void {
     const { onDenied, onUsed } = this.#options;
     const { client: address, endpoint, protocol } = query;
     const audited = servers.filter((each) => this.#isAudited(each) && !this.#isAllowedBy(each, query));

@@ -1,5 +1,5 @@
 /** Finds the servers that receive a DNS query which the agent sends from the host. */
-import { cidrContains, familyOf, parseCidr } from '../../../base/core/index.ts';
+import { cidrContains, ipFamily, parseCidr } from '../../../base/core/index.ts';
 import { type Datapath, isAuthenticated, type Owner } from '../../../network/datapath/index.ts';
 import { RESERVED } from '../../../base/identity/index.ts';
 import type { Peer } from '../../../policy/index.ts';
@@ -27,7 +27,7 @@ export interface DnsServer extends Target {
 
 /** Returns the container behind a published port, all backends of a service, or else the server with this address. */
 export function serversAt(datapath: Datapath, address: string, protocol: number): DnsServer[] {
-  const targets = targetsOf(datapath, address, protocol === TCP ? 'tcp' : 'udp');
+  const targets = serverTargets(datapath, address, protocol === TCP ? 'tcp' : 'udp');
   const found = targets.length > 0 ? targets : [{ address, port: DNS_PORT, published: false }];
   return found.map((target) => ({
     ...target,
@@ -36,13 +36,13 @@ export function serversAt(datapath: Datapath, address: string, protocol: number)
   }));
 }
 
-function targetsOf({ balancer, ipcache, services }: Datapath, to: string, protocol: 'tcp' | 'udp'): Target[] {
+function serverTargets({ balancer, ipcache, services }: Datapath, to: string, protocol: 'tcp' | 'udp'): Target[] {
   const published = THIS_HOST.test(to) || ipcache.sources.host.includes(to);
   const ports = (published ? services.list() : []).filter(
     (each) =>
       each.protocol === protocol &&
       each.hostPort === DNS_PORT &&
-      [to, ANY[familyOf(to)]].includes(each.hostAddress),
+      [to, ANY[ipFamily(to)]].includes(each.hostAddress),
   );
   const candidates = balancer
     .forDns()

@@ -63,12 +63,12 @@ export class EarlierAnswers {
       const [container = '', client = '', server = ''] = key.split(' ');
       if (!withNames.has(container) || names.selecting(name).length === 0) continue;
       if (containerAt(client) !== container || learnedNames.has({ container, name, address })) continue;
-      replay(this.#rulesOf(dnsRules, container, client, server), name, address);
+      replay(this.#toNameRules(dnsRules, container, client, server), name, address);
     }
   }
 
   /** Returns undefined for a container without rules on names: its answers must not allow anything for others. */
-  #rulesOf(dnsRules: Rules, container: string, client: string, server: string): NameRules | undefined {
+  #toNameRules(dnsRules: Rules, container: string, client: string, server: string): NameRules | undefined {
     const rules = dnsRules.of(client, server, UDP);
     if (rules === undefined) return undefined;
     const [behind] = this.#options.serversBehind(client, server);

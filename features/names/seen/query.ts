@@ -1,6 +1,6 @@
 /** Describes a DNS query by the response that a container has got. */
 import type { api } from '../../../base/core/index.ts';
-import { answerOf, codeOf, isResponse, QUESTION_END, questionOf } from '../proxy/message.ts';
+import { readAnswer, responseCode, isResponse, QUESTION_END, parseQuestion } from '../proxy/message.ts';
 
 const TYPES: Partial<Record<number, string>> = {
   1: 'A',
@@ -19,12 +19,12 @@ const TYPES: Partial<Record<number, string>> = {
 
 /** Returns undefined if the message is no response to one question. Of a cut message, complete records count. */
 export function describeResponse(response: Buffer): api.FlowDns | undefined {
-  const question = questionOf(response);
+  const question = parseQuestion(response);
   if (question === undefined || !isResponse(response)) return undefined;
   const type = response.readUInt16BE(question.end - QUESTION_END);
-  const rcode = codeOf(response);
+  const rcode = responseCode(response);
   const dns = { query: question.name, type: TYPES[type] ?? String(type), rcode, addresses: [] };
   if (rcode !== 0) return dns;
-  const { addresses, ttl } = answerOf(response, question);
+  const { addresses, ttl } = readAnswer(response, question);
   return ttl === Infinity ? dns : { ...dns, addresses, ttl };
 }

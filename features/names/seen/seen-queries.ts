@@ -2,7 +2,7 @@
 import type { api } from '../../../base/core/index.ts';
 import { answerSize, decodeAnswer } from '../../../bpf/index.ts';
 import type { RingBuffer } from '../../../base/kernel/index.ts';
-import { isResponse, questionOf } from '../proxy/message.ts';
+import { isResponse, parseQuestion } from '../proxy/message.ts';
 import { orIgnore, type QueryEnds } from '../proxy/name-rules.ts';
 import { describeResponse } from './query.ts';
 
@@ -34,7 +34,7 @@ export class SeenQueries {
   /** The latest queries, the oldest of which is replaced next. */
   readonly #recent: (SeenQuery | undefined)[] = [];
   #next = 0;
-  /** The names in dropped queries, by `keyOf`, until the event of the drop is read. */
+  /** The names in dropped queries, by `queryKey`, until the event of the drop is read. */
   readonly #dropped = new Map<string, string>();
 
   constructor(ring: Ring, publish: (query: SeenQuery) => void, clientOf: ClientOf) {
@@ -69,7 +69,7 @@ export class SeenQueries {
 
   /** Returns the name in a query that the datapath has dropped. `time` is that of its event. */
   droppedName(time: bigint, client: QueryEnds['client']): string | undefined {
-    const key = keyOf(time, client.address, client.port);
+    const key = queryKey(time, client.address, client.port);
     if (!this.#dropped.has(key)) this.drain();
     const name = this.#dropped.get(key);
     this.#dropped.delete(key);
@@ -95,11 +95,11 @@ export class SeenQueries {
 
   #keepDropped(record: Buffer): void {
     const message = record.subarray(answerSize);
-    const name = questionOf(message)?.name;
+    const name = parseQuestion(message)?.name;
     if (!name || isResponse(message)) return;
     const { time, client, clientPort } = decodeAnswer(record);
     if (this.#dropped.size >= MAX_DROPPED) this.#dropped.clear(); // their events were lost
-    this.#dropped.set(keyOf(time, client, clientPort), name);
+    this.#dropped.set(queryKey(time, client, clientPort), name);
   }
 
   #add(query: SeenQuery): void {
@@ -109,7 +109,7 @@ export class SeenQueries {
   }
 }
 
-const keyOf = (time: bigint, address: string, port: number): string => `${time} ${address} ${port}`;
+const queryKey = (time: bigint, address: string, port: number): string => `${time} ${address} ${port}`;
 
 function isForwarded({ time, client, dns }: SeenQuery, other: SeenQuery): boolean {
   return (

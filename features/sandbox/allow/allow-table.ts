@@ -24,7 +24,7 @@ export interface AllowRecord {
 }
 
 /** Returns the value of the identity label. */
-export function labelValueOf({ containerId }: Pick<AllowRecord, 'containerId'>): string {
+export function allowLabelValue({ containerId }: Pick<AllowRecord, 'containerId'>): string {
   return containerId.slice(0, 12);
 }
 
@@ -55,7 +55,7 @@ export class AllowTable {
   /** Returns what the record of a container means for its identity. */
   identityIn(sandbox: string): { label: string; keepsFormer: boolean } | undefined {
     const record = this.find(sandbox);
-    return record && { label: `${ALLOW_LABEL}=${labelValueOf(record)}`, keepsFormer: record.keepsFormer };
+    return record && { label: `${ALLOW_LABEL}=${allowLabelValue(record)}`, keepsFormer: record.keepsFormer };
   }
 
   /** Does not store it. */

@@ -18,7 +18,7 @@ import type { LearnedNames } from '../../names/index.ts';
 import type { Secrets } from '../../secrets/index.ts';
 import type { ClusterContainers } from '../../span/index.ts';
 import type { EdgeSources } from '../../trace/index.ts';
-import { type Allow, type AllowRecord, type AllowTable, isExpired, labelValueOf } from './allow-table.ts';
+import { type Allow, type AllowRecord, type AllowTable, isExpired, allowLabelValue } from './allow-table.ts';
 import { checkedItems, expanded, itemsIn, requireAddable, warningsAbout } from './checks.ts';
 import { OpenRequests } from './open-requests.ts';
 import { ownersIn, type RunningContainer, runningContainer } from './running-container.ts';
@@ -67,12 +67,12 @@ export class Allows {
 
   list(): api.ContainerAllows[] {
     const live = this.#table.all().filter((record) => record.allows.length > 0 && this.#isRunning(record));
-    return live.map((record) => this.#viewOf(record, record.allows));
+    return live.map((record) => this.#toView(record, record.allows));
   }
 
   get(id: string): api.ContainerAllows {
     const container = runningContainer(this.#parts, id);
-    return this.#viewOf(container, this.#table.find(container.sandbox)?.allows ?? []);
+    return this.#toView(container, this.#table.find(container.sandbox)?.allows ?? []);
   }
 
   add(id: string, { rules, seconds }: api.AllowRequest): Promise<api.ContainerAllows> {
@@ -90,7 +90,7 @@ export class Allows {
       await this.#widen(record, allows);
       const warnings = warningsAbout(this.#parts, container, items);
       if (record.keepsFormer) warnings.push(...this.#open.endRefused(record, expanded(this.#parts, items)));
-      return { ...this.#viewOf(container, added), warnings };
+      return { ...this.#toView(container, added), warnings };
     });
   }
 
@@ -102,7 +102,7 @@ export class Allows {
       const missing = items.find((item) => !allows.some(({ rule }) => rule === item));
       if (missing !== undefined) throw notFound(container, missing);
       const removed = allows.filter(({ rule }) => rules.length === 0 || items.includes(rule));
-      const view = this.#viewOf(container, removed);
+      const view = this.#toView(container, removed);
       if (record === undefined || removed.length === 0) return view;
       await this.#narrow(record, removed);
       await this.#save(record).catch((error: unknown) =>
@@ -127,15 +127,15 @@ export class Allows {
     const expired = record.allows.filter(isExpired);
     if (expired.length > 0) {
       await this.#narrow(record, expired);
-      this.onEnded.emit('expire', this.#viewOf(record, expired));
+      this.onEnded.emit('expire', this.#toView(record, expired));
     }
     if (this.#unsaved.has(record)) await this.#save(record);
   }
 
   async #forget(record: AllowRecord): Promise<void> {
     const ended = record.allows.splice(0);
-    this.#parts.policyLabels.allows.delete(labelValueOf(record));
-    if (ended.length > 0) this.onEnded.emit('end', this.#viewOf(record, ended));
+    this.#parts.policyLabels.allows.delete(allowLabelValue(record));
+    if (ended.length > 0) this.onEnded.emit('end', this.#toView(record, ended));
     this.#unsaved.delete(record);
     await this.#table.forget(record);
   }
@@ -206,7 +206,7 @@ export class Allows {
   #enforce(record: AllowRecord, allows: Allow[]): void {
     const { policyLabels, datapath } = this.#parts;
     policyLabels.allows.set(
-      labelValueOf(record),
+      allowLabelValue(record),
       allows.filter((allow) => !isExpired(allow)).map(({ rule }) => rule),
     );
     datapath.enforcement.redeclare();
@@ -222,7 +222,7 @@ export class Allows {
     return ownersIn(this.#parts, sandbox).length > 0;
   }
 
-  #viewOf(container: Omit<RunningContainer, 'identity'>, allows: readonly Allow[]): api.ContainerAllows {
+  #toView(container: Omit<RunningContainer, 'identity'>, allows: readonly Allow[]): api.ContainerAllows {
     const time = (ms: number): string => new Date(ms).toISOString();
     return {
       container: ownersIn(this.#parts, container.sandbox)[0]?.containerName ?? container.containerName,

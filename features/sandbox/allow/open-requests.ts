@@ -47,7 +47,7 @@ interface Sources extends EdgeSources {
 /** What a connection may be busy with. Undefined if that is not known. */
 type Activity = readonly RequestRecord[] | undefined;
 
-function keyOf(client: End, server: End): string {
+function endKey(client: End, server: End): string {
   return `${client.address} ${client.port} ${server.address} ${server.port}`;
 }
 
@@ -60,7 +60,7 @@ function isMultiplexed({ protocol }: RequestRecord): boolean {
   return protocol === 'HTTP/2' || protocol === 'gRPC';
 }
 
-function tracedOf({ request, serverName }: RequestRecord): api.TracedRequest | undefined {
+function toTracedRequest({ request, serverName }: RequestRecord): api.TracedRequest | undefined {
   if (request.kind === 'kafka') return undefined;
   if (request.kind === 'tls') return { serverName: request.serverName };
   const { method, path, host } = request;
@@ -80,8 +80,8 @@ export class OpenRequests {
     parts.requests.onRequest.add((record) => {
       const { client, server, verdict } = record;
       if (verdict === 'denied' && !isMultiplexed(record))
-        remember(this.#refused, keyOf(client, server), true);
-      else if (this.#refused.size > 0) this.#refused.delete(keyOf(client, server));
+        remember(this.#refused, endKey(client, server), true);
+      else if (this.#refused.size > 0) this.#refused.delete(endKey(client, server));
       if (isWatched(client.address)) this.#note(record);
     });
   }
@@ -93,7 +93,7 @@ export class OpenRequests {
 
   /** Ends the connections that only the removed items have allowed, or may have. */
   endDenied(container: AllowRecord, removed: readonly string[]): void {
-    const covers = this.#coverageOf(removed);
+    const covers = this.#coverageCheck(removed);
     this.#endWhere(container, (key, server) => {
       if (!covers(server.address)) return false;
       return this.#activities.get(key)?.some((record) => this.#isDenied(container, record)) ?? true;
@@ -105,7 +105,7 @@ export class OpenRequests {
    * request. Returns a warning if other connections to the added sites are open.
    */
   endRefused(container: AllowRecord, added: readonly string[]): string[] {
-    const covers = this.#coverageOf(added);
+    const covers = this.#coverageCheck(added);
     let isOpen = false;
     this.#endWhere(container, (key, server) => {
       if (!covers(server.address)) return false;
@@ -120,7 +120,7 @@ export class OpenRequests {
   }
 
   #note(record: RequestRecord): void {
-    const key = keyOf(record.client, record.server);
+    const key = endKey(record.client, record.server);
     const isKnown = this.#activities.has(key);
     const earlier = isKnown && isMultiplexed(record) ? this.#activities.get(key) : [];
     const text = JSON.stringify(record.request);
@@ -130,7 +130,7 @@ export class OpenRequests {
   }
 
   /** Returns a test of whether one of the items may allow connections to an address. */
-  #coverageOf(items: readonly string[]): (address: string) => boolean {
+  #coverageCheck(items: readonly string[]): (address: string) => boolean {
     const learned = this.#parts.learnedNames.list();
     return cachedForBatch((address: string) => {
       const names = learned.flatMap((each) => (each.address === address ? each.name : []));
@@ -139,7 +139,7 @@ export class OpenRequests {
   }
 
   #isDenied({ containerId }: AllowRecord, record: RequestRecord): boolean {
-    const request = tracedOf(record);
+    const request = toTracedRequest(record);
     if (request === undefined) return false; // the proxy checks each request of Kafka
     const { address, port } = record.server;
     try {
@@ -167,12 +167,12 @@ export class OpenRequests {
     );
     const ended = new Set(
       open.flatMap(([client, server]) =>
-        shouldEnd(keyOf(client, server), server) ? keyOf(client, server) : [],
+        shouldEnd(endKey(client, server), server) ? endKey(client, server) : [],
       ),
     );
     if (ended.size === 0) return;
-    inNetworkNamespace(proxy, () => selectConnections((server, client) => ended.has(keyOf(client, server))));
+    inNetworkNamespace(proxy, () => selectConnections((server, client) => ended.has(endKey(client, server))));
     if (own !== undefined)
-      inNetworkNamespace(own, () => selectConnections((client, server) => ended.has(keyOf(client, server))));
+      inNetworkNamespace(own, () => selectConnections((client, server) => ended.has(endKey(client, server))));
   }
 }

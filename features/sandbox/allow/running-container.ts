@@ -15,13 +15,13 @@ interface Sources {
 
 const SHORTEST_ID = 4;
 
-function sandboxOf({ endpoints }: Sources, { ipv4, ipv6, state }: EndpointView): string | undefined {
+function findSandbox({ endpoints }: Sources, { ipv4, ipv6, state }: EndpointView): string | undefined {
   return state === 'creating' || state === 'disconnecting' ? undefined : endpoints.sandboxOf(ipv4 || ipv6);
 }
 
 /** Returns the endpoints that have joined a network namespace. */
 export function ownersIn(parts: Sources, sandbox: string): EndpointView[] {
-  return parts.endpoints.list().filter((endpoint) => sandboxOf(parts, endpoint) === sandbox);
+  return parts.endpoints.list().filter((endpoint) => findSandbox(parts, endpoint) === sandbox);
 }
 
 /** Takes a name, or the start of an ID. Throws UserError ENDPOINT_NOT_FOUND or ENDPOINT_AMBIGUOUS. */
@@ -32,7 +32,7 @@ export function runningContainer(parts: Sources, id: string): RunningContainer {
     named.length > 0
       ? named
       : ready.filter(({ containerId }) => id.length >= SHORTEST_ID && containerId.startsWith(id));
-  const sandbox = found && sandboxOf(parts, found);
+  const sandbox = found && findSandbox(parts, found);
   if (found === undefined || sandbox === undefined)
     throw new UserError(
       'ENDPOINT_NOT_FOUND',

@@ -5,7 +5,7 @@ import { type Client, CommandError, type Io } from '../../../base/command/index.
 import type { api } from '../../../base/core/index.ts';
 import { addAllows, addedText, requireContainer } from './allow-calls.ts';
 import { denialText, inert, shellWord } from './denial-text.ts';
-import { type Denial, denialOf } from './denial.ts';
+import { type Denial, describeDenial } from './denial.ts';
 import { FlowFollower } from './follow-flows.ts';
 import { Lookups } from './lookups.ts';
 
@@ -28,7 +28,7 @@ class Offers {
 
   add(flow: api.Flow): void {
     this.#lookups.add(flow);
-    const [denial, container] = [denialOf(this.#lookups.withOwnNames(flow)), flow.source.containerName];
+    const [denial, container] = [describeDenial(this.#lookups.withOwnNames(flow)), flow.source.containerName];
     if (denial === undefined || container === undefined || flow.source.cluster !== undefined) return;
     const key = `${container} ${flow.source.endpointId} ${denial.allow ?? JSON.stringify(denial)}`;
     if (this.#offered.has(key)) return;

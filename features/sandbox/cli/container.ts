@@ -7,7 +7,7 @@ export interface SandboxContainer extends api.SandboxPlan {
 }
 
 /** Returns the arguments of `docker run` in groups of an option and its value. `network` is a name or an ID. */
-export function argumentsOf(container: SandboxContainer, network: string): string[][] {
+export function containerArguments(container: SandboxContainer, network: string): string[][] {
   const { labels, mounts, variables, docker } = container;
   const pairs = (option: string, values: Record<string, string>): string[][] =>
     Object.entries(values).map(([name, value]) => [option, `${name}=${value}`]);

@@ -49,7 +49,7 @@ function clip(text: string, length: number): string {
 }
 
 /** Returns the name that the client has asked for, or else that of the destination. */
-export function nameOf(flow: api.Flow): string {
+export function destinationName(flow: api.Flow): string {
   const { destination } = flow;
   const { containerName, dnsNames, ip } = destination;
   const asked = askedName(flow);
@@ -59,11 +59,11 @@ export function nameOf(flow: api.Flow): string {
 }
 
 /** Returns undefined for a flow that is no denial. */
-export function denialOf(flow: api.Flow): Denial | undefined {
+export function describeDenial(flow: api.Flow): Denial | undefined {
   const { verdict, reasonCode, ctState, type, hint } = flow;
   const isDropped = verdict === 'dropped' && DECISIONS.has(reasonCode) && ctState !== 'reply';
   if (type === 'l7' ? verdict !== 'denied' : !isDropped) return undefined;
-  const attempt = type === 'l7' ? requestOf(flow) : describePacket(flow);
+  const attempt = type === 'l7' ? describeRequest(flow) : describePacket(flow);
   return { ...attempt, ...findRemedy(flow), ...(hint !== undefined && { hint: clip(hint, MAX_HINT) }) };
 }
 
@@ -71,7 +71,7 @@ function describePacket(flow: api.Flow): Denial {
   if (flow.dnsName !== undefined) return { kind: 'dns', name: clip(flow.dnsName, MAX_NAME) };
   const { port } = flow.destination;
   const protocol = flow.protocol.toLowerCase();
-  return { kind: 'connection', name: nameOf(flow), ...(port !== undefined && { port }), protocol };
+  return { kind: 'connection', name: destinationName(flow), ...(port !== undefined && { port }), protocol };
 }
 
 function findRemedy(flow: api.Flow): Remedy {
@@ -84,9 +84,9 @@ function findRemedy(flow: api.Flow): Remedy {
 }
 
 /** Describes the request or handshake of a flow, without a remedy. */
-export function requestOf(flow: api.Flow): Denial {
+export function describeRequest(flow: api.Flow): Denial {
   const { request, destination } = flow;
-  const site = { name: nameOf(flow), port: destination.port ?? 0 };
+  const site = { name: destinationName(flow), port: destination.port ?? 0 };
   if (request?.kind !== 'http') return { kind: request?.kind === 'tls' ? 'tls' : 'request', ...site };
   const path = clip(request.path.replace(/[?#].*/s, ''), MAX_PATH);
   return { kind: 'request', ...site, method: clip(request.method, MAX_METHOD), path };

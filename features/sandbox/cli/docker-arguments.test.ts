@@ -3,10 +3,10 @@ import { mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'n
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
-import { isOn, parseDockerArguments, valuesOf } from './docker-arguments.ts';
+import { isOn, parseDockerArguments, optionValues } from './docker-arguments.ts';
 import { refuseOpenings, warningsAbout } from './openings.ts';
 import { openReportFile } from './report-file.ts';
-import { addedVariables, variablesOf } from './variables.ts';
+import { addedVariables, collectVariables } from './variables.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'weir-run-'));
 after(() => rmSync(folder, { recursive: true }));
@@ -24,7 +24,7 @@ test("Docker's options end at the image, in every spelling", () => {
   const docker = parse('-itv .:/src -eA=1 -e=B --rm --name=a --init=false -- python:3 pip --network x');
   assert.deepEqual([docker.image, docker.command], ['python:3', ['pip', '--network', 'x']]);
   assert.deepEqual(docker.words, ['-itv', '.:/src', '-eA=1', '-e=B', '--rm', '--name=a', '--init=false']);
-  assert.deepEqual(valuesOf(docker, 'env', 'volume', 'name'), ['.:/src', 'A=1', 'B', 'a']);
+  assert.deepEqual(optionValues(docker, 'env', 'volume', 'name'), ['.:/src', 'A=1', 'B', 'a']);
   assert.deepEqual(
     ['tty', 'rm', 'init', 'detach'].map((name) => isOn(docker, name)),
     [true, true, false, false],
@@ -65,7 +65,7 @@ test('arguments with which a container can leave the sandbox get a warning', () 
 test("the user's variables win, options for Java are joined, and the proxy of Docker's client is cleared", () => {
   const planned = { SSL_CERT_FILE: '/a', CURL_CA_BUNDLE: '/a', JAVA_TOOL_OPTIONS: '-Da' };
   const file = written('env', '# mine\r\nSSL_CERT_FILE=/b\r\n');
-  const own = variablesOf(parse(`--env-file ${file} -e JAVA_TOOL_OPTIONS -e CURL_CA_BUNDLE alpine`), {
+  const own = collectVariables(parse(`--env-file ${file} -e JAVA_TOOL_OPTIONS -e CURL_CA_BUNDLE alpine`), {
     JAVA_TOOL_OPTIONS: '-Xmx1g',
   });
   const env = { DOCKER_CONFIG: folder };

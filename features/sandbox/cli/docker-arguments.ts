@@ -65,12 +65,12 @@ export function parseDockerArguments(words: string[]): DockerArguments {
   return { words: words.slice(0, -rest.length), options, image, command };
 }
 
-export function valuesOf({ options }: DockerArguments, ...names: string[]): string[] {
+export function optionValues({ options }: DockerArguments, ...names: string[]): string[] {
   return options.filter(({ name }) => names.includes(name)).map(({ value }) => value);
 }
 
 export function isOn(docker: DockerArguments, name: string): boolean {
-  return /^(1|t|true)$/i.test(valuesOf(docker, name).at(-1) ?? '');
+  return /^(1|t|true)$/i.test(optionValues(docker, name).at(-1) ?? '');
 }
 
 function longOption(text: string, rest: string[]): DockerOption {

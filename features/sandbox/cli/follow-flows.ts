@@ -17,11 +17,11 @@ export interface FlowListener {
   onGap(reason: string): void;
 }
 
-function keyOf({ time, type, source }: api.Flow): string {
+function flowKey({ time, type, source }: api.Flow): string {
   return `${time} ${type} ${source.port}`;
 }
 
-function messageOf(error: unknown): string {
+function errorMessage(error: unknown): string {
   return error instanceof Error ? error.message : String(error);
 }
 
@@ -47,9 +47,9 @@ export class FlowFollower {
     try {
       const newest = await this.#newest(signal);
       if (newest === undefined) return;
-      while (!this.#recent.has(keyOf(newest)) && !signal.aborted) await sleep(CHECK_MS);
+      while (!this.#recent.has(flowKey(newest)) && !signal.aborted) await sleep(CHECK_MS);
     } catch (error) {
-      if (!signal.aborted) this.#listener.onGap(messageOf(error));
+      if (!signal.aborted) this.#listener.onGap(errorMessage(error));
     }
     if (signal.aborted) this.#listener.onGap('the agent did not deliver the last flows in time');
   }
@@ -73,7 +73,7 @@ export class FlowFollower {
         for await (const flow of this.#read({ follow: true }, signal)) this.#accept(flow);
         if (!signal.aborted) this.#listener.onGap('weir agent has stopped');
       } catch (error) {
-        if (!signal.aborted) this.#listener.onGap(messageOf(error));
+        if (!signal.aborted) this.#listener.onGap(errorMessage(error));
       }
       if (this.#recent.size > 0) this.#since = new Date(this.#lastAt).toISOString();
       await sleep(RETRY_MS, undefined, { signal }).catch(() => {});
@@ -82,7 +82,7 @@ export class FlowFollower {
 
   #accept(flow: api.Flow): void {
     this.#lastAt = Math.max(this.#lastAt, Date.parse(flow.time) + 1);
-    if (this.#recent.add(keyOf(flow)).size > MAX_RECENT)
+    if (this.#recent.add(flowKey(flow)).size > MAX_RECENT)
       this.#recent.delete(this.#recent.values().next().value!);
     // the filter also matches longer names
     const { containerName, endpointId } = flow.source;

@@ -14,15 +14,15 @@ const LOCK_MS = 20;
 const LOCK_ATTEMPTS = 1500;
 
 /** Returns the arguments of `docker` that create the network. */
-export function creationOf({ name, driver }: Network): string[] {
+export function creationArguments({ name, driver }: Network): string[] {
   return ['network', 'create', '--driver', driver, '--ipam-driver', driver, name];
 }
 
 /** Resolves to the ID. Rejects with CommandError unless the network belongs to the agent. */
 export async function findNetwork(client: Client, network: Network, mayCreate: boolean): Promise<string> {
-  const create = (): string => idOf(network) ?? askDocker(...creationOf(network));
-  const id = mayCreate ? await exclusively(create) : idOf(network);
-  const hint = `create it with docker ${creationOf(network).join(' ')}`;
+  const create = (): string => networkId(network) ?? askDocker(...creationArguments(network));
+  const id = mayCreate ? await exclusively(create) : networkId(network);
+  const hint = `create it with docker ${creationArguments(network).join(' ')}`;
   if (id === undefined) throw new CommandError(`Docker has no network ${network.name}`, { hint });
   if ((await client.call('listNetworks')).some((each) => each.id === id)) return id;
   if (askDocker('network', 'inspect', '--format', '{{.Scope}}', id) === 'swarm')
@@ -37,7 +37,7 @@ export async function findNetwork(client: Client, network: Network, mayCreate: b
   );
 }
 
-function idOf({ name }: Network): string | undefined {
+function networkId({ name }: Network): string | undefined {
   const lines = askDocker('network', 'ls', '--no-trunc', '--format', '{{.ID}} {{.Name}}').split('\n');
   return lines.map((line) => line.split(' ')).find((words) => words.includes(name))?.[0];
 }

@@ -2,7 +2,7 @@
 import { readFileSync, realpathSync, statSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { usage } from '../../../base/command/index.ts';
-import { type DockerArguments, isOn, valuesOf } from './docker-arguments.ts';
+import { type DockerArguments, isOn, optionValues } from './docker-arguments.ts';
 
 /** The labels that `weir run` sets, with the option for each. */
 const OPTION_OF: Record<string, string> = {
@@ -27,12 +27,12 @@ const CAPABILITIES = /^(CAP_)?(ALL|SYS_ADMIN|SYS_MODULE|SYS_RAWIO|BPF|DAC_READ_S
 
 /** Throws a usage error for arguments that replace the network or the rules. */
 export function refuseOpenings(docker: DockerArguments): void {
-  if (valuesOf(docker, 'network', 'net').length > 0)
+  if (optionValues(docker, 'network', 'net').length > 0)
     throw usage(
       '--network after -- would take the container out of the sandbox',
       'for a network of weir, write it before --',
     );
-  const labels = [...valuesOf(docker, 'label'), ...valuesOf(docker, 'label-file').flatMap(linesOf)];
+  const labels = [...optionValues(docker, 'label'), ...optionValues(docker, 'label-file').flatMap(readLines)];
   for (const label of labels) {
     const [key = ''] = label.trim().split('=');
     if (Object.hasOwn(OPTION_OF, key))
@@ -44,13 +44,13 @@ export function refuseOpenings(docker: DockerArguments): void {
 export function warningsAbout(docker: DockerArguments): string[] {
   const ways = [
     ...['privileged', 'use-api-socket'].filter((name) => isOn(docker, name)).map((name) => `--${name}`),
-    ...valuesOf(docker, 'pid')
+    ...optionValues(docker, 'pid')
       .filter((mode) => mode === 'host')
       .map(() => '--pid host'),
-    ...valuesOf(docker, 'cap-add')
+    ...optionValues(docker, 'cap-add')
       .filter((name) => CAPABILITIES.test(name))
       .map((name) => `--cap-add ${name}`),
-    ...sourcesOf(docker)
+    ...mountSources(docker)
       .filter(containsKey)
       .map((source) => `the mount of ${source}`),
   ];
@@ -58,7 +58,7 @@ export function warningsAbout(docker: DockerArguments): string[] {
 }
 
 /** Returns the lines of a file of labels or variables. Throws a usage error for a pipe, which only Docker may read. */
-export function linesOf(file: string): string[] {
+export function readLines(file: string): string[] {
   try {
     if (statSync(file).isFile()) return readFileSync(file, 'utf8').split(/\r?\n/);
   } catch (error) {
@@ -67,21 +67,21 @@ export function linesOf(file: string): string[] {
   throw usage(`${file} is not a regular file, so weir cannot check it`, 'write its lines as options');
 }
 
-function sourcesOf(docker: DockerArguments): string[] {
+function mountSources(docker: DockerArguments): string[] {
   return [
-    ...valuesOf(docker, 'volume').flatMap((volume) => /^([/.][^:]*):/.exec(volume)?.[1] ?? []),
-    ...valuesOf(docker, 'mount').flatMap(
+    ...optionValues(docker, 'volume').flatMap((volume) => /^([/.][^:]*):/.exec(volume)?.[1] ?? []),
+    ...optionValues(docker, 'mount').flatMap(
       (mount) => /(?:^|,)(?:source|src)=([/.][^,]*)/i.exec(mount)?.[1] ?? [],
     ),
   ];
 }
 
 function containsKey(source: string): boolean {
-  const folder = `${realPathOf(source).replace(/\/$/, '')}/`;
+  const folder = `${resolvePath(source).replace(/\/$/, '')}/`;
   return KEYS_TO_HOST.some((key) => `${key}/`.startsWith(folder));
 }
 
-function realPathOf(path: string): string {
+function resolvePath(path: string): string {
   try {
     return realpathSync(path);
   } catch {

@@ -1,8 +1,8 @@
 /** Shows the container of a sandbox as a command, and as a Compose file. */
 import { stringify } from 'yaml';
-import { argumentsOf, type SandboxContainer } from './container.ts';
-import { type DockerArguments, isOn, valuesOf } from './docker-arguments.ts';
-import { creationOf } from './network.ts';
+import { containerArguments, type SandboxContainer } from './container.ts';
+import { type DockerArguments, isOn, optionValues } from './docker-arguments.ts';
+import { creationArguments } from './network.ts';
 
 /** Keys of a Compose service, by the option of `docker run`. */
 const SINGLE: Record<string, string> = {
@@ -41,17 +41,17 @@ const OTHERWISE = ['label', 'env', 'volume', 'rm', 'detach', 'quiet'];
 /** Returns a script for a shell. */
 export function asCommand(container: SandboxContainer): string {
   const { network } = container;
-  const lines = argumentsOf(container, network.name).map((words) => words.map(quoted).join(' '));
-  const create = network.id === undefined ? `docker ${creationOf(network).map(quoted).join(' ')}\n` : '';
+  const lines = containerArguments(container, network.name).map((words) => words.map(quoted).join(' '));
+  const create = network.id === undefined ? `docker ${creationArguments(network).map(quoted).join(' ')}\n` : '';
   return `${create}docker run ${lines.join(' \\\n  ')}\n`;
 }
 
 /** `isShared`: the network is the user's own, and Compose must not create one. */
 export function asCompose(container: SandboxContainer, isShared: boolean): string {
   const { name, driver } = container.network;
-  const named = volumesOf(container).flatMap((volume) => /^(\w[\w.-]*):/.exec(volume)?.[1] ?? []);
+  const named = composeVolumes(container).flatMap((volume) => /^(\w[\w.-]*):/.exec(volume)?.[1] ?? []);
   const file = {
-    services: { sandbox: serviceOf(container) },
+    services: { sandbox: composeService(container) },
     networks: { default: isShared ? { name, external: true } : { driver, ipam: { driver } } },
     ...(named.length > 0 && { volumes: Object.fromEntries(named.map((each) => [each, { name: each }])) }),
   };
@@ -64,37 +64,37 @@ export function asCompose(container: SandboxContainer, isShared: boolean): strin
   return note.join('') + stringify(file, { lineWidth: 0, version: '1.1' }).replaceAll('$', () => '$$');
 }
 
-function serviceOf(container: SandboxContainer): Record<string, unknown> {
+function composeService(container: SandboxContainer): Record<string, unknown> {
   const { docker, labels, variables } = container;
   const service = {
     image: docker.image,
     command: docker.command,
-    ...keysOf(SINGLE, (option) => valuesOf(docker, option).at(-1)),
-    ...keysOf(LISTS, (option) => valuesOf(docker, option)),
-    ...keysOf(SWITCHES, (option) => isOn(docker, option) || undefined),
-    labels: { ...pairsOf(docker, 'label', ''), ...labels },
-    volumes: volumesOf(container),
-    environment: { ...pairsOf(docker, 'env', null), ...variables },
+    ...composeKeys(SINGLE, (option) => optionValues(docker, option).at(-1)),
+    ...composeKeys(LISTS, (option) => optionValues(docker, option)),
+    ...composeKeys(SWITCHES, (option) => isOn(docker, option) || undefined),
+    labels: { ...optionPairs(docker, 'label', ''), ...labels },
+    volumes: composeVolumes(container),
+    environment: { ...optionPairs(docker, 'env', null), ...variables },
   };
   return Object.fromEntries(
     Object.entries(service).filter(([, value]) => !Array.isArray(value) || value.length > 0),
   );
 }
 
-function volumesOf({ docker, mounts }: SandboxContainer): string[] {
-  return [...valuesOf(docker, 'volume'), ...mounts];
+function composeVolumes({ docker, mounts }: SandboxContainer): string[] {
+  return [...optionValues(docker, 'volume'), ...mounts];
 }
 
-function keysOf(keys: Record<string, string>, valueOf: (option: string) => unknown): Record<string, unknown> {
+function composeKeys(keys: Record<string, string>, valueOf: (option: string) => unknown): Record<string, unknown> {
   return Object.fromEntries(Object.entries(keys).map(([option, key]) => [key, valueOf(option)]));
 }
 
-function pairsOf(
+function optionPairs(
   docker: DockerArguments,
   option: string,
   absent: string | null,
 ): Record<string, string | null> {
-  const pairs = valuesOf(docker, option).map((text) => {
+  const pairs = optionValues(docker, option).map((text) => {
     const [, name = '', value = absent] = /^([^=]*)(?:=(.*))?$/s.exec(text) ?? [];
     return [name, value] as const;
   });

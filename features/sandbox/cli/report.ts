@@ -70,7 +70,7 @@ function reachedLine(site: Reached): string {
   return `  ${siteText(site)}  ${details.join(', ')}`.trimEnd();
 }
 
-function remedyOf({ allow, reason = '', presets = [], kind }: Counted): string {
+function remedyText({ allow, reason = '', presets = [], kind }: Counted): string {
   if (allow === undefined) return inert(reason);
   const notes = [
     ...(kind === 'dns' ? ['if the port is 443'] : []),
@@ -81,7 +81,7 @@ function remedyOf({ allow, reason = '', presets = [], kind }: Counted): string {
 
 function deniedLine(denial: Counted): string {
   const { count, hint } = denial;
-  const lines = [remedyOf(denial), ...(hint === undefined ? [] : [`hint: ${inert(hint)}`])];
+  const lines = [remedyText(denial), ...(hint === undefined ? [] : [`hint: ${inert(hint)}`])];
   return [`  ${denialText(denial)}${count > 1 ? ` (${count} times)` : ''}`, ...lines].join('\n      ');
 }
 

@@ -1,15 +1,15 @@
 /** weir run: asks the agent what a sandbox needs, lets Docker run it, and reports on it. */
 import { type Client, CommandError, type Io, printable, USAGE, usage } from '../../../base/command/index.ts';
 import type { api } from '../../../base/core/index.ts';
-import { argumentsOf, type SandboxContainer } from './container.ts';
-import { type DockerArguments, isOn, parseDockerArguments, valuesOf } from './docker-arguments.ts';
+import { containerArguments, type SandboxContainer } from './container.ts';
+import { type DockerArguments, isOn, parseDockerArguments, optionValues } from './docker-arguments.ts';
 import { runDocker } from './docker.ts';
 import { findNetwork } from './network.ts';
 import { refuseOpenings, warningsAbout } from './openings.ts';
 import { openReportFile } from './report-file.ts';
 import { formatReport, type Report, watchSandbox } from './report.ts';
 import { surprisesIn } from './surprises.ts';
-import { addedVariables, proxiesIn, variablesOf } from './variables.ts';
+import { addedVariables, proxiesIn, collectVariables } from './variables.ts';
 
 export interface RunOptions {
   allow?: string[];
@@ -58,7 +58,7 @@ async function planContainer(
       'leave out one of them',
     );
   const { allow, ingress, secret: secrets, noInspect, network } = options;
-  const own = variablesOf(docker, io.env);
+  const own = collectVariables(docker, io.env);
   const body = { allow, ingress, secrets, noInspect, network, image: docker.image, proxies: proxiesIn(own) };
   const ask = (): Promise<api.SandboxPlan> => client.call('planSandbox', { body });
   const first = await ask();
@@ -69,9 +69,9 @@ async function planContainer(
 
 /** Pulls the image if `docker run` would, because the plan depends on it. Resolves to whether it has. */
 async function pull(docker: DockerArguments, { hasImage }: api.SandboxPlan): Promise<boolean> {
-  const mode = valuesOf(docker, 'pull').at(-1) ?? 'missing';
+  const mode = optionValues(docker, 'pull').at(-1) ?? 'missing';
   if (mode !== 'always' && (mode !== 'missing' || hasImage === true)) return false;
-  const platform = valuesOf(docker, 'platform').flatMap((each) => ['--platform', each]);
+  const platform = optionValues(docker, 'platform').flatMap((each) => ['--platform', each]);
   const words = ['pull', ...platform, ...(isOn(docker, 'quiet') ? ['--quiet'] : []), '--', docker.image];
   if ((await runDocker(words, { isAside: true })) !== 0)
     throw new CommandError(`cannot pull the image ${docker.image}`);
@@ -99,8 +99,8 @@ async function start(
   const write = options.report === undefined ? undefined : openReportFile(options.report);
   // By its ID, so that the start fails if Docker's command talks to another dockerd than the agent.
   const id = network.id ?? (await findNetwork(client, network, options.network === undefined));
-  const { name, flags } = nameOf(docker);
-  const words = ['run', ...flags, ...argumentsOf(container, id).flat()];
+  const { name, flags } = chooseName(docker);
+  const words = ['run', ...flags, ...containerArguments(container, id).flat()];
   if (io.interrupted.aborted) throw new CommandError('interrupted before the start');
   const run = (): Promise<number> =>
     runDocker(words, { interactive: isOn(docker, 'interactive'), tty: isOn(docker, 'tty') });
@@ -126,8 +126,8 @@ async function runWatched(
 }
 
 /** The report needs the name before the container exists. */
-function nameOf(docker: DockerArguments): { name: string; flags: string[] } {
-  const given = valuesOf(docker, 'name').at(-1);
+function chooseName(docker: DockerArguments): { name: string; flags: string[] } {
+  const given = optionValues(docker, 'name').at(-1);
   if (given === '') throw usage('--name is empty', 'write a name, or leave it out');
   if (given !== undefined) return { name: given.replace(/^\//, ''), flags: [] };
   const name = `sandbox-${Math.random().toString(16).slice(2, 10)}`;

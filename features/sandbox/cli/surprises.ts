@@ -1,5 +1,5 @@
 /** Finds arguments of `docker run` that the rules of a sandbox keep from working. */
-import { type DockerArguments, isOn, valuesOf } from './docker-arguments.ts';
+import { type DockerArguments, isOn, optionValues } from './docker-arguments.ts';
 
 type Labels = Record<string, string>;
 
@@ -12,7 +12,7 @@ export function surprisesIn(docker: DockerArguments, labels: Labels): string[] {
 }
 
 function closedPorts(docker: DockerArguments, ingress: string): string[] {
-  const ports = valuesOf(docker, 'publish').flatMap(
+  const ports = optionValues(docker, 'publish').flatMap(
     (text) => /(\d+)(?:-\d+)?(?:\/\w+)?$/.exec(text)?.[1] ?? [],
   );
   const closed = ports.filter((port) => !ingress.split(/,\s*/).some((item) => admits(item, Number(port))));
@@ -30,7 +30,7 @@ function admits(item: string, port: number): boolean {
 
 /** Rules on names apply to what DNS has answered. */
 function fixedNames(docker: DockerArguments, egress: string): string[] {
-  return valuesOf(docker, 'add-host').flatMap((entry) => {
+  return optionValues(docker, 'add-host').flatMap((entry) => {
     const [, name = '', address = ''] = /^([^:=]+)[:=]\[?(.*?)\]?$/.exec(entry) ?? [];
     const peer = address === 'host-gateway' ? 'host' : address;
     if (egress.split(/[\s,[]+/).some((item) => item.startsWith(peer))) return [];

@@ -1,6 +1,6 @@
 /** Counts what the flows of one container have reached and what was denied, in bounded memory. */
 import type { api } from '../../../base/core/index.ts';
-import { type Denial, denialOf, nameOf, requestOf } from './denial.ts';
+import { type Denial, describeDenial, destinationName, describeRequest } from './denial.ts';
 import { Lookups } from './lookups.ts';
 
 export interface Reached {
@@ -42,12 +42,12 @@ const UNUSED = "closed without a request: a spare connection, or a client that d
 
 type Site = Pick<Reached, 'name' | 'port' | 'protocol'>;
 
-function siteOf(flow: api.Flow): Site {
+function flowSite(flow: api.Flow): Site {
   const { port } = flow.destination;
-  return { name: nameOf(flow), ...(port !== undefined && { port }), protocol: flow.protocol.toLowerCase() };
+  return { name: destinationName(flow), ...(port !== undefined && { port }), protocol: flow.protocol.toLowerCase() };
 }
 
-function socketsOf({ protocol, source, destination }: api.Flow): string {
+function socketPair({ protocol, source, destination }: api.Flow): string {
   return `${protocol} ${source.port} ${destination.ip} ${destination.port}`;
 }
 
@@ -68,7 +68,7 @@ export class Tally {
   add(seen: api.Flow): void {
     this.#lookups.add(seen);
     const flow = this.#lookups.withOwnNames(seen);
-    const denial = denialOf(flow);
+    const denial = describeDenial(flow);
     if (denial !== undefined) this.#deny(flow, denial);
     else if (flow.type === 'l7') this.#addRequest(flow);
     else if (flow.type === 'policy-verdict' && flow.destination.port !== DNS_PORT) this.#addConnection(flow);
@@ -89,17 +89,17 @@ export class Tally {
   }
 
   #addConnection(flow: api.Flow): void {
-    const sockets = socketsOf(flow);
+    const sockets = socketPair(flow);
     this.hasConnected = true;
     this.#settle(sockets);
-    this.#open.set(sockets, siteOf(flow));
+    this.#open.set(sockets, flowSite(flow));
     if (this.#open.size > MAX_CONNECTIONS) this.#settle(this.#open.keys().next().value!);
   }
 
   #settle(sockets: string): void {
     const site = this.#open.get(sockets);
     this.#open.delete(sockets);
-    const entry = site === undefined || site === 'denied' ? undefined : this.#entryOf(site);
+    const entry = site === undefined || site === 'denied' ? undefined : this.#findEntry(site);
     if (entry !== undefined) entry.connections++;
   }
 
@@ -107,15 +107,15 @@ export class Tally {
     const { request, reason } = flow;
     const http = request?.kind === 'http' ? request : undefined;
     if (flow.verdict === 'allowed' && reason !== 'L7') return this.#addFailure(flow);
-    const entry = this.#entryOf(siteOf(flow));
+    const entry = this.#findEntry(flowSite(flow));
     if (entry === undefined) return;
-    if (this.#open.delete(socketsOf(flow))) entry.connections++;
+    if (this.#open.delete(socketPair(flow))) entry.connections++;
     if (request?.kind !== 'tls') entry.requests++;
     entry.secrets = [...new Set([...entry.secrets, ...(http?.secrets ?? [])])];
   }
 
   #addFailure(flow: api.Flow): void {
-    const { kind, name, port = 0 } = requestOf(flow);
+    const { kind, name, port = 0 } = describeRequest(flow);
     this.#refuseConnection(flow);
     this.#count(this.#failed, {
       kind: kind === 'tls' ? 'connection' : kind,
@@ -126,7 +126,7 @@ export class Tally {
   }
 
   #refuseConnection(flow: api.Flow): void {
-    if (this.#open.has(socketsOf(flow))) this.#open.set(socketsOf(flow), 'denied');
+    if (this.#open.has(socketPair(flow))) this.#open.set(socketPair(flow), 'denied');
   }
 
   #deny(flow: api.Flow, denial: Denial): void {
@@ -137,7 +137,7 @@ export class Tally {
 
   /** Whether a drop belongs to a lookup or a connection that is counted already. */
   #isRepeated(flow: api.Flow): boolean {
-    const key = flow.dnsName ?? socketsOf(flow);
+    const key = flow.dnsName ?? socketPair(flow);
     const [now, last] = [Date.parse(flow.time), this.#countedAt.get(key)];
     if (last !== undefined && (flow.dnsName === undefined || now - last < SAME_LOOKUP_MS)) return true;
     if (this.#countedAt.set(key, now).size > MAX_CONNECTIONS)
@@ -156,7 +156,7 @@ export class Tally {
     list.set(key, { ...denial, count: 1 });
   }
 
-  #entryOf(site: Site): Reached | undefined {
+  #findEntry(site: Site): Reached | undefined {
     const key = JSON.stringify(site);
     if (this.#reached.has(key)) return this.#reached.get(key);
     if (this.#reached.size >= MAX_ENTRIES) return void this.#omitted++;

@@ -2,8 +2,8 @@
 import { readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Io } from '../../../base/command/index.ts';
-import { type DockerArguments, valuesOf } from './docker-arguments.ts';
-import { linesOf } from './openings.ts';
+import { type DockerArguments, optionValues } from './docker-arguments.ts';
+import { readLines } from './openings.ts';
 
 export type Variables = Record<string, string>;
 
@@ -14,11 +14,11 @@ const PROXIES = ['http', 'https', 'ftp', 'all'].flatMap((kind) => [
 ]);
 
 /** Returns the variables of `--env-file` and `--env`. One without a value has that of `env`, as in Docker. */
-export function variablesOf(docker: DockerArguments, env: Io['env']): Variables {
-  const files = valuesOf(docker, 'env-file').filter((file) =>
+export function collectVariables(docker: DockerArguments, env: Io['env']): Variables {
+  const files = optionValues(docker, 'env-file').filter((file) =>
     statSync(file, { throwIfNoEntry: false })?.isFile(),
   );
-  const texts = [...files.flatMap(linesOf).map((line) => line.trimStart()), ...valuesOf(docker, 'env')];
+  const texts = [...files.flatMap(readLines).map((line) => line.trimStart()), ...optionValues(docker, 'env')];
   const pairs = texts.flatMap((text) => {
     const [, name = '', value = env[name]] = /^([^#=][^=]*)(?:=(.*))?$/s.exec(text) ?? [];
     return name === '' || value === undefined ? [] : [[name, value] as const];

@@ -10,11 +10,11 @@ import {
 import { systemClock, writeDurably } from '../../../base/core/index.ts';
 import type { api, Clock, Log } from '../../../base/core/index.ts';
 import { writeMountedFile } from './mounted-file.ts';
-import { createRoot, readRoot, textOf } from './root.ts';
+import { createRoot, readRoot, formatRoot } from './root.ts';
 import type { Root } from './root.ts';
 import { SiteCertificates } from './site-certificates.ts';
-import { trustFilesOf } from './trust.ts';
-import { HOST_ROOTS, readHostRoots, readUpstreamRoots, requireRoot, versionOf } from './trusted-roots.ts';
+import { buildTrustFiles } from './trust.ts';
+import { HOST_ROOTS, readHostRoots, readUpstreamRoots, requireRoot, filesVersion } from './trusted-roots.ts';
 
 /** In the state folder: the key and the certificates of the authority. */
 export const AUTHORITY_FILE = 'authority.pem';
@@ -140,7 +140,7 @@ export class Authority {
   async #store(root: Root): Promise<void> {
     try {
       await removeStaleTemporaries(this.#file);
-      await writeDurably(this.#file, textOf(root));
+      await writeDurably(this.#file, formatRoot(root));
     } catch (cause) {
       throw new HostError('AUTHORITY_FAILED', `cannot store the certificate authority in ${this.#file}`, {
         cause,
@@ -151,7 +151,7 @@ export class Authority {
   /** The roots of a file that has become unreadable are not trusted any more. */
   async #readRoots(): Promise<void> {
     const { upstreamCa, hostRoots = HOST_ROOTS } = this.#options;
-    const version = versionOf([...hostRoots, upstreamCa ?? '']);
+    const version = filesVersion([...hostRoots, upstreamCa ?? '']);
     if (version === this.#roots.version && this.#problems.size === 0) return;
     const roots = { host: '', upstream: '', version };
     await this.#attempt('host', () => {
@@ -169,7 +169,7 @@ export class Authority {
     const folder = join(this.#options.runDir, BUNDLE_FOLDER);
     const [roots, own] = [this.roots(), this.#current?.root.certificate ?? ''];
     if (this.#trust?.roots !== roots || this.#trust.own !== own)
-      this.#trust = { roots, own, files: trustFilesOf(roots, own) };
+      this.#trust = { roots, own, files: buildTrustFiles(roots, own) };
     try {
       for (const [name, content] of Object.entries(this.#trust.files))
         writeMountedFile(join(folder, name), content);
@@ -198,6 +198,6 @@ export class Authority {
 }
 
 /** Returns the folder that containers mount, as a path of the host. The managed plugin has the host's /run in /host. */
-export function trustFolderOf({ runDir }: { runDir: string }): string {
+export function trustFolderPath({ runDir }: { runDir: string }): string {
   return join(runDir, BUNDLE_FOLDER).replace(/^\/host(?=\/run\/)/, '');
 }

@@ -1,5 +1,5 @@
 /** Writes a trust store for Java, which reads no PEM: PKCS #12 (RFC 7292) without encryption and without a password. */
-import { bytesOf, certificatesIn } from './pem.ts';
+import { certificateBytes, certificatesIn } from './pem.ts';
 
 const TAG = { integer: 0x02, octets: 0x04, id: 0x06, sequence: 0x30, set: 0x31, explicit: 0xa0 };
 const VERSION = der(TAG.integer, Buffer.of(3));
@@ -11,9 +11,9 @@ const ANY_USAGE = id('551d2500'); // 2.5.29.37.0
 /** Java ignores a certificate without this attribute. */
 const TRUSTED = der(TAG.set, der(TAG.sequence, TRUSTED_USAGE, der(TAG.set, ANY_USAGE)));
 
-export function javaStoreOf(pem: string): Buffer {
+export function buildJavaStore(pem: string): Buffer {
   const bags = certificatesIn(Buffer.from(pem)).map((certificate) =>
-    der(TAG.sequence, CERTIFICATE_BAG, der(TAG.explicit, typed(X509, bytesOf(certificate))), TRUSTED),
+    der(TAG.sequence, CERTIFICATE_BAG, der(TAG.explicit, typed(X509, certificateBytes(certificate))), TRUSTED),
   );
   const contents = der(TAG.sequence, typed(DATA, der(TAG.sequence, ...bags)));
   return der(TAG.sequence, VERSION, typed(DATA, contents));

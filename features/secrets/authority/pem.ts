@@ -14,6 +14,6 @@ export function certificatesIn(content: Buffer): string[] {
   });
 }
 
-export function bytesOf(certificate: string): Buffer {
+export function certificateBytes(certificate: string): Buffer {
   return Buffer.from(certificate.replace(/-----[^-]+-----/g, ''), 'base64');
 }

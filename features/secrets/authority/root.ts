@@ -28,7 +28,7 @@ export async function createRoot(former?: Root): Promise<Root> {
   return { ...root, link: await (await issuers.of(former)).crossSign(root.certificate) };
 }
 
-export function textOf({ key, certificate, link }: Root): string {
+export function formatRoot({ key, certificate, link }: Root): string {
   return key + certificate + link;
 }
 

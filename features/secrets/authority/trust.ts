@@ -2,7 +2,7 @@
  * How a container trusts the CA: a folder that it mounts, and variables that point its programs there. No file of the
  * image is hidden, so that its package manager can still write them.
  */
-import { javaStoreOf } from './java-store.ts';
+import { buildJavaStore } from './java-store.ts';
 
 /** Where containers mount the folder. */
 export const TRUST_TARGET = '/run/weir/ca';
@@ -22,11 +22,11 @@ export const TRUST_VARIABLES: Readonly<Record<string, string>> = {
 };
 
 /** Returns the files of the folder by name. The CA is last in the bundle, so a rotation changes no byte of the roots. */
-export function trustFilesOf(roots: string, own: string): Record<string, string | Buffer> {
+export function buildTrustFiles(roots: string, own: string): Record<string, string | Buffer> {
   const variables = Object.entries(TRUST_VARIABLES).map(([name, value]) => `${name}=${value}\n`);
   return {
     'ca.crt': own,
-    'bundle.p12': javaStoreOf(roots + own),
+    'bundle.p12': buildJavaStore(roots + own),
     'apt.conf': `Acquire::https::CAInfo "${BUNDLE}";\n`,
     wgetrc: `ca_certificate = ${BUNDLE}\n`,
     env: variables.join(''),

@@ -2,7 +2,7 @@
 import { X509Certificate } from 'node:crypto';
 import { readFileSync, statSync } from 'node:fs';
 import { UserError } from '../../../base/core/index.ts';
-import { bytesOf, certificatesIn } from './pem.ts';
+import { certificateBytes, certificatesIn } from './pem.ts';
 import { ROOT_NAME } from './root.ts';
 
 /** The first one that exists counts. scripts/plugin-build links their folders to those of the host. */
@@ -25,7 +25,7 @@ export function readHostRoots(files: readonly string[]): string {
       : readFileSync(file);
   // If an administrator has added weir's root to the host, it must not stay in the bundle after a rotation.
   return certificatesIn(content)
-    .filter((certificate) => !bytesOf(certificate).includes(ROOT_NAME))
+    .filter((certificate) => !certificateBytes(certificate).includes(ROOT_NAME))
     .join('');
 }
 
@@ -78,7 +78,7 @@ function invalid(message: string, cause?: unknown): UserError {
 }
 
 /** Returns a text that changes when one of the files does. */
-export function versionOf(files: readonly string[]): string {
+export function filesVersion(files: readonly string[]): string {
   return files
     .map((file) => {
       try {

@@ -46,11 +46,11 @@ function requireOnlyName(words: readonly string[]): void {
     );
 }
 
-async function specOf(io: Io, name: string, options: SetOptions): Promise<api.SecretSpec> {
+async function readSpec(io: Io, name: string, options: SetOptions): Promise<api.SecretSpec> {
   const { for: names, header: [header, ...others] = [], file } = options;
   if (others.length > 0) throw usage('a secret has one --header', 'set one secret for each header');
-  const pems = await pemsOf(io, options);
-  const renewal = renewalOf(options);
+  const pems = await readPems(io, options);
+  const renewal = renewalSpec(options);
   const hasValue = file !== undefined || Object.keys({ ...pems, ...renewal }).length === 0;
   return {
     ...pems,
@@ -61,7 +61,7 @@ async function specOf(io: Io, name: string, options: SetOptions): Promise<api.Se
   };
 }
 
-function renewalOf({ fromCommand: command, every }: SetOptions): api.SecretSpec {
+function renewalSpec({ fromCommand: command, every }: SetOptions): api.SecretSpec {
   const everySeconds = every === undefined ? undefined : parseDuration(every);
   if (every !== undefined && everySeconds === undefined)
     throw usage('--every is not a duration', 'write 90s, 30m or 12h');
@@ -72,7 +72,7 @@ function renewalText({ everySeconds }: api.Secret): string {
   return everySeconds === undefined ? '' : `, renewed every ${durationText(everySeconds)}`;
 }
 
-async function pemsOf(io: Io, { cert, key, ca }: SetOptions): Promise<api.SecretSpec> {
+async function readPems(io: Io, { cert, key, ca }: SetOptions): Promise<api.SecretSpec> {
   const texts = new Map<string, string>(); // a pipe can be read only once
   const read = async (path: string, option: string): Promise<string> => {
     texts.set(path, texts.get(path) ?? (await readInput(io, path, option)));
@@ -149,7 +149,7 @@ function addSet(group: Command, context: Context): void {
     .action(async (name: string, options: SetOptions, command: Command) => {
       requireOnlyName(command.args);
       const [client, id] = [context.client(command), requireName(name)];
-      const body = await specOf(context.io, name, options);
+      const body = await readSpec(context.io, name, options);
       const change = await client.call('setSecret', { id, body, outcomeHint });
       await show(context.io, options, change, changeText);
       for (const warning of change.warnings) context.io.err(`warning: ${printable(warning)}\n`);

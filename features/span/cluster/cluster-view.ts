@@ -21,7 +21,7 @@ export function requireCluster({ cluster }: Pick<Sources, 'cluster'>): Cluster {
   });
 }
 
-async function memberOf(etcd: EtcdMembership, url: string): Promise<api.StoreMember> {
+async function describeMember(etcd: EtcdMembership, url: string): Promise<api.StoreMember> {
   try {
     const { errors, ...state } = await etcd.stateOf(url);
     return { url, ...state, message: errors.join(', ') };
@@ -55,14 +55,14 @@ function judge(
   return { state: 'ok', message: `${counts}, none can be lost${advice}` };
 }
 
-export async function clusterOf(parts: Sources): Promise<api.ClusterStatus> {
+export async function describeCluster(parts: Sources): Promise<api.ClusterStatus> {
   const { name, nodes, urls: known, access } = requireCluster(parts);
   const managed = parts.managed.membership !== undefined;
   const etcd = await openEtcdMembership(access);
   try {
     const all = await etcd.list().catch(() => []);
     const urls = all.length === 0 ? known : all.flatMap(({ clientUrl }) => clientUrl || []).toSorted();
-    const members = await Promise.all(urls.map((url) => memberOf(etcd, url)));
+    const members = await Promise.all(urls.map((url) => describeMember(etcd, url)));
     const hasAlarm = members.some(({ message }) => message.includes('alarm:'));
     const problems = [
       ...parts.managed.problems,

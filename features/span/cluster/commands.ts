@@ -32,7 +32,7 @@ import {
   type Membership,
   openShared,
   type Place,
-  prefixOf,
+  keyPrefix,
   prepare,
   repeated,
   revokeCertificates,
@@ -58,7 +58,7 @@ import type { Encryption } from '../encryption/encryption.ts';
 import type { ClusterHosts } from '../hosts.ts';
 import { requireCluster } from './cluster-view.ts';
 import { choosePlace } from './place.ts';
-import { remainsOf, requireLost, withRecoveryHint } from './recovery.ts';
+import { collectRemains, requireLost, withRecoveryHint } from './recovery.ts';
 
 /** Delay before the agent restarts, so that the client gets the response. */
 export const RESTART_MS = 100;
@@ -137,7 +137,7 @@ export class ClusterCommands {
       const place = choosePlace(this.#parts, { address });
       await requireLost(this.#parts);
       const copy = await this.#copy().catch(() => []);
-      const { entries, formerHosts } = await remainsOf(this.#parts, copy);
+      const { entries, formerHosts } = await collectRemains(this.#parts, copy);
       return { ...(await managed.replace(() => this.#create({ cluster, entries }, place))), formerHosts };
     });
   }
@@ -317,7 +317,7 @@ export class ClusterCommands {
     const { access } = requireCluster(this.#parts);
     const etcd = await openEtcdMembership(access);
     try {
-      const prefix = prefixOf(access);
+      const prefix = keyPrefix(access);
       const entries = (await Promise.all(BACKED_UP.map((each) => etcd.copy(prefix + each)))).flat();
       return entries.map(({ key, value }) => ({ key: key.slice(prefix.length), value }));
     } finally {

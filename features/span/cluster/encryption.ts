@@ -46,7 +46,7 @@ export function openEncryptionReports(parts: Sources): Subsystem {
   if (encryption === undefined) return {};
   questions.handle(QUESTION, () => canEncrypt(encryption));
   const status = {
-    encryption: () => deniedPeers(parts) ?? componentOf(encryptionOf(parts), hasOtherCause(parts)),
+    encryption: () => deniedPeers(parts) ?? encryptionStatus(createEncryption(parts), hasOtherCause(parts)),
   };
   return { status, ...backgroundTasks(parts.supervisor, [containerMtuTask(parts)]) };
 }
@@ -62,7 +62,7 @@ export function encryptionRoutes(parts: Sources): Routes {
     return result;
   };
   return {
-    getEncryption: () => encryptionOf(parts),
+    getEncryption: () => createEncryption(parts),
     startEncryption: (call) => change(call, 'on'),
     stopEncryption: (call) => change(call, 'off'),
     rotateKeys: (call) => change(call, 'rotate'),
@@ -85,7 +85,7 @@ async function changeEncryption(parts: Sources, command: EncryptionCommand): Pro
   const { setting } = parts.encryption!;
   if (command === 'on' && (setting.current?.phase ?? 'off') === 'off') await requireAllHosts(parts);
   await setting.change(command);
-  return encryptionOf(parts);
+  return createEncryption(parts);
 }
 
 /** A host publishes its key for questions shortly after it has joined. */
@@ -106,17 +106,17 @@ async function requireAllHosts(parts: Sources): Promise<void> {
     answer.status === 'rejected' ? `${names[index]}: ${(answer.reason as Error).message}` : [],
   );
   if (reasons.length > 0)
-    throw new HostError('NO_WIREGUARD', `encryption stays off, because of ${summaryOf(reasons)}`, {
+    throw new HostError('NO_WIREGUARD', `encryption stays off, because of ${summarize(reasons)}`, {
       hint: 'all hosts must run, with this version of weir and with WireGuard',
     });
 }
 
-function summaryOf(reasons: readonly string[]): string {
+function summarize(reasons: readonly string[]): string {
   const more = reasons.length - MAX_REASONS;
   return [...reasons.slice(0, MAX_REASONS), ...(more > 0 ? [`${more} more hosts`] : [])].join('; ');
 }
 
-function encryptionOf(parts: Sources): api.Encryption {
+function createEncryption(parts: Sources): api.Encryption {
   const { node, nodes } = requireCluster(parts);
   const { facts = [], ownEncryption } = parts.datapath.hosts;
   const setting = parts.encryption!.setting.current;
@@ -131,7 +131,7 @@ function encryptionOf(parts: Sources): api.Encryption {
       local: name === node,
       implementation: encryption?.implementation ?? '',
       publicKey: encryption?.keys.at(-1)?.publicKey ?? '',
-      ...progressOf(setting, encryption, isAbsent),
+      ...hostProgress(setting, encryption, isAbsent),
     }),
   );
   const { phase = 'unknown' } = setting ?? {};
@@ -141,7 +141,7 @@ function encryptionOf(parts: Sources): api.Encryption {
   };
 }
 
-function progressOf(
+function hostProgress(
   setting: EncryptionSetting | undefined,
   host: HostEncryption | undefined,
   isAbsent: boolean,
@@ -171,7 +171,7 @@ function hasOtherCause(parts: Sources): boolean {
   return missingPlace(parts) !== undefined || (parts.hosts?.health.inOtherCluster.size ?? 0) > 0;
 }
 
-function componentOf({ state, hosts }: api.Encryption, isExplained: boolean): api.Component {
+function encryptionStatus({ state, hosts }: api.Encryption, isExplained: boolean): api.Component {
   if (state === 'off') return { state: 'ok', message: 'off' };
   if (state === 'unknown')
     return { state: 'warning', message: 'packets to other hosts are dropped until etcd has the setting' };
@@ -181,7 +181,7 @@ function componentOf({ state, hosts }: api.Encryption, isExplained: boolean): ap
   return problems.length > 0
     ? {
         state: 'warning',
-        message: `${text}; ${isExplained ? 'not all hosts are ready' : summaryOf(problems)}`,
+        message: `${text}; ${isExplained ? 'not all hosts are ready' : summarize(problems)}`,
       }
     : { state: 'ok', message: text };
 }

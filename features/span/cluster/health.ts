@@ -15,7 +15,7 @@ import type { Networks } from '../../../network/endpoint/index.ts';
 import { missingPlace } from '../../../network/index.ts';
 import type { NetworkConfig } from '../../../network/settings.ts';
 import { diagnose, lacksMajority, type Situation } from '../health/diagnosis.ts';
-import { type Findings, findingsOf } from '../health/findings.ts';
+import { type Findings, healthFindings } from '../health/findings.ts';
 import { Probing } from '../health/probing.ts';
 import type { ClusterHosts } from '../hosts.ts';
 
@@ -47,22 +47,22 @@ export function openProbing(parts: Sources): Subsystem {
       networks.list().some(({ isSpanned, gateway6 }) => isSpanned === true && gateway6 !== undefined),
     answers: (node) => hosts.peers.get(node)?.answersProbes === true,
   });
-  return Object.assign(probing, { status: { health: () => statusOf(parts) } });
+  return Object.assign(probing, { status: { health: () => healthStatus(parts) } });
 }
 
 /** Returns what the background checks have found about each other host. */
 export function hostFindings({ hosts, datapath }: Pick<Sources, 'hosts' | 'datapath'>): Findings[] {
-  return hosts === undefined ? [] : findingsOf(hosts.health, datapath.hosts.list());
+  return hosts === undefined ? [] : healthFindings(hosts.health, datapath.hosts.list());
 }
 
-function situationOf(parts: Sources, all: readonly Findings[]): Situation {
+function healthSituation(parts: Sources, all: readonly Findings[]): Situation {
   const members = parts.managed.membership?.urls.map(addressIn) ?? [];
   return { missingAddress: missingPlace(parts)?.address, isStoreLost: lacksMajority(members, all) };
 }
 
-function statusOf(parts: Sources): api.Component {
+function healthStatus(parts: Sources): api.Component {
   const all = hostFindings(parts);
-  const situation = situationOf(parts, all);
+  const situation = healthSituation(parts, all);
   const problems = all.flatMap((findings) => diagnose(findings, situation));
   const more = problems.length > SHOWN ? [`${problems.length - SHOWN} more: see \`weir health\``] : [];
   if (problems.length > 0)
@@ -73,9 +73,9 @@ function statusOf(parts: Sources): api.Component {
 }
 
 /** Checks the TCP ports of all hosts now, which takes up to two seconds. */
-export async function healthOf(parts: Sources): Promise<api.ClusterHealth> {
+export async function clusterHealth(parts: Sources): Promise<api.ClusterHealth> {
   const all = hostFindings(parts);
-  const situation = situationOf(parts, all);
+  const situation = healthSituation(parts, all);
   const hosts = await Promise.all(all.map((findings) => hostHealth(parts, findings, situation)));
   return { healthy: hosts.every(({ problems }) => problems.length === 0), hosts };
 }

@@ -15,7 +15,7 @@ import {
   extend,
   isRevoked,
   type ManagedCluster,
-  obstacleOf,
+  findObstacle,
   PEER_PORT,
   serveJoins,
   Turn,
@@ -150,7 +150,7 @@ async function openMembers(
     peers: () => parts.hosts!.peers,
     turn: new Turn(store, nodes, node),
     obstacleOf: (others) =>
-      obstacleOf(others, { etcd, address: managed.membership!.address, pair: managed.ownPair() }),
+      findObstacle(others, { etcd, address: managed.membership!.address, pair: managed.ownPair() }),
     address: () => addressOfNode(parts),
     isConfigured: config.nodeAddress !== undefined,
     move: (address) => managed.move(store, { address, card: datapath.hosts.cardOf(address).name }),

@@ -8,7 +8,7 @@ import {
   hostWithData,
   type ManagedCluster,
   repeated,
-  reservationsOf,
+  readReservations,
 } from '../../../cluster/index.ts';
 import type { Networks } from '../../../network/endpoint/index.ts';
 import type { PolicyRepository } from '../../../network/index.ts';
@@ -86,12 +86,12 @@ export async function requireCurrent({ cluster, hosts, managed }: Sources): Prom
  * Returns the first entries of the recovered cluster. `copy` is that of a remaining member of etcd. This host publishes the
  * policy, networks and services that are missing there, and claims its addresses again.
  */
-export async function remainsOf(
+export async function collectRemains(
   { store, networks, policy, encryption }: Sources,
   copy: Entries,
 ): Promise<{ entries: Entries; formerHosts: string[] }> {
   const subnets = networks.list().flatMap(({ isSpanned, pools }) => (isSpanned === true ? pools : []));
-  const reserved = await reservationsOf(store, subnets);
+  const reserved = await readReservations(store, subnets);
   const setting = encryption?.setting.current;
   const own = setting === undefined ? [] : [{ key: ENCRYPTION, value: setting }];
   // not the peers: this host may have missed a disconnect

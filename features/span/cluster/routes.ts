@@ -14,11 +14,11 @@ import type { Watch } from '../../../base/kvstore/index.ts';
 import { BACKED_UP, formatProblem, watchEviction, watchHosts } from '../../../cluster/index.ts';
 import { nodeFacts } from '../../../network/index.ts';
 import type { Findings } from '../health/findings.ts';
-import { clusterOf } from './cluster-view.ts';
+import { describeCluster } from './cluster-view.ts';
 import { ClusterCommands } from './commands.ts';
-import { healthOf, hostFindings } from './health.ts';
+import { clusterHealth, hostFindings } from './health.ts';
 
-type Sources = ConstructorParameters<typeof ClusterCommands>[0] & Parameters<typeof healthOf>[0];
+type Sources = ConstructorParameters<typeof ClusterCommands>[0] & Parameters<typeof clusterHealth>[0];
 
 /** The agent restarts after a change of its own membership. */
 export function clusterRoutes(parts: Sources): Routes {
@@ -34,8 +34,8 @@ export function clusterRoutes(parts: Sources): Routes {
   };
   return {
     listNodes: () => nodeViews(parts),
-    getClusterHealth: () => healthOf(parts),
-    getCluster: () => clusterOf(parts),
+    getClusterHealth: () => clusterHealth(parts),
+    getCluster: () => describeCluster(parts),
     backUpCluster: () => commands.backUp(),
     createCluster: (call) => begin(call, 'cluster.init', commands.init(call.query)),
     restoreCluster: (call) =>

@@ -81,7 +81,7 @@ export function openClusterSync(environment: Environment, parts: Sources): Subsy
     ...nodes.obstacles(),
     ...[managed.members()?.problem ?? []].flat(),
   ];
-  const tasks = backgroundTasks(environment.supervisor, tasksOf(parts, cluster));
+  const tasks = backgroundTasks(environment.supervisor, syncTasks(parts, cluster));
   const onEvicted = evictionHandler(environment, parts, cluster);
   const managed = openManagedCluster(environment, parts, { cluster, onEvicted });
   let eviction: Watch | undefined;
@@ -93,7 +93,7 @@ export function openClusterSync(environment: Environment, parts: Sources): Subsy
     comparisons: [
       parts.managed.comparison,
       comparePolicy(policy, store),
-      compareAlarms(openEtcd, () => operatorOf(parts.managed)),
+      compareAlarms(openEtcd, () => etcdOperator(parts.managed)),
     ],
     restore: () => void policy.share(store),
     serve: async () => {
@@ -122,7 +122,7 @@ export function openClusterSync(environment: Environment, parts: Sources): Subsy
   };
 }
 
-function operatorOf({ membership }: ManagedCluster): EtcdOperator {
+function etcdOperator({ membership }: ManagedCluster): EtcdOperator {
   if (membership === undefined) return 'user';
   return membership.etcd === undefined ? 'other hosts' : 'this host';
 }
@@ -175,7 +175,7 @@ function startConfirming(
 }
 
 /** Returns the tasks that keep this host and the shared store in step. */
-function tasksOf(parts: Sources, { nodes }: Cluster): TaskOptions[] {
+function syncTasks(parts: Sources, { nodes }: Cluster): TaskOptions[] {
   const { policy } = parts;
   const [containers, hosts] = [parts.containers!, parts.hosts!];
   const retry = { everyMs: PUBLISH_MS, maxRetryMs: MAX_RETRY_MS };

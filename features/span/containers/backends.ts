@@ -5,7 +5,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import { describeError, KeyedLock } from '../../../base/core/index.ts';
 import type { Log } from '../../../base/core/index.ts';
-import { labelsOf, viewsOfLabels } from '../../../network/service/index.ts';
+import { declarationLabels, viewsOfLabels } from '../../../network/service/index.ts';
 import type { BackendState, Member, ServiceRegistry, ServiceView } from '../../../network/service/index.ts';
 import type { SharedContainer } from './shared-container.ts';
 
@@ -43,7 +43,7 @@ export class ClusterBackends {
   /** Replaces all backends of other hosts. `containers` are their containers by "NODE/ADDRESS". */
   update(containers: ReadonlyMap<string, SharedContainer>): Promise<void> {
     return this.#updates.run('', async () => {
-      const wanted = this.#backendsOf(containers, this.#options.networks());
+      const wanted = this.#collectBackends(containers, this.#options.networks());
       for (const key of this.#refused.keys()) if (!wanted.has(key)) this.#refused.delete(key);
       for (const key of this.#joined.keys()) if (!wanted.has(key)) await this.#change(key, undefined);
       for (const [key, backend] of wanted)
@@ -58,7 +58,7 @@ export class ClusterBackends {
       [...containers.values()].map(({ network }) => network).filter((name) => !used.has(name)),
     );
     return [...names].flatMap((name) =>
-      viewsOfLabels(name, this.#backendsOf(containers, new Map([[name, '']])).values()),
+      viewsOfLabels(name, this.#collectBackends(containers, new Map([[name, '']])).values()),
     );
   }
 
@@ -85,7 +85,7 @@ export class ClusterBackends {
   }
 
   /** Containers with two addresses have two records. */
-  #backendsOf(
+  #collectBackends(
     containers: ReadonlyMap<string, SharedContainer>,
     networks: ReadonlyMap<string, string>,
   ): Map<string, Backend> {
@@ -99,7 +99,7 @@ export class ClusterBackends {
       const { containerId, endpoint, state, acceptsRelay, knowsFloating } = backend;
       const key = endpoint ?? `${node}/${containerId}/${networkId}`;
       const addresses = [...(found.get(key)?.member.addresses ?? []), address];
-      const labels = labelsOf(backend);
+      const labels = declarationLabels(backend);
       found.set(key, {
         member: {
           key,

@@ -1,5 +1,5 @@
 /** This host's containers on networks of the cluster. */
-import { cidrContains, familyOf, parseCidr } from '../../../base/core/index.ts';
+import { cidrContains, ipFamily, parseCidr } from '../../../base/core/index.ts';
 import type { Endpoint } from '../../../network/datapath/index.ts';
 import { networkLabel } from '../../../base/identity/index.ts';
 import type { ClusterContainersOptions } from './options.ts';
@@ -26,7 +26,7 @@ export class OwnContainers {
       if (isOfSwarm === true) return [];
       return addresses.flatMap((address) => {
         const subnet =
-          subnets.find((each) => familyOf(each) === familyOf(address) && cluster.slices.has(each, address)) ??
+          subnets.find((each) => ipFamily(each) === ipFamily(address) && cluster.slices.has(each, address)) ??
           subnets.find((each) => cidrContains(parseCidr(each), address));
         return subnet === undefined ? [] : [{ subnet, address, container: owner?.containerName ?? '' }];
       });
@@ -49,7 +49,7 @@ export class OwnContainers {
     return new Set([...this.#addressesOfSwarm(), ...claimed.map(({ address }) => address)]);
   }
 
-  #meshOf(networkId: string, labels: readonly string[]): Pick<SharedContainer, 'mesh'> {
+  #meshField(networkId: string, labels: readonly string[]): Pick<SharedContainer, 'mesh'> {
     const { networks } = this.#options;
     if (networks.find(networkId)?.isMesh !== true) return {};
     const names = networks.list().flatMap(({ isMesh, name }) => (isMesh && name) ?? []);
@@ -75,7 +75,7 @@ export class OwnContainers {
         name,
         ...(aliases && { aliases }),
         network,
-        ...this.#meshOf(networkId, labels),
+        ...this.#meshField(networkId, labels),
         identity,
         labels,
         host,

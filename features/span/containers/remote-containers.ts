@@ -90,7 +90,7 @@ export class RemoteContainers {
 
   #connect(key: string, groups: ReadonlyMap<string, number>): void {
     const address = key.slice(key.indexOf('/') + 1);
-    const container = this.#remoteOf(key, address);
+    const container = this.#findRemote(key, address);
     if (container?.backend === undefined) this.#declaring.delete(key);
     else this.#declaring.set(key, container);
     if (container === undefined && this.#keys.get(address) !== key) return;
@@ -111,7 +111,7 @@ export class RemoteContainers {
    * Returns the container of a key. Omits those that this host has published with a former name, and those whose address
    * belongs to a bridge or another network of this host.
    */
-  #remoteOf(key: string, address: string): SharedContainer | undefined {
+  #findRemote(key: string, address: string): SharedContainer | undefined {
     const { address: ofHost, isLocal } = this.#options;
     const found = this.#all.get(key);
     return found === undefined || found.host === ofHost() || isLocal(address, found.network)

@@ -38,7 +38,7 @@ export class RemoteNames {
   set(address: string, container: SharedContainer | undefined, groups: ReadonlyMap<string, number>): void {
     const before = this.#ofAddress.get(address) ?? [];
     const group = groups.get(container?.network ?? '');
-    const names = container === undefined || group === undefined ? [] : this.#namesOf(container, group);
+    const names = container === undefined || group === undefined ? [] : this.#remoteNames(container, group);
     for (const name of before) if (!names.includes(name)) name.addresses.delete(address);
     for (const name of names) name.addresses.add(address);
     if (names.length === 0) this.#ofAddress.delete(address);
@@ -46,8 +46,8 @@ export class RemoteNames {
     for (const name of new Set([...before, ...names])) this.#write(name);
   }
 
-  #namesOf(container: SharedContainer, group: number): Name[] {
-    const short = shortNamesOf(container).map((text) => text.toLowerCase());
+  #remoteNames(container: SharedContainer, group: number): Name[] {
+    const short = listShortNames(container).map((text) => text.toLowerCase());
     const qualified = short.map((name) => `${name}.${container.network.toLowerCase()}`);
     return [...new Set([...short, ...qualified])].map((name) => {
       const key = `${group} ${name}`;
@@ -75,7 +75,7 @@ export class RemoteNames {
  * The label of the Compose service counts only while the aliases are unknown. Containers of `docker compose run` have the
  * label but not the alias, and must not get the connections of the service.
  */
-export function shortNamesOf({
+export function listShortNames({
   name,
   aliases,
   labels,

@@ -5,12 +5,12 @@ import type { DockerNetworkSpec, NetworkSettings } from '../../../network/endpoi
 
 type Options = Pick<DockerNetworkSpec, 'Internal' | 'EnableIPv6' | 'Options'>;
 
-export function subnetsOf({ IPAM }: DockerNetworkSpec): string[] {
+export function specSubnets({ IPAM }: DockerNetworkSpec): string[] {
   return IPAM.Config.flatMap(({ Subnet }) => (Subnet === undefined ? [] : [parseCidr(Subnet).text]));
 }
 
 /** Returns the settings of each subnet. Docker does not always show a default gateway. */
-export function addressesOf({ IPAM }: DockerNetworkSpec): Set<unknown> {
+export function specAddresses({ IPAM }: DockerNetworkSpec): Set<unknown> {
   const settings = IPAM.Config.flatMap(({ Subnet, Gateway, IPRange, AuxiliaryAddresses }) => {
     if (Subnet === undefined) return [];
     const gateway = Gateway || addressFromNumber(addressNumber(parseCidr(Subnet).address) + 1n);
@@ -33,7 +33,7 @@ export function isRequestFor(
   { pools, internal, options }: NetworkSettings,
   spec: DockerNetworkSpec,
 ): boolean {
-  const subnets = subnetsOf(spec);
+  const subnets = specSubnets(spec);
   return (
     subnets.length > 0 &&
     subnets.every((subnet) => pools.includes(subnet)) &&

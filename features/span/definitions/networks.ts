@@ -9,7 +9,7 @@ import type { Clock, Log } from '../../../base/core/index.ts';
 import type { DockerNetworkSpec, NetworkSpecs } from '../../../network/endpoint/index.ts';
 import type { NetworkSettings, Networks } from '../../../network/endpoint/index.ts';
 import type { Entry, Store, Watch, WatchEvent } from '../../../base/kvstore/index.ts';
-import { addressesOf, hasSameOptions, isRequestFor, subnetsOf } from './network-spec.ts';
+import { specAddresses, hasSameOptions, isRequestFor, specSubnets } from './network-spec.ts';
 import { ReturningNetworks } from './returning-networks.ts';
 
 export interface ClusterNetworksOptions {
@@ -163,11 +163,11 @@ export class ClusterNetworks {
             network.name,
             'it has other options on this host: remove it here to get those of the cluster',
           );
-    if (!subnetsOf(spec).every((subnet) => network.subnets.includes(subnet)))
+    if (!specSubnets(spec).every((subnet) => network.subnets.includes(subnet)))
       return this.#replace(network, spec, 'another subnet');
-    if (!isDeepStrictEqual(addressesOf(own), addressesOf(spec)))
+    if (!isDeepStrictEqual(specAddresses(own), specAddresses(spec)))
       return this.#replace(network, spec, 'another gateway or address range');
-    this.#common.set(network.name, { ...network, ...originOf(spec) });
+    this.#common.set(network.name, { ...network, ...originField(spec) });
     this.#problems.delete(network.name);
   }
 
@@ -278,7 +278,7 @@ export class ClusterNetworks {
         ...spec,
         Labels: { ...spec.Labels, [COPY_LABEL]: 'true' },
       });
-      this.#common.set(name, { name, id, subnets: subnetsOf(spec), ...originOf(shared) });
+      this.#common.set(name, { name, id, subnets: specSubnets(spec), ...originField(shared) });
       this.#returning.handleCreated(name);
       this.#problems.delete(name);
     } catch (error) {
@@ -292,7 +292,7 @@ export class ClusterNetworks {
     const last = this.#retries.get(spec);
     const delayMs = last === undefined ? FIRST_RETRY_MS : Math.min(2 * last.delayMs, MAX_RETRY_MS);
     this.#retries.set(spec, { at: this.#now() + delayMs, delayMs });
-    const [other] = await this.#options.docker.overlapping(subnetsOf(spec)).catch(() => []);
+    const [other] = await this.#options.docker.overlapping(specSubnets(spec)).catch(() => []);
     return other === undefined
       ? reason
       : `its subnet overlaps network ${other} of this host: remove one of them`;
@@ -346,6 +346,6 @@ export async function removeStaleCopies({
     }
 }
 
-function originOf({ origin }: SharedNetwork): Pick<Common, 'origin'> {
+function originField({ origin }: SharedNetwork): Pick<Common, 'origin'> {
   return origin === undefined ? {} : { origin };
 }

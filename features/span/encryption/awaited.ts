@@ -1,6 +1,6 @@
 /** Finds the hosts to which this one cannot send packets with the newest key. */
 import { monotonicClock } from '../../../base/core/index.ts';
-import { wireguardOf } from '../../../network/datapath/index.ts';
+import { wireguardDevice } from '../../../network/datapath/index.ts';
 import type { Datapath, WireguardDevice } from '../../../network/datapath/index.ts';
 import type { Setting } from './setting.ts';
 
@@ -53,7 +53,7 @@ export class AwaitedHosts {
     const silent = newest
       .filter(({ publicKey }) => connected?.has(publicKey) !== true)
       .map(({ host }) => host);
-    const advice = `allow UDP port ${wireguardOf(generation).port} between the hosts`;
+    const advice = `allow UDP port ${wireguardDevice(generation).port} between the hosts`;
     const down = [...keyless, ...silent].filter(this.#isDown);
     const running = (names: string[]): string[] => names.filter((name) => !down.includes(name));
     const reasons = [
@@ -63,12 +63,12 @@ export class AwaitedHosts {
     ] as const;
     return reasons
       .filter(([names]) => names.length > 0)
-      .map(([names, before, after]) => `${before} ${listOf(names)}${after}`)
+      .map(([names, before, after]) => `${before} ${joinNames(names)}${after}`)
       .join('; ');
   }
 }
 
-function listOf(names: readonly string[]): string {
+function joinNames(names: readonly string[]): string {
   const more = names.length - MAX_NAMES;
   return names.toSorted().slice(0, MAX_NAMES).join(', ') + (more > 0 ? ` and ${more} more` : '');
 }

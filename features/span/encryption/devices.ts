@@ -1,11 +1,11 @@
 /** Keeps this host's WireGuard devices as the setting needs them: one for each generation, with its key and peers. */
 import { isIP } from 'node:net';
 import { monotonicClock } from '../../../base/core/index.ts';
-import { allowedIpsOf, WIREGUARD_DEVICES, wireguardOf } from '../../../network/datapath/index.ts';
+import { allowedIps, WIREGUARD_DEVICES, wireguardDevice } from '../../../network/datapath/index.ts';
 import type { Datapath, HostEncryption, PeerKey, WireguardDevice } from '../../../network/datapath/index.ts';
 import type { Netlink } from '../../../base/kernel/index.ts';
 import type { OwnKey } from './keys.ts';
-import { endpointOf, openDevice, readDevice, setKey, setPeers } from './wireguard.ts';
+import { wireguardEndpoint, openDevice, readDevice, setKey, setPeers } from './wireguard.ts';
 import type { Peer } from './wireguard.ts';
 
 /** Interval for reading a device although nothing has changed. Each read starts a process. */
@@ -30,22 +30,22 @@ export class Devices {
 
   /** Returns the device that has this key, if it was set up and is still up, with its program. */
   find({ generation, publicKey }: OwnKey): WireguardDevice | undefined {
-    const { name } = wireguardOf(generation);
+    const { name } = wireguardDevice(generation);
     const [device, link] = [this.#known.get(name)?.device, this.#netlink.link(name)];
     if (device?.publicKey !== publicKey || link?.index !== device.ifindex || !link.up) return undefined;
     return this.#object.hasProgram({ name, ifindex: link.index }, 'ingress') ? device : undefined;
   }
 
   implementation(generation: number): HostEncryption['implementation'] {
-    const link = this.#netlink.link(wireguardOf(generation).name);
+    const link = this.#netlink.link(wireguardDevice(generation).name);
     return link && (link.kind === 'wireguard' ? 'kernel' : 'wireguard-go');
   }
 
   /** Creates or repairs the device of a key. Without `keys`, it keeps the peers that it has. */
   async setUp(own: OwnKey, keys: readonly PeerKey[] | undefined): Promise<void> {
     const { generation, publicKey, file } = own;
-    const { name, port } = wireguardOf(generation);
-    const wanted = keys && peersOf(keys, generation);
+    const { name, port } = wireguardDevice(generation);
+    const wanted = keys && wantedPeers(keys, generation);
     const peers = JSON.stringify(wanted && [...wanted]) ?? '';
     const found = this.find(own);
     if (found !== undefined && this.#isCurrent(name, peers, wanted?.size)) return;
@@ -63,7 +63,7 @@ export class Devices {
 
   /** Deletes the devices of all other generations. */
   async keep(generations: readonly number[]): Promise<void> {
-    const kept = new Set(generations.map((generation) => wireguardOf(generation).name));
+    const kept = new Set(generations.map((generation) => wireguardDevice(generation).name));
     for (const name of WIREGUARD_DEVICES.filter((each) => !kept.has(each))) {
       const link = this.#netlink.link(name);
       if (link !== undefined) await this.#netlink.deleteLink(link.index);
@@ -81,13 +81,13 @@ export class Devices {
   }
 }
 
-function peersOf(keys: readonly PeerKey[], generation: number): Map<string, Peer> {
-  const { port } = wireguardOf(generation);
+function wantedPeers(keys: readonly PeerKey[], generation: number): Map<string, Peer> {
+  const { port } = wireguardDevice(generation);
   const peers = keys
     .filter((key) => key.generation === generation && isIP(key.address) !== 0)
     .map(({ publicKey, address }) => {
-      const endpoint = endpointOf(address, port);
-      return [publicKey, { endpoint, allowedIps: allowedIpsOf(publicKey) }] as const;
+      const endpoint = wireguardEndpoint(address, port);
+      return [publicKey, { endpoint, allowedIps: allowedIps(publicKey) }] as const;
     });
   return new Map(peers);
 }

@@ -6,9 +6,9 @@ import { Netlink } from '../../../base/kernel/index.ts';
 import type { SpanOptions } from '../options.ts';
 import { AwaitedHosts } from './awaited.ts';
 import { Devices } from './devices.ts';
-import { keepKeys, keyOf } from './keys.ts';
+import { keepKeys, loadKey } from './keys.ts';
 import type { OwnKey } from './keys.ts';
-import { advanced, modeOf } from './setting.ts';
+import { advanced, encryptionMode } from './setting.ts';
 import type { Setting } from './setting.ts';
 import { SharedSetting } from './shared-setting.ts';
 import { requireWireguard } from './wireguard.ts';
@@ -90,7 +90,7 @@ export class Encryption implements Subsystem {
     }
     const errors = await this.#setUp(setting);
     const devices = this.#keys.flatMap((key) => this.#devices.find(key) ?? []);
-    datapath.hosts.encrypt({ mode: modeOf(setting), devices });
+    datapath.hosts.encrypt({ mode: encryptionMode(setting), devices });
     datapath.updateNetworks(); // the host's routes have the MTU
     await this.#devices.keep(setting.generations);
     keepKeys(this.#options.folder, setting.generations);
@@ -109,7 +109,7 @@ export class Encryption implements Subsystem {
     const keys: OwnKey[] = [];
     for (const generation of setting.generations)
       try {
-        const key = await keyOf(folder, generation);
+        const key = await loadKey(folder, generation);
         keys.push(key);
         await this.#devices.setUp(key, datapath.hosts.facts && datapath.hosts.keys);
       } catch (error) {

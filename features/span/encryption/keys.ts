@@ -16,7 +16,7 @@ const KEY_BYTES = 32;
 const PKCS8 = Buffer.from('302e020100300506032b656e04220420', 'hex');
 
 /** Returns the key of a generation. Creates it if its file is missing or damaged. */
-export async function keyOf(folder: string, generation: number): Promise<OwnKey> {
+export async function loadKey(folder: string, generation: number): Promise<OwnKey> {
   return { generation, ...(await keyIn(join(folder, `${generation}.key`))) };
 }
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { advanced, commanded, modeOf, OFF } from './setting.ts';
+import { advanced, commanded, encryptionMode, OFF } from './setting.ts';
 import type { Command, Setting } from './setting.ts';
 
 /** Returns the settings after a command, until the final one. */
@@ -13,8 +13,8 @@ function run(from: Setting, command: Command): Setting[] {
 const ON = run(OFF, 'on').at(-1)!;
 
 test('hosts refuse packets in the clear only after all have encrypted, and accept them before any sends them', () => {
-  assert.deepEqual(run(OFF, 'on').map(modeOf), ['optional', 'required']);
-  assert.deepEqual(run(ON, 'off').map(modeOf), ['optional', 'off', 'off']);
+  assert.deepEqual(run(OFF, 'on').map(encryptionMode), ['optional', 'required']);
+  assert.deepEqual(run(ON, 'off').map(encryptionMode), ['optional', 'off', 'off']);
   assert.deepEqual(
     run(ON, 'off').map(({ generations }) => generations),
     [[1], [1], []],

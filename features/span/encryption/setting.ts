@@ -31,7 +31,7 @@ const PHASES: Record<Phase, { mode: EncryptionState['mode']; next?: Phase }> = {
   stopping: { mode: 'off', next: 'off' },
 };
 
-export function modeOf({ phase }: Setting): EncryptionState['mode'] {
+export function encryptionMode({ phase }: Setting): EncryptionState['mode'] {
   return PHASES[phase].mode;
 }
 

@@ -4,7 +4,7 @@ import { Listeners } from '../../../base/core/index.ts';
 import { HOSTS } from '../../../cluster/index.ts';
 import type { HostFacts } from '../../../network/datapath/index.ts';
 import type { Entry, Store, Watch } from '../../../base/kvstore/index.ts';
-import { advanced, commanded, isSetting, modeOf, OFF } from './setting.ts';
+import { advanced, commanded, isSetting, encryptionMode, OFF } from './setting.ts';
 import type { Command, Setting } from './setting.ts';
 
 const KEY = 'encryption/setting';
@@ -94,7 +94,7 @@ export class SharedSetting {
   #follow(entry: Entry | undefined): void {
     const setting = isSetting(entry?.value) ? entry.value : OFF;
     const { current } = this;
-    const isLost = current !== undefined && modeOf(current) === 'required' && setting.step < current.step;
+    const isLost = current !== undefined && encryptionMode(current) === 'required' && setting.step < current.step;
     this.#lost = isLost ? (entry?.revision ?? 0) : undefined;
     if (!isLost) this.#set(setting);
   }

@@ -6,7 +6,7 @@ import { MESH_DEVICE, WIREGUARD_DEVICES } from '../../../network/datapath/index.
 import { Netlink } from '../../../base/kernel/index.ts';
 
 /** Returns the process for a device of this network namespace. `known` saves the search if it is still right. */
-export function wireguardProcessOf(device: string, known?: number): number | undefined {
+export function findWireguardProcess(device: string, known?: number): number | undefined {
   if (known !== undefined && serves(known, device)) return known;
   return readdirSync('/proc')
     .map(Number)
@@ -41,7 +41,7 @@ export function compareWireguardPrograms(): Comparison {
     name: 'the program of WireGuard',
     differences: () =>
       userspaceDevices().flatMap((device) => {
-        known.set(device, wireguardProcessOf(device, known.get(device)));
+        known.set(device, findWireguardProcess(device, known.get(device)));
         return replacedFilesWarning(`the device ${device}`, known.get(device));
       }),
   };

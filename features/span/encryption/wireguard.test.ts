@@ -3,7 +3,7 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
-import { keyOf } from './keys.ts';
+import { loadKey } from './keys.ts';
 import { setKey } from './wireguard.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'weir-wg-'));
@@ -17,7 +17,7 @@ test('wg reads the key from a pipe, because AppArmor may allow it no file', asyn
   const script = `#!/bin/sh\n[ -p "$4" ] || { echo 'fopen: Permission denied' >&2; exit 1; }\ncat "$4" >${folder}/read`;
   writeFileSync(join(folder, 'wg'), script, { mode: 0o755 });
   process.env['PATH'] = `${folder}:${path}`;
-  const { file } = await keyOf(folder, 1);
+  const { file } = await loadKey(folder, 1);
   await setKey('weir-wg1', { file, port: 8474 });
   assert.equal(readFileSync(join(folder, 'read'), 'utf8'), readFileSync(file, 'utf8'));
 });

@@ -4,11 +4,11 @@ import { closeSync, existsSync, readFileSync } from 'node:fs';
 import { isIP } from 'node:net';
 import { delimiter, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { describeError, HostError, replacedFilesOf } from '../../../base/core/index.ts';
+import { describeError, HostError, findReplacedFiles } from '../../../base/core/index.ts';
 import type { Datapath } from '../../../network/datapath/index.ts';
 import { ensureSysctl, KernelError, pipeWith } from '../../../base/kernel/index.ts';
 import type { Netlink } from '../../../base/kernel/index.ts';
-import { wireguardProcessOf } from './wireguard-process.ts';
+import { findWireguardProcess } from './wireguard-process.ts';
 
 export interface Peer {
   /** "ADDRESS:PORT" */
@@ -110,8 +110,8 @@ export async function openDevice(
  */
 async function removeOutdated(netlink: Netlink, name: string): Promise<string[]> {
   const link = netlink.link(name);
-  const pid = link?.kind === 'tun' ? wireguardProcessOf(name) : undefined;
-  if (link === undefined || pid === undefined || replacedFilesOf(pid).length === 0) return [];
+  const pid = link?.kind === 'tun' ? findWireguardProcess(name) : undefined;
+  if (link === undefined || pid === undefined || findReplacedFiles(pid).length === 0) return [];
   if (
     !searchPath()
       .split(delimiter)
@@ -136,7 +136,7 @@ async function runWithInput(args: readonly string[], text: string): Promise<void
   }
 }
 
-export function endpointOf(address: string, port: number): string {
+export function wireguardEndpoint(address: string, port: number): string {
   return isIP(address) === 6 ? `[${address}]:${port}` : `${address}:${port}`;
 }
 

@@ -1,5 +1,5 @@
 /** Collects what is known about the path to each other host. */
-import { familyOf, IPV6_MTU } from '../../../base/core/index.ts';
+import { ipFamily, IPV6_MTU } from '../../../base/core/index.ts';
 import type { PortState, ProbedHost, Reachability } from '../../../cluster/index.ts';
 import type { Way } from '../../../network/datapath/index.ts';
 import type { HostHealth } from './host-health.ts';
@@ -34,16 +34,16 @@ export interface Findings {
 }
 
 /** Returns the findings sorted by the name of the host. */
-export function findingsOf(health: HostHealth, ways: ReadonlyMap<string, Way>): Findings[] {
+export function healthFindings(health: HostHealth, ways: ReadonlyMap<string, Way>): Findings[] {
   const all = [...ways].map(([name, way]): Findings => {
-    const [host, { bytes, ...tunnel }] = [health.of(name), tunnelOf(way)];
+    const [host, { bytes, ...tunnel }] = [health.of(name), tunnelFindings(way)];
     const live = host?.state === 'reachable' ? host : undefined;
     return {
       name,
       address: way.address,
       state: host?.state ?? 'unknown',
       ...tunnel,
-      ...mtusOf(way, bytes, live),
+      ...wayMtus(way, bytes, live),
       latencyMs: live?.reply?.latencyMs,
       channel: host && health.channels.stateOf(host),
       isStopped: health.isStopped(name),
@@ -54,33 +54,33 @@ export function findingsOf(health: HostHealth, ways: ReadonlyMap<string, Way>): 
 }
 
 /** Returns the size of a probe that is as large between the hosts as the largest packet of a container. */
-export function probeSizeOf(way: Way, hasIpv6: boolean): number {
+export function probeSize(way: Way, hasIpv6: boolean): number {
   if (!hasIpv6) return way.mtu;
-  return way.mtu < IPV6_MTU ? FRAGMENTED : way.mtu + ipv6ExtraOf(way);
+  return way.mtu < IPV6_MTU ? FRAGMENTED : way.mtu + ipv6Overhead(way);
 }
 
-function ipv6ExtraOf({ linkMtu }: Way): number {
+function ipv6Overhead({ linkMtu }: Way): number {
   return linkMtu === undefined ? 0 : IPV6_EXTRA;
 }
 
-function mtusOf(
+function wayMtus(
   way: Way,
   bytes: number,
   host?: ProbedHost,
 ): Pick<Findings, 'pathMtu' | 'expectedMtu' | 'neededMtu'> {
   const expectedMtu = way.linkMtu ?? way.mtu + bytes;
   const { full = 0, size } = host?.mtu ?? {};
-  const isOfThisWay = full === probeSizeOf(way, false) || full === probeSizeOf(way, true);
+  const isOfThisWay = full === probeSize(way, false) || full === probeSize(way, true);
   if (size === undefined || !isOfThisWay) return { pathMtu: undefined, expectedMtu };
   const unfragmented = way.mtu < IPV6_MTU ? way.mtu : full;
   if (size < unfragmented) return { pathMtu: size + bytes, expectedMtu };
-  const neededMtu = IPV6_MTU + bytes + ipv6ExtraOf(way);
+  const neededMtu = IPV6_MTU + bytes + ipv6Overhead(way);
   return { pathMtu: expectedMtu, expectedMtu, ...(size !== full && { neededMtu }) };
 }
 
 /** Returns the tunnel to a host, and the bytes that it adds to a probe. */
-function tunnelOf(way: Way): Pick<Findings, 'tunnel' | 'tunnelPort'> & { bytes: number } {
-  const family = familyOf(way.address);
+function tunnelFindings(way: Way): Pick<Findings, 'tunnel' | 'tunnelPort'> & { bytes: number } {
+  const family = ipFamily(way.address);
   if (way.isEncrypted || way.wireguardPort !== undefined)
     return { tunnel: 'wireguard', tunnelPort: way.wireguardPort, bytes: WIREGUARD_BYTES[family] };
   if (way.routing === 'native') return { tunnel: 'none', tunnelPort: undefined, bytes: 0 };

@@ -1,5 +1,5 @@
 /** Probes the other hosts in the background. */
-import { probeSizeOf } from './findings.ts';
+import { probeSize } from './findings.ts';
 import type { Log, Subsystem, Supervisor, Task } from '../../../base/core/index.ts';
 import type { ProbedHost, ProbeTransport } from '../../../cluster/index.ts';
 import type { Way } from '../../../network/datapath/index.ts';
@@ -76,7 +76,7 @@ export class Probing implements Subsystem {
     [this.#ways, this.#hasIpv6] = [ways, hasIpv6];
     const targets = [...ways]
       .filter(([name]) => answers(name))
-      .map(([name, way]) => [name, { address: way.address, mtu: probeSizeOf(way, hasIpv6) }] as const);
+      .map(([name, way]) => [name, { address: way.address, mtu: probeSize(way, hasIpv6) }] as const);
     health.prober.set(new Map(targets), unreachable);
   }
 

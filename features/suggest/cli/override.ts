@@ -7,7 +7,7 @@ import type { api } from '../../../base/core/index.ts';
 
 /** In the order in which Compose looks for them. */
 const COMPOSE_FILES = ['compose.yaml', 'compose.yml', 'docker-compose.yml', 'docker-compose.yaml'];
-const overrideOf = (file: string): string =>
+const findOverride = (file: string): string =>
   file.replace(/(\.ya?ml)?$/, (end) => `.override${end || '.yaml'}`);
 const HEADER = '# Written by weir policy suggest, which replaces this file unless you change it. ';
 
@@ -31,10 +31,10 @@ export const forShell = (text: string): string => `'${printable(text).replaceAll
 const forYaml = (text: string): string => `'${printable(text).replaceAll("'", "''")}'`;
 /** Compose would replace a variable after a single `$`. */
 const literal = (text: string): string => text.split('$').join('$$');
-const wordOf = (text: string): string => (/^[-\w./]+$/.test(text) ? text : forShell(text));
+const toWord = (text: string): string => (/^[-\w./]+$/.test(text) ? text : forShell(text));
 
 /** YAML reads some words as numbers or truth values. */
-function keyOf(name: string): string {
+function yamlKey(name: string): string {
   return /^(?!(true|false|yes|no|on|off|y|n|null)$)[a-z][-\w.]*$/i.test(name) ? name : forYaml(name);
 }
 
@@ -47,7 +47,7 @@ function labelLines(key: string, items: readonly string[]): string[] {
 
 export function serviceLines({ name, ingress, egress }: api.PolicySuggestion): string[] {
   return [
-    `  ${keyOf(name)}:`,
+    `  ${yamlKey(name)}:`,
     '    labels:',
     ...labelLines('weir.ingress', ingress),
     ...labelLines('weir.egress', egress),
@@ -76,7 +76,7 @@ function nameInEnvFile(folder: string): string | undefined {
   return /^\s*(?:export\s+)?COMPOSE_PROJECT_NAME\s*=\s*["']?([-\w.]+)/m.exec(text)?.[1];
 }
 
-function projectNameOf(folder: string, inFile: unknown, env: Io['env']): string {
+function composeProjectName(folder: string, inFile: unknown, env: Io['env']): string {
   const name =
     env['COMPOSE_PROJECT_NAME'] ||
     (nameInEnvFile(folder) ?? (typeof inFile === 'string' ? inFile : basename(folder)));
@@ -85,7 +85,7 @@ function projectNameOf(folder: string, inFile: unknown, env: Io['env']): string 
 
 function commandFor(project: string | undefined, files: readonly string[]): string {
   const flags = [...(project === undefined ? [] : ['-p', project]), ...files.flatMap((each) => ['-f', each])];
-  return ['docker compose', ...flags.map(wordOf), 'up -d'].join(' ');
+  return ['docker compose', ...flags.map(toWord), 'up -d'].join(' ');
 }
 
 /** Finds the project as Compose does. Throws CommandError, also if the override file is the user's own. */
@@ -94,9 +94,9 @@ export async function findProject(options: OverrideOptions, env: Io['env']): Pro
   if (file === undefined)
     throw new CommandError('this folder has no Compose file', { hint: 'name it with --compose-file' });
   const { name, version, services } = await readCompose(file);
-  const target = typeof options.override === 'string' ? options.override : overrideOf(file);
+  const target = typeof options.override === 'string' ? options.override : findOverride(file);
   // Compose reads only one of these by itself
-  const others = COMPOSE_FILES.map((each) => join(dirname(file), overrideOf(each))).filter(
+  const others = COMPOSE_FILES.map((each) => join(dirname(file), findOverride(each))).filter(
     (each) => existsSync(each) && resolve(each) !== resolve(target),
   );
   requireOwn(target);
@@ -104,7 +104,7 @@ export async function findProject(options: OverrideOptions, env: Io['env']): Pro
     throw taken(others[0]!);
   const isFound = options.override === true && options.composeFile === undefined && !env['COMPOSE_FILE'];
   return {
-    name: options.project ?? projectNameOf(dirname(resolve(file)), name, env),
+    name: options.project ?? composeProjectName(dirname(resolve(file)), name, env),
     services: Object.keys(services),
     version: typeof version === 'string' ? version : undefined,
     target,

@@ -22,8 +22,8 @@ interface Options extends OutputOptions, OverrideOptions {
   firewall?: boolean;
 }
 
-const nameOf = (name: string): string => (/^\w[-\w.]*$/.test(name) ? name : forShell(name));
-const textOf = (items: readonly string[]): string => forShell(items.join(', ') || 'none');
+const plainName = (name: string): string => (/^\w[-\w.]*$/.test(name) ? name : forShell(name));
+const itemsText = (items: readonly string[]): string => forShell(items.join(', ') || 'none');
 
 /** Returns labels for a Compose file, and flags for containers that Compose has not started. */
 function labelsText(suggestions: readonly api.PolicySuggestion[]): string {
@@ -40,7 +40,7 @@ function labelsText(suggestions: readonly api.PolicySuggestion[]): string {
     .filter(({ isService }) => !isService)
     .map(
       ({ name, ingress, egress }) =>
-        `docker run --name ${nameOf(name)} -l weir.ingress=${textOf(ingress)} -l weir.egress=${textOf(egress)} …`,
+        `docker run --name ${plainName(name)} -l weir.ingress=${itemsText(ingress)} -l weir.egress=${itemsText(egress)} …`,
     );
   return [...compose, ...containers, ''].join('\n');
 }
@@ -56,7 +56,7 @@ function policyText(all: readonly api.PolicySuggestion[]): string {
 function firewallText({ ingress }: api.PolicySuggestion): string {
   if (ingress.length === 0)
     return 'No port has answered a client. Use the host for a while in audit mode, then try again.\n';
-  return `weir firewall set ${textOf(ingress)}\n`;
+  return `weir firewall set ${itemsText(ingress)}\n`;
 }
 
 async function suggestForHost({ io }: Context, client: Client, options: Options): Promise<void> {

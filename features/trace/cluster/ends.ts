@@ -1,6 +1,6 @@
 /** Finds the containers for which the source or destination of a trace stands, on this host and on others. */
 import { type api, HostError, parseCidr, UserError } from '../../../base/core/index.ts';
-import { clusterOf, isEndpointIdentity } from '../../../base/identity/index.ts';
+import { labelledCluster, isEndpointIdentity } from '../../../base/identity/index.ts';
 import { selectEndpoints } from '../../../network/endpoint/index.ts';
 import { askForEndpoints, hostEndpoints, type HostEndpoints } from '../../../network/index.ts';
 import type { TraceSources } from '../sources.ts';
@@ -41,21 +41,21 @@ export class EndFinder {
     if (address !== undefined) return this.#at(address);
     if (identity !== undefined)
       return isEndpointIdentity(identity) ? this.#all((each) => each.identity.id === identity) : [];
-    if (labels.some((label) => /^(reserved|cidr|fqdn):/.test(label)) || clusterOf(labels) !== undefined)
+    if (labels.some((label) => /^(reserved|cidr|fqdn):/.test(label)) || labelledCluster(labels) !== undefined)
       return [];
     return this.#all((each) => labels.every((label) => hasLabel(each.identity.labels, label)));
   }
 
   async #all(matches: (endpoint: api.Endpoint) => boolean): Promise<End[]> {
     const hosts = [this.#own, ...(await this.#askOthers())];
-    return hosts.flatMap((host) => endsOf(host, host.endpoints.filter(matches)));
+    return hosts.flatMap((host) => hostEnds(host, host.endpoints.filter(matches)));
   }
 
   async #at(text: string): Promise<End[]> {
     const { address, length, family } = parseCidr(text);
     if (length !== (family === 4 ? 32 : 128)) return [];
     const matches = ({ ipv4, ipv6 }: api.Endpoint): boolean => ipv4 === address || ipv6 === address;
-    const own = endsOf(this.#own, this.#own.endpoints.filter(matches));
+    const own = hostEnds(this.#own, this.#own.endpoints.filter(matches));
     return own.length > 0 ? own : this.#all(matches);
   }
 
@@ -74,7 +74,7 @@ export class EndFinder {
     }
     if (found.length > 0) return found;
     if (this.unavailable.length > 0) throw cannotAsk(this.unavailable);
-    return endsOf(this.#own, selectEndpoints([], id)); // throws the usual error
+    return hostEnds(this.#own, selectEndpoints([], id)); // throws the usual error
   }
 
   async #askOthers(): Promise<HostEndpoints[]> {
@@ -115,14 +115,14 @@ export function hasLabel(labels: readonly string[], label: string): boolean {
 
 function namedOn(host: HostEndpoints, id: string): End[] {
   try {
-    return endsOf(host, selectEndpoints(host.endpoints, id));
+    return hostEnds(host, selectEndpoints(host.endpoints, id));
   } catch (error) {
     if (error instanceof UserError && error.code === 'ENDPOINT_NOT_FOUND') return [];
     throw error;
   }
 }
 
-function endsOf(host: HostEndpoints, endpoints: readonly api.Endpoint[]): End[] {
+function hostEnds(host: HostEndpoints, endpoints: readonly api.Endpoint[]): End[] {
   const ends = new Map<string, End>();
   for (const endpoint of endpoints) {
     const key = endpoint.containerId || endpoint.endpointId;

@@ -31,7 +31,7 @@ function decided(
 }
 
 /** Returns the verdicts on the networks that all hosts have traced. */
-function networksOf(traces: readonly HostTrace[]): api.NetworkVerdict[] {
+function mergeNetworks(traces: readonly HostTrace[]): api.NetworkVerdict[] {
   const all = traces.flatMap(({ node, result }) =>
     (result.networks ?? []).map((each) => ({ ...each, node })),
   );
@@ -42,7 +42,7 @@ function networksOf(traces: readonly HostTrace[]): api.NetworkVerdict[] {
 }
 
 /** Returns the lines between the heading and the reason. */
-function stepsOf({ node, result: { lines = [] } }: HostTrace): string[] {
+function hostSteps({ node, result: { lines = [] } }: HostTrace): string[] {
   return ['', `On host ${node}:`, ...lines.slice(3, lines.lastIndexOf(''))];
 }
 
@@ -51,7 +51,7 @@ export function mergeTraces(traces: readonly [HostTrace, ...HostTrace[]]): api.T
   const [{ result: first }, { result: last } = traces[0]] = traces;
   const { verdict, reason } = decided(traces.map(({ node, result }) => ({ ...result, node })));
   const requestRules = traces.flatMap(({ result }) => result.requestRules ?? []);
-  const networks = networksOf(traces);
+  const networks = mergeNetworks(traces);
   return {
     verdict,
     ingress: last.ingress,
@@ -64,7 +64,7 @@ export function mergeTraces(traces: readonly [HostTrace, ...HostTrace[]]): api.T
     ...(networks.length > 0 && { networks }),
     lines: [
       ...(first.lines ?? []).slice(0, 2),
-      ...traces.flatMap(stepsOf),
+      ...traces.flatMap(hostSteps),
       '',
       `Reason: ${reason}`,
       ...networks.map(

@@ -5,7 +5,7 @@ import { sketchOf } from '../../../base/core/sketch.test-support.ts';
 import { meshIdentity } from '../../../base/identity/index.ts';
 import type { ServiceView } from '../../../network/service/index.ts';
 import type { MeshTraceSources } from '../sources.ts';
-import { meshEndsOf } from './mesh-ends.ts';
+import { findMeshEnds } from './mesh-ends.ts';
 import { withoutOwnCluster } from './own-ends.ts';
 
 const SERVICE = 'container:com.docker.compose.service=api';
@@ -31,8 +31,8 @@ test('finds a container of another cluster by its names, address and labels', ()
   const labels = ['com.docker.compose.service=api', 'weir:cluster=us'];
   const named = { containerName: 'shop-api-1', node: 'far', cluster: 'us' };
   for (const party of [...names, { address: '10.222.0.9' }, { labels }])
-    assert.deepEqual(meshEndsOf(sources, party), [{ labels: LABELS, named }], JSON.stringify(party));
-  assert.deepEqual(meshEndsOf(sources, { identity: meshIdentity(1, 256) }), [{ labels: LABELS }]);
+    assert.deepEqual(findMeshEnds(sources, party), [{ labels: LABELS, named }], JSON.stringify(party));
+  assert.deepEqual(findMeshEnds(sources, { identity: meshIdentity(1, 256) }), [{ labels: LABELS }]);
 });
 
 test('finds none for parties of this cluster and of the world', () => {
@@ -42,13 +42,13 @@ test('finds none for parties of this cluster and of the world', () => {
     { address: '10.221.0.9' },
     { identity: 256 },
   ];
-  for (const party of parties) assert.deepEqual(meshEndsOf(sources, party), []);
+  for (const party of parties) assert.deepEqual(findMeshEnds(sources, party), []);
 });
 
 test('refuses unknown clusters, and names and addresses that a cluster does not have', () => {
-  assert.throws(() => meshEndsOf(sources, { labels: ['api@mars'] }), { hint: 'write api@eu or api@us' });
-  assert.throws(() => meshEndsOf(sources, { labels: ['db@us'] }), { code: 'ENDPOINT_NOT_FOUND' });
-  assert.throws(() => meshEndsOf(sources, { address: '10.222.0.10' }), { code: 'TRACE_INVALID' });
+  assert.throws(() => findMeshEnds(sources, { labels: ['api@mars'] }), { hint: 'write api@eu or api@us' });
+  assert.throws(() => findMeshEnds(sources, { labels: ['db@us'] }), { code: 'ENDPOINT_NOT_FOUND' });
+  assert.throws(() => findMeshEnds(sources, { address: '10.222.0.10' }), { code: 'TRACE_INVALID' });
 });
 
 test('the name of this cluster stands for its own services and containers', () => {

@@ -1,7 +1,7 @@
 /** Finds the containers of other clusters for which the source or destination of a trace stands. */
 import { type api, cidrContains, parseCidr, UserError } from '../../../base/core/index.ts';
 import { clusterNames, meshRanges } from '../../../cluster/index.ts';
-import { CLUSTER_LABEL, clusterOf, isMeshIdentity } from '../../../base/identity/index.ts';
+import { CLUSTER_LABEL, labelledCluster, isMeshIdentity } from '../../../base/identity/index.ts';
 import { SERVICE_LABELS } from '../../../policy/index.ts';
 import { labelsOfParty } from '../host/party.ts';
 import type { MeshContainer, MeshTraceSources } from '../sources.ts';
@@ -20,14 +20,14 @@ export interface MeshEnd {
  * Returns one of the containers that have the same labels; none if the party is not in another cluster. Throws UserError
  * ENDPOINT_NOT_FOUND, IDENTITY_NOT_FOUND or TRACE_INVALID.
  */
-export function meshEndsOf(sources: MeshTraceSources, party: api.TraceParty): MeshEnd[] {
+export function findMeshEnds(sources: MeshTraceSources, party: api.TraceParty): MeshEnd[] {
   const { address, identity, labels = [] } = party;
   if (address !== undefined) return endsAt(sources, address);
   if (identity !== undefined)
     return isMeshIdentity(identity) ? [{ labels: labelsOfParty(sources, party, []) }] : [];
   const named = nameInCluster(sources, party);
   if (named !== undefined) return endsNamed(sources, named);
-  if (clusterOf(labels) === undefined) return [];
+  if (labelledCluster(labels) === undefined) return [];
   const found = endsWhere(sources, (each) => labels.every((label) => hasLabel(each.labels, label)));
   return found.length > 0 ? found : [{ labels }];
 }
@@ -74,7 +74,7 @@ function endsAt({ mesh, meshSettings }: MeshTraceSources, text: string): MeshEnd
   );
   if (peer === undefined) return [];
   const container = mesh.current?.view.containers.get(cidr.address);
-  if (container !== undefined) return [endOf(container)];
+  if (container !== undefined) return [toMeshEnd(container)];
   throw new UserError(
     'TRACE_INVALID',
     `trace: no container of cluster ${peer.name} has the address ${text}`,
@@ -91,9 +91,9 @@ function endsWhere(
   const found = [...(mesh.current?.view.containers ?? [])].filter(([address, each]) =>
     matches(each, address),
   );
-  return [...new Map(found.map(([, each]) => [JSON.stringify(each.labels), endOf(each)])).values()];
+  return [...new Map(found.map(([, each]) => [JSON.stringify(each.labels), toMeshEnd(each)])).values()];
 }
 
-function endOf({ name, node, cluster, labels }: MeshContainer): MeshEnd {
+function toMeshEnd({ name, node, cluster, labels }: MeshContainer): MeshEnd {
   return { labels, named: { containerName: name, node, cluster } };
 }

@@ -1,7 +1,7 @@
 /** Finds the containers of this cluster for the names that rules and clients use: `db`, `db@eu` and `db.eu.weir`. */
 import { type api, UserError } from '../../../base/core/index.ts';
-import { CLUSTER_LABEL, clusterOf } from '../../../base/identity/index.ts';
-import { labelKeysOf, SERVICE_LABELS } from '../../../policy/index.ts';
+import { CLUSTER_LABEL, labelledCluster } from '../../../base/identity/index.ts';
+import { usedLabelKeys, SERVICE_LABELS } from '../../../policy/index.ts';
 import type { MeshTraceSources, ParsedTrace, TraceSources } from '../sources.ts';
 import { EndFinder } from './ends.ts';
 import { nameInCluster } from './mesh-ends.ts';
@@ -19,7 +19,7 @@ export function withoutOwnCluster(sources: MeshTraceSources, request: ParsedTrac
       : party;
   };
   const named = nameInCluster(sources, request.destination);
-  const backends = named?.cluster === own ? backendsOf(sources, named.name) : [];
+  const backends = named?.cluster === own ? serviceBackends(sources, named.name) : [];
   const [first] = backends;
   return {
     ...request,
@@ -29,7 +29,7 @@ export function withoutOwnCluster(sources: MeshTraceSources, request: ParsedTrac
 }
 
 /** Returns the word of a party that is a single label without a value, if no container and no rule has that label. */
-export function unknownLabelOf(
+export function findUnknownLabel(
   { datapath }: TraceSources,
   { labels = [] }: api.TraceParty,
 ): string | undefined {
@@ -38,12 +38,12 @@ export function unknownLabelOf(
   const { identities, compiled } = datapath.enforcement;
   const isIt = (label: string): boolean => /^\w+:([^=]+)/.exec(label)?.[1] === word;
   if ([...identities.all].some((each) => each.labels.some(isIt))) return undefined;
-  return labelKeysOf(compiled.rules.map(({ rule }) => rule)).includes(word) ? undefined : word;
+  return usedLabelKeys(compiled.rules.map(({ rule }) => rule)).includes(word) ? undefined : word;
 }
 
 /** Takes an unknown label for the name of a Compose service or a container, if there is one. Rejects as `EndFinder`. */
 export async function withName(sources: TraceSources, party: api.TraceParty): Promise<api.TraceParty> {
-  const name = unknownLabelOf(sources, party);
+  const name = findUnknownLabel(sources, party);
   if (name === undefined) return party;
   const service = composeService(sources, name);
   if (service !== undefined) return service;
@@ -59,7 +59,7 @@ export async function withName(sources: TraceSources, party: api.TraceParty): Pr
 
 function composeService({ datapath }: TraceSources, name: string): api.TraceParty | undefined {
   const own = [...datapath.enforcement.identities.all].filter(
-    ({ labels }) => clusterOf(labels) === undefined,
+    ({ labels }) => labelledCluster(labels) === undefined,
   );
   const label = SERVICE_LABELS.map((key) => `${key}=${name}`).find((each) =>
     own.some(({ labels }) => labels.includes(each)),
@@ -68,7 +68,7 @@ function composeService({ datapath }: TraceSources, name: string): api.TracePart
 }
 
 /** SERVICE.CLUSTER.weir resolves to the containers themselves, so their own ports count. */
-function backendsOf({ services }: TraceSources, name: string): api.TraceParty[] {
+function serviceBackends({ services }: TraceSources, name: string): api.TraceParty[] {
   const backends = services.list().flatMap((service) => (service.name === name ? service.backends : []));
   const addresses = backends.flatMap(({ member }) => member?.addresses.slice(0, 1) ?? []);
   return [...new Set(addresses)].map((address) => ({ address }));

@@ -4,7 +4,7 @@ import type { api } from '../../../base/core/index.ts';
 import { sketchOf } from '../../../base/core/sketch.test-support.ts';
 import type { HostEndpoints } from '../../../network/index.ts';
 import type { End } from './ends.ts';
-import { pairsOf } from './pairs.ts';
+import { pairEnds } from './pairs.ts';
 
 const one: HostEndpoints = { node: 'one', endpoints: [], spanned: ['shop', 'blog'] };
 const two = { ...one, node: 'two' };
@@ -19,7 +19,7 @@ function end(host: HostEndpoints, containerName: string, network: string, id = 3
 }
 
 function names(sources: End[], destinations: End[]): string[] {
-  return pairsOf(sources, destinations).map(({ source, destination }) =>
+  return pairEnds(sources, destinations).map(({ source, destination }) =>
     [source, destination].map((each) => each?.endpoints[0].containerName ?? '-').join(' '),
   );
 }
@@ -37,12 +37,12 @@ test('pairs without a common network count only if there are no others', () => {
 
 test('networks of two hosts are not connected by having the same name', () => {
   assert.throws(
-    () => pairsOf([end(one, 'web', 'app')], [end(two, 'db', 'app')]),
+    () => pairEnds([end(one, 'web', 'app')], [end(two, 'db', 'app')]),
     /no packet gets from web on host one to db on host two/,
   );
 });
 
 test('too many pairs are refused', () => {
   const many = Array.from({ length: 40 }, (_, id) => end(one, `c${id}`, 'shop', 300 + id));
-  assert.throws(() => pairsOf(many, many), /more than 1000 different pairs/);
+  assert.throws(() => pairEnds(many, many), /more than 1000 different pairs/);
 });

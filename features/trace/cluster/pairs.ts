@@ -14,7 +14,7 @@ export interface Pair {
  * Returns at least one pair. If some share a network, returns only those. Throws UserError TRACE_INVALID if there are too
  * many, or if no network of the cluster connects the hosts of any.
  */
-export function pairsOf(sources: readonly End[], destinations: readonly End[]): Pair[] {
+export function pairEnds(sources: readonly End[], destinations: readonly End[]): Pair[] {
   const [from, to] = [distinct(sources), distinct(destinations)];
   if (from.length * to.length > MAX_PAIRS)
     throw new UserError('TRACE_INVALID', `trace: more than ${MAX_PAIRS} different pairs of containers fit`, {

@@ -15,7 +15,7 @@ export function withBackend(
 ): ParsedTrace {
   const text = /^service:(.+)$/.exec(request.destination.endpoint ?? '')?.[1];
   if (text === undefined) return request;
-  const all = portsOf(
+  const all = matchingPorts(
     [...sources.services.list(), ...(sources.containers?.servicesElsewhere() ?? [])],
     text,
   ).map(withPeers);
@@ -53,7 +53,7 @@ function withPeers(view: ServiceView): ServiceView {
   return used.length === 0 ? view : { ...view, backends: used.map((peer) => ({ ...peer, weight: 1 })) };
 }
 
-function portsOf(services: readonly ServiceView[], text: string): ServiceView[] {
+function matchingPorts(services: readonly ServiceView[], text: string): ServiceView[] {
   const found = services.filter(({ name, network }) => text === name || text === `${network}/${name}`);
   const networks = [...new Set(found.map(({ network }) => network))];
   if (networks.length === 1) return found;
@@ -76,7 +76,7 @@ function narrow(
   const meant = all.filter((port) => asked.some((dport) => hasPort(port, dport)));
   return {
     ports: meant.length > 0 ? meant : all,
-    dports: asked.flatMap((dport) => targetsOf(all, dport, text)),
+    dports: asked.flatMap((dport) => backendPorts(all, dport, text)),
   };
 }
 
@@ -85,7 +85,7 @@ function hasPort(service: ServiceView, { port, protocol }: api.TracePort): boole
 }
 
 /** Returns the ports of the backends behind a port of the service. */
-function targetsOf(
+function backendPorts(
   services: readonly ServiceView[],
   { port, protocol }: api.TracePort,
   text: string,

@@ -5,7 +5,7 @@ import { bothElsewhere } from '../../../policy/index.ts';
 import type { MeshTraceSources, ParsedTrace } from '../sources.ts';
 import { EndFinder } from './ends.ts';
 import { strictness, withNote } from './merge.ts';
-import { type MeshEnd, meshEndsOf } from './mesh-ends.ts';
+import { type MeshEnd, findMeshEnds } from './mesh-ends.ts';
 import { withBackend } from './service.ts';
 import { traceContainers } from './trace-policy.ts';
 
@@ -19,7 +19,7 @@ interface Case {
 
 /**
  * Returns the strictest result of the containers that fit; undefined if both ends are in this cluster. Rejects as
- * `meshEndsOf` and `traceContainers`.
+ * `findMeshEnds` and `traceContainers`.
  */
 export async function traceMesh(
   sources: MeshTraceSources,
@@ -27,23 +27,23 @@ export async function traceMesh(
 ): Promise<api.TraceResult | undefined> {
   if (sources.meshSettings?.self === undefined) return undefined;
   const { backends, ...resolved } = withBackend(sources, asked);
-  const from = meshEndsOf(sources, asked.source);
+  const from = findMeshEnds(sources, asked.source);
   const parties = backends ?? [resolved.destination];
-  const found = parties.map((party) => meshEndsOf(sources, party));
+  const found = parties.map((party) => findMeshEnds(sources, party));
   const to = [...new Map(found.flat().map((end) => [JSON.stringify(end.labels), end])).values()];
   if (from.length > 0 && to.length > 0) throw bothElsewhere();
-  if (from.length > 0) return traceEach(sources, await casesOf(sources, asked, 'source', from));
+  if (from.length > 0) return traceEach(sources, await listCases(sources, asked, 'source', from));
   if (to.length === 0) return undefined;
   // a service can have one port here and another one there
   const own = parties.filter((_, at) => found[at]?.length === 0);
   return traceEach(sources, [
-    ...(await casesOf(sources, resolved, 'destination', to)),
+    ...(await listCases(sources, resolved, 'destination', to)),
     ...own.map((destination) => ({ request: { ...resolved, destination }, names: {} })),
   ]);
 }
 
 /** If some of the containers on both sides share a network, returns only these, as `pairsOf` does. */
-async function casesOf(
+async function listCases(
   sources: MeshTraceSources,
   request: ParsedTrace,
   side: Side,
@@ -51,7 +51,7 @@ async function casesOf(
 ): Promise<Case[]> {
   const ownSide = side === 'source' ? 'destination' : 'source';
   const party = request[ownSide];
-  const networks = await networksOf(sources, party);
+  const networks = await meshNetworkNames(sources, party);
   const caseOf = ({ labels, named }: MeshEnd, own: api.TraceParty): Case => ({
     request: { ...request, [side]: { labels: [...labels] }, [ownSide]: own },
     names: named === undefined ? {} : { [side]: named },
@@ -65,7 +65,7 @@ async function casesOf(
 }
 
 /** Returns the network labels of a party of this cluster. */
-async function networksOf(sources: MeshTraceSources, party: api.TraceParty): Promise<Set<string>> {
+async function meshNetworkNames(sources: MeshTraceSources, party: api.TraceParty): Promise<Set<string>> {
   const service = /^service:(.+)$/.exec(party.endpoint ?? '')?.[1];
   const networks =
     service === undefined

@@ -6,7 +6,7 @@ import { type HostQuery, traceHere } from '../host/trace-here.ts';
 import type { ParsedTrace, TraceSources } from '../sources.ts';
 import { cannotAsk, type End, EndFinder } from './ends.ts';
 import { type HostTrace, isRefused, mergeTraces, strictness } from './merge.ts';
-import { type Pair, pairsOf } from './pairs.ts';
+import { type Pair, pairEnds } from './pairs.ts';
 import { withBackend } from './service.ts';
 
 export const TRACE_QUESTION = 'trace';
@@ -17,7 +17,7 @@ const RULE_LABEL = /^(container:weir\.|weir:image-|weir:guest-)(in|e)gress=/;
 type TraceAnswer = { result: api.TraceResult } | { invalid: api.Error };
 
 /** Returns the result of a trace as the answer for `askHost`. */
-export async function answerOf(run: () => api.TraceResult | Promise<api.TraceResult>): Promise<TraceAnswer> {
+export async function tryAnswer(run: () => api.TraceResult | Promise<api.TraceResult>): Promise<TraceAnswer> {
   try {
     return { result: await run() };
   } catch (error) {
@@ -44,11 +44,11 @@ export async function traceContainers(sources: TraceSources, asked: ParsedTrace)
   ];
   const isAlone = sources.questions.others.length === 0;
   if (isAlone && parties.length <= 1 && !labelled.some(hasRules)) return traceHere(sources, request);
-  const pairs = pairsOf(from, to);
+  const pairs = pairEnds(from, to);
   const tracer = new PairTracer(sources, request, finder.unavailable);
   const results: api.TraceResult[] = [];
   for (const pair of pairs) {
-    const result = { ...(await tracer.trace(pair)), ...namesOf(pair, isAlone) };
+    const result = { ...(await tracer.trace(pair)), ...pairNames(pair, isAlone) };
     results.push(result);
     if (result.verdict === 'denied') break;
   }
@@ -75,7 +75,7 @@ function hasRules({ endpoints: [{ identity }] }: End): boolean {
   return identity.labels.some((label) => RULE_LABEL.test(label));
 }
 
-function namesOf({ source, destination }: Pair, isAlone: boolean): Pick<api.TraceResult, keyof Pair> {
+function pairNames({ source, destination }: Pair, isAlone: boolean): Pick<api.TraceResult, keyof Pair> {
   const named = ({ host: { node }, endpoints: [{ containerName }] }: End): api.TraceEnd =>
     isAlone ? { containerName } : { containerName, node };
   return {
@@ -85,7 +85,7 @@ function namesOf({ source, destination }: Pair, isAlone: boolean): Pick<api.Trac
 }
 
 /** Returns a container as its own host finds it. */
-function partyOf({ endpoints: [first, ...others] }: End): api.TraceParty {
+function toParty({ endpoints: [first, ...others] }: End): api.TraceParty {
   return {
     endpoint:
       others.length === 0 ? `docker-endpoint:${first.endpointId}` : `container-id:${first.containerId}`,
@@ -93,11 +93,11 @@ function partyOf({ endpoints: [first, ...others] }: End): api.TraceParty {
 }
 
 /** Returns a container as other hosts see it. */
-function peerOf({ endpoints: [{ identity }] }: End): api.TraceParty {
+function toPeer({ endpoints: [{ identity }] }: End): api.TraceParty {
   return { labels: identity.labels };
 }
 
-function addressOf({ endpoints: [{ ipv4, ipv6 }] }: End): string {
+function firstAddress({ endpoints: [{ ipv4, ipv6 }] }: End): string {
   return ipv4 || ipv6;
 }
 
@@ -121,8 +121,8 @@ class PairTracer {
     const other = (party: api.TraceParty) => (node === here ? party : this.#fromAfar(party));
     const trace = await this.#ask(node, {
       ...this.#request,
-      source: source ? partyOf(source) : other(this.#request.source),
-      destination: destination ? partyOf(destination) : other(this.#request.destination),
+      source: source ? toParty(source) : other(this.#request.source),
+      destination: destination ? toParty(destination) : other(this.#request.destination),
     });
     return node === here ? trace.result : mergeTraces([trace]);
   }
@@ -139,13 +139,13 @@ class PairTracer {
   async #across(source: End, destination: End): Promise<api.TraceResult> {
     const [{ network }, ...others] = destination.endpoints;
     const common = { ...this.#request, ...(others.length === 0 && { destinationNetwork: network }) };
-    const egress = { source: partyOf(source), destination: peerOf(destination), side: 'egress' } as const;
-    const ingress = { source: peerOf(source), destination: partyOf(destination), side: 'ingress' } as const;
+    const egress = { source: toParty(source), destination: toPeer(destination), side: 'egress' } as const;
+    const ingress = { source: toPeer(source), destination: toParty(destination), side: 'ingress' } as const;
     const on = async (dports: api.TracePort[]): Promise<api.TraceResult> =>
       mergeTraces(
         await Promise.all([
-          this.#ask(source.host.node, { ...common, ...egress, peerAddress: addressOf(destination), dports }),
-          this.#ask(destination.host.node, { ...common, ...ingress, peerAddress: addressOf(source), dports }),
+          this.#ask(source.host.node, { ...common, ...egress, peerAddress: firstAddress(destination), dports }),
+          this.#ask(destination.host.node, { ...common, ...ingress, peerAddress: firstAddress(source), dports }),
         ]),
       );
     if (common.request !== undefined) return on(common.dports);

@@ -4,13 +4,13 @@ import type { Frontend } from '../../../network/datapath/index.ts';
 import type { TraceSources } from '../sources.ts';
 import { type FirewallState, traceFirewall } from './firewall-trace.ts';
 import {
-  addressOf,
+  partyAddress,
   fitsFamily,
-  frontendsOf,
+  listFrontends,
   hasPort,
   isLoopback,
-  rangeOf,
-  tracePortOf,
+  partyRange,
+  toTracePort,
 } from './host-ports.ts';
 import { byStrictness, type Step, withFirewall, withStep } from './steps.ts';
 
@@ -28,7 +28,7 @@ export interface EdgeQuery {
   isPublished?: boolean | undefined;
 }
 
-export function firewallStateOf({ hostFirewall, datapath }: TraceSources): FirewallState {
+export function readFirewallState({ hostFirewall, datapath }: TraceSources): FirewallState {
   const { host, policy, mode } = hostFirewall;
   const { compiled, context } = datapath.enforcement;
   return { host, policy, mode, compiled, context };
@@ -36,14 +36,14 @@ export function firewallStateOf({ hostFirewall, datapath }: TraceSources): Firew
 
 export function withEdge(sources: TraceSources, query: EdgeQuery, result: api.TraceResult): api.TraceResult {
   const blocks = [
-    ...blockOf(sources, query.source, 'its packets are dropped'),
-    ...blockOf(sources, query.destination, 'its replies are dropped'),
+    ...blockSteps(sources, query.source, 'its packets are dropped'),
+    ...blockSteps(sources, query.destination, 'its replies are dropped'),
   ];
   return blocks.reduce(withStep, withHostFirewall(sources, query, result));
 }
 
-function blockOf({ blockLists }: TraceSources, labels: readonly string[], effect: string): Step[] {
-  const address = addressOf({ labels: [...labels] });
+function blockSteps({ blockLists }: TraceSources, labels: readonly string[], effect: string): Step[] {
+  const address = partyAddress({ labels: [...labels] });
   const { blocked = false, entries = [] } = address === undefined ? {} : blockLists.check(address);
   if (!blocked) return [];
   const lists = entries.map(({ list, entry }) => `${list} (${entry})`).join(' and ');
@@ -68,7 +68,7 @@ function withHostFirewall(sources: TraceSources, query: EdgeQuery, result: api.T
 }
 
 function hostSteps(sources: TraceSources, { source, dports, isMasqueraded }: EdgeQuery): Step[] {
-  const state = firewallStateOf(sources);
+  const state = readFirewallState(sources);
   const ports = dports.length === 0 ? [undefined] : dports;
   return ports.map((dport) => traceFirewall(state, { source, dport, isMasqueraded }));
 }
@@ -77,8 +77,8 @@ function hostSteps(sources: TraceSources, { source, dports, isMasqueraded }: Edg
 function closedPorts(sources: TraceSources, query: EdgeQuery): Step[] {
   const { source, dports, addresses, isRouted, isPublished } = query;
   if (isPublished === true || isRouted || !/^(cidr:|fqdn:|reserved:world)/.test(source[0] ?? '')) return [];
-  const [state, family] = [firewallStateOf(sources), rangeOf({ labels: [...source] })?.family];
-  const frontends = frontendsOf(sources).filter(
+  const [state, family] = [readFirewallState(sources), partyRange({ labels: [...source] })?.family];
+  const frontends = listFrontends(sources).filter(
     (each) => fitsFamily(each, family) && !isLoopback(each.address),
   );
   return dports.flatMap((dport) => {
@@ -86,7 +86,7 @@ function closedPorts(sources: TraceSources, query: EdgeQuery): Step[] {
       targets.some(({ address, port }) => addresses.includes(address) && hasPort({ port, protocol }, dport));
     const [mildest] = frontends
       .filter(leadsThere)
-      .map((frontend) => traceFirewall(state, { source, dport: tracePortOf(frontend, frontend.port) }))
+      .map((frontend) => traceFirewall(state, { source, dport: toTracePort(frontend, frontend.port) }))
       .toSorted(byStrictness);
     if (mildest?.verdict !== 'denied' && mildest?.verdict !== 'audited') return [];
     return {

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import type { api } from '../../../base/core/index.ts';
 import { sized } from '../../../base/core/long.test-support.ts';
 import * as fc from '../../../base/core/random.test-support.ts';
-import { compile, hostPolicyOf, parsePolicy } from '../../../policy/index.ts';
+import { compile, compileHostPolicy, parsePolicy } from '../../../policy/index.ts';
 import { type FirewallState, traceFirewall } from './firewall-trace.ts';
 import {
   hostRules,
@@ -18,7 +18,7 @@ import {
 function stateOf(rules: readonly object[], mode: FirewallState['mode'] = 'enforce'): FirewallState {
   const [parsed, host] = [parsePolicy(JSON.stringify(rules), 'test'), { name: 'one', labels: [NODE_LABEL] }];
   const context = { mode: 'default', groupOf: () => 2 } as const;
-  return { host, mode, context, policy: hostPolicyOf(parsed, host), compiled: compile(parsed) };
+  return { host, mode, context, policy: compileHostPolicy(parsed, host), compiled: compile(parsed) };
 }
 
 function labelsOf(client: ModelClient): string[] {

@@ -1,9 +1,9 @@
 /** Explains the verdict of the host firewall on one port. Pure. */
 import { type api, parseCidr } from '../../../base/core/index.ts';
 import { RESERVED } from '../../../base/identity/index.ts';
-import { type HostVerdict, type PolicyContext, PROTOCOLS, tracePeersOf } from '../../../policy/index.ts';
-import { type Client, type HostRules, judgeOf } from './host-judge.ts';
-import { cidrsOf, sampleAddress } from './sample-address.ts';
+import { type HostVerdict, type PolicyContext, PROTOCOLS, resolveTracePeers } from '../../../policy/index.ts';
+import { type Client, type HostRules, hostJudge } from './host-judge.ts';
+import { policyCidrs, sampleAddress } from './sample-address.ts';
 import type { Step } from './steps.ts';
 
 export interface FirewallState extends HostRules {
@@ -31,11 +31,11 @@ const REASONS: Record<HostVerdict['reason'], (rule: number | undefined) => strin
 };
 
 /** Returns undefined for the host itself. */
-function clientOf(
+function firewallClient(
   state: FirewallState,
   { source, dport, isMasqueraded = false }: FirewallQuery,
 ): Client | undefined {
-  const peer = tracePeersOf(state.compiled, { source, destination: ['reserved:host'] }, state.context).source;
+  const peer = resolveTracePeers(state.compiled, { source, destination: ['reserved:host'] }, state.context).source;
   if (peer.id === RESERVED.host) return undefined;
   const isClusterHost = peer.id === RESERVED['remote-node'];
   if (!isClusterHost && !source.some((label) => /^(cidr:|fqdn:|reserved:world)/.test(label)))
@@ -44,14 +44,14 @@ function clientOf(
   const text = source.find((label) => label.startsWith('cidr:'))?.slice('cidr:'.length);
   const range = parseCidr(text ?? (isIpv6 ? '::/0' : '0.0.0.0/0'));
   return {
-    source: sampleAddress(range, cidrsOf(state.policy)) ?? range.address,
+    source: sampleAddress(range, policyCidrs(state.policy)) ?? range.address,
     isClusterHost,
     isMasqueraded,
   };
 }
 
 function verdictFor(state: FirewallState, client: Client, dport: FirewallQuery['dport']): HostVerdict {
-  const judge = judgeOf(state, client);
+  const judge = hostJudge(state, client);
   if (dport === undefined) return judge({ protocol: 0, port: 0 });
   const verdicts = PROTOCOLS[dport.protocol].map((protocol) => judge({ protocol, port: dport.port }));
   return verdicts.find(({ allowed }) => allowed) ?? verdicts[0]!;
@@ -61,7 +61,7 @@ function verdictFor(state: FirewallState, client: Client, dport: FirewallQuery['
 export function traceFirewall(state: FirewallState, query: FirewallQuery): Step {
   const { policy, mode } = state;
   const title = `host firewall ${query.dport ? `${query.dport.port}/${query.dport.protocol}` : 'any port'}`;
-  const client = clientOf(state, query);
+  const client = firewallClient(state, query);
   if (!policy.isEnforced) return { verdict: 'none', reason: `${title}: no rule selects the host` };
   if (client === undefined) return { verdict: 'none', reason: `${title}: the host always reaches itself` };
   const { allowed, reason, rule } = verdictFor(state, client, query.dport);

@@ -24,7 +24,7 @@ export interface HostRules {
 }
 
 /** Returns the verdict on new connections of a client in the mode `enforce`. */
-export function judgeOf({ host, policy, compiled }: HostRules, client: Client): (to: Port) => HostVerdict {
+export function hostJudge({ host, policy, compiled }: HostRules, client: Client): (to: Port) => HostVerdict {
   if (!('container' in client)) return (to) => decideHost(policy, { ...client, ...to });
   const peer = client.container;
   const entries = resolveHost(compiled, host, [peer]);

@@ -1,5 +1,5 @@
 /** The published ports of this host, as a client finds them. */
-import { type api, type Cidr, type Family, familyOf, parseCidr } from '../../../base/core/index.ts';
+import { type api, type Cidr, type Family, ipFamily, parseCidr } from '../../../base/core/index.ts';
 import type { Frontend } from '../../../network/datapath/index.ts';
 import { PROTOCOLS } from '../../../policy/index.ts';
 import type { TraceSources } from '../sources.ts';
@@ -7,7 +7,7 @@ import type { TraceSources } from '../sources.ts';
 export const isWildcard = (address: string): boolean => address === '0.0.0.0' || address === '::';
 export const isLoopback = (address: string): boolean => /^(127\.|::1$)/.test(address);
 
-export function frontendsOf({ datapath }: Pick<TraceSources, 'datapath'>): Frontend[] {
+export function listFrontends({ datapath }: Pick<TraceSources, 'datapath'>): Frontend[] {
   return [
     ...datapath.services.frontends(),
     ...datapath.balancer.frontends(),
@@ -22,23 +22,23 @@ export function hasPort(
   return own.port === port && PROTOCOLS[protocol].includes(own.protocol);
 }
 
-export function tracePortOf({ protocol }: Frontend, port: number): api.TracePort {
+export function toTracePort({ protocol }: Frontend, port: number): api.TracePort {
   return { port, protocol: protocol === PROTOCOLS.TCP[0] ? 'TCP' : 'UDP' };
 }
 
 /** Returns the CIDR of a party that is given as an address or a range. */
-export function rangeOf({ address, labels = [] }: api.TraceParty): Cidr | undefined {
+export function partyRange({ address, labels = [] }: api.TraceParty): Cidr | undefined {
   const text = address ?? labels.find((label) => label.startsWith('cidr:'))?.slice('cidr:'.length);
   return text === undefined ? undefined : parseCidr(text);
 }
 
 /** Returns the address of a party that is given as exactly one. */
-export function addressOf(party: api.TraceParty): string | undefined {
-  const range = rangeOf(party);
+export function partyAddress(party: api.TraceParty): string | undefined {
+  const range = partyRange(party);
   return range && range.length === (range.family === 4 ? 32 : 128) ? range.address : undefined;
 }
 
 /** Whether a client of this family can use the frontend; any client if the family is not known. */
 export function fitsFamily({ address }: Frontend, family: Family | undefined): boolean {
-  return family === undefined || familyOf(address) === family;
+  return family === undefined || ipFamily(address) === family;
 }

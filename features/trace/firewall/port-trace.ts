@@ -1,22 +1,22 @@
 /** Traces a connection to a port of this host, which may lead to containers. */
-import { type api, familyOf } from '../../../base/core/index.ts';
+import { type api, ipFamily } from '../../../base/core/index.ts';
 import type { Frontend } from '../../../network/datapath/index.ts';
 import { strictness } from '../cluster/merge.ts';
 import { traceContainers } from '../cluster/trace-policy.ts';
 import { labelsOfParty } from '../host/party.ts';
 import { traceHere } from '../host/trace-here.ts';
 import type { ParsedTrace, TraceSources } from '../sources.ts';
-import { firewallStateOf } from './edge.ts';
+import { readFirewallState } from './edge.ts';
 import { traceFirewall } from './firewall-trace.ts';
 import {
-  addressOf,
+  partyAddress,
   fitsFamily,
-  frontendsOf,
+  listFrontends,
   hasPort,
   isLoopback,
   isWildcard,
-  rangeOf,
-  tracePortOf,
+  partyRange,
+  toTracePort,
 } from './host-ports.ts';
 import { withFirewall, withStep } from './steps.ts';
 
@@ -29,18 +29,18 @@ export interface PortQuery extends ParsedTrace {
   isInside: boolean;
 }
 
-export const strictestOf = (results: readonly api.TraceResult[]): api.TraceResult =>
+export const strictestResult = (results: readonly api.TraceResult[]): api.TraceResult =>
   results.toSorted((a, b) => strictness(b) - strictness(a))[0]!;
 
 export function isFloating({ datapath }: TraceSources, destination: api.TraceParty): boolean {
-  return datapath.ipcache.sources.floating.includes(addressOf(destination) ?? '');
+  return datapath.ipcache.sources.floating.includes(partyAddress(destination) ?? '');
 }
 
 /** A port on one address takes precedence over the same port on all. */
 function frontendsAt(sources: TraceSources, query: PortQuery, dport: api.TracePort): Frontend[] {
-  const address = addressOf(query.destination);
-  const family = address === undefined ? rangeOf(query.source)?.family : familyOf(address);
-  const all = frontendsOf(sources).filter((each) => hasPort(each, dport) && fitsFamily(each, family));
+  const address = partyAddress(query.destination);
+  const family = address === undefined ? partyRange(query.source)?.family : ipFamily(address);
+  const all = listFrontends(sources).filter((each) => hasPort(each, dport) && fitsFamily(each, family));
   const exact = all.filter((each) => each.address === address);
   if (exact.length > 0 || isFloating(sources, query.destination)) return exact;
   const wildcards = all.filter((each) => isWildcard(each.address));
@@ -59,7 +59,7 @@ export async function tracePort(sources: TraceSources, query: PortQuery): Promis
   if (query.dports.length === 0) return traceUnpublished(sources, query);
   const results: api.TraceResult[] = [];
   for (const dport of query.dports) results.push(await traceOne(sources, query, dport));
-  return strictestOf(results);
+  return strictestResult(results);
 }
 
 /** With ANY, the mildest protocol counts: among the published ones, if there are any. */
@@ -82,7 +82,7 @@ async function traceUnpublished(sources: TraceSources, query: PortQuery): Promis
   const result = await traceContainers(sources, query);
   if (!isFloating(sources, query.destination)) return result;
   const isPing = query.dports.some(({ port, protocol }) => ECHO_REQUESTS.has(`${port} ${protocol}`));
-  const reason = `${addressOf(query.destination)} is a floating address, which answers only ping and its published ports`;
+  const reason = `${partyAddress(query.destination)} is a floating address, which answers only ping and its published ports`;
   const traced = withStep(result, { verdict: isPing ? 'none' : 'denied', reason });
   return isPing ? traced : { ...traced, ingress: 'denied' };
 }
@@ -92,7 +92,7 @@ async function tracePublished(
   query: PortQuery,
   frontend: Frontend,
 ): Promise<api.TraceResult> {
-  const dport = tracePortOf(frontend, frontend.port);
+  const dport = toTracePort(frontend, frontend.port);
   const place = frontend.isFloating ? `the floating address ${frontend.address}` : 'the host';
   const title = `${dport.port}/${dport.protocol} of ${place} is a published port`;
   const result = await traceTargets(sources, query, frontend);
@@ -113,7 +113,7 @@ async function tracePublished(
       reason: `${title}, on which only the container's policy decides`,
     });
   const source = labelsOfParty(sources, query.source, []);
-  const step = traceFirewall(firewallStateOf(sources), { source, dport, isMasqueraded: query.isMasqueraded });
+  const step = traceFirewall(readFirewallState(sources), { source, dport, isMasqueraded: query.isMasqueraded });
   return withStep(withFirewall(result, [step], sources.config.nodeName), { verdict: 'none', reason: title });
 }
 
@@ -128,7 +128,7 @@ async function traceTargets(
     const toTarget = {
       ...query,
       destination: { address },
-      dports: [tracePortOf(frontend, port)],
+      dports: [toTracePort(frontend, port)],
       isPublished: true,
     };
     const containerName = sources.endpoints
@@ -139,5 +139,5 @@ async function traceTargets(
       ...(await traceContainers(sources, toTarget)),
     });
   }
-  return results.length === 0 ? undefined : strictestOf(results);
+  return results.length === 0 ? undefined : strictestResult(results);
 }

@@ -10,7 +10,7 @@ import {
 import type { HostPolicy } from '../../../policy/index.ts';
 
 /** Returns the CIDRs of the rules, also those after `except`. */
-export function cidrsOf(...policies: HostPolicy[]): Cidr[] {
+export function policyCidrs(...policies: HostPolicy[]): Cidr[] {
   const ranges = policies.flatMap(({ entries }) => entries.flatMap((entry) => entry.ranges ?? []));
   return [...new Set(ranges.flatMap(({ cidr, except }) => [cidr, ...except]))].map((text) => parseCidr(text));
 }

@@ -5,12 +5,12 @@ import { addressOfNode } from '../../../network/index.ts';
 import { isHostRule } from '../../../policy/index.ts';
 import { type End, EndFinder } from '../cluster/ends.ts';
 import { withNote } from '../cluster/merge.ts';
-import { unknownLabelOf, withName, withoutOwnCluster } from '../cluster/own-ends.ts';
+import { findUnknownLabel, withName, withoutOwnCluster } from '../cluster/own-ends.ts';
 import { traceMesh } from '../cluster/trace-mesh.ts';
 import { askHost, traceContainers } from '../cluster/trace-policy.ts';
 import type { MeshTraceSources, ParsedTrace, TraceSources } from '../sources.ts';
-import { addressOf } from './host-ports.ts';
-import { isFloating, strictestOf, tracePort } from './port-trace.ts';
+import { partyAddress } from './host-ports.ts';
+import { isFloating, strictestResult, tracePort } from './port-trace.ts';
 import { withStep } from './steps.ts';
 
 export const HOST_TRACE_QUESTION = 'trace to host';
@@ -20,7 +20,7 @@ function isThisHost({ datapath }: TraceSources, party: api.TraceParty): boolean 
   return (
     party.identity === RESERVED.host ||
     party.labels?.join() === 'reserved:host' ||
-    [...host, ...floating].includes(addressOf(party) ?? '')
+    [...host, ...floating].includes(partyAddress(party) ?? '')
   );
 }
 
@@ -42,7 +42,7 @@ export async function tracePolicy(sources: MeshTraceSources, asked: ParsedTrace)
   });
   const result = (await traceMesh(sources, request)) ?? (await traceInCluster(sources, request));
   const unknown = [request.source, request.destination].flatMap(
-    (party) => unknownLabelOf(sources, party) ?? [],
+    (party) => findUnknownLabel(sources, party) ?? [],
   );
   if (unknown.length === 0) return result;
   return withNote(result, `no container has the name or label ${unknown.join(' or ')}`);
@@ -51,7 +51,7 @@ export async function tracePolicy(sources: MeshTraceSources, asked: ParsedTrace)
 async function traceInCluster(sources: TraceSources, request: ParsedTrace): Promise<api.TraceResult> {
   if (isThisHost(sources, request.destination)) return traceToHost(sources, request);
   const hasHostRules = sources.datapath.enforcement.compiled.rules.some(({ rule }) => isHostRule(rule));
-  const node = hasHostRules ? nodeAt(sources, addressOf(request.destination)) : undefined;
+  const node = hasHostRules ? nodeAt(sources, partyAddress(request.destination)) : undefined;
   if (node === undefined) return traceContainers(sources, request);
   const source = await portable(sources, request.source);
   return askHost(sources, node, HOST_TRACE_QUESTION, { ...request, source });
@@ -64,10 +64,10 @@ async function portable(sources: TraceSources, source: api.TraceParty): Promise<
     return address === undefined ? { labels: ['reserved:remote-node'] } : { address };
   }
   const [end] = source.labels === undefined ? await new EndFinder(sources).find(source) : [];
-  return end === undefined ? source : partyOf(end);
+  return end === undefined ? source : toParty(end);
 }
 
-const partyOf = ({ endpoints: [{ containerId }] }: End): api.TraceParty => ({
+const toParty = ({ endpoints: [{ containerId }] }: End): api.TraceParty => ({
   endpoint: `container-id:${containerId}`,
 });
 
@@ -87,14 +87,14 @@ export async function traceToHost(sources: TraceSources, request: ParsedTrace): 
   for (const end of new Map(
     ends.map((each) => [`${each.host.node} ${each.endpoints[0].identity.id}`, each]),
   ).values()) {
-    const own = { ...request, source: partyOf(end) };
+    const own = { ...request, source: toParty(end) };
     results.push(
       await (isAway(end)
         ? traceMasqueraded(sources, own, end)
         : tracePort(sources, { ...own, isInside: true })),
     );
   }
-  return strictestOf(results);
+  return strictestResult(results);
 }
 
 /** A container of another host leaves it by its egress rules, and arrives with that host's address. */

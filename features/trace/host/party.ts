@@ -1,5 +1,5 @@
 /** Finds the labels of a trace's source or destination, which is given as labels, endpoint, identity or address. */
-import { type api, cidrContains, familyOf, parseCidr, UserError } from '../../../base/core/index.ts';
+import { type api, cidrContains, ipFamily, parseCidr, UserError } from '../../../base/core/index.ts';
 import { selectEndpoints, selectIdentity } from '../../../network/endpoint/index.ts';
 import { RESERVED } from '../../../base/identity/index.ts';
 import type { TraceSources } from '../sources.ts';
@@ -50,7 +50,7 @@ export function refusedAddress(
   { source, destination: { labels = [] } }: api.TraceRequest,
   endpoints: readonly api.Endpoint[],
 ): { address: string; reason: string } | undefined {
-  const containers = endpointsOf(source, endpoints).map(({ containerId }) => containerId);
+  const containers = partyEndpoints(source, endpoints).map(({ containerId }) => containerId);
   const name = labels.length === 1 ? labels[0]?.toLowerCase() : undefined;
   return learnedNames
     .refused()
@@ -59,7 +59,7 @@ export function refusedAddress(
 }
 
 /** Returns the endpoints that are given by address, endpoint or container. */
-export function endpointsOf(
+export function partyEndpoints(
   { endpoint, address }: api.TraceParty,
   endpoints: readonly api.Endpoint[],
 ): api.Endpoint[] {
@@ -75,7 +75,7 @@ export function networkOfParty(
   party: api.TraceParty,
   endpoints: readonly api.Endpoint[],
 ): string | undefined {
-  const [only, ...others] = endpointsOf(party, endpoints);
+  const [only, ...others] = partyEndpoints(party, endpoints);
   return others.length === 0 ? only?.network : undefined;
 }
 
@@ -85,7 +85,7 @@ export function isAudited(
   party: api.TraceParty,
   endpoints: readonly api.Endpoint[],
 ): boolean {
-  const matching = endpointsOf(party, endpoints);
+  const matching = partyEndpoints(party, endpoints);
   return datapath.audit || (matching.length > 0 && matching.every(({ policy }) => policy.audit));
 }
 
@@ -103,7 +103,7 @@ function labelsOfIdentity({ labelsOf }: TraceSources, identity: number): string[
  */
 function labelsAt(sources: TraceSources, text: string): string[] {
   const cidr = parseCidr(text);
-  const isAddress = cidr.length === (familyOf(cidr.address) === 4 ? 32 : 128);
+  const isAddress = cidr.length === (ipFamily(cidr.address) === 4 ? 32 : 128);
   if (!isAddress) return [ADDRESS_LABEL + cidr.text];
   const { host, floating, nodes, cluster } = sources.datapath.ipcache.sources;
   if (floating.includes(cidr.address)) return ['reserved:host'];

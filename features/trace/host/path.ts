@@ -10,7 +10,7 @@ import type { TraceQuery } from '../../../policy/index.ts';
 import type { TraceSources } from '../sources.ts';
 
 /** Returns the addresses of the other hosts to which the path is not encrypted. */
-export function clearHostsOf(datapath: Pick<Datapath, 'ipcache' | 'object'>): string[] {
+export function listClearHosts(datapath: Pick<Datapath, 'ipcache' | 'object'>): string[] {
   const hosts = new Set(datapath.ipcache.sources.nodes.map(({ host }) => host));
   return [...hosts].filter((host) => !isEncryptedPath(datapath.object.maps, host));
 }
@@ -25,7 +25,7 @@ export function areAuthenticated(
 }
 
 /** Returns no path if no other host takes part. If it is not known which one does, all paths have to be encrypted. */
-export function pathOf(
+export function findPath(
   sources: TraceSources,
   { side, peerAddress }: { side?: string; peerAddress?: string },
   { source, destination }: Pick<TraceQuery, 'source' | 'destination'>,
@@ -38,7 +38,7 @@ export function pathOf(
   const address = isFromHost ? addressIn(source) : peerAddress;
   const isEncrypted =
     address === undefined
-      ? ipcache.sources.nodes.length > 0 && clearHostsOf(sources.datapath).length === 0
+      ? ipcache.sources.nodes.length > 0 && listClearHosts(sources.datapath).length === 0
       : isEncryptedPath(object.maps, address);
   return { path: isEncrypted ? 'encrypted' : 'clear' };
 }

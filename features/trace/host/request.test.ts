@@ -1,21 +1,21 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { requestOf } from './request.ts';
+import { parseTracedRequest } from './request.ts';
 
 test('completes the parts of a request', () => {
-  assert.equal(requestOf(), undefined);
-  assert.deepEqual(requestOf({ headers: ['X-Token:  1 ', 'Host: web'] }), {
+  assert.equal(parseTracedRequest(), undefined);
+  assert.deepEqual(parseTracedRequest({ headers: ['X-Token:  1 ', 'Host: web'] }), {
     ...{ kind: 'http', method: 'GET', path: '/', host: 'web' },
     headers: [
       ['X-Token', '1'],
       ['Host', 'web'],
     ],
   });
-  assert.deepEqual(requestOf({ serverName: '' }), { kind: 'tls', serverName: '' });
-  assert.equal(requestOf({ serverName: 'a', path: '/' })?.kind, 'http');
+  assert.deepEqual(parseTracedRequest({ serverName: '' }), { kind: 'tls', serverName: '' });
+  assert.equal(parseTracedRequest({ serverName: 'a', path: '/' })?.kind, 'http');
   for (const kafkaApiKey of ['Fetch', '1']) {
     const request = { kind: 'kafka', apiKey: 1, apiVersion: 0, clientID: '', topics: ['a'] };
-    assert.deepEqual(requestOf({ kafkaApiKey, kafkaTopics: ['a'] }), request);
+    assert.deepEqual(parseTracedRequest({ kafkaApiKey, kafkaTopics: ['a'] }), request);
   }
 });
 
@@ -26,7 +26,7 @@ test('refuses parts that make no request', () => {
     [{ headers: ['X Token=1'] }, /no valid name/],
     [{ kafkaTopics: ['a'] }, /needs an API key/],
     [{ kafkaApiKey: 'consume' }, /unknown Kafka API key "consume"/],
-  ] satisfies [Parameters<typeof requestOf>[0], RegExp][];
+  ] satisfies [Parameters<typeof parseTracedRequest>[0], RegExp][];
   for (const [asked, message] of cases)
-    assert.throws(() => requestOf(asked), { code: 'TRACE_INVALID', message });
+    assert.throws(() => parseTracedRequest(asked), { code: 'TRACE_INVALID', message });
 });

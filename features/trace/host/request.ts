@@ -3,7 +3,7 @@ import { type api, UserError } from '../../../base/core/index.ts';
 import { KAFKA_API_KEYS, type Request } from '../../../policy/index.ts';
 
 /** Returns undefined if no part is given. Throws UserError TRACE_INVALID. */
-export function requestOf(asked: api.TracedRequest = {}): Request | undefined {
+export function parseTracedRequest(asked: api.TracedRequest = {}): Request | undefined {
   const { method, path, host, headers, serverName, ...kafka } = asked;
   const isHttp = [method, path, host, headers].some((part) => part !== undefined);
   const isKafka = Object.keys(kafka).length > 0;
@@ -12,26 +12,26 @@ export function requestOf(asked: api.TracedRequest = {}): Request | undefined {
       'the request has parts of several protocols',
       'give a Kafka request without parts of HTTP or TLS',
     );
-  if (isKafka) return kafkaRequestOf(kafka);
-  if (isHttp) return httpRequestOf(asked);
+  if (isKafka) return toKafkaRequest(kafka);
+  if (isHttp) return toHttpRequest(asked);
   return serverName === undefined ? undefined : { kind: 'tls', serverName };
 }
 
-function httpRequestOf({ method = 'GET', path = '/', host, headers = [] }: api.TracedRequest): Request {
+function toHttpRequest({ method = 'GET', path = '/', host, headers = [] }: api.TracedRequest): Request {
   if (!path.startsWith('/') && path !== '*')
     throw invalid('the path must begin with /', 'write a path such as /public/a');
-  const fields = headers.map(headerOf);
+  const fields = headers.map(parseHeader);
   const named = fields.find(([name]) => name.toLowerCase() === 'host')?.[1];
   return { kind: 'http', method, path, host: host ?? named ?? '', headers: fields };
 }
 
-function headerOf(text: string): [name: string, value: string] {
+function parseHeader(text: string): [name: string, value: string] {
   const [, name, value = ''] = /^([\w!#$%&'*+.^`|~-]+)(?::(.*))?$/.exec(text.trim()) ?? [];
   if (name === undefined) throw invalid('a header has no valid name', 'write it as "X-Token: 123"');
   return [name, value.trim()];
 }
 
-function kafkaRequestOf(asked: api.TracedRequest): Request {
+function toKafkaRequest(asked: api.TracedRequest): Request {
   const { kafkaApiKey = '', kafkaApiVersion = 0, kafkaClientId = '', kafkaTopics = [] } = asked;
   const apiKey = /^\d{1,4}$/.test(kafkaApiKey)
     ? Number(kafkaApiKey)

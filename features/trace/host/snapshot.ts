@@ -1,6 +1,6 @@
 /** A snapshot of the identities on this host with their containers and addresses. */
 import type { api } from '../../../base/core/index.ts';
-import { clusterOf, isMeshIdentity, RESERVED } from '../../../base/identity/index.ts';
+import { labelledCluster, isMeshIdentity, RESERVED } from '../../../base/identity/index.ts';
 import type { Peer } from '../../../policy/index.ts';
 import type { SnapshotSources } from '../sources.ts';
 
@@ -53,7 +53,7 @@ export class HostSnapshot {
     for (const { identity: id, labels, name } of overlay.list().values()) {
       if (!isMeshIdentity(id)) continue;
       this.ofMesh.set(id, { id, labels });
-      this.#names.set(id, (this.#names.get(id) ?? new Set<string>()).add(`${name}@${clusterOf(labels)}`));
+      this.#names.set(id, (this.#names.get(id) ?? new Set<string>()).add(`${name}@${labelledCluster(labels)}`));
     }
   }
 

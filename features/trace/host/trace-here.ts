@@ -6,17 +6,17 @@ import { endpointViews } from '../../../network/index.ts';
 import { trace, type TraceQuery } from '../../../policy/index.ts';
 import { withEdge } from '../firewall/edge.ts';
 import type { ParsedTrace, TraceSources } from '../sources.ts';
-import { gatewayFactsOf } from './gateway.ts';
+import { findGatewayFacts } from './gateway.ts';
 import {
-  endpointsOf,
+  partyEndpoints,
   isAudited,
   labelsOfParty,
   networkOfParty,
   refusedAddress,
   resolvedParties,
 } from './party.ts';
-import { pathOf } from './path.ts';
-import { requestOf } from './request.ts';
+import { findPath } from './path.ts';
+import { parseTracedRequest } from './request.ts';
 
 const NETWORK_PREFIX = `${NETWORK_LABEL}=`;
 
@@ -31,10 +31,10 @@ export interface HostQuery extends ParsedTrace {
 
 /** A DNS name that rules allow can have an address that they deny. Returns the trace of that address then. */
 export function traceHere(sources: TraceSources, request: HostQuery): api.TraceResult {
-  const result = traceOf(sources, request);
+  const result = runTrace(sources, request);
   if (result.verdict === 'denied') return result;
   const results = resolvedParties(sources, request.destination).map((destination) =>
-    traceOf(sources, { ...request, destination }),
+    runTrace(sources, { ...request, destination }),
   );
   return results.find(({ verdict }) => verdict === 'denied') ?? traceRefused(sources, request) ?? result;
 }
@@ -43,7 +43,7 @@ export function traceHere(sources: TraceSources, request: HostQuery): api.TraceR
 function traceRefused(sources: TraceSources, request: HostQuery): api.TraceResult | undefined {
   const refused = refusedAddress(sources, request, endpointViews(sources));
   if (refused === undefined) return undefined;
-  const result = traceOf(sources, { ...request, destination: { address: refused.address } });
+  const result = runTrace(sources, { ...request, destination: { address: refused.address } });
   if (result.verdict !== 'denied') return undefined;
   const reason = `the rules allow the name, but not its new address ${refused.address}: ${refused.reason}`;
   const lines = (result.lines ?? []).map((line) =>
@@ -52,7 +52,7 @@ function traceRefused(sources: TraceSources, request: HostQuery): api.TraceResul
   return { ...result, reason, lines };
 }
 
-function traceOf(sources: TraceSources, request: HostQuery): api.TraceResult {
+function runTrace(sources: TraceSources, request: HostQuery): api.TraceResult {
   const { datapath, networks } = sources;
   const { compiled, context } = datapath.enforcement;
   const endpoints = endpointViews(sources);
@@ -70,7 +70,7 @@ function traceOf(sources: TraceSources, request: HostQuery): api.TraceResult {
     );
   };
   const destinationNetwork = request.destinationNetwork ?? networkOfParty(request.destination, endpoints);
-  const asked = requestOf(request.request);
+  const asked = parseTracedRequest(request.request);
   const serverName = request.request?.serverName;
   const query: TraceQuery = {
     source,
@@ -82,15 +82,15 @@ function traceOf(sources: TraceSources, request: HostQuery): api.TraceResult {
     proxyLimits: sources.requests.limits(),
     ...(destinationNetwork !== undefined && { destinationNetwork }),
     ...(request.side !== undefined && { side: request.side }),
-    ...pathOf(sources, request, { source, destination }),
-    ...gatewayFactsOf(sources, request, endpoints),
+    ...findPath(sources, request, { source, destination }),
+    ...findGatewayFacts(sources, request, endpoints),
     sourceInternal: isInternal(source),
     destinationInternal: isInternal(destination),
-    publishedPorts: request.isPublished ? request.dports : publishedPortsOf(sources, request.destination),
+    publishedPorts: request.isPublished ? request.dports : listPublishedPorts(sources, request.destination),
     sourceAudited: isAudited(sources, request.source, endpoints),
     destinationAudited: isAudited(sources, request.destination, endpoints),
   };
-  const addresses = endpointsOf(request.destination, endpoints).flatMap(({ ipv4, ipv6 }) => [ipv4, ipv6]);
+  const addresses = partyEndpoints(request.destination, endpoints).flatMap(({ ipv4, ipv6 }) => [ipv4, ipv6]);
   const isRouted = query.isRouted === true || query.isUnprotected === true;
   const edge = { ...request, source: given, destination, addresses, isRouted };
   const result = trace(compiled, query, context);
@@ -100,7 +100,7 @@ function traceOf(sources: TraceSources, request: HostQuery): api.TraceResult {
 /**
  * Returns the published ports of a container that is given by name or address. Labels alone have no published ports.
  */
-function publishedPortsOf(sources: TraceSources, { endpoint, address }: api.TraceParty): api.TracePort[] {
+function listPublishedPorts(sources: TraceSources, { endpoint, address }: api.TraceParty): api.TracePort[] {
   const endpoints = endpointViews(sources);
   const named =
     endpoint === undefined

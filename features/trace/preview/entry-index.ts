@@ -1,11 +1,11 @@
 /** The entries of all endpoints under one policy, for comparisons. */
 import {
-  classOf,
+  classifyPeer,
   type CompiledPolicy,
   decide,
   type Direction,
   hasPolicy,
-  openGroupsOf,
+  openGroups,
   type Peer,
   PEER_ANY,
   type PolicyContext,
@@ -57,12 +57,12 @@ export class EntryIndex {
 
   /** Returns the egress entries of the source and the ingress entries of the destination. */
   sidesOf(source: Peer, destination: Peer): SideEntries[] {
-    return [this.#sideOf('egress', source, destination), this.#sideOf('ingress', destination, source)];
+    return [this.#sideEntries('egress', source, destination), this.#sideEntries('ingress', destination, source)];
   }
 
-  #sideOf(direction: Direction, subject: Peer, peer: Peer): SideEntries {
+  #sideEntries(direction: Direction, subject: Peer, peer: Peer): SideEntries {
     const sameNetwork = this.#shareNetwork(subject, peer);
-    const peerIds = [...new Set([peer.id, classOf(peer, sameNetwork), PEER_ANY])];
+    const peerIds = [...new Set([peer.id, classifyPeer(peer, sameNetwork), PEER_ANY])];
     const keys = peerIds.map((id) => `${subject.id} ${direction} ${id}`);
     const entries = keys.flatMap((key) => this.#entries.get(key) ?? []);
     const requests = keys.flatMap((key) => this.#requests.get(key) ?? []);
@@ -71,13 +71,13 @@ export class EntryIndex {
 
   /** Whether two identities have a network group in common, closed networks excluded. */
   #shareNetwork(subject: Peer, peer: Peer): boolean {
-    const peerGroups = this.#groupsOf(peer);
-    return this.#groupsOf(subject).some((group) => peerGroups.includes(group));
+    const peerGroups = this.#peerGroups(peer);
+    return this.#peerGroups(subject).some((group) => peerGroups.includes(group));
   }
 
-  #groupsOf(peer: Peer): number[] {
+  #peerGroups(peer: Peer): number[] {
     let groups = this.#groupsById.get(peer.id);
-    if (groups === undefined) this.#groupsById.set(peer.id, (groups = openGroupsOf(peer, this.#context)));
+    if (groups === undefined) this.#groupsById.set(peer.id, (groups = openGroups(peer, this.#context)));
     return groups;
   }
 }

@@ -2,9 +2,9 @@
 import { parseCidr } from '../../../base/core/index.ts';
 import { isEndpointIdentity, RESERVED } from '../../../base/identity/index.ts';
 import type { HostPolicy, HostPorts, HostVerdict, Peer } from '../../../policy/index.ts';
-import { type Client, type HostRules, judgeOf, type Port } from '../firewall/host-judge.ts';
-import { cidrsOf, sampleAddress } from '../firewall/sample-address.ts';
-import { isAdjacent, type PortRange, portsOf, splitRanges } from './port-ranges.ts';
+import { type Client, type HostRules, hostJudge, type Port } from '../firewall/host-judge.ts';
+import { policyCidrs, sampleAddress } from '../firewall/sample-address.ts';
+import { isAdjacent, type PortRange, toHostPorts, splitRanges } from './port-ranges.ts';
 import type { VerdictChange } from './verdict-change.ts';
 
 const HOST: Peer = { id: RESERVED.host, labels: ['reserved:host'] };
@@ -24,7 +24,7 @@ export interface HostChange {
   ruleLabels: string[];
 }
 
-function labelsOf({ rules }: HostPolicy, verdict: HostVerdict): string[] {
+function ruleLabels({ rules }: HostPolicy, verdict: HostVerdict): string[] {
   // default deny has no rule of its own
   const deciding = rules.filter(({ number }) => number === verdict.rule || verdict.reason === 'default-deny');
   return deciding.flatMap(({ rule }) => rule.labels ?? []);
@@ -41,11 +41,11 @@ export class HostComparison {
 
   /** Returns a function for the change on a port; undefined if there is none. */
   of(client: Client): (to: Port) => HostChange | undefined {
-    const [judgeBefore, judgeAfter] = [judgeOf(this.#before, client), judgeOf(this.#after, client)];
+    const [judgeBefore, judgeAfter] = [hostJudge(this.#before, client), hostJudge(this.#after, client)];
     return (to) => {
       const [before, after] = [judgeBefore(to), judgeAfter(to)];
       if (before.allowed === after.allowed) return undefined;
-      const labels = [...labelsOf(this.#before.policy, before), ...labelsOf(this.#after.policy, after)];
+      const labels = [...ruleLabels(this.#before.policy, before), ...ruleLabels(this.#after.policy, after)];
       return { isAllowed: after.allowed, ruleLabels: [...new Set(labels)] };
     };
   }
@@ -53,14 +53,14 @@ export class HostComparison {
   /** Yields the changes for one client at a time. */
   *changes(peers: HostPeers): Generator<VerdictChange[]> {
     const entries = [this.#before, this.#after].flatMap(({ policy }) => policy.entries);
-    const ports = [this.#before, this.#after].flatMap((rules) => namedPortsOf(rules));
+    const ports = [this.#before, this.#after].flatMap((rules) => namedPorts(rules));
     const ranges = splitRanges([...entries.flatMap((entry) => entry.ports), ...ports]);
-    for (const [source, client] of this.#clients(peers)) yield changesOf(source, ranges, this.of(client));
+    for (const [source, client] of this.#clients(peers)) yield findChanges(source, ranges, this.of(client));
   }
 
   /** A CIDR stands for its addresses that are in no smaller one. */
   *#clients({ containers, clusterHosts }: HostPeers): Generator<[Peer, Client]> {
-    const cidrs = cidrsOf(this.#before.policy, this.#after.policy);
+    const cidrs = policyCidrs(this.#before.policy, this.#after.policy);
     const whole = cidrs.filter(({ length }) => length === 0).length > 0;
     const ranges = [
       ...(whole ? ['0.0.0.0/0', '::/0'] : ['0.0.0.0/0']).map((text) => parseCidr(text)),
@@ -87,13 +87,13 @@ export class HostComparison {
 }
 
 /** The table has no entries for rules whose peers are containers. */
-function namedPortsOf({ policy, compiled }: HostRules): HostPorts[] {
+function namedPorts({ policy, compiled }: HostRules): HostPorts[] {
   return policy.rules
     .flatMap(({ number }) => compiled.rules[number - 1]?.items.ingress ?? [])
-    .flatMap(({ ports }) => ports.map(portsOf));
+    .flatMap(({ ports }) => ports.map(toHostPorts));
 }
 
-function changesOf(
+function findChanges(
   source: Peer,
   ranges: readonly PortRange[],
   changeAt: (to: Port) => HostChange | undefined,

@@ -17,7 +17,7 @@ export interface HostPreview {
 }
 
 /** Control messages never change, and would only split the ranges of ICMP. */
-function hostRulesOf({ hostFirewall, datapath }: PreviewSources, rules: readonly Rule[]): HostRules {
+function currentHostRules({ hostFirewall, datapath }: PreviewSources, rules: readonly Rule[]): HostRules {
   const policy = hostFirewall.policyOf(rules);
   const entries = policy.entries.filter(({ verdict }) => verdict.reason !== 'always');
   return {
@@ -28,7 +28,7 @@ function hostRulesOf({ hostFirewall, datapath }: PreviewSources, rules: readonly
 }
 
 /** Compares the rules, whatever the mode is. */
-export async function hostPreviewOf(
+export async function previewHost(
   sources: PreviewSources,
   plan: Record<'before' | 'after', readonly Rule[]>,
   snapshot: HostSnapshot,
@@ -36,7 +36,7 @@ export async function hostPreviewOf(
   const own = (rules: readonly Rule[]): Rule[] =>
     sources.hostFirewall.policyOf(rules).rules.map(({ rule }) => rule);
   if (isDeepStrictEqual(own(plan.before), own(plan.after))) return { changes: [], connections: [] };
-  const comparison = new HostComparison(hostRulesOf(sources, plan.before), hostRulesOf(sources, plan.after));
+  const comparison = new HostComparison(currentHostRules(sources, plan.before), currentHostRules(sources, plan.after));
   const clusterHosts = [...new Set(sources.datapath.ipcache.sources.nodes.map(({ host }) => host))];
   return {
     changes: comparison.changes({ containers: snapshot.peers, clusterHosts }),

@@ -1,5 +1,5 @@
 import type { CidrIdentities } from '../../../base/identity/index.ts';
-import { exampleOf, type NameSelectors, type Peer } from '../../../policy/index.ts';
+import { exampleName, type NameSelectors, type Peer } from '../../../policy/index.ts';
 
 export interface NamedPeersOptions {
   /** The selectors of DNS names in the rules. */
@@ -22,7 +22,7 @@ export class NamedPeers {
   constructor({ selectors, resolved, identities, rangeOf, everywhere }: NamedPeersOptions) {
     this.#identities = identities;
     for (const selector of selectors)
-      this.#add(selectors.selecting(exampleOf(selector)), everywhere, [`fqdn:${selector}`]);
+      this.#add(selectors.selecting(exampleName(selector)), everywhere, [`fqdn:${selector}`]);
     for (const [address, names] of resolved) {
       const selecting = [...new Set(names.flatMap((name) => selectors.selecting(name)))];
       if (selecting.length === 0) continue;

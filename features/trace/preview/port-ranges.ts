@@ -22,10 +22,10 @@ export interface PortRange {
 
 /** Splits all ports of all protocols into ranges in which every entry matches either all ports or none. */
 export function splitPorts(entries: readonly PortSet[]): PortRange[] {
-  return splitRanges(entries.map(portsOf));
+  return splitRanges(entries.map(toHostPorts));
 }
 
-export function portsOf({ protocol, port, portBits }: PortSet): HostPorts {
+export function toHostPorts({ protocol, port, portBits }: PortSet): HostPorts {
   return { protocol, first: port, last: port + 2 ** (16 - portBits) - 1 };
 }
 

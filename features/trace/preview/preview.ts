@@ -7,7 +7,7 @@ import { compile, isOtherMachine, isOutside, type Peer, type Rule } from '../../
 import { areAuthenticated } from '../host/path.ts';
 import { HostSnapshot } from '../host/snapshot.ts';
 import type { PreviewSources } from '../sources.ts';
-import { hostPreviewOf } from './host-preview.ts';
+import { previewHost } from './host-preview.ts';
 import { reportInSteps } from './report.ts';
 import { PolicyComparison, type RequestChange, type VerdictChange } from './verdict-change.ts';
 import { setImmediate } from 'node:timers/promises';
@@ -34,7 +34,7 @@ export interface ImportPlan {
 }
 
 /** Compares the verdicts before and after an import, without changing anything. Yields regularly to other tasks. */
-export async function previewOf(sources: PreviewSources, plan: ImportPlan): Promise<api.PolicyPreview> {
+export async function previewImport(sources: PreviewSources, plan: ImportPlan): Promise<api.PolicyPreview> {
   const snapshot = new HostSnapshot(sources);
   const { context, declared, ofKubernetes } = sources.datapath.enforcement;
   const policies = {
@@ -46,18 +46,18 @@ export async function previewOf(sources: PreviewSources, plan: ImportPlan): Prom
     ofMesh: [...snapshot.ofMesh.values()],
     context,
     published: snapshot.published,
-    resolved: resolvedOf(sources),
+    resolved: resolvedNames(sources),
   });
-  const host = await hostPreviewOf(sources, plan, snapshot);
-  const changes = await listOf(chained(host.changes, comparison.changes()), snapshot, viewOf);
-  const requestChanges = await listOf(comparison.requestChanges(), snapshot, requestView);
+  const host = await previewHost(sources, plan, snapshot);
+  const changes = await collectChanges(chained(host.changes, comparison.changes()), snapshot, changeView);
+  const requestChanges = await collectChanges(comparison.requestChanges(), snapshot, requestView);
   const { connections, resets } = await compareConnections(sources, comparison, snapshot);
   for (const connection of host.connections) connections.add(() => connection);
   return {
     revision: plan.revision,
     count: plan.imported.length,
     rules: await reportInSteps(sources, compile(plan.after, context.cluster?.()), plan.imported),
-    ...differenceOf(plan),
+    ...countDifference(plan),
     changes: changes.listed,
     moreChanges: changes.more,
     connections: connections.listed,
@@ -73,7 +73,7 @@ function* chained<T>(...parts: Iterable<T>[]): Generator<T> {
   for (const part of parts) yield* part;
 }
 
-async function listOf<Change extends VerdictChange | RequestChange, View>(
+async function collectChanges<Change extends VerdictChange | RequestChange, View>(
   batches: Iterable<Change[]>,
   snapshot: HostSnapshot,
   view: (change: Change, snapshot: HostSnapshot) => View,
@@ -96,7 +96,7 @@ async function compareConnections(
   const resets = new LimitedList<api.ConnectionReset>();
   for (const [at, connection] of (await datapath.conntrack.list()).entries()) {
     if (at % BATCH === 0) await setImmediate();
-    const ends = { ...endsOf(connection, snapshot), isAuthenticated: areAuthenticated(datapath, connection) };
+    const ends = { ...connectionEnds(connection, snapshot), isAuthenticated: areAuthenticated(datapath, connection) };
     const { before, after } = comparison.compareConnection(ends);
     const view = (): api.ConnectionChange => connectionView(connection, snapshot, after);
     if (before !== after) connections.add(() => ({ ...view(), ruleLabels: comparison.ruleLabelsOf(ends) }));
@@ -111,7 +111,7 @@ async function compareConnections(
 }
 
 /** Returns the DNS names of each address that a name can allow. */
-function resolvedOf({ datapath, learnedNames }: PreviewSources): Map<string, string[]> {
+function resolvedNames({ datapath, learnedNames }: PreviewSources): Map<string, string[]> {
   const resolved = new Map<string, string[]>();
   for (const { name, address } of learnedNames.list()) {
     const names = resolved.get(address) ?? [];
@@ -133,7 +133,7 @@ class LimitedList<T> {
 }
 
 /** Counts the rules that an import would add and remove. */
-function differenceOf({ before, after }: ImportPlan): { added: number; removed: number } {
+function countDifference({ before, after }: ImportPlan): { added: number; removed: number } {
   const textsOf = (rules: readonly Rule[]): Set<string> => new Set(rules.map((rule) => JSON.stringify(rule)));
   const [old, next] = [textsOf(before), textsOf(after)];
   const missingFrom = (others: Set<string>, rules: Set<string>): number =>
@@ -150,13 +150,13 @@ function canConnect(snapshot: HostSnapshot, { source, destination }: VerdictChan
   return !snapshot.isInternal(source.id) || !isOtherMachine(destination.id);
 }
 
-function viewOf(change: VerdictChange, snapshot: HostSnapshot): api.VerdictChange {
+function changeView(change: VerdictChange, snapshot: HostSnapshot): api.VerdictChange {
   const { protocol, except, after, ruleLabels } = change;
   return {
     source: peerView(change.source, snapshot),
     destination: peerView(change.destination, snapshot),
-    protocol: nameOf(protocol),
-    except: except.map(nameOf),
+    protocol: protocolText(protocol),
+    except: except.map(protocolText),
     ports: portsText(change),
     after,
     ruleLabels,
@@ -173,7 +173,7 @@ function portsText({ first, last }: VerdictChange | RequestChange): string {
   return first === last ? String(first) : `${first}-${last}`;
 }
 
-function nameOf(protocol: number): string {
+function protocolText(protocol: number): string {
   return protocol === 0 ? 'any' : protocolName(protocol);
 }
 
@@ -185,7 +185,7 @@ function peerView({ id, labels }: Peer, snapshot: HostSnapshot): api.PreviewPeer
   };
 }
 
-function endsOf(
+function connectionEnds(
   connection: Connection,
   snapshot: HostSnapshot,
 ): Parameters<PolicyComparison['compareConnection']>[0] {

@@ -3,13 +3,13 @@ import { setImmediate } from 'node:timers/promises';
 import type { api } from '../../../base/core/index.ts';
 import { clusterNames } from '../../../cluster/index.ts';
 import { type CompiledPolicy, reportRules, type Rule } from '../../../policy/index.ts';
-import { clearHostsOf } from '../host/path.ts';
+import { listClearHosts } from '../host/path.ts';
 import type { ReportSources } from '../sources.ts';
 
 /** Rules reported per batch before yielding to other tasks. */
 const BATCH = 500;
 
-/** Returns the same as `reportOf`, and yields regularly to other tasks. */
+/** Returns the same as `buildReport`, and yields regularly to other tasks. */
 export async function reportInSteps(
   sources: ReportSources,
   policy: CompiledPolicy,
@@ -18,13 +18,13 @@ export async function reportInSteps(
   const reports: api.RuleReport[] = [];
   for (let at = 0; at < imported.length; at += BATCH) {
     await setImmediate();
-    reports.push(...reportOf(sources, policy, imported.slice(at, at + BATCH)));
+    reports.push(...buildReport(sources, policy, imported.slice(at, at + BATCH)));
   }
   return reports.toSorted((a, b) => a.rule - b.rule);
 }
 
 /** Returns a report for each rule of `policy` that is also in `imported`. */
-function reportOf(
+function buildReport(
   sources: ReportSources,
   policy: CompiledPolicy,
   imported: readonly Rule[],
@@ -48,7 +48,7 @@ function reportOf(
     clusters: clusterNames(sources.meshSettings),
     containerRanges: datapath.ipcache.sources.cluster,
     hasOthers: datapath.ipcache.sources.nodes.length > 0,
-    clearHosts: clearHostsOf(datapath),
+    clearHosts: listClearHosts(datapath),
     secretOf: (name) => sources.secrets.get(name),
     context: datapath.enforcement.context,
   });

@@ -16,12 +16,12 @@ export function compareRequests(
   after: SideEntries[],
   flow: Flow,
 ): RequestDifference | undefined {
-  const [old, next] = [filtersOf(before, flow), filtersOf(after, flow)];
-  const changes = next.map((filter, side) => changeOf(old[side], filter));
+  const [old, next] = [requestFilters(before, flow), requestFilters(after, flow)];
+  const changes = next.map((filter, side) => filterChange(old[side], filter));
   if (changes.every((change) => change === undefined) || !isAllowed(after, flow)) return undefined;
   const isKept = next.some((filter) => filter !== undefined);
   const change = changes.includes('added') ? 'added' : isKept ? 'changed' : 'removed';
-  return { change, ruleLabels: [...new Set([...labelsOf(before, old), ...labelsOf(after, next)])] };
+  return { change, ruleLabels: [...new Set([...filterLabels(before, old), ...filterLabels(after, next)])] };
 }
 
 /** Returns the TCP ports on which the rules on requests between two peers change. */
@@ -56,19 +56,19 @@ export function compareRequestPorts(
 
 type Filter = RequestFilter | undefined;
 
-function filtersOf(sides: SideEntries[], flow: Flow): Filter[] {
+function requestFilters(sides: SideEntries[], flow: Flow): Filter[] {
   return sides.map(({ requests, direction, peer, sameNetwork }) =>
     decideFilter(requests, { direction, peer, sameNetwork, ...flow }),
   );
 }
 
-function changeOf(before: Filter, after: Filter): RequestDifference['change'] | undefined {
+function filterChange(before: Filter, after: Filter): RequestDifference['change'] | undefined {
   if (after === undefined) return before && 'removed';
   if (before?.kind !== after.kind) return 'added';
   return filterContent(before) === filterContent(after) ? undefined : 'changed';
 }
 
-function labelsOf(sides: SideEntries[], filters: Filter[]): string[] {
+function filterLabels(sides: SideEntries[], filters: Filter[]): string[] {
   return sides.flatMap(({ rules }, side) =>
     (filters[side]?.layers ?? []).flatMap((layer) =>
       layer.flatMap(({ rule }) => rules[rule - 1]?.rule.labels ?? []),

@@ -1,11 +1,11 @@
-import { type Family, familyOf, parseCidr, prefixAround } from '../../../base/core/index.ts';
+import { type Family, ipFamily, parseCidr, prefixAround } from '../../../base/core/index.ts';
 import { CidrIdentities, type CidrIdentity, RESERVED } from '../../../base/identity/index.ts';
 import {
   compile,
   decide,
   type Direction,
   isOtherMachine,
-  meshNetworksOf,
+  peerMeshNetworks,
   NameSelectors,
   type Peer,
   type PolicyContext,
@@ -75,7 +75,7 @@ export class PolicyComparison {
     });
     this.#peers = [...host.peers, ...cidrs, ...this.#named.list()];
     this.#ofMesh = host.ofMesh ?? [];
-    this.#inMesh = host.peers.filter((peer) => meshNetworksOf(peer, host.context).length > 0);
+    this.#inMesh = host.peers.filter((peer) => peerMeshNetworks(peer, host.context).length > 0);
     const all = [...this.#peers, ...this.#ofMesh];
     this.#published = host.published ?? new Map();
     this.#before = new EntryIndex(withCidrs(before, after.cidrs), all, host.context);
@@ -120,24 +120,24 @@ export class PolicyComparison {
 
   /** Returns how the rules on requests change for a connection that the new policy allows. */
   requestChangeOf({ source, destination, ...flow }: LiveConnection): RequestDifference | undefined {
-    const [from, to] = [this.#peerOf(source), this.#peerOf(destination)];
+    const [from, to] = [this.#toPeer(source), this.#toPeer(destination)];
     return compareRequests(this.#before.sidesOf(from, to), this.#after.sidesOf(from, to), flow);
   }
 
   /** Returns whether each policy allows a connection. */
   compareConnection({ source, destination, ...flow }: LiveConnection): { before: boolean; after: boolean } {
-    const [from, to] = [this.#peerOf(source), this.#peerOf(destination)];
+    const [from, to] = [this.#toPeer(source), this.#toPeer(destination)];
     const isAllowedBy = (index: EntryIndex): boolean => isAllowed(index.sidesOf(from, to), flow);
     return { before: isAllowedBy(this.#before), after: isAllowedBy(this.#after) };
   }
 
   /** Returns the labels of the rules that match a connection, in the old policy and in the new one. */
   ruleLabelsOf({ source, destination, ...flow }: LiveConnection): string[] {
-    const [from, to] = [this.#peerOf(source), this.#peerOf(destination)];
-    return ruleLabelsOf([...this.#before.sidesOf(from, to), ...this.#after.sidesOf(from, to)], flow);
+    const [from, to] = [this.#toPeer(source), this.#toPeer(destination)];
+    return decidingLabels([...this.#before.sidesOf(from, to), ...this.#after.sidesOf(from, to)], flow);
   }
 
-  #peerOf(end: Peer | string): Peer {
+  #toPeer(end: Peer | string): Peer {
     if (typeof end === 'string')
       return this.#named.byAddress.get(end) ?? this.#cidrs.longestMatch(end) ?? WORLD;
     const range = end.cidr === undefined ? undefined : this.#cidrs.longestMatch(end.cidr);
@@ -225,7 +225,7 @@ class CidrLookup {
   }
 
   longestMatch(address: string): CidrIdentity | undefined {
-    const addressFamily = familyOf(address);
+    const addressFamily = ipFamily(address);
     for (const { family, length } of this.#lengths) {
       if (family !== addressFamily) continue;
       const identity = this.#byPrefix.get(prefixAround(address, length).text);
@@ -235,7 +235,7 @@ class CidrLookup {
   }
 }
 
-function ruleLabelsOf(sides: SideEntries[], flow: Flow): string[] {
+function decidingLabels(sides: SideEntries[], flow: Flow): string[] {
   const labels = sides.flatMap(({ direction, peer, sameNetwork, entries, rules }) => {
     const { rule } = decide(entries, { direction, peer, sameNetwork, ...flow });
     return rules[rule - 1]?.rule.labels ?? [];
@@ -257,7 +257,7 @@ function comparePorts(before: SideEntries[], after: SideEntries[], published: re
     if (isAllowed(before, flow) === isAllowedAfter) continue;
     const verdict = isAllowedAfter ? 'allowed' : 'denied';
     const previous = changes.at(-1);
-    const ruleLabels = ruleLabelsOf([...before, ...after], flow);
+    const ruleLabels = decidingLabels([...before, ...after], flow);
     if (previous?.after === verdict && isAdjacent(previous, range)) {
       previous.last = range.last;
       previous.ruleLabels = [...new Set([...previous.ruleLabels, ...ruleLabels])];

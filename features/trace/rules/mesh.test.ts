@@ -7,7 +7,7 @@ import {
   containerNamesIn,
   DeclaredRules,
   doubtsAbout,
-  firewallRuleOf,
+  parseFirewallRule,
   parsePolicy,
   type PolicyContext,
   projectClash,
@@ -86,7 +86,7 @@ test('a wrong item for a cluster is refused with its right form', () => {
 
 test('the name before a cluster becomes part of identities, and the stored rule of a firewall names no cluster', () => {
   assert.deepEqual(containerNamesIn(declared.of(serverWith('api@us'))), ['api']);
-  assert.doesNotMatch(JSON.stringify(firewallRuleOf('api@us:80', undefined).rule), /weir:cluster/);
+  assert.doesNotMatch(JSON.stringify(parseFirewallRule('api@us:80', undefined).rule), /weir:cluster/);
 });
 
 test('a denial names the item that would include the other cluster', () => {

@@ -27,7 +27,7 @@ export class ContainerNumbers {
    */
   assign(endpoint: string, container: string): number {
     const known = this.#byEndpoint.get(endpoint);
-    const number = this.#numberOf(container) ?? this.#kept(known, container) ?? ++this.#last;
+    const number = this.#containerNumber(container) ?? this.#kept(known, container) ?? ++this.#last;
     this.#byEndpoint.set(endpoint, { container, number });
     return number;
   }
@@ -36,7 +36,7 @@ export class ContainerNumbers {
     this.#byEndpoint.delete(endpoint);
   }
 
-  #numberOf(container: string): number | undefined {
+  #containerNumber(container: string): number | undefined {
     if (container === '') return undefined;
     for (const assignment of this.#byEndpoint.values())
       if (assignment.container === container) return assignment.number;

@@ -1,6 +1,6 @@
 /** Manages the veth pairs of endpoints, with their programs, addresses, routes and neighbour entries. */
 import { closeSync, openSync } from 'node:fs';
-import { addressBits, familyOf, IPV6_MTU } from '../../../base/core/index.ts';
+import { addressBits, ipFamily, IPV6_MTU } from '../../../base/core/index.ts';
 import type { Family, Log } from '../../../base/core/index.ts';
 import type { DatapathObject } from '../../../bpf/index.ts';
 import { ensureSysctl } from '../../../base/kernel/index.ts';
@@ -59,7 +59,7 @@ export interface Place {
 }
 
 function hostPrefix(address: string): string {
-  return `${address}/${addressBits(familyOf(address))}`;
+  return `${address}/${addressBits(ipFamily(address))}`;
 }
 
 export class EndpointDevices {
@@ -76,7 +76,7 @@ export class EndpointDevices {
     const { netlink, localSegments: isOn } = this.#options;
     // the same subnet has containers of other hosts, which cannot receive larger segments
     const isLocal = isOn && !isSpanned;
-    const sizes = { hostMtu: hostMtuOf(pair.mtu), ...(isLocal && localSegments(pair.mtu)) };
+    const sizes = { hostMtu: hostSideMtu(pair.mtu), ...(isLocal && localSegments(pair.mtu)) };
     const options = { ...pair, ...sizes, withoutLinkLocal: true };
     if (namespace === undefined) return netlink.createVeth(options).index;
     const namespaceFd = openSync(namespace, 'r');
@@ -125,7 +125,7 @@ export class EndpointDevices {
     ensureSysctl(`${settings}.route_localnet`, '1');
     setUpIpv6(
       device.name,
-      addresses.some((address) => familyOf(address) === 6),
+      addresses.some((address) => ipFamily(address) === 6),
     );
   }
 
@@ -138,7 +138,7 @@ export class EndpointDevices {
     netlink.setLinkUp(ifindex);
     for (const address of addresses) {
       netlink.addNeighbour({ ifindex, address, mac });
-      const source = host.sourceFor(familyOf(address), gateways);
+      const source = host.sourceFor(ipFamily(address), gateways);
       netlink.addRoute({
         ...routeTo(address, ifindex),
         mtu,
@@ -154,7 +154,7 @@ export class EndpointDevices {
   /** Sets the MTU of the host's side, and of the routes to the container. */
   resize(place: Place): void {
     this.open(place);
-    this.#options.netlink.setMtu(place.ifindex, hostMtuOf(place.mtu));
+    this.#options.netlink.setMtu(place.ifindex, hostSideMtu(place.mtu));
   }
 
   /** Repairs devices that were set down, their MTU, addresses, routes and neighbours, and disabled forwarding. */
@@ -182,7 +182,7 @@ export class EndpointDevices {
     const present = new Set(netlink.addresses().map(({ address, ifindex }) => `${address} ${ifindex}`));
     return ({ ifindex, addresses, gateways }) =>
       addresses
-        .flatMap((address) => host.sourceFor(familyOf(address), gateways) ?? [])
+        .flatMap((address) => host.sourceFor(ipFamily(address), gateways) ?? [])
         .every((source) => present.has(`${source} ${ifindex}`));
   }
 
@@ -224,7 +224,7 @@ export class EndpointDevices {
 }
 
 /** The host's side needs IPv6 also for a container without it: published ports have IPv6 clients. */
-function hostMtuOf(mtu: number): number {
+function hostSideMtu(mtu: number): number {
   return Math.max(mtu, IPV6_MTU);
 }
 

@@ -1,5 +1,5 @@
 /** Routes inside a container to the ranges of other clusters. */
-import { familyOf } from '../../../base/core/index.ts';
+import { ipFamily } from '../../../base/core/index.ts';
 import { type Netlink, type NewRoute, type Route, TABLE } from '../../../base/kernel/index.ts';
 
 /**
@@ -28,7 +28,7 @@ export function setMeshRoutes(
     const via: Omit<NewRoute, 'destination'> = { gateway, ifindex, metric: FIRST_METRIC + ifindex };
     const present = routes.filter((route) => route.gateway === gateway && route.ifindex === ifindex);
     for (const destination of ranges)
-      if (familyOf(destination) === familyOf(address)) netlink.addRoute({ ...via, destination });
+      if (ipFamily(destination) === ipFamily(address)) netlink.addRoute({ ...via, destination });
     // those of dockerd are replaced, so that the metric shows later which routes are to be removed
     const isObsolete = ({ destination, metric }: Route): boolean =>
       (metric === via.metric) !== ranges.includes(destination);

@@ -1,5 +1,5 @@
 /** The interface of an endpoint in its container, for runtimes that leave it to the network plugin. */
-import { familyOf } from '../../../base/core/index.ts';
+import { ipFamily } from '../../../base/core/index.ts';
 import { type Link, Netlink, TABLE } from '../../../base/kernel/index.ts';
 
 const DEFAULT_ROUTE = { 4: '0.0.0.0/0', 6: '::/0' } as const;
@@ -61,7 +61,7 @@ export class SandboxLink {
       for (const route of onLink) netlink.addRoute({ ...route, ifindex });
       const present = netlink.routes(TABLE.main);
       const defaults = routing.flatMap(({ gateway }) =>
-        gateway === undefined ? [] : { destination: DEFAULT_ROUTE[familyOf(gateway)], gateway },
+        gateway === undefined ? [] : { destination: DEFAULT_ROUTE[ipFamily(gateway)], gateway },
       );
       for (const route of defaults) {
         const others = present.filter(({ destination }) => destination === route.destination);

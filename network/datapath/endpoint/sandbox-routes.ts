@@ -2,7 +2,7 @@
  * Manages routes inside running containers. Docker only sets static routes when a container joins a network, and
  * cannot change them later.
  */
-import { addressBits, cidrContains, familyOf, parseCidr } from '../../../base/core/index.ts';
+import { addressBits, cidrContains, ipFamily, parseCidr } from '../../../base/core/index.ts';
 import { Netlink, TABLE } from '../../../base/kernel/index.ts';
 import type { Link } from '../../../base/kernel/index.ts';
 import { LOCAL_GSO, LOCAL_MTU } from './local-segments.ts';
@@ -96,7 +96,7 @@ export class SandboxRoutes {
         const ifindex = interfaces.get(address);
         if (ifindex === undefined) continue;
         const table = FIRST_TABLE + ifindex;
-        const family = familyOf(address);
+        const family = ipFamily(address);
         const onLink = netlink
           .routes(TABLE.main)
           .filter((route) => route.ifindex === ifindex && route.gateway === undefined)

@@ -3,7 +3,7 @@
  * The host side of its veth pair is down until then.
  */
 import { randomBytes } from 'node:crypto';
-import { BugError, describeError, familyOf, UserError } from '../../../base/core/index.ts';
+import { BugError, describeError, ipFamily, UserError } from '../../../base/core/index.ts';
 import type { Log } from '../../../base/core/index.ts';
 import { EndpointFlag } from '../../../bpf/index.ts';
 import type { Endpoint as MapEndpoint, Maps } from '../../../bpf/index.ts';
@@ -138,21 +138,21 @@ function randomMac(): string {
   return bytes.toString('hex').replace(/..(?!$)/g, '$&:');
 }
 
-function namesOf(endpointId: number): Attachment {
+function attachmentNames(endpointId: number): Attachment {
   const hostInterface = `weir${endpointId}`;
   return { endpointId, hostInterface, containerInterface: `${hostInterface}c` };
 }
 
 /** Returns the address of a family, or the unspecified address if there is none, as in the maps. */
 function ofFamily(family: 4 | 6, addresses: readonly string[]): string {
-  return addresses.find((address) => familyOf(address) === family) ?? NO_ADDRESS[family];
+  return addresses.find((address) => ipFamily(address) === family) ?? NO_ADDRESS[family];
 }
 
 function defined(...addresses: (string | undefined)[]): string[] {
   return addresses.filter((address) => address !== undefined);
 }
 
-function flagsOf(owner: Owner): number {
+function ownerFlags(owner: Owner): number {
   const { noWorld, audit, isRouted, isMultihomed, rejectsDenied, lacksResolver, isPod } = owner;
   return (
     (noWorld ? EndpointFlag.ENDPOINT_NO_WORLD : 0) |
@@ -165,7 +165,7 @@ function flagsOf(owner: Owner): number {
   );
 }
 
-function deviceOf({ hostInterface, ifindex }: Endpoint): { name: string; ifindex: number } {
+function endpointDevice({ hostInterface, ifindex }: Endpoint): { name: string; ifindex: number } {
   return { name: hostInterface, ifindex };
 }
 
@@ -211,7 +211,7 @@ export class EndpointTable {
   async create(spec: EndpointSpec): Promise<Attachment> {
     const known = this.#byKey.get(spec.key) ?? this.#adopt(spec);
     if (known === undefined) return this.#make(spec);
-    await this.#options.devices.attach(deviceOf(known), known.addresses);
+    await this.#options.devices.attach(endpointDevice(known), known.addresses);
     return known;
   }
 
@@ -247,7 +247,7 @@ export class EndpointTable {
     const { devices } = this.#options;
     for (const endpoint of this.#unprotected())
       if (this.#byKey.get(endpoint.key) === endpoint)
-        await devices.attach(deviceOf(endpoint), endpoint.addresses);
+        await devices.attach(endpointDevice(endpoint), endpoint.addresses);
     devices.repair(this.list().filter((endpoint) => endpoint.owner !== undefined));
   }
 
@@ -269,7 +269,7 @@ export class EndpointTable {
 
   #unprotected(): Endpoint[] {
     const { devices } = this.#options;
-    return this.list().filter((each) => each.owner !== undefined && devices.lacksPrograms(deviceOf(each)));
+    return this.list().filter((each) => each.owner !== undefined && devices.lacksPrograms(endpointDevice(each)));
   }
 
   /**
@@ -284,8 +284,8 @@ export class EndpointTable {
     this.#containers.release(key);
     this.#erase(endpoint);
     const going = this.#attempt(endpoint, async () => {
-      devices.shut(deviceOf(endpoint), endpoint.addresses);
-      await devices.delete(deviceOf(endpoint));
+      devices.shut(endpointDevice(endpoint), endpoint.addresses);
+      await devices.delete(endpointDevice(endpoint));
     });
     this.#leaving.add(going);
     void going.then(() => {
@@ -317,7 +317,7 @@ export class EndpointTable {
 
   async #make(spec: EndpointSpec): Promise<Attachment> {
     const { devices, mtu } = this.#options;
-    const names = namesOf(this.#nextId());
+    const names = attachmentNames(this.#nextId());
     const { namespace, name: peer = names.containerInterface } = spec.peer ?? {};
     const gatewayMac = randomMac();
     let endpoint: Endpoint | undefined;
@@ -332,7 +332,7 @@ export class EndpointTable {
         mtu: usable,
         isSpanned,
       };
-      endpoint = this.#endpointOf(spec, names, {
+      endpoint = this.#newEndpoint(spec, names, {
         ifindex: devices.create({ ...pair, ...(namespace !== undefined && { namespace }) }),
         gatewayMac,
         mtu: pair.mtu,
@@ -340,7 +340,7 @@ export class EndpointTable {
       this.#byKey.set(spec.key, endpoint);
       // the programs drop packets of the device from the start, because it has no owner yet
       this.#write(endpoint);
-      await devices.attach(deviceOf(endpoint), endpoint.addresses);
+      await devices.attach(endpointDevice(endpoint), endpoint.addresses);
       return endpoint;
     } catch (error) {
       if (endpoint !== undefined) this.remove(spec.key);
@@ -353,11 +353,11 @@ export class EndpointTable {
   /** Restores an endpoint from the device and map entries of an earlier process. Its policy stays in force. */
   #adopt(spec: EndpointSpec): Endpoint | undefined {
     if (spec.endpointId === undefined || this.#ids.has(spec.endpointId)) return undefined;
-    const names = namesOf(spec.endpointId);
+    const names = attachmentNames(spec.endpointId);
     const link = this.#options.devices.find(names.hostInterface);
     if (link === undefined) return undefined;
     const mtu = this.#options.devices.containerMtu(link, spec.ipv4 ?? spec.ipv6 ?? '');
-    const endpoint = this.#endpointOf(spec, names, { ifindex: link.index, gatewayMac: link.mac, mtu });
+    const endpoint = this.#newEndpoint(spec, names, { ifindex: link.index, gatewayMac: link.mac, mtu });
     const present = this.#options.maps.device.get(link.index);
     this.#ids.add(spec.endpointId);
     this.#byKey.set(spec.key, endpoint);
@@ -368,7 +368,7 @@ export class EndpointTable {
     return endpoint;
   }
 
-  #endpointOf(
+  #newEndpoint(
     spec: EndpointSpec,
     names: Attachment,
     device: Pick<Endpoint, 'ifindex' | 'gatewayMac' | 'mtu'>,
@@ -383,12 +383,12 @@ export class EndpointTable {
   #write(endpoint: Endpoint): void {
     const { maps } = this.#options;
     const { addresses, owner } = endpoint;
-    const value = this.#valueOf(endpoint);
+    const value = this.#mapValue(endpoint);
     if (owner !== undefined) for (const address of addresses) maps.endpoint.set(address, value);
     this.#writeDevice(endpoint, value);
   }
 
-  #writeDevice(endpoint: Endpoint, value = this.#valueOf(endpoint)): void {
+  #writeDevice(endpoint: Endpoint, value = this.#mapValue(endpoint)): void {
     const { addresses, gateways, ifindex } = endpoint;
     this.#options.maps.device.set(ifindex, {
       ip4: ofFamily(4, addresses),
@@ -407,11 +407,11 @@ export class EndpointTable {
     maps.device.delete(ifindex);
   }
 
-  #valueOf(endpoint: Endpoint): MapEndpoint {
+  #mapValue(endpoint: Endpoint): MapEndpoint {
     const { key, ifindex, endpointId: id, mac, gatewayMac, isSpanned, isMesh, owner = NO_OWNER } = endpoint;
     const { identity, network, groups } = owner;
     const flags =
-      flagsOf(owner) |
+      ownerFlags(owner) |
       (isSpanned ? EndpointFlag.ENDPOINT_SPANNED : 0) |
       (isMesh ? EndpointFlag.ENDPOINT_MESH : 0);
     const container = owner === NO_OWNER ? 0 : this.#containers.assign(key, owner.containerId);

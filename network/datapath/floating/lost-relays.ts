@@ -15,7 +15,7 @@ export interface LostRelayParts {
 }
 
 /** A relay does not pass on the frontend, so it is known only if no other one leads to the backend. */
-function frontendOf({ protocol, destination }: Flow, frontends: readonly Frontend[]): Frontend | undefined {
+function findFrontend({ protocol, destination }: Flow, frontends: readonly Frontend[]): Frontend | undefined {
   const [found, ...others] = frontends.filter(
     (frontend) =>
       frontend.protocol === protocol &&
@@ -36,7 +36,7 @@ export async function replaceLostRelays(parts: LostRelayParts, relays: ReadonlyS
   try {
     for await (const flow of conntrack.flows()) {
       const { protocol, source, destination: newDestination, entry } = flow;
-      const destination = entry.isRelayed && !relays.has(entry.node) && frontendOf(flow, frontends);
+      const destination = entry.isRelayed && !relays.has(entry.node) && findFrontend(flow, frontends);
       // containers of the lost host have gone with it, and one of this host may have the same address
       if (!destination || uplinks.leadsInside(source.address)) continue;
       const seconds = Math.max(flow.expiresSeconds, 1);

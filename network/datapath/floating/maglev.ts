@@ -20,19 +20,19 @@ interface Player {
   credit: number;
 }
 
-function nameOf({ address, port }: Target): string {
+function targetName({ address, port }: Target): string {
   return `${address} ${port}`;
 }
 
-function playerOf(target: Target): Player {
-  const hash = createHash('sha256').update(nameOf(target)).digest();
+function toPlayer(target: Target): Player {
+  const hash = createHash('sha256').update(targetName(target)).digest();
   const step = (hash.readUInt32BE(4) % (MAGLEV_SLOTS - 1)) + 1;
   return { target, slot: hash.readUInt32BE(0) % MAGLEV_SLOTS, step, credit: 0 };
 }
 
 /** Returns the backend of each slot, whatever the order of `targets`. Their weights are positive. */
 export function maglevTable(targets: readonly Target[]): Target[] {
-  const players = targets.toSorted((a, b) => (nameOf(a) < nameOf(b) ? -1 : 1)).map(playerOf);
+  const players = targets.toSorted((a, b) => (targetName(a) < targetName(b) ? -1 : 1)).map(toPlayer);
   const heaviest = Math.max(...targets.map(({ weight }) => weight));
   const slots = new Map<number, Target>();
   while (players.length > 0 && slots.size < MAGLEV_SLOTS)

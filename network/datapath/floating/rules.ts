@@ -12,8 +12,8 @@ import {
   clientFields,
   clientSets,
   keptRules,
-  matchOf,
-  nameOf,
+  matchFrontend,
+  frontendName,
   sourceChain,
 } from '../stack/backend-rules.ts';
 import { askInputForFloating } from '../stack/host-consent.ts';
@@ -28,23 +28,23 @@ const BEFORE_DOCKER = -105;
 /** The tables are written after each change of any port. */
 const knownSlots = new WeakMap<readonly Target[], Map<string, string>>();
 
-function slotsOf(family: Family, frontend: Frontend): NftSet {
+function maglevMap(family: Family, frontend: Frontend): NftSet {
   const { targets } = frontend;
   const elements =
     knownSlots.get(targets) ??
     new Map(maglevTable(targets).map((target, slot) => [`${slot}`, backendValue(target)]));
   knownSlots.set(targets, elements);
-  return { ...backendMap(`slots-${nameOf(frontend)}`, family), elements };
+  return { ...backendMap(`slots-${frontendName(frontend)}`, family), elements };
 }
 
 /** Also a segment in the middle of a connection gets here, if another host has translated the earlier ones. */
 function portChain({ family, asking = [] }: PortOptions, frontend: Frontend): NftChain {
-  const name = `floating-${nameOf(frontend)}`;
+  const name = `floating-${frontendName(frontend)}`;
   if (frontend.targets.length === 0)
     return { name, rules: [[frontend.isDropped ? nft.drop : nft.reject(family)]] };
   const choice = [
     nft.protocol(frontend.protocol),
-    ...chooseFromMap(family, slotsOf(family, frontend), MAGLEV_SLOTS, clientFields(frontend)),
+    ...chooseFromMap(family, maglevMap(family, frontend), MAGLEV_SLOTS, clientFields(frontend)),
   ];
   const labels = [PUBLISHED, ...(frontend.isKubernetes ? [EXPOSED] : [])].map((label) => [
     nft.addLabel(label),
@@ -65,7 +65,7 @@ export function floatingRules(addresses: readonly string[], options: PortOptions
     const chain = portChain(options, frontend);
     return [...sourceChain(frontend, chain.name), chain];
   });
-  const slots = frontends.filter(({ targets }) => targets.length > 0).map((each) => slotsOf(family, each));
+  const slots = frontends.filter(({ targets }) => targets.length > 0).map((each) => maglevMap(family, each));
   return {
     sets: [set, ...slots, ...frontends.flatMap(clientSets)],
     chains: [
@@ -80,7 +80,7 @@ export function floatingRules(addresses: readonly string[], options: PortOptions
       },
       {
         name: 'floating-ports',
-        rules: frontends.map((frontend, at) => [...matchOf(frontend), nft.goTo(ports[at]![0]!.name)]),
+        rules: frontends.map((frontend, at) => [...matchFrontend(frontend), nft.goTo(ports[at]![0]!.name)]),
       },
       ...ports.flat(),
       // sockets of the host that have a backend no longer have this destination

@@ -1,5 +1,5 @@
 /** What the ranges of a mesh mean for the ipcache and the host's routes. */
-import { cidrContains, familyOf, parseCidr } from '../../../base/core/index.ts';
+import { cidrContains, ipFamily, parseCidr } from '../../../base/core/index.ts';
 import { hasIpv6 } from '../../../base/kernel/index.ts';
 import type { IpcacheSources } from '../policy/ipcache.ts';
 
@@ -13,7 +13,7 @@ type RangeSources = Pick<IpcacheSources, 'cluster' | 'external' | 'disconnected'
 
 /** Returns the ranges that the host must not send to its default route. */
 export function foreignRanges(mesh: MeshRanges | undefined): string[] {
-  return (mesh?.foreign ?? []).map(({ cidr }) => cidr).filter((cidr) => familyOf(cidr) === 4 || hasIpv6());
+  return (mesh?.foreign ?? []).map(({ cidr }) => cidr).filter((cidr) => ipFamily(cidr) === 4 || hasIpv6());
 }
 
 /** Whether an address is in the range of another cluster. */

@@ -32,7 +32,7 @@ export interface SubnetWithOptions {
 }
 
 /** All hosts of a cluster get the same option, but only the one with the address gets the replies. */
-function sourceOf(
+function masqueradeSource(
   { isSpanned, outside }: SubnetWithOptions,
   netlink: Pick<Netlink, 'addresses'>,
 ): string | undefined {
@@ -49,7 +49,7 @@ export function specialSubnets(
   return subnets.flatMap((subnet) => {
     const { cidr, isRouted, outside } = subnet;
     if (isRouted === true || outside?.mode === 'routed') return { cidr };
-    const source = sourceOf(subnet, netlink);
+    const source = masqueradeSource(subnet, netlink);
     return source === undefined ? [] : { cidr, source };
   });
 }
@@ -75,7 +75,7 @@ export function writeSubnetOptions(
       const { mode = 'nat', trusted = [] } = outside;
       const options = {
         mode: MODES[mode],
-        source: sourceOf(subnet, netlink) ?? '::',
+        source: masqueradeSource(subnet, netlink) ?? '::',
         trusted: trusted.flatMap((name) => netlink.link(name)?.index ?? []),
       };
       return [[{ prefixLength: 128 - addressBits(family) + length, address }, options] as const];

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { encryptedWays, innerAddressesOf, peerKeysOf } from './encrypted-ways.ts';
+import { encryptedWays, innerAddresses, listPeerKeys } from './encrypted-ways.ts';
 import type { EncryptionState } from './encrypted-ways.ts';
 import { encryptedMtu } from './way.ts';
 import type { HostFacts } from './way.ts';
@@ -16,7 +16,7 @@ function hostWith(...publicKeys: string[]): HostFacts {
 function generationOf(mode: EncryptionState['mode'], ...handshakes: number[]): number | undefined {
   const connected = new Set(handshakes.map(key));
   const devices = [1, 2].map((generation) => ({ generation, publicKey: key(9), ifindex: 7, connected }));
-  const keys = peerKeysOf(new Map([['other', hostWith(key(1), key(2))]]));
+  const keys = listPeerKeys(new Map([['other', hostWith(key(1), key(2))]]));
   return encryptedWays(keys, { mode, devices }).get('other')?.device.generation;
 }
 
@@ -32,7 +32,7 @@ test('without a handshake, packets are sent in the clear only while encryption i
 test('ignores keys that are invalid, or that two hosts have', () => {
   const hosts = { one: hostWith(key(1), key(2)), copy: hostWith(key(1)), bad: hostWith('remove') };
   assert.deepEqual(
-    peerKeysOf(new Map(Object.entries(hosts))).map(({ publicKey }) => publicKey),
+    listPeerKeys(new Map(Object.entries(hosts))).map(({ publicKey }) => publicKey),
     [key(2)],
   );
 });
@@ -42,7 +42,7 @@ test('the MTU leaves room for the headers and the padding', () => {
 });
 
 test('inner addresses are written as wg prints them', () => {
-  assert.deepEqual([0xd9e90ffa, 0x00001234].map(innerAddressesOf), [
+  assert.deepEqual([0xd9e90ffa, 0x00001234].map(innerAddresses), [
     ['217.233.15.250/32', 'fd77:6569::d9e9:ffa/128'],
     ['0.0.18.52/32', 'fd77:6569::1234/128'],
   ]);

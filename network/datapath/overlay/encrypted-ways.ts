@@ -32,24 +32,24 @@ const PORT = 8473;
 export const PUBLIC_KEY = /^[A-Za-z0-9+/]{42}[AEIMQUYcgkosw048]=$/;
 
 /** Returns name and UDP port of the device for a generation of keys. Generations alternate between two devices. */
-export function wireguardOf(generation: number): { name: string; port: number } {
+export function wireguardDevice(generation: number): { name: string; port: number } {
   return { name: `weir-wg${generation % 2}`, port: PORT + (generation % 2) };
 }
 
-export const WIREGUARD_DEVICES = [0, 1].map((generation) => wireguardOf(generation).name);
+export const WIREGUARD_DEVICES = [0, 1].map((generation) => wireguardDevice(generation).name);
 
 /** Returns the number that stands for a key in the headers of packets. */
-export function numberOf(publicKey: string): number {
+export function publicKeyNumber(publicKey: string): number {
   return Buffer.from(publicKey, 'base64').readUInt32BE();
 }
 
 /** Returns the addresses that packets have inside WireGuard if they are from or for the host with this key. */
-export function allowedIpsOf(publicKey: string): string[] {
-  return innerAddressesOf(numberOf(publicKey));
+export function allowedIps(publicKey: string): string[] {
+  return innerAddresses(publicKeyNumber(publicKey));
 }
 
 /** The same for the number of a key. The text is canonical, so it can be compared with what `wg` prints. */
-export function innerAddressesOf(number: number): string[] {
+export function innerAddresses(number: number): string[] {
   const bytes = Buffer.alloc(4);
   bytes.writeUInt32BE(number);
   return [
@@ -59,16 +59,16 @@ export function innerAddressesOf(number: number): string[] {
 }
 
 /** Returns the keys of all hosts. Leaves out invalid ones, and those that have the same number as another one. */
-export function peerKeysOf(hosts: ReadonlyMap<string, HostFacts>): PeerKey[] {
+export function listPeerKeys(hosts: ReadonlyMap<string, HostFacts>): PeerKey[] {
   const keys = [...hosts]
     .flatMap(([host, { address, encryption }]) =>
       (encryption?.keys ?? []).map((key) => ({ ...key, host, address })),
     )
     .filter(({ publicKey }) => PUBLIC_KEY.test(publicKey));
   const counts = new Map<number, number>();
-  for (const number of keys.map(({ publicKey }) => numberOf(publicKey)))
+  for (const number of keys.map(({ publicKey }) => publicKeyNumber(publicKey)))
     counts.set(number, (counts.get(number) ?? 0) + 1);
-  return keys.filter(({ publicKey }) => counts.get(numberOf(publicKey)) === 1);
+  return keys.filter(({ publicKey }) => counts.get(publicKeyNumber(publicKey)) === 1);
 }
 
 /**

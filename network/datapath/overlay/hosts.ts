@@ -6,7 +6,7 @@ import type { Maps } from '../../../bpf/index.ts';
 import type { Netlink } from '../../../base/kernel/index.ts';
 import type { Ipcache } from '../policy/ipcache.ts';
 import type { Uplinks } from '../uplink/uplinks.ts';
-import { encryptedWays, peerKeysOf, wireguardOf } from './encrypted-ways.ts';
+import { encryptedWays, listPeerKeys, wireguardDevice } from './encrypted-ways.ts';
 import type { EncryptedWay, EncryptionState, PeerKey } from './encrypted-ways.ts';
 import { TunnelUse } from './tunnel-use.ts';
 import type { TunnelMode } from './tunnel-use.ts';
@@ -49,7 +49,7 @@ export class Hosts {
   /** Replaces the other hosts, by name. In force when this returns. */
   set(hosts: ReadonlyMap<string, HostFacts>): void {
     this.#facts = hosts;
-    this.#keys = peerKeysOf(hosts);
+    this.#keys = listPeerKeys(hosts);
     this.update();
     const nodes = [...hosts.values()].flatMap(({ address: host, addresses = [] }) =>
       [...new Set([host, ...addresses])].map((address) => ({ address, host })),
@@ -167,7 +167,7 @@ export class Hosts {
     return {
       ...(isRequired || encrypted ? encryptedWayTo(host, view) : wayTo(host, view)),
       ...(isRequired && { isEncrypted: true }),
-      ...(encrypted && { wireguardPort: wireguardOf(encrypted.device.generation).port }),
+      ...(encrypted && { wireguardPort: wireguardDevice(encrypted.device.generation).port }),
     };
   }
 
@@ -184,7 +184,7 @@ export class Hosts {
     return {
       routing,
       neighbours,
-      isDirect: (address, segment) => this.#tunnel.isDirect(address, segment),
+      skipsDevice: (address, segment) => this.#tunnel.skipsDevice(address, segment),
       uplinks: this.#uplinks(),
       routeTo: (address) => netlink.routeTo(address),
     };

@@ -17,7 +17,7 @@ export interface MeshWay {
 }
 
 /** Returns the address that stands for a host of another cluster. */
-export function meshHostOf(number: number): string {
+export function meshHostKey(number: number): string {
   const bytes = Buffer.from(PREFIX.replaceAll(':', '').padEnd(32, '0'), 'hex');
   bytes.writeUInt32BE(number, 12);
   return addressFromBytes(bytes);
@@ -39,7 +39,7 @@ export function writeMeshWays(
   ways: readonly MeshWay[],
 ): void {
   const ifindex = maps.config.get(0)?.mesh ?? 0;
-  const hosts = ifindex === 0 ? [] : ways.map((way) => ({ ...way, address: meshHostOf(way.number) }));
+  const hosts = ifindex === 0 ? [] : ways.map((way) => ({ ...way, address: meshHostKey(way.number) }));
   const flags = NodeFlag.NODE_ENCRYPTED | NodeFlag.NODE_WIREGUARD;
   const plain = { ownAddress: NO_ADDRESS, ifindex: 0, mac: NO_MAC, ownMac: NO_MAC };
   maps.wireguard.replace(

@@ -29,18 +29,18 @@ export function setSubnetRoutes(
   netlink: Pick<Netlink, 'routes' | 'addRoute' | 'deleteRoute'>,
   { subnets, tunnel }: { subnets: readonly RoutedSubnet[]; tunnel: Tunnel | undefined },
 ): void {
-  const wanted = new Map(subnets.map((subnet) => [subnet.cidr, routeOf(subnet, tunnel)]));
+  const wanted = new Map(subnets.map((subnet) => [subnet.cidr, subnetRoute(subnet, tunnel)]));
   const isOfSubnet = ({ type, ifindex }: NewRoute): boolean =>
     type === 'unreachable' || (tunnel !== undefined && ifindex === tunnel.ifindex);
   for (const route of containerRoutes(netlink).filter(isOfSubnet)) {
     const next = wanted.get(route.destination);
-    if (next !== undefined && keyOf(next) === keyOf(route)) wanted.delete(route.destination);
+    if (next !== undefined && routeKey(next) === routeKey(route)) wanted.delete(route.destination);
     else netlink.deleteRoute(route);
   }
   for (const route of wanted.values()) netlink.addRoute({ ...route, metric: ROUTE_METRIC });
 }
 
-function routeOf({ cidr, isSpanned }: RoutedSubnet, tunnel: Tunnel | undefined): NewRoute {
+function subnetRoute({ cidr, isSpanned }: RoutedSubnet, tunnel: Tunnel | undefined): NewRoute {
   const { family } = parseCidr(cidr);
   const source = family === 4 ? tunnel?.ipv4 : tunnel?.ipv6;
   if (isSpanned !== true || tunnel === undefined || source === undefined)
@@ -49,6 +49,6 @@ function routeOf({ cidr, isSpanned }: RoutedSubnet, tunnel: Tunnel | undefined):
   return { destination: cidr, type: 'unicast', ifindex, mtu: usableMtu(mtu, [cidr]), source };
 }
 
-function keyOf({ type, source, mtu }: NewRoute): string {
+function routeKey({ type, source, mtu }: NewRoute): string {
   return [type, source, mtu].join();
 }

@@ -21,25 +21,25 @@ function open(mode?: TunnelMode) {
     onChange: () => state.changes++,
   });
   use.check();
-  const isDirect = (): boolean => use.isDirect(ADDRESS, SEGMENT);
-  return { use, state, isDirect, change: () => changed() };
+  const skipsDevice = (): boolean => use.skipsDevice(ADDRESS, SEGMENT);
+  return { use, state, skipsDevice, change: () => changed() };
 }
 
 test('uses the programs after the address of the host has resolved to its own MAC address', () => {
-  const { use, state, isDirect } = open();
-  assert.equal(isDirect(), false);
+  const { use, state, skipsDevice } = open();
+  assert.equal(skipsDevice(), false);
   assert.deepEqual(state.asked, [ADDRESS]);
   use.note([{ address: ADDRESS, mac: SEGMENT.mac }]);
-  assert.equal(isDirect(), true);
+  assert.equal(skipsDevice(), true);
   use.note([{ address: ADDRESS, mac: '' }]);
-  assert.equal(isDirect(), true, 'an expired entry is ignored');
+  assert.equal(skipsDevice(), true, 'an expired entry is ignored');
   use.note([{ address: ADDRESS, mac: '12:34:56:78:9a:bc' }]);
-  assert.equal(isDirect(), false, 'another machine answers');
+  assert.equal(skipsDevice(), false, 'another machine answers');
 });
 
 test('uses the VXLAN device while a firewall or IPsec handles packets of the host', (context) => {
   context.mock.timers.enable({ apis: ['setTimeout'] });
-  const { use, state, isDirect, change } = open();
+  const { use, state, skipsDevice, change } = open();
   use.note([{ address: ADDRESS, mac: SEGMENT.mac }]);
   for (const [filter, direct, changes] of [
     ['IPsec policies', false, 1],
@@ -50,13 +50,13 @@ test('uses the VXLAN device while a firewall or IPsec handles packets of the hos
     change();
     change();
     context.mock.timers.tick(50);
-    assert.deepEqual([isDirect(), state.changes], [direct, changes]);
+    assert.deepEqual([skipsDevice(), state.changes], [direct, changes]);
   }
 });
 
 test('the modes direct and device ignore firewall and neighbours', () => {
-  assert.equal(open('direct').isDirect(), true);
-  const { use, isDirect } = open('device');
+  assert.equal(open('direct').skipsDevice(), true);
+  const { use, skipsDevice } = open('device');
   use.note([{ address: ADDRESS, mac: SEGMENT.mac }]);
-  assert.equal(isDirect(), false);
+  assert.equal(skipsDevice(), false);
 });

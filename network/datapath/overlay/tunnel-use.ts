@@ -22,7 +22,7 @@ export interface TunnelUseOptions {
   /** Returns a description of the firewall or IPsec policy that handles packets of this host, if there is one. */
   findFilter?: () => string | undefined;
   watchFilters?: (onChange: () => void) => Disposable;
-  /** Called when the result of `isDirect` may have changed. */
+  /** Called when the result of `skipsDevice` may have changed. */
   onChange: () => void;
   log: Log;
 }
@@ -69,7 +69,7 @@ export class TunnelUse {
    * Whether the programs add and remove the tunnel headers for a host. False if the host's address does not resolve to
    * its own MAC address, as in some clouds.
    */
-  isDirect(address: string, { ifindex, mac }: Segment): boolean {
+  skipsDevice(address: string, { ifindex, mac }: Segment): boolean {
     const { mode, netlink } = this.#options;
     if (mode !== 'auto') return mode === 'direct';
     const answered = this.#answered.get(address);

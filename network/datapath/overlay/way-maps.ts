@@ -1,7 +1,7 @@
 /** Writes the ways to other hosts to the maps. */
 import { ConfigFlag, NodeFlag } from '../../../bpf/index.ts';
 import type { Maps } from '../../../bpf/index.ts';
-import { numberOf } from './encrypted-ways.ts';
+import { publicKeyNumber } from './encrypted-ways.ts';
 import type { EncryptedWay, EncryptionState, PeerKey } from './encrypted-ways.ts';
 import { isMeshHost } from './mesh-ways.ts';
 import { NO_ADDRESS, NO_MAC, type Way } from './way.ts';
@@ -19,15 +19,15 @@ export function writeWays(
   maps: Pick<Maps, 'config' | 'node' | 'nodeKey' | 'wireguard'>,
   { ways, encrypted, keys, mode }: Ways,
 ): void {
-  maps.nodeKey.replace(keys.map(({ publicKey, address }) => [numberOf(publicKey), address]));
+  maps.nodeKey.replace(keys.map(({ publicKey, address }) => [publicKeyNumber(publicKey), address]));
   const wireguard = [...ways].flatMap(([name, { address }]) => {
     const way = encrypted.get(name);
-    return way === undefined ? [] : [[address, entryOf(way)] as const];
+    return way === undefined ? [] : [[address, wireguardEntry(way)] as const];
   });
   for (const [address, entry] of wireguard) maps.wireguard.set(address, entry);
   if (mode === 'required') requireEncryption(maps.config, true);
   maps.node.replace(
-    [...ways.values()].map((way) => [way.address, nodeOf(way)]),
+    [...ways.values()].map((way) => [way.address, nodeEntry(way)]),
     isOwn,
   );
   if (mode !== 'required') requireEncryption(maps.config, false);
@@ -38,11 +38,11 @@ function isOwn(host: string): boolean {
   return !isMeshHost(host);
 }
 
-function entryOf({ device, publicKey }: EncryptedWay): Parameters<Maps['wireguard']['set']>[1] {
-  return { ifindex: device.ifindex, number: numberOf(publicKey), ownNumber: numberOf(device.publicKey) };
+function wireguardEntry({ device, publicKey }: EncryptedWay): Parameters<Maps['wireguard']['set']>[1] {
+  return { ifindex: device.ifindex, number: publicKeyNumber(publicKey), ownNumber: publicKeyNumber(device.publicKey) };
 }
 
-function nodeOf(way: Way): Parameters<Maps['node']['set']>[1] {
+function nodeEntry(way: Way): Parameters<Maps['node']['set']>[1] {
   const { address, ownAddress = NO_ADDRESS, routing, segment, isEncrypted, wireguardPort } = way;
   const { ifindex = 0, mac = NO_MAC, ownMac = NO_MAC } = segment ?? {};
   const flags =

@@ -26,7 +26,7 @@ const host: HostFacts = {
 function view(change: Partial<View> = {}): View {
   return {
     routing: 'native',
-    isDirect: () => true,
+    skipsDevice: () => true,
     uplinks: [ETH0],
     routeTo: () => ON_LINK,
     neighbours: [NEIGHBOUR],

@@ -1,5 +1,5 @@
 /** Chooses how packets of containers get to another host. A pure function. */
-import { familyOf, IPV6_MTU } from '../../../base/core/index.ts';
+import { ipFamily, IPV6_MTU } from '../../../base/core/index.ts';
 import type { Link, Neighbour, Route } from '../../../base/kernel/index.ts';
 
 /** `vxlan`: in a tunnel. `native`: unchanged, on a common Ethernet segment. */
@@ -82,7 +82,7 @@ export interface Way {
 export interface View {
   routing: Routing;
   /** Whether BPF programs, and not the VXLAN device, add and remove the tunnel headers for a host. */
-  isDirect: (address: string, segment: Segment) => boolean;
+  skipsDevice: (address: string, segment: Segment) => boolean;
   uplinks: readonly Link[];
   routeTo: (address: string) => Route | undefined;
   neighbours: readonly Neighbour[];
@@ -102,13 +102,13 @@ export const NO_ADDRESS = '::';
 
 /** Returns the largest packet of a container that WireGuard carries to a host without fragmentation. */
 export function encryptedMtu(linkMtu: number, address: string | undefined): number {
-  const room = linkMtu - WIREGUARD[address === undefined ? 4 : familyOf(address)];
+  const room = linkMtu - WIREGUARD[address === undefined ? 4 : ipFamily(address)];
   return room - (room % BLOCK) - INNER;
 }
 
 /** Returns the number of bytes that VXLAN adds to packets to a host with this address. */
 export function tunnelBytes(address: string | undefined): number {
-  return ADDED[address === undefined ? 4 : familyOf(address)];
+  return ADDED[address === undefined ? 4 : ipFamily(address)];
 }
 
 /** Returns the way to a host. Hosts of versions without native routing have no links. */
@@ -143,9 +143,9 @@ export function encryptedWayTo({ address }: HostFacts, view: View): Way {
  * Without a segment, the VXLAN device is used, which looks up the route itself. A tunnel that is too small for IPv6 needs
  * the device for large packets, and a small last fragment must not overtake them.
  */
-function throughTunnel(way: Omit<Way, 'routing'>, { isDirect }: View): Way {
+function throughTunnel(way: Omit<Way, 'routing'>, { skipsDevice }: View): Way {
   const { address, segment, mtu } = way;
-  const isUsed = segment !== undefined && mtu >= IPV6_MTU && isDirect(address, segment);
+  const isUsed = segment !== undefined && mtu >= IPV6_MTU && skipsDevice(address, segment);
   return { ...way, routing: 'vxlan', segment: isUsed ? segment : undefined };
 }
 

@@ -48,12 +48,12 @@ export class Claims {
     // of equal keys the last one counts, so the oldest container holds an unannounced address
     const endpoints = [...this.#endpoints.values()].sort((a, b) => b.ifindex - a.ifindex);
     this.#map.replace(
-      endpoints.flatMap(({ ifindex, prefixes }) => prefixes.flatMap((prefix) => entriesOf(ifindex, prefix))),
+      endpoints.flatMap(({ ifindex, prefixes }) => prefixes.flatMap((prefix) => claimEntries(ifindex, prefix))),
     );
   }
 }
 
-function entriesOf(ifindex: number, { cidr, isVirtual }: ClaimedPrefix): [ClaimKey, Claim][] {
+function claimEntries(ifindex: number, { cidr, isVirtual }: ClaimedPrefix): [ClaimKey, Claim][] {
   const prefix = { prefixLength: KEY_BITS[cidr.family] + cidr.length, address: cidr.address };
   const devices = isVirtual ? [ifindex, ANY_DEVICE] : [ifindex];
   return devices.map((device) => [{ ...prefix, ifindex: device }, { holder: isVirtual ? ifindex : 0 }]);

@@ -11,7 +11,7 @@ import type { PolicyContext, Rule } from '../../../policy/index.ts';
 import { Enforcement } from './enforcement.ts';
 import { fakeMaps } from '../fake-maps.test-support.ts';
 import type { FakeMaps } from '../fake-maps.test-support.ts';
-import { Ipcache, textOf } from './ipcache.ts';
+import { Ipcache, ipcacheKeyText } from './ipcache.ts';
 import { PolicyMap } from './map.ts';
 
 const WORLD = 2;
@@ -98,8 +98,8 @@ function verdicts(fake: FakeMaps, flows: Flow[]): string {
 function inForce({ maps }: FakeMaps): string[] {
   const names = new Map<number, string>();
   const ranges = [...maps.ipcache.entries()].map(([key, { identity }]) => {
-    if (identity > 0xffffff) names.set(identity, textOf(key));
-    return `${textOf(key)} is ${names.get(identity) ?? identity}`;
+    if (identity > 0xffffff) names.set(identity, ipcacheKeyText(key));
+    return `${ipcacheKeyText(key)} is ${names.get(identity) ?? identity}`;
   });
   const generation = maps.config.get(0)?.generation;
   const entries = [...maps.policy.entries()].flatMap(([key, value]) => {

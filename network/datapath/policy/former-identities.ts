@@ -9,6 +9,6 @@ export function writeFormer({ former: map }: Pick<Maps, 'former'>, { identity, f
 }
 
 /** Returns the identities that owners keep in force. */
-export function identitiesOf(...owners: (Owner | undefined)[]): Set<number> {
+export function ownerIdentities(...owners: (Owner | undefined)[]): Set<number> {
   return new Set(owners.flatMap((owner) => [owner?.identity ?? [], owner?.former?.identity ?? []].flat()));
 }

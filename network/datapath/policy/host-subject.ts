@@ -11,6 +11,6 @@ export interface HostSubject {
 /** The flags of `weir_config` that change together with the generation. */
 export const HOST_FLAGS = ConfigFlag.CONFIG_HOST_POLICY | ConfigFlag.CONFIG_HOST_AUDIT;
 
-export function hostFlagsOf({ isAudit }: HostSubject): number {
+export function hostSubjectFlags({ isAudit }: HostSubject): number {
   return isAudit ? HOST_FLAGS : ConfigFlag.CONFIG_HOST_POLICY;
 }

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import test from 'node:test';
 import { fakeMaps } from '../fake-maps.test-support.ts';
 import type { FakeMaps } from '../fake-maps.test-support.ts';
-import { Ipcache, textOf } from './ipcache.ts';
+import { Ipcache, ipcacheKeyText } from './ipcache.ts';
 
 const HOST = 1;
 const WORLD = 2;
@@ -13,7 +13,7 @@ const RANGE = 0x1000001;
 /** Returns the map as prefix → identity and flags. */
 function contents({ maps }: FakeMaps): Record<string, [number, number]> {
   return Object.fromEntries(
-    [...maps.ipcache.entries()].map(([key, { identity, flags }]) => [textOf(key), [identity, flags]]),
+    [...maps.ipcache.entries()].map(([key, { identity, flags }]) => [ipcacheKeyText(key), [identity, flags]]),
   );
 }
 

@@ -1,5 +1,5 @@
 /** Keeps the ipcache map up to date: the identities of addresses that are not endpoints of this host. */
-import { addressBits, cidrContains, familyOf, Listeners, parseCidr } from '../../../base/core/index.ts';
+import { addressBits, cidrContains, ipFamily, Listeners, parseCidr } from '../../../base/core/index.ts';
 import type { Cidr } from '../../../base/core/index.ts';
 import { IpcacheFlag } from '../../../bpf/index.ts';
 import type { IpcacheEntry, IpcacheKey, Maps } from '../../../bpf/index.ts';
@@ -87,10 +87,10 @@ function isSame(a: IpcacheEntry | undefined, b: IpcacheEntry): boolean {
 }
 
 function hostPrefix(address: string): string {
-  return `${address}/${addressBits(familyOf(address))}`;
+  return `${address}/${addressBits(ipFamily(address))}`;
 }
 
-function keyOf(cidr: Cidr): IpcacheKey {
+function ipcacheKey(cidr: Cidr): IpcacheKey {
   return { prefixLength: cidr.family === 4 ? MAPPED_BITS + cidr.length : cidr.length, address: cidr.address };
 }
 
@@ -100,7 +100,7 @@ function closestLength(ranges: Cidr[], cidr: Cidr): number {
   return Math.max(-1, ...around.map(({ length }) => length));
 }
 
-function flagsOf(cidr: Cidr, sources: Flagged): number {
+function cidrFlags(cidr: Cidr, sources: Flagged): number {
   const cluster = closestLength(sources.cluster, cidr);
   const isCluster = cluster >= 0 && cluster >= closestLength(sources.external, cidr);
   return (
@@ -121,7 +121,7 @@ function closest(ranges: { range: Cidr; id: number }[], cidr: Cidr): number {
   return around.sort((a, b) => b.range.length - a.range.length)[0]?.id ?? RESERVED.world;
 }
 
-function rangesOf({ policy }: IpcacheSources): Map<number, string> {
+function rangesByIdentity({ policy }: IpcacheSources): Map<number, string> {
   return new Map(policy.map(({ cidr, id }) => [id, cidr]));
 }
 
@@ -157,7 +157,7 @@ export class Ipcache {
         .flatMap(({ key, entry }) => (entry.flags & IpcacheFlag.IPCACHE_FLOATING ? key.address : []))
         .toSorted(),
     };
-    this.#ranges = rangesOf(this.#sources);
+    this.#ranges = rangesByIdentity(this.#sources);
     this.#single = new Map(
       [...this.#present.values()].flatMap(({ key, entry }) =>
         entry.flags & SINGLE ? [[key.address, entry] as const] : [],
@@ -215,7 +215,7 @@ export class Ipcache {
     for (const [address, { id }] of peers) {
       const { text } = this.#host(address);
       if (isOfHost(this.#present.get(text)?.entry)) continue;
-      const flags = flagsOf(this.#parse(text), flagged) | IpcacheFlag.IPCACHE_NAMED;
+      const flags = cidrFlags(this.#parse(text), flagged) | IpcacheFlag.IPCACHE_NAMED;
       this.#add(address, plainEntry(id, flags));
     }
   }
@@ -249,10 +249,10 @@ export class Ipcache {
   /** Updates the map: writes new and changed entries first, then deletes old ones. */
   update(sources: Partial<IpcacheSources>): void {
     const next = { ...this.#sources, ...sources };
-    const desired = this.#desiredOf(next);
+    const desired = this.#desiredEntries(next);
     const changes: [IpcacheKey, IpcacheEntry][] = [];
     for (const [text, { cidr, entry }] of desired)
-      if (!isSame(this.#present.get(text)?.entry, entry)) changes.push([keyOf(cidr), entry]);
+      if (!isSame(this.#present.get(text)?.entry, entry)) changes.push([ipcacheKey(cidr), entry]);
     const stale = [...this.#present].filter(([text]) => !desired.has(text));
     try {
       this.#map.setAll(changes);
@@ -262,8 +262,8 @@ export class Ipcache {
       throw error;
     }
     this.#sources = next;
-    if (sources.policy !== undefined) this.#ranges = rangesOf(next);
-    for (const [key, entry] of changes) this.#present.set(textOf(key), { key, entry });
+    if (sources.policy !== undefined) this.#ranges = rangesByIdentity(next);
+    for (const [key, entry] of changes) this.#present.set(ipcacheKeyText(key), { key, entry });
     for (const [text] of stale) {
       this.#present.delete(text);
       this.#parsed.delete(text);
@@ -285,7 +285,7 @@ export class Ipcache {
   }
 
   #read(): void {
-    this.#present = new Map([...this.#map.entries()].map(([key, entry]) => [textOf(key), { key, entry }]));
+    this.#present = new Map([...this.#map.entries()].map(([key, entry]) => [ipcacheKeyText(key), { key, entry }]));
   }
 
   /**
@@ -300,7 +300,7 @@ export class Ipcache {
       if (isRange && (other === undefined || key.prefixLength < other.prefixLength))
         widest.set(entry.identity, key);
     }
-    return [...widest].map(([id, key]) => ({ cidr: textOf(key), id }));
+    return [...widest].map(([id, key]) => ({ cidr: ipcacheKeyText(key), id }));
   }
 
   #nodes(): NodeAddress[] {
@@ -310,19 +310,19 @@ export class Ipcache {
   }
 
   /** Returns the entries for the sources, by canonical prefix. */
-  #desiredOf(sources: IpcacheSources): Map<string, Desired> {
+  #desiredEntries(sources: IpcacheSources): Map<string, Desired> {
     const parse = (text: string): Cidr => this.#parse(text);
     const flagged = this.#flagged(sources);
     const ranges = sources.policy.map(({ cidr, id }) => ({ range: parse(cidr), id }));
     const desired = new Map<string, Desired>();
-    const put = (cidr: Cidr, identity: number, flags = flagsOf(cidr, flagged)): void =>
+    const put = (cidr: Cidr, identity: number, flags = cidrFlags(cidr, flagged)): void =>
       void desired.set(cidr.text, { cidr, entry: plainEntry(identity, flags) });
     for (const cidr of [...WORLD.map(parse), ...Object.values(flagged).flat()])
       put(cidr, closest(ranges, cidr));
     for (const { range, id } of ranges) put(range, id);
     for (const node of sources.nodes) {
       const cidr = parse(hostPrefix(node.address));
-      const flags = flagsOf(cidr, flagged) & IpcacheFlag.IPCACHE_NATIVE;
+      const flags = cidrFlags(cidr, flagged) & IpcacheFlag.IPCACHE_NATIVE;
       const range = closest(ranges, cidr);
       const entry = { ...plainEntry(RESERVED['remote-node'], flags), tunnel: node.host };
       desired.set(cidr.text, { cidr, entry: { ...entry, range: range === RESERVED.world ? 0 : range } });
@@ -350,7 +350,7 @@ export class Ipcache {
 
   #host(address: string): { text: string; key: IpcacheKey } {
     const cidr = this.#parse(hostPrefix(address));
-    return { text: cidr.text, key: keyOf(cidr) };
+    return { text: cidr.text, key: ipcacheKey(cidr) };
   }
 
   #parse(text: string): Cidr {
@@ -361,7 +361,7 @@ export class Ipcache {
 }
 
 /** Returns the prefix of a map key as text, such as "10.0.0.0/8". */
-export function textOf(key: IpcacheKey): string {
-  if (familyOf(key.address) === 4) return `${key.address}/${key.prefixLength - MAPPED_BITS}`;
+export function ipcacheKeyText(key: IpcacheKey): string {
+  if (ipFamily(key.address) === 4) return `${key.address}/${key.prefixLength - MAPPED_BITS}`;
   return `${key.address}/${key.prefixLength}`;
 }

@@ -20,8 +20,8 @@ import {
 import type { Maps, PolicyEntry as MapEntry } from '../../../bpf/index.ts';
 import { byPeer, CONNECTIONS, type PolicyEntry, type RequestEntry } from '../../../policy/index.ts';
 import { HOST_FLAGS } from './host-subject.ts';
-import { meshSizeOf, type PeerTable } from './mesh-room.ts';
-import { GENERATIONS, keyOf } from './policy-key.ts';
+import { countMeshEntries, type PeerTable } from './mesh-room.ts';
+import { GENERATIONS, toMapKey } from './policy-key.ts';
 import type { NextPolicy } from './renumber.ts';
 import { RequestMap } from './request-map.ts';
 
@@ -54,38 +54,38 @@ type Owned = readonly [subject: number, entry: PolicyEntry];
 /** The entries of a subject, by peer. */
 type ByPeer = Map<number, PolicyEntry[]>;
 
-function scopeOf(entry: PolicyEntry): number {
+function entryScope(entry: PolicyEntry): number {
   if (entry.protocol === 0) return PolicyScope.SCOPE_ANY;
   return entry.portBits === 0 ? PolicyScope.SCOPE_PROTOCOL : PolicyScope.SCOPE_PORT;
 }
 
-function verdictOf({ verdict, only }: PolicyEntry): number {
+function entryVerdict({ verdict, only }: PolicyEntry): number {
   if (verdict === 'deny') return PolicyVerdict.VERDICT_DENY;
   if (only === undefined) return PolicyVerdict.VERDICT_ALLOW;
   if (only === CONNECTIONS.published) return PolicyVerdict.VERDICT_PUBLISHED;
   return PolicyVerdict.VERDICT_SOME | only;
 }
 
-function valueOf(entry: PolicyEntry): MapEntry {
+function mapValue(entry: PolicyEntry): MapEntry {
   const { authentication = 0, rule } = entry;
-  return { verdict: verdictOf(entry), scope: scopeOf(entry), authentication, rule };
+  return { verdict: entryVerdict(entry), scope: entryScope(entry), authentication, rule };
 }
 
 function encodeKeys(generation: number, entries: readonly Owned[]): Buffer {
   const keys = Buffer.alloc(entries.length * policyKeySize);
   entries.forEach(([subject, entry], at) =>
-    encodePolicyKey(keyOf(generation, subject, entry), keys, at * policyKeySize),
+    encodePolicyKey(toMapKey(generation, subject, entry), keys, at * policyKeySize),
   );
   return keys;
 }
 
 function encodeValues(entries: readonly Owned[]): Buffer {
   const values = Buffer.alloc(entries.length * policyEntrySize);
-  entries.forEach(([, entry], at) => encodePolicyEntry(valueOf(entry), values, at * policyEntrySize));
+  entries.forEach(([, entry], at) => encodePolicyEntry(mapValue(entry), values, at * policyEntrySize));
   return values;
 }
 
-function* entriesOf(bySubject: ReadonlyMap<number, ByPeer>): Generator<Owned, undefined> {
+function* ownedEntries(bySubject: ReadonlyMap<number, ByPeer>): Generator<Owned, undefined> {
   for (const [subject, peers] of bySubject)
     for (const entries of peers.values()) for (const entry of entries) yield [subject, entry];
 }
@@ -127,7 +127,7 @@ export class PolicyMap implements PeerTable {
   }
 
   *entries(): Generator<PolicyEntry> {
-    for (const [, entry] of entriesOf(this.#bySubject)) yield entry;
+    for (const [, entry] of ownedEntries(this.#bySubject)) yield entry;
   }
 
   /** Maximum number of entries of a policy. */
@@ -157,7 +157,7 @@ export class PolicyMap implements PeerTable {
   replace(desired: ReadonlyMap<number, readonly PolicyEntry[]>, requests = NO_REQUESTS, hostFlags = 0): void {
     const next = this.#generation + 1;
     const bySubject = new Map([...desired].map(([subject, entries]) => [subject, byPeer(entries)]));
-    const entries = [...entriesOf(bySubject)];
+    const entries = [...ownedEntries(bySubject)];
     this.requireSpace(entries.length);
     this.#finishRetiring();
     // delete what an interrupted import may have left under this generation
@@ -166,11 +166,11 @@ export class PolicyMap implements PeerTable {
       this.#write(next, entries, () => this.#activate(next, hostFlags)),
     );
     if (this.#isInherited) this.#sweep();
-    else this.#retire(next - 1, entriesOf(this.#bySubject));
+    else this.#retire(next - 1, ownedEntries(this.#bySubject));
     this.#isInherited = false;
     this.#bySubject = bySubject;
     this.#size = entries.length;
-    this.#meshSize = meshSizeOf(this.entries());
+    this.#meshSize = countMeshEntries(this.entries());
   }
 
   /** Adds entries of a subject for new peers. Entries for peers that it already has are ignored. */
@@ -183,7 +183,7 @@ export class PolicyMap implements PeerTable {
     for (const [peer, group] of byPeer(fresh)) present.set(peer, group);
     this.#bySubject.set(subject, present);
     this.#size += fresh.length;
-    this.#meshSize += meshSizeOf(fresh);
+    this.#meshSize += countMeshEntries(fresh);
   }
 
   /** Deletes all entries that have one of the identities as subject, or one of `peers` as peer. */
@@ -203,7 +203,7 @@ export class PolicyMap implements PeerTable {
       }
     }
     this.#size -= removed.length;
-    this.#meshSize -= meshSizeOf(removed.map(([, entry]) => entry));
+    this.#meshSize -= countMeshEntries(removed.map(([, entry]) => entry));
     this.#maps.policy.map.deleteBatch(encodeKeys(this.#generation, removed), removed.length);
     this.requests.remove(this.#generation, identities, peers);
   }

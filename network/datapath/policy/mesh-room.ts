@@ -20,7 +20,7 @@ export interface PeerTable {
   entries(): Iterable<Entry>;
 }
 
-export function meshSizeOf(entries: Iterable<Entry>): number {
+export function countMeshEntries(entries: Iterable<Entry>): number {
   let size = 0;
   for (const { peer } of entries) if (isMeshIdentity(peer)) size++;
   return size;
@@ -51,7 +51,7 @@ export function displacedBy(
   known: Iterable<{ id: number }>,
 ): number[] {
   let excess = entries.length - capacity;
-  if (excess <= 0 || meshSizeOf(entries) < excess) return [];
+  if (excess <= 0 || countMeshEntries(entries) < excess) return [];
   const counts = new Map<number, number>();
   for (const { peer } of entries) counts.set(peer, (counts.get(peer) ?? 0) + 1);
   const newest = Array.from(known, ({ id }) => ({ id, count: counts.get(id) ?? 0 })).toReversed();

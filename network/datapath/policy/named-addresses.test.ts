@@ -7,7 +7,7 @@ import { DeclaredRules, parsePolicy, secretLabels } from '../../../policy/index.
 import type { Rule } from '../../../policy/index.ts';
 import { fakeMaps } from '../fake-maps.test-support.ts';
 import { Enforcement } from './enforcement.ts';
-import { Ipcache, textOf } from './ipcache.ts';
+import { Ipcache, ipcacheKeyText } from './ipcache.ts';
 import { PolicyMap } from './map.ts';
 
 const CONTAINER = 300;
@@ -24,7 +24,7 @@ function rig(declaredRules: (labels: readonly string[]) => Rule[] = () => [], fa
   const isAllowed = (address: string): boolean => {
     const { generation } = fake.maps.config.get(0)!;
     const text = `${address}/${address.includes(':') ? 128 : 32}`;
-    const peer = [...fake.maps.ipcache.entries()].find(([key]) => textOf(key) === text)?.[1].identity;
+    const peer = [...fake.maps.ipcache.entries()].find(([key]) => ipcacheKeyText(key) === text)?.[1].identity;
     return [...fake.maps.policy.entries()].some(
       ([key, { verdict }]) =>
         key.generation === generation &&
@@ -100,7 +100,7 @@ test('an address stays allowed as long as one of its names is known', () => {
   const deleted: string[] = [];
   const remove = fake.maps.ipcache.delete.bind(fake.maps.ipcache);
   fake.maps.ipcache.delete = (key) => {
-    deleted.push(textOf(key));
+    deleted.push(ipcacheKeyText(key));
     return remove(key);
   };
   enforcement.removeNames([{ name: 'a.example', address: '198.51.100.1' }]);

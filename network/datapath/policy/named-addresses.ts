@@ -86,7 +86,7 @@ export class NamedAddresses {
 
   /** Returns the peers of all addresses under a policy that may not be in force yet. */
   plan(policy: CompiledPolicy): NamedPeers {
-    const groups = groupsOf(policy, this.#names.keys(), (address) =>
+    const groups = nameGroups(policy, this.#names.keys(), (address) =>
       [...(this.#names.get(address) ?? [])].flatMap((name) => policy.names.selecting(name)),
     );
     if (this.#isInherited) this.#inherit(groups);
@@ -100,7 +100,7 @@ export class NamedAddresses {
    */
   planName(policy: CompiledPolicy, name: string, addresses: readonly string[]): NamedPeers {
     const selecting = policy.names.selecting(name);
-    const groups = groupsOf(policy, addresses, (address) => {
+    const groups = nameGroups(policy, addresses, (address) => {
       const { named } = this.#peers.get(this.#ipcache.identityOf(address)) ?? {};
       return [...(named?.selectors ?? []), ...selecting];
     });
@@ -135,7 +135,7 @@ export class NamedAddresses {
 
   #plan(groups: ReadonlyMap<string, Group>): NamedPeers {
     const peerOf = (named: Group): Peer => ({
-      id: this.#identities.ofGroup(keyOf(named)),
+      id: this.#identities.ofGroup(groupKey(named)),
       labels: named.selectors.map((selector) => `fqdn:${selector}`),
       named,
     });
@@ -150,19 +150,19 @@ export class NamedAddresses {
     const keys = new Map<number, string | undefined>();
     for (const address of this.#ipcache.named) {
       const [id, group] = [this.#ipcache.identityOf(address), groups.get(address)];
-      const key = group && keyOf(group);
+      const key = group && groupKey(group);
       keys.set(id, keys.has(id) && keys.get(id) !== key ? undefined : key);
     }
     for (const [id, key] of keys) if (key !== undefined) this.#identities.restoreGroup(key, id);
   }
 }
 
-function keyOf({ selectors, within }: Group): string {
+function groupKey({ selectors, within }: Group): string {
   return JSON.stringify([selectors, within]);
 }
 
 /** Returns the group of each address that a rule selects by name. */
-function groupsOf(
+function nameGroups(
   policy: CompiledPolicy,
   addresses: Iterable<string>,
   selectorsOf: (address: string) => string[],

@@ -12,14 +12,14 @@ const PROTOCOL_BITS = 8;
 /** Each map must have space for the old and the new generation. */
 export const GENERATIONS = 2;
 
-export function keyOf(generation: number, subject: number, entry: Key): PolicyKey {
+export function toMapKey(generation: number, subject: number, entry: Key): PolicyKey {
   const { peer, protocol, port, portBits } = entry;
   const prefixLength = protocol === 0 ? FIXED_BITS : FIXED_BITS + PROTOCOL_BITS + portBits;
   return { prefixLength, generation, subject, peer, direction: DIRECTION[entry.direction], protocol, port };
 }
 
-/** The reverse of `keyOf`, for a key with a protocol. */
-export function entryOf({ direction, peer, port, prefixLength }: PolicyKey): Omit<Key, 'protocol'> {
+/** The reverse of `toMapKey`, for a key with a protocol. */
+export function fromMapKey({ direction, peer, port, prefixLength }: PolicyKey): Omit<Key, 'protocol'> {
   const portBits = prefixLength - FIXED_BITS - PROTOCOL_BITS;
   return { direction: direction === DIRECTION.ingress ? 'ingress' : 'egress', peer, port, portBits };
 }

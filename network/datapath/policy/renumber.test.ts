@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import test from 'node:test';
 import type { TlsFilter } from '../../../policy/index.ts';
 import { type Numbering, renumber } from './renumber.ts';
-import { entriesOf } from './request-table.ts';
+import { tableEntries } from './request-table.ts';
 
 type Label = Pick<TlsFilter, 'secrets' | 'missing'>;
 
@@ -20,7 +20,7 @@ function numbersOf(...steps: Label[][]): unknown[] {
       ];
     });
     numbering = renumber(numbering, { subjects: new Map(subjects), hasPeer: () => true }, () => ++last);
-    return labels.map((_, subject) => entriesOf(numbering.table, subject)[0]?.far);
+    return labels.map((_, subject) => tableEntries(numbering.table, subject)[0]?.far);
   });
 }
 

@@ -14,7 +14,7 @@ import {
   TCP,
 } from '../../../policy/index.ts';
 import type { Distance, RequestFilter, RequestKey, Resolution, TlsFilter } from '../../../policy/index.ts';
-import { allEntries, entriesOf, insert, type Position, type RequestTable, valueAt } from './request-table.ts';
+import { allEntries, tableEntries, insert, type Position, type RequestTable, valueAt } from './request-table.ts';
 
 export interface Numbering {
   table: RequestTable;
@@ -50,8 +50,8 @@ export function renumber(
   next: NextPolicy,
   newSet: () => number,
 ): Numbering & { released: number[] } {
-  const places = placesOf(next);
-  const moves = movesOf(before.table, places, next);
+  const places = setPlaces(next);
+  const moves = findMoves(before.table, places, next);
   const released = [...moves].filter(([, own]) => isReleased(own, next)).map(([set]) => set);
   for (const set of released) moves.delete(set);
   const sets = keepUnchanged(moves, before.sets);
@@ -74,7 +74,7 @@ export function renumber(
   return { table, sets, released };
 }
 
-function placesOf({ subjects }: NextPolicy): Places {
+function setPlaces({ subjects }: NextPolicy): Places {
   const places: Places = new Map();
   const placeOf = (filter?: RequestFilter): Place | undefined =>
     filter && { filter, previous: new Set(), set: 0 };
@@ -86,11 +86,11 @@ function placesOf({ subjects }: NextPolicy): Places {
 }
 
 /** Returns the positions of each old set that still exist, the largest set first. Fills in `previous` of the places. */
-function movesOf(before: RequestTable, places: Places, next: NextPolicy): Map<number, Move[]> {
+function findMoves(before: RequestTable, places: Places, next: NextPolicy): Map<number, Move[]> {
   const moves = new Map<number, Move[]>();
   for (const subject of next.subjects.keys()) {
-    const old = entriesOf(before, subject).filter(({ peer }) => next.hasPeer(peer));
-    for (const key of [...old, ...entriesOf(places, subject)]) {
+    const old = tableEntries(before, subject).filter(({ peer }) => next.hasPeer(peer));
+    for (const key of [...old, ...tableEntries(places, subject)]) {
       for (const distance of DISTANCES) {
         const position = { subject, key, distance };
         const place = valueAt(places, position);
@@ -151,10 +151,10 @@ function continues(old: RequestFilter, next: RequestFilter): boolean {
   if (old.kind !== 'tls' || next.kind !== 'tls') return old.kind === next.kind;
   if (old.secrets && next.secrets && old.secretPort !== next.secretPort) return false;
   const gainsSecret = next.secrets?.some((secret) => old.secrets?.includes(secret) !== true) ?? false;
-  return isDeepStrictEqual(labelOf(old), labelOf(next)) && !gainsSecret && !opensMore(old, next);
+  return isDeepStrictEqual(filterLabel(old), filterLabel(next)) && !gainsSecret && !opensMore(old, next);
 }
 
-function labelOf({ secrets = [], missing = [] }: TlsFilter): string[] {
+function filterLabel({ secrets = [], missing = [] }: TlsFilter): string[] {
   return [...secrets, ...missing].toSorted();
 }
 

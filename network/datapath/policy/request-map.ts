@@ -5,12 +5,12 @@
 import { Listeners, UserError } from '../../../base/core/index.ts';
 import type { Maps, PolicyKey } from '../../../bpf/index.ts';
 import { filterText, type RequestEntry, type RequestFilter, TCP } from '../../../policy/index.ts';
-import { meshSizeOf, type PeerTable } from './mesh-room.ts';
-import { entryOf, GENERATIONS, keyOf } from './policy-key.ts';
+import { countMeshEntries, type PeerTable } from './mesh-room.ts';
+import { fromMapKey, GENERATIONS, toMapKey } from './policy-key.ts';
 import { type NextPolicy, type Numbering, renumber } from './renumber.ts';
-import { allEntries, entriesOf, insert, type RequestTable, type SetEntry } from './request-table.ts';
+import { allEntries, tableEntries, insert, type RequestTable, type SetEntry } from './request-table.ts';
 import { SetNumbers } from './set-numbers.ts';
-import { type CanBeNear, pairsOf, type SetPair } from './set-pairs.ts';
+import { type CanBeNear, listSetPairs, type SetPair } from './set-pairs.ts';
 
 const MAX_RELEASED = 64;
 
@@ -68,7 +68,7 @@ export class RequestMap implements RequestSets, PeerTable {
   }
 
   get meshSize(): number {
-    return meshSizeOf(this.entries());
+    return countMeshEntries(this.entries());
   }
 
   entries(): SetEntry[] {
@@ -84,7 +84,7 @@ export class RequestMap implements RequestSets, PeerTable {
   }
 
   setsOf(subject: number): number[] {
-    return entriesOf(this.#table, subject).flatMap(({ far, near }) => [far, near].filter((set) => set !== 0));
+    return tableEntries(this.#table, subject).flatMap(({ far, near }) => [far, near].filter((set) => set !== 0));
   }
 
   forget(set: number): void {
@@ -98,7 +98,7 @@ export class RequestMap implements RequestSets, PeerTable {
   announce(canBeNear: CanBeNear): void {
     if (!this.#isChanged) return;
     this.#isChanged = false;
-    this.#pairs = pairsOf(this.#table, canBeNear);
+    this.#pairs = listSetPairs(this.#table, canBeNear);
     this.#emit();
   }
 
@@ -180,7 +180,7 @@ export class RequestMap implements RequestSets, PeerTable {
   #inherit(generation: number): Numbering {
     const table: RequestTable = new Map();
     for (const [key, sets] of this.#maps.request.entries())
-      if (key.generation === generation) insert(table, key.subject, { ...entryOf(key), ...sets });
+      if (key.generation === generation) insert(table, key.subject, { ...fromMapKey(key), ...sets });
     const used = setsIn(table);
     // The earlier process may have ended between releasing a set and activating the policy without it.
     for (const set of used) this.forget(set);
@@ -236,7 +236,7 @@ export class RequestMap implements RequestSets, PeerTable {
 }
 
 function requestKey(generation: number, [subject, entry]: Owned): PolicyKey {
-  return keyOf(generation, subject, { ...entry, protocol: TCP });
+  return toMapKey(generation, subject, { ...entry, protocol: TCP });
 }
 
 function setsIn(table: RequestTable): Set<number> {

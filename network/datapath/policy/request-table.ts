@@ -18,13 +18,13 @@ export function insert<Entry extends RequestKey>(
   table.set(subject, peers.set(entry.peer, entries));
 }
 
-export function entriesOf<Entry>(table: RequestTable<Entry>, subject: number): Entry[] {
+export function tableEntries<Entry>(table: RequestTable<Entry>, subject: number): Entry[] {
   return [...(table.get(subject)?.values() ?? [])].flat();
 }
 
 export function allEntries<Entry>(table: RequestTable<Entry>): [subject: number, entry: Entry][] {
   return [...table.keys()].flatMap((subject) =>
-    entriesOf(table, subject).map((entry): [number, Entry] => [subject, entry]),
+    tableEntries(table, subject).map((entry): [number, Entry] => [subject, entry]),
   );
 }
 

@@ -27,13 +27,13 @@ interface Side {
 }
 
 /** Returns the pairs in ascending order. Each set is also paired with 0, for peers without rules on this host. */
-export function pairsOf(table: RequestTable, canBeNear: CanBeNear): SetPair[] {
+export function listSetPairs(table: RequestTable, canBeNear: CanBeNear): SetPair[] {
   const pairs = new Map<number, SetPair>();
   const add = (pair: SetPair): unknown => pairs.set(pair.egress * 65_536 + pair.ingress, pair);
   for (const [, entry] of allEntries(table))
     for (const distance of DISTANCES) add({ egress: 0, ingress: 0, [entry.direction]: entry[distance] });
-  const servers = sidesOf(table, 'ingress');
-  for (const { subject: client, ports, restricts } of sidesOf(table, 'egress')) {
+  const servers = listSides(table, 'ingress');
+  for (const { subject: client, ports, restricts } of listSides(table, 'egress')) {
     for (const { subject: server, ...other } of servers.filter(
       (each) => restricts(each.subject) && each.restricts(client),
     )) {
@@ -47,7 +47,7 @@ export function pairsOf(table: RequestTable, canBeNear: CanBeNear): SetPair[] {
 }
 
 /** Returns the subjects that have rules on requests in a direction. */
-function sidesOf(table: RequestTable, direction: Direction): Side[] {
+function listSides(table: RequestTable, direction: Direction): Side[] {
   return [...table].flatMap(([subject, peers]) => {
     const entriesFor = (peer: number): SetEntry[] =>
       peers.get(peer)?.filter((entry) => entry.direction === direction) ?? [];

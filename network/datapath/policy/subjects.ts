@@ -10,9 +10,9 @@ import {
   shareOpenNetwork,
 } from '../../../policy/index.ts';
 import type { CompiledPolicy, Peer, PolicyContext, PolicyEntry, Resolution } from '../../../policy/index.ts';
-import { hostFlagsOf, type HostSubject } from './host-subject.ts';
+import { hostSubjectFlags, type HostSubject } from './host-subject.ts';
 import type { PolicyMap } from './map.ts';
-import { displacedBy, meshSizeOf, type PeerTable, requireMeshRoom } from './mesh-room.ts';
+import { displacedBy, countMeshEntries, type PeerTable, requireMeshRoom } from './mesh-room.ts';
 import type { NextPolicy } from './renumber.ts';
 
 const SHARED = { sharesFilters: true };
@@ -104,12 +104,12 @@ export class Subjects {
     const resolutions = this.list().map(resolver(policy, peers, this.#snapshot(), SHARED));
     this.#policyMap.requireSpace(
       resolutions.reduce(
-        (sum, { entries }) => sum + entries.length - meshSizeOf(entries),
+        (sum, { entries }) => sum + entries.length - countMeshEntries(entries),
         this.#hostEntries(policy, peers)?.length ?? 0,
       ),
     );
     this.#policyMap.requests.requireSpace(
-      resolutions.reduce((sum, { requests }) => sum + requests.length - meshSizeOf(requests), 0),
+      resolutions.reduce((sum, { requests }) => sum + requests.length - countMeshEntries(requests), 0),
     );
   }
 
@@ -133,7 +133,7 @@ export class Subjects {
     this.#policyMap.replace(
       desired,
       { subjects, hasPeer, formerPeers },
-      ofHost && this.host && hostFlagsOf(this.host),
+      ofHost && this.host && hostSubjectFlags(this.host),
     );
     for (const [id, resolution] of subjects) this.#note(id, resolution);
   }

@@ -13,7 +13,7 @@ import {
 } from '../../../base/kernel/index.ts';
 import { Netlink, openAnyAddress, TABLE } from '../../../base/kernel/index.ts';
 import { enableForwarding, isForwardingDisabled } from '../endpoint/forwarding.ts';
-import { faultOf, hasProgramInside, leadsInside, type Pair, setUpInside, withNetlink } from './namespace.ts';
+import { findLinkFault, hasProgramInside, leadsInside, type Pair, setUpInside, withNetlink } from './namespace.ts';
 
 const DEVICE = 'weirup';
 const INSIDE = 'weirupp';
@@ -87,7 +87,7 @@ export class ConnectorDevice {
 
   #faultIn(netlink: Netlink): string | undefined {
     const link = netlink.link(DEVICE);
-    const fault = faultOf(link, this.#pair, false);
+    const fault = findLinkFault(link, this.#pair, false);
     if (fault !== undefined || link === undefined) return fault;
     if (!hasProgramInside(this.#pair, link)) return `device ${INSIDE}: the programs are not attached`;
     const isComplete =

@@ -8,7 +8,7 @@ import { closeSync } from 'node:fs';
 import { createSocket } from 'node:dgram';
 import type { Socket as Datagrams, SocketOptions } from 'node:dgram';
 import { isIPv6, Socket } from 'node:net';
-import { familyOf } from '../../../base/core/index.ts';
+import { ipFamily } from '../../../base/core/index.ts';
 import type { DatapathObject } from '../../../bpf/index.ts';
 import {
   closedFirst,
@@ -22,7 +22,7 @@ import {
   startConnecting,
 } from '../../../base/kernel/index.ts';
 import { takeUnanswered, type UnansweredQuery } from './unanswered.ts';
-import { families, faultOf, setUpInside } from './namespace.ts';
+import { families, findLinkFault, setUpInside } from './namespace.ts';
 
 const DNS_PORT = 53;
 const DEVICE = 'weirdns';
@@ -77,7 +77,7 @@ export class DnsRedirect {
   faults(): string[] {
     const netlink = Netlink.open();
     try {
-      const fault = faultOf(netlink.link(DEVICE), { path: this.#path, outside: DEVICE, inside: INSIDE });
+      const fault = findLinkFault(netlink.link(DEVICE), { path: this.#path, outside: DEVICE, inside: INSIDE });
       return fault === undefined ? [] : [fault];
     } finally {
       netlink.close();
@@ -99,7 +99,7 @@ export class DnsRedirect {
   /** Opens sockets that receive queries in datagrams to a server, and from which the answers are sent. */
   openDatagramsOf(server: string): Datagrams[] {
     const fds = inNetworkNamespace(this.#path, () => openUdpServers(server, DNS_PORT, LANES));
-    const type = familyOf(server) === 4 ? 'udp4' : 'udp6';
+    const type = ipFamily(server) === 4 ? 'udp4' : 'udp6';
     return fds.map((fd) =>
       createSocket({ type, lookup: withoutLookup })
         .on('error', () => {})

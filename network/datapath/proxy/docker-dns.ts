@@ -67,7 +67,7 @@ export class DockerResolvers {
 
   /** Opens the socket that gets the container's UDP queries in place of Docker's server. */
   takeDatagrams(sandbox: string): Datagrams {
-    return this.#open(sandbox, () => openServer(DOCKER_DNS, AGENT_PORT, 'UDP'), datagramsOf);
+    return this.#open(sandbox, () => openServer(DOCKER_DNS, AGENT_PORT, 'UDP'), wrapDatagrams);
   }
 
   /** Returns the UDP queries that have waited for that socket, once. */
@@ -84,7 +84,7 @@ export class DockerResolvers {
 
   /** Opens a socket for queries to Docker's server. */
   openDatagrams(sandbox: string): Datagrams {
-    return this.#open(sandbox, () => openBound(LOCAL, 'UDP').fd, datagramsOf);
+    return this.#open(sandbox, () => openBound(LOCAL, 'UDP').fd, wrapDatagrams);
   }
 
   /** Connects to Docker's server. */
@@ -116,7 +116,7 @@ export class DockerResolvers {
   }
 }
 
-function datagramsOf(fd: number): Datagrams {
+function wrapDatagrams(fd: number): Datagrams {
   return createSocket('udp4')
     .on('error', () => {})
     .bind({ fd });

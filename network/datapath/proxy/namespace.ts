@@ -48,7 +48,7 @@ export function leadsInside(link: Link, { path, inside }: Pair): boolean {
  * Returns why packets do not get from the host to the sockets in the namespace and back; undefined if they do.
  * `hasProgram`: whether the host's end needs one.
  */
-export function faultOf(link: Link | undefined, pair: Pair, hasProgram = true): string | undefined {
+export function findLinkFault(link: Link | undefined, pair: Pair, hasProgram = true): string | undefined {
   const device = `device ${pair.outside}`;
   if (link === undefined) return `${device} is missing`;
   if (!leadsInside(link, pair)) return `${device} leads to another network namespace`;

@@ -16,7 +16,7 @@ import {
 import { enableForwarding } from '../endpoint/forwarding.ts';
 import {
   families,
-  faultOf,
+  findLinkFault,
   hasProgramInside,
   isSetUpInside,
   leadsInside,
@@ -85,7 +85,7 @@ export class RequestRedirect {
   faults(): string[] {
     if (this.#namespace === undefined) return [];
     const [link, pair] = [this.#netlink.link(DEVICE), pairTo(this.#namespace)];
-    const fault = faultOf(link, pair);
+    const fault = findLinkFault(link, pair);
     if (fault !== undefined) return [fault];
     if (!hasProgramInside(pair, link!)) return [`device ${INSIDE}: the programs are not attached`];
     if (!this.#hasAddress(link!.index)) return [`device ${DEVICE} has lost its address`];

@@ -18,7 +18,7 @@ export function isBalanced(flags: number): boolean {
   return (flags & ServiceFlag.SERVICE_BALANCED) !== 0;
 }
 
-function nameOf({ address, port }: Target): string {
+function targetName({ address, port }: Target): string {
   return `${address} ${port}`;
 }
 
@@ -50,7 +50,7 @@ export class BackendNumbers {
       const { id = 0, slots = 0, flags = 0 } = service.get(frontend) ?? {};
       for (let slot = 0; isBalanced(flags) && slot < slots; slot++) {
         const found = backend.get({ service: id, slot });
-        if (found !== undefined) numbers.set(nameOf(found), found.number);
+        if (found !== undefined) numbers.set(targetName(found), found.number);
       }
     }
     this.#byKey.set(key, numbers);
@@ -60,7 +60,7 @@ export class BackendNumbers {
   of(key: string, target: Target): number {
     const numbers = this.#byKey.get(key) ?? new Map<string, number>();
     this.#byKey.set(key, numbers);
-    const name = nameOf(target);
+    const name = targetName(target);
     const number = numbers.get(name) ?? this.#free();
     numbers.set(name, number);
     return number;
@@ -68,7 +68,7 @@ export class BackendNumbers {
 
   /** Marks these backends as taking new connections, and releases the numbers of all others of the port. */
   activate(key: string, targets: readonly Target[]): void {
-    const wanted = new Map(targets.map((target) => [nameOf(target), target]));
+    const wanted = new Map(targets.map((target) => [targetName(target), target]));
     const numbers = this.#byKey.get(key) ?? new Map<string, number>();
     const added = [...wanted].flatMap(([name, { address, port }]) => {
       const number = numbers.get(name);

@@ -2,7 +2,7 @@
  * Load balancing: ports of services, each with several backends. A change takes effect in one step for every address:
  * the backends are written under a new id, and then the frontend refers to that id.
  */
-import { familyOf, Listeners, UserError } from '../../../base/core/index.ts';
+import { ipFamily, Listeners, UserError } from '../../../base/core/index.ts';
 import type { Family } from '../../../base/core/index.ts';
 import { ServiceFlag } from '../../../bpf/index.ts';
 import type { Maps, Service as MapEntry, ServiceKey } from '../../../bpf/index.ts';
@@ -14,11 +14,11 @@ import type { BalancedPort } from './balanced-port.ts';
 import type { ConnectedSockets } from './connected-sockets.ts';
 import type { Frontend } from './frontend.ts';
 import { type HeldPorts, holdPorts, releaseHeld } from './held-ports.ts';
-import { backendsAt, type Place, placesOf, PROTOCOL, setOf } from './places.ts';
+import { backendsAt, type Place, listPlaces, PROTOCOL, placeSet } from './places.ts';
 import { ANY, isWildcard } from './port-table.ts';
 import { PublicPorts } from './public-ports.ts';
 import { type Relayed, RelayedBackends } from './relayed-backends.ts';
-import { slotsOf } from './slots.ts';
+import { spreadByWeight } from './slots.ts';
 
 export interface BalancerOptions {
   maps: Pick<Maps, 'service' | 'backend' | 'relayed' | 'config'>;
@@ -29,7 +29,7 @@ export interface BalancerOptions {
   sockets?: ConnectedSockets;
   hasIpv6: boolean;
   /** Whether the host has `host-routing: direct`. */
-  isDirect?: boolean;
+  skipsStack?: boolean;
   /** Whether an address belongs to a container of weir's networks. */
   isContainer: (address: string) => boolean;
 }
@@ -47,7 +47,7 @@ interface Entry {
   port: BalancedPort;
   id: number;
   places: Place[];
-  /** The backends in the map, by `setOf`. */
+  /** The backends in the map, by `placeSet`. */
   sets: Map<string, BackendSet>;
   held: HeldPorts;
   /** The places that are not the service's own addresses. */
@@ -61,11 +61,11 @@ const DNS_PORTS = [53, 0];
 const NONE_HELD: HeldPorts = new Map();
 const TICK_NS = 2 ** 30;
 
-function ticksOf(seconds: number): number {
+function toTicks(seconds: number): number {
   return Math.ceil((seconds * 1e9) / TICK_NS);
 }
 
-function relayedOf({ protocol, relayed = [], floating = [] }: BalancedPort): Relayed {
+function relayedBackends({ protocol, relayed = [], floating = [] }: BalancedPort): Relayed {
   const keys =
     protocol === 'icmp' ? [] : relayed.map((target) => ({ ...target, protocol: PROTOCOL[protocol] }));
   return { keys, isFloating: floating.length > 0 };
@@ -136,7 +136,7 @@ export class Balancer {
   set(port: BalancedPort): void {
     const before = this.#entries.get(port.key);
     if (before !== undefined && JSON.stringify(before.port) === JSON.stringify(port)) return;
-    const places = placesOf(port, this.#options.hasIpv6);
+    const places = listPlaces(port, this.#options.hasIpv6);
     this.#requireAccepted(port, places);
     const held = this.#hold(port, before?.held);
     const id = before?.id ?? ++this.#lastId;
@@ -147,13 +147,13 @@ export class Balancer {
     else if (before.port.hostPorts.some((each) => !port.hostPorts.includes(each)))
       this.#numbers.release(port.key);
     try {
-      this.#relayed.add(relayedOf(port));
+      this.#relayed.add(relayedBackends(port));
       this.#write(entry);
     } catch (error) {
       this.#discard(entry, before);
       throw error;
     }
-    entry.published = places.flatMap((place) => (place.kind === 'own' ? [] : this.#frontendOf(place, port)));
+    entry.published = places.flatMap((place) => (place.kind === 'own' ? [] : this.#toFrontend(place, port)));
     this.#entries.set(port.key, entry);
     this.#useAddresses(port, 1);
     if (before !== undefined) this.#end(before, entry);
@@ -177,7 +177,7 @@ export class Balancer {
   }
 
   #deleteBackends({ port, sets }: Entry): void {
-    this.#relayed.remove(relayedOf(port));
+    this.#relayed.remove(relayedBackends(port));
     for (const { id, slots } of sets.values())
       this.#options.maps.backend.deleteAll(
         Array.from({ length: slots }, (_, slot) => ({ service: id, slot })),
@@ -225,9 +225,9 @@ export class Balancer {
     const { port, places, sets } = entry;
     if (port.external?.[0] !== undefined) configureExternal(maps.config, true);
     for (const place of places) {
-      if (sets.has(setOf(place))) continue;
-      const all = slotsOf(backendsAt(place, port, this.#options.isContainer));
-      const family = all[0] === undefined ? place.family : familyOf(all[0].address);
+      if (sets.has(placeSet(place))) continue;
+      const all = spreadByWeight(backendsAt(place, port, this.#options.isContainer));
+      const family = all[0] === undefined ? place.family : ipFamily(all[0].address);
       const [far = [], near = []] = [true, false].map((isFar) =>
         all.filter(({ isRemote = false }) => isRemote === isFar),
       );
@@ -240,7 +240,7 @@ export class Balancer {
           { address, port: target, number },
         ] as const;
       });
-      sets.set(setOf(place), { id, slots: slots.length, far: far.length, family });
+      sets.set(placeSet(place), { id, slots: slots.length, far: far.length, family });
       maps.backend.setAll(backends);
     }
     this.#writeFrontends(entry);
@@ -249,14 +249,14 @@ export class Balancer {
 
   #writeFrontends({ port, places, sets }: Entry): void {
     this.#options.maps.service.setAll(
-      places.map((place) => [place.key, this.#valueOf(port, place, sets.get(setOf(place))!)]),
+      places.map((place) => [place.key, this.#mapValue(port, place, sets.get(placeSet(place))!)]),
     );
   }
 
   /** The address only specifies the family of the backends. */
-  #valueOf(port: BalancedPort, { kind }: Place, { id, slots, far, family }: BackendSet): MapEntry {
+  #mapValue(port: BalancedPort, { kind }: Place, { id, slots, far, family }: BackendSet): MapEntry {
     const address = ANY[family];
-    const affinity = ticksOf(port.affinitySeconds);
+    const affinity = toTicks(port.affinitySeconds);
     const flags =
       ServiceFlag.SERVICE_BALANCED |
       (port.isKubernetes ? ServiceFlag.SERVICE_KUBERNETES : 0) |
@@ -293,7 +293,7 @@ export class Balancer {
   }
 
   #requireAccepted(port: BalancedPort, places: readonly Place[]): void {
-    if (this.#options.isDirect && port.isKubernetes && places.some(({ kind }) => kind !== 'own'))
+    if (this.#options.skipsStack && port.isKubernetes && places.some(({ kind }) => kind !== 'own'))
       throw new UserError(
         'SERVICE_ROUTING',
         'node ports and external addresses do not work with host-routing: direct',
@@ -305,13 +305,13 @@ export class Balancer {
   }
 
   /** Returns a place other than the service's own addresses, as clients outside find it. */
-  #frontendOf(place: Place, port: BalancedPort): Frontend {
+  #toFrontend(place: Place, port: BalancedPort): Frontend {
     const { key, kind, sourceRanges } = place;
     const { affinitySeconds, isKubernetes, outsideBackends: backends = port.backends } = port;
     const usable = backendsAt(place, { ...port, backends }, this.#options.isContainer);
     const near = kind === 'floating' || isKubernetes ? [] : usable.filter(({ isRemote }) => !isRemote);
     const chosen = near.length > 0 ? near : usable;
-    const ordered = kind === 'floating' ? chosen : [...new Set(slotsOf(chosen))];
+    const ordered = kind === 'floating' ? chosen : [...new Set(spreadByWeight(chosen))];
     const targets = ordered.map(({ address, port: own, weight }) => ({
       address,
       port: own || key.port,

@@ -2,7 +2,7 @@
  * A connected UDP socket of the host has the address of its backend, so it cannot move to another one. When a Service of
  * Kubernetes no longer has that backend, the socket's process gets ECONNABORTED, and can connect again.
  */
-import { describeError, familyOf } from '../../../base/core/index.ts';
+import { describeError, ipFamily } from '../../../base/core/index.ts';
 import type { Log } from '../../../base/core/index.ts';
 import { connectedSockets } from '../../../bpf/index.ts';
 import type { Maps, SocketRoute } from '../../../bpf/index.ts';
@@ -51,7 +51,7 @@ export class ConnectedSockets {
   #hasBackend({ frontend, frontendPort, backend, backendPort }: SocketRoute): boolean {
     const { maps } = this.#options;
     const key = { address: frontend, port: frontendPort, protocol: PROTOCOL.udp };
-    const service = maps.service.get(key) ?? maps.service.get({ ...key, address: ANY[familyOf(frontend)] });
+    const service = maps.service.get(key) ?? maps.service.get({ ...key, address: ANY[ipFamily(frontend)] });
     if (service === undefined) return false;
     for (let slot = 0; slot < service.slots; slot++) {
       const target = maps.backend.get({ service: service.id, slot });

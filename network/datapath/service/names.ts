@@ -2,7 +2,7 @@
  * Names of services and containers. The datapath answers queries of containers for them, also while the agent is not running. Unknown
  * names below "weir" do not exist; other unknown names are resolved by the host's DNS servers.
  */
-import { BugError, describeError, familyOf, Listeners } from '../../../base/core/index.ts';
+import { BugError, describeError, ipFamily, Listeners } from '../../../base/core/index.ts';
 import { EndpointFlag, nameKeyOffset, nameKeySize } from '../../../bpf/index.ts';
 import type { Maps, NameEntry, NameKey } from '../../../bpf/index.ts';
 import { type MeshName, MeshNames } from './mesh-names.ts';
@@ -56,9 +56,9 @@ function encode(name: string): string {
     .join('');
 }
 
-function entryOf({ name, group, addresses }: ServiceName): Entry {
+function nameEntry({ name, group, addresses }: ServiceName): Entry {
   const [ip4 = '0.0.0.0', ip6 = '::'] = ([4, 6] as const).map((family) =>
-    addresses.find((address) => familyOf(address) === family),
+    addresses.find((address) => ipFamily(address) === family),
   );
   return [
     { group, name: encode(name) },
@@ -67,7 +67,7 @@ function entryOf({ name, group, addresses }: ServiceName): Entry {
 }
 
 /** Returns an entry for the root in each network group that has names. The datapath uses the DNS proxy only there. */
-function rootsOf(names: readonly ServiceName[]): Entry[] {
+function rootEntries(names: readonly ServiceName[]): Entry[] {
   const groups = new Set(names.map(({ group }) => group));
   return [...groups].map((group) => [
     { group, name: '' },
@@ -75,17 +75,17 @@ function rootsOf(names: readonly ServiceName[]): Entry[] {
   ]);
 }
 
-function keyOf({ group, name }: GroupName): string {
+function groupNameKey({ group, name }: GroupName): string {
   return `${group} ${name}`;
 }
 
-function textOf([{ group, name }]: readonly [Entry[0], ...unknown[]]): string {
+function entryText([{ group, name }]: readonly [Entry[0], ...unknown[]]): string {
   return `${group} ${name}`;
 }
 
 /** Returns entries by their key as text. Of several entries with one key, the first one counts. */
 function byKey(entries: readonly Entry[]): Map<string, Entry> {
-  return new Map(entries.toReversed().map((entry) => [textOf(entry), entry]));
+  return new Map(entries.toReversed().map((entry) => [entryText(entry), entry]));
 }
 
 export class Names {
@@ -191,13 +191,13 @@ export class Names {
   /** Returns whether a service on networks of these groups has a name. */
   hasService(name: string, groups: readonly number[]): boolean {
     if (!isValid(name)) return false;
-    return groups.some((group) => this.#ofServices.has(textOf([{ group, name: encode(name) }])));
+    return groups.some((group) => this.#ofServices.has(entryText([{ group, name: encode(name) }])));
   }
 
   /** Returns whether containers on networks of these groups can resolve names. */
   isUsedBy(groups: readonly number[]): boolean {
     const roots = groups.map((group) => ({ group, name: '' }));
-    return roots.some((root) => this.#written?.has(textOf([root])) ?? this.#map.get(root) !== undefined);
+    return roots.some((root) => this.#written?.has(entryText([root])) ?? this.#map.get(root) !== undefined);
   }
 
   /** Keeps the names of an earlier process until `set`, so that none is missing while the others are restored. */
@@ -229,7 +229,7 @@ export class Names {
     if (isQualified) this.#qualified.set(`${name.group} ${name.name}`, name.addresses);
     else this.#qualified.delete(`${name.group} ${name.name}`);
     if (!isValid(name.name)) return;
-    const key = keyOf(name);
+    const key = groupNameKey(name);
     if (isQualified && this.#qualified.size > MAX_QUALIFIED && !this.#remote.has(key)) return;
     if (exists) this.#remote.set(key, name);
     else this.#remote.delete(key);
@@ -242,7 +242,7 @@ export class Names {
    */
   setLocal(name: ServiceName): void {
     if (!isValid(name.name)) return;
-    const [key, { size }, before] = [keyOf(name), this.#local, this.#localCounts.get(name.group) ?? 0];
+    const [key, { size }, before] = [groupNameKey(name), this.#local, this.#localCounts.get(name.group) ?? 0];
     if (name.addresses.length > 0) this.#local.set(key, name);
     else this.#local.delete(key);
     const count = before + this.#local.size - size;
@@ -265,12 +265,12 @@ export class Names {
   #update(name: GroupName, hasGroupChanged: boolean): void {
     if (this.#isPaused) return;
     // the first name of a network group needs an entry for the root, too
-    const root = textOf([{ group: name.group, name: '' }]);
+    const root = entryText([{ group: name.group, name: '' }]);
     this.#attempt(() => {
       const written = this.#written;
       if (hasGroupChanged || written?.has(root) !== true || this.#isCrowded(written)) return this.#write();
       const hidden = [name.name, name.name + DOMAIN].flatMap((text) => this.#mesh.withName(text));
-      for (const form of [...this.#formsOf(name), ...hidden]) this.#writeOne(written, form);
+      for (const form of [...this.#nameForms(name), ...hidden]) this.#writeOne(written, form);
     });
   }
 
@@ -285,7 +285,7 @@ export class Names {
 
   /** Whether a name has a meaning in this cluster. A client may be on several networks, so each of them counts. */
   #isOwn(name: string): boolean {
-    const isOfContainer = this.#groups.some((group) => this.#addressesOf({ name, group }) !== undefined);
+    const isOfContainer = this.#groups.some((group) => this.#nameAddresses({ name, group }) !== undefined);
     return isOfContainer || this.hasService(name, this.#groups);
   }
 
@@ -298,27 +298,27 @@ export class Names {
   }
 
   /** Returns the addresses of a name of a mesh if it belongs into the map. */
-  #meshAddressesOf(name: GroupName, hasRoom: boolean): readonly string[] | undefined {
+  #meshAddresses(name: GroupName, hasRoom: boolean): readonly string[] | undefined {
     const found = this.#mesh.find(name);
     const isWanted = found !== undefined && this.#isFree(found);
-    if (isWanted && !hasRoom) this.#omitted.add(keyOf(name));
-    else this.#omitted.delete(keyOf(name));
+    if (isWanted && !hasRoom) this.#omitted.add(groupNameKey(name));
+    else this.#omitted.delete(groupNameKey(name));
     return isWanted && hasRoom ? found.addresses : undefined;
   }
 
   /** A resolver appends its search domains only to a name without dots before it tries the name itself. */
-  #formsOf({ name, group }: GroupName): GroupName[] {
+  #nameForms({ name, group }: GroupName): GroupName[] {
     const hasDomain = this.#hasDomain(group) && !name.includes('.');
     return (hasDomain ? [name, name + DOMAIN] : [name]).map((form) => ({ name: form, group }));
   }
 
   /** Returns the addresses of the containers with a name; undefined if the name does not exist. */
-  #addressesOf({ name, group }: GroupName): string[] | undefined {
-    const found = [this.#local, this.#remote].flatMap((names) => names.get(keyOf({ name, group })) ?? []);
+  #nameAddresses({ name, group }: GroupName): string[] | undefined {
+    const found = [this.#local, this.#remote].flatMap((names) => names.get(groupNameKey({ name, group })) ?? []);
     if (found.length > 0) return found.flatMap(({ addresses }) => addresses);
     const short = { name: name.slice(0, name.indexOf('.')), group };
     const isForm = name === short.name + DOMAIN && this.#hasDomain(group);
-    return isForm ? this.#addressesOf(short) : undefined;
+    return isForm ? this.#nameAddresses(short) : undefined;
   }
 
   #attempt(write: () => void): void {
@@ -333,11 +333,11 @@ export class Names {
   }
 
   #writeOne(written: Map<string, Entry>, name: GroupName): void {
-    const text = textOf([{ group: name.group, name: encode(name.name) }]);
+    const text = entryText([{ group: name.group, name: encode(name.name) }]);
     if (this.#ofServices.has(text)) return;
-    const ofMesh = this.#meshAddressesOf(name, written.has(text) || written.size < this.#meshRoom);
-    const addresses = this.#addressesOf(name) ?? ofMesh;
-    const entry = entryOf({ ...name, addresses: addresses ?? [] });
+    const ofMesh = this.#meshAddresses(name, written.has(text) || written.size < this.#meshRoom);
+    const addresses = this.#nameAddresses(name) ?? ofMesh;
+    const entry = nameEntry({ ...name, addresses: addresses ?? [] });
     if (addresses === undefined) {
       this.#map.delete(entry[0]);
       written.delete(text);
@@ -348,20 +348,20 @@ export class Names {
   }
 
   #write(): void {
-    const services = this.#services.map(entryOf);
-    this.#ofServices = new Set(services.map(textOf));
+    const services = this.#services.map(nameEntry);
+    this.#ofServices = new Set(services.map(entryText));
     const containers = [...this.#local.values(), ...this.#remote.values()]
-      .flatMap((name) => this.#formsOf(name))
-      .map((name) => ({ ...name, addresses: this.#addressesOf(name) ?? [] }));
+      .flatMap((name) => this.#nameForms(name))
+      .map((name) => ({ ...name, addresses: this.#nameAddresses(name) ?? [] }));
     const ofMesh = [...this.#ofPeerServices, ...this.#mesh.all()];
-    const roots = rootsOf([...this.#services, ...containers, ...ofMesh]);
+    const roots = rootEntries([...this.#services, ...containers, ...ofMesh]);
     this.#groups = roots.map(([{ group }]) => group);
-    const wanted = byKey([...services, ...containers.map(entryOf), ...roots]);
+    const wanted = byKey([...services, ...containers.map(nameEntry), ...roots]);
     this.#omitted.clear();
     for (const name of ofMesh) {
-      const entry = entryOf(name);
-      const hasRoom = wanted.size < this.#meshRoom || wanted.has(textOf(entry));
-      if (this.#meshAddressesOf(name, hasRoom) !== undefined) wanted.set(textOf(entry), entry);
+      const entry = nameEntry(name);
+      const hasRoom = wanted.size < this.#meshRoom || wanted.has(entryText(entry));
+      if (this.#meshAddresses(name, hasRoom) !== undefined) wanted.set(entryText(entry), entry);
     }
     const written = this.#written ?? byKey([...this.#map.entries()]);
     // read the map again if a write fails

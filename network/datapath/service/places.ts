@@ -1,5 +1,5 @@
 /** The addresses and ports at which one port of a service is reached, and its backends at each. Pure functions. */
-import { familyOf } from '../../../base/core/index.ts';
+import { ipFamily } from '../../../base/core/index.ts';
 import type { Family } from '../../../base/core/index.ts';
 import type { ServiceKey } from '../../../bpf/index.ts';
 import { TUNNEL_PORTS } from '../stack/marks.ts';
@@ -22,12 +22,12 @@ function isRelayable({ isRemote, acceptsRelay }: Backend): boolean {
   return isRemote !== true || acceptsRelay === true;
 }
 
-export function placesOf(balanced: BalancedPort, hasIpv6: boolean): Place[] {
+export function listPlaces(balanced: BalancedPort, hasIpv6: boolean): Place[] {
   const { protocol, addresses, port, hostPorts, bound = [], floating = [], external = [] } = balanced;
   const isMixed = !balanced.backends.every(isRelayable);
   const everywhere = hasIpv6 ? [ANY[4], ANY[6]] : [ANY[4]];
   const placeOf = (kind: Place['kind'], at: PublicPort): Place => {
-    const family = familyOf(at.address);
+    const family = ipFamily(at.address);
     const number = protocol === 'icmp' ? ICMP[family] : PROTOCOL[protocol];
     const key = { address: at.address, port: at.port, protocol: number };
     return { key, family, kind, isLimited: isMixed && kind !== 'own', sourceRanges: at.sourceRanges };
@@ -42,7 +42,7 @@ export function placesOf(balanced: BalancedPort, hasIpv6: boolean): Place[] {
 }
 
 /** Returns the same text for places with the same backends. */
-export function setOf({ family, isLimited, kind }: Place): string {
+export function placeSet({ family, isLimited, kind }: Place): string {
   return `${family}${isLimited ? 'l' : ''}${kind === 'floating' ? 'f' : ''}`;
 }
 
@@ -53,7 +53,7 @@ export function backendsAt(
   isContainer: (address: string) => boolean,
 ): readonly Backend[] {
   const backends = place.isLimited ? all.filter(isRelayable) : all;
-  const own = backends.filter(({ address }) => familyOf(address) === place.family);
+  const own = backends.filter(({ address }) => ipFamily(address) === place.family);
   // the client would get this host's address, by which other hosts accept packets on these ports
   const isTunnel = ({ address, port }: Backend): boolean =>
     protocol === 'udp' && port >= TUNNEL_PORTS.first && port <= TUNNEL_PORTS.last && !isContainer(address);

@@ -1,5 +1,5 @@
 /** The published ports in memory, indexed by endpoint and by port. Each look-up takes constant time. */
-import { familyOf } from '../../../base/core/index.ts';
+import { ipFamily } from '../../../base/core/index.ts';
 import type { HostPort } from '../../../base/kernel/index.ts';
 
 /** A port of the host that is forwarded to an endpoint. */
@@ -36,7 +36,7 @@ export function isWildcard(address: string): boolean {
 }
 
 /** Whether the port is open on the container's own address. It takes no port of the host. */
-export function isDirect({ hostAddress, address }: Pick<PublishedPort, 'hostAddress' | 'address'>): boolean {
+export function isOnOwnAddress({ hostAddress, address }: Pick<PublishedPort, 'hostAddress' | 'address'>): boolean {
   return hostAddress === address;
 }
 
@@ -73,9 +73,9 @@ export class PortTable {
     return this.#at(port).find((entry) => {
       const { hostAddress } = entry;
       if (hostAddress === address) return true;
-      if (isDirect(entry)) return false;
+      if (isOnOwnAddress(entry)) return false;
       const isAny = isWildcard(hostAddress) || isWildcard(address);
-      return isAny && familyOf(hostAddress) === familyOf(address);
+      return isAny && ipFamily(hostAddress) === ipFamily(address);
     });
   }
 

@@ -12,7 +12,7 @@ export interface PublicPortOptions {
   isInternal: (address: string) => boolean;
 }
 
-function nameOf({ address, port, protocol }: ServiceKey): string {
+function frontendName({ address, port, protocol }: ServiceKey): string {
   return `${address} ${port} ${protocol}`;
 }
 
@@ -23,7 +23,7 @@ function isPublic({ kind, key }: Place): boolean {
 
 export class PublicPorts {
   readonly #options: PublicPortOptions;
-  /** By `nameOf`. `owner` is the key of the service's port. */
+  /** By `frontendName`. `owner` is the key of the service's port. */
   readonly #owners = new Map<string, { owner: string; kind: Place['kind'] }>();
 
   constructor(options: PublicPortOptions) {
@@ -31,7 +31,7 @@ export class PublicPorts {
   }
 
   isExternal(key: ServiceKey): boolean {
-    return this.#owners.get(nameOf(key))?.kind === 'external';
+    return this.#owners.get(frontendName(key))?.kind === 'external';
   }
 
   /** Throws UserError PORT_IN_USE if the port cannot have one of these places. */
@@ -41,7 +41,7 @@ export class PublicPorts {
       const refuse = (reason: string): never => {
         throw new UserError('PORT_IN_USE', `port ${key.port}/${protocol} of ${key.address} ${reason}`);
       };
-      const other = this.#owners.get(nameOf(key));
+      const other = this.#owners.get(frontendName(key));
       const hasSockets = kind === 'host' && other?.kind === 'host';
       if (other !== undefined && other.owner !== owner && !hasSockets) refuse('is in use by another service');
       if (kind !== 'external') continue;
@@ -52,7 +52,7 @@ export class PublicPorts {
   }
 
   replace(owner: string, before: readonly Place[], now: readonly Place[]): void {
-    for (const { key } of before.filter(isPublic)) this.#owners.delete(nameOf(key));
-    for (const { key, kind } of now.filter(isPublic)) this.#owners.set(nameOf(key), { owner, kind });
+    for (const { key } of before.filter(isPublic)) this.#owners.delete(frontendName(key));
+    for (const { key, kind } of now.filter(isPublic)) this.#owners.set(frontendName(key), { owner, kind });
   }
 }

@@ -30,27 +30,27 @@ export class RelayedBackends {
   /** Deletes what an earlier process left and nothing has added since. */
   sweep(): void {
     const keys = [...this.#map.entries()].map(([key]) => key);
-    this.#map.deleteAll(keys.filter((key) => !this.#uses.has(nameOf(key))));
+    this.#map.deleteAll(keys.filter((key) => !this.#uses.has(backendName(key))));
   }
 
   #change(keys: readonly ServiceKey[], next: (uses: boolean[]) => boolean[]): void {
     const changes = keys.flatMap((key): [ServiceKey, number][] => {
-      const before = this.#uses.get(nameOf(key)) ?? [];
+      const before = this.#uses.get(backendName(key)) ?? [];
       const uses = next(before);
-      if (uses.length === 0) this.#uses.delete(nameOf(key));
-      else this.#uses.set(nameOf(key), uses);
-      return flagsOf(uses) === flagsOf(before) ? [] : [[key, flagsOf(uses)]];
+      if (uses.length === 0) this.#uses.delete(backendName(key));
+      else this.#uses.set(backendName(key), uses);
+      return relayFlags(uses) === relayFlags(before) ? [] : [[key, relayFlags(uses)]];
     });
     this.#map.deleteAll(changes.flatMap(([key, flags]) => (flags === 0 ? [key] : [])));
     this.#map.setAll(changes.filter(([, flags]) => flags !== 0));
   }
 }
 
-function flagsOf(uses: readonly boolean[]): number {
+function relayFlags(uses: readonly boolean[]): number {
   if (uses.length === 0) return 0;
   return RelayedFlag.RELAYED_PUBLISHED | (uses.includes(true) ? RelayedFlag.RELAYED_FLOATING : 0);
 }
 
-function nameOf({ address, port, protocol }: ServiceKey): string {
+function backendName({ address, port, protocol }: ServiceKey): string {
   return `${address} ${port} ${protocol}`;
 }

@@ -2,14 +2,14 @@
  * Published ports. A socket holds each published port, so that no other process of the host can bind it. If the port
  * is already bound after a restart, it stays published.
  */
-import { describeError, familyOf, Listeners, UserError } from '../../../base/core/index.ts';
+import { describeError, ipFamily, Listeners, UserError } from '../../../base/core/index.ts';
 import type { Log } from '../../../base/core/index.ts';
 import type { Maps, ServiceKey } from '../../../bpf/index.ts';
 import { KernelError } from '../../../base/kernel/index.ts';
 import type { HostPort } from '../../../base/kernel/index.ts';
 import { isBalanced } from './backend-numbers.ts';
 import type { Frontend } from './frontend.ts';
-import { ANY, isDirect, isWildcard, PortTable } from './port-table.ts';
+import { ANY, isOnOwnAddress, isWildcard, PortTable } from './port-table.ts';
 import type { Entry, PublishedPort, Service } from './port-table.ts';
 
 /** A port that `docker run -p` requests. */
@@ -57,11 +57,11 @@ export interface ServicesOptions {
 const PROTOCOL = { tcp: 6, udp: 17 } as const;
 const NOT_BALANCED = { flags: 0, slots: 0, affinity: 0 } as const;
 
-function keyOf({ hostAddress, hostPort, protocol }: PublishedPort): ServiceKey {
+function publishedKey({ hostAddress, hostPort, protocol }: PublishedPort): ServiceKey {
   return { address: hostAddress, port: hostPort, protocol: PROTOCOL[protocol] };
 }
 
-function targetOf({ address, port, protocol }: PublishedPort): ServiceKey {
+function targetKey({ address, port, protocol }: PublishedPort): ServiceKey {
   return { address, port, protocol: PROTOCOL[protocol] };
 }
 
@@ -69,16 +69,16 @@ function targetOf({ address, port, protocol }: PublishedPort): ServiceKey {
 function isFrontend({ address, hostAddress }: PublishedPort): boolean {
   return (
     address !== hostAddress &&
-    familyOf(address) === familyOf(hostAddress) &&
+    ipFamily(address) === ipFamily(hostAddress) &&
     !/^(127\.|::1$)/.test(hostAddress)
   );
 }
 
-function textOf({ address, port, protocol }: ServiceKey): string {
+function serviceKeyText({ address, port, protocol }: ServiceKey): string {
   return `${address} ${port} ${protocol}`;
 }
 
-function nameOf({ address, port, protocol }: HostPort): string {
+function hostPortName({ address, port, protocol }: HostPort): string {
   const where = isWildcard(address) ? '' : ` of ${address}`;
   return `port ${port}/${protocol}${where}`;
 }
@@ -89,7 +89,7 @@ class PortTaken extends Error {
   readonly key: string | undefined;
 
   constructor(port: HostPort, key?: string) {
-    super(`${nameOf(port)} is taken`);
+    super(`${hostPortName(port)} is taken`);
     this.port = port;
     this.key = key;
   }
@@ -117,9 +117,9 @@ export class Services {
 
   /** Returns the ports of the host, in the order in which they were published. */
   frontends(): Frontend[] {
-    const entries = this.#table.all().filter((entry) => !isDirect(entry));
+    const entries = this.#table.all().filter((entry) => !isOnOwnAddress(entry));
     return entries.map((entry) => ({
-      ...keyOf(entry),
+      ...publishedKey(entry),
       targets: [{ address: entry.address, port: entry.port, weight: 1 }],
     }));
   }
@@ -147,14 +147,14 @@ export class Services {
 
   /** Publishes again what was published before a restart, also where another process has bound the port meanwhile. */
   restore(key: string, ports: readonly PublishedPort[]): void {
-    const names = new Set(ports.map((port) => textOf(keyOf(port))));
+    const names = new Set(ports.map((port) => serviceKeyText(publishedKey(port))));
     const isPresent = (port: PublishedPort, hostAddress: string): boolean =>
-      names.has(textOf(keyOf({ ...port, hostAddress })));
+      names.has(serviceKeyText(publishedKey({ ...port, hostAddress })));
     const entries = ports.map((port): Entry => {
       const isHeld =
-        port.isHeld ?? (isDirect(port) || (port.hostAddress === ANY[6] && isPresent(port, ANY[4])));
+        port.isHeld ?? (isOnOwnAddress(port) || (port.hostAddress === ANY[6] && isPresent(port, ANY[4])));
       const hasBothFamilies = port.hostAddress === ANY[4] && isPresent(port, ANY[6]);
-      const held = isHeld ? undefined : this.#holdAgain({ ...hostPortOf(port), hasBothFamilies });
+      const held = isHeld ? undefined : this.#holdAgain({ ...toHostPort(port), hasBothFamilies });
       return { ...port, key, held };
     });
     for (const entry of entries) this.#table.add(entry);
@@ -171,15 +171,15 @@ export class Services {
     try {
       if (other !== undefined) throw new PortTaken(port, other.key);
       const held = this.#bind(port);
-      this.#reserved.set(nameOf(port), service);
+      this.#reserved.set(hostPortName(port), service);
       return {
         [Symbol.dispose]: () => {
-          this.#reserved.delete(nameOf(port));
+          this.#reserved.delete(hostPortName(port));
           held[Symbol.dispose]();
         },
       };
     } catch (error) {
-      throw error instanceof PortTaken ? this.#refusalOf(error) : error;
+      throw error instanceof PortTaken ? this.#explainTaken(error) : error;
     }
   }
 
@@ -197,15 +197,15 @@ export class Services {
       return this.#table.find({ address: key.address, port: key.port, protocol }) === undefined ? [key] : [];
     });
     map.deleteAll(leaked);
-    const targets = new Set(this.#table.all().filter(isFrontend).map(targetOf).map(textOf));
-    frontends.deleteAll([...frontends.entries()].flatMap(([key]) => (targets.has(textOf(key)) ? [] : [key])));
+    const targets = new Set(this.#table.all().filter(isFrontend).map(targetKey).map(serviceKeyText));
+    frontends.deleteAll([...frontends.entries()].flatMap(([key]) => (targets.has(serviceKeyText(key)) ? [] : [key])));
     if (leaked.length > 0) this.onChange.emit();
   }
 
   /** Returns one line for each published port that the map lacks, or leads elsewhere. */
   differences(): string[] {
     return this.#changed().map(
-      (entry) => `the datapath lacks the published ${nameOf(hostPortOf(entry))}: restart the agent`,
+      (entry) => `the datapath lacks the published ${hostPortName(toHostPort(entry))}: restart the agent`,
     );
   }
 
@@ -216,7 +216,7 @@ export class Services {
 
   #changed(): Entry[] {
     return this.#table.all().filter((entry) => {
-      const present = this.#options.map.get(keyOf(entry));
+      const present = this.#options.map.get(publishedKey(entry));
       return present?.address !== entry.address || present.port !== entry.port;
     });
   }
@@ -231,7 +231,7 @@ export class Services {
       return this.#options.hold(port);
     } catch (error) {
       this.#options.log.warn('a published port is not kept from other processes', {
-        port: nameOf(port),
+        port: hostPortName(port),
         reason: describeError(error),
       });
       return undefined;
@@ -246,7 +246,7 @@ export class Services {
       this.#table.add(entry);
       return [entry];
     }
-    const places = placesOf(this.#options.ownerOf(key), request, this.#options.hasIpv6);
+    const places = ownerPlaces(this.#options.ownerOf(key), request, this.#options.hasIpv6);
     if (request.hostPort === 0) return this.#chooseAny(key, request, places);
     const { hostPort, hostPortEnd, protocol } = request;
     if (hostPortEnd <= hostPort && this.#reserved.has(`port ${hostPort}/${protocol}`))
@@ -257,7 +257,7 @@ export class Services {
       if (!(held instanceof PortTaken)) return held;
       taken = held;
     }
-    const cause = taken && this.#refusalOf(taken);
+    const cause = taken && this.#explainTaken(taken);
     if (cause !== undefined && hostPortEnd <= hostPort) throw cause;
     const range = `${hostPort}-${hostPortEnd}/${protocol}`;
     throw new UserError('PORT_IN_USE', `no port in ${range} is free`, { cause });
@@ -326,13 +326,13 @@ export class Services {
       if (cause.errno === 'EMFILE')
         throw new UserError(
           'PORTS_EXHAUSTED',
-          `cannot publish ${nameOf(port)}: the agent has too many open files`,
+          `cannot publish ${hostPortName(port)}: the agent has too many open files`,
           {
             cause,
             hint: 'raise its limit (LimitNOFILE= in its systemd unit): a published port needs two files',
           },
         );
-      throw new UserError('HOST_ADDRESS_UNKNOWN', `cannot publish ${nameOf(port)}`, {
+      throw new UserError('HOST_ADDRESS_UNKNOWN', `cannot publish ${hostPortName(port)}`, {
         cause,
         hint: 'specify an address of this host with -p, or none for all addresses',
       });
@@ -340,35 +340,35 @@ export class Services {
   }
 
   /** Returns an error that names the container or process that uses the port. Searches all processes of the host. */
-  #refusalOf({ port, key }: PortTaken): UserError {
+  #explainTaken({ port, key }: PortTaken): UserError {
     const { ownerOf, userOf, serviceOf } = this.#options;
     if (key === undefined) {
       const overlaps = (name: string): boolean =>
-        name.startsWith(nameOf(port)) || nameOf(port).startsWith(name);
+        name.startsWith(hostPortName(port)) || hostPortName(port).startsWith(name);
       const service = [...this.#reserved].find(([name]) => overlaps(name))?.[1];
       const process = (): string =>
         userOf(port) ?? userOf({ ...port, address: ANY[6] }) ?? 'a process of the host';
       const user = service === undefined ? process() : serviceOf(service);
-      return new UserError('PORT_IN_USE', `${nameOf(port)} is in use by ${user}`);
+      return new UserError('PORT_IN_USE', `${hostPortName(port)} is in use by ${user}`);
     }
     const { containerName } = ownerOf(key);
     const whose = containerName === '' ? 'another container' : `container ${containerName}`;
-    return new UserError('PORT_IN_USE', `${nameOf(port)} is published for ${whose} already`);
+    return new UserError('PORT_IN_USE', `${hostPortName(port)} is published for ${whose} already`);
   }
 
   #write(entries: readonly Entry[]): void {
     this.#options.map.setAll(
       entries.map((entry) => {
         const { address, port, id } = entry;
-        return [keyOf(entry), { address, port, id, ...NOT_BALANCED }];
+        return [publishedKey(entry), { address, port, id, ...NOT_BALANCED }];
       }),
     );
     this.#noteChange(entries);
   }
 
   #end(entries: readonly Entry[]): void {
-    this.#options.map.deleteAll(entries.map(keyOf));
-    this.#options.frontends.deleteAll(entries.filter(isFrontend).map(targetOf));
+    this.#options.map.deleteAll(entries.map(publishedKey));
+    this.#options.frontends.deleteAll(entries.filter(isFrontend).map(targetKey));
     for (const entry of entries) this.#release(entry);
     this.#noteChange(entries);
   }
@@ -385,7 +385,7 @@ export class Services {
     this.#options.frontends.setAll(
       entries.map((entry) => {
         const { hostAddress, hostPort, id } = entry;
-        return [targetOf(entry), { address: hostAddress, port: hostPort, id, ...NOT_BALANCED }];
+        return [targetKey(entry), { address: hostAddress, port: hostPort, id, ...NOT_BALANCED }];
       }),
     );
   }
@@ -406,12 +406,12 @@ interface Place {
 }
 
 /** An IPv6 address of the host leads to the endpoint's IPv4 address where it has no other. */
-function placesOf({ addresses }: PortOwner, request: PortRequest, hasIpv6: boolean): Place[] {
+function ownerPlaces({ addresses }: PortOwner, request: PortRequest, hasIpv6: boolean): Place[] {
   const { hostAddress, port, isHeld } = request;
   const wanted = hostAddress === '' ? (hasIpv6 ? [ANY[4], ANY[6]] : [ANY[4]]) : [hostAddress];
   const places = wanted.flatMap((frontend) => {
-    const family = familyOf(frontend);
-    const own = addresses.find((address) => familyOf(address) === family);
+    const family = ipFamily(frontend);
+    const own = addresses.find((address) => ipFamily(address) === family);
     const address = own ?? (family === 6 ? addresses[0] : undefined);
     return address === undefined ? [] : [{ hostAddress: frontend, address, port }];
   });
@@ -423,6 +423,6 @@ function placesOf({ addresses }: PortOwner, request: PortRequest, hasIpv6: boole
   });
 }
 
-function hostPortOf({ hostAddress, hostPort, protocol }: PublishedPort): HostPort {
+function toHostPort({ hostAddress, hostPort, protocol }: PublishedPort): HostPort {
   return { address: hostAddress, port: hostPort, protocol };
 }

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { slotsOf } from './slots.ts';
+import { spreadByWeight } from './slots.ts';
 
 /** Returns the number of slots for each of these weights. */
 function shares(...weights: number[]): number[] {
   const items = weights.map((weight) => ({ weight }));
-  const slots = slotsOf(items);
+  const slots = spreadByWeight(items);
   return items.map((item) => slots.filter((slot) => slot === item).length);
 }
 

@@ -7,7 +7,7 @@ const MAX_SLOTS = 1024;
  * Returns each item as often as its weight, divided by the greatest common divisor of all weights. With very different
  * weights of many items, the shares are approximate; each item has at least one slot.
  */
-export function slotsOf<T extends { weight: number }>(items: readonly T[]): T[] {
+export function spreadByWeight<T extends { weight: number }>(items: readonly T[]): T[] {
   const total = items.reduce((sum, { weight }) => sum + weight, 0);
   const divisor = Math.max(
     items.reduce((result, { weight }) => gcd(weight, result), 0),

@@ -27,7 +27,7 @@ export function ensureAcceptRule(chains: readonly Chain[], hasExposed = false): 
     ];
     const isReached =
       forward.rules.length === others.length + 1 && forward.rules[position]?.jump === ACCEPT_CHAIN;
-    if (!isReached || !hasRules(acceptChainOf(chains, forward), rules))
+    if (!isReached || !hasRules(findAcceptChain(chains, forward), rules))
       setBranch(forward, { name: ACCEPT_CHAIN, rules, position });
   }
 }
@@ -35,7 +35,7 @@ export function ensureAcceptRule(chains: readonly Chain[], hasExposed = false): 
 /** Idempotent. Throws KernelError. */
 export function removeAcceptRule(chains: readonly Chain[]): void {
   for (const forward of chains.filter(isForwardChain))
-    if (acceptChainOf(chains, forward) !== undefined) removeBranch(forward, ACCEPT_CHAIN);
+    if (findAcceptChain(chains, forward) !== undefined) removeBranch(forward, ACCEPT_CHAIN);
 }
 
 /** Rules that only accept stay in front: they may let the LAN reach the addresses of containers. */
@@ -45,7 +45,7 @@ function positionIn(rules: readonly FirewallRule[]): number {
   return next < 0 ? rules.length : next;
 }
 
-function acceptChainOf(chains: readonly Chain[], { firewall, family, table }: Chain): Chain | undefined {
+function findAcceptChain(chains: readonly Chain[], { firewall, family, table }: Chain): Chain | undefined {
   return chains.find(
     (chain) =>
       chain.name === ACCEPT_CHAIN &&

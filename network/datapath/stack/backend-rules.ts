@@ -3,31 +3,31 @@
  * backends get a rule each. A map serves where all hosts must choose alike, or where ports are many. Pure functions.
  */
 import { createHash } from 'node:crypto';
-import { type Family, familyOf, parseCidr } from '../../../base/core/index.ts';
+import { type Family, ipFamily, parseCidr } from '../../../base/core/index.ts';
 import { nft, type NftChain, type NftSet } from '../../../base/kernel/index.ts';
 import type { Frontend, Target } from '../service/frontend.ts';
 import { isWildcard } from '../service/port-table.ts';
 
-function portOf({ protocol, port }: Pick<Frontend, 'protocol' | 'port'>): nft.Rule {
+function matchPort({ protocol, port }: Pick<Frontend, 'protocol' | 'port'>): nft.Rule {
   return [nft.protocol(protocol), nft.ports(nft.PORT, { first: port, last: port })];
 }
 
 /** Returns the conditions for packets to a frontend. */
-export function matchOf(frontend: Frontend): nft.Rule {
+export function matchFrontend(frontend: Frontend): nft.Rule {
   const { address } = frontend;
-  return [isWildcard(address) ? [] : nft.within(nft.DESTINATION, parseCidr(address)), ...portOf(frontend)];
+  return [isWildcard(address) ? [] : nft.within(nft.DESTINATION, parseCidr(address)), ...matchPort(frontend)];
 }
 
 /** Returns the part of a name that tells frontends apart. The command nft reads no colon in a name. */
-export function nameOf({ address, protocol, port }: Frontend): string {
+export function frontendName({ address, protocol, port }: Frontend): string {
   return `${protocol}-${port}${isWildcard(address) ? '' : `-${address.replaceAll(':', '_')}`}`;
 }
 
 /** The clients that keep a backend. The set goes when its backend does. */
-function clientsOf(service: Frontend, target: Target): NftSet {
+function clientSet(service: Frontend, target: Target): NftSet {
   const hash = createHash('sha256').update(`${target.address} ${target.port}`).digest('hex');
-  const key = [nft.SOURCE[familyOf(service.address)]];
-  return { name: `clients-${nameOf(service)}-${hash.slice(0, 12)}`, key };
+  const key = [nft.SOURCE[ipFamily(service.address)]];
+  return { name: `clients-${frontendName(service)}-${hash.slice(0, 12)}`, key };
 }
 
 function keepingTargets({ targets, affinitySeconds }: Frontend): readonly Target[] {
@@ -35,14 +35,14 @@ function keepingTargets({ targets, affinitySeconds }: Frontend): readonly Target
 }
 
 export function clientSets(service: Frontend): NftSet[] {
-  return keepingTargets(service).map((target) => clientsOf(service, target));
+  return keepingTargets(service).map((target) => clientSet(service, target));
 }
 
 /** Leads clients with affinity to their backend. */
 export function keptRules(service: Frontend): nft.Rule[] {
   return keepingTargets(service).map((target) => [
     nft.protocol(service.protocol),
-    nft.inSet(clientsOf(service, target)),
+    nft.inSet(clientSet(service, target)),
     nft.dnat(target),
   ]);
 }
@@ -52,19 +52,19 @@ export function affinityRules(service: Frontend): nft.Rule[] {
   const { protocol, affinitySeconds = 0 } = service;
   return keepingTargets(service).map((target) => [
     nft.within(nft.DESTINATION, parseCidr(target.address)),
-    ...portOf({ protocol, port: target.port }),
-    nft.remember(clientsOf(service, target), affinitySeconds),
+    ...matchPort({ protocol, port: target.port }),
+    nft.remember(clientSet(service, target), affinitySeconds),
   ]);
 }
 
 /** The hash of a connection selects its backend; with affinity, that of its client. */
 export function clientFields({ address, affinitySeconds }: Frontend): nft.Field[] {
-  const client = nft.SOURCE[familyOf(address)];
+  const client = nft.SOURCE[ipFamily(address)];
   return affinitySeconds ? [client] : [client, nft.SOURCE_PORT];
 }
 
 /** Returns each target with the condition that selects it, if that of no earlier one has. */
-function choicesOf({ targets, protocol }: Frontend, fields: readonly nft.Field[]): [Target, nft.Rule][] {
+function weightedChoices({ targets, protocol }: Frontend, fields: readonly nft.Field[]): [Target, nft.Rule][] {
   const total = targets.reduce((sum, { weight }) => sum + weight, 0);
   let below = 0;
   return targets.map((target) => {
@@ -77,15 +77,15 @@ function choicesOf({ targets, protocol }: Frontend, fields: readonly nft.Field[]
 export function keepingChain(service: Frontend): NftChain {
   const lead = ([target, condition]: [Target, nft.Rule]): nft.Rule[] => [
     // a rule ends where the set is full
-    [...condition, nft.remember(clientsOf(service, target), service.affinitySeconds ?? 0)],
+    [...condition, nft.remember(clientSet(service, target), service.affinitySeconds ?? 0)],
     [...condition, nft.dnat(target)],
   ];
   const kept = service.targets.map((target): [Target, nft.Rule] => [
     target,
-    [nft.protocol(service.protocol), nft.inSet(clientsOf(service, target))],
+    [nft.protocol(service.protocol), nft.inSet(clientSet(service, target))],
   ]);
-  const chosen = choicesOf(service, [nft.SOURCE[familyOf(service.address)], nft.SOURCE_PORT]);
-  return { name: `keeping-${nameOf(service)}`, rules: [...kept, ...chosen].flatMap(lead) };
+  const chosen = weightedChoices(service, [nft.SOURCE[ipFamily(service.address)], nft.SOURCE_PORT]);
+  return { name: `keeping-${frontendName(service)}`, rules: [...kept, ...chosen].flatMap(lead) };
 }
 
 /** Returns the chain that lets only the clients in a frontend's source ranges go on to `next`; none if it admits all. */
@@ -93,17 +93,17 @@ export function sourceChain(frontend: Frontend, next: string): NftChain[] {
   if (frontend.sourceRanges === undefined) return [];
   const ranges = frontend.sourceRanges
     .map(parseCidr)
-    .filter(({ family }) => family === familyOf(frontend.address));
+    .filter(({ family }) => family === ipFamily(frontend.address));
   const rules = [...ranges.map((range) => [nft.within(nft.SOURCE, range), nft.goTo(next)]), [nft.drop]];
-  return [{ name: `sources-${nameOf(frontend)}`, rules }];
+  return [{ name: `sources-${frontendName(frontend)}`, rules }];
 }
 
 export function serviceChain(service: Frontend): NftChain {
-  const chosen = choicesOf(service, clientFields(service)).map(([target, condition]) => [
+  const chosen = weightedChoices(service, clientFields(service)).map(([target, condition]) => [
     ...condition,
     nft.dnat(target),
   ]);
-  return { name: `service-${nameOf(service)}`, rules: [...keptRules(service), ...chosen] };
+  return { name: `service-${frontendName(service)}`, rules: [...keptRules(service), ...chosen] };
 }
 
 /** Returns the declaration of a map from the fields of `key` and a number to a backend. */

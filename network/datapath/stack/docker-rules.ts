@@ -41,7 +41,7 @@ export function isOfFamily(chain: Chain, family: Family): boolean {
 }
 
 /** `isOff`: whether dockerd is told to write no rules for this family. */
-export function dockerWayOf(family: Family, all: readonly Chain[], isOff: boolean): DockerWay {
+export function findDockerWay(family: Family, all: readonly Chain[], isOff: boolean): DockerWay {
   const chains = all.filter((chain) => isOfFamily(chain, family));
   if (!isOff && chains.some(({ table }) => table === DOCKER_TABLE)) return 'translated';
   if (isOff || !chains.some(({ table, name }) => table === 'nat' && name === 'DOCKER'))

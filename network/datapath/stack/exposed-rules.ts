@@ -7,15 +7,15 @@ import type { Family } from '../../../base/core/index.ts';
 import { LiveSet, nft, type NftSet, type TableContent } from '../../../base/kernel/index.ts';
 import type { Frontend } from '../service/frontend.ts';
 import { isWildcard } from '../service/port-table.ts';
-import { slotsOf } from '../service/slots.ts';
+import { spreadByWeight } from '../service/slots.ts';
 import {
   backendMap,
   backendValue,
   chooseFromMap,
   clientSets,
   keepingChain,
-  matchOf,
-  nameOf,
+  matchFrontend,
+  frontendName,
   sourceChain,
 } from './backend-rules.ts';
 import { EXPOSED, PUBLISHED } from './marks.ts';
@@ -28,7 +28,7 @@ class Scope {
   readonly #refused: LiveSet;
   /** For each number of slots: port and slot → backend. A rule needs that number as a constant. */
   readonly #choices = new Map<number, LiveSet>();
-  /** By `nameOf`. */
+  /** By `frontendName`. */
   readonly #special = new Map<string, TableContent & { entry: nft.Rule }>();
   readonly #family: Family;
   readonly #key: readonly nft.Field[];
@@ -48,12 +48,12 @@ class Scope {
     const write = (set: LiveSet, at: string, data = ''): void => set.put(at, isPresent ? data : undefined);
     write(this.ports, key);
     if (targets.length === 0 && !isDropped) write(this.#refused, key);
-    const slots = affinitySeconds ? [] : slotsOf(targets);
+    const slots = affinitySeconds ? [] : spreadByWeight(targets);
     for (const [slot, target] of slots.entries())
-      write(this.#choicesOf(slots.length), `${key} ${slot}`, backendValue(target));
-    const special = isPresent ? this.#specialOf(frontend) : undefined;
-    if (special === undefined) this.#special.delete(nameOf(frontend));
-    else this.#special.set(nameOf(frontend), special);
+      write(this.#choiceMap(slots.length), `${key} ${slot}`, backendValue(target));
+    const special = isPresent ? this.#specialChains(frontend) : undefined;
+    if (special === undefined) this.#special.delete(frontendName(frontend));
+    else this.#special.set(frontendName(frontend), special);
   }
 
   content(): TableContent {
@@ -94,7 +94,7 @@ class Scope {
     return `${this.name}-choice`;
   }
 
-  #choicesOf(slots: number): LiveSet {
+  #choiceMap(slots: number): LiveSet {
     const map =
       this.#choices.get(slots) ??
       new LiveSet(backendMap(`${this.#choice}-of-${slots}`, this.#family, this.#key));
@@ -102,11 +102,11 @@ class Scope {
     return map;
   }
 
-  #specialOf(frontend: Frontend): (TableContent & { entry: nft.Rule }) | undefined {
+  #specialChains(frontend: Frontend): (TableContent & { entry: nft.Rule }) | undefined {
     const keeping = frontend.affinitySeconds && frontend.targets.length > 0 ? [keepingChain(frontend)] : [];
     const chains = [...sourceChain(frontend, keeping[0]?.name ?? this.#choice), ...keeping];
     if (chains[0] === undefined) return undefined;
-    return { sets: clientSets(frontend), chains, entry: [...matchOf(frontend), nft.goTo(chains[0].name)] };
+    return { sets: clientSets(frontend), chains, entry: [...matchFrontend(frontend), nft.goTo(chains[0].name)] };
   }
 }
 

@@ -21,14 +21,14 @@ export function enableIpv6Forwarding(): void {
 }
 
 /** Returns the setting for the IPv4 packets from a device. Setting ip_forward overwrites it. */
-export function ipv4ForwardingOf(device: string): string | undefined {
+export function ipv4ForwardingSetting(device: string): string | undefined {
   return readSysctl(ipv4Setting(device));
 }
 
 /** Returns the devices whose IPv4 packets the host forwards only for weir. With `isNeeded`, also those that it will. */
 export function forwardedForWeir(devices: readonly string[], isNeeded: boolean): string[] {
   const values = isNeeded ? ['0', FOR_WEIR] : [FOR_WEIR];
-  return devices.filter((device) => values.includes(ipv4ForwardingOf(device) ?? ''));
+  return devices.filter((device) => values.includes(ipv4ForwardingSetting(device) ?? ''));
 }
 
 /** Call it only when weir's table drops the other packets from these devices. Idempotent. Throws KernelError. */
@@ -52,7 +52,7 @@ export function closesForwarding(chains: readonly Chain[]): boolean {
 
 /** Returns the devices whose IPv4 packets the host does not forward. dockerd enables forwarding when it starts. */
 export function unforwardedDevices(names: readonly string[]): string[] {
-  return names.filter((name) => ipv4ForwardingOf(name) === '0');
+  return names.filter((name) => ipv4ForwardingSetting(name) === '0');
 }
 
 function ipv4Setting(device: string): string {

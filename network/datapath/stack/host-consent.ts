@@ -2,7 +2,7 @@
  * Lets the host's firewall decide on the clients of a published port wherever it does so for the bridge of the container's
  * runtime. Only Docker's iptables rules open ports past it. Pure functions.
  */
-import { familyOf, parseCidr } from '../../../base/core/index.ts';
+import { ipFamily, parseCidr } from '../../../base/core/index.ts';
 import type { Family } from '../../../base/core/index.ts';
 import { StackTag } from '../../../bpf/index.ts';
 import { nft } from '../../../base/kernel/index.ts';
@@ -44,8 +44,8 @@ export function askedPorts(
 ): AskedPort[] {
   return frontends.flatMap((frontend) => {
     const { address, targets, isKubernetes } = frontend;
-    const family = familyOf(address);
-    if (targets[0] === undefined || familyOf(targets[0].address) !== family) return [];
+    const family = ipFamily(address);
+    if (targets[0] === undefined || ipFamily(targets[0].address) !== family) return [];
     const ofOthers = !facts.hasDocker || targets.some((target) => others.has(target.address));
     const asksInput = !ofOthers && !isKubernetes && facts.dockerWays[family] === 'proxied';
     const asksForward = obeysPolicy(family, facts) || (ofOthers && !isKubernetes);

@@ -21,11 +21,11 @@ import type { Frontend } from '../service/frontend.ts';
 import type { PortRange } from '../service/reserved-ports.ts';
 import type { Uplinks } from '../uplink/uplinks.ts';
 import { ensureAcceptRule } from './accept-rule.ts';
-import { dockerWayOf, guardsBridges } from './docker-rules.ts';
+import { findDockerWay, guardsBridges } from './docker-rules.ts';
 import type { DockerWay } from './docker-rules.ts';
 import { DockerSettings } from './docker-settings.ts';
 import { enableIpv4Forwarding, enableIpv6Forwarding, forwardedForWeir } from './forwarding.ts';
-import { ipv4ForwardingOf, ipv6Forwarding, unforwardedDevices } from './forwarding.ts';
+import { ipv4ForwardingSetting, ipv6Forwarding, unforwardedDevices } from './forwarding.ts';
 import { askedPorts } from './host-consent.ts';
 import type { AskedPort } from './host-consent.ts';
 import { PUBLISHED } from './marks.ts';
@@ -50,7 +50,7 @@ export interface NetworkOwners {
 }
 
 export interface HostRoutingOptions extends Pick<StaleOptions, 'isOurs' | 'isLive'> {
-  isDirect: boolean;
+  skipsStack: boolean;
   maps: Pick<Maps, 'config'>;
   netlink: Pick<Netlink, 'links' | 'addresses'>;
   uplinks: Pick<Uplinks, 'current' | 'exits'>;
@@ -72,7 +72,7 @@ export interface HostRoutingOptions extends Pick<StaleOptions, 'isOurs' | 'isLiv
 }
 
 export interface HostRoutingState {
-  isDirect: boolean;
+  skipsStack: boolean;
   chains: readonly Chain[];
   /** Whether the kernel has refused the chains for input. */
   lacksInput: boolean;
@@ -129,7 +129,7 @@ export class HostRouting {
     const ownAddresses = (): Set<string> =>
       new Set([...options.netlink.addresses().map(({ address }) => address), ...options.floating()]);
     this.#stale = new StaleConnections(this.#tracked, { ...options, ownAddresses });
-    this.#state = { isDirect: options.isDirect, chains: [], lacksInput: false };
+    this.#state = { skipsStack: options.skipsStack, chains: [], lacksInput: false };
   }
 
   /** Whether the host has a REDIRECT rule, which needs an address on the device of a container. */
@@ -139,17 +139,17 @@ export class HostRouting {
 
   /** Writes the tables, and sets the way of new connections. Until then, those of an earlier process stay in force. */
   start(): void {
-    const { isDirect, supervisor } = this.#options;
+    const { skipsStack, supervisor } = this.#options;
     this.#watch = watchPacketFilters(() => {
       this.onNotified.emit();
       this.#task?.wake();
     });
     this.#docker.refresh();
     this.#facts = this.#readFacts([]);
-    if (isDirect) this.#setFlags(0);
+    if (skipsStack) this.#setFlags(0);
     this.update();
     // also if the tables are missing: the host's rules are never bypassed
-    if (!isDirect) this.#setFlags(this.#flags | ConfigFlag.CONFIG_HOST_STACK);
+    if (!skipsStack) this.#setFlags(this.#flags | ConfigFlag.CONFIG_HOST_STACK);
     this.#task = supervisor.start({
       name: "follow the host's firewall",
       isVital: true,
@@ -164,9 +164,9 @@ export class HostRouting {
 
   /** Moves open connections from the direct way to the stack. Call it when all programs are those of this process. */
   async takeOver(): Promise<void> {
-    const { isDirect, conntrack, isOurs, log } = this.#options;
+    const { skipsStack, conntrack, isOurs, log } = this.#options;
     this.#attempt('remove the table inet weir', () => removeTables(this.#state.chains, ['inet']));
-    if (isDirect || this.#flags === STACK_FLAGS) return;
+    if (skipsStack || this.#flags === STACK_FLAGS) return;
     const result = await takeOver(conntrack, this.#tracked, isOurs);
     this.#setFlags(STACK_FLAGS);
     if (result.refused > 0)
@@ -239,7 +239,7 @@ export class HostRouting {
   /** Returns the host's rules, and the traffic that passes them. Does not throw. */
   survey(): { chains: readonly Chain[]; families: Family[]; asked: readonly AskedPort[]; hasPorts: boolean } {
     this.#noteDockerd();
-    const subnets = this.#options.isDirect ? [] : this.#options.subnets();
+    const subnets = this.#options.skipsStack ? [] : this.#options.subnets();
     const families = [...new Set(subnets.map(({ cidr }) => parseCidr(cidr).family))];
     const hasPorts = this.#options.frontends().some(isPublic);
     return { chains: this.update().chains, families, asked: this.#asked, hasPorts };
@@ -261,7 +261,7 @@ export class HostRouting {
 
   #published(facts: HostFacts): Published {
     const frontends = this.#options.frontends();
-    const translated = frontends.filter((each) => isPublic(each) && (!facts.isDirect || each.isFloating));
+    const translated = frontends.filter((each) => isPublic(each) && (!facts.skipsStack || each.isFloating));
     this.#asked = askedPorts(translated, facts, new Set(this.#options.owners?.().otherAddresses?.()));
     return { frontends, asked: this.#asked };
   }
@@ -303,7 +303,7 @@ export class HostRouting {
   #hasChanged(): boolean {
     const before = this.#fingerprint;
     try {
-      const ipv4 = this.#facts?.closesIpv4From.map(ipv4ForwardingOf).join();
+      const ipv4 = this.#facts?.closesIpv4From.map(ipv4ForwardingSetting).join();
       this.#fingerprint = [ipv4, ipv6Forwarding(), legacyFingerprint(), this.#tables.foreignChanges()].join();
     } catch {
       return true; // the check reports the error
@@ -348,12 +348,12 @@ export class HostRouting {
   }
 
   #readFacts(chains: readonly Chain[]): HostFacts {
-    const { isDirect, netlink, uplinks, namedUplinks, nativeCidrs, masqueradePorts } = this.#options;
+    const { skipsStack, netlink, uplinks, namedUplinks, nativeCidrs, masqueradePorts } = this.#options;
     const subnets = this.#options.subnets();
     const bridges = netlink.links().flatMap(({ kind, name }) => (kind === 'bridge' ? name : []));
     const forwarding = ipv6Forwarding();
     const floating = this.#options.floating();
-    const forwarded = isDirect ? floating : subnets.map(({ cidr }) => cidr);
+    const forwarded = skipsStack ? floating : subnets.map(({ cidr }) => cidr);
     const needsIpv6 = forwarded.some((each) => each.includes(':'));
     const closesIpv6 = forwarding === 'for weir' || (forwarding === 'off' && needsIpv6);
     const owners = this.#options.owners?.() ?? { docker: true, others: false };
@@ -363,10 +363,10 @@ export class HostRouting {
       .map(({ name }) => name)
       .filter((name) => this.#hasExposed && !bridges.includes(name));
     const wayOf = (family: Family): DockerWay =>
-      dockerWayOf(family, chains, this.#docker.withoutRules.includes(family));
+      findDockerWay(family, chains, this.#docker.withoutRules.includes(family));
     const isInside = (bridge: string): boolean => !uplinks.current.some(({ name }) => name === bridge);
     return {
-      isDirect,
+      skipsStack,
       masqueradePorts,
       nativeCidrs,
       namedUplinks,

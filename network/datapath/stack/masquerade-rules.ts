@@ -40,16 +40,16 @@ export function masqueradeRanges(masqueradePorts: PortRange): PortRange[] {
   return [RESERVED, masqueradePorts];
 }
 
-function sizeOf({ first, last }: PortRange): number {
+function rangeSize({ first, last }: PortRange): number {
   return last - first + 1;
 }
 
 /** Returns the ranges of a protocol, the largest one last. A container with a tunnel's port would receive packets of other hosts. */
-function rangesOf(protocol: number, all: PortRange): PortRange[] {
+function usableRanges(protocol: number, all: PortRange): PortRange[] {
   if (protocol !== UDP) return [all];
   const below = { first: all.first, last: Math.min(all.last, TUNNEL_PORTS.first - 1) };
   const above = { first: Math.max(all.first, TUNNEL_PORTS.last + 1), last: all.last };
-  return [below, above].filter((range) => sizeOf(range) > 0).toSorted((a, b) => sizeOf(a) - sizeOf(b));
+  return [below, above].filter((range) => rangeSize(range) > 0).toSorted((a, b) => rangeSize(a) - rangeSize(b));
 }
 
 /** A published server also sends from its published port. Of several ports, the first one counts. */
@@ -79,7 +79,7 @@ function translations(
     return [
       [protocol, translate(map)],
       [protocol, nft.ports(nft.SOURCE_PORT, { first: 0, last: 1023 }), translate(RESERVED)],
-      ...rangesOf(number, all).map((range, at, { length }) => [
+      ...usableRanges(number, all).map((range, at, { length }) => [
         protocol,
         at < length - 1 ? nft.ports(nft.SOURCE_PORT, range) : [],
         translate(range),

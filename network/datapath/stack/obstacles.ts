@@ -1,5 +1,5 @@
 /** Finds rules of the host that treat weir's containers otherwise than their owner expects. Only the status uses them. Pure functions. */
-import { familyOf } from '../../../base/core/index.ts';
+import { ipFamily } from '../../../base/core/index.ts';
 import type { Family } from '../../../base/core/index.ts';
 import type { Chain, FirewallRule } from '../../../base/kernel/index.ts';
 import { ACCEPT_CHAIN } from './accept-rule.ts';
@@ -28,7 +28,7 @@ function namesWeir({ devices }: FirewallRule): boolean {
   return devices.some(isWeir);
 }
 
-function tableOf({ firewall, family, table }: Chain, chains: readonly Chain[]): Chain[] {
+function sameTable({ firewall, family, table }: Chain, chains: readonly Chain[]): Chain[] {
   return chains.filter(
     (chain) => chain.firewall === firewall && chain.family === family && chain.table === table,
   );
@@ -38,7 +38,7 @@ function isOfIptables({ family, table, name, hook }: Chain): boolean {
   return family !== 'inet' && IPTABLES_TABLES.includes(table) && name !== hook;
 }
 
-function titleOf({ family, table, name }: Chain): string {
+function chainTitle({ family, table, name }: Chain): string {
   return `chain ${name} (${family} ${table})`;
 }
 
@@ -50,7 +50,7 @@ function liveRules({ rules }: Chain): FirewallRule[] {
 
 /** Returns the rules of a chain and of those that it leads to, without weir's. */
 function rulesFrom(start: Chain, chains: readonly Chain[]): FirewallRule[] {
-  const byName = new Map(tableOf(start, chains).map((chain) => [chain.name, chain]));
+  const byName = new Map(sameTable(start, chains).map((chain) => [chain.name, chain]));
   const reached = new Set([start]);
   for (const chain of reached)
     for (const { jump = '' } of liveRules(chain))
@@ -72,7 +72,7 @@ export function closedChains(
     .filter(({ table }) => !isOwnTable(table) && table !== 'firewalld')
     .filter((chain) => families.some((family) => isOfFamily(chain, family)))
     .flatMap((chain) => {
-      const rules = tableOf(chain, chains).flatMap(liveRules);
+      const rules = sameTable(chain, chains).flatMap(liveRules);
       const count = (side: 'devices' | 'outputs'): number =>
         rules.flatMap((rule) => rule[side]).filter(isWeir).length;
       const lacking = [
@@ -80,7 +80,7 @@ export function closedChains(
         ...(count('outputs') > 0 || !hasPorts ? [] : ['to']),
       ];
       if (lacking.length === 0) return [];
-      return `${titleOf(chain)} drops by default, and has no rule for packets ${lacking.join(' and ')} weir's containers: it needs the two of ${GUIDE}#nftables`;
+      return `${chainTitle(chain)} drops by default, and has no rule for packets ${lacking.join(' and ')} weir's containers: it needs the two of ${GUIDE}#nftables`;
     });
 }
 
@@ -110,7 +110,7 @@ export function bridgeRules(chains: readonly Chain[], families: readonly Family[
     const [theirs, ours] = [device, 'weir+'].map((name) =>
       isOfIptables(chain) ? name : `"${name.replace('+', '*')}"`,
     );
-    return `${titleOf(chain)} has rules for ${theirs} that miss weir's containers: add each for ${ours} too (${GUIDE}#rules-for-dockers-bridges)`;
+    return `${chainTitle(chain)} has rules for ${theirs} that miss weir's containers: add each for ${ours} too (${GUIDE}#rules-for-dockers-bridges)`;
   });
 }
 
@@ -119,7 +119,7 @@ function matters(rule: FirewallRule, chain: Chain, chains: readonly Chain[]): bo
   if (mayBeOfDocker(rule, chain)) return false;
   if (rule.affects || rule.jump !== undefined) return true;
   if (isForwardChain(chain)) return false;
-  const others = chain.hook === undefined ? tableOf(chain, chains) : [chain];
+  const others = chain.hook === undefined ? sameTable(chain, chains) : [chain];
   return others.some(
     ({ drops, rules }) => drops || rules.some(({ affects, jump }) => affects || (jump ?? '') !== ''),
   );
@@ -134,13 +134,13 @@ export function closedPorts(chains: readonly Chain[], ports: readonly AskedPort[
     const isInput = chain.hook === 'input';
     const rules =
       chain.table === 'firewalld'
-        ? tableOf(chain, chains).flatMap((each) => each.rules)
+        ? sameTable(chain, chains).flatMap((each) => each.rules)
         : rulesFrom(chain, chains);
     if (!isInput && rules.some((rule) => namesWeir(rule) && !rule.affects && rule.ports.length === 0))
       return [];
     const isUfw = rules.some(({ jump = '' }) => /^ufw6?-user-/.test(jump));
     return ports.flatMap(({ frontend: { address, protocol, port, targets }, asksInput, asksForward }) => {
-      if (!(isInput ? asksInput : asksForward) || !isOfFamily(chain, familyOf(address))) return [];
+      if (!(isInput ? asksInput : asksForward) || !isOfFamily(chain, ipFamily(address))) return [];
       const [seen, name] = [isInput ? port : targets[0]!.port, PROTOCOLS[protocol]!];
       const named = rules.flatMap((rule) => ([0, protocol].includes(rule.protocol) ? rule.ports : []));
       if (named.some(({ first, last }) => first <= seen && seen <= last)) return [];

@@ -1,12 +1,12 @@
 /** Keeps weir's tables in nf_tables. */
-import { familyOf } from '../../../base/core/index.ts';
+import { ipFamily } from '../../../base/core/index.ts';
 import type { Family } from '../../../base/core/index.ts';
 import { hasIpv6, NftTable, removeNftTable } from '../../../base/kernel/index.ts';
 import type { Chain } from '../../../base/kernel/index.ts';
 import type { Frontend } from '../service/frontend.ts';
 import { ExposedRules } from './exposed-rules.ts';
 import { TABLE } from './marks.ts';
-import { tableOf } from './tables.ts';
+import { buildTable } from './tables.ts';
 import type { HostFacts, TablePorts } from './tables.ts';
 
 export type Published = Omit<TablePorts, 'exposed'>;
@@ -30,15 +30,15 @@ export class OwnTables {
 
   /** Replaces node ports and ports on external addresses. The next write includes them. Does not throw. */
   expose(before: readonly Frontend[], now: readonly Frontend[]): void {
-    for (const frontend of before) this.#exposed[familyOf(frontend.address)].put(frontend, false);
-    for (const frontend of now) this.#exposed[familyOf(frontend.address)].put(frontend, true);
+    for (const frontend of before) this.#exposed[ipFamily(frontend.address)].put(frontend, false);
+    for (const frontend of now) this.#exposed[ipFamily(frontend.address)].put(frontend, true);
   }
 
   /** Writes what has changed since the last call. */
   update(facts: HostFacts, published: Published): void {
     for (const [family, table] of this.#tables) {
-      const ports = this.#portsOf(family, facts, published);
-      table.update(tableOf(family, facts, ports, !this.withoutInput.has(family)));
+      const ports = this.#tablePorts(family, facts, published);
+      table.update(buildTable(family, facts, ports, !this.withoutInput.has(family)));
       this.#exposed[family].settle();
     }
   }
@@ -46,9 +46,9 @@ export class OwnTables {
   /** Writes what differs from the kernel's tables. Returns whether they were not as last written. */
   repair(facts: HostFacts, published: Published, chains: readonly Chain[]): boolean {
     const results = [...this.#tables].map(([family, table]) => {
-      const ports = this.#portsOf(family, facts, published);
+      const ports = this.#tablePorts(family, facts, published);
       const write = (takesInput: boolean): boolean => {
-        const wasDamaged = table.repair(tableOf(family, facts, ports, takesInput), chains);
+        const wasDamaged = table.repair(buildTable(family, facts, ports, takesInput), chains);
         this.#exposed[family].settle();
         return wasDamaged;
       };
@@ -70,7 +70,7 @@ export class OwnTables {
     for (const table of this.#tables.values()) table.close();
   }
 
-  #portsOf(family: Family, { hasExposed }: HostFacts, published: Published): TablePorts {
+  #tablePorts(family: Family, { hasExposed }: HostFacts, published: Published): TablePorts {
     return { ...published, exposed: hasExposed ? this.#exposed[family].content() : undefined };
   }
 }

@@ -1,5 +1,5 @@
 /** The part of weir's tables that leads clients of published ports to containers. Pure functions. */
-import { familyOf, parseCidr } from '../../../base/core/index.ts';
+import { ipFamily, parseCidr } from '../../../base/core/index.ts';
 import type { Family } from '../../../base/core/index.ts';
 import { StackTag } from '../../../bpf/index.ts';
 import { nft } from '../../../base/kernel/index.ts';
@@ -8,7 +8,7 @@ import type { Frontend } from '../service/frontend.ts';
 import { isWildcard } from '../service/port-table.ts';
 import { askInput } from './host-consent.ts';
 import { OWN_DEVICES, PUBLISHED, TCP, UDP } from './marks.ts';
-import { clientSets, matchOf, serviceChain } from './backend-rules.ts';
+import { clientSets, matchFrontend, serviceChain } from './backend-rules.ts';
 
 export interface PortOptions {
   family: Family;
@@ -48,10 +48,10 @@ function portSets(name: string, { family, frontends }: PortOptions, data?: nft.F
 }
 
 /** Translates destinations, after the nat rules of iptables and before those of firewalld. */
-export function translationRules(options: PortOptions, isDirect: boolean): TableContent {
+export function translationRules(options: PortOptions, skipsStack: boolean): TableContent {
   const { family, devices } = options;
   const frontends = options.frontends.filter(
-    ({ targets }) => !isDirect && targets[0] && familyOf(targets[0].address) === family,
+    ({ targets }) => !skipsStack && targets[0] && ipFamily(targets[0].address) === family,
   );
   const services = frontends.filter(({ affinitySeconds }) => affinitySeconds !== undefined);
   const plain = frontends.filter(({ affinitySeconds }) => affinitySeconds === undefined);
@@ -77,9 +77,9 @@ export function translationRules(options: PortOptions, isDirect: boolean): Table
         rules: [
           ...asking.flatMap(askInput),
           // in Linux 6.1, a rule cannot ask whether a map has a key
-          ...(isDirect ? [] : sets.map((set) => [nft.inSet(set), nft.addLabel(PUBLISHED)])),
+          ...(skipsStack ? [] : sets.map((set) => [nft.inSet(set), nft.addLabel(PUBLISHED)])),
           ...maps.map((map) => [nft.dnatByMap(family, map)]),
-          ...services.map((service, at) => [...matchOf(service), nft.goTo(chains[at]!.name)]),
+          ...services.map((service, at) => [...matchFrontend(service), nft.goTo(chains[at]!.name)]),
         ],
       },
       ...chains,
@@ -119,7 +119,7 @@ export function inputRules(options: PortOptions): TableContent {
         // the host refuses the clients of a service without backends
         ...frontends
           .filter(({ targets }) => targets.length === 0)
-          .map((each) => [...matchOf(each), nft.state('new'), nft.accept]),
+          .map((each) => [...matchFrontend(each), nft.state('new'), nft.accept]),
         [tag],
         [nft.status('dnat'), nft.setPriority(StackTag.STACK_REDIRECTED)],
         [nft.copyToLoopback(family)],

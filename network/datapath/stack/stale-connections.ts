@@ -2,7 +2,7 @@
  * Deletes the entries of netfilter that weir's tables would no longer make. An entry keeps its first translation for as long
  * as packets arrive, and could lead them to another container that gets the same address.
  */
-import { familyOf } from '../../../base/core/index.ts';
+import { ipFamily } from '../../../base/core/index.ts';
 import type {
   AddressAndPort,
   Among,
@@ -27,12 +27,12 @@ export interface StaleOptions {
 /** Each listing walks netfilter's whole table. For more ports than this, one listing for each protocol is faster. */
 const MAX_LISTINGS = 4;
 
-function keyOf(protocol: number, { address, port }: AddressAndPort): string {
+function portKey(protocol: number, { address, port }: AddressAndPort): string {
   return `${protocol} ${port} ${address}`;
 }
 
 function byKey(frontends: readonly Frontend[]): Map<string, Frontend> {
-  return new Map(frontends.map((frontend) => [keyOf(frontend.protocol, frontend), frontend]));
+  return new Map(frontends.map((frontend) => [portKey(frontend.protocol, frontend), frontend]));
 }
 
 function leadsTo({ targets }: Frontend, { address, port }: AddressAndPort): boolean {
@@ -122,7 +122,7 @@ export class StaleConnections {
 
   #sweepRemoved(): void {
     const gone = new Set([...this.#removed].filter((address) => !this.#options.isLive(address)));
-    const ofIpv4 = [...gone].filter((address) => familyOf(address) === 4);
+    const ofIpv4 = [...gone].filter((address) => ipFamily(address) === 4);
     const listings = ofIpv4.flatMap((address): Among[] => [
       { address, side: 'original' },
       { address, side: 'reply' },
@@ -138,9 +138,9 @@ export class StaleConnections {
     this.#pending.set(protocol, (this.#pending.get(protocol) ?? new Set<number>()).add(port));
   }
 
-  #frontendOf({ protocol, destination }: TrackedConnection, own: ReadonlySet<string>): Frontend | undefined {
-    const exact = keyOf(protocol, destination);
-    const anywhere = keyOf(protocol, { ...destination, address: ANY[familyOf(destination.address)] });
+  #findFrontend({ protocol, destination }: TrackedConnection, own: ReadonlySet<string>): Frontend | undefined {
+    const exact = portKey(protocol, destination);
+    const anywhere = portKey(protocol, { ...destination, address: ANY[ipFamily(destination.address)] });
     const nodePort = own.has(destination.address) ? this.#exposed.get(anywhere) : undefined;
     return (
       this.#frontends.get(exact) ?? this.#exposed.get(exact) ?? this.#frontends.get(anywhere) ?? nodePort
@@ -148,7 +148,7 @@ export class StaleConnections {
   }
 
   #isStale(connection: TrackedConnection, own: ReadonlySet<string>): boolean {
-    const frontend = this.#frontendOf(connection, own);
+    const frontend = this.#findFrontend(connection, own);
     return frontend?.isKubernetes
       ? this.#hasLeft(connection, frontend)
       : this.#isOutdated(connection, frontend, own);

@@ -5,7 +5,7 @@ import { hostRoutingStatus } from './status.ts';
 
 function statusOf(state: Partial<HostRoutingState>, tracked = 0) {
   return hostRoutingStatus({
-    update: () => ({ isDirect: false, chains: [], lacksInput: false, ...state }),
+    update: () => ({ skipsStack: false, chains: [], lacksInput: false, ...state }),
     unforwarded: () => [],
     usage: () => ({ tracked, most: 1000 }),
   });
@@ -27,5 +27,5 @@ test('names the modules that IPv6 clients need', () => {
 test('missing tables are a failure, but only a warning on the direct way', () => {
   const problem = "cannot write weir's tables";
   assert.equal(statusOf({ problem }).state, 'failure');
-  assert.equal(statusOf({ problem, isDirect: true }).state, 'warning');
+  assert.equal(statusOf({ problem, skipsStack: true }).state, 'warning');
 });

@@ -17,8 +17,8 @@ export function hostRoutingStatus(
 ): api.Component {
   const state = routing.update();
   const stack = (): api.Component => throughStack(state, routing.unforwarded(), routing.usage());
-  const found = state.isDirect ? direct(state, hasFloating ? stack() : undefined) : stack();
-  return { ...found, details: { hostRouting: state.isDirect ? 'direct' : 'kernel' } };
+  const found = state.skipsStack ? direct(state, hasFloating ? stack() : undefined) : stack();
+  return { ...found, details: { hostRouting: state.skipsStack ? 'direct' : 'kernel' } };
 }
 
 /** `floating` is the state of the stack, if floating addresses need it. */
@@ -32,15 +32,15 @@ function direct({ problem }: HostRoutingState, floating: api.Component | undefin
 }
 
 function throughStack(
-  { chains, problem, lacksInput, isDirect }: HostRoutingState,
+  { chains, problem, lacksInput, skipsStack }: HostRoutingState,
   unforwarded: string[],
   { tracked, most }: ReturnType<HostRouting['usage']>,
 ): api.Component {
-  const passes = isDirect ? FLOATING_PASSES : PASSES;
+  const passes = skipsStack ? FLOATING_PASSES : PASSES;
   if (problem !== undefined)
     return {
       state: 'failure',
-      message: `${passes}, which may drop it: ${problem}${isDirect ? '' : NEEDS_DIRECT}`,
+      message: `${passes}, which may drop it: ${problem}${skipsStack ? '' : NEEDS_DIRECT}`,
     };
   if (unforwarded.length > 0)
     return {
@@ -57,7 +57,7 @@ function throughStack(
       state: 'warning',
       message: `${passes}, where netfilter has ${tracked} of at most ${most} connections and then drops new ones: raise net.netfilter.nf_conntrack_max`,
     };
-  if (lacksInput && !isDirect)
+  if (lacksInput && !skipsStack)
     return {
       state: 'warning',
       message: `${passes}, but IPv6 clients do not reach containers without IPv6: install the kernel modules nft_dup_ipv4 and nft_dup_ipv6`,

@@ -1,5 +1,5 @@
 /** The content of weir's tables in nf_tables, one for each family. Pure functions. */
-import { familyOf, parseCidr } from '../../../base/core/index.ts';
+import { ipFamily, parseCidr } from '../../../base/core/index.ts';
 import type { Family } from '../../../base/core/index.ts';
 import { StackTag } from '../../../bpf/index.ts';
 import { nft } from '../../../base/kernel/index.ts';
@@ -19,7 +19,7 @@ import { affinityRules } from './backend-rules.ts';
 
 /** What the tables depend on besides published ports. */
 export interface HostFacts extends Pick<MasqueradeOptions, 'masqueradePorts' | 'subnets'>, ConsentFacts {
-  isDirect: boolean;
+  skipsStack: boolean;
   nativeCidrs: readonly string[];
   /** The setting `uplink`. If it is empty, all devices carry traffic of containers. */
   namedUplinks: readonly string[];
@@ -134,25 +134,25 @@ export function isPublic({ address }: Frontend): boolean {
 }
 
 /** `takesInput`: whether the kernel has the expression `dup`. */
-export function tableOf(
+export function buildTable(
   family: Family,
   facts: HostFacts,
   { frontends: all, asked: allAsked, exposed }: TablePorts,
   takesInput = true,
 ): TableContent {
-  const ofFamily = all.filter((frontend) => familyOf(frontend.address) === family && isPublic(frontend));
-  const asked = allAsked.filter(({ frontend }) => familyOf(frontend.address) === family);
+  const ofFamily = all.filter((frontend) => ipFamily(frontend.address) === family && isPublic(frontend));
+  const asked = allAsked.filter(({ frontend }) => ipFamily(frontend.address) === family);
   const asking = asked.flatMap(({ frontend, asksInput }) => (asksInput ? frontend : []));
   const frontends = ofFamily.filter(({ isFloating }) => !isFloating);
   const ordinary = asking.filter(({ isFloating }) => !isFloating);
-  const addresses = facts.floating.filter((address) => familyOf(address) === family);
+  const addresses = facts.floating.filter((address) => ipFamily(address) === family);
   const floating = ofFamily.filter(({ address, isFloating }) => isFloating && addresses.includes(address));
-  const translated = facts.isDirect ? [] : frontends;
+  const translated = facts.skipsStack ? [] : frontends;
   const nativeCidrs = facts.nativeCidrs.map(parseCidr).filter((cidr) => cidr.family === family);
   const subnets = facts.subnets.filter(({ cidr }) => cidr.includes(':') === (family === 6));
   const devices = namedDevices(facts);
   const parts = [
-    translationRules({ family, frontends, devices, asking: ordinary }, facts.isDirect),
+    translationRules({ family, frontends, devices, asking: ordinary }, facts.skipsStack),
     forwardConsent(family, facts, asked),
     ...(asking.length > 0 ? [inputConsent(family, takesInput)] : []),
     floatingRules(addresses, { family, frontends: floating, devices, asking }),
@@ -172,7 +172,7 @@ export function tableOf(
     ...(takesInput ? [inputRules({ family, frontends, devices })] : []),
   ];
   const affinity = [...translated, ...floating]
-    .filter(({ targets }) => targets[0] && familyOf(targets[0].address) === family)
+    .filter(({ targets }) => targets[0] && ipFamily(targets[0].address) === family)
     .flatMap(affinityRules);
   const native = nativeCidrs.map((cidr) => nft.within(nft.DESTINATION, cidr));
   return {

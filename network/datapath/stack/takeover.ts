@@ -1,5 +1,5 @@
 /** Gives netfilter the translations of connections that began on the direct way, so that they continue in the host's stack. */
-import { familyOf } from '../../../base/core/index.ts';
+import { ipFamily } from '../../../base/core/index.ts';
 import { CtFlag, CtWay } from '../../../bpf/index.ts';
 import { RESERVED } from '../../../base/identity/index.ts';
 import { KernelError } from '../../../base/kernel/index.ts';
@@ -9,7 +9,7 @@ import { isWildcard } from '../service/port-table.ts';
 import { SCTP, TCP, UDP } from './marks.ts';
 
 /** Returns the connection as netfilter would have translated it, or undefined if the programs go on doing so. */
-function translationOf(flow: Flow, isOurs: (address: string) => boolean): TrackedConnection | undefined {
+function flowTranslation(flow: Flow, isOurs: (address: string) => boolean): TrackedConnection | undefined {
   const { protocol, source, destination, entry } = flow;
   const frontend = { address: entry.frontend, port: entry.frontendPort };
   const isPublished =
@@ -34,7 +34,7 @@ function isOpen({ protocol, source, destination, entry }: Flow): boolean {
   return (
     [TCP, UDP, SCTP].includes(protocol) &&
     !isClosed &&
-    familyOf(source.address) === familyOf(destination.address)
+    ipFamily(source.address) === ipFamily(destination.address)
   );
 }
 
@@ -46,7 +46,7 @@ export async function takeOver(
 ): Promise<{ taken: number; refused: number }> {
   const result = { taken: 0, refused: 0 };
   for await (const flow of conntrack.flows()) {
-    const connection = flow.entry.way === CtWay.WAY_DIRECT && isOpen(flow) && translationOf(flow, isOurs);
+    const connection = flow.entry.way === CtWay.WAY_DIRECT && isOpen(flow) && flowTranslation(flow, isOurs);
     if (!connection) continue;
     try {
       tracked.replace(connection, Math.max(flow.expiresSeconds, 1));

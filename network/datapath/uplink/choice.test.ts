@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import type { InterfaceAddress, Link, Route } from '../../../base/kernel/index.ts';
-import { bridgesOf, loopbackOf, uplinksOf } from './choice.ts';
+import { chooseBridges, chooseLoopback, chooseUplinks } from './choice.ts';
 import type { HostView } from './choice.ts';
 
 function link(index: number, name: string, change: Partial<Link> = {}): Link {
@@ -62,7 +62,7 @@ function weir0And(...present: InterfaceAddress[]): HostView {
 }
 
 test('chooses the device of the default route with its first global address', () => {
-  assert.deepEqual(uplinksOf({ links, addresses, routes: [defaultRoute(2)] }, []), [eth0]);
+  assert.deepEqual(chooseUplinks({ links, addresses, routes: [defaultRoute(2)] }, []), [eth0]);
 });
 
 test('chooses the default route with the lowest metric, and ignores unreachable routes and other tables', () => {
@@ -72,8 +72,8 @@ test('chooses the default route with the lowest metric, and ignores unreachable 
     defaultRoute(3, { metric: 600 }),
     defaultRoute(2, { metric: 100 }),
   ];
-  assert.deepEqual(uplinksOf({ links, addresses, routes }, []), [eth0]);
-  assert.deepEqual(uplinksOf({ links, addresses, routes: [...routes, defaultRoute(3)] }, []), [
+  assert.deepEqual(chooseUplinks({ links, addresses, routes }, []), [eth0]);
+  assert.deepEqual(chooseUplinks({ links, addresses, routes: [...routes, defaultRoute(3)] }, []), [
     { ifindex: 3, name: 'eth1', mtu: 1500, framed: true },
     eth0,
   ]);
@@ -83,7 +83,7 @@ test('adds all other devices with an address, also tunnels, but no bridges, brid
   const more = [...addresses, address(3, '198.51.100.1'), address(5, '192.0.2.9'), address(7, '192.0.2.10')];
   const eth1 = { ifindex: 3, name: 'eth1', mtu: 1500, framed: true, ipv4: '198.51.100.1' };
   const found = (present: Link[], ...routes: Route[]): unknown =>
-    uplinksOf({ links: present, addresses: more, routes }, []);
+    chooseUplinks({ links: present, addresses: more, routes }, []);
   const wg0 = { ifindex: 7, name: 'wg0', mtu: 1500, framed: false, ipv4: '192.0.2.10' };
   const all = [...links, TUNNEL];
   assert.deepEqual(found(all), [eth0, eth1, wg0]);
@@ -95,20 +95,20 @@ test('adds all other devices with an address, also tunnels, but no bridges, brid
 test('bridges with an address accept connections to published ports, except weir’s own', () => {
   const host = weir0And(address(8, '10.210.0.1'), ...addresses);
   const docker0 = { ifindex: 4, name: 'docker0', mtu: 1500, framed: true };
-  assert.deepEqual(bridgesOf(host), [docker0]);
+  assert.deepEqual(chooseBridges(host), [docker0]);
   assert.deepEqual(
-    bridgesOf(weir0And(address(2, '192.0.2.7'))),
+    chooseBridges(weir0And(address(2, '192.0.2.7'))),
     [],
     'without an address it accepts no connections',
   );
-  assert.deepEqual(uplinksOf({ ...host, routes: [defaultRoute(4)] }, [])[0], {
+  assert.deepEqual(chooseUplinks({ ...host, routes: [defaultRoute(4)] }, [])[0], {
     ...docker0,
     ipv4: '172.17.0.1',
   });
 });
 
 test('uses the named devices that exist, independent of routes', () => {
-  const found = uplinksOf({ links, addresses, routes: [defaultRoute(2)] }, ['eth1', 'ppp0']);
+  const found = chooseUplinks({ links, addresses, routes: [defaultRoute(2)] }, ['eth1', 'ppp0']);
   assert.deepEqual(found, [{ ifindex: 3, name: 'eth1', mtu: 1500, framed: true }]);
 });
 
@@ -118,12 +118,12 @@ test('each family has its own uplink, which may be the same device', () => {
   const more = [...addresses, address(2, '2001:db8::2'), address(3, '2001:db8:3::2')];
   const both = { ...eth0, ipv6: '2001:db8::2' };
   const eth1 = { ifindex: 3, name: 'eth1', mtu: 1500, framed: true, ipv6: '2001:db8:3::2' };
-  const found = (...routes: Route[]): unknown => uplinksOf({ links, addresses: more, routes }, []);
+  const found = (...routes: Route[]): unknown => chooseUplinks({ links, addresses: more, routes }, []);
   assert.deepEqual(found(defaultRoute(2), default6(2)), [both, eth1]);
   assert.deepEqual(found(default6(3), defaultRoute(2)), [both, eth1]);
   assert.deepEqual(found(default6(3)), [eth1, both]);
   const six = [address(2, '2001:db8::2')];
-  assert.deepEqual(uplinksOf({ links, addresses: six, routes: [] }, []), [
+  assert.deepEqual(chooseUplinks({ links, addresses: six, routes: [] }, []), [
     { ifindex: 2, name: 'eth0', mtu: 9000, framed: true, ipv6: '2001:db8::2' },
   ]);
 });
@@ -142,15 +142,15 @@ test('prefers global, permanent and old IPv6 addresses', () => {
   const present: InterfaceAddress[] = [];
   for (const [next, expected] of candidates) {
     present.unshift(next);
-    const [uplink] = uplinksOf({ links, addresses: present, routes: [default6(2)] }, []);
+    const [uplink] = chooseUplinks({ links, addresses: present, routes: [default6(2)] }, []);
     assert.equal(uplink?.ipv6 ?? 'none', expected, next.address);
   }
 });
 
 test('uses the loopback device while it is up', () => {
   const host = { links, routes: [], addresses: [] };
-  assert.deepEqual(loopbackOf(host), [{ ifindex: 1, name: 'lo', mtu: 1500, framed: true }]);
-  assert.deepEqual(loopbackOf({ ...host, links: links.map((each) => ({ ...each, up: false })) }), []);
+  assert.deepEqual(chooseLoopback(host), [{ ifindex: 1, name: 'lo', mtu: 1500, framed: true }]);
+  assert.deepEqual(chooseLoopback({ ...host, links: links.map((each) => ({ ...each, up: false })) }), []);
 });
 
 test('a bridge of virtual machines is no uplink, also while one runs', () => {
@@ -162,11 +162,11 @@ test('a bridge of virtual machines is no uplink, also while one runs', () => {
     routes: [],
   };
   assert.deepEqual(
-    uplinksOf(host, []).map(({ name }) => name),
+    chooseUplinks(host, []).map(({ name }) => name),
     ['eth0'],
   );
   assert.deepEqual(
-    bridgesOf(host).map(({ name }) => name),
+    chooseBridges(host).map(({ name }) => name),
     ['virbr0'],
   );
 });
@@ -176,7 +176,7 @@ test('a bridge with the device of a VPN is an uplink', () => {
   const tap = link(9, 'tap0', { kind: 'tun', master: 8 });
   const host = { links: [ETH0, bridge, tap], addresses: [...addresses, address(8, '10.55.0.1')], routes: [] };
   assert.deepEqual(
-    uplinksOf(host, []).map(({ name }) => name),
+    chooseUplinks(host, []).map(({ name }) => name),
     ['eth0', 'br-vpn'],
   );
 });

@@ -67,7 +67,7 @@ export function sourceCandidates(
   return family === 4 ? own : own.toReversed().toSorted((a, b) => rank(a) - rank(b));
 }
 
-function addressesOf(ifindex: number, addresses: InterfaceAddress[]): Pick<Uplink, 'ipv4' | 'ipv6'> {
+function deviceAddresses(ifindex: number, addresses: InterfaceAddress[]): Pick<Uplink, 'ipv4' | 'ipv6'> {
   const ipv4 = sourceCandidates(ifindex, 4, addresses)[0]?.address;
   const ipv6 = sourceCandidates(ifindex, 6, addresses)[0]?.address;
   return { ...(ipv4 !== undefined && { ipv4 }), ...(ipv6 !== undefined && { ipv6 }) };
@@ -82,12 +82,12 @@ function defaultDevice(family: Family, routes: Route[]): number | undefined {
   return defaults.toSorted((a, b) => (a.metric ?? 0) - (b.metric ?? 0))[0]?.ifindex;
 }
 
-function deviceOf({ index, name, mtu, framed }: Link): Pick<Uplink, 'ifindex' | 'name' | 'mtu' | 'framed'> {
+function toDevice({ index, name, mtu, framed }: Link): Pick<Uplink, 'ifindex' | 'name' | 'mtu' | 'framed'> {
   return { ifindex: index, name, mtu, framed };
 }
 
 function hasAddress({ index }: Link, { addresses }: HostView): boolean {
-  return Object.keys(addressesOf(index, addresses)).length > 0;
+  return Object.keys(deviceAddresses(index, addresses)).length > 0;
 }
 
 /** Devices of virtual machines that libvirt runs. Other TUN devices may lead to another site, as those of OpenVPN. */
@@ -119,17 +119,17 @@ function choose(host: HostView, names: string[]): Link[] {
  * Returns the uplinks with the given names. Without names: the devices of the default routes, and all others with an
  * address outside the host.
  */
-export function uplinksOf(host: HostView, names: string[]): Uplink[] {
+export function chooseUplinks(host: HostView, names: string[]): Uplink[] {
   return choose(host, names).map((link) => ({
-    ...deviceOf(link),
-    ...addressesOf(link.index, host.addresses),
+    ...toDevice(link),
+    ...deviceAddresses(link.index, host.addresses),
   }));
 }
 
 /**
  * Returns the bridges on which the host has an address. Containers and machines behind them may use published ports.
  */
-export function bridgesOf(host: HostView): Uplink[] {
+export function chooseBridges(host: HostView): Uplink[] {
   const bridges = host.links.filter(
     (link) =>
       isCandidate(link) &&
@@ -137,10 +137,10 @@ export function bridgesOf(host: HostView): Uplink[] {
       !hasNetworkCard(link, host.links) &&
       hasAddress(link, host),
   );
-  return bridges.map(deviceOf);
+  return bridges.map(toDevice);
 }
 
 /** Returns the loopback device, by which some clients reach published ports (input.h, loopback.h). */
-export function loopbackOf({ links }: HostView): Uplink[] {
-  return links.filter((link) => link.up && link.loopback).map(deviceOf);
+export function chooseLoopback({ links }: HostView): Uplink[] {
+  return links.filter((link) => link.up && link.loopback).map(toDevice);
 }

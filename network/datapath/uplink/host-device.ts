@@ -2,7 +2,7 @@
  * Manages device weir0, which has the host's addresses towards containers, and the routes to the subnets of
  * containers. On each network's subnet the host has the gateway's address, as on the bridge of a Docker network.
  */
-import { addressBits, cidrContains, familyOf, parseCidr } from '../../../base/core/index.ts';
+import { addressBits, cidrContains, ipFamily, parseCidr } from '../../../base/core/index.ts';
 import type { Cidr, Family } from '../../../base/core/index.ts';
 import { detachAllClsact, ensureSysctl, readChains } from '../../../base/kernel/index.ts';
 import type { InterfaceAddress, Netlink, Route } from '../../../base/kernel/index.ts';
@@ -68,8 +68,8 @@ export class HostDevice {
       for (const [name, value] of Object.entries(FORWARDING))
         ensureSysctl(`net.ipv4.conf.${HOST_DEVICE}.${name}`, value);
     });
-    for (const family of new Set(addresses.map(familyOf))) {
-      const wanted = new Set(addresses.filter((address) => familyOf(address) === family));
+    for (const family of new Set(addresses.map(ipFamily))) {
+      const wanted = new Set(addresses.filter((address) => ipFamily(address) === family));
       problems.attempt(`set the IPv${family} addresses of ${HOST_DEVICE}`, () => {
         if (family === 6) ensureSysctl(NO_IPV6, '0');
         setAddresses(netlink, family, wanted);
@@ -79,7 +79,7 @@ export class HostDevice {
     problems.attempt('reserve subnets of containers', () =>
       reserveSubnets(netlink, new Set(own.map(({ cidr }) => cidr))),
     );
-    this.#addresses = new Set(addressesOf(netlink).map(({ address }) => address));
+    this.#addresses = new Set(readAddresses(netlink).map(({ address }) => address));
   }
 
   /** Returns the prefixes inside these ranges that the host reaches without weir, such as its LAN. */
@@ -104,23 +104,23 @@ export class HostDevice {
    */
   sourceFor(family: Family, gateways: readonly string[]): string | undefined {
     const candidates = [...gateways, ...this.#options.nodeAddresses];
-    return candidates.find((address) => familyOf(address) === family && this.#addresses.has(address));
+    return candidates.find((address) => ipFamily(address) === family && this.#addresses.has(address));
   }
 }
 
-function addressesOf(netlink: Netlink): InterfaceAddress[] {
+function readAddresses(netlink: Netlink): InterfaceAddress[] {
   const index = netlink.link(HOST_DEVICE)?.index;
   return netlink.addresses().filter(({ ifindex, scope }) => ifindex === index && scope === 'global');
 }
 
 function setAddresses(netlink: Netlink, family: Family, wanted: ReadonlySet<string>): void {
   const ifindex = netlink.link(HOST_DEVICE)?.index ?? 0;
-  const present = addressesOf(netlink).filter((item) => item.family === family);
+  const present = readAddresses(netlink).filter((item) => item.family === family);
   const known = new Set(present.map(({ address }) => address));
   for (const { address, length } of present)
     if (!wanted.has(address)) netlink.deleteAddress(ifindex, `${address}/${length}`);
   for (const address of wanted) {
-    const prefix = `${address}/${addressBits(familyOf(address))}`;
+    const prefix = `${address}/${addressBits(ipFamily(address))}`;
     if (!known.has(address)) netlink.addAddress(ifindex, prefix, { scope: 'global', noPrefixRoute: true });
   }
 }

@@ -3,7 +3,7 @@ import test from 'node:test';
 import type { InterfaceAddress, Route } from '../../../base/kernel/index.ts';
 import { fakeMaps } from '../fake-maps.test-support.ts';
 import type { Uplink } from './choice.ts';
-import { sourcesOf, writeSources } from './sources.ts';
+import { findRouteSources, writeSources } from './sources.ts';
 
 const ETH0 = 2;
 const uplink: Uplink = {
@@ -35,7 +35,7 @@ const addresses = [
 ];
 
 function sources(...routes: Route[]): string[] {
-  const found = sourcesOf(uplink, { links: [], addresses, routes });
+  const found = findRouteSources(uplink, { links: [], addresses, routes });
   return found.map(({ destination, source }) => `${destination} ${source}`);
 }
 

@@ -2,7 +2,7 @@
  * Source addresses for masquerading by route. The host's own connections get the address that their route prefers, and
  * connections of containers must leave with the same one. Only what differs from the uplink's address is in the map.
  */
-import { addressBits, cidrContains, familyOf, parseCidr, prefixAround } from '../../../base/core/index.ts';
+import { addressBits, cidrContains, ipFamily, parseCidr, prefixAround } from '../../../base/core/index.ts';
 import type { Family } from '../../../base/core/index.ts';
 import type { Maps } from '../../../bpf/index.ts';
 import { MAIN_TABLE, sourceCandidates } from './choice.ts';
@@ -29,13 +29,13 @@ interface Target {
 
 /** Returns the address of a device that is on the subnet of a next hop. */
 function addressNear(next: string, ifindex: number, addresses: HostView['addresses']): string | undefined {
-  return sourceCandidates(ifindex, familyOf(next), addresses).find((item) =>
+  return sourceCandidates(ifindex, ipFamily(next), addresses).find((item) =>
     cidrContains(prefixAround(item.address, item.length), next),
   )?.address;
 }
 
 /** Returns the routes of an uplink, the least specific first, and the preferred one first of several to one prefix. */
-function targetsOf({ ifindex }: Uplink, { routes, addresses }: HostView): Target[] {
+function probeTargets({ ifindex }: Uplink, { routes, addresses }: HostView): Target[] {
   const own = routes.filter(
     (route) => route.ifindex === ifindex && route.table === MAIN_TABLE && route.type === 'unicast',
   );
@@ -48,10 +48,10 @@ function targetsOf({ ifindex }: Uplink, { routes, addresses }: HostView): Target
 }
 
 /** Returns the destinations behind an uplink for which another address than the uplink's is preferred. */
-export function sourcesOf(uplink: Uplink, host: HostView): RouteSource[] {
+export function findRouteSources(uplink: Uplink, host: HostView): RouteSource[] {
   const found: RouteSource[] = [];
   const seen = new Set<string>();
-  for (const { destination, family, source: preferred } of targetsOf(uplink, host)) {
+  for (const { destination, family, source: preferred } of probeTargets(uplink, host)) {
     const usual = family === 4 ? uplink.ipv4 : uplink.ipv6;
     const source = preferred ?? usual;
     if (source === undefined || seen.has(destination)) continue;
@@ -63,7 +63,7 @@ export function sourcesOf(uplink: Uplink, host: HostView): RouteSource[] {
 }
 
 /** Returns the addresses for the routers of an uplink that only routing rules lead to. */
-export function routerSourcesOf({ ifindex }: Uplink, { routes, addresses }: HostView): RouteSource[] {
+export function findRouterSources({ ifindex }: Uplink, { routes, addresses }: HostView): RouteSource[] {
   const own = routes.filter((route) => route.ifindex === ifindex);
   const seen = new Set(own.filter(({ table }) => table === MAIN_TABLE).map(({ gateway }) => gateway));
   return own.flatMap(({ gateway, family, source: preferred }) => {
@@ -75,7 +75,7 @@ export function routerSourcesOf({ ifindex }: Uplink, { routes, addresses }: Host
   });
 }
 
-function keyOf({ ifindex, destination, isRouter }: RouteSource): {
+function sourceKey({ ifindex, destination, isRouter }: RouteSource): {
   prefixLength: number;
   ifindex: number;
   destination: string;
@@ -89,5 +89,5 @@ function keyOf({ ifindex, destination, isRouter }: RouteSource): {
 
 /** Makes the map contain exactly these sources. */
 export function writeSources(map: Maps['source'], sources: RouteSource[]): void {
-  map.replace(sources.map((item) => [keyOf(item), item.source]));
+  map.replace(sources.map((item) => [sourceKey(item), item.source]));
 }

@@ -7,9 +7,9 @@ import type { Log } from '../../../base/core/index.ts';
 import type { DatapathObject, UplinkProgram } from '../../../bpf/index.ts';
 import { detachClsact, KernelError } from '../../../base/kernel/index.ts';
 import type { InterfaceAddress, Link, Netlink } from '../../../base/kernel/index.ts';
-import { bridgesOf, loopbackOf, uplinksOf } from './choice.ts';
+import { chooseBridges, chooseLoopback, chooseUplinks } from './choice.ts';
 import type { Uplink } from './choice.ts';
-import { routerSourcesOf, sourcesOf, writeSources } from './sources.ts';
+import { findRouterSources, findRouteSources, writeSources } from './sources.ts';
 
 export interface UplinkOptions {
   netlink: Pick<Netlink, 'link' | 'routeTo' | 'links' | 'addresses' | 'routes'>;
@@ -32,7 +32,7 @@ const DOCKER_BRIDGE = /^(?:docker0|docker_gwbridge|br-[\da-f]{12})$/;
 
 type Kind = 'uplink' | 'bridge' | 'loopback';
 
-function programOf(kind: Kind, { framed }: Uplink): UplinkProgram {
+function uplinkProgram(kind: Kind, { framed }: Uplink): UplinkProgram {
   if (kind === 'loopback') return 'from_loopback';
   return framed ? 'from_uplink' : 'from_tunnel';
 }
@@ -106,9 +106,9 @@ export class Uplinks {
   async refresh(): Promise<void> {
     const { netlink, names } = this.#options;
     const host = { links: netlink.links(), addresses: this.#own(), routes: netlink.routes() };
-    const uplinks = uplinksOf(host, names);
-    const bridges = bridgesOf(host).filter((bridge) => !has(uplinks, bridge));
-    const loopback = loopbackOf(host);
+    const uplinks = chooseUplinks(host, names);
+    const bridges = chooseBridges(host).filter((bridge) => !has(uplinks, bridge));
+    const loopback = chooseLoopback(host);
     const found = [...uplinks, ...bridges, ...loopback];
     const tasks = new Tasks();
     // removed devices first, because another device may have their name now
@@ -123,8 +123,8 @@ export class Uplinks {
     for (const device of loopback) await tasks.run(() => this.#adopt(device, 'loopback'));
     await tasks.run(() => {
       const sources = this.exits.flatMap((exit) => [
-        ...sourcesOf(exit, host),
-        ...routerSourcesOf(exit, host),
+        ...findRouteSources(exit, host),
+        ...findRouterSources(exit, host),
       ]);
       writeSources(this.#options.object.maps.source, sources);
     });
@@ -150,7 +150,7 @@ export class Uplinks {
     if (isNew || !object.hasProgram(device, 'egress'))
       await object.attach(kind === 'loopback' ? 'to_loopback' : 'to_uplink', device, 'egress');
     if (isNew || !object.hasProgram(device, 'ingress'))
-      await object.attach(programOf(kind, device), device, 'ingress');
+      await object.attach(uplinkProgram(kind, device), device, 'ingress');
   }
 
   /**

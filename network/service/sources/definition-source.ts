@@ -1,13 +1,13 @@
 /** Services that `weir service create` defines. They are stored until they or their network are removed. */
 import type { Member, Records } from '../contract.ts';
 import { type Definition, type FixedBackend, selects } from './definition.ts';
-import { backendOf } from './label-source.ts';
+import { declaredBackend } from './label-source.ts';
 import type { Members } from '../members.ts';
 import {
   type DeclaredBackend,
   type DeclaredPort,
   isSameService,
-  keyOf,
+  serviceKey,
   type ServiceRef,
   type ServiceSource,
 } from './source.ts';
@@ -82,7 +82,7 @@ export class DefinitionSource implements ServiceSource {
       const selected = this.#members
         .onNetwork(service.networkId)
         .filter((member) => selects(definition, member))
-        .map((member) => backendOf(member, targetPort));
+        .map((member) => declaredBackend(member, targetPort));
       const fixed = definition.backends.map((backend) => fixedBackend(definition, backend));
       return { port, protocol, publish, floating, affinitySeconds, backends: [...selected, ...fixed] };
     });
@@ -97,7 +97,7 @@ export class DefinitionSource implements ServiceSource {
 
   servicesOf(member: Member): ServiceRef[] {
     const selecting = this.all().filter((definition) => selects(definition, member));
-    return [...new Map(selecting.map((definition) => [keyOf(definition), definition])).values()];
+    return [...new Map(selecting.map((definition) => [serviceKey(definition), definition])).values()];
   }
 }
 
@@ -112,5 +112,5 @@ function fixedBackend(definition: Definition, backend: FixedBackend): DeclaredBa
 }
 
 function definitionKey(port: Pick<Definition, 'networkId' | 'name' | 'port' | 'protocol'>): string {
-  return `${keyOf(port)}:${port.port}/${port.protocol}`;
+  return `${serviceKey(port)}:${port.port}/${port.protocol}`;
 }

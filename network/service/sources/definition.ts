@@ -1,5 +1,5 @@
 /** One port of a service as `weir service create` and `update` define it. */
-import { type api, cidrContains, familyOf, parseCidr, tryAddress } from '../../../base/core/index.ts';
+import { type api, cidrContains, ipFamily, parseCidr, tryAddress } from '../../../base/core/index.ts';
 import type { Member, Protocol } from '../contract.ts';
 import { invalid, parseName, parsePort, parseProtocol, requireSamePort } from '../port.ts';
 import { type FloatingPort, parseFloatingPort, uniqueFloating } from './floating-port.ts';
@@ -114,7 +114,7 @@ function parseBackend(text: string): FixedBackend {
   const [, bracketed, plain, port = '', weight = '1'] =
     /^(?:\[(.+)\]|([^:]+)):(\d+)(?:\/(\d{1,3}))?$/.exec(text) ?? [];
   const address = tryAddress(bracketed ?? plain ?? '');
-  const isWellFormed = address !== undefined && (familyOf(address) === 6) === (bracketed !== undefined);
+  const isWellFormed = address !== undefined && (ipFamily(address) === 6) === (bracketed !== undefined);
   if (!isWellFormed)
     throw invalid(
       `--backend: ${JSON.stringify(text)} is not a backend`,

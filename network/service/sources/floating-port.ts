@@ -1,5 +1,5 @@
 /** A published port on one address, as in `weir.publish=lan:80:80` and `--publish 192.168.1.245:53`. */
-import { addressNumber, familyOf, tryAddress } from '../../../base/core/index.ts';
+import { addressNumber, ipFamily, tryAddress } from '../../../base/core/index.ts';
 import { invalid, parsePort } from '../port.ts';
 
 export interface FloatingPort {
@@ -26,10 +26,10 @@ function parsePlace(text: string, where: string): string {
   const given = `${where}: ${JSON.stringify(text.slice(0, 80))}`;
   if (address === undefined)
     throw invalid(`${given} is neither the name of a range nor an address`, hintFor(text));
-  if ((familyOf(address) === 6) !== (bracketed !== undefined))
+  if ((ipFamily(address) === 6) !== (bracketed !== undefined))
     throw invalid(
       `${given}: only IPv6 addresses have brackets, and they need them`,
-      `write ${placeOf(address)}`,
+      `write ${readPlace(address)}`,
     );
   if (address === '0.0.0.0' || addressNumber(address) === 0n)
     throw invalid(`${given} is not a single address`, 'omit it to publish on all addresses of the host');
@@ -43,13 +43,13 @@ function hintFor(text: string): string {
     : 'write a name of `weir floating list`, 192.0.2.10 or [2001:db8::10]';
 }
 
-function placeOf(on: string): string {
-  return familyOf(on) === 6 ? `[${on}]` : on;
+function readPlace(on: string): string {
+  return ipFamily(on) === 6 ? `[${on}]` : on;
 }
 
 /** Returns "lan:80" or "[fd00::1]:80". */
 export function floatingText({ on, port }: FloatingPort): string {
-  return `${placeOf(on)}:${port}`;
+  return `${readPlace(on)}:${port}`;
 }
 
 /** Returns each port once. One that this host declares too is not remote. */

@@ -5,7 +5,7 @@ import type { Members } from '../members.ts';
 import {
   type DeclaredBackend,
   type DeclaredPort,
-  keyOf,
+  serviceKey,
   type ServiceRef,
   type ServiceSource,
 } from './source.ts';
@@ -31,14 +31,14 @@ export class LabelSource implements ServiceSource {
     if (ports.length === 0) return;
     this.#ports.set(member.key, ports);
     for (const service of this.servicesOf(member)) {
-      const key = keyOf(service);
+      const key = serviceKey(service);
       this.#declaring.set(key, (this.#declaring.get(key) ?? new Set()).add(member.key));
     }
   }
 
   remove(member: Member): void {
     for (const service of this.servicesOf(member)) {
-      const key = keyOf(service);
+      const key = serviceKey(service);
       const declaring = this.#declaring.get(key);
       declaring?.delete(member.key);
       if (declaring?.size === 0) this.#declaring.delete(key);
@@ -52,12 +52,12 @@ export class LabelSource implements ServiceSource {
   }
 
   portsOf(service: ServiceRef): DeclaredPort[] {
-    return [...(this.#declaring.get(keyOf(service)) ?? [])].flatMap((key) => {
+    return [...(this.#declaring.get(serviceKey(service)) ?? [])].flatMap((key) => {
       const member = this.#members.find(key);
       const ports = (this.#ports.get(key) ?? []).filter(({ name }) => name === service.name);
       if (member === undefined) return [];
       return ports.map(({ port, protocol, publish, floating: own = [], targetPort }) => {
-        const backends = [backendOf(member, targetPort)];
+        const backends = [declaredBackend(member, targetPort)];
         const floating =
           member.node === undefined ? own : own.map((each) => ({ ...each, isRemote: true as const }));
         return { port, protocol, publish, floating, affinitySeconds: 0, backends };
@@ -66,7 +66,7 @@ export class LabelSource implements ServiceSource {
   }
 }
 
-export function backendOf(member: Member, port: number): DeclaredBackend {
+export function declaredBackend(member: Member, port: number): DeclaredBackend {
   const { addresses, containerId } = member;
   return { addresses, port, weight: DEFAULT_WEIGHT, stateKey: containerId, member };
 }

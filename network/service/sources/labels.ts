@@ -26,11 +26,11 @@ export interface LabelledPort {
 
 /** Returns the ports that the labels declare; none without these labels. Throws UserError SERVICE_INVALID. */
 export function parseLabels(labels: Member['labels']): LabelledPort[] {
-  const ports = itemsOf(labels, SERVICE_LABEL).map(({ text, where }) => parseService(text, where));
+  const ports = labelItems(labels, SERVICE_LABEL).map(({ text, where }) => parseService(text, where));
   const repeated = ports.find((port, at) => ports.findIndex((other) => isSame(port, other)) !== at);
   if (repeated !== undefined)
-    throw invalid(`label ${SERVICE_LABEL}: ${textOf(repeated)} is declared twice`, 'declare each port once');
-  for (const { text, where } of itemsOf(labels, PUBLISH_LABEL)) publish(ports, text, where);
+    throw invalid(`label ${SERVICE_LABEL}: ${labelledPortText(repeated)} is declared twice`, 'declare each port once');
+  for (const { text, where } of labelItems(labels, PUBLISH_LABEL)) publish(ports, text, where);
   return ports;
 }
 
@@ -44,7 +44,7 @@ export function splitPublish(value: string): { publish?: string; floating?: stri
 }
 
 /** Returns the items of a label, and how errors refer to them. */
-function itemsOf(labels: Member['labels'], label: string): { text: string; where: string }[] {
+function labelItems(labels: Member['labels'], label: string): { text: string; where: string }[] {
   const value = labels[label];
   if (value === undefined) return [];
   const where = `label ${label}=${value.slice(0, 200)}`;
@@ -79,7 +79,7 @@ function publish(ports: LabelledPort[], text: string, where: string): void {
   const other = rivals.find((each) => each.protocol === protocol && isPublished(each, outside));
   if (other !== undefined)
     throw invalid(
-      `${where}: port ${hostPort}/${protocol} of ${place} leads to ${textOf(other)} already`,
+      `${where}: port ${hostPort}/${protocol} of ${place} leads to ${labelledPortText(other)} already`,
       `use another port of ${place}`,
     );
   requireSamePort(found, [hostPort], where);
@@ -116,7 +116,7 @@ function findPort(
   const [found, ...others] = ports.filter((each) => each.port === port && each.protocol === protocol);
   if (found === undefined) {
     const hint =
-      ports.length === 0 ? `add ${SERVICE_LABEL}=web:${port}` : `declared: ${ports.map(textOf).join(', ')}`;
+      ports.length === 0 ? `add ${SERVICE_LABEL}=web:${port}` : `declared: ${ports.map(labelledPortText).join(', ')}`;
     throw invalid(`${where}: label ${SERVICE_LABEL} declares no port ${port}/${protocol}`, hint);
   }
   if (others.length > 0)
@@ -137,6 +137,6 @@ function isSame(a: LabelledPort, b: LabelledPort): boolean {
   return a.name === b.name && a.port === b.port && a.protocol === b.protocol;
 }
 
-function textOf({ name, port, protocol }: LabelledPort): string {
+function labelledPortText({ name, port, protocol }: LabelledPort): string {
   return `${name}:${port}/${protocol}`;
 }

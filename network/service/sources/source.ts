@@ -46,7 +46,7 @@ export interface ServiceSource {
   servicesOf(member: Member): ServiceRef[];
 }
 
-export function keyOf({ networkId, name }: ServiceRef): string {
+export function serviceKey({ networkId, name }: ServiceRef): string {
   return `${networkId}/${name}`;
 }
 

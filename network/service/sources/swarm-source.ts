@@ -4,9 +4,9 @@
  * others.
  */
 import type { Member } from '../contract.ts';
-import { backendOf } from './label-source.ts';
+import { declaredBackend } from './label-source.ts';
 import type { Members } from '../members.ts';
-import { type DeclaredPort, keyOf, type ServiceRef, type ServiceSource } from './source.ts';
+import { type DeclaredPort, serviceKey, type ServiceRef, type ServiceSource } from './source.ts';
 
 /** A service as Docker reports it. */
 export interface VirtualService {
@@ -51,13 +51,13 @@ export class SwarmSource implements ServiceSource {
 
   /** Sets the virtual addresses of a service. */
   set(service: ServiceRef, addresses: readonly string[]): void {
-    if (addresses.length === 0) this.#addresses.delete(keyOf(service));
-    else this.#addresses.set(keyOf(service), addresses);
+    if (addresses.length === 0) this.#addresses.delete(serviceKey(service));
+    else this.#addresses.set(serviceKey(service), addresses);
   }
 
   /** Returns undefined if the service has no virtual address. */
   addressesOf(service: ServiceRef): readonly string[] | undefined {
-    return this.#addresses.get(keyOf(service));
+    return this.#addresses.get(serviceKey(service));
   }
 
   portsOf(service: ServiceRef): DeclaredPort[] {
@@ -66,7 +66,7 @@ export class SwarmSource implements ServiceSource {
       .onNetwork(service.networkId)
       .filter(({ labels }) => labels[SWARM_LABEL] === service.name);
     if (tasks.length === 0) return [];
-    const backends = tasks.map((task) => backendOf(task, 0));
+    const backends = tasks.map((task) => declaredBackend(task, 0));
     return [{ port: 0, protocol: 'any', publish: [], affinitySeconds: 0, backends }];
   }
 

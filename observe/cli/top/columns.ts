@@ -19,7 +19,7 @@ export interface Column {
 
 const BYTE_UNITS = ['B', 'kB', 'MB', 'GB', 'TB', 'PB'];
 
-export function titleOf(end: api.EdgeEnd): string {
+export function endTitle(end: api.EdgeEnd): string {
   const { kind, name, project } = end;
   if (kind === 'host') return printable(`host:${name}`);
   return printable(inCluster(project === undefined ? name : `${project}/${name}`, end));
@@ -68,8 +68,8 @@ function ageText(edge: api.Edge, { per, nowMs }: View): string {
 }
 
 export const COLUMNS: readonly Column[] = [
-  words('client', ({ client }) => titleOf(client)),
-  words('server', ({ server }) => titleOf(server)),
+  words('client', ({ client }) => endTitle(client)),
+  words('server', ({ server }) => endTitle(server)),
   { name: 'port', text: portText, compare: (a, b) => (a.port ?? 0) - (b.port ?? 0) },
   words('verdict', ({ verdict }) => verdict),
   total('sent', ({ sentBytes }) => sentBytes, bytesText),

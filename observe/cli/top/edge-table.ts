@@ -30,13 +30,13 @@ function filled(edges: readonly api.Edge[], view: View): Filled[] {
   });
 }
 
-const widthOf = (columns: readonly Filled[]): number =>
+const totalWidth = (columns: readonly Filled[]): number =>
   columns.reduce((sum, { width }) => sum + width + GAP.length, -GAP.length);
 
 /** Shortens the columns of client and server, the longer one first. */
 function narrowed(columns: readonly Filled[], room: number, least: number): Filled[] {
   const copy = columns.map((column) => ({ ...column }));
-  while (widthOf(copy) > room) {
+  while (totalWidth(copy) > room) {
     const longer = copy[0]!.width > copy[1]!.width ? copy[0]! : copy[1]!;
     if (longer.width <= least) break;
     longer.width--;
@@ -47,12 +47,12 @@ function narrowed(columns: readonly Filled[], room: number, least: number): Fill
 function fitted(all: readonly Filled[], room: number, sort: string | undefined): Filled[] {
   let columns = all;
   for (const spare of SPARE.filter((name) => name !== sort))
-    if (widthOf(narrowed(columns, room, NAME_WIDTH)) > room)
+    if (totalWidth(narrowed(columns, room, NAME_WIDTH)) > room)
       columns = columns.filter(({ name }) => name !== spare);
   return narrowed(columns, room, MIN_NAME_WIDTH);
 }
 
-function cellOf({ cells, width, isNumber }: Filled, row: number): string {
+function cellText({ cells, width, isNumber }: Filled, row: number): string {
   const text = cells[row]!;
   if (text.length <= width) return isNumber ? text.padStart(width) : text.padEnd(width);
   const start = Math.floor((width - 1) / 2);
@@ -64,7 +64,7 @@ export function edgeTable(edges: readonly api.Edge[], view: View, room = Infinit
   if (edges.length === 0) return { lines: [], omitted: [] };
   const all = filled(edges, view);
   const columns = fitted(all, room, sort);
-  const lineOf = (_: string, row: number): string => columns.map((column) => cellOf(column, row)).join(GAP);
+  const lineOf = (_: string, row: number): string => columns.map((column) => cellText(column, row)).join(GAP);
   return {
     lines: all[0]!.cells.map(lineOf).map((line) => line.trimEnd()),
     omitted: all.map(({ name }) => name).filter((name) => !columns.some((each) => each.name === name)),

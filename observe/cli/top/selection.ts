@@ -1,7 +1,7 @@
 /** The options of `weir top` that choose edges and their order. */
 import { inCluster, usage } from '../../../base/command/index.ts';
 import type { api } from '../../../base/core/index.ts';
-import { type Column, COLUMNS, titleOf } from './columns.ts';
+import { type Column, COLUMNS, endTitle } from './columns.ts';
 
 export interface Selection {
   /** Each must occur in the name of the client or the server. */
@@ -23,7 +23,7 @@ const VERDICTS = new Map<string, api.Edge['verdict']>([
   ['dropped', 'denied'],
 ]);
 
-export function verdictsOf(text: string, before: api.Edge['verdict'][] = []): api.Edge['verdict'][] {
+export function parseVerdicts(text: string, before: api.Edge['verdict'][] = []): api.Edge['verdict'][] {
   const given = text.split(',').map((word) => {
     const verdict = VERDICTS.get(word.trim().toLowerCase());
     if (verdict !== undefined) return verdict;
@@ -32,7 +32,7 @@ export function verdictsOf(text: string, before: api.Edge['verdict'][] = []): ap
   return [...before, ...given];
 }
 
-export function sortOf(text: string): string {
+export function parseSort(text: string): string {
   const name = text.toLowerCase().replace(/[ _]/, '-');
   if (SORTS.includes(name)) return name;
   throw usage(`--sort: "${text}" is not a column`, `write one of ${SORTS.join(', ')}`);
@@ -40,7 +40,7 @@ export function sortOf(text: string): string {
 
 function matches({ client, server, verdict }: api.Edge, selection: Selection): boolean {
   const { names, project } = selection;
-  const titles = `${titleOf(client)}\n${titleOf(server)}`.toLowerCase();
+  const titles = `${endTitle(client)}\n${endTitle(server)}`.toLowerCase();
   return (
     (selection.verdict?.includes(verdict) ?? true) &&
     (project === undefined ||

@@ -28,7 +28,7 @@ const REFRESH_MS = 2_000;
 const LIVE_TIMEOUT_MS = 10_000;
 
 /** An edge does not name its host. The longest time counts, because a host that has just started has seen little. */
-function viewOf({ hosts }: api.History, { since }: TopOptions): View {
+function historyView({ hosts }: api.History, { since }: TopOptions): View {
   const per = since === undefined ? Math.max(1, ...hosts.map(({ seconds = 0 }) => seconds)) : undefined;
   return { per, nowMs: Date.now() };
 }
@@ -42,7 +42,7 @@ async function printOnce(io: Io, history: api.History, options: TopOptions): Pro
   for (const line of coverageLines(history, options.since ?? RATE_SECONDS)) io.err(`weir: ${line}\n`);
   const edges = selectEdges(history.edges, options).slice(0, options.limit);
   await show(io, options, { ...history, edges }, () => {
-    const { lines } = edgeTable(edges, viewOf(history, options));
+    const { lines } = edgeTable(edges, historyView(history, options));
     return `${lines.join('\n') || nothingText(history, options)}\n`;
   });
 }
@@ -58,7 +58,7 @@ function frame(history: api.History, options: TopOptions, problems: string[], si
   const all = selectEdges(history.edges, options);
   // besides the edges: an empty line, the headings and the last line
   const edges = all.slice(0, Math.min(options.limit ?? Infinity, Math.max(1, size.rows - head.length - 3)));
-  const { lines, omitted } = edgeTable(edges, viewOf(history, options), size.columns, options.sort);
+  const { lines, omitted } = edgeTable(edges, historyView(history, options), size.columns, options.sort);
   const foot = [
     'q quits',
     ...(edges.length < all.length ? [`${edges.length} of ${all.length} edges`] : []),

@@ -53,13 +53,13 @@ export class Slices {
   async problems(): Promise<string[]> {
     const found = [...this.#demands].map(async ([subnet, { part, used }]) => {
       const own = this.#countIn(subnet, part);
-      if (own > 0 && (own * sizeOf(part) - used > UNUSABLE || own === countOf(part))) return [];
+      if (own > 0 && (own * addressCount(part) - used > UNUSABLE || own === sliceCount(part))) return [];
       const prefix = `${SHARED}${subnet} `;
       const claimed = (await this.#shared?.list(prefix)) ?? [];
       const inPart = claimed.filter(({ key }) =>
         cidrContains(part, parseCidr(key.slice(prefix.length)).address),
       );
-      if (inPart.length < countOf(part)) return [];
+      if (inPart.length < sliceCount(part)) return [];
       const [further, other] = own > 0 ? ['further ', 'other '] : ['', ''];
       const flag = part.length > parseCidr(subnet).length ? '--ip-range' : '--subnet';
       return `this host gets no ${further}addresses of subnet ${subnet}, because other hosts have all ${other}parts: evict lost hosts, or create the network with a larger ${flag}`;
@@ -91,7 +91,7 @@ export class Slices {
     const claim =
       this.#extending.get(subnet) ??
       this.#claims
-        .claim(subnet, slicesOf(partOf(subnet, range)))
+        .claim(subnet, listSlices(partAround(subnet, range)))
         .finally(() => this.#extending.delete(subnet));
     this.#extending.set(subnet, claim);
     return (await claim) !== undefined;
@@ -103,7 +103,7 @@ export class Slices {
    */
   async extendTo(subnet: string, address: string): Promise<void> {
     if (this.has(subnet, address)) return;
-    const slice = sliceOf(subnet, address);
+    const slice = sliceAround(subnet, address);
     if ((await this.#claims.claim(subnet, [slice])) !== undefined) return;
     const owner = (await this.#claims.ownerOf(subnet, slice)) ?? 'another host';
     const own = this.of(subnet).map(({ text }) => text);
@@ -122,15 +122,15 @@ export class Slices {
     subnet: string,
     { hosts, used = 0, isCreator = false, range = subnet }: Demand,
   ): Promise<void> {
-    const cidr = partOf(subnet, range);
+    const cidr = partAround(subnet, range);
     this.#demands.set(subnet, { part: cidr, used });
-    const size = sizeOf(cidr);
-    const share = shareOf(cidr, hosts);
+    const size = addressCount(cidr);
+    const share = fairShare(cidr, hosts);
     const isNeeded = (): boolean => {
       const own = this.#countIn(subnet, cidr);
       return share >= 2 && own < share && own * size - used < size / 2;
     };
-    await this.#claims.reserve(subnet, slicesOf(cidr, !isCreator), isNeeded);
+    await this.#claims.reserve(subnet, listSlices(cidr, !isCreator), isNeeded);
   }
 
   /**
@@ -142,8 +142,8 @@ export class Slices {
     { hosts, range = subnet }: Demand,
     unusedCheck: () => Promise<(slice: Cidr) => boolean>,
   ): Promise<void> {
-    const cidr = partOf(subnet, range);
-    const kept = Math.max(1, shareOf(cidr, hosts));
+    const cidr = partAround(subnet, range);
+    const kept = Math.max(1, fairShare(cidr, hosts));
     const hasMore = (): boolean => this.#countIn(subnet, cidr) > kept;
     if (!hasMore()) return;
     const isUnused = await unusedCheck();
@@ -168,35 +168,35 @@ export class Slices {
 }
 
 /** Returns the slice of a subnet that contains an address. */
-export function sliceOf(subnet: string, address: string): string {
+export function sliceAround(subnet: string, address: string): string {
   const { length, family } = parseCidr(subnet);
   return prefixAround(address, Math.max(length, LENGTH[family])).text;
 }
 
 /** Returns the part of a subnet that consists of the slices with addresses of a range. */
-function partOf(subnet: string, range: string): Cidr {
+function partAround(subnet: string, range: string): Cidr {
   const { address, family, length } = parseCidr(range);
   return prefixAround(address, Math.max(parseCidr(subnet).length, Math.min(length, LENGTH[family])));
 }
 
 /** Returns the number of slices that each host can have. */
-function shareOf(cidr: Cidr, hosts: number): number {
-  return Math.floor(countOf(cidr) / Math.max(1, hosts));
+function fairShare(cidr: Cidr, hosts: number): number {
+  return Math.floor(sliceCount(cidr) / Math.max(1, hosts));
 }
 
 /** Returns the number of addresses in a slice. */
-function sizeOf({ family }: Cidr): number {
+function addressCount({ family }: Cidr): number {
   return 2 ** (addressBits(family) - LENGTH[family]);
 }
 
-function countOf({ family, length }: Cidr): number {
+function sliceCount({ family, length }: Cidr): number {
   return Math.min(MAX_SLICES, 2 ** Math.max(0, LENGTH[family] - length));
 }
 
-function* slicesOf(subnet: Cidr, isReversed = false): Generator<string> {
+function* listSlices(subnet: Cidr, isReversed = false): Generator<string> {
   const length = Math.max(subnet.length, LENGTH[subnet.family]);
   const size = cidrSize(parseCidr(`${subnet.address}/${length}`));
-  const count = countOf(subnet);
+  const count = sliceCount(subnet);
   for (let index = 0; index < count; index++) {
     const offset = BigInt(isReversed ? count - 1 - index : index) * size;
     yield `${addressFromNumber(addressNumber(subnet.address) + offset)}/${length}`;

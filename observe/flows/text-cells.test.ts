@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import * as fc from '../../base/core/random.test-support.ts';
-import { TextSlots } from './text-slots.ts';
+import { TextCells } from './text-cells.ts';
 
-test('each slot returns its last text, of any length and with any characters', () => {
+test('each cell returns its last text, of any length and with any characters', () => {
   const text = fc.oneof(
     fc.constant(undefined),
     fc.string({ unit: fc.anyCharacter }),
@@ -11,11 +11,11 @@ test('each slot returns its last text, of any length and with any characters', (
     fc.string({ maxLength: 300, size: 'max' }),
   );
   const property = fc.property(fc.array(fc.tuple(fc.nat(2), text)), (writes) => {
-    const slots = new TextSlots(3);
+    const cells = new TextCells(3);
     const expected = Array.from<string | undefined>({ length: 3 });
-    for (const [slot, value] of writes) slots.set(slot, (expected[slot] = value));
+    for (const [cell, value] of writes) cells.set(cell, (expected[cell] = value));
     assert.deepEqual(
-      [0, 1, 2].map((slot) => slots.get(slot)),
+      [0, 1, 2].map((cell) => cells.get(cell)),
       expected,
     );
   });

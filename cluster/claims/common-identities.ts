@@ -30,13 +30,13 @@ export class CommonIdentities {
 
   /** Whether this host has claimed the number for these labels. */
   has(id: number, labels: readonly string[]): boolean {
-    return this.#claims.isShared(RANGE + id, digestOf(labels));
+    return this.#claims.isShared(RANGE + id, labelDigest(labels));
   }
 
   /** Claims the number of a canonical label set. Resolves to undefined if that fails or takes more than a second. */
   claim(labels: readonly string[]): Promise<number | undefined> {
     return this.#turns.run('', async () =>
-      this.#isStoreLate ? undefined : this.#inTime(this.#claimFirst(digestOf(labels))),
+      this.#isStoreLate ? undefined : this.#inTime(this.#claimFirst(labelDigest(labels))),
     );
   }
 
@@ -73,6 +73,6 @@ export class CommonIdentities {
 }
 
 /** Must not change: hosts of all versions compare it. */
-function digestOf(labels: readonly string[]): string {
+function labelDigest(labels: readonly string[]): string {
   return createHash('sha256').update(JSON.stringify(labels)).digest('hex').slice(0, 32);
 }

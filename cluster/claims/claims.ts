@@ -57,7 +57,7 @@ export class Claims {
 
   /** Whether this host shares a range with this value. */
   isShared(range: string, value: string): boolean {
-    return this.of(range).includes(this.#shareOf(value));
+    return this.of(range).includes(this.#claimShare(value));
   }
 
   /**
@@ -68,7 +68,7 @@ export class Claims {
     return this.#change(async () => {
       if (this.#isLeaving) return false;
       if (this.of(range).length > 0) return this.isShared(range, value);
-      const part = this.#shareOf(value);
+      const part = this.#claimShare(value);
       if (!(await this.#createShare(range, part))) return false;
       await this.#set(range, [part]);
       return true;
@@ -216,12 +216,12 @@ export class Claims {
   }
 
   /** Each host has a key of its own in a shared range, so that it is released and evicted as any other part. */
-  #shareOf(value: string): string {
+  #claimShare(value: string): string {
     return `${value} ${this.#options.id}`;
   }
 
   #isShare(partOrKey: string): boolean {
-    return partOrKey.endsWith(this.#shareOf(''));
+    return partOrKey.endsWith(this.#claimShare(''));
   }
 
   /** Runs one change after the other, because each depends on the result of the previous one. */
