@@ -5,9 +5,9 @@
  */
 export { BACKED_UP } from './backup.ts';
 export { FORMAT_VERSION, formatProblem } from './format.ts';
-export { ProbedHost, type ProbeReply, type Reachability } from './health/probed-host.ts';
+export { ProbedHost, type ProbeReply, type Reachability } from './health/prober.ts';
 export { Prober, type ProbeTransport } from './health/prober.ts';
-export { Rotation } from './health/rotation.ts';
+export { Rotation } from './health/prober.ts';
 export { type PortState, probePort } from './managed/ports.ts';
 export {
   clusterNames,
@@ -42,7 +42,7 @@ export type { Admitted } from './managed/managed-cluster.ts';
 export { CLIENT_PORT, hasEtcd, PEER_PORT } from './managed/etcd-process.ts';
 export { addressIn, closedPorts, findObstacle } from './managed/member-checks.ts';
 export { tokenExpiry, MESH_PREFIX as MESH_TOKEN_PREFIX } from './managed/token.ts';
-export { Turn } from './managed/turn.ts';
+export { Turn } from './managed/members.ts';
 export type { Membership, Place } from './managed/membership.ts';
 export { hasBlock, IdentityBlocks } from './claims/identity-blocks.ts';
 export { Nodes } from './nodes/nodes.ts';
@@ -65,4 +65,4 @@ export {
   SERVER_NAME,
   type JoinedAddress,
 } from './open-cluster.ts';
-export { storeRoutes } from './store-routes.ts';
+export { storeRoutes } from './feature.ts';

@@ -208,7 +208,9 @@ export class SharedRecords<T> {
 
   #follow(event: WatchEvent): void {
     const changed =
-      event.type === 'resync' ? undefined : this.#nameInKey(event.type === 'put' ? event.entry.key : event.key);
+      event.type === 'resync'
+        ? undefined
+        : this.#nameInKey(event.type === 'put' ? event.entry.key : event.key);
     const isOwn = changed !== undefined && this.#isOwn(changed);
     this.#followed = event.type === 'put' ? event.entry.revision : event.revision;
     if (event.type === 'resync') this.#replace(event.entries);

@@ -1,17 +1,13 @@
 /** Stores the addresses of all pools. An address is allocated or free as soon as the store has written it. */
-import { BugError, UserError, tryAddress } from '../base/core/index.ts';
-import type { Cidr, Clock } from '../base/core/index.ts';
+import { BugError, type Cidr, cidrSize, type Clock, tryAddress, UserError } from '../base/core/index.ts';
 import type { Operation, Store } from '../base/kvstore/index.ts';
-import { AddressBlock } from './address-block.ts';
-import type { Claims, Holders, Release } from './address-block.ts';
+import { AddressBlock, type Claims, type Holders, type Release } from './address-block.ts';
 import type { AddressOwner } from './address-claims.ts';
-import { addressOf, numberOf, numberRange, unassignable } from './address-number.ts';
-import type { NumberRange } from './address-number.ts';
-import type { Pool, AddressSpace } from './pool-id.ts';
-import { PrefixMap } from './prefix-map.ts';
+import { addressOf, numberOf, numberRange, type NumberRange, unassignable } from './address-number.ts';
+import type { AddressSpace, Pool } from './pool-id.ts';
 import { ADDRESSES } from './records.ts';
 
-/** Contains either holders or a release. Both can contain the container's name and id. */
+/** The stored state of an address: either holders or a release. Both can contain the container's name and id. */
 type AddressRecord = Holders & Partial<Release>;
 
 export class AddressBook {
@@ -181,4 +177,44 @@ function parseRecord(key: string, value: unknown): { number: bigint; holders: Ho
     throw new BugError(`record ${key} of the store is not an address`);
   const { owner, order = 0, freedAt = 0, ...holders } = value as AddressRecord;
   return { number: numberOf(address), holders, release: { ...(owner && { owner }), order, freedAt } };
+}
+
+/**
+ * Maps prefixes of both address families to values. Finds a value by prefix or by an address inside. Prefixes must not
+ * overlap.
+ */
+export class PrefixMap<T> {
+  /** By size of the prefix, then by its first address. */
+  readonly #bySize = new Map<bigint, Map<bigint, T>>();
+
+  get(cidr: Cidr): T | undefined {
+    return this.#bySize.get(cidrSize(cidr))?.get(numberOf(cidr.address));
+  }
+
+  set(cidr: Cidr, value: T): void {
+    const size = cidrSize(cidr);
+    const sameSize = this.#bySize.get(size) ?? new Map<bigint, T>();
+    this.#bySize.set(size, sameSize.set(numberOf(cidr.address), value));
+  }
+
+  delete(cidr: Cidr): void {
+    this.#bySize.get(cidrSize(cidr))?.delete(numberOf(cidr.address));
+  }
+
+  /**
+   * Returns the value of the prefix that contains the address. The time depends on the number of different prefix
+   * lengths.
+   */
+  find(number: bigint): T | undefined {
+    for (const [size, sameSize] of this.#bySize) {
+      const value = sameSize.get(number - (number % size));
+      if (value !== undefined) return value;
+    }
+    return undefined;
+  }
+
+  /** Returns all values without duplicates. */
+  values(): Set<T> {
+    return new Set([...this.#bySize.values()].flatMap((sameSize) => [...sameSize.values()]));
+  }
 }

@@ -33,6 +33,7 @@ export function unassignable(cidr: Cidr): bigint[] {
 
 /** Returns the range that two prefixes have in common, if there is one. */
 export function commonRange(a: Cidr, b: Cidr): NumberRange[] {
-  const [outer, inner] = a.length <= b.length ? [numberRange(a), numberRange(b)] : [numberRange(b), numberRange(a)];
+  const [outer, inner] =
+    a.length <= b.length ? [numberRange(a), numberRange(b)] : [numberRange(b), numberRange(a)];
   return inner.first >= outer.first && inner.last <= outer.last ? [inner] : [];
 }

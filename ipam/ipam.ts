@@ -1,34 +1,42 @@
 /** Implements the requests of container runtimes for pools and addresses. */
-import { addressBits, cidrContains, parseAddress, parseCidr, systemClock } from '../base/core/index.ts';
-import type { Cidr } from '../base/core/index.ts';
+import {
+  addressBits,
+  type Cidr,
+  cidrContains,
+  ipFamily,
+  parseAddress,
+  parseCidr,
+  systemClock,
+  UserError,
+} from '../base/core/index.ts';
 import { AddressBook } from './address-book.ts';
 import type { AddressOwner, ClaimsSource } from './address-claims.ts';
 import { numberRange } from './address-number.ts';
 import { Allocator } from './allocator.ts';
-import { NO_SLICES } from './contract.ts';
-import type {
-  AddressRequest,
-  InUse,
-  IpamOptions,
-  PoolRequest,
-  PoolResponse,
-  PoolStatus,
-  SubnetSlices,
+import {
+  type AddressRequest,
+  type InUse,
+  type IpamOptions,
+  NO_SLICES,
+  type PoolRequest,
+  type PoolResponse,
+  type PoolStatus,
+  type SubnetSlices,
 } from './contract.ts';
 import { Leaks } from './leaks.ts';
 import { NO_MESH, type PoolUse } from './mesh-subnet.ts';
 import { unknownPool } from './pool-error.ts';
-import { allocationKey, newPool, parsePoolId } from './pool-id.ts';
-import { PoolRegistry } from './pool-registry.ts';
-import type { RouteConflict } from './pool-registry.ts';
-import { parsePoolRequest } from './pool-request.ts';
-import { listPools } from './pool-status.ts';
+import { allocationKey, newPool, parseAddressSpace, parsePoolId, type Pool } from './pool-id.ts';
+import { PoolRegistry, type RouteConflict } from './pool-registry.ts';
 import { isOfService, reserveForService } from './service-addresses.ts';
 import { recordSharedPools } from './shared-pools.ts';
-import { wantedLength } from './subnet.ts';
+import { parseRange, parseSubnet, requireSpace, wantedLength } from './subnet.ts';
 import { SwarmReplay } from './swarm-replay.ts';
 
-/** Earlier versions of Docker would list a network with the subnet 0.0.0.0/26, not with the one that it got. */
+/**
+ * The first version of Docker that can ask for a subnet by its size. Earlier ones would list the network with
+ * 0.0.0.0/26, not with the subnet that it got.
+ */
 const SIZES_SINCE = 29;
 /** A name that no container can have. Without a name, `claims` searches for a container that starts. */
 const NO_CONTAINER = 'no container';
@@ -286,4 +294,61 @@ export class Ipam {
       subnets: pools.filter(({ id }) => this.#pools.find(id) === undefined).map(({ cidr }) => cidr.text),
     };
   }
+}
+
+/** The rows of `weir ipam list`. */
+export function listPools(registry: PoolRegistry): PoolStatus[] {
+  const pools = [...new Map(registry.all().map((pool) => [pool.cidr.text, pool])).values()];
+  return pools.flatMap((pool) => {
+    const rows = registry.subnetsOf(pool).map((cidr) => describePool(registry, pool, cidr));
+    const isFull = rows.every((row) => row.isFull) && !registry.canGrow(pool);
+    return rows.map((row) => ({ ...row, isFull }));
+  });
+}
+
+function describePool(registry: PoolRegistry, pool: Pool, cidr: Cidr): PoolStatus {
+  const range = pool.range ?? cidr;
+  const { capacity, held, quarantined } = registry.blockOf(pool).count(numberRange(range));
+  return {
+    id: pool.id,
+    cidr: cidr.text,
+    subnet: pool.cidr.text,
+    range: range.text,
+    gateway: registry.gatewayOf(pool) ?? '',
+    isFull: held >= capacity,
+    capacity,
+    allocated: held,
+    quarantined,
+  };
+}
+
+/**
+ * Returns the pool that Docker requests, with a free subnet if the request names none, or only its prefix `length`. Throws
+ * UserError.
+ */
+export function parsePoolRequest(
+  { addressSpace, subnet, range, ipv6, use }: PoolRequest,
+  pools: PoolRegistry,
+  length?: number,
+): Omit<Pool, 'id'> {
+  const isFree = subnet === '' || length !== undefined;
+  if (isFree && range !== '')
+    throw new UserError('RANGE_INVALID', `IP range ${range} has no subnet`, {
+      hint: 'add --subnet with an address',
+    });
+  // Swarm managers request IPv6 subnets without the `V6` flag.
+  const family = ipv6 ? 6 : subnet === '' ? 4 : ipFamily(subnet);
+  pools.requireFamily(family);
+  if (length !== undefined) requireSpace(parseCidr(subnet));
+  const cidr = isFree
+    ? pools.freeSubnet({ family, length: length === 0 ? undefined : length, use })
+    : parseSubnet(subnet);
+  if (cidr.family !== family)
+    throw new UserError('SUBNET_INVALID', `subnet ${cidr.text} is not an IPv6 subnet`);
+  const part = parseRange(range, cidr);
+  return {
+    addressSpace: parseAddressSpace(addressSpace),
+    cidr,
+    ...(part !== undefined && { range: part }),
+  };
 }

@@ -18,7 +18,7 @@ export { Rollback } from './policy/rollback.ts';
 export type { AuditedChange } from './api/policy-audit.ts';
 export { POLICY_KEY, readState } from './policy/state.ts';
 export { laterOverlaps } from './mesh-overlap.ts';
-export { findProjectClash } from './policy/project-clashes.ts';
+export { findProjectClash } from './policy/status.ts';
 export { HostPresets } from './presets/host-presets.ts';
 export { PENDING_KEY } from './policy/pending.ts';
 export {

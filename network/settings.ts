@@ -23,7 +23,6 @@ import {
 import { LabelFilter } from '../base/identity/index.ts';
 import { SIZABLE } from '../bpf/index.ts';
 import { CLUSTER_NAME, type ClusterConfig } from '../cluster/settings.ts';
-import { parseLabelPrefixFile } from './label-prefix-file.ts';
 import { uniqueLocalPrefix } from './unique-local.ts';
 
 const NAME = '[A-Za-z0-9](?:[-\\w.]{0,61}[A-Za-z0-9])?';
@@ -188,7 +187,7 @@ const IDENTITIES = {
   ),
 };
 
-/** `labels` also contains the items of the label prefix file. */
+/** The settings of the network. `labels` also contains the items of the label prefix file. */
 export interface NetworkConfig
   extends
     ClusterConfig,
@@ -222,11 +221,49 @@ function labelItems(file: string, readFile: (path: string) => string): string {
   return items;
 }
 
-/** Each of the 65,535 backends has a number and a slot, and during a start also its former slot. */
+/**
+ * The sizes of the maps on a node of Kubernetes. Each of the 65,535 backends has a number and a slot, and during a
+ * start also its former slot.
+ */
 const FOR_KUBERNETES = { weir_service: 65_536, weir_backend: 262_144 };
 
 /** Returns the sizes of BPF maps that differ from the programs' own. */
 export function parseMapSizes({ stateDir, bpfMapSize }: NetworkConfig): Record<string, number> {
   const hasKubernetes = existsSync(join(stateDir, 'kubernetes', 'settings.json'));
   return hasKubernetes ? { ...FOR_KUBERNETES, ...bpfMapSize } : bpfMapSize;
+}
+
+function invalidFile(file: string, what: string): UserError {
+  return new UserError('CONFIG_INVALID', `${file}: ${what}`, {
+    hint: 'write {"version": 1, "valid-prefixes": [{"prefix": "team"}]}',
+  });
+}
+
+/** Returns one item in the format of `--labels`. */
+function parseItem(entry: unknown, place: string): string {
+  const { prefix, source = '', invert = false, ...more } = Object(entry) as Record<string, unknown>;
+  const [unknown] = Object.keys(more);
+  if (unknown !== undefined) throw invalidFile(place, `has an unknown field "${unknown}"`);
+  if (typeof prefix !== 'string' || prefix === '') throw invalidFile(place, 'has no prefix');
+  if (/[\s,]/.test(prefix)) throw invalidFile(place, 'has a prefix with a space or a comma');
+  if (typeof source !== 'string' || typeof invert !== 'boolean')
+    throw invalidFile(place, 'has a source or invert of the wrong type');
+  return `${invert ? '!' : ''}${source === '' ? '' : `${source}:`}${prefix}`;
+}
+
+/**
+ * Parses a label filter file: {"version": 1, "valid-prefixes": [{"prefix": "team", "source": "container", "invert":
+ * true}]}. Returns the items in the format of `--labels`. Throws UserError CONFIG_INVALID.
+ */
+export function parseLabelPrefixFile(text: string, file: string): string {
+  let body: unknown;
+  try {
+    body = JSON.parse(text);
+  } catch (error) {
+    throw invalidFile(file, `is not JSON: ${(error as Error).message}`);
+  }
+  const { version, 'valid-prefixes': prefixes } = (body ?? {}) as Record<string, unknown>;
+  if (version !== 1) throw invalidFile(file, 'version must be 1');
+  if (!Array.isArray(prefixes)) throw invalidFile(file, 'valid-prefixes must be a list');
+  return prefixes.map((entry, i) => parseItem(entry, `${file}: valid-prefixes[${i}]`)).join(' ');
 }

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { CtState } from '../bpf/index.ts';
-import type { Answer } from './answers.ts';
+import type { Answer } from './connections.ts';
 import { ConnectionLog } from './connections.ts';
 import type { FlowEvent } from './event.ts';
 import { sampleEvent } from './sample.test-support.ts';

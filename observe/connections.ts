@@ -6,12 +6,21 @@
 import { Listeners } from '../base/core/index.ts';
 import { CtState, EventType, PolicyDirection } from '../bpf/index.ts';
 import { isOutside } from '../policy/index.ts';
-import { type Answer, AwaitedAnswers, type Sockets } from './answers.ts';
 import type { FlowEvent } from './event.ts';
 import { ResolvedNames } from './flows/resolved-names.ts';
 import { type HostClient, HostClients } from './host-clients.ts';
 import { RequestLog, type RequestLogOptions, type SavedRequests } from './requests/request-log.ts';
 import type { ConnectionEnds, SeenConnection, WithNames } from './seen-connection.ts';
+
+/** The limit of attempts that wait for an answer. Beyond it, the oldest one is given up. */
+const MAX_ANSWERS = 2_000;
+/**
+ * The longest pause between two checks for an answer. It is less than the time for which the datapath keeps a closed
+ * connection.
+ */
+const LONGEST_PAUSE_MS = 4_000;
+/** The time without a refusal after which a datagram counts as accepted. UDP needs no answer. */
+const UDP_MS = 1_000;
 
 export interface ConnectionLogOptions extends RequestLogOptions {
   /** Returns the names of both ends; undefined if no rule can contain one of them. */
@@ -21,7 +30,7 @@ export interface ConnectionLogOptions extends RequestLogOptions {
   capacity?: number;
 }
 
-/** The history's file has this form. */
+/** The content of the history's file of connections. */
 export interface SavedConnections {
   connections: SeenConnection[];
   requests: SavedRequests[];
@@ -30,13 +39,13 @@ export interface SavedConnections {
 }
 
 const CAPACITY = 10_000;
-/** If the log is full, containers with more entries lose theirs first. */
+/** The entries that each container keeps if the log is full. Those with more lose theirs first. */
 const SHARE = 100;
-/** Per second, without repeated connections. Further ones are skipped. */
+/** The limit of events per second, without repeated connections. Further ones are skipped. */
 const MAX_EVENTS = 2_000;
-/** Repeated connections are skipped within this interval. Later, their address may belong to another container. */
+/** The interval within which repeated connections are skipped. Later, their address may belong to another container. */
 const INTERVAL_MS = 200;
-/** Linux limits its ICMP errors, so datagrams without one are refused too for this time. */
+/** The time for which datagrams without an ICMP error count as refused too, because Linux limits those errors. */
 const REFUSED_MS = 30_000;
 const SECOND = 1_000;
 const UDP = 17;
@@ -89,7 +98,7 @@ export class ConnectionLog {
     return this.#size + this.requests.size;
   }
 
-  /** Grows with each change. */
+  /** A number that grows with each change. */
   get changes(): number {
     return this.#changes + this.requests.changes + this.hostClients.changes;
   }
@@ -162,7 +171,9 @@ export class ConnectionLog {
       .flatMap(withNames)
       .toSorted((a, b) => a.lastSeen - b.lastSeen);
     // a name can have many addresses
-    const connections = [...new Map(all.map((seen) => [`${subjectKey(seen)} ${connectionKey(seen)}`, seen])).values()];
+    const connections = [
+      ...new Map(all.map((seen) => [`${subjectKey(seen)} ${connectionKey(seen)}`, seen])).values(),
+    ];
     const hostClients = this.hostClients.since(0);
     return {
       connections,
@@ -239,5 +250,46 @@ export class ConnectionLog {
     if (ends === undefined) return undefined;
     const seen: SeenConnection = { ...ends, direction, protocol, port, lastSeen: this.#options.now() };
     return isEgress && protocol === UDP && ends.other !== undefined ? { ...seen, isUnconfirmed: true } : seen;
+  }
+}
+
+export type Sockets = Pick<FlowEvent, `${'source' | 'destination'}${'' | 'Port'}` | 'protocol'>;
+
+/** What the server has done with a connection. `failed` includes one that no longer exists, except with UDP. */
+export type Answer = 'accepted' | 'waiting' | 'failed';
+
+interface Waiting {
+  sockets: Sockets;
+  start: number;
+  nextCheck: number;
+  onEnd: (isAccepted: boolean) => void;
+}
+
+/** Follows new connections until their server has accepted or refused them. */
+export class AwaitedAnswers {
+  readonly #waiting = new Set<Waiting>();
+  readonly #answerOf: (sockets: Sockets) => Answer;
+
+  constructor(answerOf: (sockets: Sockets) => Answer) {
+    this.#answerOf = answerOf;
+  }
+
+  add(sockets: Sockets, now: number, onEnd: Waiting['onEnd']): void {
+    this.#waiting.add({ sockets, start: now, nextCheck: now, onEnd });
+    if (this.#waiting.size > MAX_ANSWERS) this.#waiting.delete(this.#waiting.values().next().value!);
+  }
+
+  /** Checks each connection less often as it gets older. Without a time, checks all. */
+  check(now?: number): void {
+    for (const each of this.#waiting) {
+      if (now !== undefined && now < each.nextCheck) continue;
+      const answer = this.#answerOf(each.sockets);
+      const isOver = each.sockets.protocol === UDP && (now ?? Infinity) - each.start >= UDP_MS;
+      if (answer !== 'waiting' || isOver) {
+        this.#waiting.delete(each);
+        each.onEnd(answer !== 'failed');
+      }
+      if (now !== undefined) each.nextCheck = now + Math.min(now - each.start, LONGEST_PAUSE_MS);
+    }
   }
 }

@@ -87,7 +87,10 @@ export function endsAt(client: Socket, server: Socket, names: Pick<FlowNames, 'p
 }
 
 /** Returns the field `encrypted` for a flow that the datapath has not reported. */
-export function encryptionField(ends: readonly api.FlowPeer[], names: FlowNames): Pick<api.Flow, 'encrypted'> {
+export function encryptionField(
+  ends: readonly api.FlowPeer[],
+  names: FlowNames,
+): Pick<api.Flow, 'encrypted'> {
   const isAway = ({ endpointId, containerName }: api.FlowPeer): boolean =>
     endpointId === undefined && containerName !== undefined;
   return ends.some((end) => isAway(end) && names.isEncrypted(end.ip)) ? { encrypted: true } : {};

@@ -10,13 +10,13 @@
 export { ConnectionLog } from './connections.ts';
 export type { ConnectionEnds, Named, SeenConnection, WithNames } from './seen-connection.ts';
 export type { DnsEvent, FlowEvent, RequestEvent } from './event.ts';
-export type { FlowFilter } from './monitor/filter.ts';
+export type { FlowFilter } from './monitor/monitor.ts';
 export type { FlowContainer, FlowNames } from './flow.ts';
 export { CLIENTS_PER_RANGE, type HostClient, privateRangeAround } from './host-clients.ts';
 export { isGeneratedName } from './generated-names.ts';
 export { Monitor } from './monitor/monitor.ts';
 export { hasPorts, protocolName } from './protocol.ts';
-export type { FlowSink, FlowSubscription } from './monitor/subscription.ts';
+export type { FlowSink, FlowSubscription } from './monitor/monitor.ts';
 export { monitorStatus } from './status.ts';
 export * from './flows/index.ts';
 export * from './history/index.ts';

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { api } from '../base/core/index.ts';
 import { LAST_MESH_INDEX, meshIdentity } from '../base/identity/index.ts';
-import { flowHint } from './flow-hint.ts';
+import { flowHint } from './occurrence.ts';
 import { enrich, type FlowNames } from './flow.ts';
 import { edgeKey, endIn, endText, parseEnd } from './history/edge-key.ts';
 import { EdgeTable } from './history/edge-table.ts';

@@ -44,7 +44,10 @@ export function requestOccurrence({ time, sourcePort, request, latencyMs }: Requ
 export function requestKind(event: RequestEvent, names: FlowNames): FlowKind {
   const { verdict, direction, rule, revision, reason } = event;
   const packet = toPacket(event);
-  const [source, destination] = [toFlowPeer(packet, 'source', names), toFlowPeer(packet, 'destination', names)];
+  const [source, destination] = [
+    toFlowPeer(packet, 'source', names),
+    toFlowPeer(packet, 'destination', names),
+  ];
   const request = toFlowRequest(event);
   const isAllowed = verdict === 'allowed';
   const flow: FlowKind = {

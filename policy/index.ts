@@ -95,7 +95,7 @@ export type {
 } from './rule.ts';
 export { parsePolicy } from './parse/parse.ts';
 export { PeerIndex, type Resolution, resolver } from './resolve/resolve.ts';
-export { rulesNeedingEncryption } from './report/authentication-warnings.ts';
+export { rulesNeedingEncryption } from './report/rule-report.ts';
 export { type RuleReport, containerNamesIn, usedLabelKeys, reportRules } from './report/rule-report.ts';
 export type { HostState } from './report/rule-warning.ts';
 export type { HeaderMatch, HttpRule, KafkaRule, Rule } from './rule.ts';
@@ -172,7 +172,7 @@ export type { CompiledItem } from './resolve/compile.ts';
 export type { Decision, Query } from './resolve/decide.ts';
 export { type PortSet, type Verdict } from './resolve/entry.ts';
 export { classifyPeer, openGroups } from './resolve/isolation.ts';
-export { NameSelectors } from './resolve/name-selectors.ts';
+export { NameSelectors } from './resolve/compile.ts';
 export { decideFilter } from './resolve/request-entry.ts';
 export { resolve } from './resolve/resolve.ts';
 export type { PortRule } from './rule.ts';

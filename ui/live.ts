@@ -21,7 +21,8 @@ export interface Inventory {
 }
 
 const sleep = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
-export const errorMessage = (error: unknown): string => (error instanceof Error ? error.message : String(error));
+export const errorMessage = (error: unknown): string =>
+  error instanceof Error ? error.message : String(error);
 
 async function open(path: string): Promise<Response> {
   const response = await fetch(path).catch(() => {

@@ -291,7 +291,8 @@ for (const flag of UNSUPPORTED)
 test('help lists all supported settings and no unsupported ones', () => {
   const loaded = loadConfig(['--uplink', 'eth0', '--help']);
   assert.ok('help' in loaded);
-  for (const name of Object.keys(SETTINGS)) assert.match(loaded.help, new RegExp(`--${settingFlag(name)} [<[]`));
+  for (const name of Object.keys(SETTINGS))
+    assert.match(loaded.help, new RegExp(`--${settingFlag(name)} [<[]`));
   for (const flag of UNSUPPORTED) assert.doesNotMatch(loaded.help, new RegExp(`--${flag} `));
 });
 

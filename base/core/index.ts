@@ -13,7 +13,6 @@ export * from './drop-reasons.ts';
 export * from './durable-file.ts';
 export * from './edit-distance.ts';
 export * from './errors.ts';
-export * from './http.ts';
 export * from './installation.ts';
 export * from './keyed-lock.ts';
 export * from './line-file.ts';

@@ -7,7 +7,6 @@ import { chmodSync, mkdirSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { HostError } from './errors.ts';
-import { http } from './http.ts';
 
 export interface Listener {
   /** Stops listening, closes all connections and removes the socket. */
@@ -94,3 +93,9 @@ export async function listenOn(server: Server, where: string | { fd: number }): 
     throw new HostError('SOCKET_FAILED', `listen on ${what}`, { cause: error });
   }
 }
+
+/**
+ * The module node:http. An import of it would also load the web client of Node 26, which takes 70 ms and 16 MB of
+ * memory.
+ */
+export const http = process.getBuiltinModule('node:http');

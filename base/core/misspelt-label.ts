@@ -48,7 +48,8 @@ export function meantLabels(given: string, value: string, isRule: (text: string)
 /** Whether a key looks like one of weir's, but has no meaning. That deserves a warning. */
 export function isUnknownLabel(key: string): boolean {
   const [, name] = /^weir[-_:/]?(.*)$/i.exec(key.toLowerCase()) ?? [];
-  const isOwn = /^weir(\.|.*(in|e)gress)/i.test(key) || CONTAINER_LABELS.some((row) => bareName(row) === name);
+  const isOwn =
+    /^weir(\.|.*(in|e)gress)/i.test(key) || CONTAINER_LABELS.some((row) => bareName(row) === name);
   return isOwn && !isKnown(key);
 }
 

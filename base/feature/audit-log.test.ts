@@ -5,7 +5,7 @@ import { dirname, join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { silentLog } from '../core/index.ts';
 import { AuditLog } from './audit-log.ts';
-import { identifyCaller } from './caller.ts';
+import { identifyCaller } from './audit-log.ts';
 
 function folderWith(t: TestContext, files: Record<string, string>): string {
   const folder = mkdtempSync(join(tmpdir(), 'weir-audit-'));

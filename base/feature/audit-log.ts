@@ -12,13 +12,18 @@ import {
 } from 'node:fs';
 import { join } from 'node:path';
 import { type api, APPEND, type AuditChange, describeError, type Log, rotationSteps } from '../core/index.ts';
-import type { Caller } from './caller.ts';
+import { readFileSync } from 'node:fs';
 
 /** Name of the file in the state folder. Rotated files start with it too. */
 export const AUDIT_FILE = 'audit.log';
 const FILE_BYTES = 4_000_000;
+/** The login uid of a process that belongs to no login session. */
+const NO_LOGIN = '4294967295';
 
-/** api: a request to this host. cluster: another host, whose log has the user. agent: a result of another change. */
+/**
+ * Where a change comes from. api: a request to this host. cluster: another host, whose log has the user. agent: a
+ * result of another change.
+ */
 export type AuditSource = { origin: 'api'; user: Caller | undefined } | { origin: 'cluster' | 'agent' };
 
 export interface AuditLogOptions {
@@ -41,8 +46,8 @@ export class AuditLog {
   }
 
   /**
-   * The line is on disk when it returns, because the agent restarts right after some changes. Never throws: the change
-   * is made. A line that cannot be written goes to the agent's log.
+   * Appends a line. The line is on disk when it returns, because the agent restarts right after some changes. Never
+   * throws: the change is made. A line that cannot be written goes to the agent's log.
    */
   write(source: AuditSource, { event, ...details }: AuditChange): void {
     const { node, log } = this.#options;
@@ -82,5 +87,51 @@ export class AuditLog {
     } finally {
       closeSync(fd);
     }
+  }
+}
+
+export interface Caller {
+  uid: number;
+  name?: string;
+  pid: number;
+  /** Name of the program, without its arguments: they may contain a token. */
+  command?: string;
+  /** Who has logged in, if that is another user. The kernel keeps it across sudo and su. */
+  loginUid?: number;
+  loginName?: string;
+  /** SUDO_USER of the process, which can set it to anything. */
+  sudoUser?: string;
+}
+
+/**
+ * Returns the user and the process behind a request. Call it while the process runs. Leaves out what it cannot read.
+ * `root` is the folder with proc and etc.
+ */
+export function identifyCaller({ uid, pid }: { uid: number; pid: number }, root = ''): Caller {
+  const ofProcess = (file: string): string => readText(`${root}/proc/${pid}/${file}`);
+  const users = readText(`${root}/etc/passwd`)
+    .split('\n')
+    .map((line) => line.split(':'));
+  const nameOf = (id: string): string | undefined => users.find((fields) => fields[2] === id)?.[0];
+  const [name, command, login] = [nameOf(String(uid)), ofProcess('comm'), ofProcess('loginuid')];
+  const isOther = !['', NO_LOGIN, String(uid)].includes(login);
+  const loginName = isOther && nameOf(login);
+  const sudoUser = /(?:^|\0)SUDO_USER=([^\0]{1,256})/.exec(ofProcess('environ'))?.[1];
+  return {
+    uid,
+    ...(name && { name }),
+    pid,
+    ...(command && { command }),
+    ...(isOther && { loginUid: Number(login) }),
+    ...(loginName && { loginName }),
+    ...(sudoUser && { sudoUser }),
+  };
+}
+
+function readText(path: string): string {
+  try {
+    return readFileSync(path, 'utf8').trim();
+  } catch {
+    return '';
   }
 }

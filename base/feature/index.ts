@@ -6,5 +6,5 @@ export * from './settings.ts';
 export * from './subsystem.ts';
 export { storeSubsystem, auditLogSubsystem, afterPredecessor, STORE_FILE, baseFeature } from './store.ts';
 export { AuditLog } from './audit-log.ts';
-export { identifyCaller } from './caller.ts';
+export { identifyCaller } from './audit-log.ts';
 export { collectStatus } from './status.ts';

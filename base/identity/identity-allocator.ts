@@ -110,7 +110,8 @@ export class IdentityAllocator {
       }
       const { holders } = value as { holders?: unknown };
       const assignment = this.#install(identity, true, Array.isArray(holders));
-      if (Array.isArray(holders)) for (const holder of holders) this.#restored.set(String(holder), assignment);
+      if (Array.isArray(holders))
+        for (const holder of holders) this.#restored.set(String(holder), assignment);
       if (isInBlock) this.#cursor = Math.max(this.#cursor, identity.id + 1);
     }
   }
@@ -160,7 +161,11 @@ export class IdentityAllocator {
   list(): HeldIdentity[] {
     return [...this.#byId.values()]
       .filter((assignment) => assignment.durable && (!assignment.isDuplicate || assignment.holders.size > 0))
-      .map((assignment) => ({ id: assignment.id, labels: assignment.labels, endpoints: assignment.holders.size }))
+      .map((assignment) => ({
+        id: assignment.id,
+        labels: assignment.labels,
+        endpoints: assignment.holders.size,
+      }))
       .toSorted((a, b) => a.id - b.id);
   }
 
@@ -188,7 +193,8 @@ export class IdentityAllocator {
     );
     // From now on these label sets get new numbers. The old numbers are not free until their records are deleted.
     for (const assignment of expired) {
-      if (this.#byLabels.get(labelSetKey(assignment.labels)) === assignment) this.#byLabels.delete(labelSetKey(assignment.labels));
+      if (this.#byLabels.get(labelSetKey(assignment.labels)) === assignment)
+        this.#byLabels.delete(labelSetKey(assignment.labels));
       assignment.durable = false; // a failed deletion may still have reached the disk
     }
     for (const assignment of expired) {
@@ -280,7 +286,8 @@ export class IdentityAllocator {
       isDuplicate,
     };
     this.#byId.set(assignment.id, assignment);
-    if (!isDuplicate && !this.#byLabels.has(labelSetKey(assignment.labels))) this.#byLabels.set(labelSetKey(assignment.labels), assignment);
+    if (!isDuplicate && !this.#byLabels.has(labelSetKey(assignment.labels)))
+      this.#byLabels.set(labelSetKey(assignment.labels), assignment);
     return assignment;
   }
 
@@ -311,7 +318,9 @@ export class IdentityAllocator {
 }
 
 function isExpired(assignment: Assignment, before: number): boolean {
-  return assignment.holders.size === 0 && assignment.writing === undefined && assignment.unusedSince <= before;
+  return (
+    assignment.holders.size === 0 && assignment.writing === undefined && assignment.unusedSince <= before
+  );
 }
 
 function labelSetKey(labels: string[]): string {

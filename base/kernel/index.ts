@@ -32,7 +32,7 @@ export {
 export type { AddressOptions, InterfaceAddress, Scope } from './netlink/interface-address.ts';
 export { mapLayout } from './ebpf/map-layout.ts';
 export type { MapLayout } from './ebpf/map-layout.ts';
-export { isKernelAtLeast } from './host/kernel-version.ts';
+export { isKernelAtLeast } from './host/host.ts';
 export { hostProc, isContained } from './host/host-view.ts';
 export type { GsoLimits, Link } from './netlink/link.ts';
 export type { Neighbour } from './netlink/neighbour.ts';
@@ -83,6 +83,6 @@ export type { NewRoute, Route, RouteType } from './netlink/route.ts';
 export type { NewRule, Rule } from './netlink/rule.ts';
 export { ensureSysctl, hasIpv6, listSysctls, readSysctl, writeSysctl } from './host/sysctl.ts';
 export * from './ebpf/test-run.ts';
-export { VerifierError } from './ebpf/verifier-error.ts';
+export { VerifierError } from './ebpf/object.ts';
 export { isPeerInContainer } from './host/peer-container.ts';
 export { peerCredentials } from './host/peer-credentials.ts';

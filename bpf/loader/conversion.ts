@@ -2,9 +2,15 @@
  * Copies entries between maps of different layouts. A field with the same name and type in both layouts is copied,
  * all others are zero. So a field whose meaning changes needs a new name in C.
  */
-import type { BpfMap, MapBatch, MapLayout } from '../../base/kernel/index.ts';
-import { KernelError, MAP_TYPE, MapFullError, mapLayout } from '../../base/kernel/index.ts';
-import { SeenEntries } from './seen-entries.ts';
+import {
+  type BpfMap,
+  KernelError,
+  MAP_TYPE,
+  type MapBatch,
+  MapFullError,
+  type MapLayout,
+  mapLayout,
+} from '../../base/kernel/index.ts';
 
 type Fields = MapLayout['key'];
 
@@ -76,7 +82,7 @@ function expiryOffset(fields: Fields): number | undefined {
   return fields.find(({ path, type }) => path === EXPIRY.path && type === EXPIRY.type)?.offset;
 }
 
-/** Fields are short, so a loop is several times faster than `Buffer.copy`. */
+/** Copies the fields of one entry. They are short, so a loop is several times faster than `Buffer.copy`. */
 function apply({ parts }: Plan, from: Buffer, start: number, to: Buffer): void {
   for (const part of parts)
     for (let at = 0; at < part.size; at++) to[part.to + at] = from[start + part.from + at]!;
@@ -172,4 +178,35 @@ export class Conversion {
 /** Returns the distance in bytes between the values of two CPUs. */
 function valueStride({ valueSize, valueSpan }: BpfMap): number {
   return valueSpan === valueSize ? valueSize : Math.ceil(valueSize / 8) * 8;
+}
+
+/** Finds the entries of a map that have changed between two reads. It keeps a hash of each, and no copy. */
+export class SeenEntries {
+  readonly #hashes = new Set<number>();
+  /** Two independent hashes of the current entry, which together have 52 bits. */
+  readonly #state = new Int32Array(2);
+
+  /** Adds the entries of a batch. Returns the indexes of those that were not seen with this value before. */
+  add({ keys, values, count }: MapBatch, { keySize, valueSpan }: BpfMap): number[] {
+    const changed: number[] = [];
+    for (let index = 0; index < count; index++) {
+      this.#state.fill(1);
+      this.#mix(keys, index * keySize, keySize);
+      this.#mix(values, index * valueSpan, valueSpan);
+      const before = this.#hashes.size;
+      this.#hashes.add((this.#state[0]! >>> 0) * 2 ** 20 + (this.#state[1]! >>> 12));
+      if (this.#hashes.size > before) changed.push(index);
+    }
+    return changed;
+  }
+
+  #mix(bytes: Buffer, start: number, length: number): void {
+    let [one, other] = [this.#state[0]!, this.#state[1]!];
+    for (let at = start; at < start + length; at++) {
+      one = Math.imul(one ^ bytes[at]!, 0x0100_0193);
+      other = Math.imul(other ^ (other >>> 15) ^ bytes[at]!, 0x85eb_ca6b);
+    }
+    this.#state[0] = one;
+    this.#state[1] = other;
+  }
 }

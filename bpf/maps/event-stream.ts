@@ -2,18 +2,20 @@
  * Reads the datapath's flow events by polling the ring buffer: often while events arrive, rarely while there are
  * none.
  */
-import type { Supervisor, Task } from '../../base/core/index.ts';
-import { RingBuffer } from '../../base/kernel/index.ts';
-import type { BpfMap } from '../../base/kernel/index.ts';
-import { eventOffset } from '../layout.gen.ts';
-import type { Event } from '../layout.gen.ts';
-import { eventDecoder } from './event-decoder.ts';
+import { addressFromBytes, type Supervisor, type Task } from '../../base/core/index.ts';
+import { type BpfMap, RingBuffer } from '../../base/kernel/index.ts';
+import { type Event, eventOffset, eventOffset as at } from '../layout.gen.ts';
 
-/** A larger batch needs less time for each event. The ring buffer holds about 30,000. */
+/**
+ * The interval while events arrive. A larger batch needs less time for each event, and the ring buffer holds about
+ * 30,000.
+ */
 const BUSY_MS = 30;
 const IDLE_MS = 200;
-/** Other tasks get their turn after this many events. */
+/** The events after which other tasks get their turn. */
 const LIMIT = 4_000;
+const CELL_BITS = 12;
+const TEXT_SIZE = 16;
 
 /** An event in the ring buffer. It is only valid during the callback, and need not be decoded. */
 export interface RawEvent {
@@ -47,4 +49,69 @@ export class EventStream {
     await this.#task.stop();
     this.#ring.close();
   }
+}
+
+type TextReader = (bytes: Buffer, offset: number) => string;
+
+/** Keeps the texts of fields of 16 bytes. A field replaces an earlier one with the same hash. */
+function cached(read: TextReader): TextReader {
+  const keys = new Int32Array(4 << CELL_BITS);
+  const texts = Array.from<string | undefined>({ length: 1 << CELL_BITS });
+  return (bytes, offset) => {
+    const a = bytes.readInt32LE(offset);
+    const b = bytes.readInt32LE(offset + 4);
+    const c = bytes.readInt32LE(offset + 8);
+    const d = bytes.readInt32BE(offset + 12); // addresses differ in their last byte
+    const cell = Math.imul(a ^ b ^ c ^ d, 0x9e37_79b1) >>> (32 - CELL_BITS);
+    const key = cell * 4;
+    const known = texts[cell];
+    if (
+      known !== undefined &&
+      keys[key] === a &&
+      keys[key + 1] === b &&
+      keys[key + 2] === c &&
+      keys[key + 3] === d
+    )
+      return known;
+    keys.set([a, b, c, d], key);
+    return (texts[cell] = read(bytes, offset));
+  };
+}
+
+function readCommand(bytes: Buffer, offset: number): string {
+  return bytes.toString('utf8', offset, offset + TEXT_SIZE).split('\0')[0]!;
+}
+
+/** Decodes events like `decodeEvent`, but converts a frequent address or command to text only once. */
+export function eventDecoder(): (bytes: Buffer) => Event {
+  const [address, command] = [cached(addressFromBytes), cached(readCommand)];
+  return (bytes) => ({
+    time: bytes.readBigUInt64LE(at.time),
+    type: bytes[at.type]!,
+    reason: bytes[at.reason]!,
+    direction: bytes[at.direction]!,
+    match: bytes[at.match]!,
+    ifindex: bytes.readUInt32LE(at.ifindex),
+    length: bytes.readUInt32LE(at.length),
+    sourceIdentity: bytes.readUInt32LE(at.sourceIdentity),
+    destinationIdentity: bytes.readUInt32LE(at.destinationIdentity),
+    sourceEndpoint: bytes.readUInt16LE(at.sourceEndpoint),
+    destinationEndpoint: bytes.readUInt16LE(at.destinationEndpoint),
+    generation: bytes.readUInt32LE(at.generation),
+    rule: bytes.readUInt32LE(at.rule),
+    source: address(bytes, at.source),
+    destination: address(bytes, at.destination),
+    service: address(bytes, at.service),
+    sourcePort: bytes.readUInt16BE(at.sourcePort),
+    destinationPort: bytes.readUInt16BE(at.destinationPort),
+    protocol: bytes[at.protocol]!,
+    tcpFlags: bytes[at.tcpFlags]!,
+    ctState: bytes[at.ctState]!,
+    icmpType: bytes[at.icmpType]!,
+    icmpCode: bytes[at.icmpCode]!,
+    audit: bytes[at.audit]!,
+    encrypted: bytes[at.encrypted]!,
+    pid: bytes.readUInt32LE(at.pid),
+    command: command(bytes, at.command),
+  });
 }

@@ -1,21 +1,28 @@
 /** Collects all sources, hides their secrets, and writes the archive. */
 import { type FileHandle, open, rm } from 'node:fs/promises';
+import type { IncomingMessage } from 'node:http';
 import { resolve } from 'node:path';
+import { gzipSync } from 'node:zlib';
 import { CommandError, type Io, printable } from '../../base/command/index.ts';
 import { type api, readBuild } from '../../base/core/index.ts';
-import { agentSources } from './agent-sources.ts';
-import { buildArchive } from './archive.ts';
 import { auditSource, hostSources } from './host-sources.ts';
 import { Redactor } from './redactor.ts';
-import type { Content, Source } from './source.ts';
+import { type Content, MAX_BYTES, parseLines, type Source } from './source.ts';
 
 const STATE_DIR = '/var/lib/weir';
+const BLOCK = 512;
+const PATHS = [
+  ...['version', 'status', 'config', 'endpoints', 'identities', 'networks', 'ipam', 'ips', 'names'],
+  ...['policy', 'services', 'nodes', 'health', 'cluster', 'mesh', 'metrics', 'secrets', 'presets'],
+  ...['policy', 'ct', 'ipcache', 'endpoint', 'lb', 'metrics'].map((map) => `bpf/${map}`),
+];
+const FLOWS: api.FlowQuery = { last: 2000, scope: 'local' };
 
 export interface ReportOptions {
   socket: string;
   file?: string | undefined;
   stateDir?: string | undefined;
-  /** For each source. */
+  /** The time limit for each source. */
   timeoutSeconds: number;
 }
 
@@ -121,4 +128,85 @@ function titledList(title: string, items: [group: string, item: string][]): stri
   for (const [group, item] of items) groups.set(group, [...(groups.get(group) ?? []), item]);
   const lines = [...groups].map(([group, members]) => `  ${group}: ${members.join(', ')}\n`);
   return lines.length === 0 ? '' : `${title}:\n${lines.join('')}`;
+}
+
+/**
+ * Packs text files as .tar.gz, without a program that the host may lack. Names have at most 100 bytes. Only their owner
+ * can read the unpacked files.
+ */
+export function buildArchive(files: readonly { name: string; text: string }[], time: Date): Buffer {
+  const blocks = files.flatMap(({ name, text }) => {
+    const content = Buffer.from(text);
+    return [tarHeader(name, content.length, time), content, Buffer.alloc(-content.length & (BLOCK - 1))];
+  });
+  return gzipSync(Buffer.concat([...blocks, Buffer.alloc(2 * BLOCK)]));
+}
+
+/** Returns a header in the ustar format of POSIX. */
+function tarHeader(name: string, size: number, time: Date): Buffer {
+  const header = Buffer.alloc(BLOCK);
+  const octal = (value: number, offset: number, digits: number): number =>
+    header.write(`${value.toString(8).padStart(digits, '0')}\0`, offset);
+  header.write(name, 0, 100);
+  octal(0o600, 100, 7);
+  octal(0, 108, 7); // user
+  octal(0, 116, 7); // group
+  octal(size, 124, 11);
+  octal(Math.floor(time.getTime() / 1000), 136, 11);
+  header.fill(' ', 148, 156); // counts as spaces in the checksum
+  header.write('0', 156); // a regular file
+  header.write('ustar\u000000', 257);
+  const checksum = header.reduce((sum, byte) => sum + byte, 0);
+  octal(checksum, 148, 6);
+  return header;
+}
+
+/** What the agent knows. The store and the backup of the cluster are left out: they contain keys and whole rules. */
+export function agentSources(socket: string): Source[] {
+  const json = (path: string): Source => ({
+    file: `agent/${path.replace('/', '-')}.json`,
+    read: async (signal) => ({ data: parse(await fetchResponse(socket, path, signal)) }),
+  });
+  const flows: Source = {
+    file: 'agent/flows.jsonl',
+    read: async (signal) => parseLines(await fetchResponse(socket, 'flows', signal, FLOWS)),
+  };
+  return [...PATHS.map(json), flows];
+}
+
+function parse(text: string): unknown {
+  try {
+    return JSON.parse(text);
+  } catch {
+    throw new Error('the response is not from a weir agent');
+  }
+}
+
+/** Returns a response of the agent. Unlike `Client`, it limits the whole time and the size. */
+async function fetchResponse(
+  socketPath: string,
+  path: string,
+  signal: AbortSignal,
+  body?: object,
+): Promise<string> {
+  const { request } = process.getBuiltinModule('node:http'); // see base/core/http.ts
+  const post = body && { method: 'POST', headers: { 'content-type': 'application/json' } };
+  const response = await new Promise<IncomingMessage>((resolve, reject) => {
+    request({ socketPath, path: `/v1/${path}`, agent: false, signal, ...post }, resolve)
+      .on('error', (error) => reject(unreachable(error, socketPath)))
+      .end(body && JSON.stringify(body));
+  });
+  let text = '';
+  for await (const chunk of response.setEncoding('utf8')) {
+    text += String(chunk);
+    if (text.length > MAX_BYTES) throw new Error(`it has more than ${MAX_BYTES >> 20} MB`);
+  }
+  if (response.statusCode !== 200) throw new Error((parse(text) as api.Error).message);
+  return text;
+}
+
+function unreachable(error: NodeJS.ErrnoException, socket: string): Error {
+  if (error.code === 'EACCES') return new Error(`no permission to open ${socket}: run it as root`);
+  const isDown = error.code === 'ENOENT' || error.code === 'ECONNREFUSED';
+  return isDown ? new Error(`weir agent is not running at ${socket}`) : error;
 }

@@ -1,12 +1,23 @@
 /** Blocks of identity numbers. A host uses its own for label sets whose common number it cannot claim. */
+import { createHash } from 'node:crypto';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { KeyedLock } from '../../base/core/index.ts';
 import type { Store } from '../../base/kvstore/index.ts';
-import { SHARED } from './claims.ts';
-import type { Claim, Claims } from './claims.ts';
-import { COMMON_NUMBERS, CommonIdentities } from './common-identities.ts';
+import { type Claim, type Claims, SHARED } from './claims.ts';
 
 const RANGE = 'identities';
 const SIZE = 256;
-/** Block 0 has the reserved identities. Numbers have 24 bits, as the VNI of a tunnel's packets. */
+/** The number follows. */
+const COMMON_RANGE = 'identity ';
+/** The range of common numbers: the upper half of 24 bits. The lower one has the blocks. */
+export const COMMON_NUMBERS = { first: 0x80_0000, last: 0xff_ffff };
+/** Numbers to try for a label set. Another one may have the same hash. */
+const ATTEMPTS = 4;
+const TIMEOUT_MS = 1_000;
+/**
+ * The first and last block. Block 0 has the reserved identities. Numbers have 24 bits, as the VNI of a tunnel's
+ * packets.
+ */
 const [FIRST, LAST] = [1, COMMON_NUMBERS.first / SIZE - 1];
 
 export interface NumberRange {
@@ -58,4 +69,70 @@ export async function hasBlock(store: Store, name: string): Promise<boolean> {
 
 function* blocks(): Generator<string> {
   for (let block = FIRST; block <= LAST; block++) yield String(block);
+}
+
+/**
+ * Identity numbers that all hosts have in common. The number is derived from a hash of the label set, so hosts agree on
+ * it also if they start at the same time. Each host claims a number before it uses it, together with the other hosts
+ * that have the same labels. The number stays theirs until the last one has released it or was evicted.
+ */
+export class CommonIdentities {
+  readonly #claims: Claims;
+  readonly #numbers: typeof COMMON_NUMBERS;
+  readonly #turns = new KeyedLock();
+  /** Whether the shared store has not answered in time. Then no container waits for it. */
+  #isStoreLate = false;
+
+  constructor(claims: Claims, numbers = COMMON_NUMBERS) {
+    this.#claims = claims;
+    this.#numbers = numbers;
+  }
+
+  /** Whether this host has claimed the number for these labels. */
+  has(id: number, labels: readonly string[]): boolean {
+    return this.#claims.isShared(COMMON_RANGE + id, labelDigest(labels));
+  }
+
+  /** Claims the number of a canonical label set. Resolves to undefined if that fails or takes more than a second. */
+  claim(labels: readonly string[]): Promise<number | undefined> {
+    return this.#turns.run('', async () =>
+      this.#isStoreLate ? undefined : this.#inTime(this.#claimFirst(labelDigest(labels))),
+    );
+  }
+
+  /** Lets `claim` use the shared store again if it answers. Never rejects. */
+  async review(): Promise<void> {
+    if (this.#isStoreLate) await this.#inTime(this.#claims.ownerOf(COMMON_RANGE, ''));
+  }
+
+  /** Releases the numbers for which `isUnused` returns true. Rejects if the shared store is not reachable. */
+  async release(isUnused: (id: number) => boolean): Promise<void> {
+    for (const range of this.#claims.ranges(COMMON_RANGE)) {
+      const id = Number(range.slice(COMMON_RANGE.length));
+      if (isUnused(id)) await this.#claims.release(range, () => isUnused(id));
+    }
+  }
+
+  async #claimFirst(digest: string): Promise<number | undefined> {
+    const { first, last } = this.#numbers;
+    for (let attempt = 0; attempt < ATTEMPTS; attempt++) {
+      const id = first + (Buffer.from(digest, 'hex').readUInt32BE(4 * attempt) % (last - first + 1));
+      if (await this.#claims.share(COMMON_RANGE + id, digest)) return id;
+    }
+    return undefined;
+  }
+
+  async #inTime<T>(call: Promise<T>): Promise<T | undefined> {
+    const answer = await Promise.race([
+      call.then((value) => ({ value })).catch(() => undefined),
+      sleep(TIMEOUT_MS, undefined, { ref: false }),
+    ]);
+    this.#isStoreLate = answer === undefined;
+    return answer?.value;
+  }
+}
+
+/** Returns the digest of a label set. It must not change: hosts of all versions compare it. */
+function labelDigest(labels: readonly string[]): string {
+  return createHash('sha256').update(JSON.stringify(labels)).digest('hex').slice(0, 32);
 }

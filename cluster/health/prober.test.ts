@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { longTest, sized } from '../../base/core/long.test-support.ts';
-import type { ProbeReply } from './probed-host.ts';
+import type { ProbeReply } from './prober.ts';
 import { Prober, type ProbeTransport } from './prober.ts';
 
 const MTU = 1450;

@@ -6,26 +6,30 @@
  * believes its own probes, and failures of many hosts are found as fast as that of one.
  */
 import { Listeners } from '../../base/core/index.ts';
-import { PathMtu } from './path-mtu.ts';
-import { ProbedHost, type ProbeReply } from './probed-host.ts';
-import { Rotation } from './rotation.ts';
+import { randomBytes } from 'node:crypto';
 
 const ROUND_MS = 400;
-/** While a host is in doubt. */
+/** Time between two rounds while a host is in doubt. */
 const FAST_ROUND_MS = 200;
-/** On each side. */
+/** Hosts on each side of the ring that every round probes. */
 const NEIGHBOURS = 2;
 /** Hosts per round whose path MTU is checked, and the rounds until a host is due again. */
 const CHECKS = 8;
 const CHECK_ROUNDS = 5;
-/** Unreachable hosts per round. */
+/** Unreachable hosts that one round probes. */
 const RETRIES = 4;
 /** Misses of a neighbour that cause an alert, and the rounds until a neighbour that only loses packets causes the next. */
 const ALERT_MISSES = 2;
 const ALERT_ROUNDS = 25;
+/** Rounds in a row without a reply until a host is unreachable. Rounds count, not time: this process may be stalled. */
+const MISSES = 6;
+/** Rounds in which small probes are answered, but no larger one than before, until a check ends. */
+const ATTEMPTS = 4;
 
 export interface ProbeTransport {
-  /** `size` is that of the IP packet, 0 for the smallest one. Throws an error if this host cannot send. */
+  /**
+   * Sends a probe. `size` is that of the IP packet, 0 for the smallest one. Throws an error if this host cannot send.
+   */
   send(request: { address: string; size: number; token: bigint; isAlert: boolean }): void;
   /** Reports the replies since the last call. Returns whether an alert has arrived. */
   receive(onReply: (reply: ProbeReply) => void): boolean;
@@ -43,17 +47,17 @@ export class Prober {
   readonly #node: string;
   #hosts = new Map<string, ProbedHost>();
   #byAddress = new Map<string, ProbedHost[]>();
-  /** In the order of the ring, from this host on. */
+  /** The live hosts in the order of the ring, from this host on. */
   #live: ProbedHost[] = [];
   #unreachable: ProbedHost[] = [];
   #neighbours: ProbedHost[] = [];
-  /** Those of the last round. */
+  /** The hosts of the last round. */
   #probed = new Set<ProbedHost>();
   readonly #checks = new Rotation();
   readonly #retries = new Rotation();
   #round = 0;
   #hasProbedAll = false;
-  /** The first round is an alert, because this host may have rebooted. */
+  /** Whether the next round is an alert. The first one is, because this host may have rebooted. */
   #mustAlert = true;
 
   /** `node` is the name of this host. */
@@ -103,7 +107,10 @@ export class Prober {
     return isUrgent ? FAST_ROUND_MS : ROUND_MS;
   }
 
-  /** For a routine check of the MTU, the large probe is enough. If it is lost, the host is in doubt in the next round. */
+  /**
+   * Whether a host gets a small probe beside the large one. For a routine check of the MTU, the large one is enough: if
+   * it is lost, the host is in doubt in the next round.
+   */
   #needsSmallProbe(host: ProbedHost): boolean {
     const isRoutine = host.mtu.isChecking && !host.mtu.isSearching && !host.isInDoubt;
     return !isRoutine || this.#hasProbedAll || this.#neighbours.includes(host);
@@ -165,5 +172,138 @@ export class Prober {
     this.#live = ring.filter(({ state }) => state !== 'unreachable');
     this.#unreachable = ring.filter(({ state }) => state === 'unreachable');
     this.#neighbours = [...this.#live.slice(0, NEIGHBOURS), ...this.#live.slice(-NEIGHBOURS)];
+  }
+}
+
+/** Takes the items of a list in turns. The list may change between calls. */
+export class Rotation {
+  #next = 0;
+
+  /** Returns the next items, each at most once. */
+  take<T>(items: readonly T[], count: number): T[] {
+    const taken: T[] = [];
+    while (taken.length < Math.min(count, items.length)) {
+      this.#next %= items.length;
+      taken.push(items[this.#next++]!);
+    }
+    return taken;
+  }
+}
+
+export type Reachability = 'unknown' | 'reachable' | 'unreachable';
+
+export interface ProbeReply {
+  address: string;
+  /** Size and token of the request. */
+  size: number;
+  token: bigint;
+  latencyMs: number;
+  /** A number that changes when the host reboots. */
+  boot: number;
+  /** Time since its agent has sent a probe. */
+  idleSeconds: number;
+}
+
+/** What the probes show about one other host. */
+export class ProbedHost {
+  readonly name: string;
+  readonly address: string;
+  /** The number that replies must repeat, so that only a machine that gets the requests can answer them. */
+  readonly token = randomBytes(8).readBigUInt64LE();
+  state: Reachability;
+  /** The first reply of the last round that had one. */
+  reply: ProbeReply | undefined;
+  mtu = new PathMtu(0);
+  misses = 0;
+  /** Rounds in which its path MTU was last checked, and in which the others were last alerted because of it. */
+  checkedIn = -Infinity;
+  alertedIn = -Infinity;
+  /** Size of the largest reply in this round. */
+  #largest: number | undefined;
+
+  constructor(name: string, address: string, state: Reachability) {
+    this.name = name;
+    this.address = address;
+    this.state = state;
+  }
+
+  /** Whether the next round has to decide something about it. */
+  get isInDoubt(): boolean {
+    return this.state === 'unknown' || (this.state === 'reachable' && this.misses > 0);
+  }
+
+  take(reply: ProbeReply): void {
+    if (this.#largest === undefined || this.reply?.boot !== reply.boot) this.reply = reply;
+    this.#largest = Math.max(this.#largest ?? 0, reply.size);
+  }
+
+  /** Ends a round in which it was probed, or has answered late. */
+  endRound(): void {
+    const largest = this.#largest;
+    this.#largest = undefined;
+    if (largest !== undefined) {
+      this.misses = 0;
+      this.state = 'reachable';
+      this.mtu.endRound(largest);
+    } else if (++this.misses >= MISSES) {
+      this.state = 'unreachable';
+      this.mtu.cancel();
+    }
+  }
+}
+
+/**
+ * Finds the largest packet that reaches a host and returns. A check takes one round of probes if nothing has changed.
+ */
+export class PathMtu {
+  /** Largest packet that this host sends to the other one. */
+  readonly full: number;
+  /** Result of the last check. */
+  size: number | undefined;
+  #check: { largest: number; failures: number; isSearching: boolean } | undefined;
+
+  constructor(full: number) {
+    this.full = full;
+  }
+
+  get isChecking(): boolean {
+    return this.#check !== undefined;
+  }
+
+  /** Whether the last result was not confirmed at once. */
+  get isSearching(): boolean {
+    return this.#check?.isSearching === true;
+  }
+
+  start(): void {
+    this.#check ??= { largest: 0, failures: 0, isSearching: false };
+  }
+
+  cancel(): void {
+    this.#check = undefined;
+  }
+
+  /** Returns the sizes to send in this round. A search finds at least one bit of the result in each round. */
+  sizes(): number[] {
+    const { full, size = full } = this;
+    if (this.#check === undefined) return [];
+    const { largest, isSearching } = this.#check;
+    if (!isSearching) return size === full ? [full] : [size, size + 1, full];
+    const sizes = [full];
+    for (let step = 1; largest + step < full; step *= 2) sizes.push(largest + step);
+    return sizes;
+  }
+
+  /** Ends a round in which the host has answered. `answered` is the size of the largest reply. */
+  endRound(answered: number): void {
+    const check = this.#check;
+    if (check === undefined) return;
+    const isConfirmed = answered === this.full || (!check.isSearching && answered === this.size);
+    check.failures = answered > check.largest ? 0 : check.failures + 1;
+    check.largest = Math.max(check.largest, answered);
+    check.isSearching = true;
+    if (!isConfirmed && check.failures < ATTEMPTS) return;
+    this.size = Math.min(check.largest, this.full);
+    this.cancel();
   }
 }

@@ -4,16 +4,16 @@
  * host also replaces a member that is lost, or that has left because its data was damaged.
  */
 import { networkInterfaces } from 'node:os';
-import { describeError, monotonicClock } from '../../base/core/index.ts';
-import type { Log } from '../../base/core/index.ts';
-import type { EtcdMember, EtcdMembership } from '../../base/kvstore/index.ts';
+import { describeError, type Log, monotonicClock } from '../../base/core/index.ts';
+import type { EtcdMember, EtcdMembership, Store } from '../../base/kvstore/index.ts';
 import type { Nodes } from '../nodes/nodes.ts';
 import type { Peer } from '../nodes/peer-channel.ts';
 import { PEER_PORT } from './etcd-process.ts';
 import { installedVersion, versionProblem } from './etcd-version.ts';
 import type { ManagedCluster } from './managed-cluster.ts';
 import type { Membership } from './membership.ts';
-import type { Turn } from './turn.ts';
+
+const KEY = 'etcd/turn';
 
 export interface ClusterMembersOptions {
   managed: ManagedCluster;
@@ -43,7 +43,7 @@ const WANTED = 3;
 const MOVE_MS = 30_000;
 /** Time in which the other hosts learn a configured address, at which they look for etcd afterwards. */
 const ANNOUNCE_MS = 4_000;
-/** A new member gives up after this number of failed starts, or after this time without the data. */
+/** The failed starts, and the time without the data, after which a new member gives up. */
 const [MAX_STARTS, LEARN_MS] = [3, 60_000];
 /** Time until a host that has given up tries again. */
 const PAUSE_MS = 300_000;
@@ -101,7 +101,7 @@ export class ClusterMembers {
     if (failures.length < MAX_STARTS) await managed.start();
   }
 
-  /** A member that has the data alone still has its former URL after a move. */
+  /** Finds the member of this host. One that has the data alone still has its former URL after a move. */
   #ownMember(membership: Membership, members: readonly EtcdMember[]): EtcdMember | undefined {
     const { managed } = this.#options;
     const isAlone =
@@ -286,7 +286,10 @@ export class ClusterMembers {
     if (managed.membership?.etcd !== undefined) await managed.retire();
   }
 
-  /** A host that is switched off would not find the only member of etcd at another address. */
+  /**
+   * Returns why the member keeps its address. A host that is switched off would not find the only member at another
+   * one.
+   */
   #whyStays(address: string): string | undefined {
     const { nodes, peers } = this.#options;
     const missing = [...peers().keys()].filter((name) => !nodes.isPresent(name));
@@ -323,5 +326,35 @@ export class ClusterMembers {
     const isNew = urls.join() !== used.toSorted().join();
     const isUseless = this.#isCut || !used.some((url) => urls.includes(url));
     if (isNew && (urls.length >= WANTED || isUseless)) restart();
+  }
+}
+
+/** A lock in the shared store, so that members of etcd restart or move one after the other. */
+export class Turn {
+  readonly #store: Store;
+  readonly #nodes: Pick<Nodes, 'isAbsent'>;
+  readonly #node: string;
+  /** Whether this host may hold the lock. True at first, because an earlier process may have taken it. */
+  #mayHave = true;
+
+  constructor(store: Store, nodes: Pick<Nodes, 'isAbsent'>, node: string) {
+    this.#store = store;
+    this.#nodes = nodes;
+    this.#node = node;
+  }
+
+  /** Resolves to false if another host has the turn and still runs. */
+  async take(): Promise<boolean> {
+    const found = await this.#store.get(KEY);
+    const holder = found?.value as string | undefined;
+    if (holder !== undefined && holder !== this.#node && !this.#nodes.isAbsent(holder)) return false;
+    this.#mayHave = true;
+    return this.#store.compareAndSwap(KEY, this.#node, found?.revision ?? 0);
+  }
+
+  /** Releases the lock. Idempotent. */
+  async release(): Promise<void> {
+    if (this.#mayHave && (await this.#store.get(KEY))?.value === this.#node) await this.#store.delete(KEY);
+    this.#mayHave = false;
   }
 }

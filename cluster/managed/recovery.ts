@@ -16,7 +16,10 @@ const RESERVED = 'reserved';
 const COPIES = `cluster/${CONTAINERS}`;
 
 /** Returns claims for the slices in which containers of other hosts have addresses, by key. */
-export async function readReservations(local: Store, subnets: readonly string[]): Promise<Map<string, Claim>> {
+export async function readReservations(
+  local: Store,
+  subnets: readonly string[],
+): Promise<Map<string, Claim>> {
   const claims = new Map<string, Claim>();
   for (const { key } of await local.list(COPIES)) {
     const [name = '', address = ''] = key.slice(COPIES.length).split('/');

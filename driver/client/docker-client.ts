@@ -130,7 +130,13 @@ function filterFor({ containerId, containerName }: DockerEndpoint): Query {
   return { all: 'true', filters: JSON.stringify(filter) };
 }
 
-function toLabelledContainer({ Id, Names, Labels, ImageID = '', HostConfig }: ContainerResponse): LabelledContainer {
+function toLabelledContainer({
+  Id,
+  Names,
+  Labels,
+  ImageID = '',
+  HostConfig,
+}: ContainerResponse): LabelledContainer {
   const networkMode = HostConfig?.NetworkMode ?? '';
   return { id: Id, name: nameAmong(Names), labels: Labels ?? {}, image: ImageID, networkMode };
 }
@@ -164,7 +170,8 @@ export class DockerClient {
     signal: AbortSignal,
   ): Promise<EndpointFacts | undefined> {
     const network = await this.#network(networkId, signal);
-    const dockerEndpoint = network && toDockerEndpoints(network).find((item) => item.endpointId === endpointId);
+    const dockerEndpoint =
+      network && toDockerEndpoints(network).find((item) => item.endpointId === endpointId);
     if (network === undefined || dockerEndpoint === undefined) return undefined;
     const container = await this.#container(dockerEndpoint, signal);
     return container && { networkName: network.Name, container };
@@ -309,14 +316,18 @@ export class DockerClient {
     const networks = Object.keys(found.NetworkSettings?.Networks ?? {}).filter(
       (name) => !NO_NETWORKS.has(name),
     );
-    const labels = await this.labels.of(toLabelledContainer(found), (image) => this.imageLabels(image, signal));
+    const labels = await this.labels.of(toLabelledContainer(found), (image) =>
+      this.imageLabels(image, signal),
+    );
     return { id: found.Id, name: containerName, ...labels, networks };
   }
 
   /** Returns the container with this ID, or all containers, running or not. */
   async containers(id: string | undefined, signal: AbortSignal): Promise<LabelledContainer[]> {
     const query = { all: 'true', ...(id !== undefined && { filters: JSON.stringify({ id: [id] }) }) };
-    return ((await this.#get('/containers/json', query, signal)) as ContainerResponse[]).map(toLabelledContainer);
+    return ((await this.#get('/containers/json', query, signal)) as ContainerResponse[]).map(
+      toLabelledContainer,
+    );
   }
 
   /** Returns the running containers with the ports that Docker lists for them. */

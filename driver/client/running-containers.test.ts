@@ -24,7 +24,9 @@ const containers = [
 ];
 
 const portsWith = (version: number): string[] =>
-  toRunningContainers({ containers, networks, version })[0]!.ports.map(({ address, port }) => `${address} ${port}`);
+  toRunningContainers({ containers, networks, version })[0]!.ports.map(
+    ({ address, port }) => `${address} ${port}`,
+  );
 
 test("a published port is also listed on a container's own address if its gateway mode opens that", () => {
   assert.deepEqual(portsWith(28), ['0.0.0.0 8080', '2001:db8::2 80']);

@@ -3,33 +3,44 @@
  * decision needs the image, which can vanish before the container: containerd's image store deletes it when its tag moves
  * to a new build.
  */
-import { describeError, HostError, KeyedLock, type Log } from '../../base/core/index.ts';
+import {
+  describeError,
+  HostError,
+  KeyedLock,
+  type LabelKey,
+  type Log,
+  UserError,
+} from '../../base/core/index.ts';
 import {
   configuresWeir,
   confirmedKeys,
+  type Container,
   countedLabels,
+  type CountedLabels,
+  type ImageLabelsMode,
   isOfManager,
+  type Labels,
   needsImage,
   ownKeys,
+  type Records,
 } from '../../network/endpoint/index.ts';
-import type {
-  Container,
-  CountedLabels,
-  ImageLabelsMode,
-  Labels,
-  Records,
-} from '../../network/endpoint/index.ts';
-import { isOneOff } from './compose-run.ts';
-import { hookLabels, serviceOfHook } from './compose-hook.ts';
 
 const PREFIX = 'own-labels/';
+const SERVICE = 'com.docker.compose.service';
+const ONE_OFF = 'com.docker.compose.oneoff';
+const PROJECT = 'com.docker.compose.project';
+const HOOK = 'com.docker.compose.hook';
+/** The label of Compose that tells the containers of a service, which have it, from its hooks. */
+const CONFIG_HASH = 'com.docker.compose.config-hash';
+/** The labels that a hook does not get from its service, because it would take that service's connections. */
+const OF_SERVERS: readonly string[] = ['weir.service', 'weir.publish', 'weir.sources'] satisfies LabelKey[];
 
 /** A container with all labels that Docker lists for it. */
 export interface LabelledContainer {
   id: string;
   name: string;
   labels: Labels;
-  /** "sha256:…" */
+  /** The ID of the image, as in "sha256:…". */
   image: string;
   /** The value of `--network`. */
   networkMode?: string;
@@ -73,7 +84,7 @@ export class OwnLabels {
     this.#options = options;
   }
 
-  /** `running` are the containers of the stored endpoints. */
+  /** Reads the stored decisions. `running` are the containers of the stored endpoints. */
   async load(running: readonly Container[]): Promise<void> {
     for (const { key, value } of await this.#options.records.list(PREFIX))
       this.#decisions.set(key.slice(PREFIX.length), value as Decision);
@@ -117,7 +128,7 @@ export class OwnLabels {
     return this.#decisions.get(id) ?? decision;
   }
 
-  /** Call it when the container is removed. Idempotent. */
+  /** Deletes the decision on a container that was removed. Idempotent. */
   forget(id: string): Promise<void> {
     return this.#writes.run(id, async () => {
       if (this.#decisions.has(id)) await this.#options.records.delete(PREFIX + id);
@@ -131,7 +142,7 @@ export class OwnLabels {
     return ofImage === undefined ? this.#withoutImage(container) : { own: ownKeys(labels, ofImage) };
   }
 
-  /** Accepts only labels for which there is other evidence. */
+  /** Decides on a container whose image is gone: it accepts only labels for which there is other evidence. */
   #withoutImage({ id, name, labels }: LabelledContainer): Decision {
     const { files, mode, log } = this.#options;
     const counted = Object.keys(this.#running.get(id) ?? {});
@@ -150,7 +161,10 @@ export class OwnLabels {
     return { own, isIncomplete: true };
   }
 
-  /** A failure does not stop the container. The next use of the decision repeats the write. */
+  /**
+   * Writes a decision to the store. A failure does not stop the container. The next use of the decision repeats the
+   * write.
+   */
   #store(id: string): Promise<void> {
     const { records, log } = this.#options;
     return this.#writes.run(id, async () => {
@@ -172,4 +186,53 @@ function unknown(image: string): HostError {
   return new HostError('IMAGE_UNKNOWN', `Docker no longer has image ${image.slice(0, 19)}`, {
     hint: 'its labels cannot be separated from those of the container: create the container again',
   });
+}
+
+/**
+ * Whether a container is one of `docker compose run` that gets no clients of its service. It has all labels of the
+ * service, but often runs another command. On a bridge, it gets clients only with `--use-aliases`.
+ */
+export function isOneOff(id: string, labels: Labels, files: Pick<ImageFiles, 'namesOf'>): boolean {
+  const { [SERVICE]: service = '', [ONE_OFF]: oneOff } = labels;
+  return oneOff === 'True' && ![...files.namesOf(id).values()].some((names) => names.includes(service));
+}
+
+// The containers that Compose 5.3 and later runs for `pre_start`. A hook has the variables, volumes and networks of its
+// service, but not its labels. Compose creates the service's containers first, and gives the hook the volumes of one of
+// them. Only 5.5.1 and later marks a hook with a label.
+
+/**
+ * Returns the container of a hook's service; undefined for other containers. `own` has the keys of the labels that are not
+ * the image's. Throws UserError LABELS_UNKNOWN for a hook without such a container.
+ */
+export function serviceOfHook(
+  { id, labels }: LabelledContainer,
+  own: readonly string[],
+  files: Pick<ImageFiles, 'namesOf' | 'volumeSourcesOf'>,
+): LabelledContainer | undefined {
+  const { [PROJECT]: project, [SERVICE]: service } = labels;
+  if (project === undefined || service === undefined) return undefined;
+  const [sources, isMarked] = [files.volumeSourcesOf(id), own.includes(HOOK)];
+  // an image can have the labels of any service, but cannot set an alias
+  const hasAlias = (): boolean => [...files.namesOf(id).values()].some((names) => names.includes(service));
+  if (!isMarked && (sources.length === 0 || !hasAlias())) return undefined;
+  const found = sources.find((each) => each?.labels[PROJECT] === project && each.labels[SERVICE] === service);
+  const isOrphan = isMarked || (sources.includes(undefined) && labels[CONFIG_HASH] === undefined);
+  if (found !== undefined || !isOrphan) return found;
+  throw new UserError(
+    'LABELS_UNKNOWN',
+    `this hook of the Compose service ${service} needs the rules of the service's container, which is not found`,
+    { hint: 'run it with `docker compose up`' },
+  );
+}
+
+/** Returns the labels of a hook. The rules of its image restrict it, unless those of the service's image do. */
+export function hookLabels(hook: CountedLabels, service: CountedLabels, hookOf: string): CountedLabels {
+  const all = Object.entries({ ...hook.labels, ...service.labels });
+  const imageRules = { ...hook.imageRules, ...service.imageRules };
+  return {
+    labels: Object.fromEntries(all.filter(([key]) => !OF_SERVERS.includes(key))),
+    ...(Object.keys(imageRules).length > 0 && { imageRules }),
+    hookOf,
+  };
 }

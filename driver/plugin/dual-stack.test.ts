@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { fakeHost, type FakeHost } from '../../network/endpoint/host.test-support.ts';
-import { joinResponse } from './join-response.ts';
+import { joinResponse } from './network-driver.ts';
 
 /** Creates a host with a dual-stack network and three containers that Docker knows. */
 async function dualHost(): Promise<FakeHost> {

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { addressNumber, cidrSize, parseCidr } from '../../base/core/index.ts';
 import { type FakeHost, fakeHost } from '../../network/endpoint/host.test-support.ts';
-import { joinResponse } from './join-response.ts';
+import { joinResponse } from './network-driver.ts';
 
 const BOX = '/ns/box';
 

@@ -58,7 +58,9 @@ export async function listenForDocker(
   const server = http.createServer(app);
   server.maxRequestsPerSocket = 1;
   if (hasDescriptorStore()) return serveKept(server);
-  server.prependListener('connection', (connection) => calls?.accept(peekSocket(socketDescriptor(connection))));
+  server.prependListener('connection', (connection) =>
+    calls?.accept(peekSocket(socketDescriptor(connection))),
+  );
   await listenOn(server, kept === undefined ? path : { fd: kept });
   return {
     async close() {

@@ -83,7 +83,10 @@ export function parseNetworkRequest(body: PluginBody): NetworkRequest {
     });
   }
   const internal = isTrue(options['com.docker.network.internal']);
-  const ofNetwork = checkedNetworkOptions(readDriverOptions(body), { hasIpv6: six.pools.length > 0, internal });
+  const ofNetwork = checkedNetworkOptions(readDriverOptions(body), {
+    hasIpv6: six.pools.length > 0,
+    internal,
+  });
   return {
     id,
     internal,

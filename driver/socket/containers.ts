@@ -4,9 +4,8 @@ import type { IncomingMessage } from 'node:http';
 import { http } from '../../base/core/index.ts';
 import { withinMs } from '../client/time-limit.ts';
 import { type Answer, endToEnd, type RequestHead } from './head.ts';
-import { parseJson, printJson } from './json.ts';
-import { takePortFilter } from './port-filter.ts';
-import { type Binding, type ListedPort, toPortList, toPortMap, type PortMap, withPorts } from './ports.ts';
+import { randomUUID } from 'node:crypto';
+import type { PublishedPort } from '../../network/datapath/index.ts';
 
 const OK = 200;
 /** The path of a list, or of an inspection. The names of links contain a slash. */
@@ -14,6 +13,11 @@ const CALL = /^(\/(?:v[\d.]+\/)?containers\/([^?]+\/)?json)(?:\?(.*))?$/;
 /** Time that a list waits for the exposed ports of containers. dockerd does not inspect a container while it is locked. */
 const INSPECT_MS = 2_000;
 const PARALLEL_INSPECTIONS = 16;
+/** Start of the strings that stand for long integers. */
+const MARK = randomUUID();
+const LONG = /(?<=[:,[])-?\d{16,}(?=[,}\]])/;
+const STRING_OR_LONG = new RegExp(String.raw`"[^"\\]*(?:\\.[^"\\]*)*"|${LONG.source}`, 'g');
+const MARKED = new RegExp(String.raw`"${MARK}(-?\d+)"`, 'g');
 
 export interface ContainersOptions {
   /** Path of dockerd's socket. */
@@ -146,4 +150,136 @@ export class Containers {
       http.get({ socketPath: this.#options.dockerSocket, path, headers, agent }, collect).on('error', reject);
     });
   }
+}
+
+// Parses and prints Docker's JSON without rounding its 64-bit integers, such as the limits of `--ulimit`.
+
+/** Long integers become strings, which `printJson` converts back. */
+export function parseJson(body: Buffer): unknown {
+  const text = body.toString();
+  if (!/\d{16}[,}\]]/.test(text)) return JSON.parse(text);
+  return JSON.parse(
+    text.replace(STRING_OR_LONG, (token) => (token[0] === '"' ? token : `"${MARK}${token}"`)),
+  );
+}
+
+export function printJson(value: unknown): Buffer {
+  return Buffer.from(`${JSON.stringify(value).replace(MARKED, '$1')}\n`);
+}
+
+export interface PortFilter {
+  /** The query for dockerd: without these filters, and without the limit, which applies after them. */
+  query: string;
+  apply<T extends { Ports?: ListedPort[] | null }>(containers: T[]): T[];
+}
+
+interface Range {
+  first: number;
+  last: number;
+  protocol: string;
+}
+
+/** Parses "80", "53/udp" or "8000-8080/tcp". */
+function parseRange(text: unknown): Range | undefined {
+  const match = typeof text === 'string' ? /^(\d+)(?:-(\d+))?(?:\/([^:/]*))?$/.exec(text) : null;
+  if (match === null) return undefined;
+  const [, first, last = first, protocol] = match;
+  const range = { first: Number(first), last: Number(last), protocol: protocol || 'tcp' };
+  return range.first <= range.last && range.last <= 0xffff ? range : undefined;
+}
+
+/**
+ * Parses the values of a filter, which clients send as a list or as the keys of an object. Returns undefined if one is
+ * invalid.
+ */
+function parseRanges(values: unknown): Range[] | undefined {
+  if (values === undefined || values === null) return [];
+  if (typeof values !== 'object') return undefined;
+  const ranges = (Array.isArray(values) ? values : Object.keys(values)).map(parseRange);
+  return ranges.every((range) => range !== undefined) ? ranges : undefined;
+}
+
+function parseFilters(query: URLSearchParams): Record<string, unknown> {
+  try {
+    return Object(JSON.parse(query.get('filters') ?? '{}')) as Record<string, unknown>;
+  } catch {
+    return {};
+  }
+}
+
+function includes(ranges: readonly Range[], port: number, type: string): boolean {
+  return ranges.some(({ first, last, protocol }) => protocol === type && port >= first && port <= last);
+}
+
+/**
+ * Applies the filters `publish` and `expose` of a container list in place of dockerd, which lacks the ports. Returns
+ * undefined if the query has neither filter, or is invalid. dockerd then gets it unchanged, and reports errors.
+ */
+export function takePortFilter(text: string): PortFilter | undefined {
+  const query = new URLSearchParams(text);
+  const { publish, expose, ...others } = parseFilters(query);
+  const [published, exposed] = [parseRanges(publish), parseRanges(expose)];
+  const limit = Number(query.get('limit'));
+  if (published === undefined || exposed === undefined || !Number.isInteger(limit)) return undefined;
+  if (published.length + exposed.length === 0) return undefined;
+  query.set('filters', JSON.stringify(others));
+  query.delete('limit');
+  // as in dockerd, one match of either filter is enough
+  const matches = ({ PrivatePort, PublicPort = 0, Type }: ListedPort): boolean =>
+    includes(published, PublicPort, Type) || includes(exposed, PrivatePort, Type);
+  return {
+    query: query.toString(),
+    apply: (containers) =>
+      containers.filter(({ Ports }) => Ports?.some(matches)).slice(0, limit > 0 ? limit : undefined),
+  };
+}
+
+// Converts ports to the two formats of Docker's API, with the values and the order that the bridge gives them.
+
+/** A port in a list of containers. A port that is only exposed has no `IP` and no `PublicPort`. */
+export interface ListedPort {
+  IP?: string;
+  PrivatePort: number;
+  PublicPort?: number;
+  Type: string;
+}
+
+/** The ports in an inspection, by names such as "80/tcp". A port that is only exposed has the value null. */
+export type PortMap = Record<string, { HostIp: string; HostPort: string }[] | null>;
+
+export type Binding = Pick<PublishedPort, 'protocol' | 'hostAddress' | 'hostPort' | 'port'>;
+
+/** Adds exposed and published ports to those that Docker reports for networks of other drivers. */
+export function withPorts(known: PortMap, exposed: readonly string[], bindings: readonly Binding[]): PortMap {
+  const names = exposed.map((name) => (name.includes('/') ? name : `${name}/tcp`));
+  const ports: PortMap = { ...Object.fromEntries(names.map((name) => [name, null])), ...known };
+  const ipv4First = bindings.toSorted((a, b) => +a.hostAddress.includes(':') - +b.hostAddress.includes(':'));
+  for (const { port, protocol, hostAddress: HostIp, hostPort } of ipv4First) {
+    const HostPort = String(hostPort);
+    const all = (ports[`${port}/${protocol}`] ??= []);
+    if (!all.some((other) => other.HostIp === HostIp && other.HostPort === HostPort))
+      all.push({ HostIp, HostPort });
+  }
+  return Object.fromEntries(Object.entries(ports).sort(([a], [b]) => (a < b ? -1 : 1)));
+}
+
+export function toPortList(ports: PortMap): ListedPort[] {
+  return Object.entries(ports).flatMap(([name, bindings]): ListedPort[] => {
+    const [port, Type = 'tcp'] = name.split('/');
+    const PrivatePort = Number(port);
+    // Docker accepts any text as an exposed port, and its clients fail on a list with an invalid one
+    if (!/^\d{1,5}$/.test(port ?? '') || PrivatePort > 0xffff) return [];
+    if (bindings === null || bindings.length === 0) return [{ PrivatePort, Type }];
+    return bindings.map(({ HostIp, HostPort }) => ({ IP: HostIp, PrivatePort, PublicPort: +HostPort, Type }));
+  });
+}
+
+export function toPortMap(ports: readonly ListedPort[]): PortMap {
+  const map: PortMap = {};
+  for (const { IP: HostIp = '', PrivatePort, PublicPort, Type } of ports) {
+    const name = `${PrivatePort}/${Type}`;
+    if (PublicPort === undefined) map[name] ??= null;
+    else (map[name] ??= []).push({ HostIp, HostPort: String(PublicPort) });
+  }
+  return map;
 }

@@ -1,14 +1,29 @@
 /** A socket that is open to exactly those who can open Docker's. */
-import { existsSync, type FSWatcher, lstatSync, readlinkSync, realpathSync, rmdirSync } from 'node:fs';
-import { statSync, watch } from 'node:fs';
+import {
+  chmodSync,
+  chownSync,
+  existsSync,
+  type FSWatcher,
+  lstatSync,
+  readlinkSync,
+  realpathSync,
+  rmdirSync,
+  type Stats,
+  statSync,
+  watch,
+} from 'node:fs';
 import type { Server } from 'node:net';
 import { basename, dirname, join, resolve } from 'node:path';
 import { HostError, type Supervisor, type Task } from '../../base/core/index.ts';
-import { copyAccess } from './access.ts';
 
 /** Interval of the check of both sockets. Changes of Docker's socket are usually noticed at once. */
 const CHECK_MS = 5_000;
 const SOCKET_PATH_BYTES = 107;
+const OWNER = 0o700;
+const GROUP = 0o070;
+const EVERYONE = 0o777;
+const GROUP_SEARCH = 0o010;
+const OTHERS_SEARCH = 0o001;
 
 export interface SharedSocketOptions {
   path: string;
@@ -20,7 +35,7 @@ export interface SharedSocketOptions {
 
 /** What a socket serves. */
 export interface SocketService {
-  /** Of the background task, as the status shows it. */
+  /** The name of the background task, as the status shows it. */
   name: string;
   /** The remedy if the path cannot be used. */
   hint: string;
@@ -101,4 +116,28 @@ export class SharedSocket {
       return undefined; // the host's limit of watches is reached; the periodic check remains
     }
   }
+}
+
+/** Returns the bits of the socket's mode that have an effect: a folder above it may keep users out. */
+function effectiveMode(path: string, { mode, gid }: Stats): number {
+  let effective = mode & EVERYONE;
+  for (let folder = dirname(realpathSync(path)); folder !== '/'; folder = dirname(folder)) {
+    const above = statSync(folder);
+    if ((above.mode & OTHERS_SEARCH) !== 0) continue;
+    effective &= above.gid === gid && (above.mode & GROUP_SEARCH) !== 0 ? OWNER | GROUP : OWNER;
+  }
+  return effective;
+}
+
+/** Gives a socket the owner, group and mode of Docker's. Changes nothing while Docker's socket does not exist. */
+export function copyAccess(dockerSocket: string, path: string): void {
+  const wanted = statSync(dockerSocket, { throwIfNoEntry: false });
+  if (wanted?.isSocket() !== true) return;
+  const mode = effectiveMode(dockerSocket, wanted);
+  const own = statSync(path);
+  if (own.uid !== wanted.uid || own.gid !== wanted.gid) {
+    chmodSync(path, 0); // the new group must not get the rights of the old one
+    chownSync(path, wanted.uid, wanted.gid);
+  } else if ((own.mode & EVERYONE) === mode) return;
+  chmodSync(path, mode);
 }

@@ -1,5 +1,5 @@
 /** The commands on block lists. */
-import { type api, UserError } from '../../base/core/index.ts';
+import { type api, describeError, UserError } from '../../base/core/index.ts';
 import { lockoutError, sshConnections } from '../../base/kernel/index.ts';
 import { bootSeconds, expiryField, untilAfter } from './boot-time.ts';
 import type { Dropper } from './dropper/dropper.ts';
@@ -9,9 +9,8 @@ import { ListStore, type ListStoreOptions } from './list-store.ts';
 import { invalidList, parseEntry } from './parse/entry.ts';
 import { type ListSource, parseList } from './parse/list.ts';
 import { enclosing, type Prefix, prefixText, tryAddressPrefix } from './prefix.ts';
-import { blockStatus } from './status.ts';
 
-/** Only the bouncer changes this list. */
+/** The list of CrowdSec's bans. Only the bouncer changes it. */
 export const CROWDSEC_LIST = 'crowdsec';
 const NAME = /^[a-z\d][\w.-]{0,62}$/i;
 const MAX_WARNINGS = 20;
@@ -37,7 +36,7 @@ export class BlockLists {
     await this.store.restore(hasCrowdsec ? [] : [CROWDSEC_LIST]);
   }
 
-  /** An entry that the list has already keeps the later time. Throws UserError HOST_LOCKOUT. */
+  /** Adds entries to a list. An entry that the list has already keeps the later time. Throws UserError HOST_LOCKOUT. */
   async add(list: string, texts: readonly string[], options: ChangeOptions = {}): Promise<api.BlockChange> {
     this.#requireReadable(list);
     const prefixes = texts.flatMap(parseEntry);
@@ -158,7 +157,7 @@ export class BlockLists {
       throw invalidList(reason, `import it again, or run weir block delete --all --list ${list}`);
   }
 
-  /** A client that is blocked already has nothing to lose. */
+  /** Throws if entries would block the client of an SSH connection. One that is blocked already has nothing to lose. */
   #keepSsh(entries: Entries, exemptions: Exemptions): void {
     const lists = new Map([['', entries]]);
     for (const connection of sshConnections()) {
@@ -189,7 +188,10 @@ function requireBlockable(prefix: Prefix, exemptions: Exemptions): void {
 }
 
 /** Returns the entries that contain a prefix, the most specific first. */
-function findMatches(prefix: Prefix, lists: Map<string, Entries>): { outer: Prefix; match: api.BlockEntry }[] {
+function findMatches(
+  prefix: Prefix,
+  lists: Map<string, Entries>,
+): { outer: Prefix; match: api.BlockEntry }[] {
   return enclosing(prefix).flatMap((outer) =>
     [...lists].flatMap(([list, entries]) => {
       const until = entries.until(outer);
@@ -209,4 +211,38 @@ function findBlockers(prefix: Prefix, lists: Map<string, Entries>, exemptions: E
 function shortened(warnings: string[]): string[] {
   const more = warnings.length - MAX_WARNINGS;
   return more > 0 ? [...warnings.slice(0, MAX_WARNINGS), `and ${more} more`] : warnings;
+}
+
+/** Returns the line of block lists in `weir status`, or undefined if the host does not use them. */
+export function blockStatus(store: ListStore, dropper: Dropper): api.Component | undefined {
+  const lists = [...store.lists()];
+  const failures = [
+    ...[...store.unreadable].map(([name, reason]) => `${reason}; import or delete the list ${name}`),
+    ...(store.failure === undefined ? [] : [`not in force: ${describeError(store.failure)}`]),
+  ];
+  if (failures.length > 0) return { state: 'failure', message: failures.join('; ') };
+  const { xdp, devices } = dropper;
+  if (lists.length === 0 && xdp === undefined) return undefined;
+  const faults = dropper.faults();
+  if (faults.length > 0) return { state: 'failure', message: faults.join('; ') };
+  if (store.unsaved !== undefined)
+    return { state: 'warning', message: `the next boot would use former exemptions: ${store.unsaved}` };
+  const sum = lists.reduce((total, [, { size }]) => total + size, 0);
+  const sizes = `${counted(sum, 'entry', 'entries')} in ${counted(lists.length, 'list', 'lists')}`;
+  const native = (xdp ?? []).filter(({ refusal }) => refusal === undefined).map(({ device }) => device);
+  const refusals = (xdp ?? []).flatMap(({ device, refusal }) =>
+    refusal ? `tc instead of XDP on ${device}: ${refusal}` : [],
+  );
+  return {
+    state: native.length === 0 && refusals.length > 0 ? 'warning' : 'ok',
+    message: [sizes, ...(native.length > 0 ? [`XDP on ${native.join(', ')}`] : []), ...refusals].join('; '),
+    details: {
+      devices: devices.join(', '),
+      ...Object.fromEntries(lists.map(([name, { size }]) => [`list ${name}`, size])),
+    },
+  };
+}
+
+function counted(count: number, one: string, many: string): string {
+  return `${count} ${count === 1 ? one : many}`;
 }

@@ -4,6 +4,14 @@ import { defineSubsystem, type Feature, type InputsOf, storeSubsystem } from '..
 import { isContained, Netlink } from '../../base/kernel/index.ts';
 import { networkCommandsSubsystem, ownNetworksSubsystem } from '../../driver/feature.ts';
 import {
+  byContainer,
+  type Endpoints,
+  type EnforcementSources,
+  missingPorts,
+  type Networks,
+  unenforcedRules,
+} from '../../network/endpoint/index.ts';
+import {
   datapathSubsystem,
   endpointsSubsystem,
   extensionsSubsystem,
@@ -16,7 +24,7 @@ import {
 import { Attachments } from './attachments/attachments.ts';
 import { attachmentsStatus } from './attachments/status.ts';
 import { AttachmentTable } from './attachments/table.ts';
-import { compareOtherPorts, compareOtherRules } from './comparisons.ts';
+import { ContainerdContainers } from './containerd/running.ts';
 import { GuestSync } from './guest-sync.ts';
 import { InstalledFiles } from './install/installed-files.ts';
 import { Installer, requireAbsolutePaths } from './install/installer.ts';
@@ -74,7 +82,7 @@ export const cniFilesSubsystem = defineSubsystem({
   },
 });
 
-/** The end of a container wakes the task earlier. */
+/** The interval at which ended containers are collected. The end of a container wakes the task earlier. */
 const COLLECT_MS = 10_000;
 
 const NEEDS = [
@@ -165,7 +173,10 @@ function openPodman(
   };
 }
 
-/** These runtimes report no health, so a container takes connections while it has an interface. Returns the update of all. */
+/**
+ * Makes containers backends while they have an interface, because these runtimes report no health. Returns the update
+ * of all.
+ */
 function followBackends(
   { services, attachmentTable }: InputsOf<typeof NEEDS>,
   attachments: Attachments,
@@ -176,6 +187,48 @@ function followBackends(
   attachments.onAttached.add(({ owner }) => use([owner]));
   services.onNewBackends.add(async (ids) => use(ids));
   return () => use(services.containers());
+}
+
+// Compares the containers of Podman and containerd with the endpoints.
+
+interface RuleSources extends EnforcementSources {
+  attachmentTable: Pick<AttachmentTable, 'all'>;
+  podman: Pick<PodmanContainers, 'unconnected'>;
+  quadlet: Pick<QuadletUnits, 'mistakes'>;
+  /** Resolves when the rules of all guests are in force. */
+  syncGuests: () => Promise<void>;
+}
+
+export function compareOtherRules(sources: RuleSources): Comparison[] {
+  const { attachmentTable, podman, quadlet, syncGuests } = sources;
+  const containerd = new ContainerdContainers(attachmentTable);
+  return [
+    {
+      name: "the rules of Podman's containers",
+      differences: async () => unenforcedRules('Podman', await podman.unconnected(), sources),
+      repair: syncGuests,
+    },
+    {
+      name: "the rules of containerd's containers",
+      differences: async () => unenforcedRules('containerd', await containerd.running(), sources),
+      repair: syncGuests,
+    },
+    { name: "the rules in Quadlet's units", differences: () => quadlet.mistakes() },
+  ];
+}
+
+export function compareOtherPorts(
+  attachments: Pick<Attachments, 'settled'>,
+  { endpoints, networks }: { endpoints: Pick<Endpoints, 'list'>; networks: Pick<Networks, 'find'> },
+): Comparison {
+  const differences = (): string[] => {
+    const wanted = new Map(
+      attachments.settled().flatMap(({ owner, ports }) => (ports ? [[owner, ports]] : [])),
+    );
+    const own = byContainer(wanted.size === 0 ? [] : endpoints.list());
+    return [...wanted].flatMap(([id, ports]) => missingPorts(ports, own.get(id) ?? [], networks));
+  };
+  return { name: "the ports of other runtimes' containers", differences };
 }
 
 export const cniFeature: Feature = {

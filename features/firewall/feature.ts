@@ -1,8 +1,18 @@
 /** The firewall of this host: its table, its flows and its commands. */
-import type { api, Task } from '../../base/core/index.ts';
+import {
+  type api,
+  type Comparison,
+  counter,
+  gauge,
+  type Log,
+  type Metric,
+  type Task,
+  UserError,
+} from '../../base/core/index.ts';
 import { defineSubsystem, type Feature } from '../../base/feature/index.ts';
 import { type LoggedPacket, readPacketLog } from '../../base/kernel/index.ts';
 import { clusterSubsystem, questionsSubsystem } from '../../cluster/feature.ts';
+import type { Node } from '../../cluster/index.ts';
 import { dockerSubsystem } from '../../driver/feature.ts';
 import {
   datapathSubsystem,
@@ -14,8 +24,9 @@ import {
   rollbackSubsystem,
   servicesSubsystem,
 } from '../../network/feature.ts';
+import { FIRST_REVISION, type PolicyRepository } from '../../network/index.ts';
 import { historySubsystem, monitorSubsystem } from '../../observe/feature.ts';
-import type { Rule } from '../../policy/index.ts';
+import { type Host, isHostRule, type NumberedRule, type Rule } from '../../policy/index.ts';
 import { spanSubsystem } from '../span/feature.ts';
 import { ClientRecorder } from './clients/client-recorder.ts';
 import { removeClientTables } from './clients/client-tables.ts';
@@ -23,11 +34,18 @@ import { firewallRoutes } from './commands.ts';
 import { FirewallTable } from './firewall-table.ts';
 import { toFlowEvent } from './flows/logged-event.ts';
 import { HostFirewall } from './host-firewall.ts';
-import { describeHost, requireHostFirewalls, rescueHostRules } from './host-rules.ts';
 import { Lockout, LOCKOUT_QUESTION } from './lockout-checks.ts';
 import { NFLOG_GROUP } from './nflog-group.ts';
-import { FIREWALL_FILE } from './saved-firewall.ts';
-import { firewallMetrics, firewallStatus, guardComparison } from './status.ts';
+import { FIREWALL_FILE, FIREWALL_MODES } from './saved-firewall.ts';
+import { COUNTING_CHAINS } from './table-content.ts';
+
+/** The port on which the members of etcd reach each other by default. */
+const ETCD_PEER_PORT = 2380;
+const MODE_NOTES = { enforce: '', audit: ': denied packets pass', off: ': all ports are open' } as const;
+const UNGUARDED =
+  'before Linux 5.12, `nft flush ruleset` opens the host until the rules are loaded again (docs/reference/host-firewall.md#after-a-flush)';
+const NO_HOLDER =
+  'no process holds the host firewall, so `nft flush ruleset` would open the host while the agent is stopped: install the program sleep, and restart the agent';
 
 /** The firewall of this host. `policy` gives it the rules, and `enforcement` ends its restoring. */
 export const hostFirewallSubsystem = defineSubsystem({
@@ -148,6 +166,91 @@ export const firewallCommandsSubsystem = defineSubsystem({
     return { routes: firewallRoutes({ ...inputs, lockout }) };
   },
 });
+
+// What the policy has to do for the rules of the host firewall.
+
+/** Throws UserError HOST_OUTDATED if a running host could not read the rules. It would follow no further revision. */
+export function requireHostFirewalls(rules: readonly Rule[], nodes: readonly Node[]): void {
+  const outdated = nodes
+    .filter(({ isLocal, labels }) => !isLocal && labels === undefined)
+    .map(({ name }) => name);
+  if (outdated.length === 0 || !rules.some(isHostRule)) return;
+  throw new UserError('HOST_OUTDATED', `the version of weir on ${outdated.join(', ')} has no host firewall`, {
+    hint: 'upgrade all hosts before you import a rule with a nodeSelector',
+  });
+}
+
+/** Imports the `saved` rules of the host firewall if the store has been replaced by an empty one. */
+export async function rescueHostRules(
+  policy: PolicyRepository,
+  saved: readonly NumberedRule[],
+  log: Log,
+): Promise<void> {
+  if (policy.revision !== FIRST_REVISION || saved.length === 0) return;
+  const text = JSON.stringify(saved.map(({ rule }) => rule));
+  await policy.import([{ name: 'the saved host firewall', text }], { replaceAll: false });
+  log.warn('the store has no policy, so the saved rules of the host firewall were imported', {
+    rules: saved.length,
+  });
+}
+
+/** Returns this host as rules select it. */
+export function describeHost(config: { nodeName: string; nodeLabels: string[]; etcd: string[] }): Host {
+  const ports = config.etcd
+    .map((url) => new URL(url))
+    .map(({ port, protocol }) => Number(port || (protocol === 'https:' ? 443 : 80)));
+  const storePorts = ports.length === 0 ? [] : [...new Set([...ports, ETCD_PEER_PORT])];
+  return { name: config.nodeName, labels: config.nodeLabels, storePorts };
+}
+
+// The host firewall in `weir status` and in the metrics.
+
+/** Returns undefined if no rule selects the host. */
+export function firewallStatus(firewall: HostFirewall): api.Component | undefined {
+  const { mode, policy, tableProblem, fileProblem, formerName } = firewall;
+  if (tableProblem !== undefined) return { state: 'failure', message: `not in force: ${tableProblem}` };
+  if (!policy.isEnforced && fileProblem === undefined) return undefined;
+  const { length } = policy.rules;
+  const message = `${length} ${length === 1 ? 'rule' : 'rules'}, mode ${mode}${MODE_NOTES[mode]}`;
+  const notes = firewall.guard.isSupported ? [] : [UNGUARDED];
+  const warnings = [
+    fileProblem && `the next boot would load former rules: ${fileProblem}`,
+    formerName && `a rule selects this host by its former name: replace it, or set node-name: ${formerName}`,
+  ].filter((warning) => warning !== undefined);
+  return {
+    state: warnings.length > 0 ? 'warning' : 'ok',
+    message: [message, ...warnings, ...notes].join('; '),
+  };
+}
+
+export function guardComparison(firewall: HostFirewall): Comparison {
+  return {
+    name: 'the guard of the host firewall',
+    differences: () => (firewall.guard.lacksHolder ? [NO_HOLDER] : []),
+    repair: () => firewall.repair(),
+  };
+}
+
+export function firewallMetrics(firewall: HostFirewall): Metric[] {
+  if (!firewall.policy.isEnforced) return [];
+  const counters = firewall.counters();
+  const denied = (unit: 'packets' | 'bytes'): Metric =>
+    counter(
+      `weir_host_firewall_denied_${unit}_total`,
+      `What the table of the host firewall has denied, in ${unit}`,
+      COUNTING_CHAINS.map((action) => [{ action }, counters?.[action][unit] ?? 0]),
+    );
+  return [
+    gauge('weir_host_firewall_rules', 'Rules that select this host', firewall.policy.rules.length),
+    gauge(
+      'weir_host_firewall_mode',
+      'Mode of the host firewall',
+      FIREWALL_MODES.map((mode) => [{ mode }, Number(mode === firewall.mode)]),
+    ),
+    denied('packets'),
+    denied('bytes'),
+  ];
+}
 
 export const firewallFeature: Feature = {
   subsystems: [hostFlowsSubsystem, firewallCommandsSubsystem],

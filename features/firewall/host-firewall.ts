@@ -6,7 +6,13 @@ import type { Chain, nft, TableContent } from '../../base/kernel/index.ts';
 import { hostPolicyFrom, compileHostPolicy, selectsHost } from '../../policy/index.ts';
 import type { Host, HostPolicy, Rule } from '../../policy/index.ts';
 import { type FirewallCounters, FirewallTable } from './firewall-table.ts';
-import { savedContent, type FirewallMode, readSaved, type SavedFirewall, writeSaved } from './saved-firewall.ts';
+import {
+  savedContent,
+  type FirewallMode,
+  readSaved,
+  type SavedFirewall,
+  writeSaved,
+} from './saved-firewall.ts';
 
 export interface HostFirewallOptions {
   host: Host;

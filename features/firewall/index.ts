@@ -12,5 +12,5 @@ export { FirewallTable } from './firewall-table.ts';
 export { HostFirewall } from './host-firewall.ts';
 export { savedContent, type FirewallMode, readSaved } from './saved-firewall.ts';
 export type { SavedFirewall } from './saved-firewall.ts';
-export { type FirewallState } from './lockout.ts';
-export { type PortSources, type UsedPort } from './ports.ts';
+export { type FirewallState } from './lockout-checks.ts';
+export { type PortSources, type UsedPort } from './commands.ts';

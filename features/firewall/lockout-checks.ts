@@ -1,15 +1,26 @@
 /** Refuses changes that would cut an open SSH connection. Each check throws UserError HOST_LOCKOUT. */
 import { isDeepStrictEqual } from 'node:util';
 import { type api, describeError, type Log, UserError } from '../../base/core/index.ts';
-import { lockoutError, type SshConnection, sshConnections } from '../../base/kernel/index.ts';
+import { RESERVED } from '../../base/identity/index.ts';
+import { lockoutError, type nft, type SshConnection, sshConnections } from '../../base/kernel/index.ts';
 import type { Store } from '../../base/kvstore/index.ts';
 import { HOSTS, type Questions } from '../../cluster/index.ts';
 import { type Datapath, type HostFacts, masqueradeRanges } from '../../network/datapath/index.ts';
 import { POLICY_KEY, readState } from '../../network/index.ts';
 import type { NetworkConfig } from '../../network/settings.ts';
-import { isHostRule, type Peer, type Rule } from '../../policy/index.ts';
+import {
+  compile,
+  decide,
+  decideHost,
+  type Host,
+  type HostPolicy,
+  isHostRule,
+  type Peer,
+  resolveHost,
+  type Rule,
+  TCP,
+} from '../../policy/index.ts';
 import type { HostFirewall } from './host-firewall.ts';
-import { cutConnections, type FirewallState } from './lockout.ts';
 
 export const LOCKOUT_QUESTION = 'ssh-lockout';
 const ANSWER_MS = 3_000;
@@ -82,12 +93,15 @@ export class Lockout {
     if (rules !== undefined) refuse('the policy of the backup', this.cutBy(rules));
   }
 
-  /** The rules stay, but the other hosts become `world`. */
+  /** Checks that this host can leave its cluster. The rules stay, but the other hosts become `world`. */
   checkLeave(): void {
     refuse('leaving the cluster', this.#cut({ isClusterHost: () => false }));
   }
 
-  /** A host that does not answer must not keep the others from changing the policy. */
+  /**
+   * Asks a host which connections the rules would cut. One that does not answer must not keep the others from changing
+   * the policy.
+   */
   async #ask(host: string, rules: readonly Rule[]): Promise<(SshConnection & { host: string })[]> {
     try {
       const cut = (await this.#parts.questions.ask(
@@ -140,4 +154,61 @@ export class Lockout {
 
 function refuse(change: string, cut: Parameters<typeof lockoutError>[1]): void {
   if (cut.length > 0) throw lockoutError(change, cut, HINT);
+}
+
+/** What decides on a connection, before or after a change. */
+export interface FirewallState {
+  policy: HostPolicy;
+  isClusterHost: (address: string) => boolean;
+}
+
+export interface Clients {
+  host: Host;
+  masqueradePorts: readonly nft.PortRange[];
+  /** Returns the identity of this host's container with an address. */
+  containerAt: (address: string) => Peer | undefined;
+}
+
+/**
+ * Finds the SSH connections that a change of the host firewall would cut. Returns the connections that pass before the
+ * change, and not after it.
+ */
+export function cutConnections(
+  connections: readonly SshConnection[],
+  { before, after }: Record<'before' | 'after', FirewallState>,
+  clients: Clients,
+): SshConnection[] {
+  return connections.filter((each) => !passes(each, after, clients) && passes(each, before, clients));
+}
+
+function passes(
+  connection: SshConnection,
+  { policy, isClusterHost }: FirewallState,
+  clients: Clients,
+): boolean {
+  const { client, clientPort, port } = connection;
+  const peer = clients.containerAt(client);
+  if (peer !== undefined) {
+    const entries = resolveHost(compile(policy.rules.map(({ rule }) => rule)), clients.host, [peer]);
+    if (entries === undefined) return true;
+    return (
+      decide(entries, {
+        direction: 'ingress',
+        peer,
+        sameNetwork: peer.id !== RESERVED.init,
+        protocol: TCP,
+        port,
+      }).verdict === 'allow'
+    );
+  }
+  const isMasqueraded = clients.masqueradePorts.some(
+    ({ first, last }) => clientPort >= first && clientPort <= last,
+  );
+  return decideHost(policy, {
+    source: client,
+    protocol: TCP,
+    port,
+    isClusterHost: isClusterHost(client),
+    isMasqueraded,
+  }).allowed;
 }

@@ -1,11 +1,19 @@
 /** The content of the table `inet weir-firewall`. Pure functions. */
 import { ipFamily, parseCidr } from '../../base/core/index.ts';
+import { nft, type NftChain, type NftSet, type TableContent } from '../../base/kernel/index.ts';
 import { masqueradeRanges, OWN_DEVICES, PUBLISHED } from '../../network/datapath/index.ts';
-import { nft } from '../../base/kernel/index.ts';
-import type { NftChain, NftSet, TableContent } from '../../base/kernel/index.ts';
-import type { HostClient, HostPolicy, HostVerdict } from '../../policy/index.ts';
-import { entryMatches } from './entry-rules.ts';
+import {
+  hasAllPorts,
+  type HostClient,
+  type HostEntry,
+  type HostPolicy,
+  type HostPorts,
+  type HostVerdict,
+} from '../../policy/index.ts';
+import { portSet, sourceSet } from './interval-sets.ts';
 import { NFLOG_GROUP } from './nflog-group.ts';
+
+const ICMP_PROTOCOLS: readonly number[] = [1, 58];
 
 export interface TableFacts {
   policy: HostPolicy;
@@ -23,11 +31,11 @@ export const COUNTING_CHAINS = ['dropped', 'audited'] as const;
 
 const TO_DROPPED = nft.goTo(COUNTING_CHAINS[0]);
 const [TCP, UDP, SCTP] = [6, 17, 132];
-/** After connection tracking, and before any destination is translated. */
+/** The priority after connection tracking, and before any destination is translated. */
 const BEFORE_DNAT = -150;
 /** @limit policy | new connections that the host firewall denies and that become flows, each second for each rule | Further ones are only counted. */
 const LOGGED_NEW = 100;
-/** Packets of open connections have a limit of their own, so that one stream does not hide new clients. */
+/** The limit for logging packets of open connections. It is separate, so that one stream does not hide new clients. */
 const LOGGED_OTHERS = 10;
 
 function udp(field: nft.Field, port: number): nft.Term {
@@ -39,7 +47,7 @@ function to(text: string): nft.Term {
   return [...nft.ipVersion(cidr.family), ...nft.within(nft.DESTINATION, cidr)];
 }
 
-/** The programs have decided on what arrives on weir's devices. */
+/** The rules for packets that need no verdict here. The programs have decided on what arrives on weir's devices. */
 const EXEMPT: readonly nft.Rule[] = [
   [nft.isReply, nft.accept],
   [nft.input('lo'), nft.accept],
@@ -85,8 +93,9 @@ const HOOKED: readonly NftChain[] = [
 const DOCKER_BRIDGES = ['docker0', 'docker_gwbridge', 'br-+'];
 
 /**
- * Docker also opens a published port on the container's own address: in its gateway mode `routed`, and always before
- * version 28. A bridge that it creates while the agent is stopped must be closed too, so these are no list of devices.
+ * Returns the chains for containers on Docker's bridges. Docker also opens a published port on the container's own
+ * address: in its gateway mode `routed`, and always before version 28. A bridge that it creates while the agent is
+ * stopped must be closed too, so these are no list of devices.
  */
 function bridgeChains({ ownBridges }: TableFacts): NftChain[] {
   const toBridge = nft.goTo('to-docker-bridge');
@@ -110,7 +119,10 @@ function bridgeChains({ ownBridges }: TableFacts): NftChain[] {
   ];
 }
 
-/** Errors about connections, connections that a helper expects, and replies of DHCP, which conntrack cannot match. */
+/**
+ * The rules for what always passes: errors about connections, connections that a helper expects, and replies of DHCP,
+ * which conntrack cannot match.
+ */
 const ALWAYS: readonly nft.Rule[] = [
   [nft.state('related'), nft.accept],
   [nft.status('expected'), nft.accept],
@@ -156,7 +168,7 @@ export function guardTable({ sets, chains }: TableContent): TableContent | undef
   return isDropping ? { sets, chains: chains.map(later) } : undefined;
 }
 
-/** Leads each kind of client to its chain. */
+/** Returns the chains that lead each kind of client to its rules. */
 function sortingChains({ clusterHosts, masqueradePorts }: TableFacts): TableContent {
   const families = [...new Set(clusterHosts.map(ipFamily))].toSorted((a, b) => a - b);
   const hosts = families.map((family) => {
@@ -203,4 +215,46 @@ function denialChains({ policy, isAudit }: TableFacts): NftChain[] {
     { name: dropped, rules: [[nft.count, nft.drop]] },
     { name: audited, rules: [[nft.count, nft.accept]] },
   ];
+}
+
+/** The conditions of one rule, and the sets that they use. */
+export interface Match {
+  terms: nft.Rule;
+  sets: NftSet[];
+}
+
+const ANY: Match = { terms: [], sets: [] };
+
+/**
+ * Translates an entry of the host's policy into conditions of nf_tables. Pure functions. A packet matches the entry's
+ * addresses and ports if it has one of the matches.
+ */
+export function entryMatches({ ranges, ports }: Pick<HostEntry, 'ranges' | 'ports'>): Match[] {
+  const sources = ranges === undefined ? [ANY] : sourceMatches(ranges);
+  return portMatches(ports).flatMap((port) =>
+    sources.map(({ terms, sets }) => ({ terms: [...port.terms, ...terms], sets: [...port.sets, ...sets] })),
+  );
+}
+
+function sourceMatches(ranges: NonNullable<HostEntry['ranges']>): Match[] {
+  return ([4, 6] as const).flatMap((family) => {
+    const set = sourceSet(family, ranges);
+    return set === undefined ? [] : [{ terms: [nft.ipVersion(family), nft.inSet(set)], sets: [set] }];
+  });
+}
+
+function portMatches(all: readonly HostPorts[]): Match[] {
+  return [...new Set(all.map(({ protocol }) => protocol))].flatMap((number): Match[] => {
+    const ranges = all.filter(({ protocol }) => protocol === number);
+    const match = (term: nft.Term, ...sets: NftSet[]): Match => ({
+      terms: [nft.protocol(number), term],
+      sets,
+    });
+    if (number === 0) return [ANY];
+    if (ranges.some(hasAllPorts)) return [match([])];
+    if (ICMP_PROTOCOLS.includes(number)) return ranges.map((types) => match(nft.icmpTypes(types)));
+    if (ranges.length === 1) return ranges.map((range) => match(nft.ports(nft.PORT, range)));
+    const set = portSet(ranges);
+    return [match(nft.inSet(set), set)];
+  });
 }

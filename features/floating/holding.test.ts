@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { silentLog } from '../../base/core/index.ts';
 import type { InterfaceAddress, Link } from '../../base/kernel/index.ts';
 import type { Announcer } from './announcer.ts';
-import { electRole } from './election.ts';
+import { electRole } from './holding.ts';
 import { Holding, type Situation } from './holding.ts';
 import { NeighbourAnnouncer } from './neighbour-announcer.ts';
 import type { Offer } from './reports.ts';

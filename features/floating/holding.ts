@@ -1,19 +1,25 @@
 /** One floating address on this host: what it offers to the other hosts, and when it takes and gives up the address. */
+import { createHash } from 'node:crypto';
 import { describeError, type Log } from '../../base/core/index.ts';
 import type { InterfaceAddress, Link } from '../../base/kernel/index.ts';
 import type { Announcer } from './announcer.ts';
 import type { Devices } from './devices.ts';
-import { electRole } from './election.ts';
 import type { Range } from './range.ts';
 import type { Offer, OfferedPort } from './reports.ts';
 
-/** Hosts learn of a backend's start or end at different moments. Waiting for all of them saves a move of the address. */
+/**
+ * How long a smaller offer waits. Hosts learn of a backend's start or end at different moments, and waiting for all of
+ * them saves a move of the address.
+ */
 const SETTLE_MS = 500;
 const HAND_BACK_MS = 5_000;
-/** Longer than other hosts wait for a stopped agent, so that the address is never without a holder. */
+/**
+ * The lifetime of an address in the kernel. It is longer than other hosts wait for a stopped agent, so that the address
+ * is never without a holder.
+ */
 const VALID_SECONDS = 30;
 const RENEW_MS = 5_000;
-/** After so many failed announcements in a row, the host leaves the address to another one for a while. */
+/** The failed announcements in a row after which the host leaves the address to another one for a while. */
 const FAILURES = 3;
 const STEP_BACK_MS = 60_000;
 
@@ -195,4 +201,40 @@ export class Holding {
     announcer?.stop(address);
     log.info('this host has given up a floating address', { address });
   }
+}
+
+/**
+ * What a host does with an address. `take`: it is a holder. `keep`: a better host is ready, but does not hold the
+ * address yet. `yield`: it gives the address up soon. `drop`: at once.
+ */
+export type Role = 'take' | 'keep' | 'yield' | 'drop';
+
+export interface Candidates {
+  address: string;
+  announce: Range['announce'];
+  node: string;
+  own: Pick<Offer, 'served' | 'obstacle'>;
+  /** The offers of the other live hosts. */
+  others: ReadonlyMap<string, Pick<Offer, 'served' | 'isHeld'>>;
+}
+
+/** Decides whether this host holds an address. Hosts with the same reports agree without a vote. */
+export function electRole({ address, announce, node, own, others }: Candidates): Role {
+  if (announce === 'route') return own.served > 0 ? 'take' : 'drop';
+  const ready = [...others].filter(([, { served }]) => served > 0);
+  // If no host has a backend, a new one may be about to start.
+  if (own.served === 0) return own.obstacle === undefined && ready.length === 0 ? 'yield' : 'drop';
+  const better = ready.filter(([host, { served }]) =>
+    served === own.served ? electionRank(address, host) > electionRank(address, node) : served > own.served,
+  );
+  if (better.length === 0) return 'take';
+  return better.some(([, { isHeld }]) => isHeld) ? 'yield' : 'keep';
+}
+
+/**
+ * Returns the rank of a host for an address, by rendezvous hashing: a host that comes or goes moves only its own
+ * addresses. All versions must compute it alike.
+ */
+function electionRank(address: string, host: string): string {
+  return createHash('sha256').update(`${address} ${host}`).digest('hex');
 }

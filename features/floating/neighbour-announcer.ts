@@ -2,12 +2,14 @@
 import { type Clock, describeError } from '../../base/core/index.ts';
 import { type Link, PacketSocket } from '../../base/kernel/index.ts';
 import type { Announcer } from './announcer.ts';
-import { announcementFrames } from './frames.ts';
+import { addressBytes, ipFamily } from '../../base/core/index.ts';
 
-/** Times after the start, in seconds. */
+/** When an address is announced, in seconds after the start. */
 const SCHEDULE = [0, 1, 2, 5, 10];
 const REPEAT_SECONDS = 60;
 const RETRY_MS = 1_000;
+const ICMP6 = 58;
+const ALL_NODES = addressBytes('ff02::1');
 
 interface Announcement {
   link: Link;
@@ -73,4 +75,42 @@ export class NeighbourAnnouncer implements Announcer {
       };
     }
   }
+}
+
+/**
+ * Builds the Ethernet frames that tell neighbours which MAC address an IP address has now. Returns gratuitous ARP
+ * packets (RFC 5227 §3), or an unsolicited neighbour advertisement (RFC 4861 §7.2.6).
+ */
+export function announcementFrames(address: string, mac: string): Buffer[] {
+  const [own, bytes] = [hex(mac.replaceAll(':', '')), addressBytes(address)];
+  if (ipFamily(address) === 6) return [advertisement(bytes, own)];
+  // some devices take only a request, and others only a reply
+  return [arp(1, bytes.subarray(12), own), arp(2, bytes.subarray(12), own)];
+}
+
+function arp(operation: 1 | 2, address: Buffer, mac: Buffer): Buffer {
+  const ethernet = [hex('ffffffffffff'), mac, hex('0806')];
+  const header = hex(`000108000604000${operation}`); // Ethernet, IPv4, lengths of their addresses
+  const target = operation === 1 ? Buffer.alloc(6) : mac;
+  return Buffer.concat([...ethernet, header, mac, address, target, address]);
+}
+
+function advertisement(address: Buffer, mac: Buffer): Buffer {
+  // type 136 with the flag "override", the target, and the option "target link-layer address"
+  const message = Buffer.concat([hex('8800000020000000'), address, hex('0201'), mac]);
+  const pseudoHeader = [address, ALL_NODES, Buffer.from([0, message.length, 0, ICMP6])];
+  message.writeUInt16BE(internetChecksum(Buffer.concat([...pseudoHeader, message])), 2);
+  const header = Buffer.from([0x60, 0, 0, 0, 0, message.length, ICMP6, 255]);
+  return Buffer.concat([hex('333300000001'), mac, hex('86dd'), header, address, ALL_NODES, message]);
+}
+
+function internetChecksum(bytes: Buffer): number {
+  let sum = 0;
+  for (let at = 0; at < bytes.length; at += 2) sum += bytes.readUInt16BE(at);
+  while (sum > 0xffff) sum = (sum & 0xffff) + (sum >>> 16);
+  return sum ^ 0xffff;
+}
+
+function hex(text: string): Buffer {
+  return Buffer.from(text, 'hex');
 }

@@ -74,7 +74,11 @@ export class RangeCheck {
       : { message: `${text} contains ${gateway}, a gateway of host ${node}`, hint: FREE };
   }
 
-  #findSubnetConflict(range: Range, { cidr, ifindex }: Subnet, uplinks: readonly Link[]): Refusal | undefined {
+  #findSubnetConflict(
+    range: Range,
+    { cidr, ifindex }: Subnet,
+    uplinks: readonly Link[],
+  ): Refusal | undefined {
     if (!overlaps(range, cidrSpan(cidr))) return undefined;
     const { node, netlink } = this.#options;
     const text = spanText(range);

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { monotonicClock, silentLog } from '../../base/core/index.ts';
 import { openEmbeddedStore, type Store } from '../../base/kvstore/index.ts';
-import { requireJoinable, shareRanges } from './join.ts';
+import { requireJoinable, shareRanges } from './feature.ts';
 import { parseRange } from './range.ts';
 import { type OtherHosts, Reports } from './reports.ts';
 import { ServiceAddresses } from './service-addresses.ts';

@@ -13,7 +13,7 @@ export { Services } from './services/services.ts';
 export { Pods } from './pods/pods.ts';
 export { install } from './install/install.ts';
 export { findKubeProxy } from './install/kube-proxy.ts';
-export { buildManifest } from './install/manifest.ts';
+export { buildManifest } from './install/access.ts';
 export { NODES } from './install/nodes.ts';
 export { type HostFacts, nodeStatus } from './install/status.ts';
 export { Policies } from './policy/policies.ts';

@@ -50,7 +50,9 @@ function buildSide(kind: RequestKind, filter: RequestFilter | undefined, audited
 function assign(key: SlotKey, number: number, sets: Demand['sets']): Assigned {
   const kind = setKind(number);
   const egress = key.egress !== 0 && { egress: buildSide(kind, sets.get(key.egress), key.egressAudited) };
-  const ingress = key.ingress !== 0 && { ingress: buildSide(kind, sets.get(key.ingress), key.ingressAudited) };
+  const ingress = key.ingress !== 0 && {
+    ingress: buildSide(kind, sets.get(key.ingress), key.ingressAudited),
+  };
   return { key, slot: { number, kind, ...egress, ...ingress } };
 }
 

@@ -1,6 +1,11 @@
 /** Checks how a container of another cluster declares services. Its published ports and selectors are never read. */
 import { describeError } from '../../base/core/index.ts';
-import { type BackendState, type LabelledPort, declarationLabels, parseLabels } from '../../network/service/index.ts';
+import {
+  type BackendState,
+  type LabelledPort,
+  declarationLabels,
+  parseLabels,
+} from '../../network/service/index.ts';
 
 export interface Declared {
   state: BackendState;

@@ -1,6 +1,22 @@
 /** Follows the ranges of other clusters: routes in containers, the end of former connections, and overlaps. */
-import type { api, Subsystem, Task, TaskOptions } from '../../base/core/index.ts';
+import { existsSync } from 'node:fs';
+import {
+  type api,
+  cidrContains,
+  parseAddress,
+  parseCidr,
+  type Subsystem,
+  type Task,
+  type TaskOptions,
+} from '../../base/core/index.ts';
 import { defineSubsystem } from '../../base/feature/index.ts';
+import {
+  type ConnectionEnd,
+  establishedSockets,
+  inNetworkNamespace,
+  KernelError,
+  selectConnections,
+} from '../../base/kernel/index.ts';
 import type { MeshPrefixes } from '../../cluster/index.ts';
 import type { Datapath } from '../../network/datapath/index.ts';
 import type { Endpoints, Runtime } from '../../network/endpoint/index.ts';
@@ -12,7 +28,6 @@ import {
   runtimeSubsystem,
 } from '../../network/feature.ts';
 import { laterOverlaps } from '../../network/index.ts';
-import { endFormerConnections, formerAddresses } from './former-connections.ts';
 
 const CHECK_MS = 1_000;
 const MAX_RETRY_MS = 5_000;
@@ -32,7 +47,8 @@ export const meshNetworksSubsystem = defineSubsystem({
     let tasks: Task[] = [];
     const follow = (): void => {
       if (tasks.length > 0) for (const task of tasks) task.wake();
-      else if (meshPrefixes.foreign.length > 0) tasks = rangeTasks(inputs).map((task) => supervisor.start(task));
+      else if (meshPrefixes.foreign.length > 0)
+        tasks = rangeTasks(inputs).map((task) => supervisor.start(task));
     };
     const status = (): api.Component | undefined => {
       if (meshPrefixes.own.length + meshPrefixes.foreign.length === 0) return undefined;
@@ -82,4 +98,61 @@ async function endDue({ meshPrefixes, datapath, endpoints, runtime }: Sources): 
     const hasSockets = await endFormerConnections({ datapath, namespaces, isFormer });
     if (isUnreachable) meshPrefixes.noteEnded(range, hasSockets);
   }
+}
+
+// Ends the connections with a cluster that was disconnected.
+
+export interface FormerConnections {
+  datapath: Pick<Datapath, 'conntrack' | 'ipcache'>;
+  /** Paths of the network namespaces of the containers on mesh networks. */
+  namespaces: readonly string[];
+  /** Whether an address belongs to the disconnected cluster. */
+  isFormer: (address: string) => boolean;
+}
+
+/** Returns a test for the addresses of a range that no connected cluster has taken over. */
+export function formerAddresses(range: string, connected: readonly string[]): (address: string) => boolean {
+  const [former, others] = [parseCidr(range), connected.map(parseCidr)];
+  return (address) => cidrContains(former, address) && !others.some((other) => cidrContains(other, address));
+}
+
+/**
+ * Destroys the sockets in containers and those of the proxies, and removes the tracked connections. Resolves to whether TCP
+ * sockets are left, as on a kernel without CONFIG_INET_DIAG_DESTROY.
+ */
+export async function endFormerConnections(options: FormerConnections): Promise<boolean> {
+  const { datapath, namespaces, isFormer } = options;
+  // the socket of a service's client has the address of the service, not that of the backend
+  const clients = new Set<string>();
+  for await (const { source, destination } of datapath.conntrack.flows())
+    if (isFormer(destination.address)) clients.add(endText(source));
+  const { services } = datapath.ipcache;
+  const shouldEnd = (local: ConnectionEnd, remote: ConnectionEnd): boolean =>
+    isFormer(endAddress(remote)) || (services.has(endAddress(remote)) && clients.has(endText(local)));
+  const end = (): boolean => {
+    for (const transport of ['tcp', 'udp'] as const) selectConnections(shouldEnd, transport);
+    return establishedSockets(() => true).some(({ remote }) => isFormer(endAddress(remote)));
+  };
+  const left = [end(), ...namespaces.map((path) => endIn(path, end))];
+  await datapath.conntrack.sweep(isFormer);
+  return left.includes(true);
+}
+
+function endIn(namespace: string, end: () => boolean): boolean {
+  try {
+    return inNetworkNamespace(namespace, end);
+  } catch (error) {
+    // the container has stopped
+    if (!existsSync(namespace) || (error instanceof KernelError && error.errno === 'EINVAL')) return false;
+    throw error;
+  }
+}
+
+/** Returns the address of an end. An IPv6 socket shows an IPv4 peer as ::ffff:10.0.0.1. */
+function endAddress({ address }: ConnectionEnd): string {
+  return parseAddress(address.replace(/^::ffff:(?=.*\.)/, ''));
+}
+
+function endText(end: ConnectionEnd): string {
+  return `${endAddress(end)} ${end.port}`;
 }

@@ -6,7 +6,7 @@ import { test, type TestContext } from 'node:test';
 import { monotonicClock, silentLog } from '../../base/core/index.ts';
 import { meshIdentity } from '../../base/identity/index.ts';
 import { openEmbeddedStore, type Store } from '../../base/kvstore/index.ts';
-import { PeerIdentities } from './identities.ts';
+import { PeerIdentities } from './importer.ts';
 import { Importer, type ImporterOptions } from './importer.ts';
 import { added, addressOf, HOST_RECORD, removed, US } from './peer.test-support.ts';
 import { keepCopies, PeerRecords } from './peer-records.ts';

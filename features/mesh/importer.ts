@@ -4,12 +4,19 @@ import { describeError, monotonicClock } from '../../base/core/index.ts';
 import type { MeshPeer } from '../../cluster/index.ts';
 import type { Datapath } from '../../network/datapath/index.ts';
 import { CLUSTER_LABEL, NAME_LABEL } from '../../base/identity/index.ts';
-import { PeerIdentities, type PeerIdentity } from './identities.ts';
 import type { PeerContainer } from './peer-view.ts';
 import type { ContainerRecord } from './records.ts';
+import { createHash } from 'node:crypto';
+import { FIRST_ENDPOINT_IDENTITY, meshIdentity } from '../../base/identity/index.ts';
 
-/** An attempt for a container that has no room may cost as much as a change of the policy. */
+/**
+ * The time for one round of retries. An attempt for a container that has no room may cost as much as a change of the
+ * policy.
+ */
 const RETRY_MS = 20;
+/** @limit cluster | identities of another cluster | Containers with further ones are not reachable, and status warns. */
+const MAX_IDENTITIES = 16_384;
+const NUMBERS = 0x100_0000 - FIRST_ENDPOINT_IDENTITY;
 
 export interface ImporterOptions {
   peer: Pick<MeshPeer, 'name' | 'index'>;
@@ -69,14 +76,14 @@ export class Importer {
     }
   }
 
-  /** The same for the records that match. */
+  /** Updates the containers whose records match. */
   updateWhere(matches: (record: ContainerRecord) => boolean): Promise<void> {
     return this.update(
       [...this.#options.records].flatMap(([address, record]) => (matches(record) ? address : [])),
     );
   }
 
-  /** Call it after the datapath has removed the containers of an identity, because this cluster needs their room. */
+  /** Notes that the datapath has removed the containers of an identity, because this cluster needs their room. */
   async noteDisplaced(identity: number): Promise<void> {
     const addresses = [...this.#held].flatMap(([address, { id }]) => (id === identity ? address : []));
     for (const address of addresses) {
@@ -156,5 +163,61 @@ export class Importer {
     const identity = this.#held.get(address);
     if (identity !== undefined) this.#identities.release(identity);
     this.#held.delete(address);
+  }
+}
+
+export interface PeerIdentity {
+  readonly id: number;
+  readonly labels: readonly string[];
+  /** Addresses that have it. */
+  count: number;
+}
+
+/** Gives the label sets of one other cluster their identities on this host. */
+export class PeerIdentities {
+  readonly #index: number;
+  readonly #byLabels = new Map<string, PeerIdentity>();
+  readonly #ids = new Set<number>();
+
+  /** `index` is this cluster's number for the other one. */
+  constructor(index: number) {
+    this.#index = index;
+  }
+
+  /** Returns the number that an identity of this cluster has in its lower bits; undefined for other identities. */
+  numberOf(id: number): number | undefined {
+    const number = id - meshIdentity(this.#index, 0);
+    return number >= FIRST_ENDPOINT_IDENTITY && number < 0x100_0000 ? number : undefined;
+  }
+
+  /**
+   * Returns the identity of a label set. A new identity gets the `wished` number, unless other labels have it: the
+   * other cluster has one number for containers that the rules of this one tell apart by their names. Throws an error
+   * at the limit.
+   */
+  acquire(labels: readonly string[], wished: number): PeerIdentity {
+    const text = labels.join('\n');
+    const identity = this.#byLabels.get(text) ?? { id: this.#free(text, wished), labels, count: 0 };
+    identity.count++;
+    this.#byLabels.set(text, identity);
+    this.#ids.add(identity.id);
+    return identity;
+  }
+
+  release(identity: PeerIdentity): void {
+    if (--identity.count > 0) return;
+    this.#byLabels.delete(identity.labels.join('\n'));
+    this.#ids.delete(identity.id);
+  }
+
+  #free(text: string, wished: number): number {
+    if (this.#ids.size >= MAX_IDENTITIES)
+      throw new Error(`that cluster has more than ${MAX_IDENTITIES} identities`);
+    let id = meshIdentity(this.#index, wished);
+    for (let attempt = 0; this.#ids.has(id); attempt++) {
+      const hash = createHash('sha256').update(`${attempt} ${text}`).digest().readUInt32BE();
+      id = meshIdentity(this.#index, FIRST_ENDPOINT_IDENTITY + (hash % NUMBERS));
+    }
+    return id;
   }
 }

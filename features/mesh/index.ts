@@ -9,5 +9,5 @@ export type { HostAnswer, HostQuery } from './admission.ts';
 export { type CommandsOptions, MeshCommands } from './commands.ts';
 export { Joining } from './joining.ts';
 export { Registry } from './registry.ts';
-export { meshReport } from './report.ts';
+export { meshReport } from './commands.ts';
 export type { PeerState } from './peer-view.ts';

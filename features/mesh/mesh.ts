@@ -2,24 +2,32 @@
 import { join } from 'node:path';
 import type { Server } from 'node:tls';
 import { describeError, KeyedLock, Listeners, type Task } from '../../base/core/index.ts';
+import { isMeshIdentity } from '../../base/identity/index.ts';
 import { MESH_PORTS, type MeshPeer } from '../../cluster/index.ts';
 import { keyIn } from '../span/index.ts';
+import { Dialer } from './dialer.ts';
+import { Feed } from './feed.ts';
+import { Importer, type ImporterOptions } from './importer.ts';
 import { repairIndexes, withDistinctIndexes } from './indexes.ts';
-import { admitting } from './room.ts';
 import type { Joining } from './joining.ts';
-import { type Caller, type Link, listen } from './link.ts';
+import { type Caller, dial, type Link, listen } from './link.ts';
 import type { MeshOptions } from './options.ts';
 import { OwnSite } from './own-site.ts';
-import { Paths } from './paths.ts';
-import { Peer } from './peer.ts';
-import { keepCopies } from './peer-records.ts';
+import { meshHostAddress, Paths } from './paths.ts';
+import { keepCopies, PeerRecords } from './peer-records.ts';
 import type { PeerContainer, PeerState, PeerView } from './peer-view.ts';
+import { Registry } from './registry.ts';
 import { openPeerServices, type PeerServices } from './services.ts';
 import { BEAT_MS } from './session.ts';
 import { findOverlaps, peerState } from './state.ts';
 
 /** Runs of the task for the paths between two looks at the routes. */
 const ROUTE_RUNS = 10;
+/**
+ * @limit cluster | percent of the ipcache for containers of other clusters | Further ones are not reachable, and status
+ * warns. | bpf-map-size: ipcache=N
+ */
+const MESH_PERCENT = 50;
 
 function isSameConnection(a: MeshPeer, b: MeshPeer | undefined): boolean {
   return a.secret === b?.secret && a.index === b.index && a.cidr === b.cidr;
@@ -108,7 +116,7 @@ export class Mesh {
     };
   }
 
-  /** Traffic continues. */
+  /** Stops the tasks and closes the links. Traffic continues. */
   async close(): Promise<void> {
     await Promise.all(Object.values(this.#tasks).map((task) => task.stop()));
     this.#server?.close();
@@ -249,5 +257,119 @@ export class Mesh {
       this.#listenerProblem = describeError(error);
       throw error;
     }
+  }
+}
+
+/**
+ * Keeps the addresses of other clusters from taking what this cluster needs. Returns a function that throws an error
+ * unless the datapath can have a further address of another cluster.
+ */
+export function admitting(
+  { datapath: { ipcache, object } }: Pick<MeshOptions, 'datapath'>,
+  imported: ReadonlyMap<string, unknown>,
+): (address: string) => void {
+  const { maps } = object;
+  const room = Math.floor((maps.ipcache.map.maxEntries * MESH_PERCENT) / 100);
+  return (address) => {
+    const { host, nodes } = ipcache.sources;
+    const identity = ipcache.identityOf(address);
+    const isUsed = identity !== 0 && !isMeshIdentity(identity);
+    if (
+      isUsed ||
+      maps.endpoint.get(address) !== undefined ||
+      host.includes(address) ||
+      nodes.some((node) => node.address === address)
+    )
+      throw new Error('this cluster uses the address');
+    if (imported.size >= room)
+      throw new Error(
+        `other clusters have more than their ${room} entries of the ipcache; increase --bpf-map-size`,
+      );
+    ipcache.requireSpaceForNamed([address]);
+  };
+}
+
+export interface PeerOptions extends MeshOptions, Pick<ImporterOptions, 'imported' | 'onChange' | 'admit'> {
+  site: OwnSite;
+  /** Called after its hosts have changed. */
+  onHosts(): void;
+}
+
+/** All that this host has of one other cluster: links, records, and containers in the datapath. */
+export class Peer {
+  readonly settings: MeshPeer;
+  readonly records: PeerRecords;
+  readonly importer: Importer;
+  readonly feed: Feed;
+  readonly dialer: Dialer;
+  /** Name of a host → the address that stands for it in the datapath. */
+  readonly #hosts = new Map<string, string | undefined>();
+  #ownAddresses: ReadonlySet<string> = new Set();
+  readonly #options: PeerOptions;
+
+  constructor(peer: MeshPeer, options: PeerOptions) {
+    const { settings, cluster, site, policyLabels } = options;
+    [this.settings, this.#options] = [peer, options];
+    const records = (this.records = new PeerRecords(peer));
+    this.importer = new Importer({
+      ...options,
+      peer,
+      records: records.containers,
+      hostOf: (node) => this.#hosts.get(node),
+      hasName: (name) => policyLabels.hasName(name),
+    });
+    const feed = (this.feed = new Feed({
+      records,
+      beat: () => site.beat(),
+      snapshot: () => site.catalog.snapshot(),
+      onFarewell: () => new Registry(cluster.store, settings).removePeer(peer),
+    }));
+    this.dialer = new Dialer({
+      node: cluster.node,
+      ownHosts: () => site.readyHosts(),
+      isOwnAddress: (address) => this.#ownAddresses.has(address),
+      addresses: () => settings.peers.get(peer.name)?.addresses ?? [],
+      hosts: records.hosts,
+      feed,
+      dial: (address) =>
+        dial(
+          { address, port: MESH_PORTS.tcp },
+          { kind: 'peer', name: settings.self?.name ?? '' },
+          peer.secret,
+        ),
+    });
+    records.onChange.add((hosts, addresses) => this.#follow(hosts, addresses));
+  }
+
+  /** Opens the links that are missing. Call it each second. */
+  keepLinks(): void {
+    this.#ownAddresses = this.#options.site.ownAddresses();
+    this.feed.beat();
+    this.dialer.run();
+  }
+
+  /** Ends the links, and removes its containers from the datapath. */
+  remove(): Promise<void> {
+    this.feed.close();
+    return this.importer.close();
+  }
+
+  #follow(hosts: readonly string[], addresses: readonly string[]): void {
+    const moved = new Set<string>();
+    for (const name of hosts) {
+      const address = meshHostAddress(this.settings, this.records.hosts.get(name));
+      if (address !== this.#hosts.get(name)) moved.add(name);
+      if (address === undefined) this.#hosts.delete(name);
+      else this.#hosts.set(name, address);
+    }
+    if (hosts.length > 0) this.#options.onHosts();
+    const updates = [this.importer.update(addresses)];
+    if (moved.size > 0) updates.push(this.importer.updateWhere(({ node }) => moved.has(node)));
+    Promise.all(updates).catch((error: unknown) =>
+      this.#options.log.error('cannot follow the containers of another cluster', {
+        cluster: this.settings.name,
+        reason: describeError(error),
+      }),
+    );
   }
 }

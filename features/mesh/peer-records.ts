@@ -184,7 +184,10 @@ export class PeerRecords {
     let record = value === undefined ? undefined : readContainer(address, value, this.#ranges);
     if (typeof record === 'object' && before === undefined && this.#containers.size >= MAX_CONTAINERS)
       record = this.#reach('containers');
-    const [others, size] = [this.#size - recordSize(before), typeof record === 'object' ? recordSize(record) : 0];
+    const [others, size] = [
+      this.#size - recordSize(before),
+      typeof record === 'object' ? recordSize(record) : 0,
+    ];
     if (others + size > MAX_SIZE) record = this.#reach('size');
     if (typeof record === 'string') this.#refuse(CONTAINER + address, record);
     this.#size = typeof record === 'string' ? others : others + size;

@@ -112,7 +112,11 @@ function isNumberOfContainers(value: unknown): value is number {
   );
 }
 
-function readOptionalFields({ aliases, boot, backend }: Partial<Record<string, unknown>>): Partial<ContainerRecord> {
+function readOptionalFields({
+  aliases,
+  boot,
+  backend,
+}: Partial<Record<string, unknown>>): Partial<ContainerRecord> {
   return {
     ...(Array.isArray(aliases) && { aliases: aliases.filter(isName) }),
     ...(typeof boot === 'number' && Number.isInteger(boot) && { boot }),

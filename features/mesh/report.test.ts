@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { PeerState } from './peer-view.ts';
-import { meshReport } from './report.ts';
+import { meshReport } from './commands.ts';
 
 const US = { name: 'us', cidr: '10.222.0.0/16' };
 const WELL: PeerState = {

@@ -4,23 +4,26 @@ import { describeError, KeyedLock, monotonicClock, UserError } from '../../base/
 import type { Names } from '../../network/datapath/index.ts';
 import type { Network } from '../../network/endpoint/index.ts';
 import type { ServiceRef } from '../../network/service/index.ts';
+import type { ClusterContainers, SharedContainer } from '../span/index.ts';
 import { PeerBackends } from './backends.ts';
-import { ClusterNames } from './names.ts';
+import { ClusterNames, type Named } from './names.ts';
 import type { MeshOptions } from './options.ts';
-import { OwnNames, type OwnNamesOptions } from './own-names.ts';
 import type { PeerContainer, PeerView } from './peer-view.ts';
 
-/** After a service has got no address. An attempt may wait for the shared store, and containers that start wait for it. */
+/**
+ * The pause after a service has got no address. An attempt may wait for the shared store, and containers that start
+ * wait for it.
+ */
 const RETRY_MS = 10_000;
-/** The same at the limit of services. */
+/** The pause at the limit of services. */
 const LIMIT_MS = 500;
 
 export interface PeerServices {
-  /** Call it after the stored containers are imported, and before the enforcement commits. */
+  /** Writes the services. Call it after the stored containers are imported, and before the enforcement commits. */
   restore(): Promise<void>;
-  /** Call it each second. */
+  /** Tries the services again that have failed. Call it each second. */
   retry(): Promise<void>;
-  /** `cluster` may be this one. */
+  /** Returns why services are not in force. `cluster` may be this one. */
   problems(): { cluster: string; message: string }[];
 }
 
@@ -75,7 +78,7 @@ class MeshServices implements PeerServices {
     this.#refresh();
   }
 
-  /** Does not wait for new services, which may need the shared store. */
+  /** Tries the services again that have failed. It does not wait for new ones, which may need the shared store. */
   async retry(): Promise<void> {
     this.#review();
     this.#flush();
@@ -224,7 +227,68 @@ class MeshServices implements PeerServices {
   }
 }
 
-/** Call it before the first container is imported. */
+/** Starts to follow the other clusters' containers. Call it before the first one is imported. */
 export function openPeerServices(options: PeerServicesOptions, view: PeerView): PeerServices {
   return new MeshServices(options, view);
+}
+
+export interface OwnNamesOptions {
+  containers: Pick<ClusterContainers, 'others' | 'isAbsent' | 'ownRecords' | 'onOthers' | 'onPublishing'>;
+  names: ClusterNames;
+  /** Returns undefined unless it is a mesh network. */
+  groupOf: (network: string) => number | undefined;
+}
+
+/** Gives the containers of this cluster, on all of its hosts, their names below the cluster's own name. */
+export class OwnNames {
+  readonly #options: OwnNamesOptions;
+  /** The containers on mesh networks, by address. `key` is "NODE/ADDRESS", or the address for this host. */
+  readonly #known = new Map<string, { key: string; named: Named }>();
+  #local: ReadonlyMap<string, SharedContainer> = new Map();
+
+  constructor(options: OwnNamesOptions) {
+    this.#options = options;
+    options.containers.onPublishing.add(() => this.#updateLocal());
+    options.containers.onOthers.add((key) => this.#updateOthers(key));
+  }
+
+  /** Reads all containers again. */
+  refresh(): void {
+    this.#updateOthers(undefined);
+    this.#updateLocal();
+  }
+
+  #updateLocal(): void {
+    const [before, records] = [this.#local, this.#options.containers.ownRecords()];
+    this.#local = records;
+    for (const address of new Set([...before.keys(), ...records.keys()]))
+      this.#set(address, records.get(address), false);
+    this.#options.names.flush();
+  }
+
+  #updateOthers(changed: string | undefined): void {
+    const { containers, names } = this.#options;
+    const known = (): string[] =>
+      Array.from(this.#known.values(), ({ key }) => key).filter((key) => key.includes('/'));
+    for (const key of changed === undefined ? new Set([...known(), ...containers.others.keys()]) : [changed])
+      if (!this.#local.has(addressInKey(key)))
+        this.#set(key, containers.others.get(key), containers.isAbsent(key));
+    names.flush();
+  }
+
+  #set(key: string, container: SharedContainer | undefined, isLost: boolean): void {
+    const address = addressInKey(key);
+    const group = container && this.#options.groupOf(container.network);
+    const named = container === undefined || group === undefined ? undefined : { container, group, isLost };
+    const before = this.#known.get(address);
+    // another host may have claimed the address
+    if (named === undefined ? before?.key !== key : isDeepStrictEqual(before, { key, named })) return;
+    if (named === undefined) this.#known.delete(address);
+    else this.#known.set(address, { key, named });
+    this.#options.names.set(address, named);
+  }
+}
+
+function addressInKey(key: string): string {
+  return key.slice(key.indexOf('/') + 1);
 }

@@ -1,26 +1,35 @@
 /** Decides which labels, mounts and variables make a container a sandbox. It refuses what would not hold. */
-import { type api, splitList, UserError } from '../../base/core/index.ts';
+import { type api, countsFromImage, splitList, UserError } from '../../base/core/index.ts';
 import { type DockerClient, type DockerImage, driverName } from '../../driver/index.ts';
 import type { DockerConfig } from '../../driver/settings.ts';
 import type { Datapath } from '../../network/datapath/index.ts';
 import type { Networks, PolicyLabels } from '../../network/endpoint/index.ts';
 import type { HostPresets } from '../../network/index.ts';
-import { POLICY_KEYS, sandboxLabels, SECRETS_KEY } from '../../policy/index.ts';
+import {
+  allowedProxyWarnings,
+  findProxyVariables,
+  INSPECT_KEY,
+  POLICY_KEYS,
+  sandboxLabels,
+  secretNames,
+  SECRETS_KEY,
+  selectsName,
+} from '../../policy/index.ts';
 import type { ProxyConfig } from '../l7/settings.ts';
 import {
+  type Secret,
   type Secrets,
   TRUST_TARGET,
   TRUST_VARIABLES,
   trustFolderPath,
   usableSecrets,
 } from '../secrets/index.ts';
-import { adaptedTo } from './image.ts';
-import { secretPlaceholders } from './placeholders.ts';
-import { proxyPlan } from './proxies.ts';
 import { planEgress, planIngress, sandboxRules } from './rules.ts';
 
 const NETWORK = 'weir-sandbox';
 const IMAGE_MS = 20_000;
+const PLACEHOLDER = 'set-by-weir';
+const JAVA = 'JAVA_TOOL_OPTIONS';
 
 interface Sources {
   config: ProxyConfig & DockerConfig;
@@ -75,7 +84,10 @@ function requireEnforcement({ config, datapath }: Sources): void {
     throw refusal('this host is in audit mode', 'end it with weir config PolicyAuditMode=disable');
 }
 
-/** With the global scope, Docker would create a Swarm network, which this host does not know before it has a container. */
+/**
+ * Throws if the sandbox's network would be one of Swarm, as with the global scope. This host does not know such a
+ * network before it has a container.
+ */
 function requireNetwork({ config, networks }: Sources, { network }: api.SandboxSpec): void {
   if (config.scope === 'local' || network !== undefined) return;
   if (networks.list().some(({ name }) => name === NETWORK)) return;
@@ -84,7 +96,10 @@ function requireNetwork({ config, networks }: Sources, { network }: api.SandboxS
   });
 }
 
-/** Docker would refuse the start too, but would name a label that the user has not written. */
+/**
+ * Throws if this host cannot intercept TLS for the sandbox. Docker would refuse the start too, but would name a label
+ * that the user has not written.
+ */
 function checkInterception(parts: Sources, labels: Record<string, string>): void {
   try {
     parts.policyLabels.checkInspection(labels, sandboxRules(parts, labels[POLICY_KEYS.egress] ?? ''));
@@ -98,7 +113,10 @@ function checkInterception(parts: Sources, labels: Record<string, string>): void
   }
 }
 
-/** Docker reports a wrong name, or that it does not run, when the container is started. */
+/**
+ * Returns the image, if Docker has it. Docker itself reports a wrong name, or that it does not run, when the container
+ * is started.
+ */
 async function inspectImage({ docker }: Sources, name: string | undefined): Promise<DockerImage | undefined> {
   if (name === undefined) return undefined;
   return docker.image(name, AbortSignal.timeout(IMAGE_MS)).catch(() => undefined);
@@ -107,4 +125,89 @@ async function inspectImage({ docker }: Sources, name: string | undefined): Prom
 function planNetwork({ networks }: Sources, name: string): api.SandboxPlan['network'] {
   const id = networks.list().find((network) => network.name === name)?.id;
   return { name, driver: driverName(), ...(id !== undefined && { id }) };
+}
+
+/** The variables that the vendors' clients send to a site in a header. */
+const VARIABLES = [
+  { site: 'api.openai.com', header: 'authorization', name: 'OPENAI_API_KEY' },
+  { site: 'api.anthropic.com', header: 'x-api-key', name: 'ANTHROPIC_API_KEY' },
+  { site: 'api.anthropic.com', header: 'authorization', name: 'ANTHROPIC_AUTH_TOKEN' },
+  { site: 'generativelanguage.googleapis.com', header: 'x-goog-api-key', name: 'GEMINI_API_KEY' },
+  { site: 'api.github.com', header: 'authorization', name: 'GH_TOKEN' },
+];
+
+/**
+ * Returns the variables that stand in for secrets. Many clients refuse to start without a key; they get one without
+ * worth, and the proxy replaces it.
+ */
+export function secretPlaceholders(secrets: readonly Secret[]): Record<string, string> {
+  const used = VARIABLES.filter(({ site, header }) =>
+    secrets.some(
+      (secret) =>
+        secret.header?.name.toLowerCase() === header &&
+        secretNames(secret.names).some((name) => selectsName(name, site)),
+    ),
+  );
+  return Object.fromEntries(used.map(({ name }) => [name, PLACEHOLDER]));
+}
+
+/**
+ * Keeps the labels and variables of an image from changing a sandbox. `docker commit` leaves those of the last one
+ * there.
+ */
+export function adaptedTo(image: DockerImage, plan: api.SandboxPlan): api.SandboxPlan {
+  // A label that equals the image's counts as that one, which allows nothing. With a comma, it is another text.
+  const labels = Object.entries(plan.labels).map(([key, value]): [string, string] => [
+    key,
+    image.labels[key] === value && !countsFromImage(key, value) ? `${value},` : value,
+  ]);
+  const isInspected = countsFromImage(INSPECT_KEY, image.labels[INSPECT_KEY] ?? '');
+  const warnings =
+    isInspected && !(INSPECT_KEY in plan.labels)
+      ? [`--no-inspect all has no effect, because the image has the label ${INSPECT_KEY}: list the names`]
+      : [];
+  return {
+    ...plan,
+    labels: Object.fromEntries(labels),
+    variables: { ...plan.variables, [JAVA]: javaOptions(image, plan.variables[JAVA] ?? '') },
+    warnings: [...plan.warnings, ...warnings],
+  };
+}
+
+function javaOptions({ environment }: DockerImage, own: string): string {
+  const ofImage = environment.find((entry) => entry.startsWith(`${JAVA}=`))?.slice(JAVA.length + 1) ?? '';
+  return `${ofImage.replace(own, '').trim()} ${own}`.trim();
+}
+
+interface ProxySources {
+  /** The proxy variables that the user has set. */
+  own: Record<string, string>;
+  /** The image's environment. */
+  ofImage: readonly string[];
+  hasUpstreamProxy: boolean;
+}
+
+/**
+ * Empties the image's proxy variables, unless a rule allows their proxy. A sandbox needs none: with one, its programs
+ * reach either nothing or every site.
+ */
+export function proxyPlan(
+  egress: string,
+  { own, ofImage, hasUpstreamProxy }: ProxySources,
+): Pick<api.SandboxPlan, 'variables' | 'warnings'> {
+  const given = findProxyVariables(Object.entries(own).map((pair) => pair.join('=')));
+  const inherited = findProxyVariables(ofImage).filter(({ variable }) => !Object.hasOwn(own, variable));
+  const allowed = allowedProxyWarnings(egress, [...given, ...inherited]);
+  if (allowed.length > 0) return { variables: {}, warnings: allowed };
+  const remedy = hasUpstreamProxy ? '' : '; to use that proxy, set upstream-proxy for the agent';
+  const warnings = [
+    ...given.slice(0, 1).map(({ variable }) => `${variable} names a proxy that no rule allows: leave it out`),
+    ...inherited
+      .slice(0, hasUpstreamProxy ? 0 : 1)
+      .map(({ variable }) => `the image's ${variable} is ignored`),
+  ];
+  return {
+    variables: Object.fromEntries(inherited.map(({ variable }) => [variable, ''])),
+    warnings: warnings.map((text) => text + remedy),
+  };
 }

@@ -4,14 +4,14 @@
  * Guarantees: containers start and run while the shared store does not answer. A host publishes only its own containers.
  */
 export type { ClusterContainers } from './containers/containers.ts';
-export { listShortNames } from './containers/remote-names.ts';
+export { listShortNames } from './containers/remote-containers.ts';
 export type { SharedBackend, SharedContainer } from './containers/shared-container.ts';
 export { type Situation } from './health/diagnosis.ts';
 export { type Findings, IPV6_EXTRA } from './health/findings.ts';
 export { Probing } from './health/probing.ts';
 export { Encryption } from './encryption/encryption.ts';
 export type { Command as EncryptionCommand, Setting as EncryptionSetting } from './encryption/setting.ts';
-export { keyIn } from './encryption/keys.ts';
+export { keyIn } from './encryption/encryption.ts';
 export {
   type Configuration as WireguardConfiguration,
   wireguardEndpoint,

@@ -1,5 +1,5 @@
 /** Suggested rules: names the ends of the connections that the monitor sees, and serves the suggestions. */
-import type { Routes } from '../../base/core/index.ts';
+import type { api, Routes } from '../../base/core/index.ts';
 import { defineSubsystem, type Feature } from '../../base/feature/index.ts';
 import { isEndpointIdentity } from '../../base/identity/index.ts';
 import { clusterSubsystem } from '../../cluster/feature.ts';
@@ -7,19 +7,22 @@ import { DOCKER_DNS } from '../../network/datapath/index.ts';
 import { datapathSubsystem, networksSubsystem } from '../../network/feature.ts';
 import { historySubsystem, monitorSubsystem } from '../../observe/feature.ts';
 import { namedBy } from '../../observe/index.ts';
+import { decideHost, parseFirewallRule } from '../../policy/index.ts';
 import { hostFirewallSubsystem, hostFlowsSubsystem } from '../firewall/feature.ts';
 import { dnsSubsystem, learnedNamesSubsystem } from '../names/feature.ts';
 import { spanSubsystem } from '../span/feature.ts';
 import { collectObservedTimes, collectSuggestions } from './all-hosts.ts';
 import { endNameSources, namesNow } from './end-names.ts';
-import { nameEnds, endsOfQuery, endsOfRequest } from './ends.ts';
+import { endsOfQuery, endsOfRequest, nameEnds } from './ends.ts';
+import { hostSuggestionFor } from './host.ts';
 import { answerEntry, isOutsideAnswer } from './lookups.ts';
-import { type ObservationQuery, collectObservations, openConnections } from './observations.ts';
-import { suggestForHost } from './this-host.ts';
+import { collectObservations, type ObservationQuery, openConnections } from './observations.ts';
+import type { HostSources } from './sources.ts';
 
-/** A container's answers are noted no more often. */
+/** The shortest time between two notes of a container's answers. */
 const NOTE_MS = 1_000;
 const DNS_PORT = 53;
+const NOT_AUDITING = 'clients outside are recorded only in audit mode: run `weir firewall mode audit`';
 const [TCP, UDP] = [6, 17] as const;
 
 /** Tells suggestions which containers need DNS, and which servers Docker or the agent query for them. */
@@ -99,5 +102,28 @@ const suggestionsSubsystem = defineSubsystem({
     return { routes };
   },
 });
+
+/** Returns the rule of the host firewall for this host's clients of the last seconds. Rejects with KernelError. */
+export async function suggestForHost(sources: HostSources, seconds: number): Promise<api.PolicySuggestion> {
+  const { hostFirewall, connections, datapath } = sources;
+  const since = Date.now() - seconds * 1000;
+  await sources.hostClients.record();
+  const { rule: closed } = parseFirewallRule('none', hostFirewall.host.name);
+  const policy = hostFirewall.policyOf([closed]);
+  const suggestion = hostSuggestionFor({
+    name: hostFirewall.host.name,
+    clients: connections.hostClients.since(since),
+    seen: [...connections.since(since), ...(await openConnections(sources))],
+    running: datapath.endpoints
+      .list()
+      .flatMap(({ owner }) => (owner ? namedBy(owner.containerName, owner.labels) : [])),
+    isClusterHost: (address) => hostFirewall.isClusterHost(address),
+    isKeptOpen: ({ protocol, port }) =>
+      ['always', 'weir'].includes(decideHost(policy, { source: '::', protocol, port }).reason),
+    ruleOf: (ingress) => (ingress.length === 0 ? closed : { ...closed, ingress }),
+  });
+  if (hostFirewall.mode === 'audit') return suggestion;
+  return { ...suggestion, notes: [NOT_AUDITING, ...(suggestion.notes ?? [])] };
+}
 
 export const suggestFeature: Feature = { subsystems: [suggestionsSubsystem, dockerLookupsSubsystem] };

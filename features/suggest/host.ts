@@ -2,11 +2,16 @@
 import type { api } from '../../base/core/index.ts';
 import { hasPorts, type HostClient, protocolName, type SeenConnection } from '../../observe/index.ts';
 import { type Rule, ruleOfTexts } from '../../policy/index.ts';
-import { type HostPeer, toHostPeers, WORLD } from './host-peers.ts';
 import { goneAmong, joinTexts, notesOn } from './notes.ts';
 import { exactPeer } from './peers.ts';
+import { ipFamily, prefixAround } from '../../base/core/index.ts';
+import { CLIENTS_PER_RANGE, privateRangeAround } from '../../observe/index.ts';
 
 const ICMP_FAMILIES: Record<number, 'IPv4' | 'IPv6'> = { 1: 'IPv4', 58: 'IPv6' };
+/** The limit of peers for the clients of one private range, or of the internet. */
+const MAX_PEERS = 16;
+const SUBNET = { 4: 24, 6: 64 } as const;
+export const WORLD = 'world';
 
 type Port = Pick<HostClient, 'protocol' | 'port'>;
 type Item = NonNullable<Rule['ingress']>[number];
@@ -69,12 +74,16 @@ function omissionNotes(pings: readonly Allowed[], others: readonly HostClient[])
   return [
     ...(pings.length > 0 ? ['the host has answered ping, which only the rule of --policy allows'] : []),
     ...(others.length > 0
-      ? [`left out: protocol ${joinTexts(protocols)}; an item without a port allows all protocols of its peer`]
+      ? [
+          `left out: protocol ${joinTexts(protocols)}; an item without a port allows all protocols of its peer`,
+        ]
       : []),
   ];
 }
 
-/** `ingress` has the items for `weir firewall set`; `rule` also allows ping. */
+/**
+ * Returns the suggestion for a host. Its `ingress` has the items for `weir firewall set`; its `rule` also allows ping.
+ */
 export function hostSuggestionFor(observations: HostObservations): api.PolicySuggestion {
   const { name, seen, running, isKeptOpen, ruleOf } = observations;
   const clients = observations.clients.filter((client) => !isKeptOpen(client));
@@ -111,4 +120,55 @@ export function hostSuggestionFor(observations: HostObservations): api.PolicySug
     ...(notes.length > 0 && { notes }),
     rule: { ...ruleOf([...items, ...pings.flatMap(pingItems)]) },
   };
+}
+
+export interface HostPeer {
+  /** An address, a CIDR or `world`. */
+  text: string;
+  /** How many clients it stands for. With more than one, it also allows others. */
+  clients: number;
+}
+
+function groupAddresses(
+  addresses: readonly string[],
+  keyOf: (address: string) => string,
+): [string, string[]][] {
+  const groups = new Map<string, string[]>();
+  for (const address of addresses) {
+    const key = keyOf(address);
+    (groups.get(key) ?? groups.set(key, []).get(key)!).push(address);
+  }
+  return [...groups];
+}
+
+function peersIn(range: string, addresses: readonly string[]): HostPeer[] {
+  if (addresses.length <= MAX_PEERS) return addresses.map((text) => ({ text, clients: 1 }));
+  const subnets = groupAddresses(
+    addresses,
+    (address) => prefixAround(address, SUBNET[ipFamily(address)]).text,
+  );
+  // a full record has lost clients, which may be in other subnets
+  if (subnets.length > MAX_PEERS || addresses.length >= CLIENTS_PER_RANGE)
+    return [{ text: range, clients: addresses.length }];
+  return subnets.map(([subnet, { 0: first = subnet, length }]) => ({
+    text: length === 1 ? first : subnet,
+    clients: length,
+  }));
+}
+
+/**
+ * Names the clients of a port of the host with few peers. Returns addresses, subnets if these are too many, or else the
+ * whole range. Clients in private ranges never open a port to the internet. `world` does not include the hosts of the
+ * cluster, so these always keep their addresses.
+ */
+export function toHostPeers(
+  addresses: readonly string[],
+  isClusterHost: (address: string) => boolean,
+): HostPeer[] {
+  const hosts = addresses.filter(isClusterHost).map((text) => ({ text, clients: 1 }));
+  const others = addresses.filter((address) => !isClusterHost(address));
+  const ranges = groupAddresses(others, (address) => privateRangeAround(address) ?? WORLD);
+  const peers = ranges.flatMap(([range, inside]) => peersIn(range, inside));
+  const world = peers.find(({ text }) => text === WORLD);
+  return [...hosts, ...(world === undefined ? peers : [world])];
 }

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import type { api } from '../../base/core/index.ts';
 import { isWritable, type Named, namedBy } from '../../observe/index.ts';
 import { parsePolicy } from '../../policy/index.ts';
-import { confirmed } from './edges.ts';
+import { confirmed } from './all-hosts.ts';
 import { shortPeer } from './peers.ts';
 import { suggestionsFor } from './suggestions.ts';
 

@@ -16,7 +16,7 @@ import {
   ruleOfTexts,
 } from '../../policy/index.ts';
 import { requestPublisher, type RequestRecord } from '../l7/index.ts';
-import { withAllNames } from './all-names.ts';
+import { withAllNames } from './end-names.ts';
 import { endsOfRequest } from './ends.ts';
 import { suggestionsFor } from './suggestions.ts';
 

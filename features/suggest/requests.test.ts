@@ -6,7 +6,7 @@ import { RESERVED } from '../../base/identity/index.ts';
 import { ConnectionLog, type RequestEvent } from '../../observe/index.ts';
 import { sampleEvent, sampleRequest } from '../../observe/sample.test-support.ts';
 import { parsePolicy, type TlsFilter } from '../../policy/index.ts';
-import { withAllNames } from './all-names.ts';
+import { withAllNames } from './end-names.ts';
 import { type ConnectionSources, nameEnds, endsOfRequest } from './ends.ts';
 import { suggestionsFor } from './suggestions.ts';
 

@@ -4,7 +4,7 @@ import { sketchOf } from '../../base/core/sketch.test-support.ts';
 import { RESERVED } from '../../base/identity/index.ts';
 import type { Endpoint } from '../../network/datapath/index.ts';
 import { type ConnectionEnds, type FlowEvent, namedBy, type SeenConnection } from '../../observe/index.ts';
-import { withAllNames } from './all-names.ts';
+import { withAllNames } from './end-names.ts';
 import { endNameSources } from './end-names.ts';
 import { nameEnds, endsOfQuery } from './ends.ts';
 import type { NameSources } from './sources.ts';

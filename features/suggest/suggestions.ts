@@ -63,7 +63,9 @@ export function suggestionsFor(
   const others = found.length > 0 && (network ?? project) !== undefined ? running.filter(isWanted) : [];
   const peerText = hasEarlierRelease ? shortPeer : clearPeers([...running, ...seen]);
   const isGone = goneAmong(running);
-  const groups = new Map(others.map((each) => [serviceId(each), { named: each, own: [] as SeenConnection[] }]));
+  const groups = new Map(
+    others.map((each) => [serviceId(each), { named: each, own: [] as SeenConnection[] }]),
+  );
   for (const each of found) {
     if (!groups.has(serviceId(each))) groups.set(serviceId(each), { named: each, own: [] });
     groups.get(serviceId(each))!.own.push(each);

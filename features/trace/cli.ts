@@ -219,7 +219,11 @@ export function addTrace(program: Command, context: Context): void {
     .option('--dst-endpoint <endpoint>', 'the destination as an endpoint or container')
     .option('--src-identity <number>', 'the source as an identity', parseIdentity)
     .option('--dst-identity <number>', 'the destination as an identity', parseIdentity)
-    .option('--dport <port/protocol>', 'destination port, as in 80/tcp or 8/icmp (may be repeated)', parsePorts)
+    .option(
+      '--dport <port/protocol>',
+      'destination port, as in 80/tcp or 8/icmp (may be repeated)',
+      parsePorts,
+    )
     .option('--method <method>', 'method of an HTTP request (default: GET)')
     .option('--path <path>', 'path of an HTTP request, with its query (default: /)')
     .option('--http-host <name>', 'host of an HTTP request')

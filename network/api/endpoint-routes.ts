@@ -9,12 +9,11 @@ import {
   UserError,
   withoutLabelCredentials,
 } from '../../base/core/index.ts';
-import { labelledCluster as otherClusterOf, type IdentityAllocator } from '../../base/identity/index.ts';
+import { type IdentityAllocator, labelledCluster as otherClusterOf } from '../../base/identity/index.ts';
 import type { Datapath } from '../datapath/index.ts';
 import { type Endpoints, selectEndpoint, selectEndpoints } from '../endpoint/index.ts';
 import type { Extensions } from '../extensions.ts';
 import { bpfViews } from './bpf.ts';
-import { endpointOptions, setAudit } from './endpoint-options.ts';
 import { clusterEndpoints, type EndpointSources, endpointViews } from './endpoint-views.ts';
 
 interface Sources extends EndpointSources {
@@ -145,4 +144,38 @@ function withNodes(parts: Sources, identities: api.Identity[]): api.Identity[] {
   for (const { identity, node } of [...own, ...remoteContainers(parts)])
     nodes.set(identity, (nodes.get(identity) ?? new Set<string>()).add(node));
   return identities.map((item) => ({ ...item, nodes: [...(nodes.get(item.id) ?? [])].toSorted() }));
+}
+
+// Reads and changes options of endpoints. A container has one endpoint per network; all of them are changed together.
+
+type Audited = Pick<Endpoints, 'list' | 'setAudit'>;
+
+/** Returns the options of the endpoints with these keys; "mixed" if they differ. */
+export function endpointOptions(
+  endpoints: Pick<Audited, 'list'>,
+  keys: readonly string[],
+): api.EndpointOptions {
+  const modes = new Set(auditModes(endpoints, keys).values());
+  if (modes.size > 1) return { policyAuditMode: 'mixed' };
+  return { policyAuditMode: modes.has(true) ? 'enable' : 'disable' };
+}
+
+/** Sets audit mode on all endpoints; if one fails, restores the others and rejects with the reason. */
+export async function setAudit(endpoints: Audited, keys: readonly string[], audit: boolean): Promise<void> {
+  const before = auditModes(endpoints, keys);
+  const changed: string[] = [];
+  try {
+    for (const key of keys) {
+      await endpoints.setAudit(key, audit);
+      changed.push(key);
+    }
+  } catch (error) {
+    for (const key of changed) await endpoints.setAudit(key, before.get(key) === true);
+    throw error;
+  }
+}
+
+function auditModes(endpoints: Pick<Audited, 'list'>, keys: readonly string[]): Map<string, boolean> {
+  const views = endpoints.list().filter((view) => keys.includes(view.key));
+  return new Map(views.map((view) => [view.key, view.audit]));
 }

@@ -2,7 +2,13 @@
 import type { api, Routes } from '../../base/core/index.ts';
 import type { Ipam } from '../../ipam/index.ts';
 import { type Datapath, usableMtu } from '../datapath/index.ts';
-import { DOCKER_RUNTIME, type Endpoints, type Network, type Networks, networkSpan } from '../endpoint/index.ts';
+import {
+  DOCKER_RUNTIME,
+  type Endpoints,
+  type Network,
+  type Networks,
+  networkSpan,
+} from '../endpoint/index.ts';
 
 const AUDIT_SETTING = 'policy-audit-mode';
 

@@ -1,5 +1,5 @@
 /** The routes that read and change the imported policy. */
-import { type api, badRequest, type Call, type Routes } from '../../base/core/index.ts';
+import { type api, badRequest, type Call, monotonicClock, type Routes } from '../../base/core/index.ts';
 import type { Cluster, Questions } from '../../cluster/index.ts';
 import { compile, type CompiledPolicy, type Rule, selectRules } from '../../policy/index.ts';
 import type { Datapath } from '../datapath/index.ts';
@@ -10,7 +10,6 @@ import type { PolicyRepository } from '../policy/repository.ts';
 import type { Rollback } from '../policy/rollback.ts';
 import type { NetworkConfig } from '../settings.ts';
 import type { AuditedChange } from './policy-audit.ts';
-import { waitForPolicy } from './policy-wait.ts';
 
 const DEFAULT_WAIT_MS = 360_000;
 
@@ -91,4 +90,41 @@ function shownRules({ datapath }: Sources): Rule[] {
   return datapath.enforcement.declared.filter(
     ({ isDefault, secret, inspect, onlyLabels }) => !(isDefault ?? secret ?? inspect ?? onlyLabels),
   );
+}
+
+interface WaitSources {
+  config: NetworkConfig;
+  policy: PolicyRepository;
+  cluster: Cluster | undefined;
+  questions: Pick<Questions, 'others'>;
+}
+
+/**
+ * Waits until a revision of the policy is enforced, in a cluster on all hosts. That includes unreachable ones, because
+ * their containers may still run with an earlier policy.
+ */
+export async function waitForPolicy(
+  { policy, cluster, config, questions }: WaitSources,
+  revision: number,
+  timeoutMs: number,
+  signal: AbortSignal,
+): Promise<api.Wait> {
+  const end = monotonicClock.now() + timeoutMs;
+  const own = await policy.wait(revision, timeoutMs, signal);
+  const others = await cluster?.confirmations.wait('policy', revision, {
+    hosts: () => {
+      const running = cluster.nodes.list().flatMap(({ name, isLocal }) => (isLocal ? [] : name));
+      return [...new Set([...running, ...questions.others])];
+    },
+    timeoutMs: Math.max(0, end - monotonicClock.now()),
+    signal,
+  });
+  const missing = [...(own.reached ? [] : [config.nodeName]), ...(others ?? [])];
+  const unreachable = others?.filter((name) => cluster?.nodes.isAbsent(name));
+  return {
+    revision: policy.revision,
+    reached: missing.length === 0,
+    missing,
+    ...(unreachable && { unreachable }),
+  };
 }

@@ -132,7 +132,10 @@ function peerBackends({ peers = [] }: ServiceView): api.ServiceBackend[] {
   return peers.map(({ isUsed, ...backend }) => ({ ...backend, remote: true, weight: 1, inUse: isUsed }));
 }
 
-function backendView({ address, port, weight, state, member }: BackendView, node: string): api.ServiceBackend {
+function backendView(
+  { address, port, weight, state, member }: BackendView,
+  node: string,
+): api.ServiceBackend {
   const place =
     member === undefined
       ? { container: '', node: '' }

@@ -34,7 +34,11 @@ function endText({ ip, port, containerName, cluster }: api.FlowPeer): string {
 }
 
 /** Returns a table with a last column for the labels of the rules, if there are any. */
-function indentedTable(headers: string[], rows: string[][], changes: readonly { ruleLabels?: string[] }[]): string {
+function indentedTable(
+  headers: string[],
+  rows: string[][],
+  changes: readonly { ruleLabels?: string[] }[],
+): string {
   const labels = changes.map(({ ruleLabels = [] }) => ruleLabels);
   if (labels.flat().length === 0) return table(headers, rows);
   return table(

@@ -62,7 +62,7 @@ export { bridgeRules, closedChains, closedPorts } from './stack/obstacles.ts';
 export { hostRulesComparison } from './stack/status.ts';
 export { datapathChecks } from './status.ts';
 export type { RequestSets } from './policy/request-map.ts';
-export type { SetPair } from './policy/set-pairs.ts';
+export type { SetPair } from './policy/request-map.ts';
 export { protectEgressRules } from './protect-egress-rules.ts';
 export { HOST_CLIENTS_TABLE, HOST_FIREWALL_TABLE, OWN_DEVICES, PUBLISHED } from './stack/marks.ts';
 export { masqueradeRanges } from './stack/masquerade-rules.ts';

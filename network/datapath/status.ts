@@ -1,17 +1,18 @@
 /** The datapath's lines of `weir status`. */
 import type { api, Checks } from '../../base/core/index.ts';
-import type { SizableMap } from '../../bpf/index.ts';
+import { SIZABLE, type SizableMap } from '../../bpf/index.ts';
 import type { Datapath } from './datapath.ts';
 import { tcpTrackingWarning } from './floating/tcp-tracking.ts';
-import { measureMaps } from './map-usage.ts';
 import { hostRoutingStatus } from './stack/status.ts';
 
 /** Warns before the policy map is full, because a policy that does not fit is rejected. */
 const NEARLY_FULL = 0.8;
 /** Share of a map's entries from which on its usage is a warning. */
 const HIGH_USAGE = 0.9;
+/** The most entries that are counted for each request; more would take too long. */
+const MANY = 16_384;
 
-/** `enlargedMaps` are larger than configured. */
+/** Returns the checks of the datapath. `enlargedMaps` are larger than configured. */
 export function datapathChecks(datapath: Datapath, enlargedMaps: readonly SizableMap[] = []): Checks {
   return {
     datapath: () => programs(datapath),
@@ -39,7 +40,10 @@ function programs(datapath: Datapath): api.Component {
   };
 }
 
-/** `ct_open` and `ct_share` are the open connections of the host, and those of the fullest share. */
+/**
+ * Returns the line on the usage of maps. `ct_open` and `ct_share` are the open connections of the host, and those of
+ * the fullest share.
+ */
 function maps(datapath: Datapath, enlargedMaps: readonly SizableMap[]): api.Component {
   const usage = measureMaps(datapath);
   const nearlyFull = usage.filter(({ used, size }) => used >= size * HIGH_USAGE);
@@ -85,4 +89,19 @@ function firewall(datapath: Datapath): api.Component {
   const canMove = hasFloating && (datapath.hosts.facts?.size ?? 0) > 0;
   const message = canMove && status.state === 'ok' ? tcpTrackingWarning() : undefined;
   return message === undefined ? status : { ...status, state: 'warning', message };
+}
+
+export interface MapUsage {
+  name: SizableMap;
+  used: number;
+  size: number;
+}
+
+/** Counts the entries of each map. For maps with many connections, it returns the count of the last sweep. */
+export function measureMaps({ object, conntrack }: Pick<Datapath, 'object' | 'conntrack'>): MapUsage[] {
+  return SIZABLE.map((name) => {
+    const { map } = object.maps[name];
+    const swept = conntrack.counts.get(map.name) ?? 0;
+    return { name, used: swept > MANY ? swept : map.count(), size: map.maxEntries };
+  });
 }

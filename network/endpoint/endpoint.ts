@@ -92,7 +92,11 @@ function endpointState({ state, owner }: Endpoint): EndpointState {
   return owner.identity === RESERVED.init ? 'waiting-for-identity' : 'ready';
 }
 
-function problemField({ state, routeProblem, problem = routeProblem }: Endpoint): Pick<EndpointView, 'problem'> {
+function problemField({
+  state,
+  routeProblem,
+  problem = routeProblem,
+}: Endpoint): Pick<EndpointView, 'problem'> {
   return state === 'joined' && problem !== undefined ? { problem } : {};
 }
 

@@ -47,5 +47,5 @@ export type { NetworkSettings } from './networks.ts';
 export { selectEndpoint, selectEndpoints, selectIdentity } from './select.ts';
 export { requestedSpec } from './requested-spec.ts';
 export { DOCKER_RUNTIME } from './requests.ts';
-export { ExpectedNetworks } from './expected-networks.ts';
+export { ExpectedNetworks } from './runtime-networks.ts';
 export { requireMeshSubnets } from './mesh-subnets.ts';

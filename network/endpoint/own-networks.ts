@@ -125,7 +125,8 @@ export class OwnNetworks {
   collect(): Promise<void> {
     return this.#change(async () => {
       for (const network of this.#options.networks.list())
-        if (network.isLeft === true && this.#networkMembers(network.id).length === 0) await this.#remove(network);
+        if (network.isLeft === true && this.#networkMembers(network.id).length === 0)
+          await this.#remove(network);
       await this.#releaseUnused();
     });
   }

@@ -25,24 +25,27 @@ import {
   INSPECT_KEY,
   inspectLabels,
   labelledSecrets,
+  mistakesIn,
   POLICY_KEYS,
   type PolicyLabelsMode,
-  readPolicyTexts,
+  type PolicyTexts,
   type Presets,
   presetsIn,
+  readPolicyTexts,
   type Rule,
   secretLabels,
 } from '../../policy/index.ts';
 import type { Member, Membership } from './contract.ts';
-import { LabelMistakes } from './label-mistakes.ts';
 import type { Networks } from './networks.ts';
+
+const MAX_SHOWN = 3;
 
 export interface PolicyLabelsSettings {
   policyLabels: PolicyLabelsMode;
   cloudMetadata: 'allow' | 'deny';
   /** Returns the patterns of the names that a secret is for. Default: no secret exists. */
   namesOfSecret?: (secret: string) => readonly string[] | undefined;
-  /** `refresh` reads their files again. Default: no preset exists. */
+  /** The presets of this host; `refresh` reads their files again. Default: no preset exists. */
   presets?: { readonly current: Presets; refresh(): Promise<void> };
 }
 
@@ -73,7 +76,6 @@ export class PolicyLabels {
   readonly #networks: Pick<Networks, 'find' | 'policyOf'>;
   readonly #declared: DeclaredRules;
   readonly #names = new Set<string>();
-  /** A container does not start before the names in its rules are included. */
   /** Why names could not be included in identities. */
   readonly #missed = new Map<string, string>();
   readonly #changes = new KeyedLock();
@@ -246,4 +248,40 @@ export class PolicyLabels {
       ...(network === undefined ? [] : [networkLabel(network)]),
     ]);
   }
+}
+
+/** The status warning about rules of running containers that are valid, but cannot mean what they say. */
+export class LabelMistakes {
+  /** By endpoint. */
+  readonly #found = new Map<string, { container: string; mistakes: string[] }>();
+
+  /** Records the mistakes in the rules of an endpoint: those of its labels, its image and its network. */
+  set(key: string, container: string, sources: readonly PolicyTexts[]): void {
+    const mistakes = sources.flatMap((texts) =>
+      (['ingress', 'egress'] as const).flatMap((direction) =>
+        mistakesIn(texts[direction] ?? '').map((mistake) => `${POLICY_KEYS[direction]} ${mistake}`),
+      ),
+    );
+    if (mistakes.length > 0) this.#found.set(key, { container, mistakes });
+  }
+
+  delete(key: string): void {
+    this.#found.delete(key);
+  }
+
+  /** Names each mistake once, with its containers. */
+  get warnings(): string[] {
+    const containers = new Map<string, Set<string>>();
+    for (const { container, mistakes } of this.#found.values())
+      for (const mistake of mistakes)
+        containers.set(mistake, (containers.get(mistake) ?? new Set()).add(container));
+    const lines = [...containers].map(
+      ([mistake, names]) => `mistake in ${shortened([...names]).join(', ')}: ${mistake}`,
+    );
+    return shortened(lines, 10);
+  }
+}
+
+function shortened(list: string[], most = MAX_SHOWN): string[] {
+  return list.length > most ? [...list.slice(0, most), `and ${list.length - most} more`] : list;
 }

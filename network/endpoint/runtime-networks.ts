@@ -3,12 +3,17 @@
  * runtimes can join Docker's networks, but not the reverse.
  */
 import { cidrsOverlap, type Listeners, parseCidr } from '../../base/core/index.ts';
-import type { ExpectedNetworks } from './expected-networks.ts';
 import { asksForMesh, networkSpan } from './network-options.ts';
 import type { DockerNetworkSpec, NetworkSpecs } from './network-specs.ts';
 import type { Network, Networks } from './networks.ts';
 import type { OwnNetworks } from './own-networks.ts';
 import { isOfDocker } from './requests.ts';
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { Clock } from '../../base/core/index.ts';
+
+/** How long a network is expected. Docker does not report a creation that fails before it reaches the driver. */
+const EXPECTED_MS = 3_000;
+const POLL_MS = 20;
 
 export interface RuntimeNetworksOptions {
   networks: Networks;
@@ -90,4 +95,38 @@ export interface ConfiguredContainers {
   /** Returns the IDs of their networks, or names before a container's first start; undefined if they are not known. */
   networks(): ReadonlySet<string> | undefined;
   onRemoved: Listeners;
+}
+
+/**
+ * Networks that Docker is about to create. It asks for their pools before it sends their options, and the requests have
+ * nothing in common. So mesh networks and others are not expected at the same time.
+ */
+export class ExpectedNetworks {
+  readonly #clock: Clock;
+  readonly #hasMesh: () => boolean;
+  #expected: { isMesh: boolean; until: number }[] = [];
+
+  /** Without a mesh, nothing is recorded and nothing waits. */
+  constructor(clock: Clock, hasMesh: () => boolean) {
+    this.#clock = clock;
+    this.#hasMesh = hasMesh;
+  }
+
+  /** Whether the expected networks are mesh networks; undefined if none is expected. */
+  get isMesh(): boolean | undefined {
+    this.#expected = this.#expected.filter(({ until }) => until > this.#clock.now());
+    return this.#expected[0]?.isMesh;
+  }
+
+  /** Waits until no network of the other kind is expected. */
+  async add(isMesh: boolean): Promise<void> {
+    if (!this.#hasMesh()) return;
+    while (this.isMesh === !isMesh) await sleep(POLL_MS);
+    this.#expected.push({ isMesh, until: this.#clock.now() + EXPECTED_MS });
+  }
+
+  /** Records that a network has its pools, or has failed. */
+  remove(isMesh: boolean): void {
+    if (this.isMesh === isMesh) this.#expected.shift();
+  }
 }

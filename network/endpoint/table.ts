@@ -1,7 +1,13 @@
 /** Keeps all endpoints of this host in memory and in the store. */
 import { UserError } from '../../base/core/index.ts';
 import type { Records } from './contract.ts';
-import { endpointAddresses, type Endpoint, type EndpointRecord, ownedBy, endpointRecord } from './endpoint.ts';
+import {
+  endpointAddresses,
+  type Endpoint,
+  type EndpointRecord,
+  ownedBy,
+  endpointRecord,
+} from './endpoint.ts';
 import { macOfAddress } from './mac.ts';
 import type { EndpointRequest } from './requests.ts';
 

@@ -4,8 +4,9 @@
  */
 import { Listeners, UserError } from '../../base/core/index.ts';
 import type { Store } from '../../base/kvstore/index.ts';
-import { currentMoment, elapsedMs, inThisBoot, type Moment } from './deadline.ts';
 import { POLICY_KEY, type PolicyState, readState } from './state.ts';
+import { readFileSync } from 'node:fs';
+import { monotonicClock, systemClock } from '../../base/core/index.ts';
 
 export const PENDING_KEY = 'policy/pending';
 
@@ -49,7 +50,7 @@ export class PendingChange {
     return this.#kept;
   }
 
-  /** 0 if the time is over, or if there is no record. */
+  /** The time until the rollback; 0 if it is over, or if there is no record. */
   get remainingMs(): number {
     if (this.#kept === undefined) return 0;
     return Math.max(0, this.#kept.seconds * 1000 - elapsedMs(this.#kept.start, this.#now()));
@@ -140,4 +141,29 @@ function readPending(value: unknown): Pending | undefined {
   const previous = readState(stored);
   if (previous === undefined || typeof revision !== 'number' || typeof seconds !== 'number') return undefined;
   return { previous, revision, seconds };
+}
+
+// A point in time that can be stored, and that holds if the clock is set or the host reboots.
+
+/** A reading of both clocks, in milliseconds. `sinceBoot` has a meaning only with the same `boot`. */
+export interface Moment {
+  boot: string;
+  sinceBoot: number;
+  wall: number;
+}
+
+export function currentMoment(): Moment {
+  const boot = readFileSync('/proc/sys/kernel/random/boot_id', 'utf8').trim();
+  return { boot, sinceBoot: monotonicClock.now(), wall: systemClock.now() };
+}
+
+/** Returns the milliseconds between two moments. Across a reboot only the wall clock tells, and never less than 0. */
+export function elapsedMs(start: Moment, now: Moment): number {
+  return Math.max(0, start.boot === now.boot ? now.sinceBoot - start.sinceBoot : now.wall - start.wall);
+}
+
+/** Returns the same start for the present boot, so that later changes of the wall clock do not move it. */
+export function inThisBoot(start: Moment, now: Moment): Moment {
+  const elapsed = elapsedMs(start, now);
+  return { boot: now.boot, sinceBoot: now.sinceBoot - elapsed, wall: now.wall - elapsed };
 }

@@ -7,7 +7,7 @@ import { after, test } from 'node:test';
 import { HostError, silentLog } from '../../base/core/index.ts';
 import { eventually, until } from '../../base/core/wait.test-support.ts';
 import { openEmbeddedStore, type Store } from '../../base/kvstore/index.ts';
-import type { Moment } from './deadline.ts';
+import type { Moment } from './pending.ts';
 import { PolicyRepository } from './repository.ts';
 import { Rollback } from './rollback.ts';
 

@@ -1,11 +1,11 @@
 import type { api } from '../../base/core/index.ts';
-import type { MeshSettings } from '../../cluster/index.ts';
+import { clusterNames, type MeshSettings } from '../../cluster/index.ts';
+import { type ProjectClash, projectClash } from '../../policy/index.ts';
 import type { Datapath } from '../datapath/index.ts';
 import type { Endpoints, Networks, PolicyLabels } from '../endpoint/index.ts';
 import type { Extensions } from '../extensions.ts';
 import type { NetworkConfig } from '../settings.ts';
 import { excludedLabels } from './excluded-labels.ts';
-import { ambiguousClusters } from './project-clashes.ts';
 import type { PolicyRepository } from './repository.ts';
 import type { Rollback } from './rollback.ts';
 
@@ -43,4 +43,31 @@ export function policyStatus(parts: Sources): api.Component {
 function unconfirmed({ rollback: { waiting } }: Sources): string | undefined {
   if (waiting === undefined) return undefined;
   return `pending rollback to the rules of revision ${waiting.previous} in ${waiting.seconds} s: keep the change with \`weir policy confirm\``;
+}
+
+// Compares the names of clusters with the Compose projects on all hosts of this one.
+
+interface ClashSources {
+  datapath: Pick<Datapath, 'enforcement'>;
+  policyLabels: Pick<PolicyLabels, 'rulesOf'>;
+}
+
+export function findProjectClash(
+  { datapath, policyLabels }: ClashSources,
+  cluster: string,
+): ProjectClash | undefined {
+  return projectClash(cluster, {
+    identities: Array.from(datapath.enforcement.identities.all, ({ labels }) => labels),
+    rulesOf: (labels) => policyLabels.rulesOf(labels),
+  });
+}
+
+/** Returns a warning for each name in the mesh that makes rules ambiguous. */
+export function ambiguousClusters(
+  sources: ClashSources & { meshSettings: MeshSettings | undefined },
+): string[] {
+  return clusterNames(sources.meshSettings).flatMap((name) => {
+    const clash = findProjectClash(sources, name);
+    return clash?.hasContainers === true && clash.hasRules ? `${clash.message}: ${clash.hint}` : [];
+  });
 }

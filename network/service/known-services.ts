@@ -129,7 +129,8 @@ export class KnownServices {
     });
     const addresses: string[] = [];
     try {
-      for (const subnet of subnets) addresses.push(await this.#addresses.reserve(subnet, serviceKey(service)));
+      for (const subnet of subnets)
+        addresses.push(await this.#addresses.reserve(subnet, serviceKey(service)));
       return addresses;
     } catch (error) {
       await this.#release(addresses);

@@ -2,7 +2,6 @@
 import { describeError, HostError, type Log, UserError } from '../../base/core/index.ts';
 import type { BalancedPort, Balancer } from './contract.ts';
 import { writeFreeFrontends } from './frontends.ts';
-import { HostPorts } from './host-ports.ts';
 import { serviceInPortKey } from './service-port.ts';
 import { floatingText } from './sources/floating-port.ts';
 
@@ -44,7 +43,7 @@ export class PortWriter {
   /** Why a port or some of its host ports are not in force, by port key. */
   readonly #refused = new Map<string, string[]>();
 
-  /** While the agent starts, a full map is an error: it can start again with a larger one. */
+  /** Set while the agent starts. A full map is an error then: it can start again with a larger one. */
   isStarting = false;
 
   constructor(options: PortWriterOptions) {
@@ -126,7 +125,7 @@ export class PortWriter {
     this.#refuse(port, errors.map(describeError));
   }
 
-  /** Logs each reason once. */
+  /** Records why a port is not in force, and logs each reason once. */
   #refuse({ key }: BalancedPort, reasons: string[]): void {
     const isNew = this.#refused.get(key)?.join() !== reasons.join();
     const reason = reasons.join(', ');
@@ -146,4 +145,39 @@ function isFull(error: unknown): boolean {
 
 function isTaken(error: unknown): boolean {
   return error instanceof UserError && ['PORT_IN_USE', 'HOST_ADDRESS_UNKNOWN'].includes(error.code);
+}
+
+/**
+ * Ports of the host that services publish. If several services declare the same one, it belongs to the first until that
+ * releases it. A port on one address is a text such as "192.168.1.240:80".
+ */
+export class HostPorts {
+  /** Keys of the service ports that declare each host port, the owner first. */
+  readonly #claims = new Map<string, string[]>();
+
+  /** Returns the owner of a host port. */
+  ownerOf(port: number | string, protocol: BalancedPort['protocol']): string | undefined {
+    return this.#claims.get(`${port}/${protocol}`)?.[0];
+  }
+
+  /**
+   * Sets the host ports that the service port `key` declares. Returns the keys of other service ports that now own one
+   * of its former host ports.
+   */
+  claim(key: string, ports: readonly (number | string)[], protocol: BalancedPort['protocol']): string[] {
+    const wanted = new Set(ports.map((port) => `${port}/${protocol}`));
+    const newOwners: string[] = [];
+    for (const [port, claims] of this.#claims) {
+      if (wanted.has(port) || !claims.includes(key)) continue;
+      const others = claims.filter((other) => other !== key);
+      if (others.length === 0) this.#claims.delete(port);
+      else this.#claims.set(port, others);
+      if (claims[0] === key && others[0] !== undefined) newOwners.push(others[0]);
+    }
+    for (const port of wanted) {
+      const claims = this.#claims.get(port) ?? [];
+      if (!claims.includes(key)) this.#claims.set(port, [...claims, key]);
+    }
+    return newOwners;
+  }
 }

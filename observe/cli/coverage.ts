@@ -45,7 +45,10 @@ function timeLines(hosts: readonly api.ObservedTime[], wanted: number, isAll: bo
   if (full.length === 0) return lines;
   const all = full.length > 1 ? ` of all ${full.length} hosts` : '';
   const whose = isAll && short.length === 0 ? all : ` of ${hostsText(full)}`;
-  return [`the observations${whose} cover the last ${durationText(Math.min(...listSeconds(full)))}`, ...lines];
+  return [
+    `the observations${whose} cover the last ${durationText(Math.min(...listSeconds(full)))}`,
+    ...lines,
+  ];
 }
 
 function gapsText(gaps: readonly api.Gap[]): string {

@@ -24,7 +24,12 @@ function timeText({ time }: api.Flow): string {
   return `${MONTHS[Number(time.slice(5, 7)) - 1]} ${time.slice(8, 10).replace(/^0/, ' ')} ${time.slice(11, 23)}`;
 }
 
-function peerName({ containerName, composeProject, serviceName, dnsNames }: api.FlowPeer): string | undefined {
+function peerName({
+  containerName,
+  composeProject,
+  serviceName,
+  dnsNames,
+}: api.FlowPeer): string | undefined {
   if (containerName === undefined) return serviceName ?? dnsNames?.[0];
   // the name of a pod begins with its namespace
   return composeProject === undefined || containerName.includes('/')
@@ -71,7 +76,9 @@ function denialText(flow: api.Flow, summary: string): string[] {
 
 function detailsText(flow: api.Flow): string {
   const summary = flowSummary(flow);
-  return [summary, ...denialText(flow, summary), ...(flow.encrypted === true ? ['encrypted'] : [])].join('; ');
+  return [summary, ...denialText(flow, summary), ...(flow.encrypted === true ? ['encrypted'] : [])].join(
+    '; ',
+  );
 }
 
 function compactLine(flow: api.Flow, style: Style): string {

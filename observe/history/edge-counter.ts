@@ -85,7 +85,10 @@ export class EdgeCounter {
   addTraffic(traffic: Traffic, now: number): void {
     const { names } = this.#options;
     const packet = { ...traffic, sourcePort: 0, ctState: CtState.CT_NEW, service: '::' };
-    const [source, destination] = [toFlowPeer(packet, 'source', names), toFlowPeer(packet, 'destination', names)];
+    const [source, destination] = [
+      toFlowPeer(packet, 'source', names),
+      toFlowPeer(packet, 'destination', names),
+    ];
     const ends = { source, destination, protocol: protocolName(traffic.protocol) };
     const totals = this.#findRow(this.#findEdge(ends, traffic.isAudited ? 'audited' : 'allowed'))?.[1];
     if (totals === undefined) return;
@@ -109,7 +112,8 @@ export class EdgeCounter {
 
   /** Completes the rows. Call it before the tables are read or replaced. */
   settle(): void {
-    for (const [row, [kind, occurrence]] of this.#newest) row[2] = JSON.stringify(assembleFlow(kind, occurrence));
+    for (const [row, [kind, occurrence]] of this.#newest)
+      row[2] = JSON.stringify(assembleFlow(kind, occurrence));
     this.#newest.clear();
     this.#rows = new WeakMap();
   }

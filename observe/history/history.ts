@@ -12,22 +12,28 @@ import { Column } from './edge-table.ts';
 import { readHistoryFile, SUFFIX, writeHistoryFile } from './history-file.ts';
 import type { HostHistory } from './host-history.ts';
 import type { Span } from './period-files.ts';
-import { Periods } from './periods.ts';
-import { requestPatterns } from './request-patterns.ts';
 import { type CoveredTime, type SavedTimeline, Timeline } from './timeline.ts';
+import type { SeenConnection } from '../seen-connection.ts';
+import { endOfNamed, endText, outside } from './edge-key.ts';
+import type { Patterns } from './host-history.ts';
+import { linkKey } from './merge-edges.ts';
+import { EdgeTable, type Row } from './edge-table.ts';
+import { PeriodFiles, type PeriodFilesOptions } from './period-files.ts';
 
 export const HISTORY_FOLDER = 'history';
+/** The part of a file's rows that a table in memory has. */
+const MEMORY_SHARE = 0.2;
 
 const [MINUTE, DAY] = [60_000, 86_400_000];
 /** Parts of the size, and rows of a file. The rest of the size is for the connections. */
 const ROOM = { allowed: { share: 0.65, capacity: 50_000 }, denied: { share: 0.25, capacity: 10_000 } };
-/** An idle host writes no more often. */
+/** The shortest time between two writes of an idle host. */
 const IDLE_MS = 10 * MINUTE;
 /** The file of the connections is written as a whole: once a minute with so many, and less often with more. */
 const CONNECTIONS_A_MINUTE = 2_000;
-/** After the clock has jumped a day ahead, nothing expires for so many saves, about a day: it may be wrong. */
+/** The saves, about a day, for which nothing expires after the clock has jumped a day ahead: it may be wrong. */
 const DOUBTFUL_SAVES = 1_440;
-/** For so long, the status names a damaged file. */
+/** How long the status names a damaged file. */
 const DAMAGE_MS = 10 * MINUTE;
 
 export interface HistoryOptions extends EdgeCounterOptions {
@@ -48,7 +54,7 @@ export class History {
   readonly #options: HistoryOptions;
   readonly #timeline: Timeline;
   readonly #allowed: Periods;
-  /** Also what is only audited. */
+  /** The denied edges, and those that are only audited. */
   readonly #denied: Periods;
   readonly #lock = new KeyedLock();
   /** What the files have, and when that was last true. */
@@ -107,7 +113,10 @@ export class History {
     for (const periods of [this.#allowed, this.#denied]) periods.turn(this.#options.now());
   }
 
-  /** True once a minute, and earlier for what a power failure should not take: a rare denial, or a new kind of connection. */
+  /**
+   * Whether to save now: once a minute, and earlier for what a power failure should not take, a rare denial or a new
+   * kind of connection.
+   */
   get isDue(): boolean {
     const { at, size, hadDenials } = this.#last;
     const { connections, now } = this.#options;
@@ -120,7 +129,7 @@ export class History {
     );
   }
 
-  /** Call it when it is due, and with `isLast` before the agent ends. */
+  /** Writes the files. Call it when it is due, and with `isLast` before the agent ends. */
   save(isLast = false): Promise<void> {
     return this.#onDisk(async () => {
       if (isLast) this.turn();
@@ -277,5 +286,110 @@ export class History {
     const until = Math.min(this.#saved.connections.at, this.#allowed.writtenUntil);
     await writeHistoryFile(this.#filePath('timeline'), this.#timeline.saved(until));
     this.#saved.timeline = { changes, at: now };
+  }
+}
+
+function peerEnd({ other, peer, serverName }: SeenConnection, node: string): string {
+  if (other !== undefined) return endOfNamed(other);
+  if (peer === 'host') return endText({ kind: 'host', name: node });
+  return outside(serverName || peer.replace(/^\[|\]$/g, ''));
+}
+
+/** Finds the edges of the requests that are kept for suggestions. `node` is the name of this host. */
+export function requestPatterns(seen: readonly SeenConnection[], node: string): Patterns[] {
+  return seen.flatMap((each): Patterns[] => {
+    const { direction, other, port, requests: { http = [], kafka = [] } = {} } = each;
+    // requests between containers are kept for both ends
+    if (direction === 'ingress' && other !== undefined) return [];
+    const [own, peer] = [endOfNamed(each), peerEnd(each, node)];
+    const [client, server] = direction === 'egress' ? [own, peer] : [peer, own];
+    const texts = [
+      ...http.map(({ method = '', path = '' }) => `${method} ${path}`.trim()),
+      ...kafka.map(({ role, apiKey = '', topic = '' }) => `${role ?? apiKey} ${topic}`.trim()),
+    ];
+    return [[linkKey({ client, server, protocol: 'TCP', port: String(port) }), texts]];
+  });
+}
+
+interface Open {
+  start: number;
+  table: EdgeTable;
+}
+
+export interface Totals {
+  /** When the oldest of their periods began. */
+  start: number;
+  rows: Row[];
+}
+
+/** The totals of one class of edges through time: the last seconds and the last minute in memory, the rest in files. */
+export class Periods {
+  readonly files: PeriodFiles;
+  readonly #capacity: number;
+  /** The table in which edges are counted now. */
+  #current: Open;
+  /** The table before it. Its totals are also in `#unwritten`, or in a file. */
+  #previous: Open;
+  #unwritten: Open;
+
+  constructor(options: PeriodFilesOptions, now: number) {
+    this.files = new PeriodFiles(options);
+    this.#capacity = options.capacity;
+    [this.#current, this.#previous, this.#unwritten] = [this.#open(now), this.#open(now), this.#open(now)];
+  }
+
+  get table(): EdgeTable {
+    return this.#current.table;
+  }
+
+  get hasUnwritten(): boolean {
+    return this.#unwritten.table.size > 0;
+  }
+
+  get writtenUntil(): number {
+    return this.#unwritten.start;
+  }
+
+  /** Begins a new table. Call it every few seconds. */
+  turn(now: number): void {
+    this.#unwritten.table.merge(this.table.rows());
+    [this.#previous, this.#current] = [this.#current, this.#open(now)];
+  }
+
+  /** Writes the totals up to the last `turn`, and returns whether there were any. If it rejects, they stay in memory. */
+  async write(): Promise<boolean> {
+    const [written, end] = [this.#unwritten, this.#current.start];
+    this.#unwritten = this.#open(end);
+    if (written.table.size === 0) return false;
+    try {
+      await this.files.add({ start: Math.min(written.start, end - 1), end }, written.table.rows());
+      return true;
+    } catch (error) {
+      written.table.merge(this.#unwritten.table.rows());
+      this.#unwritten = written;
+      throw error;
+    }
+  }
+
+  /** Returns the totals of the periods that end after a time. Not during `write`. */
+  async since(time: number, now: number): Promise<Totals> {
+    const table = new EdgeTable(this.#capacity);
+    const isRecent = time >= this.#previous.start;
+    const before = isRecent ? this.#previous : this.#unwritten;
+    const spans = isRecent ? [] : this.files.after(time, now);
+    for (const open of [this.#current, before]) table.merge(open.table.rows());
+    for await (const rows of this.files.read(spans)) table.merge(rows);
+    return { start: Math.min(before.start, spans.at(-1)?.start ?? time, time), rows: table.rows() };
+  }
+
+  /** Yields the rows of each period that ends after a time, the newest first. Not during `write`. */
+  async *each(time: number, now: number): AsyncGenerator<Iterable<Row>> {
+    const spans = this.files.after(time, now);
+    yield* [this.table.rows(), this.#unwritten.table.rows()];
+    yield* this.files.read(spans);
+  }
+
+  #open(start: number): Open {
+    return { start, table: new EdgeTable(this.#capacity * MEMORY_SHARE) };
   }
 }

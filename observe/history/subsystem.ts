@@ -108,6 +108,8 @@ async function clusterHistory(parts: Sources, seconds: number): Promise<api.Hist
 export function containerNames({ datapath }: Pick<Sources, 'datapath'>): Set<string> {
   return new Set([
     ...datapath.endpoints.list().flatMap(({ owner }) => owner?.containerName ?? []),
-    ...Array.from(datapath.overlay.list().values(), ({ name, labels }) => inCluster(name, labelledCluster(labels))),
+    ...Array.from(datapath.overlay.list().values(), ({ name, labels }) =>
+      inCluster(name, labelledCluster(labels)),
+    ),
   ]);
 }

@@ -48,7 +48,13 @@ function serviceMessage(peer: api.FlowPeer): Message | undefined {
   return { name, namespace };
 }
 
-function layer4Message({ protocol, source, destination, tcpFlags = [], icmp }: api.Flow): Message | undefined {
+function layer4Message({
+  protocol,
+  source,
+  destination,
+  tcpFlags = [],
+  icmp,
+}: api.Flow): Message | undefined {
   if (icmp !== undefined) return { [protocol]: message({ type: icmp.type, code: icmp.code }) };
   if (protocol !== 'TCP' && protocol !== 'UDP' && protocol !== 'SCTP') return undefined;
   const flags = tcpFlags.length > 0 && Object.fromEntries(tcpFlags.map((flag) => [flag, true]));

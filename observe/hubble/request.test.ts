@@ -17,11 +17,16 @@ test('the number, the times and follow choose the flows as in Hubble', () => {
   ] as const)
     assert.deepEqual(parseFlowsRequest(request), { allow: [], deny: [], ...query });
   assert.throws(() => parseFlowsRequest({ first: true, follow: true }), /cannot be combined/);
-  assert.throws(() => parseFlowsRequest({ until: { seconds: '9000000000000000' } }), /until is not a valid time/);
+  assert.throws(
+    () => parseFlowsRequest({ until: { seconds: '9000000000000000' } }),
+    /until is not a valid time/,
+  );
 });
 
 test('the filter by encryption keeps the value false', () => {
-  assert.deepEqual(parseFlowsRequest({ whitelist: [{ encrypted: [false] }] }).allow, [{ encrypted: ['false'] }]);
+  assert.deepEqual(parseFlowsRequest({ whitelist: [{ encrypted: [false] }] }).allow, [
+    { encrypted: ['false'] },
+  ]);
 });
 
 test('each event type becomes a filter, and the subtype of a drop its reason', () => {

@@ -2,13 +2,24 @@
 import { type api, Listeners, POLICY_DROP_REASONS } from '../../base/core/index.ts';
 import { EventType } from '../../bpf/index.ts';
 import type { DnsEvent, FlowEvent, RequestEvent } from '../event.ts';
-import type { FlowRecorder } from '../flows/recorder.ts';
-import { compileFilter, type FlowFilter } from './filter.ts';
 import { enrich, type FlowNames } from '../flow.ts';
+import type { FlowRecorder } from '../flows/recorder.ts';
 import { requestFlow } from '../request-flow.ts';
-import { FlowQueue, type FlowSink, type FlowSubscription } from './subscription.ts';
 
 const QUEUE_LIMIT = 4096;
+const PACKET_TYPES: Record<number, api.FlowType[]> = {
+  [EventType.EVENT_DROP]: ['drop'],
+  [EventType.EVENT_TRACE]: ['trace'],
+  [EventType.EVENT_POLICY_VERDICT]: ['policy-verdict'],
+};
+/**
+ * The types under which a request is shown. Users look among drops and verdicts for why something fails, or would fail.
+ */
+const REQUEST_TYPES: Record<RequestEvent['verdict'], api.FlowType[]> = {
+  allowed: ['l7'],
+  audited: ['l7', 'policy-verdict'],
+  denied: ['l7', 'policy-verdict', 'drop'],
+};
 
 interface Client {
   matches: (event: FlowEvent | RequestEvent) => boolean;
@@ -99,5 +110,99 @@ export class Monitor {
       },
       close: () => void this.#clients.delete(client),
     };
+  }
+}
+
+/** A subscriber's filter. An event must match every field that is set, and at least one item of each list. */
+export interface FlowFilter {
+  types?: readonly api.FlowType[];
+  /** Endpoint numbers of the source. */
+  from?: readonly number[];
+  /** Endpoint numbers of the destination. */
+  to?: readonly number[];
+  /** Endpoint numbers of either side. */
+  relatedTo?: readonly number[];
+}
+
+function eventTypes(event: FlowEvent | RequestEvent): api.FlowType[] {
+  return 'request' in event ? REQUEST_TYPES[event.verdict] : (PACKET_TYPES[event.type] ?? []);
+}
+
+/**
+ * Returns a predicate that checks the fields that are set in `filter`. It runs on the raw event, before any name is
+ * looked up.
+ */
+export function compileFilter(filter: FlowFilter): (event: FlowEvent | RequestEvent) => boolean {
+  const { types, from, to, relatedTo } = filter;
+  return (event) =>
+    (types === undefined || eventTypes(event).some((type) => types.includes(type))) &&
+    (from === undefined || from.includes(event.sourceEndpoint)) &&
+    (to === undefined || to.includes(event.destinationEndpoint)) &&
+    (relatedTo === undefined ||
+      relatedTo.includes(event.sourceEndpoint) ||
+      relatedTo.includes(event.destinationEndpoint));
+}
+
+export interface FlowSink {
+  /** Writes one record. Returns false if the sink is full: call `resume` when it can take more. */
+  write(record: api.MonitorRecord): boolean;
+}
+
+export interface FlowSubscription {
+  /** Continues delivery after `write` returned false. */
+  resume(): void;
+  close(): void;
+}
+
+/**
+ * A subscription to the event stream: a bounded queue in front of a writer that may be slow. Queues up to `limit`
+ * records while the sink is full. Drops later records and reports their number at the gap in the stream. Never blocks.
+ */
+export class FlowQueue {
+  readonly #sink: FlowSink;
+  readonly #limit: number;
+  #waiting: api.MonitorRecord[] = [];
+  #full = false;
+  #lost = 0;
+
+  constructor(sink: FlowSink, limit: number) {
+    this.#sink = sink;
+    this.#limit = limit;
+  }
+
+  push(flow: api.Flow): void {
+    if (this.#full && this.#waiting.length >= this.#limit) this.#lost += 1;
+    else {
+      this.#reportLoss(); // before the first record after the gap
+      this.#write(flow);
+    }
+  }
+
+  /** Counts events that were lost before they reached this queue. */
+  recordLoss(count: number): void {
+    this.#lost += count;
+    if (!this.#full) this.#reportLoss();
+  }
+
+  resume(): void {
+    this.#full = false;
+    const waiting = this.#waiting;
+    this.#waiting = [];
+    let at = 0;
+    for (; at < waiting.length && !this.#full; at++) this.#write(waiting[at]!);
+    this.#waiting = waiting.slice(at);
+    if (!this.#full) this.#reportLoss();
+  }
+
+  #reportLoss(): void {
+    if (this.#lost === 0) return;
+    const count = this.#lost;
+    this.#lost = 0;
+    this.#write({ type: 'lost', count });
+  }
+
+  #write(record: api.MonitorRecord): void {
+    if (this.#full) this.#waiting.push(record);
+    else this.#full = !this.#sink.write(record);
   }
 }

@@ -76,7 +76,12 @@ export class Cursor {
 
   #fail(error: unknown): void {
     if (!this.#hasFailed)
-      this.notices.push({ type: 'host', node: this.node, state: 'unavailable', reason: failureReason(error) });
+      this.notices.push({
+        type: 'host',
+        node: this.node,
+        state: 'unavailable',
+        reason: failureReason(error),
+      });
     this.#hasFailed = true;
     // if the host first answers later, all that it has recorded in the meantime is new
     const { last, ...query } = this.#query;

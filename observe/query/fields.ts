@@ -8,9 +8,12 @@ import {
   tryAddress,
 } from '../../base/core/index.ts';
 import { RESERVED } from '../../base/identity/index.ts';
-import { peerClusterName, barePodName, workloadKind } from '../peer-names.ts';
-import { selectorTest } from './label-selector.ts';
+import { barePodName, peerClusterName, workloadKind } from '../peer-names.ts';
 import { globTest, invalidValue, patternTest } from './text-match.ts';
+
+const PRESENCE = /^(!?) *([^\s=!(),]+)$/;
+const COMPARISON = /^([^\s=!(),]+) *(!=|==?)([^()]*)$/;
+const SET = /^([^\s=!(),]+) +(in|notin) *\(([^()]*)\)$/i;
 
 export type FlowTest = (flow: api.Flow) => boolean;
 export type FieldName = keyof api.FlowFilter;
@@ -29,7 +32,7 @@ function numberUpTo(most: number, value: string): number | undefined {
   return /^\d{1,10}$/.test(value) && Number(value) <= most ? Number(value) : undefined;
 }
 
-/** PROJECT/START-OF-NAME. Without a slash, the project is `default`. */
+/** Returns the test for PROJECT/START-OF-NAME. Without a slash, the project is `default`. */
 function named(nameOf: (peer: api.FlowPeer) => string | undefined): PeerField {
   return (value) => {
     const slash = value.indexOf('/');
@@ -97,7 +100,7 @@ function peerFields<Side extends 'source' | 'destination'>(
   return Object.fromEntries(fields) as Record<`${Side}${keyof typeof PEER}`, Field>;
 }
 
-/** For values that Hubble knows, and that no flow of weir has. */
+/** The test for values that Hubble knows, and that no flow of weir has. */
 const never: FlowTest = () => false;
 const isForwarded: FlowTest = ({ verdict }) => verdict === 'forwarded' || verdict === 'allowed';
 const isDropped: FlowTest = ({ verdict }) => verdict === 'dropped' || verdict === 'denied';
@@ -241,3 +244,40 @@ export const FIELDS: Record<FieldName, Field> = {
     return ({ source: { process } }) => process !== undefined && test(process.command);
   },
 };
+
+type LabelsTest = (labels: readonly string[]) => boolean;
+
+/**
+ * Returns the test for a label. A key without a source, or with `any` or `k8s`, stands for that key of every source.
+ */
+function hasLabel(key: string, values?: string[]): LabelsTest {
+  const wanted = key.replace(/^(any|k8s):/, '');
+  return (labels) =>
+    labels.some((label) => {
+      const at = label.startsWith(wanted) && wanted.includes(':') ? 0 : label.indexOf(':') + 1;
+      if (!label.startsWith(wanted, at)) return false;
+      const rest = label.slice(at + wanted.length);
+      return (rest === '' || rest[0] === '=') && (values?.includes(rest.slice(1)) ?? true);
+    });
+}
+
+function termTest(term: string): LabelsTest | undefined {
+  const [, not, name] = PRESENCE.exec(term) ?? [];
+  const [, key = name, operator = not, list] = COMPARISON.exec(term) ?? SET.exec(term) ?? [];
+  if (key === undefined) return undefined;
+  const has = hasLabel(
+    key,
+    list?.split(',').map((value) => value.trim()),
+  );
+  return /^(!|notin)/i.test(operator ?? '') ? (labels) => !has(labels) : has;
+}
+
+/** Parses a selector of labels in the syntax of Kubernetes: `app=web,tier!=test,env in (a,b),!old`. */
+export function selectorTest(selector: string): LabelsTest {
+  const tests = selector.split(/,(?![^()]*\))/).map((term) => {
+    const test = termTest(term.trim());
+    if (test !== undefined) return test;
+    throw invalidValue(selector, 'a label selector', 'write app=web, app!=web, app, !app or "app in (a,b)"');
+  });
+  return (labels) => tests.every((test) => test(labels));
+}

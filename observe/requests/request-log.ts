@@ -183,7 +183,10 @@ export class RequestLog {
     const key = `${client} ${event.destination} ${event.destinationPort} ${requestSite(event)} ${mayBeDenied(event)}`;
     let recent = this.#recent.get(key);
     if (recent === undefined)
-      this.#recent.set(key, (recent = { first: event, group: this.#findGroup(event, now), kinds: new Set() }));
+      this.#recent.set(
+        key,
+        (recent = { first: event, group: this.#findGroup(event, now), kinds: new Set() }),
+      );
     return (this.#last = recent);
   }
 

@@ -34,7 +34,8 @@ export class SeenHttp {
   }
 
   restore(saved: SavedPaths): void {
-    for (const [method, entries] of saved) for (const entry of entries) this.#methodPaths(method).restore(entry);
+    for (const [method, entries] of saved)
+      for (const entry of entries) this.#methodPaths(method).restore(entry);
   }
 
   #methodPaths(method: string): SeenPaths {

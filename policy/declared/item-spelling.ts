@@ -28,7 +28,9 @@ function assembleItem(parts: Partial<Record<string, string>>): string | undefine
   const methods = before ?? after;
   const target = respellWord(path ?? joined, host, methods);
   if (target === undefined || (before && after) || (joined && path)) return undefined;
-  return [`${host}:${port ?? schemePort(scheme, host)}`, respellMethods(methods), target].filter(Boolean).join(' ');
+  return [`${host}:${port ?? schemePort(scheme, host)}`, respellMethods(methods), target]
+    .filter(Boolean)
+    .join(' ');
 }
 
 function schemePort(scheme: string | undefined, host: string): number {
@@ -41,7 +43,11 @@ function respellMethods(text = ''): string {
 }
 
 /** Returns undefined for a word that is no path. */
-function respellWord(word: string | undefined, host: string, methods: string | undefined): string | undefined {
+function respellWord(
+  word: string | undefined,
+  host: string,
+  methods: string | undefined,
+): string | undefined {
   if (word === undefined || /^\*+$/.test(word)) return '';
   const [, site, rest = ''] = /^https?:\/\/([^/:]+)(?::\d+)?(.*)$/i.exec(word) ?? [];
   if (site !== undefined) return site === host ? respellPath(rest).text : undefined;

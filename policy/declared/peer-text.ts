@@ -4,9 +4,10 @@ import { CLUSTER_LABEL, NAME_LABEL, NETWORK_LABEL, parseLabel } from '../../base
 import { canonicalName } from '../parse/names.ts';
 import { HTTPS, sharesTcpPort } from '../parse/ports.ts';
 import type { Entity, LabelSelector, NameSelector, PortRule, PortSpec, Protocol } from '../rule.ts';
-import { inCluster, weirNameHint } from './cluster-text.ts';
 import { invalidItem } from './invalid-item.ts';
 import { parseRequest, splitRequest } from './request-text.ts';
+
+const EVERY_CLUSTER = '*';
 
 export interface PeerItem {
   endpoints?: LabelSelector[];
@@ -25,13 +26,13 @@ const PROTOCOLS: readonly Protocol[] = ['TCP', 'UDP', 'SCTP'];
 const BOTH: readonly Protocol[] = ['TCP', 'UDP'];
 const NAME = /^[a-zA-Z0-9][a-zA-Z0-9_-]*$/;
 const DNS_NAME = /^([-a-z0-9_*]+\.)+[-a-z0-9_*]+\.?$/i;
-/** Includes patterns and ranges, which would pass for DNS names. */
+/** Matches what is meant as an address, also patterns and ranges, which would pass for DNS names. */
 const LIKE_ADDRESS = /^([\d.]+|\d+\.[-\d.*]+)(\/\d*)?$/;
 const OF_PROJECT = /^([-\w.]+)@([-\w.]+)$/;
 const OF_ALL_CLUSTERS = /^([-\w.]+)@\*$/;
 const IN_CLUSTER = new RegExp(`^${CLUSTER_LABEL}=([^+]*)(?:\\+(.*))?$`);
 const ON_NETWORK = new RegExp(`^${NETWORK_LABEL}=([^+]+)\\+([^+]*[@=].*)$`);
-/** The values of a pod's labels contain no plus sign. */
+/** Matches labels of pods that are joined by a plus sign, which their values cannot contain. */
 const OF_PODS = /^(k8s:[^+=]+=[^+]*)\+(k8s:[^+=]+=.*)$/;
 const LAST_PORT = 65_535;
 
@@ -44,7 +45,7 @@ export const SERVICE_LABELS = [
 export const PROJECT_LABEL = 'container:com.docker.compose.project';
 export const STACK_LABEL = 'container:com.docker.stack.namespace';
 
-/** `stack` is the Swarm stack of the container. Throws UserError POLICY_LABEL_INVALID. */
+/** Parses an item. `stack` is the Swarm stack of the container. Throws UserError POLICY_LABEL_INVALID. */
 export function parseItem(text: string, stack?: string): PeerItem {
   const [peerText, request] = splitRequest(text);
   if (request === '') return parsePeerAndPorts(text, stack);
@@ -87,7 +88,7 @@ export function isPeerName(text: string): boolean {
   }
 }
 
-/** A port after an IPv6 address without brackets is ambiguous: both contain colons. */
+/** Throws if an IPv6 address lacks its brackets. A port after it would be ambiguous: both contain colons. */
 function requireBrackets(text: string): string {
   if (/^[\da-f]*:[\da-f]*:[\da-f:./]*$/i.test(text))
     throw invalidItem('an IPv6 address needs brackets', `write [${text}] or [${text}]:443`);
@@ -168,7 +169,7 @@ function bothOf(
   return { matchLabels: { ...first, ...second } };
 }
 
-/** A name is that of a Compose or Swarm service, or of a container. */
+/** Returns the selectors for a name, which is that of a Compose or Swarm service, or of a container. */
 function selectorsOfName(name: string, stack?: string): LabelSelector[] {
   const named = [...SERVICE_LABELS, NAME_LABEL].map((key) => ({ matchLabels: { [key]: name } }));
   return stack === undefined
@@ -209,4 +210,27 @@ function parseProtocol(text: string): Protocol {
   const protocol = PROTOCOLS.find((each) => each === text.toUpperCase());
   if (protocol !== undefined) return protocol;
   throw invalidItem(`${JSON.stringify(text)} is not a protocol`, `use ${PROTOCOLS.join(', ').toLowerCase()}`);
+}
+
+/** Limits a selector to a cluster, or extends it to all with `*`. */
+export function inCluster(
+  cluster: string,
+  { matchLabels = {}, matchExpressions }: LabelSelector,
+): LabelSelector {
+  if (Object.hasOwn(matchLabels, CLUSTER_LABEL) || matchExpressions !== undefined)
+    throw invalidItem('the cluster is there twice', 'write an item for each cluster');
+  if (cluster === EVERY_CLUSTER)
+    return { matchLabels, matchExpressions: [{ key: CLUSTER_LABEL, operator: 'Exists' }] };
+  if (/^[-\w.]+$/.test(cluster)) return { matchLabels: { ...matchLabels, [CLUSTER_LABEL]: cluster } };
+  throw invalidItem(
+    `${JSON.stringify(cluster)} is not the name of a cluster`,
+    'write a name that `weir mesh status` shows, or * for all',
+  );
+}
+
+/** Returns the hint for a DNS name that ends with `.weir`. */
+export function weirNameHint(name: string): string {
+  const [, container, cluster] = /^([-\w]+)\.([-\w]+)\.weir$/.exec(name) ?? [];
+  const hint = 'write its containers: a container, a Compose service, or key=value';
+  return cluster === undefined ? hint : `${hint}; if ${cluster} is a cluster, write ${container}@${cluster}`;
 }

@@ -36,7 +36,9 @@ export function parseRequest(text: string): NonNullable<PortRule['rules']> {
     );
   const words = text.split(/\s+/);
   const role = ROLES.find((each) => each === words[0]?.toLowerCase());
-  return role === undefined ? { http: [parseHttpRule(words)] } : { kafka: parseKafkaRules(role, words.slice(1)) };
+  return role === undefined
+    ? { http: [parseHttpRule(words)] }
+    : { kafka: parseKafkaRules(role, words.slice(1)) };
 }
 
 function parseKafkaRules(role: (typeof ROLES)[number], [topics, next]: string[]): KafkaRule[] {

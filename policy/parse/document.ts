@@ -39,7 +39,11 @@ export function readDocuments(written: string, file: string): Field[] {
   }
   if (source.aliases.excess !== undefined) {
     const problem = `its aliases stand for more than ${MAX_EXPANSION / 2 ** 20} MiB of text`;
-    throw source.error(nodeOffset(source.aliases.excess) ?? 0, '$', `${problem}; use fewer aliases of aliases`);
+    throw source.error(
+      nodeOffset(source.aliases.excess) ?? 0,
+      '$',
+      `${problem}; use fewer aliases of aliases`,
+    );
   }
   // Ignores empty documents, which templates often create.
   const present = documents.filter(({ contents }) => !(yaml().isScalar(contents) && contents.source === ''));

@@ -1,13 +1,25 @@
 import { NETWORK_LABEL } from '../../base/identity/index.ts';
-import { type Field, quote } from './field.ts';
-import { parseIcmpRule } from './icmps.ts';
-import { parseCidrRange, parseCidrText, parseEntity } from './peers.ts';
-import { parseNameSelector } from './names.ts';
-import { parsePortRules, type PortPlace } from './port-rule.ts';
+import { nearestName, suggest } from '../nearest-name.ts';
 import { DNS_NAMES, DNS_NAMESPACES, isClusterDns } from '../resolve/cluster-dns.ts';
 import { selectorName } from '../resolve/dns-name.ts';
-import type { EgressItem, IcmpRule, IngressItem, LabelSelector, PortRule, ServiceSelector } from '../rule.ts';
-import { type Shape, members } from './shape.ts';
+import type {
+  EgressItem,
+  IcmpFamily,
+  IcmpRule,
+  IcmpType,
+  IngressItem,
+  LabelSelector,
+  PortRule,
+  ServiceSelector,
+} from '../rule.ts';
+import { type Field, quote } from './field.ts';
+import { parseNameSelector } from './names.ts';
+import { parseCidrRange, parseCidrText, parseEntity } from './peers.ts';
+import { parsePortRules, type PortPlace } from './port-rule.ts';
+import { members, type Shape } from './shape.ts';
+
+const TYPE_NUMBER = /^(0|[1-9]\d{0,2})$/;
+export const ICMP_FAMILIES: readonly IcmpFamily[] = ['IPv4', 'IPv6'];
 
 const INGRESS = {
   known: [
@@ -159,4 +171,104 @@ function withMode<Item extends IngressItem | EgressItem>(item: Item, field: Fiel
     'is in an item without peers and ports',
     'add a peer; the entity "all" matches every peer',
   );
+}
+
+export function parseIcmpRule(field: Field): IcmpRule {
+  const { fields } = members(field, { known: ['fields'] });
+  const types = fields?.list().map(parseIcmpType) ?? [];
+  if (types.length === 0)
+    (fields ?? field).fail('has no ICMP types', 'list types as {family, type}, or remove icmps');
+  return { fields: types };
+}
+
+function parseIcmpType(field: Field): IcmpType {
+  const parts = members(field, { known: ['family', 'type'] });
+  if (parts.type === undefined) return field.fail('has no type', 'write {family, type}');
+  const family = parts.family === undefined ? 'IPv4' : parseFamily(parts.family);
+  return { family, type: parseType(parts.type, family) };
+}
+
+function parseFamily(field: Field): IcmpFamily {
+  const text = field.text();
+  const family = ICMP_FAMILIES.find((name) => name.toLowerCase() === text.toLowerCase());
+  return family ?? field.fail(`${quote(text)} is not an address family`, suggest(text, ICMP_FAMILIES));
+}
+
+/** Returns the number of an ICMP type, which can be written as a number or a name. */
+function parseType(field: Field, family: IcmpFamily): number {
+  const text = field.numberOrText();
+  if (TYPE_NUMBER.test(text) && Number(text) <= 255) return Number(text);
+  const named = icmpTypeNumber(family, text);
+  if (named !== undefined) return named;
+  const near = nearestName(text, icmpTypeNames(family));
+  const hint =
+    near === undefined ? 'a number from 0 to 255, or a name such as EchoRequest' : JSON.stringify(near);
+  return field.fail(`${quote(text)} is not an ICMP type of ${family}`, `write ${hint}`);
+}
+
+/** ICMP type names, as in Cilium. The same name can have different numbers in the two families. */
+const TYPES: Readonly<Record<IcmpFamily, Readonly<Record<string, number>>>> = {
+  IPv4: {
+    EchoReply: 0,
+    DestinationUnreachable: 3,
+    Redirect: 5,
+    Echo: 8,
+    EchoRequest: 8,
+    RouterAdvertisement: 9,
+    RouterSelection: 10,
+    TimeExceeded: 11,
+    ParameterProblem: 12,
+    Timestamp: 13,
+    TimestampReply: 14,
+    Photuris: 40,
+    ExtendedEchoRequest: 42,
+    ExtendedEchoReply: 43,
+  },
+  IPv6: {
+    DestinationUnreachable: 1,
+    PacketTooBig: 2,
+    TimeExceeded: 3,
+    ParameterProblem: 4,
+    EchoRequest: 128,
+    EchoReply: 129,
+    MulticastListenerQuery: 130,
+    MulticastListenerReport: 131,
+    MulticastListenerDone: 132,
+    RouterSolicitation: 133,
+    RouterAdvertisement: 134,
+    NeighborSolicitation: 135,
+    NeighborAdvertisement: 136,
+    RedirectMessage: 137,
+    RouterRenumbering: 138,
+    ICMPNodeInformationQuery: 139,
+    ICMPNodeInformationResponse: 140,
+    InverseNeighborDiscoverySolicitation: 141,
+    InverseNeighborDiscoveryAdvertisement: 142,
+    HomeAgentAddressDiscoveryRequest: 144,
+    HomeAgentAddressDiscoveryReply: 145,
+    MobilePrefixSolicitation: 146,
+    MobilePrefixAdvertisement: 147,
+    DuplicateAddressRequestCodeSuffix: 157,
+    DuplicateAddressConfirmationCodeSuffix: 158,
+    ExtendedEchoRequest: 160,
+    ExtendedEchoReply: 161,
+  },
+};
+
+const NUMBERS: Record<IcmpFamily, ReadonlyMap<string, number>> = {
+  IPv4: byLowerCase(TYPES.IPv4),
+  IPv6: byLowerCase(TYPES.IPv6),
+};
+
+function byLowerCase(types: Readonly<Record<string, number>>): Map<string, number> {
+  return new Map(Object.entries(types).map(([name, number]) => [name.toLowerCase(), number]));
+}
+
+export function icmpTypeNames(family: IcmpFamily): string[] {
+  return Object.keys(TYPES[family]);
+}
+
+/** Returns the number of an ICMP type name (case-insensitive), or undefined if it is unknown. */
+export function icmpTypeNumber(family: IcmpFamily, name: string): number | undefined {
+  return NUMBERS[family].get(name.toLowerCase());
 }

@@ -1,14 +1,15 @@
 import { UserError } from '../../base/core/index.ts';
-import { isBackup, rulesOfBackup } from './backup.ts';
-import { readDocuments, readJson } from './document.ts';
-import type { Field } from './field.ts';
+import type { Rule } from '../rule.ts';
 import { isCompose, parseCompose } from './compose.ts';
+import { readDocuments, readJson } from './document.ts';
+import { type Field, quote } from './field.ts';
 import { isKubernetesObject, parseKubernetesObject } from './kubernetes-object.ts';
 import { type Dialect, parseRule } from './rule.ts';
 import { parseSelector } from './selector.ts';
-import type { Rule } from '../rule.ts';
 
 const PLAIN: Dialect = { subject: parseSelector, peer: parseSelector };
+const VERSION = '1';
+const KEY = 'policy/rules';
 
 /** Rules of the last files in JSON, by their text: most imports repeat most of the rules. */
 let known = new Map<string, Rule[]>();
@@ -49,4 +50,30 @@ function parseRoot(root: Field): Rule[] {
 function parseObject(field: Field): Rule[] {
   if (isKubernetesObject(field)) return parseKubernetesObject(field);
   return isCompose(field) ? parseCompose(field) : [parseRule(field, PLAIN)];
+}
+
+// Reads the policy in a file of `weir cluster backup`.
+
+export function isBackup(field: Field): boolean {
+  const names = field.names();
+  return names.includes('cluster') && names.includes('entries');
+}
+
+/** Returns the rules of a backup. Its other entries are ignored. */
+export function rulesOfBackup(backup: Field): Field[] {
+  const version = findMember(backup, 'version');
+  if (version !== undefined && version.numberOrText() !== VERSION)
+    version.fail(
+      `format version ${quote(version.numberOrText())} is not supported, only ${VERSION}`,
+      'use the version of weir that wrote the backup',
+    );
+  const entries = findMember(backup, 'entries')?.list() ?? [];
+  const entry = entries.find((each) => findMember(each, 'key')?.text() === KEY);
+  const rules = findMember(findMember(entry, 'value'), 'rules');
+  if (rules !== undefined) return rules.list();
+  return backup.fail('the backup has no policy', `use one with rules in the entry ${KEY}`);
+}
+
+function findMember(field: Field | undefined, name: string): Field | undefined {
+  return field?.entries().find(([key]) => key === name)?.[1];
 }

@@ -1,11 +1,21 @@
 import { UserError } from '../../base/core/index.ts';
-import { canonicalLabels, formatLabel, isLabelSource } from '../../base/identity/index.ts';
-import { type Field, quote } from './field.ts';
-import { checkHostRule, parseNodeSelector } from './host-rule.ts';
-import { type ItemDialect, type SelectorParser, parseEgress, parseIngress } from './item.ts';
+import {
+  canonicalLabels,
+  formatLabel,
+  isLabelSource,
+  NAME_LABEL,
+  parseLabel,
+} from '../../base/identity/index.ts';
 import { portRequestKind } from '../requests/kinds.ts';
 import type { IngressItem, LabelSelector, PortRule, Rule } from '../rule.ts';
+import { type Field, quote } from './field.ts';
+import { type ItemDialect, parseEgress, parseIngress, type SelectorParser } from './item.ts';
+import { readSelector } from './selector.ts';
 import { members } from './shape.ts';
+
+const FOR_CONTAINERS = 'remove it, or write a rule with an endpointSelector';
+/** The fields that contain those. */
+const NESTING = ['ingress', 'ingressdeny', 'toports'];
 
 const RULE = {
   known: [
@@ -28,7 +38,7 @@ export interface Dialect extends ItemDialect {
   subject: SelectorParser;
   /** Selector for rules without an endpointSelector, as in a Compose service. */
   fixedSubject?: LabelSelector;
-  /** The rules belong to a kind of object that cannot select hosts. */
+  /** Set if the rules belong to a kind of object that cannot select hosts. */
   isNamespaced?: true;
 }
 
@@ -100,7 +110,7 @@ function section<Name extends string>(
   return { [name]: checked } as Partial<Record<Name, object[]>>;
 }
 
-/** Accepts the mode `disabled`, which changes nothing in a deny rule. */
+/** Returns the item of a deny rule. It accepts the authentication mode `disabled`, which changes nothing there. */
 function readDenial(field: Field, { authentication, ...item }: IngressItem): object {
   if ((authentication?.mode ?? 'disabled') !== 'disabled')
     field.fail('has authentication in a deny rule', 'move it to an item of ingress or egress');
@@ -171,4 +181,39 @@ function parseSource(field: Field | undefined): string {
   return (
     field?.fail(`${quote(source)} is not a label source`, 'write container, k8s, any or unspec') ?? source
   );
+}
+
+// What is special about a rule with a `nodeSelector`.
+
+/** Fields that a rule for hosts cannot have, in lower case, with the reason. */
+const REFUSED = new Map([
+  ['egress', 'the host firewall has no rules on egress'],
+  ['egressdeny', 'the host firewall has no rules on egress'],
+  ['authentication', 'the host firewall authenticates no peers'],
+  ['fromrequires', 'the host firewall has no requirements'],
+  ...['rules', 'servernames', 'terminatingtls', 'originatingtls'].map((name): [string, string] => [
+    name,
+    'the host firewall has no rules on requests',
+  ]),
+]);
+
+export function parseNodeSelector(field: Field): LabelSelector {
+  return readSelector(field, (value, written) => {
+    const key = written.replace(/^(k8s|any|node):/, '');
+    if (key === NAME_LABEL || !/^[a-z0-9]+:./.test(key) || /[=\s\p{Cc}]/u.test(key)) return key;
+    return value.fail(
+      `hosts have no label ${quote(written)}`,
+      `write ${NAME_LABEL}, or a key of the setting node-labels, such as ${quote(parseLabel(key).key)}`,
+    );
+  });
+}
+
+/** Rejects the fields of a rule that have no meaning for a host. */
+export function checkHostRule(field: Field): void {
+  for (const [key, value] of field.isObject() ? field.entries() : []) {
+    const name = key.toLowerCase();
+    const reason = REFUSED.get(name);
+    if (reason !== undefined) value.fail(`cannot be combined with nodeSelector: ${reason}`, FOR_CONTAINERS);
+    if (NESTING.includes(name)) for (const each of value.listOrEmpty()) checkHostRule(each);
+  }
 }

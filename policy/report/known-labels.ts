@@ -36,7 +36,9 @@ export class KnownLabels {
 
   /** Returns a warning for each network, label key and label value that does not exist on this host. */
   check(selectors: readonly LabelSelector[]): RuleWarning[] {
-    const found = selectors.flatMap(selectorRequirements).flatMap((requirement) => this.#requirementWarnings(requirement));
+    const found = selectors
+      .flatMap(selectorRequirements)
+      .flatMap((requirement) => this.#requirementWarnings(requirement));
     return [...new Map(found.map((warning) => [warning.message, warning])).values()];
   }
 

@@ -48,7 +48,9 @@ export class NameResolution {
     if (names.length === 0 && !restricts) return [];
     const external = subjects.filter(({ internal }) => !internal);
     const checked = subjects.length === 0 ? [matchingPeer(endpointSelector)] : external;
-    const all = checked.filter((peer) => rule.subject.matches(peer)).map((peer) => this.#allowedQueries(peer));
+    const all = checked
+      .filter((peer) => rule.subject.matches(peer))
+      .map((peer) => this.#allowedQueries(peer));
     const missing = names.filter((name) => all.some(({ covered }) => !overlaps(covered, selectorName(name))));
     if (missing.length > 0) return [namesWarning(rule.rule, missing)];
     if (!restricts || isSuggested(rule.rule) || all.every(({ isMentioned }) => isMentioned)) return [];
@@ -93,7 +95,9 @@ function namesWarning(
 function overlaps(others: ReadonlySet<string>, selector: string): boolean {
   if (others.has(selector)) return true;
   const example = exampleName(selector);
-  return [...others].some((other) => selectsName(other, example) || selectsName(selector, exampleName(other)));
+  return [...others].some(
+    (other) => selectsName(other, example) || selectsName(selector, exampleName(other)),
+  );
 }
 
 /** `toRequires` counts too: it excludes the world, because only endpoints can match it. */

@@ -1,18 +1,42 @@
 /** Finds rules on requests that do not do what they seem to. */
-import { sharesTcpPort } from '../parse/ports.ts';
-import { usedRequestKinds } from '../requests/kinds.ts';
+import { cidrContains, parseCidr } from '../../base/core/index.ts';
+import { NETWORK_LABEL } from '../../base/identity/index.ts';
+import { quote } from '../parse/field.ts';
+import { HTTPS, includesUdpHttps, sharesTcpPort } from '../parse/ports.ts';
+import { ruleHeaderMatches } from '../requests/http.ts';
+import { portRequestKind, usedRequestKinds } from '../requests/kinds.ts';
+import { type PortPart, splitPortRule } from '../requests/port-rule.ts';
 import { hasMismatch } from '../requests/server-name.ts';
 import type { CompiledPolicy, CompiledRule } from '../resolve/compile.ts';
+import { exampleName, selectorName, selectsName } from '../resolve/dns-name.ts';
+import type { Direction } from '../resolve/entry.ts';
 import type { Peer } from '../resolve/isolation.ts';
 import { RuleIndex } from '../resolve/rule-index.ts';
-import { subjectSelector, matchingPeer } from '../resolve/selector.ts';
-import type { SecretLookup } from '../secret-use.ts';
-import { type Grant, ruleGrants, includesName, KINDS, grantNames, ownerText, grantSubject } from './grant.ts';
-import { findHttpMistakes } from './http-mistakes.ts';
-import { includesPeerOf } from './shared-peer.ts';
-import { quicWarnings, secretWarnings, type Surroundings, tlsMistakes } from './tls-warnings.ts';
+import { matchingPeer, namesCluster, selectorRequirements, subjectSelector } from '../resolve/selector.ts';
+import type {
+  CidrRange,
+  EgressItem,
+  Entity,
+  HeaderMatch,
+  HttpRule,
+  IngressItem,
+  KafkaRule,
+  LabelSelector,
+  PortRule,
+  PortSpec,
+} from '../rule.ts';
+import { bindingProblem, namesForRules, type SecretLookup, secretProblem } from '../secret-use.ts';
 
 const NAMES = { opened: 'HTTP rules inside TLS', http: 'HTTP rules', kafka: 'Kafka rules' };
+const LIKE_PATTERN = /\.[*+]|\][*+{]|\\[dws]|\[\w-\w|^\^|\(\w+\|\w+/;
+/** Matches `/*`, which looks like a glob but repeats the slash. */
+const GLOB = /(?<![\\[^])\/\*(?=$|[/.])/;
+/**
+ * The kinds of grants. On one port and peer, the first of these applies. `open` is without rules on requests; `opened`
+ * is HTTP inside TLS.
+ */
+export const KINDS = ['open', 'opened', 'http', 'kafka', 'tls'] as const;
+const EVERY_PORT: PortRule = { ports: [{ port: '0', protocol: 'ANY' }] };
 
 export class RequestWarnings {
   readonly #rules: readonly CompiledRule[];
@@ -92,7 +116,239 @@ function lifts(other: Grant, grant: Grant): boolean {
   return (allowsMore || other.kind === 'tls') && includesName(grantNames(other), grantNames(grant));
 }
 
-/** What a grant does to TLS and headers stays in force beside a plain allow. */
+/** Whether a grant does something to TLS or headers, which stays in force beside a plain allow. */
 function doesMore({ terminatingTLS, originatingTLS, rules }: Grant): boolean {
   return (terminatingTLS ?? originatingTLS) !== undefined || (rules?.http ?? []).some(hasMismatch);
+}
+
+/**
+ * Finds HTTP rules that are valid, but probably match other requests than they are meant to. Returns one line for each
+ * likely mistake.
+ */
+export function findHttpMistakes(rule: HttpRule): string[] {
+  const { method = '', path = '' } = rule;
+  const mistakes = ruleHeaderMatches(rule).flatMap(headerMistake);
+  if (GLOB.test(path)) {
+    const meant = path.replace(new RegExp(`${GLOB.source}(\\.)?`, 'g'), (_, dot) => (dot ? '/.*\\.' : '/.*'));
+    mistakes.push(`the path ${path} is a regular expression, in which /* means only slashes; write ${meant}`);
+  }
+  if (/^[\w-]+(\/|$)/.test(path)) mistakes.push(`the path ${path} matches no request; write /${path}`);
+  if (/\/\{[a-z_]\w*\}/i.test(path))
+    mistakes.push(`the path ${path} has no variables; write [^/]+ for a segment`);
+  if (/\w\?\w+=/.test(path))
+    mistakes.push(`in the path ${path}, ? makes a letter optional; write \\? before the query`);
+  else if (/[*+][^/]*[=&]/.test(path) && !path.includes('?'))
+    mistakes.push(`the path ${path} matches only before the query; write \\? where the query begins`);
+  if (/^[a-z|]+$/i.test(method) && method !== method.toUpperCase())
+    mistakes.push(`the method ${method} is case-sensitive; write ${method.toUpperCase()}`);
+  if (/^[a-z]+([\s,]+[a-z]+)+$/i.test(method))
+    mistakes.push(`the method ${quote(method)} matches no request; write ${method.replace(/[\s,]+/g, '|')}`);
+  return mistakes;
+}
+
+function headerMistake({ name, value = '', secret, mismatch }: HeaderMatch): string[] {
+  const isLiteral = secret !== undefined || mismatch === 'ADD' || mismatch === 'REPLACE';
+  if (isLiteral || !LIKE_PATTERN.test(value)) return [];
+  const form = `headerMatches: [{name: ${name}, regex: ${JSON.stringify(value)}}]`;
+  return [`the value of the header ${name} is compared literally; for a pattern, write ${form}`];
+}
+
+// Finds rules whose requests the proxy cannot see, or that have a secret which it cannot use.
+
+/** The rules that select one subject, and what they allow. */
+export interface Surroundings {
+  rules: readonly CompiledRule[];
+  grants: readonly Grant[];
+}
+
+export function tlsMistakes(grant: Grant): string[] {
+  const { kind, direction, originatingTLS, ports, opened } = grant;
+  if (kind === 'http' && originatingTLS === undefined && sharesTcpPort(ports, [HTTPS])) {
+    const fix = direction === 'egress' ? 'write a DNS name as the peer, or use' : 'use';
+    return [`${grantSubject(grant, HTTPS)} expect plain HTTP, so they deny all HTTPS; ${fix} terminatingTLS`];
+  }
+  if (direction === 'ingress' || !opened?.some(({ inside }) => !inside?.hasOrigin)) return [];
+  return [
+    'it ends TLS and sends the requests to the server in the clear; add originatingTLS to encrypt them',
+  ];
+}
+
+/**
+ * Warns if UDP is open beside rules on TLS. Clients take HTTP/3 if a server offers it, and the proxy does not see that.
+ */
+export function quicWarnings(grant: Grant, { rules, grants }: Surroundings): string[] {
+  const { direction, item, owner } = grant;
+  if (grant.kind !== 'opened' || !sharesTcpPort(grant.ports, [HTTPS])) return [];
+  const denials = rules.flatMap(({ rule }) => rule[`${direction}Deny`] ?? []);
+  const isDenied = denials.some(
+    (each) => itemPortRules(each).some(({ ports }) => includesUdpHttps(ports)) && includesPeerOf(each, item),
+  );
+  if (isDenied) return [];
+  const beside = grants.filter(
+    (each) => each.direction === direction && each.owner.rule.layer === owner.rule.layer,
+  );
+  const other = beside.find((each) => includesUdpHttps(each.ports) && includesPeerOf(each.item, item));
+  const start = `${grantSubject(grant, HTTPS)} do not apply to QUIC`;
+  if (other !== undefined)
+    return [`${start}, which ${ownerText(other, grant)} allows; remove UDP port 443 there`];
+  const isOpen = [grant, ...beside].every((each) => each.owner.rule.enableDefaultDeny?.[direction] === false);
+  return isOpen ? [`${start}, which passes without default deny; deny UDP port 443`] : [];
+}
+
+export function secretWarnings(grant: Grant, secretOf: SecretLookup): string[] {
+  const contexts = (['terminatingTLS', 'originatingTLS'] as const).flatMap((use) => {
+    const problem = grant[use] && secretProblem(use, grant[use].secret, secretOf);
+    return problem ? `${problem}, so its port allows nothing; see \`weir secret set --help\`` : [];
+  });
+  const matches = (grant.rules?.http ?? []).flatMap(({ headerMatches = [] }) => headerMatches);
+  return [...contexts, ...matches.flatMap((match) => headerWarning(match, grant, secretOf) ?? [])];
+}
+
+function headerWarning(
+  { secret, value }: HeaderMatch,
+  grant: Grant,
+  secretOf: SecretLookup,
+): string | undefined {
+  if (secret === undefined) return undefined;
+  const known = secretOf(secret);
+  const problem = secretProblem('headerMatches', secret, secretOf);
+  if (known === undefined && value !== undefined) return `${problem}, so the value in the rule counts`;
+  if (known === undefined || problem !== undefined)
+    return `${problem}, so its HTTP rule allows nothing; see \`weir secret set --help\``;
+  const unbound = reaches(grant, namesForRules(known)) ? undefined : bindingProblem(known, undefined);
+  return unbound && `${unbound}, so ${grantSubject(grant, grant.ports[0])} allow nothing with it`;
+}
+
+/** Whether some of these names get the requests of a grant in TLS on port 443. */
+function reaches(grant: Grant, names: readonly string[]): boolean {
+  const isHttps = grant.opened?.some(({ inside }) => inside?.isHttps) === true;
+  return isHttps && (includesName(names, grantNames(grant)) || includesName(grantNames(grant), names));
+}
+
+// What the items of a rule allow, divided by the protocol that the proxy expects.
+
+/** What an item allows on some ports. */
+export interface Grant extends PortPart {
+  owner: CompiledRule;
+  direction: Direction;
+  item: IngressItem & EgressItem;
+  kind: (typeof KINDS)[number];
+  /** It has a clause that every request matches. */
+  allowsAll: boolean;
+}
+
+export function ruleGrants(owner: CompiledRule): Grant[] {
+  return (['ingress', 'egress'] as const).flatMap((direction) =>
+    (owner.rule[direction] ?? []).flatMap((item: Grant['item']) =>
+      itemPortRules(item)
+        .flatMap((rule) => splitPortRule(rule, item.toFQDNs?.map(selectorName) ?? []))
+        .map((part): Grant => {
+          const allowsAll = (part.rules?.http ?? part.rules?.kafka ?? []).some(matchesAll);
+          const kind = part.opened ? 'opened' : (portRequestKind(part) ?? 'open');
+          return { ...part, owner, direction, item, kind, allowsAll };
+        }),
+    ),
+  );
+}
+
+export function itemPortRules({ toPorts = [], icmps = [] }: IngressItem): PortRule[] {
+  return toPorts.length + icmps.length > 0 ? toPorts : [EVERY_PORT];
+}
+
+function matchesAll({ headerMatches = [], ...others }: HttpRule & KafkaRule): boolean {
+  return Object.keys(others).length === 0 && headerMatches.every(({ mismatch }) => mismatch !== undefined);
+}
+
+/** Returns the patterns of the server names that a grant on TLS is for. */
+export function grantNames({ serverNames, item }: Grant): string[] {
+  return serverNames ?? item.toFQDNs?.map(selectorName) ?? ['*'];
+}
+
+/** Whether one of the patterns `outer` surely includes one of `inner`. */
+export function includesName(outer: readonly string[], inner: readonly string[]): boolean {
+  return inner.some((name) => outer.some((pattern) => selectsName(pattern, exampleName(name))));
+}
+
+/** Returns the start of a warning about a grant. */
+export function grantSubject(grant: Grant, spec: PortSpec | undefined): string {
+  const what = grant.rules?.http ? 'HTTP rules' : grant.rules?.kafka ? 'Kafka rules' : 'server names';
+  const port = [spec?.port, spec?.endPort].filter((each) => each !== undefined).join('-');
+  return `its ${what} for ${grant.direction} on port ${port}`;
+}
+
+export function ownerText(other: Grant, { owner }: Grant): string {
+  return other.owner.number === owner.number ? 'another of its items' : `rule ${other.owner.number}`;
+}
+
+type Item = IngressItem & EgressItem;
+
+interface Peers {
+  endpoints: LabelSelector[];
+  ranges: CidrRange[];
+  entities: Entity[];
+  names: string[];
+}
+
+/**
+ * Compares the peers of two items by their text, whichever endpoints exist. Whether `outer` surely includes one of the
+ * peers that `inner` lists.
+ */
+export function includesPeerOf(outer: Item, inner: Item): boolean {
+  const [wide, { endpoints, ranges, entities, names }] = [itemPeers(outer), itemPeers(inner)];
+  const has = (entity: Entity): boolean => wide.entities.includes(entity) || wide.entities.includes('all');
+  return (
+    entities.some((entity) => has(entity) || (entity === 'host' && has('cluster'))) ||
+    endpoints.some(
+      (each) =>
+        has(namesCluster(each) ? 'all' : 'cluster') || wide.endpoints.some((other) => includes(other, each)),
+    ) ||
+    ranges.some((each) => has('world') || wide.ranges.some((other) => contains(other, each))) ||
+    names.some(
+      (each) =>
+        has('world') ||
+        hasAllOfFamily(wide) ||
+        wide.names.some((other) => selectsName(other, exampleName(each))),
+    )
+  );
+}
+
+function hasAllOfFamily({ entities, ranges }: Peers): boolean {
+  return entities.some((each) => each.startsWith('world-')) || ranges.some(({ cidr }) => cidr.endsWith('/0'));
+}
+
+function itemPeers(item: Item): Peers {
+  const either = <Peer>(from: Peer[] = [], to: Peer[] = []): Peer[] => [...from, ...to];
+  const hasPeerField = Object.keys(item).some((key) => /^(from|to)(?!Ports)/.test(key));
+  const entities = either(item.fromEntities, item.toEntities).filter((entity) => entity !== 'none');
+  return {
+    endpoints: either(item.fromEndpoints, item.toEndpoints),
+    ranges: [
+      ...either(item.fromCIDRSet, item.toCIDRSet),
+      ...either(item.fromCIDR, item.toCIDR).map((cidr) => ({ cidr })),
+    ],
+    entities: !hasPeerField && item.toPorts?.length ? ['all'] : entities,
+    names: item.toFQDNs?.map(selectorName) ?? [],
+  };
+}
+
+/**
+ * Whether a selector matches all that another one does. A selector without a network is limited to those of the
+ * subject, so it does not include one with a network.
+ */
+function includes(outer: LabelSelector, inner: LabelSelector): boolean {
+  if (namesCluster(inner) && !namesCluster(outer)) return false;
+  const [wide, narrow] = [selectorConditions(outer), selectorConditions(inner)];
+  const namesNetwork = (text: string): boolean => text.startsWith(`${NETWORK_LABEL} `);
+  return wide.every((each) => narrow.includes(each)) && wide.some(namesNetwork) === narrow.some(namesNetwork);
+}
+
+function selectorConditions(selector: LabelSelector): string[] {
+  return selectorRequirements(selector).map(({ name, operator, values }) =>
+    [name.replace(/^container:/, 'any:'), operator, ...values].join(' '),
+  );
+}
+
+function contains({ cidr, except = [] }: CidrRange, inner: CidrRange): boolean {
+  const isAround = (text: string): boolean => cidrContains(parseCidr(text), parseCidr(inner.cidr));
+  return isAround(cidr) && !except.some(isAround);
 }

@@ -1,18 +1,32 @@
 /** Reports how many endpoints each rule selects, and warns about likely mistakes. Warnings never change a verdict. */
 import { cidrContains, parseCidr } from '../../base/core/index.ts';
-import { isChangingPodKey, isMeshIdentity, POD_SOURCE, NAME_LABEL } from '../../base/identity/index.ts';
+import {
+  isChangingPodKey,
+  isMeshIdentity,
+  NAME_LABEL,
+  POD_SOURCE,
+  RESERVED,
+} from '../../base/identity/index.ts';
+import { namesSsh } from '../host/host-policy.ts';
+import { type Host, selectsHost } from '../host/host-rules.ts';
+import { hasAllPorts, toPortRanges } from '../host/open-ports.ts';
 import { clusterDnsSelectors } from '../resolve/cluster-dns.ts';
-import type { CompiledPolicy, CompiledRule } from '../resolve/compile.ts';
+import type { CompiledItem, CompiledPolicy, CompiledRule, PeerSpec } from '../resolve/compile.ts';
+import { PEER_ANY, PEER_WORLD, TCP } from '../resolve/entry.ts';
 import { LabelIndex } from '../resolve/label-index.ts';
-import { authenticationWarnings } from './authentication-warnings.ts';
-import { reportHostRule } from './host-report.ts';
+import { namesCluster, selectorRequirements } from '../resolve/selector.ts';
+import type { CidrRange, EgressItem, IngressItem, LabelSelector, Rule } from '../rule.ts';
 import { KnownLabels } from './known-labels.ts';
 import { NameResolution } from './name-resolution.ts';
 import { RequestWarnings } from './request-warnings.ts';
 import type { HostState, RuleWarning } from './rule-warning.ts';
-import type { CidrRange, EgressItem, IngressItem, LabelSelector, Rule } from '../rule.ts';
-import { namesCluster, selectorRequirements } from '../resolve/selector.ts';
 import { selectorText } from './selector-text.ts';
+
+const MAX_HOSTS = 3;
+const SSH_STAYS_OPEN: RuleWarning = {
+  kind: 'ssh-open',
+  message: 'denies all ports, but TCP port 22 stays open to all until a rule for the host names it',
+};
 
 export interface RuleReport {
   /** 1-based position in the policy, as in traces and events. */
@@ -73,7 +87,10 @@ export function reportRules(
   return policy.rules.filter(({ rule }) => wanted.has(rule)).map(reportOf);
 }
 
-/** The labels and networks of other clusters count only for denials, and for selectors that name a cluster. */
+/**
+ * Returns the check for unknown labels in a rule. The labels and networks of other clusters count only for denials, and
+ * for selectors that name a cluster.
+ */
 function labelCheck(host: HostState): (rule: Rule) => RuleWarning[] {
   const identities = [...host.identities, ...(host.remote ?? [])];
   const own = new KnownLabels({ ...host, identities: identities.filter(({ id }) => !isMeshIdentity(id)) });
@@ -146,7 +163,7 @@ function ruleSelectors(rule: Rule): LabelSelector[] {
   return rule.endpointSelector === undefined ? peers : [rule.endpointSelector, ...peers];
 }
 
-/** Leaves out the selectors for the DNS server, which need no container. */
+/** Returns the selectors of a rule, without those for the DNS server, which need no container. */
 function containerSelectors(rule: Rule): LabelSelector[] {
   const ofDns = new Set(ruleItems(rule).flatMap(clusterDnsSelectors));
   return ruleSelectors(rule).filter((selector) => !ofDns.has(selector));
@@ -170,4 +187,100 @@ function covers({ cidr, except = [] }: CidrRange, containers: string): boolean {
   const [range, inner] = [parseCidr(cidr), parseCidr(containers)];
   const shared = cidrContains(range, inner) ? inner : cidrContains(inner, range) ? range : undefined;
   return shared !== undefined && !except.some((excluded) => cidrContains(parseCidr(excluded), shared));
+}
+
+// Warns about items that require authentication of peers that cannot have it.
+
+export function authenticationWarnings(
+  { items }: CompiledRule,
+  { clearHosts = [] }: HostState,
+): RuleWarning[] {
+  const all = [...items.ingress, ...items.egress];
+  const required = all
+    .filter(({ authentication }) => authentication === 'required')
+    .map(({ peers }) => peers);
+  const messages: string[] = [];
+  if (all.some(({ authentication }) => authentication === 'test-always-fail'))
+    messages.push('has the authentication mode test-always-fail, which denies every peer of its item');
+  if (required.some(hasOutside))
+    messages.push('requires authentication of peers outside the cluster, which never have it and are denied');
+  if (clearHosts.length > 0 && required.some(hasOtherHosts))
+    messages.push(
+      `requires authentication, but the path to ${hostsText(clearHosts)} is not encrypted, so peers there are denied; ` +
+        'run `weir cluster encryption on`',
+    );
+  return messages.map((message) => ({ kind: 'authentication', message }));
+}
+
+/** Returns the numbers of the rules that deny peers on other hosts while the path is not encrypted. */
+export function rulesNeedingEncryption({ rules }: CompiledPolicy): number[] {
+  const needs = ({ items }: CompiledRule): boolean =>
+    [...items.ingress, ...items.egress].some(
+      ({ authentication, peers }) => authentication === 'required' && hasOtherHosts(peers),
+    );
+  return rules.filter(needs).map(({ number }) => number);
+}
+
+function hasOutside({ ids, ranges, names }: PeerSpec): boolean {
+  return ids.includes(PEER_ANY) || ids.includes(PEER_WORLD) || ranges.length > 0 || names.length > 0;
+}
+
+function hasOtherHosts({ ids, allOnNetwork, selectors }: PeerSpec): boolean {
+  return (
+    ids.includes(PEER_ANY) ||
+    ids.includes(RESERVED['remote-node']) ||
+    allOnNetwork ||
+    selectors.some(({ reachesOwn }) => reachesOwn)
+  );
+}
+
+function hostsText(hosts: readonly string[]): string {
+  const more = hosts.length > MAX_HOSTS ? ` and ${hosts.length - MAX_HOSTS} more` : '';
+  return `${hosts.length === 1 ? 'host' : 'hosts'} ${hosts.slice(0, MAX_HOSTS).join(', ')}${more}`;
+}
+
+export interface HostReport {
+  selector: string;
+  /** Names of the selected hosts. */
+  hosts: string[];
+  warnings: RuleWarning[];
+}
+
+/**
+ * Reports which hosts a rule of the host firewall selects, and warns about likely mistakes. `all` are the rules of the
+ * policy.
+ */
+export function reportHostRule(
+  { rule, items }: CompiledRule,
+  all: readonly CompiledRule[],
+  hosts: readonly Host[],
+): HostReport {
+  const selected = hosts.filter((host) => selectsHost(rule, host));
+  const hasOpenSsh = (host: Host): boolean =>
+    !all.some((each) => selectsHost(each.rule, host) && each.items.ingress.some(namesSsh));
+  return {
+    selector: selectorText(rule.nodeSelector ?? {}, 'every host'),
+    hosts: selected.map(({ name }) => name),
+    warnings: [
+      ...(selected.length === 0 ? [selectsNoHost(hosts)] : []),
+      ...(items.ingress.some(deniesAllOfTcp) && selected.some(hasOpenSsh) ? [SSH_STAYS_OPEN] : []),
+    ],
+  };
+}
+
+function deniesAllOfTcp({ verdict, ports }: CompiledItem): boolean {
+  return (
+    verdict === 'deny' &&
+    toPortRanges(ports).some((each) => [0, TCP].includes(each.protocol) && hasAllPorts(each))
+  );
+}
+
+function selectsNoHost(hosts: readonly Host[]): RuleWarning {
+  const known = hosts.map(({ name, labels }) =>
+    labels.length === 0 ? name : `${name} (${labels.join(', ')})`,
+  );
+  return {
+    kind: 'selects-nothing',
+    message: `selects no running host, so it closes nothing; there are: ${known.join(', ')}`,
+  };
 }

@@ -27,7 +27,8 @@ export function ruleHeaderMatches({ headers = [], headerMatches = [] }: HttpRule
 export function decideHttp(layers: Layers, request: HttpRequest): RequestVerdict {
   const verdict = decideLayers(layers, (layer) => layer.find(({ match }) => allows(match, request)));
   // the answer to TRACE repeats the request
-  const showsSecret = request.method.toUpperCase() === 'TRACE' && headerChanges(layers, request).some(putsSecret);
+  const showsSecret =
+    request.method.toUpperCase() === 'TRACE' && headerChanges(layers, request).some(putsSecret);
   return showsSecret ? { ...verdict, isAllowed: false } : verdict;
 }
 

@@ -26,7 +26,8 @@ const CONTROLS = new Map(Object.entries({ a: 7, t: 9, n: 10, v: 11, f: 12, r: 13
 export function parsePattern(text: string, ignoresCase = false): Pattern {
   if (text.length > MAX_LENGTH) fail(`is longer than ${MAX_LENGTH} characters`, 'write several rules');
   const pattern = new Parser(text, ignoresCase).whole();
-  if (patternSize(pattern) > MAX_PATTERN_SIZE) fail('repeats too much', 'write * or + instead of large counts');
+  if (patternSize(pattern) > MAX_PATTERN_SIZE)
+    fail('repeats too much', 'write * or + instead of large counts');
   checkAnchors(pattern, true, true);
   return pattern;
 }

@@ -126,7 +126,10 @@ const TARGETS = LENGTHS.reduce(
 
 test('a target passes only if the pattern matches it, and without \\? also its path alone', () => {
   for (const path of PIECES.flatMap((first) => PIECES.map((second) => first + second))) {
-    const [whole, split] = [compileAutomaton(parsePattern(path)), compileAutomaton(compileTarget({ path })!.plain)];
+    const [whole, split] = [
+      compileAutomaton(parsePattern(path)),
+      compileAutomaton(compileTarget({ path })!.plain),
+    ];
     for (const target of TARGETS) {
       const [alone = ''] = target.split('?');
       const where = `${path} ${target}`;

@@ -43,7 +43,9 @@ export function guardWildcards(pattern: Pattern, text: string): { guarded: Patte
   const isSpelled = (spelling: Spelling): boolean => hasSpelling(literals, spelling);
   const negated = runs.filter(({ part }) => (part.set & NEGATED) === NEGATED);
   const common = negated.reduce((set, { part }) => set & part.set, -1n);
-  const excluded = UNRESERVED.filter((each) => !has(common, toByteSet(each)) && !isSpelled(escapedSpelling([each])));
+  const excluded = UNRESERVED.filter(
+    (each) => !has(common, toByteSet(each)) && !isSpelled(escapedSpelling([each])),
+  );
   const refused = [
     ...new Set([...runs.flatMap(emptySpellings), ...negated.flatMap(semicolonSpellings)]),
   ].filter((spelling) => spelling === SPELLINGS.emptyEnd || !isSpelled(spelling));
@@ -107,7 +109,8 @@ function mapRuns(pattern: Pattern, before: ByteSet, after: ByteSet, map: (run: R
   if (pattern.kind === 'repeat') {
     const { part, min, max } = pattern;
     if (part.kind === 'byte') return map({ part, min, max, before, after });
-    const [last, first] = max > 1 ? [edgeBytes(part, before, 'last'), edgeBytes(part, after, 'first')] : [0n, 0n];
+    const [last, first] =
+      max > 1 ? [edgeBytes(part, before, 'last'), edgeBytes(part, after, 'first')] : [0n, 0n];
     return { ...pattern, part: mapRuns(part, before | last, after | first, map) };
   }
   if (!('parts' in pattern)) return pattern;

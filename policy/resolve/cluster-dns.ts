@@ -57,8 +57,11 @@ export function itemDnsPorts(item: EgressItem): PortSet[] {
 /** Whether a selector names the DNS server or its namespace, and has no condition that excludes the server. */
 export function isClusterDns(selector: LabelSelector): boolean {
   const all = selectorRequirements(selector);
-  const isNamed = all.some((each) => each.operator === 'In' && OWN_LABELS.has(requirementKey(each)) && isMet(each));
-  const isNamespace = (each: Requirement): boolean => requirementKey(each) === NETWORK_LABEL && each.operator === 'In';
+  const isNamed = all.some(
+    (each) => each.operator === 'In' && OWN_LABELS.has(requirementKey(each)) && isMet(each),
+  );
+  const isNamespace = (each: Requirement): boolean =>
+    requirementKey(each) === NETWORK_LABEL && each.operator === 'In';
   // a selector without a namespace has got that of its policy
   return isNamed
     ? all.every((each) => isNamespace(each) || isMet(each))
@@ -67,7 +70,10 @@ export function isClusterDns(selector: LabelSelector): boolean {
 
 function isEveryNamespace(selector: LabelSelector): boolean {
   const all = selectorRequirements(selector);
-  return all.length > 0 && all.every((each) => requirementKey(each) === NETWORK_LABEL && each.operator === 'Exists');
+  return (
+    all.length > 0 &&
+    all.every((each) => requirementKey(each) === NETWORK_LABEL && each.operator === 'Exists')
+  );
 }
 
 function isMet(requirement: Requirement): boolean {

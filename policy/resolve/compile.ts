@@ -3,7 +3,6 @@ import { RESERVED } from '../../base/identity/index.ts';
 import { clusterDnsSelectors, itemDnsPorts } from './cluster-dns.ts';
 import { type Direction, PEER_ANY, PEER_DNS, PEER_WORLD, type PortSet, type Verdict } from './entry.ts';
 import { EVERY_PORT, itemPortSets, portSetsOfRule } from './item-ports.ts';
-import { NameSelectors } from './name-selectors.ts';
 import { nestedRanges } from './nested-ranges.ts';
 import { selectorName } from './dns-name.ts';
 import type {
@@ -19,6 +18,7 @@ import type {
 import { secretNames } from '../secret-target.ts';
 import { hasRequestRules, splitPortRule, type PortPart } from '../requests/port-rule.ts';
 import { subjectSelector, Selector, type SelectorScope } from './selector.ts';
+import { selectsName } from './dns-name.ts';
 
 /** The peers that an item matches, independent of which endpoints exist. */
 export interface PeerSpec {
@@ -198,7 +198,10 @@ function compileRequirements(
   return (requires ?? []).flatMap((each) => compileSelectors(each, scope) ?? []);
 }
 
-function compileSelectors(selectors: LabelSelector[] | undefined, scope: SelectorScope): Selector[] | undefined {
+function compileSelectors(
+  selectors: LabelSelector[] | undefined,
+  scope: SelectorScope,
+): Selector[] | undefined {
   return selectors?.map((selector) => new Selector(selector, scope));
 }
 
@@ -225,7 +228,10 @@ function fromEgress(item: EgressItem, scope: SelectorScope): PeerFields {
   };
 }
 
-/** An item for the DNS server of a Kubernetes cluster gets a second one for the DNS servers of the container, unless that is a pod. */
+/**
+ * Compiles an egress item. One for the DNS server of a Kubernetes cluster gets a second one for the DNS servers of the
+ * container, unless that is a pod.
+ */
 function compileEgress(
   verdict: Verdict,
   item: EgressItem,
@@ -307,7 +313,7 @@ const ENTITY_IDS: Record<Entity, number[]> = {
   ingress: [RESERVED.ingress],
   none: [],
 };
-/** The world of one address family is the CIDR of all its addresses. */
+/** The entities that stand for the world of one address family, each with the CIDR of all its addresses. */
 const ENTITY_RANGES: Partial<Record<Entity, CidrRange[]>> = {
   'world-ipv4': [{ cidr: '0.0.0.0/0' }],
   'world-ipv6': [{ cidr: '::/0' }],
@@ -329,4 +335,30 @@ function usedCidrs(rules: CompiledRule[]): string[] {
     }
   }
   return [...cidrs];
+}
+
+/** A set of selectors of DNS names, as texts of `selectorName`. It finds those of a name among thousands. */
+export class NameSelectors implements Iterable<string> {
+  /** By the labels after the last wildcard: "example.com" for "*.example.com". */
+  readonly #byEnd = new Map<string, Set<string>>();
+
+  constructor(selectors: Iterable<string>) {
+    for (const selector of selectors) {
+      const end = selector.replace(/^.*\*[^.]*\.?/, '');
+      this.#byEnd.set(end, (this.#byEnd.get(end) ?? new Set()).add(selector));
+    }
+  }
+
+  *[Symbol.iterator](): Iterator<string> {
+    for (const selectors of this.#byEnd.values()) yield* selectors;
+  }
+
+  /** Returns the selectors that select a DNS name, which is in lower case and has no dot at the end. */
+  selecting(name: string): string[] {
+    const labels = name.split('.');
+    const ends = ['', ...labels.map((_, at) => labels.slice(at).join('.'))];
+    return ends
+      .flatMap((end) => [...(this.#byEnd.get(end) ?? [])])
+      .filter((selector) => selectsName(selector, name));
+  }
 }

@@ -39,7 +39,9 @@ export function withoutOverridden(rules: CompiledRule[]): CompiledRule[] {
       : [rules.filter(({ rule }) => rule.layer === undefined && !isOfNamespace(rule))];
   const allowing = sources.map(allowedRanges);
   return rules.flatMap((rule) =>
-    rule.rule.isDefault === true ? [...new Set(allowing.flatMap((items) => remainingRules(rule, items)))] : rule,
+    rule.rule.isDefault === true
+      ? [...new Set(allowing.flatMap((items) => remainingRules(rule, items)))]
+      : rule,
   );
 }
 

@@ -56,7 +56,8 @@ export function lookUp<Entry extends RequestKey>(
 export function decideFilter(entries: readonly RequestEntry[], query: Query): RequestFilter | undefined {
   const { direction, peer, protocol, port } = query;
   if (protocol !== TCP) return undefined;
-  const isNear = classifyPeer(peer, query.sameNetwork) === PEER_NETWORK || peer.id === RESERVED['remote-node'];
+  const isNear =
+    classifyPeer(peer, query.sameNetwork) === PEER_NETWORK || peer.id === RESERVED['remote-node'];
   const distance = isNear ? 'near' : 'far';
   const key = { direction, peer: peer.range ?? peer.id, port, portBits: 16 };
   return lookUp((id) => entries.filter((entry) => entry.peer === id), key, distance)?.[distance];

@@ -3,13 +3,19 @@
  * of each source. Within a layer, allows add up, so one without rules on requests lifts the restriction. The default
  * isolation does not. Secrets belong to no layer: they only join the filter for the ports of their names.
  */
-import { type Grant, intersectFilters, type LabelSecrets, uniteGrants, withSecrets } from '../requests/combine.ts';
+import {
+  type Grant,
+  intersectFilters,
+  type LabelSecrets,
+  uniteGrants,
+  withSecrets,
+} from '../requests/combine.ts';
 import type { RequestFilter } from '../requests/filter.ts';
+import { isHttp } from '../requests/port-rule.ts';
 import { SECRET_PORT, secretNames, secretTarget } from '../secret-target.ts';
 import type { CompiledItem, CompiledRule } from './compile.ts';
 import { type Direction, entryCovers, PEER_ANY, type PortSet, TCP } from './entry.ts';
 import { DISTANCES, lookupOrder, type RequestEntry } from './request-entry.ts';
-import { type SharedLayer, sharedLayer } from './shared-filter.ts';
 
 /** What `resolveRequests` needs of `SubjectPolicy`. */
 interface Subject {
@@ -84,9 +90,9 @@ class Allows {
   readonly #byPeer = new Map<number, Allow[]>([[PEER_ANY, []]]);
   /** The allows for DNS names and secrets, whether or not these have addresses. */
   readonly #named: Allow[] = [];
-  /** Entries with the same allows share one object. */
+  /** The filters by their allows, so that entries with the same ones share an object. */
   readonly #filters = new Map<string, RequestFilter | undefined>();
-  /** A filter has all secrets of the subject or none, so that the addresses of their names share a slot. */
+  /** The subject's secrets. A filter has all of them or none, so that the addresses of their names share a slot. */
   readonly #secrets: LabelSecrets;
   #count = 0;
 
@@ -99,7 +105,12 @@ class Allows {
         if (item.verdict === 'deny' || item.dns !== undefined) continue;
         for (const { ports, requests } of item.portRules ?? [{ ports: item.ports }]) {
           const { names } = item.peers;
-          const allow = { ...allowSource(rule), ports: tcpPorts(ports).filter(isRestricted), requests, names };
+          const allow = {
+            ...allowSource(rule),
+            ports: tcpPorts(ports).filter(isRestricted),
+            requests,
+            names,
+          };
           if (allow.ports.length > 0) this.#add(allow, subject.peersOf(direction, item, rule));
         }
       }
@@ -207,4 +218,43 @@ function covers(sets: readonly PortSet[], inner: PortSet): boolean {
 
 function distinct(sets: readonly PortSet[]): PortSet[] {
   return [...new Map(sets.map((set) => [set.port * 17 + set.portBits, set])).values()];
+}
+
+export interface SharedLayer {
+  grants: readonly Grant[];
+  /** Selectors of the names to whose addresses connections may go unopened. Absent: `grants` need no such check. */
+  unopenedAt?: readonly string[];
+}
+
+/**
+ * Gives all addresses of a subject's DNS names one filter. The datapath resets a connection whose filter changes, and
+ * sites share addresses: otherwise the answer for one name would end the connections to another.  The shared filter
+ * allows no more. The proxy opens a name only at its own addresses, and `unopenedAt` keeps the other names away from
+ * the addresses of opened ones, whose servers could take them for these. `own` are the grants of one layer for an
+ * address, and `named` all its grants for DNS names on these ports, in order.
+ */
+export function sharedLayer(own: readonly Grant[], named: readonly Grant[]): SharedLayer {
+  const passesProxy = own.some(isOpened) || own.every(({ requests }) => requests !== undefined);
+  const others = named.filter((grant) => !isOpened(grant));
+  const canShare =
+    passesProxy &&
+    named.some(isOpened) &&
+    own.every((grant) => named.includes(grant)) &&
+    others.every(isPlain);
+  if (!canShare) return { grants: own };
+  // a layer has one list of addresses, which cannot tell several grants apart
+  if (others.length > 1) return { grants: named.filter((grant) => isOpened(grant) || own.includes(grant)) };
+  return { grants: named, unopenedAt: others[0]?.names ?? [] };
+}
+
+function isOpened({ requests }: Grant): boolean {
+  return requests?.opened !== undefined;
+}
+
+/** Whether a grant lets the TLS of its own names pass, and that of no others. */
+function isPlain({ requests, names }: Grant): boolean {
+  if (requests === undefined) return true;
+  const { serverNames = [], rules } = requests;
+  const hasOtherRules = isHttp(requests) || (rules?.kafka ?? []).length > 0;
+  return !hasOtherRules && serverNames.every((name) => names.includes(name));
 }

@@ -125,7 +125,10 @@ function overlap(found: ReadonlySet<string>, values: ReadonlySet<string>): boole
   return false;
 }
 
-export function selectorRequirements({ matchLabels = {}, matchExpressions = [] }: LabelSelector): Requirement[] {
+export function selectorRequirements({
+  matchLabels = {},
+  matchExpressions = [],
+}: LabelSelector): Requirement[] {
   const equal = Object.entries(matchLabels).map(([key, value]) => toRequirement(key, 'In', [value]));
   const others = matchExpressions.map(({ key, operator, values = [] }) =>
     toRequirement(key, operator, values),

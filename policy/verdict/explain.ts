@@ -1,9 +1,10 @@
 import { labelledCluster, RESERVED } from '../../base/identity/index.ts';
+import { type Denial, denialHint } from '../declared/denial-hint.ts';
+import type { Request } from '../requests/request.ts';
 import type { CompiledItem, CompiledPolicy, CompiledRule } from '../resolve/compile.ts';
 import { entryCovers, PEER_ANY, PEER_DNS } from '../resolve/entry.ts';
 import { classifyPeer, hasPolicy, isOtherMachine, type PolicyContext } from '../resolve/isolation.ts';
 import { SubjectPolicy } from '../resolve/resolve.ts';
-import { hintFor } from './hint.ts';
 import type { NetworkVerdict, Probe, SideDecision, SideTrace, TraceQuery, TraceResult } from './query.ts';
 import { requestReason } from './request-trace.ts';
 import { formatLabels } from './trace-peers.ts';
@@ -230,4 +231,28 @@ function coversProbe(item: CompiledItem, { port, protocols }: Probe): boolean {
   return protocols.some((protocol) => {
     return item.ports.some((ports) => entryCovers(ports, { protocol, port, portBits: 16 }));
   });
+}
+
+/** Returns the end of a reason: a hint about an item of a label that is probably spelt wrongly, or nothing. */
+export function hintFor(
+  side: SideTrace,
+  { verdict, requests }: SideDecision,
+  port: number | undefined,
+): string {
+  // rules for plain HTTP allow the traced request, but deny it inside TLS
+  const deniesHttps = port === 443 && requests?.filter.kind === 'http';
+  if (verdict !== 'deny' && !deniesHttps) return '';
+  const hint = denialHint(side.defaultDeny, {
+    names: side.peer.labels.flatMap((label) => /^fqdn:(.*)/.exec(label)?.[1] ?? []),
+    port,
+    request: httpFields(requests?.asked?.request),
+    labels: side.subject.labels,
+    peer: side.peer.labels,
+  });
+  return hint === undefined ? '' : `; hint: ${hint}`;
+}
+
+function httpFields(request: Request | undefined): Denial['request'] {
+  if (request?.kind === 'http') return request;
+  return request?.kind === 'tls' ? { method: '', path: '' } : undefined;
 }

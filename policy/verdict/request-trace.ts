@@ -1,17 +1,38 @@
 /** The part of a trace about rules on requests. */
 import { UserError } from '../../base/core/index.ts';
-import type { Clause, Inside, RequestFilter, RequestKind, TlsFilter } from '../requests/filter.ts';
+import type {
+  Clause,
+  HttpFilter,
+  Inside,
+  RequestFilter,
+  RequestKind,
+  TlsFilter,
+} from '../requests/filter.ts';
+import { decideHttp, headerChanges } from '../requests/http.ts';
 import { kafkaApiName } from '../requests/kafka.ts';
 import { decideLayers } from '../requests/layers.ts';
 import { decideRequest } from '../requests/match.ts';
 import type { ProxyLimits } from '../requests/proxy-limits.ts';
-import type { Request } from '../requests/request.ts';
-import { allowsOtherProtocols, passesOtherProtocols } from '../requests/server-name.ts';
+import type { HttpRequest, Request, TlsRequest } from '../requests/request.ts';
+import {
+  allowsOtherProtocols,
+  type OpenedName,
+  openedPatterns,
+  passesOtherProtocols,
+  treatName,
+} from '../requests/server-name.ts';
 import { targetHint } from '../requests/target.ts';
 import type { Query } from '../resolve/decide.ts';
 import { decideFilter, type RequestEntry } from '../resolve/request-entry.ts';
-import { type SecretLookup, secretProblem } from '../secret-use.ts';
-import { answerHttp } from './http-trace.ts';
+import type { HeaderMatch } from '../rule.ts';
+import { getsSecret, secretPaths } from '../secret-target.ts';
+import {
+  bindingProblem,
+  type KnownSecret,
+  type SecretLookup,
+  secretProblem,
+  secretText,
+} from '../secret-use.ts';
 import type {
   Probe,
   RequestAnswer,
@@ -21,7 +42,8 @@ import type {
   TracePort,
   TraceQuery,
 } from './query.ts';
-import { decideTls } from './tls-trace.ts';
+
+const VERBS = { ADD: 'adds', REPLACE: 'sets', DELETE: 'removes', LOG: 'reports' };
 
 const TRAFFIC: Record<RequestKind, string> = {
   http: 'HTTP requests',
@@ -151,7 +173,10 @@ function requestText(request: Request): string {
 }
 
 /** Returns the rules on requests that apply to one side. */
-export function listRequestRules({ direction, decisions }: SideTrace, probes: readonly Probe[]): RequestRule[] {
+export function listRequestRules(
+  { direction, decisions }: SideTrace,
+  probes: readonly Probe[],
+): RequestRule[] {
   return decisions.flatMap(({ requests }, at) => {
     if (requests === undefined) return [];
     const { kind, layers } = requests.filter;
@@ -164,7 +189,7 @@ export function listRequestRules({ direction, decisions }: SideTrace, probes: re
   });
 }
 
-/** A name with rules inside its TLS has an HTTP clause for each of them. */
+/** Returns the clauses of a layer as text. A name with rules inside its TLS has an HTTP clause for each of them. */
 function clauseMatches(
   kind: RequestKind,
   { match, inside }: Clause<unknown> & { inside?: Inside },
@@ -174,4 +199,176 @@ function clauseMatches(
     kind: 'http',
     match: JSON.stringify({ serverName: match || '*', ...each }),
   }));
+}
+
+export interface TlsPlace {
+  /** The DNS names of the destination. */
+  names: readonly string[];
+  /** As in `TraceQuery`. */
+  serverName: string | undefined;
+  secretOf: SecretLookup;
+}
+
+type Asked = HttpRequest | TlsRequest;
+
+/**
+ * The part of a trace about server names, and about the requests to those whose TLS the proxy opens. An HTTP request is
+ * inside TLS. Returns undefined for one without a name if the filter lets plain HTTP pass.
+ */
+export function decideTls(
+  filter: TlsFilter,
+  request: Asked | undefined,
+  place: TlsPlace,
+): RequestDecision | undefined {
+  const serverName = askedServerName(request, place);
+  const treatment = treatName(filter, serverName, (name) => place.secretOf({ name })?.names);
+  if (treatment.action === 'open') {
+    const opened = {
+      serverName,
+      secrets: treatment.secrets,
+      problem: contextProblem(treatment, place.secretOf),
+    };
+    return {
+      filter,
+      opened,
+      ...(request && {
+        asked: answerOpened({ ...treatment, port: filter.secretPort }, serverName, request, place),
+      }),
+    };
+  }
+  if (request === undefined) return { filter };
+  const isNameless = request.kind === 'http' && serverName === '' && place.serverName === undefined;
+  if (isNameless && openedPatterns(filter).length === 0 && passesOtherProtocols(filter)) return undefined;
+  const isAllowed = treatment.action === 'pass';
+  const effects = isAllowed && request.kind === 'http' ? ['does not open TLS, so any request passes'] : [];
+  return {
+    filter,
+    asked: { request: { kind: 'tls', serverName }, isAllowed, rule: treatment.rule, effects },
+  };
+}
+
+function askedServerName(request: Asked | undefined, { serverName, names }: TlsPlace): string {
+  if (request?.kind === 'tls') return request.serverName.toLowerCase();
+  const host = request && nameIn(request);
+  const isOfDestination = host !== undefined && (names.length === 0 || names.includes(host));
+  return serverName?.toLowerCase() ?? (isOfDestination ? host : (names[0] ?? ''));
+}
+
+function nameIn({ host }: HttpRequest): string {
+  return host.toLowerCase().replace(/\.?(:\d+)?$/, '');
+}
+
+/** Returns the verdict on a request inside opened TLS. `port` is the filter's `secretPort`. */
+function answerOpened(
+  site: OpenedName & { port: number | undefined },
+  name: string,
+  request: Asked,
+  place: TlsPlace,
+): RequestAnswer {
+  const { rule, filter, hasOrigin, secrets } = site;
+  const { secretOf } = place;
+  const cause = contextProblem(site, secretOf) ?? (site.isResolved ? disagreement(name, request, place) : '');
+  if (cause) return { request, rule, isAllowed: false, isFinal: true, cause };
+  if (request.kind === 'tls') return { request, rule, isAllowed: true };
+  if (request.method.toUpperCase() === 'CONNECT')
+    return { request, rule, isAllowed: false, isFinal: true, cause: 'TLS that is opened has no tunnels' };
+  const answer = answerHttp(filter.layers, request, {
+    secretOf,
+    verified: site.isHttps && site.port === undefined ? name : undefined,
+    labelled: secrets
+      .flatMap((each) => secretOf({ name: each }) ?? [])
+      .filter(({ names = [] }) => getsSecret(secretPaths(names, name, site.port), request.path)),
+  });
+  const plain = answer.isAllowed && !hasOrigin ? ['sends it to the server without TLS'] : [];
+  return { ...answer, rule: answer.rule || rule, effects: [...(answer.effects ?? []), ...plain] };
+}
+
+function contextProblem(site: OpenedName, secretOf: SecretLookup): string | undefined {
+  return (['terminatingTLS', 'originatingTLS'] as const)
+    .map((use) => site[use] && secretProblem(use, site[use], secretOf))
+    .find(Boolean);
+}
+
+function disagreement(name: string, request: Asked, { names }: TlsPlace): string | undefined {
+  if (!names.includes(name)) return `the server name ${name} is not a name of the destination`;
+  if (request.kind === 'tls' || nameIn(request) === name) return undefined;
+  return `the host ${request.host} is not the server name`;
+}
+
+export interface HttpPlace {
+  secretOf: SecretLookup;
+  /** The name of the server, if it gets TLS on port 443. */
+  verified?: string | undefined;
+  /** The secrets of the client's label for this server. */
+  labelled?: readonly KnownSecret[];
+}
+
+type Layers = HttpFilter['layers'];
+
+/** Decides on an HTTP request with the secrets of its rules, and says what the proxy does to its headers. */
+export function answerHttp(written: Layers, request: HttpRequest, place: HttpPlace): RequestAnswer {
+  const layers = withMatches(written, (match) => withValue(match, place));
+  const verdict = { request, ...decideHttp(layers, request) };
+  const changes = withLabelled(headerChanges(layers, request), place.labelled ?? []);
+  if (request.method.toUpperCase() === 'TRACE' && changes.some(putsSecret))
+    return { ...verdict, isAllowed: false, isFinal: true, cause: 'the answer would repeat a secret' };
+  if (verdict.isAllowed) return { ...verdict, effects: changes.map(changeText) };
+  const cause = unusableSecret(written, request, place);
+  return { ...verdict, ...(cause !== undefined && { cause }) };
+}
+
+function withMatches(layers: Layers, change: (match: HeaderMatch) => HeaderMatch | never[]): Layers {
+  return layers.map((layer) =>
+    layer.map(({ rule, match }) => {
+      const headerMatches = match.headerMatches?.flatMap(change);
+      return { rule, match: { ...match, ...(headerMatches && { headerMatches }) } };
+    }),
+  );
+}
+
+function withValue(match: HeaderMatch, place: HttpPlace): HeaderMatch {
+  if (match.secret === undefined) return match;
+  const { value: fallback, ...others } = match;
+  const value = matchProblem(match, place) ? undefined : (place.secretOf(match.secret)?.value ?? fallback);
+  return { ...others, ...(value !== undefined && { value }) };
+}
+
+function matchProblem({ secret, value }: HeaderMatch, { secretOf, verified }: HttpPlace): string | undefined {
+  if (secret === undefined) return undefined;
+  const known = secretOf(secret);
+  if (known === undefined && value !== undefined) return undefined;
+  return secretProblem('headerMatches', secret, secretOf) ?? (known && bindingProblem(known, verified));
+}
+
+/** Returns the problem of a secret whose clause would otherwise fit the request. */
+function unusableSecret(layers: Layers, request: HttpRequest, place: HttpPlace): string | undefined {
+  const others = (match: HeaderMatch) => (matchProblem(match, place) ? [] : withValue(match, place));
+  const fits = (layer: Layers[number]): boolean =>
+    decideHttp(withMatches([layer], others), request).isAllowed;
+  if (!layers.every(fits)) return undefined;
+  return layers
+    .flat()
+    .filter((clause) => fits([clause]))
+    .flatMap(({ match }) => match.headerMatches ?? [])
+    .map((match) => matchProblem(match, place))
+    .find(Boolean);
+}
+
+/** Adds the secrets of the label to the changes of headers. They have the last word on theirs. */
+function withLabelled(changes: readonly HeaderMatch[], secrets: readonly KnownSecret[]): HeaderMatch[] {
+  const set = secrets.flatMap(({ name, header }): HeaderMatch[] =>
+    header ? [{ name: header.name.toLowerCase(), secret: { name }, mismatch: 'REPLACE' }] : [],
+  );
+  const isKept = ({ name, mismatch }: HeaderMatch): boolean =>
+    mismatch === 'LOG' || !set.some((each) => each.name === name);
+  return [...changes.filter(isKept), ...set];
+}
+
+function putsSecret({ secret, mismatch }: HeaderMatch): boolean {
+  return secret !== undefined && (mismatch === 'ADD' || mismatch === 'REPLACE');
+}
+
+function changeText(match: HeaderMatch): string {
+  const source = match.secret && putsSecret(match) ? ` from the secret ${secretText(match.secret)}` : '';
+  return `${VERBS[match.mismatch ?? 'LOG']} the header ${match.name}${source}`;
 }

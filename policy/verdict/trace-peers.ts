@@ -42,7 +42,8 @@ export function resolveTracePeers(
 ): TracePeers {
   const source = toPeer(policy, labels.source, 256);
   const destination = toPeer(policy, labels.destination, 257);
-  if ([source, destination].every((peer) => labelledCluster(peer.labels) !== undefined)) throw bothElsewhere();
+  if ([source, destination].every((peer) => labelledCluster(peer.labels) !== undefined))
+    throw bothElsewhere();
   const names = [LabelIndex.of(source.labels).networks, LabelIndex.of(destination.labels).networks];
   const common = names.every((networks) => networks.size === 0) ? [COMMON_NETWORK] : [];
   const networks = [...new Set([...(names[0] ?? []), ...(names[1] ?? []), ...common])];
@@ -99,7 +100,10 @@ function externalPeer(policy: CompiledPolicy, text: string): Peer {
 }
 
 /** Returns another host if the labels are `reserved:remote-node` and its address. CIDRs in the policy match it, too. */
-function otherHostPeer(policy: CompiledPolicy, [first, second, ...others]: readonly Label[]): Peer | undefined {
+function otherHostPeer(
+  policy: CompiledPolicy,
+  [first, second, ...others]: readonly Label[],
+): Peer | undefined {
   if (first?.key !== 'remote-node' || second?.source !== 'cidr' || others.length > 0) return undefined;
   const { id, cidr } = externalPeer(policy, second.key);
   const host = { id: RESERVED['remote-node'], labels: ['reserved:remote-node'] };

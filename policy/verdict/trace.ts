@@ -165,7 +165,12 @@ function publishedKeys({ publishedPorts: given = [], isUnprotected, dports }: Tr
   );
 }
 
-function traceSide(direction: Direction, subject: Peer, peer: Peer, published: ReadonlySet<string>): SideTrace {
+function traceSide(
+  direction: Direction,
+  subject: Peer,
+  peer: Peer,
+  published: ReadonlySet<string>,
+): SideTrace {
   return {
     direction,
     subject,

@@ -91,7 +91,8 @@ const localFlow: fc.Arbitrary<Flow> = fc.constantFrom(...CASTS).chain((cast) => 
 const flow = fc
   .tuple(localFlow, fc.constantFrom(undefined, undefined, 'clear' as const, 'encrypted' as const))
   .map(([each, path]): Flow => {
-    const isBetweenContainers = typeof each.from === 'number' && typeof each.to === 'number' && !each.published;
+    const isBetweenContainers =
+      typeof each.from === 'number' && typeof each.to === 'number' && !each.published;
     return isBetweenContainers ? { ...each, path } : each;
   });
 

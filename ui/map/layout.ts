@@ -253,7 +253,13 @@ function direct(
 function around(points: Point[], isFree: (at: Point) => boolean): Route {
   const free = points.slice(2, -3).findLast(isFree);
   const label = free ?? points[points.length >> 1]!;
-  return { points, label, isSelfRouted: true, isAround: true, ...(free === undefined && { isCovered: true }) };
+  return {
+    points,
+    label,
+    isSelfRouted: true,
+    isAround: true,
+    ...(free === undefined && { isCovered: true }),
+  };
 }
 
 function createRouter(drawing: Drawing, boxes: Area[], texts: Area[]): Router {

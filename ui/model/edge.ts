@@ -140,7 +140,11 @@ export class Edge {
 
   #summarize(): Summary {
     const [parts, recent] = [this.parts, [...this.#recent.values()]];
-    const ports = [...parts.map(portOfEdge), ...[...this.#cases.values()].map(flowPortText), ...this.openPorts];
+    const ports = [
+      ...parts.map(portOfEdge),
+      ...[...this.#cases.values()].map(flowPortText),
+      ...this.openPorts,
+    ];
     const times = [...parts.map(({ lastSeen }) => Date.parse(lastSeen)), ...this.rows.map(({ ms }) => ms)];
     const failing = this.outcome === 'denied' ? [] : [...recent, ...parts].filter(troubleText);
     return {

@@ -41,7 +41,11 @@ export function byContainer(endpoints: readonly api.Endpoint[]): [api.Endpoint, 
 const byId = (a: { id: string }, b: { id: string }): number => (a.id < b.id ? -1 : 1);
 
 /** A filter keeps the parties that match, and those that they talk to. */
-export function buildGraph(endpoints: readonly api.Endpoint[], all: Iterable<Edge>, filter: GraphFilter): Graph {
+export function buildGraph(
+  endpoints: readonly api.Endpoint[],
+  all: Iterable<Edge>,
+  filter: GraphFilter,
+): Graph {
   const words = filter.search.toLowerCase().match(/\S+/g) ?? [];
   const has = (party: Party, word: string): boolean => partyTitle(party).toLowerCase().includes(word);
   const isShown = (party: Party): boolean =>

@@ -2,7 +2,14 @@
 import type { JSX } from 'preact';
 import { linkTo } from '../address.ts';
 import { type Edge, portOfEdge } from '../model/edge.ts';
-import { bytesText, detailText, latencyText, momentText, flowPortText, rateText } from '../model/flow-text.ts';
+import {
+  bytesText,
+  detailText,
+  latencyText,
+  momentText,
+  flowPortText,
+  rateText,
+} from '../model/flow-text.ts';
 import { partyTitle } from '../model/party.ts';
 import { type Totals, troubleText } from '../model/totals.ts';
 import { Explanation } from './explanation.tsx';

@@ -20,7 +20,9 @@ function Remedy({ flow }: { flow: api.Flow }): JSX.Element {
       {labels && (
         <Snippet
           title={
-            isService ? 'Change the label in the Compose file' : `Start ${partyTitle(subject)} with this label`
+            isService
+              ? 'Change the label in the Compose file'
+              : `Start ${partyTitle(subject)} with this label`
           }
           text={
             isService ? ['services:', ...serviceLines(subject.name, labels)].join('\n') : labelFlags(labels)

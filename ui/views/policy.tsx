@@ -36,7 +36,9 @@ function Suggestions({ all, form }: { all: api.PolicySuggestion[]; form: string 
   const services = all.filter(({ isService }) => isService);
   const commands = all
     .filter(({ isService }) => !isService)
-    .map((each) => `docker run --name ${nameFor(forShell, each.name)} ${labelFlags(suggestedLabels(each))} …`);
+    .map(
+      (each) => `docker run --name ${nameFor(forShell, each.name)} ${labelFlags(suggestedLabels(each))} …`,
+    );
   return (
     <>
       {[...new Set(services.map(({ project }) => project))].map((project) => {

@@ -212,12 +212,20 @@ function renewFront(ifindex: number, direction: Direction): void {
 }
 
 /** Whether an interface has weir's filter. */
-export function hasClsact(ifindex: number, direction: Direction, position: FilterPosition = 'first'): boolean {
+export function hasClsact(
+  ifindex: number,
+  direction: Direction,
+  position: FilterPosition = 'first',
+): boolean {
   return libbpf().bpf_tc_query(clsactHook(ifindex, direction), clsactPosition(position)) >= 0;
 }
 
 /** Removes weir's filter if there is one. The qdisc stays, because other software may use it. */
-export function detachClsact(ifindex: number, direction: Direction, position: FilterPosition = 'first'): void {
+export function detachClsact(
+  ifindex: number,
+  direction: Direction,
+  position: FilterPosition = 'first',
+): void {
   const result = libbpf().bpf_tc_detach(clsactHook(ifindex, direction), clsactPosition(position));
   if (result === -ERRNO.ENOENT || result === -ERRNO.EINVAL || result === -ERRNO.ENODEV) return;
   expect(result, `detach program from ${direction} of interface ${ifindex}`);

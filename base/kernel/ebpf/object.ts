@@ -1,15 +1,17 @@
 /** Loads compiled BPF objects: reuses pinned maps, and lets the kernel verify the programs. */
-import { dirname } from 'node:path';
+import { createHash } from 'node:crypto';
+import { rmSync } from 'node:fs';
+import { dirname, join } from 'node:path';
 import { BugError, HostError } from '../../core/index.ts';
-import { BpfMap, mapShape } from './map.ts';
-import type { MapShape } from './map.ts';
 import { expect, KernelError } from '../failure.ts';
-import { callAsync, lastErrno, libbpf, writePointer } from './libbpf.ts';
-import type { Pointer } from './libbpf.ts';
-import { objectLayout, layoutDifferences, mapLayout } from './map-layout.ts';
-import { closeFd, makeFolders, openPinned } from './pin.ts';
-import { ProgramPins } from './program-pins.ts';
-import { VerifierError } from './verifier-error.ts';
+import { callAsync, lastErrno, libbpf, type Pointer, writePointer } from './libbpf.ts';
+import { layoutDifferences, mapLayout, objectLayout } from './map-layout.ts';
+import { BpfMap, mapShape, type MapShape } from './map.ts';
+import { closeFd, makeFolders, openPinned, pinObject } from './pin.ts';
+
+/** Log lines that do not explain the error: statistics, register states, instructions and source code. */
+const NOISE =
+  /^(processed \d|verification time|stack depth|peak_states|max_states|insns |;|\d+: |from \d|R\d+(_\w+)?=|mark_)/;
 
 export interface LoadOptions {
   /** Name in the output of bpftool and in errors. */
@@ -217,7 +219,9 @@ export class BpfObject {
     return fd;
   }
 
-  /** libbpf loads an object only once, so the program comes from a second object with the same maps. */
+  /**
+   * Loads a deferred program. libbpf loads an object only once, so it comes from a second object with the same maps.
+   */
   #loadDeferred(name: string, pins: ProgramPins): number | undefined {
     const second = new BpfObject(this.#bytes, { name: this.name });
     try {
@@ -274,5 +278,103 @@ export class BpfObject {
     if (this.#pinned.size > 0) return;
     const maps = this.#privateMaps.map((name) => [name, this.map(name).fd] as const);
     this.#pins?.save(new Map([...maps, ...this.#programs]));
+  }
+}
+
+/** Returns the last lines that explain the error, at most three. */
+export function decisiveLines(log: string): string[] {
+  const lines = log.split('\n').map((line) => line.trim());
+  const relevant = lines.filter((line) => line !== '' && !NOISE.test(line));
+  const last = relevant.slice(-3);
+  return last.length > 0 ? last : lines.filter(Boolean).slice(-2);
+}
+
+/** The kernel has rejected a program. The message is short; `log` is the verifier's log, possibly truncated. */
+export class VerifierError extends KernelError {
+  readonly log: string;
+
+  constructor(operation: string, code: number, log: string) {
+    super(operation, code, decisiveLines(log).join('; '), { kind: 'PROGRAM_REFUSED' });
+    this.log = log;
+  }
+}
+
+export interface ProgramPinsOptions {
+  /** Folder for the programs in a bpffs. It contains nothing else. */
+  folder: string;
+  /** The ELF object. */
+  code: Buffer;
+  /** Paths of the pinned maps. */
+  maps: readonly string[];
+}
+
+/** Returns the ID of a pinned map, or undefined if there is none. The kernel never uses it again until the next boot. */
+function mapId(path: string): number | undefined {
+  const fd = openPinned(path, 'map');
+  if (fd === undefined) return undefined;
+  const info = Buffer.alloc(8);
+  const size = Buffer.alloc(4);
+  size.writeUInt32LE(info.length);
+  try {
+    expect(libbpf().bpf_obj_get_info_by_fd(fd, info, size), `read the ID of the map ${path}`);
+    return info.readUInt32LE(4);
+  } finally {
+    closeFd(fd);
+  }
+}
+
+/** Descriptors by name. */
+type Descriptors = ReadonlyMap<string, number>;
+
+/**
+ * Keeps the programs of an object loaded for the next process. Their verification by the kernel would be half of the
+ * CPU time of a restart. The pinned programs of an object, and the maps that have no other pin: programs that are added
+ * later need the same ones. Their folder is named after their code and their maps.
+ */
+export class ProgramPins {
+  readonly #options: ProgramPinsOptions;
+  /** Set by `openAll` and `save`. It stays the same if the pins of the maps are moved afterwards. */
+  #current = '';
+
+  constructor(options: ProgramPinsOptions) {
+    this.#options = options;
+  }
+
+  /** Opens programs and maps of this code and these pinned maps. Returns undefined if one is missing. */
+  openAll(programs: readonly string[], maps: readonly string[]): Descriptors | undefined {
+    this.#locate();
+    const opened = new Map<string, number>();
+    for (const name of [...programs, ...maps]) {
+      const fd = openPinned(join(this.#current, name), maps.includes(name) ? 'map' : 'program');
+      if (fd === undefined) {
+        for (const earlier of opened.values()) closeFd(earlier);
+        return undefined;
+      }
+      opened.set(name, fd);
+    }
+    return opened;
+  }
+
+  /** Replaces all programs and maps in the folder. */
+  save(descriptors: Descriptors): void {
+    rmSync(this.#options.folder, { recursive: true, force: true });
+    this.#locate();
+    for (const [name, fd] of descriptors) this.add(name, fd);
+  }
+
+  /** Pins one more program. */
+  add(name: string, fd: number): void {
+    pinObject(fd, join(this.#current, name));
+  }
+
+  /** Opens one more program. Returns undefined if it is not pinned. */
+  open(name: string): number | undefined {
+    return openPinned(join(this.#current, name), 'program');
+  }
+
+  #locate(): void {
+    const { folder, code, maps } = this.#options;
+    const hash = createHash('sha256').update(code).update(maps.map(mapId).join());
+    this.#current = join(folder, hash.digest('hex'));
   }
 }

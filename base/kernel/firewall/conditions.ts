@@ -101,7 +101,10 @@ export function matchedDevices(
 }
 
 function loads(expression: Expression, field: readonly number[]): boolean {
-  return expression.name === 'payload' && field.every((value, at) => expressionNumber(expression, at + 1) === value);
+  return (
+    expression.name === 'payload' &&
+    field.every((value, at) => expressionNumber(expression, at + 1) === value)
+  );
 }
 
 /** Returns 0 unless the rule compares the protocol with one value. */

@@ -138,12 +138,15 @@ export function decodeEntries({ family }: Table, all: Buffer): Entry[] {
     const matches = matchesIn(entry.subarray(layout.size, entry.readUInt16LE(layout.target)));
     // a rule without a target jumps to the next one
     const hasTarget =
-      decodeText(target.subarray(TARGET.name)) !== '' || target.readInt32LE(TARGET.data) !== at + entry.length;
+      decodeText(target.subarray(TARGET.name)) !== '' ||
+      target.readInt32LE(TARGET.data) !== at + entry.length;
     const shape = Buffer.concat([
       entry.subarray(0, layout.devices),
       entry.subarray(layout.protocol, layout.protocol + 2),
       ...matches.flatMap(({ name, data }) => (name === 'comment' ? [] : data)),
-      ...(hasTarget ? [Buffer.from(decodeText(target.subarray(TARGET.name))), target.subarray(TARGET.data)] : []),
+      ...(hasTarget
+        ? [Buffer.from(decodeText(target.subarray(TARGET.name))), target.subarray(TARGET.data)]
+        : []),
     ]);
     entries.push({
       at,
@@ -166,7 +169,10 @@ export function decodeEntries({ family }: Table, all: Buffer): Entry[] {
 function matchesIn(matches: Buffer): { name: string; data: Buffer }[] {
   if (matches.length === 0) return [];
   const size = matches.readUInt16LE();
-  const first = { name: decodeText(matches.subarray(TARGET.name)), data: matches.subarray(TARGET.data, size) };
+  const first = {
+    name: decodeText(matches.subarray(TARGET.name)),
+    data: matches.subarray(TARGET.data, size),
+  };
   return [first, ...matchesIn(matches.subarray(size))];
 }
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { requireHost } from './host.ts';
-import { isKernelAtLeast, parseKernelVersion } from './kernel-version.ts';
+import { isKernelAtLeast, parseKernelVersion } from './host.ts';
 import { sysctlPath } from './sysctl.ts';
 
 const good = { userId: 0, kernel: '6.1.0-18-amd64', isContained: false };

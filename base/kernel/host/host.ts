@@ -3,13 +3,12 @@ import { existsSync, statfsSync } from 'node:fs';
 import { release } from 'node:os';
 import { dirname } from 'node:path';
 import { HostError } from '../../core/index.ts';
-import { BpfMap, MAP_TYPE } from '../ebpf/map.ts';
-import { errnoName, KernelError } from '../failure.ts';
-import { isContained } from './host-view.ts';
-import { isKernelAtLeast } from './kernel-version.ts';
 import { lastErrno, libbpf, libc } from '../ebpf/libbpf.ts';
+import { BpfMap, MAP_TYPE } from '../ebpf/map.ts';
 import { makeFolders } from '../ebpf/pin.ts';
 import { probeHost } from '../ebpf/probe.ts';
+import { errnoName, KernelError } from '../failure.ts';
+import { isContained } from './host-view.ts';
 
 const MIN_KERNEL = '5.10';
 /** Default mount point of the bpffs. sysfs provides this folder and allows no others beside it. */
@@ -20,7 +19,7 @@ const BPF_FS_MAGIC = 0xcafe4a11;
 export interface HostFacts {
   userId: number;
   kernel: string;
-  /** In a container, whose mounts are not visible to the host and end with it. */
+  /** Whether the agent runs in a container, whose mounts are not visible to the host and end with it. */
   isContained: boolean;
 }
 
@@ -62,7 +61,10 @@ function requireBpf(): void {
   }
 }
 
-/** Inconclusive tests are ignored here; if a feature is missing, loading the programs fails. */
+/**
+ * Throws if the kernel lacks a BPF feature. It ignores inconclusive tests: if such a feature is missing, loading the
+ * programs fails.
+ */
 function requireFeatures(): void {
   const lacking = probeHost().filter((probe) => probe.required && probe.conclusive && !probe.present);
   if (lacking.length === 0) return;
@@ -106,4 +108,25 @@ export function requireHost({ bpffs }: { bpffs: string }, facts: HostFacts = run
   requireBpf();
   requireFeatures();
   requireBpffs(bpffs, facts.isContained);
+}
+
+export interface KernelVersion {
+  major: number;
+  minor: number;
+}
+
+/** Parses versions like "6.1.0-18-amd64" and "5.10". Returns 0.0 for anything else. */
+export function parseKernelVersion(text: string): KernelVersion {
+  const [, major = '0', minor = '0'] = /^(\d+)\.(\d+)/.exec(text) ?? [];
+  return { major: Number(major), minor: Number(minor) };
+}
+
+/**
+ * Whether a kernel has at least version `since`. Older kernels may have the feature too, because distributions
+ * backport them.
+ */
+export function isKernelAtLeast(since: string, running: string = release()): boolean {
+  const have = parseKernelVersion(running);
+  const want = parseKernelVersion(since);
+  return have.major > want.major || (have.major === want.major && have.minor >= want.minor);
 }

@@ -31,11 +31,13 @@ import {
 import type { NewRoute, Route } from './route.ts';
 import { decodeRule, encodeRule, encodeRuleFilter, RTM_RULE } from './rule.ts';
 import type { NewRule, Rule } from './rule.ts';
-import { encodeNamespaceId, NEW_NAMESPACE_ID } from './namespace-id.ts';
+import { u32 } from './attribute.ts';
 
 const CREATE = FLAG.create | FLAG.exclusive;
 const REPLACE = FLAG.create | FLAG.replace;
 const FAMILIES: readonly Family[] = [4, 6];
+export const NEW_NAMESPACE_ID = 88;
+const NETNSA = { number: 1, descriptor: 3 } as const;
 
 export interface VethOptions {
   name: string;
@@ -181,7 +183,7 @@ export class Netlink {
     this.#socket.request({ type: NEW_NAMESPACE_ID, body, action: `number a network namespace ${number}` });
   }
 
-  /** On kernels before 6.2, throws EBUSY if the link is up. */
+  /** Renames a link. On kernels before 6.2, throws EBUSY if the link is up. */
   rename(index: number, name: string): void {
     this.#change({ index, name }, `rename to ${name}`);
   }
@@ -312,7 +314,10 @@ export class Netlink {
     return this.#nextDeletion;
   }
 
-  /** Ignores a missing group: a link that was marked during a deletion may have been deleted with it. */
+  /**
+   * Deletes the links of a group. It may be missing: a link that was marked during a deletion may have been deleted
+   * with it.
+   */
   async #deleteGroup(group: number): Promise<void> {
     const body = encodeLink({ group });
     try {
@@ -354,4 +359,9 @@ function unless(request: () => Buffer[], expected: string[]): Buffer[] {
     if (isRefusal(error, ...expected)) return [];
     throw error;
   }
+}
+
+/** Encodes numbers of network namespaces for rtnetlink (struct rtgenmsg and NETNSA_*). */
+export function encodeNamespaceId(descriptor: number, number: number): Buffer {
+  return Buffer.concat([Buffer.alloc(4), u32(NETNSA.number, number), u32(NETNSA.descriptor, descriptor)]);
 }

@@ -1,17 +1,26 @@
 /** The store of a cluster: etcd. All hosts see the same entries. */
-import { handleWhen, retry } from 'cockatiel';
-import { Etcd3, GRPCDeadlineExceededError } from 'etcd3';
-import type { IOptions, Namespace } from 'etcd3';
-import { KeyedLock, monotonicClock, UserError } from '../../core/index.ts';
-import type { Log } from '../../core/index.ts';
+import {
+  BrokenCircuitError,
+  handleWhen,
+  type IDefaultPolicyContext,
+  type IPolicy,
+  noop,
+  retry,
+} from 'cockatiel';
+import { Etcd3, GRPCDeadlineExceededError, type IOptions, isRecoverableError, type Namespace } from 'etcd3';
+import { KeyedLock, type Log, monotonicClock, UserError } from '../../core/index.ts';
 import type { Entry, Lease, Operation, Store, Watch, WatchEvent } from '../store.ts';
 import { checkedKey, encodeOperations, encodeValue } from '../value.ts';
 import { decodeEntry } from './entry.ts';
 import { isUnanswered, isUnsent, storeError } from './failure.ts';
 import { EtcdLease } from './lease.ts';
-import { Members } from './members.ts';
 import { Recovery } from './recovery.ts';
 import { EtcdWatch } from './watch.ts';
+
+const MIN_PAUSE_MS = 500;
+const MAX_PAUSE_MS = 30_000;
+/** Time that a connection has to open. TCP would repeat its SYN at longer and longer intervals. */
+const CONNECT_MS = 2_000;
 
 export interface EtcdOptions {
   /** URLs of members, such as "https://10.0.0.5:2379". */
@@ -36,7 +45,10 @@ const SLOW_CALL_MS = 48_000;
 /** Time that a request waits for etcd to answer again, if the previous one has failed. */
 const RECOVERY_MS = 1_000;
 const PROBE_MS = 300;
-/** Detects a broken connection. etcd disconnects clients that send more than one keepalive in five seconds. */
+/**
+ * gRPC's options that detect a broken connection. etcd disconnects clients that send more than one keepalive in five
+ * seconds.
+ */
 const KEEPALIVE = { 'grpc.keepalive_time_ms': 6_000, 'grpc.keepalive_timeout_ms': 2_000 };
 /** Attempts for a request, each with another member. */
 const ATTEMPTS = 3;
@@ -45,7 +57,7 @@ const REPEATED = retry(handleWhen(isUnanswered), { maxAttempts: ATTEMPTS });
 const PAGE = 500;
 /** Bytes of a message. etcd sends up to 1,000 missed changes in one, so a watch lists the entries if it is larger. */
 const MAX_MESSAGE = 32 << 20;
-/** Each entry that can be written can also be read. */
+/** gRPC's limits for messages, with which each entry that can be written can also be read. */
 const SIZES = {
   'grpc.max_receive_message_length': MAX_MESSAGE,
   'grpc.max_send_message_length': MAX_MESSAGE / 2,
@@ -57,7 +69,10 @@ interface Call {
   metadata: { set(key: string, value: string): void };
 }
 
-/** A member that is cut off from the others gets no changes. Without this header, it keeps its watches open and silent. */
+/**
+ * Adds the header that ends a call without a leader. A member that is cut off from the others gets no changes, and
+ * would keep its watches open and silent.
+ */
 function requireLeader(call: Call): Call {
   if (call.methodDefinition.path.endsWith('/Watch')) call.metadata.set('hasleader', 'true');
   return call;
@@ -98,7 +113,7 @@ export function clientOptions({
   };
 }
 
-/** Each attempt gets the whole time. */
+/** Returns the deadline of a call. Each attempt gets the whole time. */
 function within(ms: number): { deadline: number } {
   return {
     get deadline() {
@@ -308,6 +323,62 @@ export class EtcdStore implements Store {
     } catch (error) {
       if (isUnanswered(error)) this.#recovery.start(error);
       throw storeError(what, this.#options.urls, error);
+    }
+  }
+}
+
+interface Pause {
+  until: number;
+  ms: number;
+}
+
+/**
+ * Selects the member of etcd for each request. A member that fails gets no requests for some time, unless all have
+ * failed. This replaces the client's own circuit breaker, which uses wall time and stays open if the clock is set back.
+ */
+export class Members {
+  /** A number that changes while requests fail, so that they use a new connection. */
+  connection = 0;
+  readonly #pauses: Map<string, Pause>;
+  readonly #nearest: string | undefined;
+
+  /** `nearest` gets all requests as long as it answers. */
+  constructor(urls: readonly string[], nearest?: string) {
+    this.#nearest = nearest;
+    this.#pauses = new Map(urls.map((url) => [url, { until: 0, ms: 0 }]));
+  }
+
+  /** Returns the policy for requests to one member. */
+  policyOf(url: string): IPolicy {
+    const { onSuccess, onFailure } = noop;
+    return {
+      _altReturn: undefined as never,
+      onSuccess,
+      onFailure,
+      execute: (task) => this.#execute(url, task),
+    };
+  }
+
+  async #execute<T>(url: string, task: (context: IDefaultPolicyContext) => PromiseLike<T> | T): Promise<T> {
+    const pause = this.#pauses.get(url)!;
+    const now = monotonicClock.now();
+    const hasOther = [...this.#pauses.values()].some(({ until }) => until <= now);
+    if (pause.until > now && hasOther) throw new BrokenCircuitError(`${url} has failed before`);
+    const nearest = this.#nearest === undefined ? undefined : this.#pauses.get(this.#nearest);
+    if (nearest !== undefined && nearest !== pause && nearest.until <= now)
+      throw new BrokenCircuitError(`${this.#nearest} is nearer than ${url}`);
+    try {
+      const result = await task({ signal: new AbortController().signal });
+      pause.ms = pause.until = 0;
+      return result;
+    } catch (error) {
+      if (isRecoverableError(error as Error)) {
+        if (monotonicClock.now() - this.connection >= CONNECT_MS) this.connection = monotonicClock.now();
+        const longest = url === this.#nearest ? MIN_PAUSE_MS : MAX_PAUSE_MS;
+        pause.ms = Math.min(Math.max(2 * pause.ms, MIN_PAUSE_MS), longest);
+        pause.until = monotonicClock.now() + pause.ms;
+      }
+      throw error;
     }
   }
 }

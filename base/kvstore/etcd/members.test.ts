@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { GRPCUnavailableError } from 'etcd3';
-import { Members } from './members.ts';
+import { Members } from './etcd-store.ts';
 
 /** Returns the members that accept a request. */
 async function accepting(members: Members, urls: readonly string[]): Promise<string> {

@@ -101,7 +101,9 @@ function toBans(decisions: unknown): Ban[] {
     const { id, type, scope, value, duration, simulated } = decision ?? {};
     const isBan = /^ban$/i.test(String(type)) && /^(?:ip|range)$/i.test(String(scope)) && simulated !== true;
     const prefix = isBan ? tryPrefix(String(value)) : undefined;
-    return prefix === undefined ? [] : { id: Number(id) || 0, prefix, seconds: parseDuration(String(duration)) };
+    return prefix === undefined
+      ? []
+      : { id: Number(id) || 0, prefix, seconds: parseDuration(String(duration)) };
   });
 }
 

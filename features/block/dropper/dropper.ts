@@ -1,8 +1,9 @@
 /** Puts entries into force: loads the programs, writes their maps, and attaches them to the devices to the outside. */
-import { existsSync, rmSync } from 'node:fs';
+import { existsSync, readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
+import { setImmediate as yieldToOthers } from 'node:timers/promises';
 import { describeError } from '../../../base/core/index.ts';
-import { BlockObject, type BlockProgram } from '../../../bpf/index.ts';
+import * as kernel from '../../../base/kernel/index.ts';
 import {
   attachTcxInFront,
   attachXdp,
@@ -11,12 +12,23 @@ import {
   type Link,
   Netlink,
 } from '../../../base/kernel/index.ts';
-import { Entries } from '../entries.ts';
+import { blockEntrySize, blockKeySize, BlockObject, type BlockProgram } from '../../../bpf/index.ts';
+import { chooseUplinks, type HostView } from '../../../network/datapath/index.ts';
+import { Entries, EntryCollector } from '../entries.ts';
 import { type ClusterView, Exemptions } from '../exemptions.ts';
+import { ADDRESS_BITS, isIpv4, type Prefix, prefixFromBytes, writeAddress } from '../prefix.ts';
 import type { SavedSurroundings } from '../saved-surroundings.ts';
-import { outsideDevices } from './devices.ts';
-import { EntryMap } from './entry-map.ts';
-import { filterHook, type Hook, LinkHook } from './hooks.ts';
+
+/** Kinds of devices that receive the packets of their ports again, as far as those are for the host. */
+const AGGREGATES = new Set(['bridge', 'bond', 'team', 'openvswitch']);
+/** Kinds of devices that Docker creates for containers. They lead outside only if they are uplinks. */
+const OFTEN_INSIDE = new Set(['veth', 'macvlan', 'macvtap', 'ipvlan', 'netkit', 'bridge']);
+/** Offsets in struct block_key and struct block_entry. The generated codecs take ten times as long. */
+const KEY = { length: 0, family: 4, address: 8 } as const;
+const ENTRY = { until: 0, length: 4 } as const;
+const FAMILY_BITS = 32;
+/** Entries written before other work gets its turn. */
+const BATCH = 2048;
 
 export interface DropperOptions {
   /** Mount point of the bpffs. Pins are in its folder `weir/block`. */
@@ -86,7 +98,7 @@ export class Dropper {
     return this.#devices.map(({ name, index }) => ({ device: name, refusal: this.#xdpRefusals.get(index) }));
   }
 
-  /** `former` are the surroundings of the last boot, which count in addition. */
+  /** Reads the host's network. `former` are the surroundings of the last boot, which count in addition. */
   survey(former?: SavedSurroundings): Surroundings {
     const { netlink } = this.#open();
     const host = { links: netlink.links(), addresses: netlink.addresses(), routes: netlink.routes() };
@@ -123,7 +135,7 @@ export class Dropper {
       .map(({ name }) => `device ${name}: the program for block lists is not attached`);
   }
 
-  /** The entries stay in force. */
+  /** Closes the descriptors. The entries stay in force. */
   close(): void {
     this.#loaded?.object.close();
     this.#opened?.netlink.close();
@@ -191,4 +203,163 @@ async function attach(
   for (const index of current) attached.delete(index);
   await hook.keepOnly(devices.map(({ index }) => index));
   return failures;
+}
+
+/**
+ * Chooses the devices through which packets from outside arrive. Returns the uplinks, whether they are in `named` or
+ * could be detected. Cards, VLANs and tunnels count before they are up and have an address, which may happen while no
+ * agent runs.
+ */
+export function outsideDevices(host: HostView, named: readonly number[]): Link[] {
+  const uplinks = new Set([...named, ...chooseUplinks(host, []).map(({ ifindex }) => ifindex)]);
+  const aggregates = new Set(
+    host.links.filter(({ kind = '' }) => AGGREGATES.has(kind)).map(({ index }) => index),
+  );
+  const isOutside = ({ index, kind = '', master = 0 }: Link): boolean =>
+    uplinks.has(index) || (!OFTEN_INSIDE.has(kind) && !aggregates.has(master));
+  return host.links.filter((link) => !link.loopback && !link.name.startsWith('weir') && isOutside(link));
+}
+
+export interface Hook {
+  has(ifindex: number): boolean;
+  /** Replaces the program of an earlier call or process without a gap. */
+  attach(program: number, ifindex: number): Promise<void>;
+  /** Detaches the program from all devices but these. */
+  keepOnly(ifindexes: readonly number[]): Promise<void>;
+}
+
+/**
+ * A hook by a link of tcx or XDP, which stays when the agent ends. Its pin is named after the device's index, which
+ * outlasts a rename.
+ */
+export class LinkHook implements Hook {
+  readonly #folder: string;
+  readonly #create: (program: number, ifindex: number) => Promise<number>;
+
+  constructor(folder: string, create: (program: number, ifindex: number) => Promise<number>) {
+    this.#folder = folder;
+    this.#create = create;
+  }
+
+  has(ifindex: number): boolean {
+    return kernel.pinnedTarget(this.#pin(ifindex)) === ifindex;
+  }
+
+  async attach(program: number, ifindex: number): Promise<void> {
+    if (!this.has(ifindex)) await this.#detach(ifindex);
+    const present = kernel.openPinnedLink(this.#pin(ifindex));
+    const link = present ?? (await this.#create(program, ifindex));
+    try {
+      if (present === undefined) kernel.pinObject(link, this.#pin(ifindex));
+      else kernel.updateLink(link, program);
+    } finally {
+      kernel.closeFd(link);
+    }
+  }
+
+  async keepOnly(ifindexes: readonly number[]): Promise<void> {
+    const pinned = existsSync(this.#folder) ? readdirSync(this.#folder).map(Number) : [];
+    for (const ifindex of pinned) if (!ifindexes.includes(ifindex)) await this.#detach(ifindex);
+  }
+
+  async #detach(ifindex: number): Promise<void> {
+    const link = kernel.openPinnedLink(this.#pin(ifindex));
+    if (link !== undefined) await kernel.detachLink(link);
+    kernel.unpin(this.#pin(ifindex));
+  }
+
+  #pin(ifindex: number): string {
+    return join(this.#folder, String(ifindex));
+  }
+}
+
+/** A tc filter, for kernels without tcx. */
+export function filterHook(netlink: Pick<kernel.Netlink, 'links'>): Hook {
+  return {
+    has: (ifindex) => kernel.hasClsact(ifindex, 'ingress', 'front'),
+    attach: async (program, ifindex) => kernel.attachClsact(program, ifindex, 'ingress', 'front'),
+    keepOnly: async (ifindexes) => {
+      const others = netlink.links().filter(({ index }) => !ifindexes.includes(index));
+      for (const { index } of others) kernel.detachClsact(index, 'ingress', 'front');
+    },
+  };
+}
+
+/** Keeps the maps of bpf/lib/block.h equal to a set of entries. */
+export class EntryMap {
+  readonly #trie: BpfMap;
+  readonly #hash: BpfMap | undefined;
+  /** Undefined if the maps have to be read: at first, and after a write has failed. */
+  #written: Entries | undefined;
+
+  /** Single addresses are in `hash`, if there is one. */
+  constructor(trie: BpfMap, hash?: BpfMap) {
+    this.#trie = trie;
+    this.#hash = hash;
+  }
+
+  /** Returns what the maps have. */
+  read(): Entries {
+    if (this.#written !== undefined) return this.#written;
+    const collector = new EntryCollector();
+    for (const map of this.#maps())
+      for (const { keys, values, count } of map.batches())
+        for (let i = 0; i < count; i++) {
+          const length = values.readUInt32LE(i * blockEntrySize + ENTRY.length) - FAMILY_BITS;
+          const prefix = prefixFromBytes(
+            keys,
+            i * map.keySize + (map === this.#trie ? KEY.address : 0),
+            length,
+          );
+          collector.add(prefix, values.readUInt32LE(i * blockEntrySize + ENTRY.until));
+        }
+    return (this.#written = collector.finish());
+  }
+
+  /** Adds before it deletes, so an address that both sets contain is in the maps all the time. Calls must not overlap. */
+  async write(entries: Entries): Promise<void> {
+    const former = this.read();
+    this.#written = undefined;
+    await this.#inBatches(entries.changedFrom(former), (map, keys, values) =>
+      map.updateBatch(keys, values, keys.length / map.keySize),
+    );
+    await this.#inBatches(former.without(entries), (map, keys) =>
+      map.deleteBatch(keys, keys.length / map.keySize),
+    );
+    this.#written = entries;
+  }
+
+  #maps(): BpfMap[] {
+    return this.#hash === undefined ? [this.#trie] : [this.#hash, this.#trie];
+  }
+
+  async #inBatches(
+    entries: Entries,
+    apply: (map: BpfMap, keys: Buffer, values: Buffer) => void,
+  ): Promise<void> {
+    if (entries.size === 0) return;
+    const [keys, values] = [Buffer.alloc(BATCH * blockKeySize), Buffer.alloc(BATCH * blockEntrySize)];
+    for (const map of this.#maps()) {
+      let count = 0;
+      const flush = (): void =>
+        apply(map, keys.subarray(0, count * map.keySize), values.subarray(0, count * blockEntrySize));
+      for (const [prefix, until] of entries) {
+        if (map !== ((prefix[4] === ADDRESS_BITS && this.#hash) || this.#trie)) continue;
+        (map === this.#trie ? writeKey : writeAddress)(prefix, keys, count * map.keySize);
+        values.writeUInt32LE(until, count * blockEntrySize + ENTRY.until);
+        values.writeUInt32LE(FAMILY_BITS + prefix[4], count * blockEntrySize + ENTRY.length);
+        if (++count < BATCH) continue;
+        flush();
+        count = 0;
+        await yieldToOthers();
+      }
+      flush();
+    }
+  }
+}
+
+function writeKey(prefix: Prefix, keys: Buffer, at: number): void {
+  keys.writeUInt32LE(FAMILY_BITS + prefix[4], at + KEY.length);
+  keys.writeUInt32LE(isIpv4(prefix) ? 4 : 6, at + KEY.family);
+  writeAddress(prefix, keys, at + KEY.address);
 }

@@ -1,14 +1,19 @@
 /** Connects containers to networks: address, endpoint, interface and published ports, all or none. */
 import { randomUUID } from 'node:crypto';
+import { statSync } from 'node:fs';
 import {
   BugError,
+  cidrContains,
   describeError,
+  ipFamily,
   KeyedLock,
   Listeners,
   type Log,
+  parseCidr,
+  prefixAround,
   UserError,
 } from '../../../base/core/index.ts';
-import type { Netlink } from '../../../base/kernel/index.ts';
+import { inNetworkNamespace, type Netlink } from '../../../base/kernel/index.ts';
 import type { Ipam } from '../../../ipam/index.ts';
 import {
   type Datapath,
@@ -16,19 +21,19 @@ import {
   type PortRequest,
   SandboxLink,
 } from '../../../network/datapath/index.ts';
-import type { Endpoints, Network, OwnNetworks } from '../../../network/endpoint/index.ts';
-import { allocate, withPrefixes } from './addresses.ts';
+import type { EndpointAddresses, Endpoints, Network, OwnNetworks } from '../../../network/endpoint/index.ts';
 import {
   type Attached,
+  attachmentKey,
   type AttachmentName,
   type AttachmentRecord,
   type AttachRequest,
   hashValue,
-  attachmentKey,
 } from './contract.ts';
-import { containerNamespace } from './namespace.ts';
 import { hostResolver } from './resolver.ts';
-import { type AttachmentTable, attachmentNamespace } from './table.ts';
+import { attachmentNamespace, type AttachmentTable } from './table.ts';
+
+const FIELDS = { 4: ['ipv4', 'onLink'], 6: ['ipv6', 'onLink6'] } as const;
 
 export interface AttachmentsOptions {
   attachmentTable: AttachmentTable;
@@ -36,7 +41,7 @@ export interface AttachmentsOptions {
   endpoints: Endpoints;
   ipam: Ipam;
   datapath: Pick<Datapath, 'endpoints' | 'object'>;
-  /** In the host's network namespace. */
+  /** A socket in the host's network namespace. */
   netlink: Pick<Netlink, 'link'>;
   log: Log;
 }
@@ -173,7 +178,10 @@ export class Attachments {
     };
   }
 
-  /** A veth pair is deleted with the namespace of one end. An endpoint that is restored then has both ends on the host. */
+  /**
+   * Whether the container still has its interface. A veth pair is deleted with the namespace of one end, and an
+   * endpoint that is restored then has both ends on the host.
+   */
   #isConnected({ key }: AttachmentRecord): boolean {
     const { datapath, netlink } = this.#options;
     const endpoint = datapath.endpoints.get(key);
@@ -191,7 +199,7 @@ export class Attachments {
     if (link.read() !== undefined) throw taken(request);
   }
 
-  /** The record is written first, so that the next start finds what a crash has left. */
+  /** Creates an attachment. The record is written first, so that the next start finds what a crash has left. */
   async #create(record: AttachmentRecord, network: Network, request: AttachRequest): Promise<void> {
     const { endpoints, ipam } = this.#options;
     const [stored, allocated] = [this.#table.put(record), allocate(ipam, network, request)];
@@ -265,4 +273,70 @@ function taken(request: AttachRequest): UserError {
       hint: 'remove it first, or choose another name',
     },
   );
+}
+
+/** Identifies the network namespace of a container. Throws UserError NAMESPACE_INVALID. */
+export function containerNamespace(path: string): AttachmentRecord['namespace'] {
+  let inode: number;
+  try {
+    // opening a pipe or a device could block the agent
+    const stats = statSync(path);
+    if (!stats.isFile()) throw new Error('it is another kind of file');
+    inode = inNetworkNamespace(path, () => stats.ino);
+  } catch (cause) {
+    throw new UserError('NAMESPACE_INVALID', `${path} is no network namespace that the agent can open`, {
+      cause,
+      hint: "the runtime must run as root, in the host's namespaces",
+    });
+  }
+  if (inode === statSync('/proc/self/ns/net').ino)
+    throw new UserError('NAMESPACE_INVALID', `${path} is the network namespace of the host`, {
+      hint: 'a container on the network of the host needs no plugin',
+    });
+  return { path, inode };
+}
+
+/** Returns one address of each family of the network. Rejects with UserError; the caller releases what was allocated. */
+export async function allocate(
+  ipam: Pick<Ipam, 'pools' | 'requestAddress'>,
+  network: Network,
+  { addresses: fixed, container }: AttachRequest,
+): Promise<EndpointAddresses> {
+  const pools = ipam.pools().filter(({ subnet }) => network.pools.includes(subnet));
+  if (pools.length === 0 || network.isOfSwarm === true)
+    throw new UserError('IPAM_REQUIRED', `weir does not allocate the addresses of network ${network.name}`, {
+      hint: 'create it with --ipam-driver weir and without Swarm, or with `weir network create`',
+    });
+  const foreign = fixed.find(
+    (address) => !network.pools.some((pool) => cidrContains(parseCidr(pool), address)),
+  );
+  if (foreign !== undefined)
+    throw new UserError('ADDRESS_OUTSIDE', `address ${foreign} is not inside network ${network.name}`, {
+      hint: `choose one of ${network.pools.join(' or ')}`,
+    });
+  const owner = { id: container.id, name: container.name };
+  const allocated: EndpointAddresses = {};
+  for (const family of [4, 6] as const) {
+    const address = fixed.find((each) => ipFamily(each) === family) ?? '';
+    const ofFamily = pools.filter(({ subnet }) => ipFamily(subnet) === family);
+    const pool =
+      ofFamily.find(({ subnet }) => address !== '' && cidrContains(parseCidr(subnet), address)) ??
+      ofFamily[0];
+    if (pool === undefined) continue;
+    const prefix = await ipam.requestAddress({ poolId: pool.id, address, isGateway: false, owner });
+    const [granted = '', length] = prefix.split('/');
+    const [addressField, subnetField] = FIELDS[family];
+    allocated[addressField] = granted;
+    allocated[subnetField] = prefixAround(granted, Number(length)).text;
+  }
+  return allocated;
+}
+
+/** Returns addresses of a network with their prefix lengths and gateways. */
+export function withPrefixes(network: Network, addresses: readonly string[]): Attached['addresses'] {
+  const subnets = network.pools.map(parseCidr);
+  return addresses.map((address) => ({
+    prefix: `${address}/${subnets.find((subnet) => cidrContains(subnet, address))?.length}`,
+    gateway: (ipFamily(address) === 4 ? network.gateway4 : network.gateway6) ?? '',
+  }));
 }

@@ -45,7 +45,9 @@ export async function guestsInContainerd(
   connected: readonly Container[],
 ): Promise<ListedGuest[]> {
   const filter = `labels."${NERDCTL}networks"~="${GUEST}"`;
-  const lists = await Promise.all([...containerNamespaces(connected)].map((each) => containerd.list(each, filter)));
+  const lists = await Promise.all(
+    [...containerNamespaces(connected)].map((each) => containerd.list(each, filter)),
+  );
   return lists.flat().flatMap(({ id, labels }) => {
     // it may be the label of an image, and no JSON
     const owner = /"container:(\w+)"/.exec(labels[`${NERDCTL}networks`] ?? '')?.[1];

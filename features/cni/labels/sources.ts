@@ -1,14 +1,21 @@
 /** Finds the labels of the container of a CNI call. No runtime sends them, and no container starts without them. */
-import { UserError } from '../../../base/core/index.ts';
-import type { ImageLabelsMode } from '../../../network/endpoint/index.ts';
+import { tryAddress, UserError } from '../../../base/core/index.ts';
+import type { Container, ImageLabelsMode, PodFacts } from '../../../network/endpoint/index.ts';
 import type { Workload } from '../attachments/contract.ts';
-import type { CniRequest } from '../protocol/cni-request.ts';
-import { workloadOfArgs, workloadOfNomad } from './args.ts';
-import { type PodSource, workloadOfPod } from './pod.ts';
 import { CONTAINERD_SOCKET, withContainerd } from '../containerd/connect.ts';
 import { workloadOfContainerd } from '../containerd/workload.ts';
+import { UNNAMED_RUNTIME } from '../protocol/cni-calls.ts';
+import type { CniRequest } from '../protocol/cni-request.ts';
 
 const CNITOOL = /^cnitool-[0-9a-f]{20}$/;
+/** Arguments of CNI's conventions and of runtimes, which are no labels. */
+const RESERVED = /^(IgnoreUnknown|IP|MAC|(NOMAD|K8S|NERDCTL)_.*)$/;
+const NOMAD_LABELS = {
+  'nomad.region': 'NOMAD_REGION',
+  'nomad.namespace': 'NOMAD_NAMESPACE',
+  'nomad.job': 'NOMAD_JOB_ID',
+  'nomad.group': 'NOMAD_GROUP_NAME',
+};
 
 /** Rejects with UserError. */
 export async function findWorkload(
@@ -30,7 +37,7 @@ export async function findWorkload(
   });
 }
 
-/** Podman 4 sends the container's name as that of a pod. */
+/** Throws for Podman 4, which sends the container's name as that of a pod. */
 function refuseUnsupported({ args }: CniRequest): void {
   if (args.has('K8S_POD_NAME'))
     throw new UserError(
@@ -54,4 +61,71 @@ async function askContainerd(request: CniRequest, mode: ImageLabelsMode): Promis
     const message = `cannot read the labels of container ${request.containerId} from containerd at ${socket}`;
     throw new UserError('LABELS_UNKNOWN', message, { cause });
   }
+}
+
+export interface PodSource {
+  /** Rejects with UserError if the pod must not start. */
+  find(pod: {
+    namespace: string;
+    name: string;
+    uid: string;
+  }): Promise<PodFacts & Pick<Container, 'name'> & { nameservers?: string[] }>;
+}
+
+/**
+ * Returns the workload of a pod, whose labels the API server has. It has none that configure weir, and no aliases.
+ * `pods` is undefined on a host that is no node.
+ */
+export async function workloadOfPod(request: CniRequest, pods: PodSource | undefined): Promise<Workload> {
+  const { containerId: id, network, dns, args } = request;
+  if (pods === undefined)
+    throw new UserError('CNI_UNSUPPORTED', 'this host is no node of Kubernetes, so it cannot start pods', {
+      hint: "run `weir kubernetes install`, or give kubelet's runtime a folder of CNI configurations without weir's",
+    });
+  const { nameservers = [], ...found } = await pods.find({
+    namespace: args.get('K8S_POD_NAMESPACE') ?? '',
+    name: args.get('K8S_POD_NAME') ?? '',
+    uid: args.get('K8S_POD_UID') ?? '',
+  });
+  // the answers of a trusted server allow their addresses for the pods of all namespaces
+  const servers = dns.servers.filter((server) => !nameservers.map(tryAddress).includes(server));
+  return {
+    runtime: 'kubernetes',
+    container: { id, labels: {}, networks: [network], ...found },
+    aliases: [],
+    dns: { ...dns, servers },
+  };
+}
+
+// Containers whose labels are in the call: those of Nomad, and of callers that weir does not know.
+
+/** Returns the labels in CNI_ARGS, and those in the configuration, which take precedence. */
+function labelsInArgs({ args, config }: CniRequest): Record<string, string> {
+  const listed = config.get('args').get('cni').get('labels').list();
+  return Object.fromEntries([
+    ...[...args].filter(([key]) => !RESERVED.test(key)),
+    ...listed.map((label): [string, string] => [label.get('key').text(), label.get('value').text()]),
+  ]);
+}
+
+export function workloadOfArgs(request: CniRequest): Workload {
+  const { containerId: id, network, aliases, dns } = request;
+  const container = { id, name: id, labels: labelsInArgs(request), networks: [network] };
+  return { runtime: UNNAMED_RUNTIME, container, aliases, dns };
+}
+
+/**
+ * Returns the workload of Nomad's allocation. An allocation is called JOB-GROUP-ID, and has the alias JOB-GROUP. A job
+ * cannot set the labels that Nomad does.
+ */
+export function workloadOfNomad(request: CniRequest): Workload {
+  const { containerId: id, network, aliases, dns, args } = request;
+  const own = Object.entries(NOMAD_LABELS).map(([label, key]): [string, string] => [
+    label,
+    args.get(key) ?? '',
+  ]);
+  const labels = { ...labelsInArgs(request), ...Object.fromEntries(own) };
+  const group = `${args.get('NOMAD_JOB_ID')}-${args.get('NOMAD_GROUP_NAME')}`.replaceAll(/[^\w.-]/g, '-');
+  const container = { id, name: `${group}-${id.slice(0, 8)}`, labels, networks: [network] };
+  return { runtime: 'nomad', container, aliases: [...aliases, group], dns };
 }

@@ -1,16 +1,17 @@
 /** The commands of netavark's plugin API 1.0.0, by which Podman 5 calls weir. `relay.c` answers `info` itself. */
-import { describeError, type Log, UserError } from '../../../base/core/index.ts';
-import type { ImageLabelsMode } from '../../../network/endpoint/index.ts';
+import { describeError, ipFamily, type Log, UserError } from '../../../base/core/index.ts';
+import type { PortRequest } from '../../../network/datapath/index.ts';
+import { type ImageLabelsMode, parseMac } from '../../../network/endpoint/index.ts';
 import type { Attachments } from '../attachments/attachments.ts';
-import type { AttachmentName, Workload } from '../attachments/contract.ts';
+import type { AttachmentName, AttachRequest, Workload } from '../attachments/contract.ts';
 import { resolverFor } from '../attachments/resolver.ts';
 import type { Answer, Call } from '../protocol/call.ts';
 import { cniMessage } from '../protocol/cni-error.ts';
+import { INTERFACE, readPortMapping } from '../protocol/cni-request.ts';
 import { Field } from '../protocol/fields.ts';
 import { findStore } from './find-store.ts';
 import { PODMAN, type PodmanNetworks } from './networks.ts';
 import type { QuadletUnits } from './quadlet.ts';
-import { readSetupInterface, readSetupName, readSetupPorts } from './setup-request.ts';
 import { PodmanStore } from './store.ts';
 import { readWorkload } from './workload.ts';
 
@@ -22,7 +23,7 @@ export interface NetavarkCallsOptions {
   log: Log;
 }
 
-/** The steps of `podman build` have IDs with this prefix. */
+/** The prefix of the IDs of the steps of `podman build`. */
 const BUILD = 'buildah-';
 
 export class NetavarkCalls {
@@ -32,7 +33,7 @@ export class NetavarkCalls {
     this.#options = options;
   }
 
-  /** Never rejects. `setup` fails with `obstacle`, if there is one. */
+  /** Answers a call, and never rejects. `setup` fails with `obstacle`, if there is one. */
   async handle(call: Call, obstacle?: unknown): Promise<Answer> {
     const [command] = call.args;
     try {
@@ -61,7 +62,13 @@ export class NetavarkCalls {
 
   async #setUp(input: Field, namespace: string, store: string): Promise<object> {
     const { attachments, networks, imageLabels } = this.#options;
-    const request = { ...readSetupName(input), ...readSetupInterface(input), namespace, runtime: PODMAN, store };
+    const request = {
+      ...readSetupName(input),
+      ...readSetupInterface(input),
+      namespace,
+      runtime: PODMAN,
+      store,
+    };
     const workload = request.containerId.startsWith(BUILD)
       ? workloadOfBuild(request)
       : await readWorkload(new PodmanStore(store), request.containerId, imageLabels);
@@ -83,7 +90,9 @@ export class NetavarkCalls {
     };
   }
 
-  /** One network has the published ports. After `podman network disconnect`, another one takes them. */
+  /**
+   * Answers `teardown`. One network has the published ports. After `podman network disconnect`, another one takes them.
+   */
   async #tearDown(input: Field): Promise<void> {
     const { attachments } = this.#options;
     const name = readSetupName(input);
@@ -93,7 +102,50 @@ export class NetavarkCalls {
   }
 }
 
-/** It is in no store and has no labels, so it gets the rules of the network. */
+/**
+ * Returns the workload of a step of a build. It is in no store and has no labels, so it gets the rules of the network.
+ */
 function workloadOfBuild({ containerId: id, network }: AttachmentName): Pick<Workload, 'container' | 'dns'> {
   return { container: { id, name: id, labels: {}, networks: [network] }, dns: { servers: [], searches: [] } };
+}
+
+// Parses the input of netavark's `setup` and `teardown`. Throws UserError.
+
+export function readSetupName(input: Field): AttachmentName {
+  const name = input.get('network_options').get('interface_name');
+  if (!INTERFACE.test(name.text())) throw name.invalid('the name of an interface, with up to 15 characters');
+  return {
+    network: input.get('network').get('name').text(),
+    containerId: input.get('container_id').text(),
+    interface: name.text(),
+  };
+}
+
+export function readSetupInterface(input: Field): Pick<AttachRequest, 'addresses' | 'mac' | 'aliases'> {
+  const options = input.get('network_options');
+  const [fixed, mac] = [options.get('static_ips'), options.get('static_mac').text()];
+  // `podman network reload` adds the present addresses to the fixed ones
+  const addresses = [...new Set(fixed.list().map((each) => each.address()))];
+  if (new Set(addresses.map(ipFamily)).size < addresses.length)
+    throw fixed.invalid('at most one address of each family');
+  return { addresses, ...(mac !== '' && { mac: parseMac(mac) }), aliases: options.get('aliases').texts() };
+}
+
+/** Returns the published ports. Podman binds each of them itself while the container runs. */
+export function readSetupPorts(input: Field): PortRequest[] {
+  return input
+    .get('port_mappings')
+    .list()
+    .flatMap((mapping) => {
+      const count = Math.max(1, mapping.get('range').port(0));
+      const portAt = (key: string, offset: number): number =>
+        new Field(mapping.get(key).port() + offset, mapping.get(key).path).port();
+      const protocols = mapping.get('protocol').text().split(',');
+      return protocols.flatMap((protocol) =>
+        Array.from({ length: count }, (_, offset): PortRequest => {
+          const ports = { port: portAt('container_port', offset), hostPort: portAt('host_port', offset) };
+          return { ...readPortMapping(new Field(protocol), mapping.get('host_ip'), ports), isHeld: true };
+        }),
+      );
+    });
 }

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Network } from '../../../network/endpoint/index.ts';
 import { Field } from '../protocol/fields.ts';
-import { contradiction } from './contradiction.ts';
+import { contradiction } from './networks.ts';
 import { toPodmanDefinition, toNetworkSpec } from './network-definition.ts';
 
 const ranged = (start_ip: string, end_ip: string): object => ({

@@ -1,11 +1,21 @@
 /** Translates between Podman's definition of a network and weir's settings. Throws UserError. */
-import { ipFamily, UserError } from '../../../base/core/index.ts';
+import {
+  addressBits,
+  addressNumber,
+  cidrContains,
+  cidrSize,
+  ipFamily,
+  prefixAround,
+  UserError,
+} from '../../../base/core/index.ts';
 import type { DockerNetworkSpec } from '../../../network/endpoint/index.ts';
 import { Field } from '../protocol/fields.ts';
-import { readLeaseRange } from './lease-range.ts';
 import { labelsIn } from './store.ts';
 
-/** Podman chooses the addresses of a network with subnets, so these are kept among the options of its IPAM driver. */
+/**
+ * The option of the IPAM driver that keeps a network's subnets. If the network itself had them, Podman would choose the
+ * addresses.
+ */
 const SUBNETS = 'weir.subnets';
 /** Set there if the network existed before Podman's definition. */
 const SHARED = 'weir.shared';
@@ -78,7 +88,10 @@ function refuseUnsupported(network: Field): void {
     throw unsupported('--ipam-driver dhcp', 'leave it out: weir allocates the addresses');
 }
 
-/** The options of Podman's own drivers have no dots. Most of them restrict something, so none is ignored. */
+/**
+ * Returns weir's options for one of Podman. The options of Podman's own drivers have no dots. Most of them restrict
+ * something, so none is ignored.
+ */
 function translateOption([name, value]: [string, string]): [string, string][] {
   if (name.includes('.')) return [[name, value]];
   if (name === 'mtu') return [['com.docker.network.driver.mtu', value]];
@@ -87,4 +100,20 @@ function translateOption([name, value]: [string, string]): [string, string][] {
     `option ${name}=${value}`,
     "use mtu, isolate=true, or weir's options (docs/reference/labels.md)",
   );
+}
+
+/**
+ * Returns the prefix that was given as --ip-range. Podman sends its second and its last address. Throws UserError
+ * CNI_UNSUPPORTED for a range that is no prefix.
+ */
+export function readLeaseRange(range: Field): string {
+  const [start, end] = [range.get('start_ip').address(), range.get('end_ip').address()];
+  let length: number = addressBits(ipFamily(start));
+  while (length > 0 && !cidrContains(prefixAround(start, length), end)) length--;
+  const prefix = prefixAround(start, length);
+  const size = cidrSize(prefix);
+  if (addressNumber(start) % size <= 1n && (addressNumber(end) + 1n) % size === 0n) return prefix.text;
+  throw new UserError('CNI_UNSUPPORTED', `--ip-range ${start}-${end} is not supported`, {
+    hint: `write a prefix, such as ${prefix.text}`,
+  });
 }

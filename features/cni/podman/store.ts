@@ -52,7 +52,9 @@ export class PodmanStore {
   async container(id: string): Promise<StoredContainer> {
     const schema = await this.#one('its version', 'SELECT SchemaVersion FROM DBConfig');
     if (schema !== SCHEMA) throw new Error(`${this.#path} has schema ${schema}, and weir knows ${SCHEMA}`);
-    return parseContainer(await this.#one('the container', 'SELECT JSON FROM ContainerConfig WHERE ID = ?', id));
+    return parseContainer(
+      await this.#one('the container', 'SELECT JSON FROM ContainerConfig WHERE ID = ?', id),
+    );
   }
 
   /** Returns the containers that use the network namespace of another one, running or not. */

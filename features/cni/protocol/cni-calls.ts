@@ -1,13 +1,19 @@
 /** The commands of CNI 0.4.0 to 1.1.0. `relay.c` answers VERSION itself. */
-import { describeError, type Log, UserError } from '../../../base/core/index.ts';
+import { describeError, ipFamily, type Log, UserError } from '../../../base/core/index.ts';
 import type { Attachments } from '../attachments/attachments.ts';
-import { attachmentKey, type Workload } from '../attachments/contract.ts';
+import { type Attached, attachmentKey, type DnsSettings, type Workload } from '../attachments/contract.ts';
 import { resolverFor } from '../attachments/resolver.ts';
 import { withHeldPorts } from '../containerd/held-ports.ts';
 import type { Answer, Call } from './call.ts';
 import { toCniError } from './cni-error.ts';
-import { type CniRequest, readAttachmentName, readNetworkName, parseAdd, type Version, readVersion } from './cni-request.ts';
-import { cniResult } from './cni-result.ts';
+import {
+  type CniRequest,
+  parseAdd,
+  readAttachmentName,
+  readNetworkName,
+  readVersion,
+  type Version,
+} from './cni-request.ts';
 import { Field } from './fields.ts';
 
 /** The runtime of containers that are known only by what the call contains. */
@@ -27,7 +33,7 @@ export class CniCalls {
     this.#options = options;
   }
 
-  /** Never rejects. ADD fails with `obstacle`, if there is one. */
+  /** Answers a call, and never rejects. ADD fails with `obstacle`, if there is one. */
   async handle(call: Call, obstacle?: unknown): Promise<Answer> {
     const command = call.env['CNI_COMMAND'] ?? '';
     let version: Version = '1.1.0';
@@ -94,8 +100,8 @@ export class CniCalls {
   }
 
   /**
-   * Several runtimes can use one configuration, and the call does not say which one it comes from. So it removes only
-   * attachments of the runtimes that have the listed ones. Those of ended containers go in any case.
+   * Answers GC. Several runtimes can use one configuration, and the call does not say which one it comes from. So it
+   * removes only attachments of the runtimes that have the listed ones. Those of ended containers go in any case.
    */
   async #collect(config: Field): Promise<void> {
     const { attachments } = this.#options;
@@ -103,7 +109,11 @@ export class CniCalls {
     const listed = config.get('cni.dev/valid-attachments').list();
     const valid = new Set(
       listed.map((each) =>
-        attachmentKey({ network, containerId: each.get('containerID').text(), interface: each.get('ifname').text() }),
+        attachmentKey({
+          network,
+          containerId: each.get('containerID').text(),
+          interface: each.get('ifname').text(),
+        }),
       ),
     );
     const records = attachments.list().filter((record) => record.network === network);
@@ -122,4 +132,43 @@ export class CniCalls {
       throw new UserError('CNI_UNAVAILABLE', 'no container can start', { cause });
     }
   }
+}
+
+/** Returns the result of ADD: that of the plugins before weir, with this attachment. */
+export function cniResult(
+  cniVersion: Version,
+  request: CniRequest,
+  attached: Attached,
+  dns: DnsSettings,
+): object {
+  const previous = request.config.get('prevResult');
+  const before = (key: string): unknown[] =>
+    previous
+      .get(key)
+      .list()
+      .map(({ value }) => value);
+  const inside = {
+    name: request.interface,
+    mac: attached.mac,
+    sandbox: request.namespace,
+    ...(cniVersion === '1.1.0' && { mtu: attached.mtu }),
+  };
+  const interfaces = [...before('interfaces'), attached.hostInterface, inside];
+  const ips = attached.addresses.map(({ prefix, gateway }) => ({
+    ...(cniVersion === '0.4.0' && { version: String(ipFamily(prefix)) }),
+    address: prefix,
+    gateway,
+    interface: interfaces.length - 1,
+  }));
+  const routes = attached.routes.map(({ destination, gateway }) => ({ dst: destination, gw: gateway }));
+  return {
+    cniVersion,
+    interfaces,
+    ips: [...before('ips'), ...ips],
+    routes: [...before('routes'), ...routes],
+    dns: {
+      ...(dns.servers.length > 0 && { nameservers: dns.servers }),
+      ...(dns.searches.length > 0 && { search: dns.searches }),
+    },
+  };
 }

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { workloadOfNomad } from '../labels/args.ts';
+import { workloadOfNomad } from '../labels/sources.ts';
 import { decodeCall } from './call.ts';
 import { type CniRequest, parseAdd } from './cni-request.ts';
 import { Field } from './fields.ts';

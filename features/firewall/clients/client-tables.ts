@@ -73,7 +73,10 @@ export class ClientTables {
   /** Returns the clients of the last seconds. With `isFull`, there were more. */
   read(): { clients: AnsweredClient[]; isFull: boolean } {
     const sets = this.#tables.map(({ family, table }) => table.keysOf(clientSet(family)));
-    return { clients: sets.flat().map(parseClient), isFull: sets.some(({ length }) => length >= DYNAMIC_SIZE) };
+    return {
+      clients: sets.flat().map(parseClient),
+      isFull: sets.some(({ length }) => length >= DYNAMIC_SIZE),
+    };
   }
 
   /** The tables stay in the kernel. */

@@ -1,4 +1,6 @@
 /** What this host knows of the API server's objects, and how current that is. */
+import { createHash } from 'node:crypto';
+import { readFileSync, statSync, utimesSync } from 'node:fs';
 import { join } from 'node:path';
 import {
   type api,
@@ -7,21 +9,26 @@ import {
   type Supervisor,
   type Task,
   tryAddress,
+  writeDurably,
 } from '../../../base/core/index.ts';
 import { ApiClient, ApiError } from './api.ts';
 import { type Collection, type Kind, Objects } from './collection.ts';
-import { DiskCopy } from './disk-copy.ts';
-import { Events, type ObjectReference } from './events.ts';
 import { Follower } from './follower.ts';
 import { readKubeconfig } from './kubeconfig.ts';
 
-/** A watch is silent both without changes and without a path to the server, so the server is asked at this interval. */
+/**
+ * The interval at which the server is asked. A watch is silent both without changes and without a path to the server.
+ */
 const PING_MS = 5_000;
-/** A copy is written again after this multiple of the time that its last write took. */
+/** The pause between two writes of a copy, as a multiple of the time that the last one took. */
 const WRITE_PAUSE = 10;
+const FORMAT = 1;
+/** Limits the memory while the API server is away. */
+const MAX_KEPT = 1_000;
+const MAX_MESSAGE = 1_024;
 
 export interface ViewOptions {
-  /** For the copies. It must exist. */
+  /** The folder for the copies. It must exist. */
   folder: string;
   kubeconfig: string;
   nodeName: string | undefined;
@@ -164,7 +171,9 @@ export class View {
     }
   }
 
-  /** Any answer shows that the path works. Without one, the watches start again. */
+  /**
+   * Asks the server whether it is there. Any answer shows that the path works. Without one, the watches start again.
+   */
   async #ping(stop: AbortSignal): Promise<void> {
     const limit = new AbortController();
     const abort = (): void => limit.abort(new Error('it does not answer'));
@@ -182,6 +191,104 @@ export class View {
       if (follower.problem !== undefined) continue;
       follower.seenAt = Date.now();
       if (isSaved) copy.touch();
+    }
+  }
+}
+
+/** Keeps the objects of one kind in a file, for a start without the API server. */
+export class DiskCopy<T> {
+  readonly #path: string;
+  readonly #log: Log;
+
+  constructor(path: string, log: Log) {
+    this.#path = path;
+    this.#log = log;
+  }
+
+  /** Returns the objects, and when they were last known to be current; undefined if there is no usable copy. */
+  read(): { objects: [string, T][]; seenAt: number } | undefined {
+    try {
+      const { format, objects } = JSON.parse(readFileSync(this.#path, 'utf8')) as {
+        format: number;
+        objects: [string, T][];
+      };
+      if (format !== FORMAT || !Array.isArray(objects)) throw new Error('it has another format');
+      return { objects, seenAt: statSync(this.#path).mtimeMs };
+    } catch (error) {
+      if ((error as NodeJS.ErrnoException).code !== 'ENOENT')
+        this.#log.warn('cannot read the copy of objects', { file: this.#path, reason: describeError(error) });
+      return undefined;
+    }
+  }
+
+  write(objects: Iterable<[string, T]>): Promise<void> {
+    return writeDurably(this.#path, JSON.stringify({ format: FORMAT, objects: [...objects] }), 0o600);
+  }
+
+  /** Notes that the copy is current. Only the reported age depends on it. */
+  touch(): void {
+    try {
+      utimesSync(this.#path, new Date(), new Date());
+    } catch {
+      // the next write reports it
+    }
+  }
+}
+
+export interface ObjectReference {
+  apiVersion: string;
+  kind: string;
+  namespace?: string | undefined;
+  name: string;
+  uid: string;
+}
+
+/** Tells the authors of objects what is wrong with them, by Events. */
+export class Events {
+  readonly #api: Pick<ApiClient, 'request'>;
+  readonly #host: string | undefined;
+  /** By name. */
+  readonly #waiting = new Map<string, { namespace: string; event: object }>();
+  readonly #sent = new Set<string>();
+
+  constructor(api: Pick<ApiClient, 'request'>, host: string | undefined) {
+    this.#api = api;
+    this.#host = host;
+  }
+
+  /** Returns whether the warning is new. It has the same name on all nodes, so the server keeps only the first. */
+  add(involvedObject: ObjectReference, reason: string, message: string): boolean {
+    const { uid, namespace = 'default' } = involvedObject;
+    const hash = createHash('sha256').update(`${uid} ${reason} ${message}`).digest('hex').slice(0, 16);
+    const name = `weir.${hash}`;
+    if (this.#sent.has(name) || this.#waiting.has(name) || this.#waiting.size >= MAX_KEPT) return false;
+    const time = new Date().toISOString().replace(/\.\d+/, '');
+    const event = {
+      metadata: { name },
+      type: 'Warning',
+      involvedObject,
+      reason,
+      message: message.slice(0, MAX_MESSAGE),
+      source: { component: 'weir', host: this.#host },
+      firstTimestamp: time,
+      lastTimestamp: time,
+      count: 1,
+    };
+    this.#waiting.set(name, { namespace, event });
+    return true;
+  }
+
+  /** Rejects if the server is away. An Event that it refuses is dropped: `weir status` has the same message. */
+  async send(signal: AbortSignal): Promise<void> {
+    for (const [name, { namespace, event }] of this.#waiting) {
+      await this.#api
+        .request('POST', `/api/v1/namespaces/${namespace}/events`, event, signal)
+        .catch((error: unknown) => {
+          if (!(error instanceof ApiError) || error.status >= 429) throw error;
+        });
+      this.#waiting.delete(name);
+      if (this.#sent.size >= MAX_KEPT) this.#sent.clear();
+      this.#sent.add(name);
     }
   }
 }

@@ -3,27 +3,31 @@ import { lookup } from 'node:dns/promises';
 import { describeError, UserError } from '../../../base/core/index.ts';
 import { ApiClient, hasStatus } from '../client/api.ts';
 import type { Credentials } from '../client/kubeconfig.ts';
-import { ACCOUNT_NAMESPACE, ACCOUNTS, applyCommand } from './manifest.ts';
 import { type KubernetesNode, NODES } from './nodes.ts';
-import { PERMISSIONS, type Role } from './permissions.ts';
+import { yaml } from '../../../base/core/index.ts';
 
 const ANSWER_MS = 10_000;
 const REVIEWS = '/apis/authorization.k8s.io/v1/selfsubjectaccessreviews';
 const OWN_SERVICE = '/api/v1/namespaces/default/services?fieldSelector=metadata.name%3Dkubernetes';
 const REAL_ADDRESS = 'use the address that `kubectl cluster-info` shows';
+export const ACCOUNT_NAMESPACE = 'kube-system';
+/** The names of the service accounts, and of their roles, bindings and Secrets. */
+export const ACCOUNTS: Record<Role, string> = { node: 'weir', services: 'weir-services' };
+const RBAC = 'rbac.authorization.k8s.io';
+const FOLLOW = ['list', 'watch'];
 
 export interface Access {
-  /** Those to store. */
+  /** The credentials to store. */
   credentials: Credentials;
   /** The ClusterIPs of the API server, which show the range of Services. */
   clusterIps: string[];
-  /** Empty for the role `services`. */
+  /** The nodes of the cluster; none for the role `services`. */
   nodes: KubernetesNode[];
 }
 
 /**
- * Credentials that can read the token of weir's service account, such as an administrator's, are exchanged for it. Rejects
- * with UserError.
+ * Checks that credentials have the permissions of a role. Credentials that can read the token of weir's service
+ * account, such as an administrator's, are exchanged for it. Rejects with UserError.
  */
 export async function checkAccess(given: Credentials, role: Role): Promise<Access> {
   const { server } = given;
@@ -112,3 +116,104 @@ function accessFailure(error: unknown, { origin }: URL): UserError {
       : `${REAL_ADDRESS}, not a ClusterIP`,
   });
 }
+
+// The objects that a cluster needs for weir, as text for `kubectl apply`.
+
+export function buildManifest(role: Role): string {
+  const definitions = [
+    resourceDefinition('CiliumNetworkPolicy', 'Namespaced', 'cnp'),
+    resourceDefinition('CiliumClusterwideNetworkPolicy', 'Cluster', 'ccnp'),
+  ];
+  const objects = [...accountObjects(role), ...(role === 'node' ? definitions : [])];
+  return objects
+    .map((object) => `---\n${yaml().stringify(object, { aliasDuplicateObjects: false })}`)
+    .join('');
+}
+
+/** Returns the command that creates the objects. */
+export function applyCommand(role: Role): string {
+  return `sudo weir kubernetes install${role === 'node' ? '' : ' --services-only'} | kubectl apply -f -`;
+}
+
+function accountObjects(role: Role): object[] {
+  const name = ACCOUNTS[role];
+  const account = { name, namespace: ACCOUNT_NAMESPACE };
+  const rules = PERMISSIONS[role].map(({ group, resources, verbs }) => ({
+    apiGroups: [group],
+    resources,
+    verbs,
+  }));
+  return [
+    { apiVersion: 'v1', kind: 'ServiceAccount', metadata: account },
+    {
+      apiVersion: 'v1',
+      kind: 'Secret',
+      metadata: { ...account, annotations: { 'kubernetes.io/service-account.name': name } },
+      type: 'kubernetes.io/service-account-token',
+    },
+    { apiVersion: `${RBAC}/v1`, kind: 'ClusterRole', metadata: { name }, rules },
+    {
+      apiVersion: `${RBAC}/v1`,
+      kind: 'ClusterRoleBinding',
+      metadata: { name },
+      roleRef: { apiGroup: RBAC, kind: 'ClusterRole', name },
+      subjects: [{ kind: 'ServiceAccount', ...account }],
+    },
+  ];
+}
+
+/**
+ * Returns a CustomResourceDefinition. The server keeps every field, so that the agents see a mistyped one and report
+ * it.
+ */
+function resourceDefinition(kind: string, scope: string, shortName: string): object {
+  const singular = kind.toLowerCase();
+  const plural = singular.replace(/y$/, 'ies');
+  const schema = { openAPIV3Schema: { type: 'object', 'x-kubernetes-preserve-unknown-fields': true } };
+  return {
+    apiVersion: 'apiextensions.k8s.io/v1',
+    kind: 'CustomResourceDefinition',
+    metadata: { name: `${plural}.cilium.io` },
+    spec: {
+      group: 'cilium.io',
+      scope,
+      names: { kind, singular, plural, shortNames: [shortName] },
+      versions: [{ name: 'v2', served: true, storage: true, schema }],
+    },
+  };
+}
+
+// What an agent may do in Kubernetes. The printed roles and the check of credentials both come from here.
+
+/** `services` is a host that is no node, and only serves Services. */
+export type Role = 'node' | 'services';
+
+export interface Permission {
+  group: string;
+  resources: string[];
+  verbs: string[];
+}
+
+const OF_SERVICES: Permission[] = [
+  { group: '', resources: ['services'], verbs: FOLLOW },
+  { group: 'discovery.k8s.io', resources: ['endpointslices'], verbs: FOLLOW },
+];
+
+export const PERMISSIONS: Record<Role, Permission[]> = {
+  services: OF_SERVICES,
+  node: [
+    ...OF_SERVICES,
+    { group: '', resources: ['pods', 'namespaces'], verbs: ['get', ...FOLLOW] },
+    // a LoadBalancer gets its floating address
+    { group: '', resources: ['services'], verbs: ['get'] },
+    { group: '', resources: ['services/status'], verbs: ['patch'] },
+    { group: '', resources: ['nodes'], verbs: FOLLOW },
+    { group: '', resources: ['events'], verbs: ['create'] },
+    { group: 'networking.k8s.io', resources: ['networkpolicies'], verbs: FOLLOW },
+    {
+      group: 'cilium.io',
+      resources: ['ciliumnetworkpolicies', 'ciliumclusterwidenetworkpolicies'],
+      verbs: FOLLOW,
+    },
+  ],
+};

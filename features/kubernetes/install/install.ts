@@ -1,18 +1,31 @@
 /** Makes this host a node, or a host that serves Services. Nothing changes before the credentials have been checked. */
+import { X509Certificate } from 'node:crypto';
 import { existsSync, mkdirSync } from 'node:fs';
 import { hostname, networkInterfaces } from 'node:os';
 import { basename, dirname, join } from 'node:path';
-import { type api, UserError, writeDurably } from '../../../base/core/index.ts';
+import {
+  type api,
+  cidrContains,
+  ipFamily,
+  parseCidr,
+  UserError,
+  writeDurably,
+} from '../../../base/core/index.ts';
 import { POD_NETWORK } from '../../../base/identity/index.ts';
+import { type Credentials, readKubeconfig } from '../client/kubeconfig.ts';
 import { type Access, checkAccess } from './access.ts';
-import { credentialsIn, formatKubeconfig } from './credentials.ts';
 import { findKubeProxy } from './kube-proxy.ts';
-import { planNetwork } from './network.ts';
 import { chooseNodeName } from './nodes.ts';
-import { type HostFacts, findNodeProblems } from './status.ts';
+import { findNodeProblems, type HostFacts } from './status.ts';
+
+/**
+ * The default subnet of pods. It has 2,048 slices, enough for 400 nodes with kubelet's 110 pods each, and is outside
+ * the default cluster CIDR.
+ */
+const DEFAULT_SUBNET = '10.244.0.0/16';
 
 export interface InstallHost {
-  /** For the credentials and the settings. */
+  /** The folder for the credentials and the settings. */
   folder: string;
   /** The node that this host is now. */
   nodeName: string | undefined;
@@ -21,7 +34,10 @@ export interface InstallHost {
   installCni(request: api.CniInstallRequest): Promise<api.CniInstallation>;
 }
 
-/** Can be repeated. It takes effect at the agent's next start. Rejects with UserError. */
+/**
+ * Stores the credentials and creates the network. It can be repeated, and takes effect at the agent's next start.
+ * Rejects with UserError.
+ */
 export async function install(
   host: InstallHost,
   request: api.KubernetesInstallRequest,
@@ -52,7 +68,7 @@ export async function install(
   };
 }
 
-/** Its pods would lose their policy. */
+/** Throws if the host would become another node, because its pods would lose their policy. */
 function requireSameNode(before: string | undefined, now: string | undefined): void {
   if (before !== undefined && before !== now)
     throw new UserError('KUBERNETES_NODE_NAME', `this host is the node ${before}`, {
@@ -88,4 +104,108 @@ function missingLoopback(files: readonly api.CniFile[]): string[] {
   return [
     `containerd starts no pod without the plugin loopback in ${folders.join(' or ')}: install the package containernetworking-plugins or kubernetes-cni`,
   ];
+}
+
+/**
+ * Chooses the subnets of the network of all pods. Returns the network to create; undefined if it exists, with the
+ * subnets `present`. Throws UserError SUBNET_INVALID.
+ */
+export function planNetwork(
+  given: readonly string[],
+  present: readonly string[] | undefined,
+  { clusterIps, nodes }: Pick<Access, 'clusterIps' | 'nodes'>,
+): api.NetworkSpec | undefined {
+  const wanted = given.map((text) => parseCidr(text).text);
+  if (present !== undefined && !wanted.every((subnet) => present.includes(subnet)))
+    throw new UserError(
+      'SUBNET_INVALID',
+      `network ${POD_NETWORK} exists already, with ${present.join(', ')}`,
+      {
+        hint: `leave out --subnet, or remove all pods and run: weir network delete ${POD_NETWORK}`,
+      },
+    );
+  const subnets =
+    present ?? (wanted.some((subnet) => ipFamily(subnet) === 4) ? wanted : [DEFAULT_SUBNET, ...wanted]);
+  const taken = [
+    ...clusterIps.map((address) => ({ address, owner: 'a Service' })),
+    ...nodes.flatMap(({ name, addresses }) =>
+      addresses.map((address) => ({ address, owner: `node ${name}` })),
+    ),
+  ];
+  for (const subnet of subnets) {
+    const found = taken.find(({ address }) => cidrContains(parseCidr(subnet), address));
+    if (found !== undefined)
+      throw new UserError(
+        'SUBNET_INVALID',
+        `the pods' subnet ${subnet} contains ${found.address} of ${found.owner}`,
+        {
+          hint: 'choose another one with --subnet',
+        },
+      );
+  }
+  return present === undefined ? podNetworkSpec(subnets) : undefined;
+}
+
+/**
+ * Returns the network of pods. As in every Kubernetes, a client that has a route to a pod reaches it unless policy
+ * denies that.
+ */
+function podNetworkSpec(subnets: readonly string[]): api.NetworkSpec {
+  const options: Record<string, string> = { 'weir.span': 'cluster' };
+  for (const subnet of subnets)
+    options[`com.docker.network.bridge.gateway_mode_ipv${ipFamily(subnet)}`] = 'nat-unprotected';
+  return { name: POD_NETWORK, subnets: [...subnets], options };
+}
+
+// Takes the credentials of a request, and turns them into a kubeconfig that names no other file.
+
+/** Throws UserError KUBECONFIG_INVALID. */
+export function credentialsIn({
+  kubeconfig,
+  server = '',
+  ca = '',
+  token = '',
+}: api.KubernetesInstallRequest): Credentials {
+  if (kubeconfig !== undefined) return readKubeconfig(kubeconfig);
+  const url = URL.canParse(server) ? new URL(server) : undefined;
+  if (url?.protocol !== 'https:' || url.username + url.password + url.search + url.hash !== '')
+    throw invalid('--server is no plain https:// URL', 'write one such as https://192.0.2.1:6443');
+  if (!isCertificate(ca)) throw invalid('--ca-file has no certificate', 'give a PEM file such as ca.crt');
+  if (!/^[!-~]+$/.test(token.trim())) throw invalid('--token-file has no token', 'give a file with one line');
+  return { server: url, tls: { ca: Buffer.from(ca) }, token: token.trim() };
+}
+
+export function formatKubeconfig({ server, tls, token }: Credentials): string {
+  const name = 'weir';
+  const cluster = {
+    server: server.href.replace(/\/$/, ''),
+    'certificate-authority-data': tls.ca?.toString('base64'),
+    'tls-server-name': tls.servername,
+  };
+  const user = {
+    token,
+    'client-certificate-data': tls.cert?.toString('base64'),
+    'client-key-data': tls.key?.toString('base64'),
+  };
+  const kubeconfig = {
+    apiVersion: 'v1',
+    kind: 'Config',
+    'current-context': name,
+    contexts: [{ name, context: { cluster: name, user: name } }],
+    clusters: [{ name, cluster }],
+    users: [{ name, user }],
+  };
+  return `${JSON.stringify(kubeconfig, undefined, 2)}\n`;
+}
+
+function isCertificate(text: string): boolean {
+  try {
+    return new X509Certificate(text).raw.length > 0;
+  } catch {
+    return false;
+  }
+}
+
+function invalid(message: string, hint: string): UserError {
+  return new UserError('KUBECONFIG_INVALID', message, { hint });
 }

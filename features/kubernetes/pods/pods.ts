@@ -1,13 +1,30 @@
 /** Describes the pods of this node as containers, and keeps the running ones in step with their objects. */
 import { isDeepStrictEqual } from 'node:util';
-import { type api, describeError, Listeners, UserError } from '../../../base/core/index.ts';
+import { type api, CONTAINER_LABELS, describeError, Listeners, UserError } from '../../../base/core/index.ts';
+import {
+  isDerivedPodKey,
+  namedPortKey,
+  NAMESPACE_LABEL_PREFIX,
+  POD_NAMESPACE_KEY,
+  SERVICE_ACCOUNT_KEY,
+  WORKLOAD_KEY,
+  WORKLOAD_KIND_KEY,
+} from '../../../base/identity/index.ts';
 import type { Container, Endpoints, PodFacts } from '../../../network/endpoint/index.ts';
-import type { Presets } from '../../../policy/index.ts';
+import {
+  checkRestriction,
+  type Direction,
+  isPolicyKey,
+  POLICY_KEYS,
+  type PolicyTexts,
+  type Presets,
+} from '../../../policy/index.ts';
 import type { Collection } from '../client/collection.ts';
 import type { View } from '../client/view.ts';
-import { describeIdleLabels, rulesOfPod } from './annotations.ts';
 import { type Namespace, NAMESPACES, type Pod, podsOfNode } from './kinds.ts';
-import { labelsOfPod } from './labels.ts';
+
+const MAX_VALUE = 63;
+const DIRECTIONS: readonly Direction[] = ['ingress', 'egress'];
 
 export interface PodsOptions {
   view: Pick<View, 'watch' | 'event'>;
@@ -140,7 +157,10 @@ export class Pods {
     return pod !== undefined && podUid(pod) === wanted.uid ? pod : undefined;
   }
 
-  /** Ignores whether presets exist, so that the list applies again when a missing one is back. */
+  /**
+   * Returns the labels and rules of a pod. It ignores whether presets exist, so that the list applies again when a
+   * missing one is back.
+   */
   #podFacts({ namespace: namespaceName, uid }: PodName, pod: Pod, namespace: Namespace): PodFacts {
     return {
       pod: { uid, labels: labelsOfPod(pod, namespaceName, namespace) },
@@ -199,7 +219,9 @@ function podUid(pod: Pod): string {
   return pod.staticUid ?? pod.uid;
 }
 
-/** Is also the name of its container. No other container has a slash in its name. */
+/**
+ * Returns NAMESPACE/NAME, which is also the name of the pod's container. No other container has a slash in its name.
+ */
 function podKey({ namespace, name }: PodName): string {
   return `${namespace}/${name}`;
 }
@@ -207,4 +229,79 @@ function podKey({ namespace, name }: PodName): string {
 function containerPodName(container: Container): PodName {
   const [namespace = '', name = ''] = container.name.split('/');
   return { namespace, name, uid: container.pod?.uid ?? '' };
+}
+
+/** Derives the labels of a pod's identity. Returns them by key, without their source. */
+export function labelsOfPod(pod: Pod, namespaceName: string, namespace: Namespace): Record<string, string> {
+  const { serviceAccount, workload } = pod;
+  return {
+    ...Object.fromEntries([
+      ...Object.entries(pod.labels).filter(([key]) => !isDerivedPodKey(key)),
+      ...Object.entries(namespace.labels).map(([key, value]) => [NAMESPACE_LABEL_PREFIX + key, value]),
+      // as in Kubernetes, the first port with a name counts
+      ...pod.ports
+        .toReversed()
+        .map(({ protocol, name, number }) => [namedPortKey(protocol, name), `${number}`]),
+    ]),
+    [POD_NAMESPACE_KEY]: namespaceName,
+    ...(serviceAccount !== '' && { [SERVICE_ACCOUNT_KEY]: serviceAccount }),
+    ...(workload && { [WORKLOAD_KEY]: asValue(workload.name), [WORKLOAD_KIND_KEY]: workload.kind }),
+  };
+}
+
+/** Shortens a name to a value that selectors can have. */
+function asValue(name: string): string {
+  return name.slice(0, MAX_VALUE).replace(/[^a-z\d]+$/i, '');
+}
+
+// The annotations `weir.ingress` and `weir.egress`. They only restrict: a pod's author must not open what is closed.
+
+export interface AnnotatedRules {
+  /** The pod's lists. One with a mistake allows nothing. */
+  rules: PolicyTexts;
+  mistakes: UserError[];
+}
+
+export function rulesOfPod({ annotations }: Pod, presets: Presets | undefined): AnnotatedRules {
+  const rules: PolicyTexts = {};
+  const mistakes = Object.keys(annotations)
+    .filter((key) => !isPolicyKey(key))
+    .map(unsupported);
+  for (const direction of DIRECTIONS) {
+    const text = annotations[POLICY_KEYS[direction]];
+    if (text === undefined) continue;
+    rules[direction] = withProbes(direction, text);
+    try {
+      // the first check names the position of a mistake as the author sees it
+      for (const each of [text, withProbes(direction, text)])
+        checkRestriction(direction, each, 'annotation', presets);
+    } catch (error) {
+      if (!(error instanceof UserError)) throw error;
+      mistakes.push(error);
+      rules[direction] = withProbes(direction, 'none');
+    }
+  }
+  return { rules, mistakes };
+}
+
+/** Describes the labels of a pod that would configure weir on a container. */
+export function describeIdleLabels({ labels }: Pod): string[] {
+  return CONTAINER_LABELS.filter(({ key }) => Object.hasOwn(labels, key)).map(
+    ({ key }) =>
+      `label ${key} has no effect on a pod${isPolicyKey(key) ? ': write it as an annotation' : ''}`,
+  );
+}
+
+/** Adds the host to an ingress list, because kubelet's probes come from there. */
+function withProbes(direction: Direction, text: string): string {
+  if (direction === 'egress') return text;
+  return text.trim() === 'none' ? 'host' : `${text.trimEnd()}\nhost`;
+}
+
+function unsupported(key: string): UserError {
+  const hint =
+    key === 'weir.secrets'
+      ? "remove it: weir's secrets are not bound to namespaces, so pods get none"
+      : 'remove it: pods can have only weir.ingress and weir.egress';
+  return new UserError('POLICY_LABEL_INVALID', `annotation ${key} is not supported`, { hint });
 }

@@ -1,18 +1,22 @@
 /** Puts the rules of objects into force, and closes the objects for which the maps have no space. */
 import { describeError, UserError } from '../../../base/core/index.ts';
-import { type Datapath, PolicyTooLargeError } from '../../../network/datapath/index.ts';
 import { MapFullError } from '../../../base/kernel/index.ts';
-import type { Peer, Rule } from '../../../policy/index.ts';
-import { withClusterDns } from './cluster-dns.ts';
-import { type Size, measureRules } from './size.ts';
+import { type Datapath, PolicyTooLargeError } from '../../../network/datapath/index.ts';
+import {
+  compile,
+  type CompiledItem,
+  type EndpointIndex,
+  type Peer,
+  type Rule,
+} from '../../../policy/index.ts';
 import { isSameList, type Translation } from './translation.ts';
 
-/** An object in force is closed in favour of others only if it takes at least this part of the policy map. */
+/** The part of the policy map that an object in force must take to be closed in favour of others. */
 const LARGE = 1 / 8;
 
 export interface AdmissionOptions {
   enforcement: Pick<Datapath['enforcement'], 'identities' | 'ofKubernetes' | 'setKubernetes'>;
-  /** Of the policy map. */
+  /** The size of the policy map. */
   capacity: number;
   translations: () => Translation[];
   /** Rules that are of no object. */
@@ -26,7 +30,10 @@ export class Admission {
     this.#options = options;
   }
 
-  /** `changed` have other rules than those in force. Throws if the policy does not fit even with all of them closed. */
+  /**
+   * Puts all objects into force; `changed` have other rules than before. Throws if the policy does not fit even with
+   * all of them closed.
+   */
   apply(changed: readonly Translation[]): void {
     const { capacity } = this.#options;
     for (const [each, { entries, perPod }] of this.#sizes(changed))
@@ -94,4 +101,53 @@ export class Admission {
     const space = `the policy map has ${this.#options.capacity} for all rules`;
     return `it needs about ${entries} entries, and ${space}; write ranges of ports and addresses, or increase --bpf-map-size policy=…`;
   }
+}
+
+const FROM_AGENTS: Rule = {
+  labels: ['weir:kubernetes=dns-rules'],
+  endpointSelector: {
+    matchLabels: { 'k8s:io.kubernetes.pod.namespace': 'kube-system', 'k8s:k8s-app': 'kube-dns' },
+  },
+  ingress: [{ fromEntities: ['remote-node'], toPorts: [{ ports: [{ port: '53', protocol: 'UDP' }] }] }],
+  enableDefaultDeny: { ingress: false, egress: false },
+  isOfKubernetes: true,
+};
+
+/**
+ * Adds the rule that lets other hosts reach the cluster's DNS servers, while rules on DNS exist. The agent sends the
+ * queries of such pods from its host, after it has checked the server's ingress rules for the pod.
+ */
+export function withClusterDns(rules: Rule[]): Rule[] {
+  const hasNames = rules.some(({ egress = [] }) =>
+    egress.some(
+      ({ toFQDNs, toPorts = [] }) => toFQDNs !== undefined || toPorts.some(({ rules }) => rules?.dns),
+    ),
+  );
+  return hasNames ? [...rules, FROM_AGENTS] : rules;
+}
+
+export interface Size {
+  /** The entries for the pods that this host has. */
+  entries: number;
+  /** The entries for one pod, by its largest rule. */
+  perPod: number;
+}
+
+/** Estimates the entries that rules need in the policy map, without computing them: there may be billions. */
+export function measureRules(
+  rules: readonly Rule[],
+  local: readonly Peer[],
+  all: Pick<EndpointIndex, 'matching'>,
+): Size {
+  const entriesOf = ({ peers, ports }: CompiledItem): number => {
+    const pods = new Set(peers.selectors.flatMap((selector) => all.matching(selector)));
+    return (peers.ids.length + peers.ranges.length + peers.names.length + pods.size) * ports.length;
+  };
+  const size = { entries: 0, perPod: 0 };
+  for (const { subject, items } of compile(rules).rules) {
+    const perPod = [...items.ingress, ...items.egress].reduce((sum, item) => sum + entriesOf(item), 0);
+    size.entries += perPod * local.filter((peer) => subject.matches(peer)).length;
+    size.perPod = Math.max(size.perPod, perPod);
+  }
+  return size;
 }

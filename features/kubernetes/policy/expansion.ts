@@ -1,21 +1,25 @@
 /** Replaces what only Kubernetes can resolve in the rules of an object: ipBlocks, Services, entities and named ports. */
 import { parseCidr } from '../../../base/core/index.ts';
-import { ALL_PODS } from '../../../policy/index.ts';
-import type {
-  ApiObject,
-  CidrRange,
-  EgressItem,
-  Entity,
-  IngressItem,
-  LabelSelector,
-  Rule,
+import { namedPortKey, POD_SOURCE } from '../../../base/identity/index.ts';
+import {
+  ALL_PODS,
+  type ApiObject,
+  type CidrRange,
+  type EgressItem,
+  type Entity,
+  type IngressItem,
+  intersectSelectors,
+  isPortName,
+  type LabelSelector,
+  type PortRule,
+  type Rule,
 } from '../../../policy/index.ts';
 import type { Facts } from './facts.ts';
 import { IpBlock } from './ip-blocks.ts';
-import { withPortNumbers } from './named-ports.ts';
 
 const API_SERVER = 'default/kubernetes';
 const FROM_HOST: IngressItem = { fromEntities: ['host'] };
+const NO_DEFAULT_DENY = { ingress: false, egress: false };
 
 /** Peers of different kinds. An item has only one kind. */
 interface Peers {
@@ -31,7 +35,7 @@ export class Expansion {
   /** The blocks whose label the rules require. */
   readonly blocks: IpBlock[] = [];
   readonly #facts: Facts;
-  /** As in Cilium, the address ranges of its kinds match neither pods nor this host. */
+  /** Whether address ranges also match pods. As in Cilium, those of its kinds match neither pods nor this host. */
   readonly #hasBlocks: boolean;
 
   constructor(kind: ApiObject['kind'], rules: readonly Rule[], facts: Facts) {
@@ -105,7 +109,7 @@ export class Expansion {
     };
   }
 
-  /** `cluster` allows no container outside of Kubernetes, but denies those too. */
+  /** Returns the peers for entities. `cluster` allows no container outside of Kubernetes, but denies those too. */
   #ofEntities(entities: readonly Entity[], isDeny: boolean): Peers[] {
     return entities.flatMap((entity): Peers[] => {
       if (entity !== 'cluster' && entity !== 'kube-apiserver') return [{ entities: [entity] }];
@@ -144,4 +148,81 @@ function defaultDenyOf({ enableDefaultDeny, ingress, ingressDeny, egress, egress
     ingress: enableDefaultDeny?.ingress ?? (ingress ?? ingressDeny) !== undefined,
     egress: enableDefaultDeny?.egress ?? (egress ?? egressDeny) !== undefined,
   };
+}
+
+/** Returns the numbers that identities have for the key of a label. */
+type NumbersOf = (key: string) => string[];
+
+interface Numbered {
+  /** Selects the pods whose port has this number. */
+  owner: LabelSelector;
+  toPorts: PortRule[];
+}
+
+/**
+ * Replaces the names of ports by numbers. A name means the port that the receiving pod declares, which is a label of
+ * its identity. So an item is repeated for each number, and requires that label of the subject or of the peer. The rule
+ * must have `enableDefaultDeny`, because it may lose all its items.
+ */
+export function withPortNumbers(rule: Rule, numbersOf: NumbersOf): Rule[] {
+  const { ingress, ingressDeny, egress, egressDeny, endpointSelector = {}, ...shared } = rule;
+  const ofEgress = (item: EgressItem): EgressItem[] => [
+    ...withoutNames(item),
+    ...egressItems(item, numbersOf),
+  ];
+  const ofIngress = (section: 'ingress' | 'ingressDeny'): Rule[] =>
+    (rule[section] ?? []).flatMap((item) =>
+      numbered(item, numbersOf).map(({ owner, toPorts }) => ({
+        ...shared,
+        endpointSelector: intersectSelectors(endpointSelector, owner),
+        enableDefaultDeny: NO_DEFAULT_DENY,
+        [section]: [{ ...item, toPorts }],
+      })),
+    );
+  const own: Rule = {
+    ...rule,
+    ...(ingress && { ingress: ingress.flatMap(withoutNames) }),
+    ...(ingressDeny && { ingressDeny: ingressDeny.flatMap(withoutNames) }),
+    ...(egress && { egress: egress.flatMap(ofEgress) }),
+    ...(egressDeny && { egressDeny: egressDeny.flatMap(ofEgress) }),
+  };
+  return [own, ...ofIngress('ingress'), ...ofIngress('ingressDeny')];
+}
+
+/** Returns an item without its named ports. One that has only names is left out: without ports it would match all. */
+function withoutNames<Item extends IngressItem | EgressItem>(item: Item): Item[] {
+  if (item.toPorts === undefined || item.toPorts.length === 0) return [item];
+  const toPorts = item.toPorts
+    .map((rule) => ({ ...rule, ports: rule.ports.filter(({ port }) => !isPortName(port)) }))
+    .filter(({ ports }) => ports.length > 0);
+  return toPorts.length === 0 ? [] : [{ ...item, toPorts }];
+}
+
+function egressItems(item: EgressItem, numbersOf: NumbersOf): EgressItem[] {
+  const { toEndpoints, toEntities, toCIDR, toCIDRSet, toFQDNs, ...rest } = item;
+  const isForAll =
+    toEntities?.some((each) => each === 'all' || each === 'cluster') ?? !(toCIDR ?? toCIDRSet ?? toFQDNs);
+  const pods = toEndpoints ?? (isForAll ? [ALL_PODS] : []);
+  if (pods.length === 0) return [];
+  return numbered(item, numbersOf).map(({ owner, toPorts }) => ({
+    ...rest,
+    toEndpoints: pods.map((selector) => intersectSelectors(selector, owner)),
+    toPorts,
+  }));
+}
+
+function numbered({ toPorts = [] }: IngressItem | EgressItem, numbersOf: NumbersOf): Numbered[] {
+  const found: Numbered[] = [];
+  for (const rule of toPorts) {
+    for (const { port: name, protocol: given } of rule.ports.filter(({ port }) => isPortName(port))) {
+      for (const protocol of given === 'ANY' ? (['TCP', 'UDP', 'SCTP'] as const) : [given]) {
+        const key = namedPortKey(protocol, name);
+        for (const port of numbersOf(key)) {
+          const owner = { matchLabels: { [`${POD_SOURCE}:${key}`]: port } };
+          found.push({ owner, toPorts: [{ ...rule, ports: [{ port, protocol }] }] });
+        }
+      }
+    }
+  }
+  return found;
 }

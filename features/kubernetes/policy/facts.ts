@@ -123,7 +123,10 @@ export class Facts {
     return [...new Set(this.#endpoints.get(service))].toSorted();
   }
 
-  #selectedServices({ namespace, name, labels = {} }: ServiceSelector, uses: Set<string>): [string, Service][] {
+  #selectedServices(
+    { namespace, name, labels = {} }: ServiceSelector,
+    uses: Set<string>,
+  ): [string, Service][] {
     const { services } = this.#sources;
     if (namespace !== undefined && name !== undefined) {
       const key = `${namespace}/${name}`;

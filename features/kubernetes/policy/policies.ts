@@ -1,22 +1,21 @@
 /** The policy objects of the API server, in force on this node beside the imported rules. */
 import { type api, Listeners, parseCidr, type Supervisor, type Task } from '../../../base/core/index.ts';
-import type { Datapath } from '../../../network/datapath/index.ts';
 import { POD_NAMESPACE_KEY, POD_SOURCE } from '../../../base/identity/index.ts';
+import type { Datapath } from '../../../network/datapath/index.ts';
 import { ALL_PODS, API_VERSIONS, type ApiObject, type Peer, type Rule } from '../../../policy/index.ts';
-import type { Collection } from '../client/collection.ts';
+import type { Collection, Kind } from '../client/collection.ts';
 import type { View } from '../client/view.ts';
 import { ENDPOINT_SLICES, SERVICES } from '../services/kinds.ts';
 import { Admission } from './admission.ts';
 import { Facts } from './facts.ts';
 import type { IpBlock } from './ip-blocks.ts';
-import { POLICY_KINDS } from './kinds.ts';
 import { isSameList, Translation } from './translation.ts';
 
-/** Objects that lacked space or the proxy are tried again at this interval. */
+/** The interval at which objects that lacked space or the proxy are tried again. */
 const RETRY_MS = 30_000;
 const MAX_NAMED_IN_STATUS = 5;
 
-/** In force while it is unknown which objects exist. A deny rule would also stop the probes. */
+/** The rule that is in force while it is unknown which objects exist. A deny rule would also stop the probes. */
 const ALL_CLOSED: Rule = {
   labels: ['weir:kubernetes=policy-unknown'],
   endpointSelector: ALL_PODS,
@@ -31,7 +30,7 @@ export interface PoliciesOptions {
     Datapath['enforcement'],
     'identities' | 'ofKubernetes' | 'setKubernetes' | 'onIdentity' | 'onFull'
   >;
-  /** Of the policy map. */
+  /** The size of the policy map. */
   capacity: number;
   podSubnets: () => readonly string[];
   hostAddresses: () => readonly string[];
@@ -50,7 +49,7 @@ export class Policies {
   readonly #facts: Facts;
   readonly #admission: Admission;
   #translations = new Map<ApiObject, Translation>();
-  /** Those whose rules are not in force yet. */
+  /** The objects whose rules are not in force yet. */
   readonly #changed = new Set<Translation>();
   #blocks = new Map<string, IpBlock>();
   /** The labels of the blocks that all pods of this host were compared with. */
@@ -124,7 +123,7 @@ export class Policies {
     ];
   }
 
-  /** Call it when `podSubnets` or `hostAddresses` may have changed. */
+  /** Translates the objects again. Call it when `podSubnets` or `hostAddresses` may have changed. */
   wake(): void {
     this.#tasks[0]?.wake();
   }
@@ -153,7 +152,7 @@ export class Policies {
     return { state: bad.length > 0 ? 'warning' : 'ok', message: [count, ...named, ...more].join('; ') };
   }
 
-  /** A collection keeps an object until it changes, so only new ones are translated. */
+  /** Translates the objects that are new. A collection keeps an object until it changes. */
   async #readObjects(): Promise<void> {
     const { requireProxy, useLabels } = this.#options;
     const next = new Map<ApiObject, Translation>();
@@ -185,7 +184,7 @@ export class Policies {
     return changed;
   }
 
-  /** The rules need the numbers of its named ports before its first packet. */
+  /** Prepares the rules for a new identity. They need the numbers of its named ports before its first packet. */
   #addIdentity(labels: readonly string[]): void {
     this.#facts.addPorts(labels);
     this.#facts.readAddresses();
@@ -214,3 +213,28 @@ export class Policies {
     }
   }
 }
+
+interface Received {
+  metadata?: { name?: string; namespace?: string; uid?: string };
+  spec?: unknown;
+  specs?: unknown;
+}
+
+function policyKind(kind: ApiObject['kind'], group: string, name: string): Kind<ApiObject> {
+  const reduce = (object: unknown): ApiObject => {
+    const { metadata: { name = '', namespace, uid = '' } = {}, spec, specs } = object as Received;
+    return { kind, name, ...(namespace !== undefined && { namespace }), uid, spec, specs };
+  };
+  return {
+    name,
+    path: `/apis/${group}/${name}`,
+    reduce,
+    ...(kind !== 'NetworkPolicy' && { isOptional: true }),
+  };
+}
+
+export const POLICY_KINDS: readonly Kind<ApiObject>[] = [
+  policyKind('NetworkPolicy', 'networking.k8s.io/v1', 'networkpolicies'),
+  policyKind('CiliumNetworkPolicy', 'cilium.io/v2', 'ciliumnetworkpolicies'),
+  policyKind('CiliumClusterwideNetworkPolicy', 'cilium.io/v2', 'ciliumclusterwidenetworkpolicies'),
+];

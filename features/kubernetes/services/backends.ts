@@ -32,7 +32,8 @@ export function listCandidates(
     for (const endpoint of endpoints) {
       const key = `${endpoint.address} ${port}`;
       if (!families.includes(ipFamily(endpoint.address)) || specialAddressKind(endpoint.address)) continue;
-      if (endpointRank(endpoint) > endpointRank(found.get(key))) found.set(key, toCandidate(endpoint, port, sources));
+      if (endpointRank(endpoint) > endpointRank(found.get(key)))
+        found.set(key, toCandidate(endpoint, port, sources));
     }
   }
   return [...found].toSorted(([a], [b]) => (a < b ? -1 : 1)).map(([, candidate]) => candidate);

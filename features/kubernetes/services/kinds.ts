@@ -202,7 +202,12 @@ function readSlice({ metadata = {}, addressType, ports, endpoints }: ApiSlice): 
 }
 
 /** Only the first address has a meaning. With publishNotReadyAddresses, Kubernetes marks every endpoint as ready. */
-function readEndpoint({ addresses = [], conditions = {}, nodeName, targetRef }: ApiEndpoint): SliceEndpoint[] {
+function readEndpoint({
+  addresses = [],
+  conditions = {},
+  nodeName,
+  targetRef,
+}: ApiEndpoint): SliceEndpoint[] {
   const address = tryAddress(addresses[0] ?? '');
   if (address === undefined) return [];
   return [
@@ -215,6 +220,10 @@ function readEndpoint({ addresses = [], conditions = {}, nodeName, targetRef }: 
   ];
 }
 
-function readEndpointState({ ready = true, serving = true, terminating = false }): Pick<SliceEndpoint, 'state'> {
+function readEndpointState({
+  ready = true,
+  serving = true,
+  terminating = false,
+}): Pick<SliceEndpoint, 'state'> {
   return ready ? {} : { state: serving && terminating ? 'terminating' : 'unready' };
 }

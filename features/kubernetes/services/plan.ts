@@ -2,7 +2,14 @@
 import { ipFamily } from '../../../base/core/index.ts';
 import type { BalancedPort } from '../../../network/datapath/index.ts';
 import { POD_NETWORK } from '../../../base/identity/index.ts';
-import { toBackend, type Candidate, listCandidates, localCandidates, listRefusals, serving } from './backends.ts';
+import {
+  toBackend,
+  type Candidate,
+  listCandidates,
+  localCandidates,
+  listRefusals,
+  serving,
+} from './backends.ts';
 import type { BackendSources } from './backends.ts';
 import { type Frontends, serviceFrontends, type FrontendSources } from './frontends.ts';
 import type { EndpointSlice, Service, ServicePort } from './kinds.ts';
@@ -67,7 +74,11 @@ interface Parts extends Subject {
   problems: string[];
 }
 
-function balancedPort({ key, service, port }: Parts, suffix: string, chosen: readonly Candidate[]): BalancedPort {
+function balancedPort(
+  { key, service, port }: Parts,
+  suffix: string,
+  chosen: readonly Candidate[],
+): BalancedPort {
   return {
     key: portKey(key, port) + suffix,
     isKubernetes: true,
@@ -110,7 +121,9 @@ function externalPorts(parts: Parts, { addresses, nodeName }: PlanSources): Bala
       hostPorts: port.nodePort === undefined ? [] : [port.nodePort],
       ...(external.length > 0 && { external }),
       ...(floating.length > 0 && { floating }),
-      ...(service.isExternalLocal && { outsideBackends: serving(localCandidates(candidates)).map(toBackend) }),
+      ...(service.isExternalLocal && {
+        outsideBackends: serving(localCandidates(candidates)).map(toBackend),
+      }),
       relayed,
     },
   ];

@@ -1,21 +1,30 @@
 /** Keeps the balancer equal to the Services of the view. The work for a change does not depend on the number of Services. */
-import { type api, describeError, Listeners, type Log } from '../../../base/core/index.ts';
-import type { Balancer } from '../../../network/datapath/index.ts';
+import type { Server, ServerResponse } from 'node:http';
+import { type api, describeError, http, ipFamily, Listeners, type Log } from '../../../base/core/index.ts';
+import { POD_NETWORK } from '../../../base/identity/index.ts';
+import type { BalancedPort, Balancer } from '../../../network/datapath/index.ts';
 import type { FloatingFrontend } from '../../../network/service/index.ts';
 import type { Change, Collection } from '../client/collection.ts';
 import type { View } from '../client/view.ts';
 import { Addresses, type AddressFacts } from './addresses.ts';
+import { type BackendSources, type Candidate, listCandidates } from './backends.ts';
 import { Claims } from './claims.ts';
-import { FloatingAddresses, type FloatingRanges, wishedAddresses } from './floating-addresses.ts';
-import { HealthPorts } from './health-ports.ts';
+import {
+  FloatingAddresses,
+  type FloatingRanges,
+  floatingService,
+  wishedAddresses,
+} from './floating-addresses.ts';
 import { ENDPOINT_SLICES, type EndpointSlice, type Service, SERVICES } from './kinds.ts';
-import { NOTHING, type Plan, planService, type PlanSources, type Subject } from './plan.ts';
+import { NOTHING, type Plan, planService, type PlanSources, portKey, type Subject } from './plan.ts';
 import { PortWriter } from './port-writer.ts';
 import { Problems } from './problems.ts';
-import { listFloatingFrontends, serviceViews } from './views.ts';
 
 /** Limits the work of `retry` while a map is full. */
 const MAX_RETRIES = 200;
+const PROTOCOLS = { tcp: 'TCP', udp: 'UDP', sctp: 'SCTP' } as const;
+const IDLE_MS = 10_000;
+const MAX_CONNECTIONS = 64;
 
 export interface ServicesOptions extends Pick<PlanSources, 'hasContainer' | 'isFree'> {
   view: Pick<View, 'watch' | 'event' | 'request'>;
@@ -83,7 +92,7 @@ export class Services {
     this.#update(this.#allKeys());
   }
 
-  /** Call it after reservations of floating addresses have changed. */
+  /** Plans the Services with floating addresses again. Call it after reservations have changed. */
   reviewFloating(): void {
     this.#update(this.#withFloating);
   }
@@ -93,7 +102,7 @@ export class Services {
     this.#update([...this.#unsettled].slice(0, MAX_RETRIES));
   }
 
-  /** The Services stay in force. */
+  /** Stops following the view. The Services stay in force. */
   close(): void {
     this.#sources = undefined;
     this.health.close();
@@ -193,7 +202,7 @@ export class Services {
     return plans.flatMap(({ key, plan, errors }) => this.#apply(key, plan, errors));
   }
 
-  /** A failure for one Service must not end the batch. */
+  /** Plans one Service, and returns its errors: they must not end the batch. */
   #prepare(key: string, sources: PlanSources): { plan: Plan; errors: unknown[] } {
     try {
       const subject = this.#findSubject(key);
@@ -213,8 +222,151 @@ export class Services {
     this.#problems.ports.set(key, service, [...plan.problems, ...failures]);
     this.#unsettled.delete(key);
     if (failures.length > 0 || plan.isVolatile) this.#unsettled.add(key);
-    if (wishedAddresses(service).length > 0 && this.#options.nodeName !== undefined) this.#withFloating.add(key);
+    if (wishedAddresses(service).length > 0 && this.#options.nodeName !== undefined)
+      this.#withFloating.add(key);
     else this.#withFloating.delete(key);
     return errors;
   }
+}
+
+// Services in the formats of the API and of floating addresses.
+
+/** Returns one item for each port of a Service that is in force. `ids` has the numbers of the balancer's ports. */
+export function serviceViews(
+  subject: Subject,
+  { written, ids }: { written: readonly BalancedPort[]; ids: ReadonlyMap<string, number> },
+  sources: BackendSources,
+): api.Service[] {
+  return subject.service.ports.flatMap((port) => {
+    const prefix = portKey(subject.key, port);
+    const parts = written
+      .filter(({ key }) => key.startsWith(prefix))
+      .toSorted((a, b) => a.key.length - b.key.length);
+    if (parts[0] === undefined) return [];
+    const [protocol, addresses] = [PROTOCOLS[port.protocol], parts.flatMap((part) => part.addresses)];
+    const floating = parts
+      .flatMap((part) => [part.external ?? [], part.floating ?? []].flat())
+      .map((each) => ({ address: each.address, port: each.port }));
+    const used = new Set(parts.flatMap(({ backends }) => backends.map(({ address }) => address)));
+    return {
+      id: ids.get(parts[0].key) ?? 0,
+      name: subject.key,
+      protocol,
+      network: POD_NETWORK,
+      origin: ['kubernetes'],
+      frontend: { address: addresses[0] ?? '', port: port.port, protocol },
+      backends: listCandidates(subject, port, sources).map((each) =>
+        backendView(each, used.has(each.address)),
+      ),
+      containerId: '',
+      containerName: '',
+      endpoint: 0,
+      project: '',
+      service: '',
+      addresses,
+      names: [],
+      hostPorts: parts.flatMap(({ hostPorts }) => hostPorts),
+      ...(floating.length > 0 && { floating }),
+      affinitySeconds: parts[0].affinitySeconds,
+    };
+  });
+}
+
+function backendView(candidate: Candidate, isUsed: boolean): api.ServiceBackend {
+  const { address, port, pod = '', node = '', state = 'ready', place, isLocal } = candidate;
+  const unused = ({ ready: 'draining', terminating: 'stopping', unready: 'unhealthy' } as const)[state];
+  const remote = place === 'container' && !isLocal;
+  return {
+    address,
+    port,
+    container: pod,
+    node,
+    ...(remote && { remote }),
+    state: isUsed ? 'healthy' : unused,
+    weight: 1,
+  };
+}
+
+export function listFloatingFrontends(key: string, written: readonly BalancedPort[]): FloatingFrontend[] {
+  return written.flatMap(({ floating = [], protocol, backends, outsideBackends = backends }) =>
+    floating.flatMap(({ address, port }) => {
+      const hasBackend = outsideBackends.some((backend) => ipFamily(backend.address) === ipFamily(address));
+      return protocol === 'icmp'
+        ? []
+        : { address, port, protocol, service: floatingService(key), hasBackend };
+    }),
+  );
+}
+
+interface Entry {
+  health: NonNullable<Plan['health']>;
+  server: Server;
+  problem?: string;
+}
+
+/** Answers on `healthCheckNodePort` as kube-proxy does, so that a load balancer uses only nodes with a backend. */
+export class HealthPorts {
+  /** Called with the key of a Service after `problemOf` has changed. */
+  readonly onChange = new Listeners<[key: string]>();
+  readonly #entries = new Map<string, Entry>();
+
+  /** Opens, changes or closes the port of a Service. Tries again if it could not be opened. */
+  set(key: string, health: Plan['health']): void {
+    const before = this.#entries.get(key);
+    if (before !== undefined && before.health.port === health?.port) {
+      before.health = health;
+      if (before.problem !== undefined) before.server.listen(health.port);
+      return;
+    }
+    before?.server.close().closeAllConnections();
+    if (health === undefined) this.#entries.delete(key);
+    else this.#entries.set(key, this.#open(key, health));
+  }
+
+  problemOf(key: string): string | undefined {
+    return this.#entries.get(key)?.problem;
+  }
+
+  list(): { key: string; port: number }[] {
+    return [...this.#entries].flatMap(([key, { health, server }]) =>
+      server.listening ? { key, port: health.port } : [],
+    );
+  }
+
+  close(): void {
+    for (const key of this.#entries.keys()) this.set(key, undefined);
+  }
+
+  #open(key: string, health: Entry['health']): Entry {
+    const server = http.createServer((_request, response) =>
+      answer(response, key, entry.health.localEndpoints),
+    );
+    const entry: Entry = { health, server };
+    server.maxConnections = MAX_CONNECTIONS;
+    server.setTimeout(IDLE_MS);
+    server.on('listening', () => this.#note(key, entry, undefined));
+    server.on('error', (error) => {
+      if (!server.listening)
+        this.#note(key, entry, `healthCheckNodePort ${health.port}: ${describeError(error)}`);
+    });
+    server.listen(health.port);
+    return entry;
+  }
+
+  #note(key: string, entry: Entry, problem: string | undefined): void {
+    if (entry.problem === problem) return;
+    if (problem === undefined) delete entry.problem;
+    else entry.problem = problem;
+    this.onChange.emit(key);
+  }
+}
+
+function answer(response: ServerResponse, key: string, localEndpoints: number): void {
+  const [namespace, name] = key.split('/');
+  response.writeHead(localEndpoints > 0 ? 200 : 503, {
+    'Content-Type': 'application/json',
+    'X-Content-Type-Options': 'nosniff',
+    'X-Load-Balancing-Endpoint-Weight': localEndpoints,
+  });
+  response.end(JSON.stringify({ service: { namespace, name }, localEndpoints, serviceProxyHealthy: true }));
 }

@@ -62,7 +62,10 @@ export function slotDecisions(slot: Slot): Decisions {
       match,
     ]),
   ];
-  return { list: list.map(([verdict, when], at) => [decisionName(slot.number, at, verdict), when]), problems };
+  return {
+    list: list.map(([verdict, when], at) => [decisionName(slot.number, at, verdict), when]),
+    problems,
+  };
 }
 
 function sideDenials({ direction, isAudited, layers }: Side): [Verdict, Condition][] {

@@ -1,28 +1,43 @@
 /** The second engine for HTTP, gRPC and TLS server names. It does not open TLS. */
 import { createHash } from 'node:crypto';
-import { existsSync } from 'node:fs';
+import { once } from 'node:events';
+import { closeSync, existsSync, readFileSync } from 'node:fs';
+import { Socket } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { HostError, Listeners, monotonicClock, type Task } from '../../../base/core/index.ts';
+import { inNetworkNamespace, openServer, startConnecting } from '../../../base/kernel/index.ts';
 import type { Direction } from '../../../policy/index.ts';
-import type { Engine, EngineOptions, RequestRecord, Slot } from '../engine.ts';
+import {
+  type Engine,
+  type EngineOptions,
+  FIRST_PORT,
+  type RequestRecord,
+  type Slot,
+  SLOTS,
+} from '../engine.ts';
 import { connectionLimits, fileLimit } from '../limits.ts';
-import { ProxyProcess, stopProxyProcess, workFolder } from '../process.ts';
 import { readRecords, STOP_MS, writeRecord } from '../process-record.ts';
+import { ProxyProcess, stopProxyProcess, workFolder } from '../process.ts';
 import { AccessLog, MAX_FILE_SIZE } from './access-log.ts';
-import { ask, total } from './admin.ts';
+import { ask, statistics, total } from './admin.ts';
 import { envoyConfig, SOCKET, WORK } from './config.ts';
-import { type Decisions, slotDecisions, refusedNamesIn } from './decisions.ts';
+import { type Decisions, refusedNamesIn, slotDecisions } from './decisions.ts';
 import { findEnvoy } from './find.ts';
-import { load } from './load.ts';
-import { probeWorker } from './probe.ts';
 import { RecordReader } from './records.ts';
-import { KINDS, buildResource } from './resources.ts';
+import { buildResource, type EnvoyKind, KINDS, type Resource, resourceFile } from './resources.ts';
 
 const CONFIG_FILE = 'envoy.json';
 const READ_MS = 50;
 const CHECK_MS = 2_000;
-/** A write beyond the limit fails, and would also end the process if it did not ignore the signal. */
+/**
+ * The start of a command that limits the size of Envoy's files. A write beyond the limit fails, and would also end the
+ * process if it did not ignore the signal.
+ */
 const LIMITED = ['env', '--ignore-signal=XFSZ', 'prlimit', `--fsize=${MAX_FILE_SIZE}`, '--core=0', '--'];
+const LOOPBACK = '127.0.0.1';
+const LOAD_MS = 30_000;
+const POLL_MS = 5;
+const FAILURES = /\.update_(rejected|failure)$/;
 const FLAGS = [
   // no socket and no shared memory for a later process
   '--disable-hot-restart',
@@ -46,7 +61,7 @@ class Envoy implements Engine {
   readonly #log: AccessLog;
   #process: ProxyProcess | undefined;
   #reader: Task | undefined;
-  /** Says that the limit of connections is reached. */
+  /** The warning that the limit of connections is reached. */
   #limit: string | undefined;
   /** A warning with the names that are refused because their TLS would have to be opened. */
   #refusedNames: string | undefined;
@@ -181,4 +196,69 @@ class Envoy implements Engine {
 async function drain(socket: string, deadline: number): Promise<void> {
   await ask(socket, 'POST', '/drain_listeners');
   while ((await total(socket, IN_PROGRESS)) > 0 && monotonicClock.now() < deadline) await sleep(100);
+}
+
+/**
+ * Checks that Envoy serves requests: opens a connection and ends it, which leaves no record. Resolves when Envoy has
+ * closed its side too. The admin interface has a thread of its own, so its answer would prove nothing.
+ */
+export async function probeWorker(namespace: string, signal: AbortSignal): Promise<void> {
+  const fd = inNetworkNamespace(namespace, () => openServer(LOOPBACK, 0, 'TCP'));
+  try {
+    startConnecting(fd, LOOPBACK, FIRST_PORT + SLOTS.http.first);
+  } catch (error) {
+    closeSync(fd);
+    throw error;
+  }
+  await once(new Socket({ fd, signal }).resume().end(), 'close');
+}
+
+interface Loaded {
+  versions: Set<string>;
+  failures: number;
+}
+
+/**
+ * Gives Envoy new rules, and waits until it has them. Starts the process if necessary. Rejects with HostError
+ * PROXY_FAILED.
+ */
+export async function load(
+  process: ProxyProcess,
+  resources: ReadonlyMap<EnvoyKind, Resource>,
+): Promise<void> {
+  const before = await loadedBy(process);
+  for (const [kind, { version, text }] of resources) {
+    const path = process.path(resourceFile(kind));
+    const isLoaded = before?.versions.has(version) === true && existsSync(path);
+    // The file can have a later version, which Envoy has refused or not read yet.
+    if (!isLoaded || readFileSync(path, 'utf8') !== text) process.write(resourceFile(kind), text);
+  }
+  for (
+    const deadline = monotonicClock.now() + LOAD_MS;
+    monotonicClock.now() < deadline;
+    await sleep(POLL_MS)
+  ) {
+    await process.start();
+    const now = await loadedBy(process);
+    if (now === undefined) continue;
+    if ([...resources.values()].every(({ version }) => now.versions.has(version))) return;
+    if (now.failures > (before?.failures ?? 0))
+      throw new HostError(
+        'PROXY_FAILED',
+        `Envoy has refused the rules; see ${process.path('../output.log')}`,
+      );
+  }
+  throw new HostError('PROXY_FAILED', 'change the rules of Envoy: no answer');
+}
+
+/** Returns undefined if no process answers. */
+async function loadedBy(process: ProxyProcess): Promise<Loaded | undefined> {
+  const pattern = String.raw`\.decide\.(version_text|update_rejected|update_failure)$`;
+  const found = await statistics(process.path(SOCKET), pattern).catch(() => undefined);
+  if (found === undefined) return undefined;
+  const failures = [...found].reduce(
+    (sum, [name, value]) => sum + (FAILURES.test(name) ? Number(value) : 0),
+    0,
+  );
+  return { versions: new Set(found.values()), failures };
 }

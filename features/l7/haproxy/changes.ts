@@ -120,7 +120,11 @@ function stepLines(id: string, headers: readonly Choices[], always: readonly Hea
  * Returns the actions on each header: the secrets of the label, then the last clause first. Those that only log are apart
  * from the others.
  */
-function headerActions(sides: Sides, headers: readonly SecretHeader[], fixed: ReadonlySet<string>): Action[][] {
+function headerActions(
+  sides: Sides,
+  headers: readonly SecretHeader[],
+  fixed: ReadonlySet<string>,
+): Action[][] {
   const steps = new Map<string, Action[]>();
   const actions: Action[] = [
     ...secretClauses(sides).flatMap(({ match: clause }) =>

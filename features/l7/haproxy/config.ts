@@ -10,7 +10,6 @@ import { note } from './causes.ts';
 import { CHANGE_ROOM, changeRules } from './changes-config.ts';
 import { RULER } from './combine.ts';
 import { isAtLeast } from './find.ts';
-import { HEADER_NAMES } from './header-names.ts';
 import { ACTION, type HaproxyKind, MAP_COUNTS, mapName, OTHER_PROTOCOL } from './maps.ts';
 import { logFormat, RING } from './records.ts';
 import { decisionRules, HTTP_BACKEND, HTTP_FRONTEND, IS_ALLOWED, keyRules } from './rules-config.ts';
@@ -23,7 +22,7 @@ export const SOCKET = 'control.sock';
 export const FINISH_MS = 86_400_000;
 
 export interface ConfigOptions {
-  /** Such as 2.6.12. */
+  /** HAProxy's version, such as 2.6.12. */
   version: string;
   hasIpv6: boolean;
   recordsValues: boolean;
@@ -42,7 +41,10 @@ export function haproxyConfig(options: ConfigOptions): string {
   return [common(options), ...frontends, ...sites, ''].join('\n');
 }
 
-/** With one thread, no commit of a map comes between the steps of a request. 24 days is the longest timeout. */
+/**
+ * Returns the global section and the defaults. With one thread, no commit of a map comes between the steps of a
+ * request. 24 days is the longest timeout.
+ */
 function common(options: ConfigOptions): string {
   const lax = isAtLeast(options.version, '3.1') ? 'accept-unsafe-violations-in-http' : 'accept-invalid-http';
   return `global
@@ -142,7 +144,10 @@ function httpRules(map: string): string[] {
   ];
 }
 
-/** A condition waits for the bytes that it needs, and is false if they do not arrive in time. */
+/**
+ * Returns the rules that decide on a TLS handshake. A condition waits for the bytes that it needs, and is false if they
+ * do not arrive in time.
+ */
 function tlsRules(map: string): string[] {
   const rule = 'tcp-request content';
   const bytes = (offset: number, length: number): string => `req.payload(${offset},${length}),hex`;
@@ -171,3 +176,16 @@ function tlsRules(map: string): string[] {
     'default_backend tcp',
   ];
 }
+
+// HAProxy sends the names of headers in lower case, and cannot keep their spelling. These get their usual one, for
+// programs that compare them exactly.
+
+export const HEADER_NAMES = `
+  Accept Accept-Encoding Accept-Language Accept-Ranges Allow Authorization Cache-Control Connection Content-Disposition
+  Content-Encoding Content-Length Content-Range Content-Type Cookie Date ETag Expect Expires Host If-Match
+  If-Modified-Since If-None-Match Keep-Alive Last-Modified Location Origin Range Referer Retry-After SOAPAction
+  Sec-WebSocket-Accept Sec-WebSocket-Extensions Sec-WebSocket-Key Sec-WebSocket-Protocol Sec-WebSocket-Version Server
+  Set-Cookie Transfer-Encoding Upgrade User-Agent Vary WWW-Authenticate X-Forwarded-For X-Forwarded-Host X-Forwarded-Proto
+`
+  .trim()
+  .split(/\s+/);

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { FAILURES_MAP, FAILURES_TEXT } from './causes.ts';
-import { ChangedNames } from './changed-names.ts';
+import { ChangedNames } from './haproxy.ts';
 import { haproxyConfig } from './config.ts';
 import { EXAMPLE_SLOTS, PEM } from './example.test-support.ts';
 import { slotLines, MAP_COUNTS, joinMaps } from './maps.ts';

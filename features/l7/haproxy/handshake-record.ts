@@ -33,7 +33,8 @@ export function parseHandshake(
     rule: 0,
   };
   // the slot is noted after the handshake, unless the client has too many connections
-  if (slot === '-') return error.includes('handshake') ? { ...record, reason: handshakeReason(detail) } : undefined;
+  if (slot === '-')
+    return error.includes('handshake') ? { ...record, reason: handshakeReason(detail) } : undefined;
   const status = /^([1-9]\d\d)P/.exec(state)?.[1];
   if (status === undefined)
     return Number(total) - Number(handshake) < CHECK_MS ? { ...record, reason: UNTRUSTED } : undefined;

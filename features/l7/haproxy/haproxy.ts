@@ -1,25 +1,23 @@
 /** The engine for HTTP, gRPC and TLS server names. */
 import { createHash } from 'node:crypto';
-import { existsSync } from 'node:fs';
+import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { HostError, Listeners } from '../../../base/core/index.ts';
-import type { Task } from '../../../base/core/index.ts';
+import { HostError, Listeners, replaceFile, type Task } from '../../../base/core/index.ts';
 import { type Direction, selectsName } from '../../../policy/index.ts';
 import type { Engine, EngineOptions, RequestRecord, SiteName, Slot } from '../engine.ts';
 import { connectionLimits, fileLimit } from '../limits.ts';
-import { ProxyProcess, SHARED, stopProxyProcess, workFolder } from '../process.ts';
 import { STOP_MS } from '../process-record.ts';
-import { SecretHeaders } from '../secret-headers.ts';
+import { ProxyProcess, SHARED, stopProxyProcess, workFolder } from '../process.ts';
+import { listHeaderUses, SecretHeaders } from '../secret-headers.ts';
 import { FAILURES_MAP, FAILURES_TEXT } from './causes.ts';
 import { Certificates } from './certificates.ts';
-import { ChangedNames } from './changed-names.ts';
-import { haproxyConfig, FINISH_MS, SOCKET } from './config.ts';
+import { FINISH_MS, haproxyConfig, SOCKET } from './config.ts';
 import { ask, busyKeys, followRing, processId } from './control.ts';
 import { findHaproxy } from './find.ts';
 import { HANDSHAKE, parseHandshake } from './handshake-record.ts';
 import { LoadedMaps } from './loaded-maps.ts';
-import { slotLines, joinMaps, type SlotLines } from './maps.ts';
-import { ReadPosition } from './read-position.ts';
+import { joinMaps, slotLines, type SlotLines } from './maps.ts';
 import { loggedAt, parseRecord, RING } from './records.ts';
 import { ReplacedLogs } from './replaced.ts';
 import { YOUNG_MS } from './rules-config.ts';
@@ -28,10 +26,17 @@ import { SavedTlsSetup } from './tls-setup.ts';
 
 const LIMIT_CHECK_MS = 2_000;
 const CONFIG_FILE = 'haproxy.cfg';
-/** Reuses buffers instead of calling malloc for each request. */
+/** HAProxy's flag for reusing buffers instead of calling malloc for each request. */
 const POOLS = '-dMglobal';
 const ATTEMPTS = 6;
 const RETRY_MS = 100;
+/** The headers that every process can change. The most common ones come first, because HAProxy tries them in turn. */
+const USUAL = `
+  authorization x-api-key api-key x-goog-api-key apikey private-token x-auth-token ocp-apim-subscription-key cookie
+  user-agent
+`
+  .trim()
+  .split(/\s+/);
 
 export interface HaproxyOptions extends EngineOptions {
   /** Default: `findHaproxy`. */
@@ -53,7 +58,7 @@ class Haproxy implements Engine {
   #reader: Task | undefined;
   readonly #replaced: ReplacedLogs;
   #limitCheck: Task | undefined;
-  /** Says which limit of connections is reached. */
+  /** The warning about the limit of connections that is reached. */
   #limit: string | undefined;
   readonly #position: ReadPosition;
   readonly #changedNames: ChangedNames;
@@ -261,4 +266,62 @@ async function reachedLimit(socket: string, maxFiles: number): Promise<string | 
   if (address !== undefined) return `the HTTP proxy refuses connections of ${address}, which has ${client}`;
   const [full] = await busyKeys(socket, 'slots', slot);
   return full && `the HTTP proxy refuses connections for a set of rules that has ${slot}`;
+}
+
+/** Remembers up to when HAProxy's log was read, so that the next agent reports the requests after that. */
+export class ReadPosition {
+  /** The time of the first line that is not reported yet. */
+  time = 0;
+  readonly #path: string;
+  #saved = 0;
+
+  constructor(folder: string) {
+    this.#path = join(folder, 'read-until');
+    if (existsSync(this.#path)) this.time = this.#saved = Number(readFileSync(this.#path, 'utf8')) || 0;
+  }
+
+  /** Writes the position to its file. After a crash, the lines since the last call are reported again. */
+  save(): void {
+    if (this.time !== this.#saved) writeFileSync(this.#path, String(this.time));
+    this.#saved = this.time;
+  }
+}
+
+/**
+ * The headers that HAProxy can change. Their names are in its configuration, so a new one needs a new process. None is
+ * ever removed, and a file passes them on to the next agent, which must arrive at the same configuration.
+ */
+export class ChangedNames {
+  readonly #folder: string;
+  readonly #file: string;
+
+  constructor(folder: string) {
+    this.#folder = folder;
+    this.#file = join(folder, 'changed-headers');
+  }
+
+  get all(): string[] {
+    const saved = existsSync(this.#file) ? readFileSync(this.#file, 'utf8').split('\n') : [];
+    return [...new Set([...USUAL, ...saved])];
+  }
+
+  /**
+   * Returns whether the slots need a new name. `expected` are added before a slot has them: otherwise a DNS answer would
+   * replace the process, and reset the handshakes in progress.
+   */
+  add(slots: readonly Slot[], expected: readonly string[] = []): boolean {
+    const changed = listHeaderUses(slots).filter(
+      ({ mismatch }) => mismatch !== undefined && mismatch !== 'LOG',
+    );
+    const needed = [...changed.map(({ name }) => name), ...expected.map((name) => name.toLowerCase())].filter(
+      (name) => !USUAL.includes(name),
+    );
+    if (needed.length === 0) return false;
+    const { all } = this;
+    if (needed.every((name) => all.includes(name))) return false;
+    mkdirSync(this.#folder, { recursive: true, mode: 0o700 });
+    replaceFile(this.#file, [...new Set([...all, ...needed])].join('\n'));
+
+    return true;
+  }
 }

@@ -2,15 +2,18 @@
 import type { Direction, HttpRequest } from '../../../policy/index.ts';
 import type { RequestRecord } from '../engine.ts';
 import { HELLO_MS } from '../limits.ts';
-import { NOT_HTTP, pathWithoutValues, describeRefusal } from '../record-text.ts';
+import { describeRefusal, NOT_HTTP, pathWithoutValues } from '../record-text.ts';
 import { CAUSE, withCause } from './causes.ts';
 import { NOTES } from './changes-config.ts';
-import { withChanges } from './changes-record.ts';
+import { REFUSALS, TOKEN } from './changes.ts';
 import type { HaproxyKind } from './maps.ts';
 
 export const RING = 'requests';
 export const ENDS = ['%ci', '%cp', '%fi', '%fp'];
-/** For a frontend with requests. Formatting two addresses for each request would take half the time of the log. */
+/**
+ * The rule that keeps the addresses of a connection with requests as text. Formatting them for each request would take
+ * half the time of the log.
+ */
 export const KEEP_ENDS = String.raw`tcp-request session set-var-fmt(sess.ends) "%[src]\t%[src_port]\t%[dst]\t%[dst_port]"`;
 
 type Decision = Pick<RequestRecord, 'verdict' | 'direction' | 'rule'>;
@@ -20,7 +23,9 @@ export type DirectionOf = (slot: number, serverName?: string) => Direction;
 const VERDICTS = { a: 'allowed', u: 'audited', d: 'denied' } as const;
 const AUTHORITY = /^[a-z][a-z\d+.-]*:\/\/[^/?]*/i;
 
-/** Fields are separated by tabs, which HAProxy escapes in the text of requests. */
+/**
+ * Returns the format of a listener's log. Fields are separated by tabs, which HAProxy escapes in the text of requests.
+ */
 export function logFormat(kind: HaproxyKind, recordsValues: boolean, isOpened = false): string {
   const slot = isOpened ? '%[var(sess.slot)]/%[var(sess.bare)]' : '%[so_name]';
   const common = ['%[date(0,ms)]', slot, '%[var(txn.result)]', CAUSE];
@@ -83,13 +88,13 @@ export function parseEnds([client = '', from, server = '', to]: string[]): Pick<
 
 let last = { results: '-', decision: undefined as Decision | undefined };
 
-/** Most requests have the same results as the one before. */
+/** Parses the results of a request, unless they equal those of the one before, as most do. */
 function cachedDecisionOf(results: string): Decision | undefined {
   if (results !== last.results) last = { results, decision: parseDecision(results) };
   return last.decision;
 }
 
-/** `results` has those of the last step first. */
+/** Parses the results of a request's steps, of which the last one comes first. */
 function parseDecision(results: string): Decision | undefined {
   let decision: Decision | undefined;
   for (const result of results.split('/').toReversed()) {
@@ -174,10 +179,33 @@ export function decodeField(field = '-'): string {
   return field === '-' ? '' : field;
 }
 
-/** HAProxy writes special bytes as #HH. */
+/** Decodes the special bytes that HAProxy writes as #HH. */
 function unescape(text: string): string {
   if (!text.includes('#')) return text;
   return text.replaceAll(/(?:#[\dA-F]{2})+/g, (run) =>
     Buffer.from(run.replaceAll('#', ''), 'hex').toString(),
   );
+}
+
+type Changes = Partial<Pick<RequestRecord, 'verdict' | 'reason' | 'secrets' | 'mismatches'>>;
+
+/** The changes of the last request. Most requests have the same notes as the one before. */
+let lastChanges = { notes: '-', changes: {} as Changes };
+
+/** Reads what the log says about the changes of a request's headers. Adds to a record. `notes` is the field `NOTES`. */
+export function withChanges(record: RequestRecord, notes = '-'): RequestRecord {
+  if (notes === '-') return record;
+  if (notes !== lastChanges.notes) lastChanges = { notes, changes: parseChanges(notes) };
+  return Object.assign(record, lastChanges.changes);
+}
+
+function parseChanges(notes: string): Changes {
+  const namesOf = (letter: string): string[] => {
+    const found = notes.split('/').filter((each) => each.startsWith(letter));
+    return [...new Set(found.map((each) => Buffer.from(each.slice(1), 'hex').toString()))].toSorted();
+  };
+  const [refusal] = namesOf(TOKEN.refusal);
+  if (refusal !== undefined) return { verdict: 'denied', reason: REFUSALS[refusal as keyof typeof REFUSALS] };
+  const [secrets, mismatches] = [namesOf(TOKEN.secret), namesOf(TOKEN.log)];
+  return { ...(secrets.length > 0 && { secrets }), ...(mismatches.length > 0 && { mismatches }) };
 }

@@ -7,7 +7,6 @@
 import { selectsName } from '../../../policy/index.ts';
 import type { Origin, Site, SiteName, Slot } from '../engine.ts';
 import { linesOfSides, type SlotLines } from './maps.ts';
-import { Memo } from './memo.ts';
 import { authorityFile, pemDigest, keyPairFile, type PemFile } from './pem.ts';
 import { nameLines, NAMES_MAP, ORIGINS_MAP, patternLine, PATTERNS_MAP } from './site-maps.ts';
 import { drainingLines, PLAIN, REFUSED, RULE_MAPS, unopenedLines } from './site-maps.ts';
@@ -49,7 +48,7 @@ export class SitePlanner {
     authorities: new Memo(),
   };
 
-  /** What cannot be used is refused, and is among the problems. */
+  /** Returns the maps and certificates for these slots. What cannot be used is refused, and is among the problems. */
   plan(slots: readonly Slot[], roots: string): SitePlan {
     for (const memo of Object.values(this.#memos) as Memo<unknown>[]) memo.nextRound();
     const round = new Round(this.#memos, roots);
@@ -143,7 +142,10 @@ class Round {
     }
   }
 
-  /** A list finds a certificate by the exact name. So that of a pattern has a listener for itself. */
+  /**
+   * Returns the listener for a name. A list finds a certificate by the exact name, so that of a pattern has a listener
+   * for itself.
+   */
   #listener({ name, addresses, certificate }: SiteName): string | undefined {
     const file = this.#keyPair(certificate, addresses === undefined ? '' : name);
     if (file === undefined) return this.#refuse(name, 'its certificate or key is not valid, or too weak');
@@ -188,4 +190,22 @@ function siteRules(site: Site, id: string): Rules {
 function originFiles(authority: PemFile, client?: PemFile): OriginFiles {
   const name = pemDigest(authority.name + (client?.name ?? ''));
   return { name, authority, ...(client !== undefined && { client }) };
+}
+
+/** Keeps results for as long as each round asks for them. */
+export class Memo<Value> {
+  readonly #entries = new Map<string, { value: Value; round: number }>();
+  #round = 0;
+
+  get(key: string, make: () => Value): Value {
+    const entry = this.#entries.get(key) ?? { value: make(), round: -1 };
+    if (entry.round < 0) this.#entries.set(key, entry);
+    entry.round = this.#round;
+    return entry.value;
+  }
+
+  nextRound(): void {
+    for (const [key, { round }] of this.#entries) if (round < this.#round) this.#entries.delete(key);
+    this.#round++;
+  }
 }

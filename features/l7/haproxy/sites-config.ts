@@ -104,7 +104,8 @@ export function siteSections(options: Options): string[] {
       'no option abortonclose',
       `use-server %[${site('listener')}] if TRUE`,
       ...listeners.map(
-        ([name]) => `server ${name} ${listenerSocket(name)} weight 0 send-proxy-v2 proxy-v2-options unique-id`,
+        ([name]) =>
+          `server ${name} ${listenerSocket(name)} weight 0 send-proxy-v2 proxy-v2-options unique-id`,
       ),
     ]),
     section('frontend sites', [

@@ -34,7 +34,9 @@ const KNOWN = Array.from({ length: 100 * 20 }, (_, at) => [Math.floor(at / 20), 
 function requests(known = KNOWN): fc.Arbitrary<Buffer> {
   return fc.oneof(
     ...known.map(([key, version]) =>
-      structures(messageSchema(key, version)!.request!.fields).map((body) => requestFrame(key, version, body)),
+      structures(messageSchema(key, version)!.request!.fields).map((body) =>
+        requestFrame(key, version, body),
+      ),
     ),
   );
 }

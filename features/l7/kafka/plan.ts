@@ -1,13 +1,19 @@
 /** Works out what the proxy does with a request. It has no state and does no I/O. */
-import type { KafkaRequest } from '../../../policy/index.ts';
+import { decideKafka, type KafkaRequest } from '../../../policy/index.ts';
 import type { RequestRecord, Slot } from '../engine.ts';
 import type { Structure } from './decode.ts';
 import { API, highestVersion } from './messages.ts';
-import { ANY_TOPIC, encodeRequest, inspect, NO_REQUEST, topicName } from './request.ts';
-import type { Inspected } from './request.ts';
-import { denial, encodeResponse, filterMetadata, lowerVersions, olderApiVersions } from './response.ts';
-import { FETCH_SESSION_ID_NOT_FOUND, TOPIC_AUTHORIZATION_FAILED, UNSUPPORTED_VERSION } from './response.ts';
-import { decide, decideTopics } from './verdict.ts';
+import { ANY_TOPIC, encodeRequest, inspect, type Inspected, NO_REQUEST, topicName } from './request.ts';
+import {
+  denial,
+  encodeResponse,
+  FETCH_SESSION_ID_NOT_FOUND,
+  filterMetadata,
+  lowerVersions,
+  olderApiVersions,
+  TOPIC_AUTHORIZATION_FAILED,
+  UNSUPPORTED_VERSION,
+} from './response.ts';
 
 export type Outcome = Omit<RequestRecord, 'time' | 'client' | 'server' | 'request'> & {
   request: KafkaRequest;
@@ -22,10 +28,10 @@ export interface Expected {
 
 export interface Plan {
   outcome: Outcome;
-  /** For the broker. */
+  /** The bytes for the broker. */
   forward?: Buffer;
   expected?: Expected;
-  /** For the client, after the responses to its earlier requests. */
+  /** The bytes for the client, after the responses to its earlier requests. */
   answer?: Buffer;
   /** What follows instead of the next request: the end, or bytes that pass unread. */
   next?: 'close' | 'tunnel';
@@ -100,8 +106,8 @@ function planPassing(slot: Slot, inspected: Inspected, outcome: Outcome, frame: 
 }
 
 /**
- * Clients ignore a response without brokers, and ask for all of their topics at once. So the proxy asks the broker
- * for the allowed topics, and adds the errors for the others.
+ * Plans for a Metadata request. Clients ignore a response without brokers, and ask for all of their topics at once. So
+ * the proxy asks the broker for the allowed topics, and adds the errors for the others.
  */
 function planMetadata(slot: Slot, inspected: Inspected): Pick<Plan, 'forward' | 'expected'> {
   const { request, correlation, header, body, message } = inspected;
@@ -118,8 +124,9 @@ function planMetadata(slot: Slot, inspected: Inspected): Pick<Plan, 'forward' | 
 }
 
 /**
- * In a session, a Fetch reads topics that it does not name. So the proxy asks for no session, and tells a client that
- * has one that it has ended. Either way the client goes on, and names all topics in each request.
+ * Takes the session out of a Fetch. In a session, a Fetch reads topics that it does not name. So the proxy asks for no
+ * session, and tells a client that has one that it has ended. Either way the client goes on, and names all topics in
+ * each request.
  */
 function withoutSession(inspected: Inspected, plan: Plan): Plan {
   const epoch = inspected.body['epoch'] ?? EPOCH.none;
@@ -132,7 +139,10 @@ function withoutSession(inspected: Inspected, plan: Plan): Plan {
   };
 }
 
-/** After version 0 of SaslHandshake, client and broker exchange tokens that are no requests. */
+/**
+ * Plans for the step before raw SASL. After version 0 of SaslHandshake, client and broker exchange tokens that are no
+ * requests.
+ */
 function planRawSasl(slot: Slot, inspected: Inspected, plan: Plan): Plan {
   const { outcome, next } = planUnreadable(
     slot,
@@ -144,4 +154,29 @@ function planRawSasl(slot: Slot, inspected: Inspected, plan: Plan): Plan {
     outcome: { ...outcome, status: UNSUPPORTED_VERSION },
     answer: denial(inspected, UNSUPPORTED_VERSION),
   };
+}
+
+// Decides on a request with the rules of both sides.
+
+export type Verdict = Pick<RequestRecord, 'verdict' | 'direction' | 'rule'>;
+
+export function decide(slot: Slot, request: KafkaRequest): Verdict {
+  let result: Verdict = { verdict: 'denied', direction: 'ingress', rule: 0 };
+  for (const direction of ['egress', 'ingress'] as const) {
+    const side = slot[direction];
+    if (side === undefined) continue;
+    const { isAllowed, rule } = decideKafka(
+      side.filter.kind === 'kafka' ? side.filter.layers : [[]],
+      request,
+    );
+    if (!isAllowed && !side.isAudited) return { verdict: 'denied', direction, rule };
+    if (result.verdict !== 'audited')
+      result = { verdict: isAllowed ? 'allowed' : 'audited', direction, rule };
+  }
+  return result;
+}
+
+/** Returns the verdict on a request if it had other topics. */
+export function decideTopics(slot: Slot, request: KafkaRequest, topics: string[]): Verdict['verdict'] {
+  return decide(slot, { ...request, topics }).verdict;
 }

@@ -113,7 +113,12 @@ async function finish({ servers, connections }: OpenSlot): Promise<void> {
 }
 
 /** Undefined if the client has reset the connection already. */
-function socketAddresses({ remoteAddress, remotePort, localAddress, localPort }: Socket): Addresses | undefined {
+function socketAddresses({
+  remoteAddress,
+  remotePort,
+  localAddress,
+  localPort,
+}: Socket): Addresses | undefined {
   if (remoteAddress === undefined || localAddress === undefined) return undefined;
   return {
     client: { address: remoteAddress, port: remotePort! },

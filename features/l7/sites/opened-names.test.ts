@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { IDLE_MS, MAX_NAMES, OpenedNames } from './opened-names.ts';
+import { IDLE_MS, MAX_NAMES, OpenedNames } from './sites.ts';
 
 const NAMES = Array.from({ length: MAX_NAMES }, (_, at) => `n${at}.a.example`);
 const PATTERNS = new Set(['*.a.example', '*.b.example', 'listed.a.example']);

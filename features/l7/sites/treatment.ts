@@ -54,7 +54,8 @@ export function slotTreatment(slot: Slot, name: string, secrets: SecretValues): 
   const [egress, ingress] = [sideStage(slot.egress, name, secrets), sideStage(slot.ingress, name, secrets)];
   const first = egress?.opened ?? ingress?.opened;
   if (egress === undefined || ingress === undefined || first === undefined) return undefined;
-  const site = (): Omit<Site, 'names'> | undefined => buildSite(slot, name, { egress, ingress, first }, secrets);
+  const site = (): Omit<Site, 'names'> | undefined =>
+    buildSite(slot, name, { egress, ingress, first }, secrets);
   return { isResolved: first.isResolved, terminatingTLS: first.terminatingTLS, site };
 }
 

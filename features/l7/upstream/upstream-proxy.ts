@@ -1,28 +1,63 @@
 /** The agent's side of an upstream proxy: the connector, its device, and the synthetic addresses. */
+import { createHash } from 'node:crypto';
 import { once } from 'node:events';
-import { rmSync } from 'node:fs';
+import {
+  chmodSync,
+  closeSync,
+  mkdirSync,
+  openSync,
+  readdirSync,
+  readFileSync,
+  readlinkSync,
+  rmSync,
+  symlinkSync,
+} from 'node:fs';
+import { connect } from 'node:net';
+import { join, relative } from 'node:path';
+import { addAbortSignal } from 'node:stream';
+import { json } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { type api, type Comparison, describeError, Listeners, type Task } from '../../../base/core/index.ts';
+import { fileURLToPath } from 'node:url';
+import {
+  addressFromNumber,
+  addressNumber,
+  type api,
+  type Cidr,
+  cidrContains,
+  cidrSize,
+  type Comparison,
+  describeError,
+  Listeners,
+  type Log,
+  parseCidr,
+  type Supervisor,
+  type Task,
+} from '../../../base/core/index.ts';
 import { ConnectorDevice, type Datapath, type Repair } from '../../../network/datapath/index.ts';
 import { proxyComparisons } from '../comparisons.ts';
 import type { RequestRecord } from '../engine.ts';
-import { type ProxyProcess, stopProxyProcess } from '../process.ts';
+import { readRecords } from '../process-record.ts';
+import { folderWithPackages, NODE, NODE_FLAGS, ProxyProcess, SHARED, stopProxyProcess } from '../process.ts';
 import type { ResolvedNames } from '../sites/sources.ts';
 import {
-  type ConnectorOptions,
-  connectorProcess,
-  namespaceOfConnector,
-  readConnectorReport,
-} from './connector-process.ts';
-import { type ConnectorSettings, type Failure, NAMES_FOLDER, SETTINGS_FILE } from './control.ts';
-import type { ProxyAccess, Report } from './control.ts';
-import { proxyAddress, connectTo, errorProblem } from './proxy-request.ts';
-import { SyntheticAddresses } from './synthetic-addresses.ts';
+  type ConnectorSettings,
+  controlSocket,
+  type Failure,
+  INHERITED,
+  NAMES_FOLDER,
+  type ProxyAccess,
+  type Report,
+  SETTINGS_FILE,
+} from './control.ts';
+import { connectTo, errorProblem, proxyAddress } from './proxy-request.ts';
 
 const CHECK_MS = 1_000;
-/** The status waits this long for the proxy and for the connector. */
+/** How long the status waits for the proxy and for the connector. */
 const STATUS_MS = 2_000;
 const MAX_SHOWN = 3;
+const REPLY_MS = 5_000;
+/** Time that a replaced process has for its connections. */
+const FINISH_MS = 86_400_000;
 
 export interface UpstreamProxyOptions extends ConnectorOptions {
   datapath: Datapath;
@@ -60,7 +95,9 @@ export class UpstreamProxy {
     this.#addresses = new SyntheticAddresses(this.#process.path(NAMES_FOLDER), range);
   }
 
-  /** Call it after the endpoints are restored. What fails is tried again, and is in the status. */
+  /**
+   * Starts the connector. Call it after the endpoints are restored. What fails is tried again, and is in the status.
+   */
   async start(): Promise<void> {
     const { datapath, supervisor } = this.#options;
     const [faults, repair] = [() => this.#device.faults(), () => this.#device.repair()];
@@ -103,7 +140,7 @@ export class UpstreamProxy {
     return proxyComparisons('the connector', () => [this.#process]);
   }
 
-  /** Leaves the connector running. */
+  /** Stops the tasks, and leaves the connector running. */
   async close(): Promise<void> {
     await Promise.all([this.#task?.stop(), this.#repair?.stop()]);
     await this.#process.close();
@@ -143,7 +180,8 @@ export class UpstreamProxy {
   /** Resolves to whether the connector has answered. */
   async #collect(): Promise<boolean> {
     const { pid } = this.#process;
-    const report = pid === undefined ? pid : await readConnectorReport(this.#process, pid).catch(() => undefined);
+    const report =
+      pid === undefined ? pid : await readConnectorReport(this.#process, pid).catch(() => undefined);
     if (report !== undefined) this.#publish(report);
     return report !== undefined;
   }
@@ -182,4 +220,119 @@ async function probe(proxy: ProxyAccess): Promise<string | undefined> {
 export async function removeConnector(folder: string): Promise<void> {
   await stopProxyProcess(folder);
   rmSync(folder, { recursive: true, force: true });
+}
+
+/**
+ * Gives each name that is reached through the upstream proxy an address of its own. The connector reads the same table.
+ */
+export class SyntheticAddresses {
+  readonly #folder: string;
+  readonly #range: Cidr;
+  /** The number of addresses, without the first and the last one. */
+  readonly #size: number;
+  readonly #byName = new Map<string, string>();
+  readonly #taken = new Set<string>();
+
+  /** Continues with the table in `folder`, because containers still have its addresses. */
+  constructor(folder: string, range: string) {
+    this.#folder = folder;
+    this.#range = parseCidr(range);
+    this.#size = Number(cidrSize(this.#range)) - 2;
+    mkdirSync(folder, { recursive: true });
+    chmodSync(folder, 0o755);
+    for (const address of readdirSync(folder)) {
+      if (cidrContains(this.#range, address)) this.#note(readlinkSync(join(folder, address)), address);
+      else rmSync(join(folder, address));
+    }
+  }
+
+  get isFull(): boolean {
+    return this.#taken.size >= this.#size;
+  }
+
+  /** Returns undefined if the range is full. A name usually has the same address after a reboot. */
+  of(name: string): string | undefined {
+    const known = this.#byName.get(name);
+    if (known !== undefined || this.isFull) return known;
+    const first = addressNumber(this.#range.address) + 1n;
+    for (let at = createHash('sha256').update(name).digest().readUInt32BE(); ; at++) {
+      const address = addressFromNumber(first + BigInt(at % this.#size));
+      if (this.#taken.has(address)) continue;
+      symlinkSync(name, join(this.#folder, address));
+      this.#note(name, address);
+      return address;
+    }
+  }
+
+  /** Frees the addresses that policy no longer knows by their names, if more than half of the range is taken. */
+  collect(isUsed: (name: string, address: string) => boolean): void {
+    if (this.#taken.size <= this.#size / 2) return;
+    for (const [name, address] of this.#byName) {
+      if (isUsed(name, address)) continue;
+      rmSync(join(this.#folder, address), { force: true });
+      this.#byName.delete(name);
+      this.#taken.delete(address);
+    }
+  }
+
+  #note(name: string, address: string): void {
+    this.#byName.set(name, address);
+    this.#taken.add(address);
+  }
+}
+
+// Runs the connector, and asks it for its failures.
+
+export interface ConnectorOptions {
+  folder: string;
+  supervisor: Supervisor;
+  log: Log;
+}
+
+/** Returns the path of the namespace in which a connector of an earlier agent listens. */
+export function namespaceOfConnector(folder: string): string | undefined {
+  const [running] = readRecords(folder);
+  return running && `/proc/${running.pid}/fd/${INHERITED.namespace}`;
+}
+
+/** Returns the connector's process. `onReport` gets the failures from the time without an agent. */
+export function connectorProcess(
+  options: ConnectorOptions,
+  device: ConnectorDevice,
+  onReport: (report: Report) => void,
+): ProxyProcess {
+  const script = fileURLToPath(new URL('./connector.js', import.meta.url));
+  const shared = folderWithPackages(script);
+  const process: ProxyProcess = new ProxyProcess({
+    ...options,
+    name: 'the connector to the upstream proxy',
+    namespace: '/proc/self/ns/net',
+    shared,
+    command: [...NODE, ...NODE_FLAGS, join(SHARED, relative(shared, script))],
+    version: createHash('sha256').update(readFileSync(script)).digest('hex'),
+    socketOf: controlSocket,
+    stopSignal: 'SIGTERM',
+    finishMs: FINISH_MS,
+    isOnHost: true,
+    inherit: () => [device.openListener(), openSync(`/proc/self/fd/${device.namespace}`, 'r')],
+    probe: (pid, signal) => readConnectorReport(process, pid, signal).then(onReport),
+    isReady: (pid) => readConnectorReport(process, pid).then((report) => (onReport(report), true)),
+  });
+  return process;
+}
+
+/** Takes the failures since the last call. Rejects if the connector does not answer; with a signal, only when that aborts. */
+export async function readConnectorReport(
+  process: ProxyProcess,
+  pid: number,
+  signal = AbortSignal.timeout(REPLY_MS),
+): Promise<Report> {
+  const folder = openSync(process.path(''), 'r'); // the whole path may be too long for a socket
+  try {
+    return (await json(
+      addAbortSignal(signal, connect(`/proc/self/fd/${folder}/${controlSocket(pid)}`)),
+    )) as Report;
+  } finally {
+    closeSync(folder);
+  }
 }

@@ -2,14 +2,19 @@
  * The addresses to which DNS names of rules have resolved. They survive a restart of the agent, because containers do not
  * repeat their queries then.
  */
-import { backgroundTasks, describeError, Listeners, systemClock } from '../../../base/core/index.ts';
-import type { Subsystem } from '../../../base/core/index.ts';
+import { appendFileSync, readFileSync } from 'node:fs';
+import {
+  backgroundTasks,
+  describeError,
+  Listeners,
+  replaceFile,
+  type Subsystem,
+  systemClock,
+} from '../../../base/core/index.ts';
 import { MapFullError } from '../../../base/kernel/index.ts';
 import type { NamesOptions } from '../options.ts';
 import type { LearnedName, LearnedNamesOptions } from './learned-name.ts';
-import { LearnedNamesFile } from './learned-names-file.ts';
 import { NameRoom } from './name-room.ts';
-import { type RefusedName, RefusedNames } from './refused-names.ts';
 
 /** Time for which every address stays allowed after the end of its time to live. */
 const GRACE_MS = 600_000;
@@ -22,8 +27,9 @@ const LONGEST_TTL_SECONDS = 86_400;
 const MAX_PER_CONTAINER = 8192;
 /** Share of a limit from which on addresses may soon have to make room. */
 const CROWDED = 3 / 4;
-/** Expired addresses that a running container keeps: much software resolves names only when it starts. */
+/** The limit of expired addresses that a running container keeps: much software resolves names only when it starts. */
 const MAX_EXPIRED = 1000;
+const MAX_NAMES = 1000;
 
 export class LearnedNames {
   /** Called before a container gets an answer for a name. The answer waits for a promise, which must not reject. */
@@ -244,4 +250,96 @@ function pairKey({ name, address }: Pick<LearnedName, 'name' | 'address'>): stri
 
 function learnedKey(entry: Omit<LearnedName, 'expires'>): string {
   return `${entry.container} ${pairKey(entry)}`;
+}
+
+/** The last such address of a name in a container. */
+export interface RefusedName extends LearnedName {
+  /** The limit that was reached. */
+  reason: string;
+}
+
+type Options = Pick<LearnedNamesOptions, 'log' | 'now' | 'running'>;
+
+/** DNS names of rules whose new addresses could not be allowed, for the status and for traces. */
+export class RefusedNames {
+  readonly #options: Options;
+  /** By container and name, the latest last. */
+  readonly #names = new Map<string, RefusedName>();
+  #loggedAt = -Infinity;
+
+  constructor(options: Options) {
+    this.#options = options;
+  }
+
+  list(): RefusedName[] {
+    if (this.#names.size === 0) return [];
+    const [now, running] = [this.#options.now(), this.#options.running()];
+    return [...this.#names.values()].filter(
+      ({ container, expires }) => running.has(container) && expires > now,
+    );
+  }
+
+  /** Notes a refusal. It logs once a minute at most, because containers can cause thousands. */
+  add(refused: RefusedName): void {
+    const { container, name, reason } = refused;
+    const { log, now } = this.#options;
+    this.delete(container, name);
+    this.#names.set(`${container} ${name}`, refused);
+    if (this.#names.size > MAX_NAMES) this.#names.delete(this.#names.keys().next().value!);
+    if (now() - this.#loggedAt < 60_000) return;
+    this.#loggedAt = now();
+    log.warn('cannot allow the addresses of a name', { container, name, reason });
+  }
+
+  delete(container: string, name: string): void {
+    this.#names.delete(`${container} ${name}`);
+  }
+}
+
+/** A file with one JSON object per line. New addresses are appended, because there may be hundreds per second. */
+export class LearnedNamesFile {
+  readonly #path: string;
+  /** Lines in the file, some of which later ones replace. */
+  #lines = 0;
+
+  constructor(path: string) {
+    this.#path = path;
+  }
+
+  get lines(): number {
+    return this.#lines;
+  }
+
+  /** Returns the entries without those that were not written completely. */
+  read(): LearnedName[] {
+    let text = '';
+    try {
+      text = readFileSync(this.#path, 'utf8');
+    } catch {
+      return []; // no name was resolved yet
+    }
+    return text.split('\n').flatMap(parseLine);
+  }
+
+  append(entries: readonly LearnedName[]): void {
+    appendFileSync(this.#path, entries.map(formatLine).join(''));
+    this.#lines += entries.length;
+  }
+
+  replace(entries: readonly LearnedName[]): void {
+    replaceFile(this.#path, entries.map(formatLine).join(''), 0o600);
+    this.#lines = entries.length;
+  }
+}
+
+function parseLine(line: string): LearnedName[] {
+  try {
+    return [JSON.parse(line) as LearnedName];
+  } catch {
+    return [];
+  }
+}
+
+function formatLine(entry: LearnedName): string {
+  return `${JSON.stringify(entry)}\n`;
 }

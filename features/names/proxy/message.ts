@@ -202,7 +202,11 @@ export function hasEdnsAt(query: Buffer, end: number): boolean {
 }
 
 /** Returns the response to a query that is not allowed. Clients with EDNS also get the error "Prohibited". */
-export function refusalResponse(query: Buffer, end = HEADER, code: 'refused' | 'nameError' = 'refused'): Buffer {
+export function refusalResponse(
+  query: Buffer,
+  end = HEADER,
+  code: 'refused' | 'nameError' = 'refused',
+): Buffer {
   const hasName = end > HEADER;
   const hasEdns = hasName && hasEdnsAt(query, end);
   const response = Buffer.concat([query.subarray(0, end), hasEdns ? PROHIBITED : Buffer.alloc(0)]);

@@ -7,10 +7,12 @@ import type { Socket } from 'node:dgram';
 import type { Clock } from '../../../base/core/index.ts';
 import { failureResponse, HEADER, questionKey, truncate, withId } from './message.ts';
 import { type NameRules, orIgnore, reportAndDeliver } from './name-rules.ts';
-import { ServerSocket } from './server-socket.ts';
 
 const IDS = 0x1_0000;
-/** Larger answers would need fragments, which are lost in many networks (RFC 9715). */
+/**
+ * The size of the largest answer in a datagram. Larger ones would need fragments, which are lost in many networks (RFC
+ * 9715).
+ */
 const LARGEST = 1400;
 /** Time for a server to answer. Clients repeat their query earlier. */
 export const TIMEOUT_MS = 10_000;
@@ -18,7 +20,7 @@ export const TIMEOUT_MS = 10_000;
 const REPEAT_MS = 100;
 /** Time until a query is sent again from another port. Until then, a slow server can still answer it. */
 const RENEW_MS = 3000;
-/** A further query replaces the oldest one. */
+/** The limit of open queries. A further one replaces the oldest. */
 const MAX_QUERIES = 1024;
 /** Limits the clients that wait for the same answer. */
 const MAX_WAITING = 256;
@@ -68,7 +70,7 @@ export class Upstream {
   readonly #options: UpstreamOptions;
   /** By question, the oldest first. */
   readonly #queries = new Map<string | undefined, Query>();
-  /** Used for the next query. */
+  /** The port for the next query. */
   #port: Port | undefined;
 
   constructor(options: UpstreamOptions) {
@@ -106,7 +108,7 @@ export class Upstream {
     port.socket.send(withId(query.sender.query, query.id));
   }
 
-  /** The first message or its answer may be lost. */
+  /** Sends a query again, because the first message or its answer may be lost. */
   #repeat(query: Query, now: number): void {
     if (now < query.sentAt + REPEAT_MS) return;
     query.sentAt = now;
@@ -154,11 +156,15 @@ export class Upstream {
     return port;
   }
 
-  /** No server runs at the address. Clients ask the next one at once if they get a response. */
+  /**
+   * Answers the queries of a port with a failure, because no server runs at the address. Clients then ask the next one
+   * at once.
+   */
   #fail(port: Port): void {
     const queries = [...port.queries];
     this.#close(port);
-    for (const client of queries.flatMap(({ waiting }) => waiting)) client.reply(failureResponse(client.query));
+    for (const client of queries.flatMap(({ waiting }) => waiting))
+      client.reply(failureResponse(client.query));
   }
 
   #close(port: Port): void {
@@ -186,7 +192,10 @@ export class Upstream {
     return query?.port === port && query.id === id ? query : undefined;
   }
 
-  /** Other clients with the same question may need another answer, for example with signatures. */
+  /**
+   * Passes a response to the clients that wait for it. Those with another query for the same question, for example with
+   * signatures, get an answer of their own.
+   */
   #answer({ sender, waiting }: Query, response: Buffer): void {
     const message = response.length > LARGEST ? truncate(response) : response;
     reportAndDeliver(response, sender.rules, () => {
@@ -204,4 +213,46 @@ function isLate(response: Buffer, { repeated }: Port): boolean {
 
 function isEqual(one: Client, other: Client): boolean {
   return one.rules === other.rules && one.query.subarray(2).equals(other.query.subarray(2));
+}
+
+export interface ServerSocketOptions {
+  /** A new socket. It is closed with this object. */
+  socket: Socket;
+  server: string;
+  port: number;
+  onMessage: (message: Buffer) => void;
+  /** Called when no server runs at the address. */
+  onFailure: () => void;
+}
+
+/** A socket that is connected to a DNS server: the kernel drops datagrams of others, and reports that no server runs. */
+export class ServerSocket {
+  readonly #options: ServerSocketOptions;
+  /** Messages from before the socket was connected. */
+  #unsent: Buffer[] | undefined = [];
+  #isClosed = false;
+
+  constructor(options: ServerSocketOptions) {
+    this.#options = options;
+    const { onFailure, onMessage, port, server, socket } = options;
+    socket.on('error', onFailure).on('message', onMessage).connect(port, server);
+    socket.once('connect', () => {
+      const messages = this.#unsent ?? [];
+      this.#unsent = undefined;
+      for (const message of messages) this.send(message);
+    });
+  }
+
+  send(message: Buffer): void {
+    const { onFailure, socket } = this.#options;
+    if (this.#isClosed) return;
+    if (this.#unsent !== undefined) this.#unsent.push(message);
+    else socket.send(message, (error) => (error ? onFailure() : undefined));
+  }
+
+  /** Closes the socket. Idempotent. */
+  close(): void {
+    if (!this.#isClosed) this.#options.socket.close();
+    this.#isClosed = true;
+  }
 }

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Aliases } from './aliases.ts';
+import { Aliases } from './dns-rules.ts';
 
 test('an alias counts for the client that has got it, until its time to live ends', () => {
   let now = 0;

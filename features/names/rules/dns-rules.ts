@@ -13,7 +13,6 @@ import {
 import type { CompiledPolicy } from '../../../policy/index.ts';
 import type { ClientPort, NameRules } from '../proxy/name-rules.ts';
 import type { Endpoints, PolicyLabels, Runtime } from '../../../network/endpoint/index.ts';
-import { Aliases } from './aliases.ts';
 import type { DeniedQuery, RefusedAnswer } from './denied-query.ts';
 import { type DnsServer, serversAt } from './dns-server.ts';
 import type { ProxiedNames } from './proxied-names.ts';
@@ -21,8 +20,18 @@ import type { LearnedNames } from '../learned/learned-names.ts';
 
 const DNS_PORT = 53;
 const MAX_CACHED = 10_000;
-/** The server can be a container that starts, ends or changes its labels. */
+/** How long rules stay cached. The server can be a container that starts, ends or changes its labels. */
 const MAX_AGE_MS = 1000;
+/**
+ * The least time for which an alias is allowed. A client needs a moment for its next query, also if the time to live is
+ * 0.
+ */
+const SHORTEST_TTL_SECONDS = 5;
+const LONGEST_TTL_SECONDS = 86_400;
+/** Limits of targets for each client, and of aliases for each target. The oldest ones make room. */
+const MAX_TARGETS = 8192;
+const MAX_ALIASES = 16;
+const COLLECT_MS = 60_000;
 
 export interface DnsRulesOptions {
   datapath: Datapath;
@@ -40,7 +49,10 @@ export interface DnsRulesOptions {
   onUsed: (client: Endpoint, server: DnsServer, protocol: number) => void;
 }
 
-/** Valid for a short time, as long as the endpoint exists, and its owner and the policy are the same. */
+/**
+ * The rules of an endpoint for a server. They are valid for a short time, as long as the endpoint exists, and its owner
+ * and the policy are the same.
+ */
 interface Cached {
   endpoint: Endpoint;
   owner: Owner;
@@ -193,7 +205,7 @@ export class DnsRules {
     if (address !== undefined) onLimit?.({ name, address, client: { address: client, endpoint } });
   }
 
-  /** An answer waits for the proxy: for new sets of rules, and for the sites of its own names. */
+  /** Returns what an answer has to wait for: the proxy needs new sets of rules, and the sites of its own names. */
   #pending(names: readonly string[]): Promise<void> | undefined {
     const { datapath, learnedNames } = this.#options;
     const all = [datapath.redirect.loading, ...names.flatMap((name) => learnedNames.onAnswer.emit(name))];
@@ -258,4 +270,63 @@ function isOnNetwork({ groups }: Owner, { container }: DnsServer): boolean {
 /** Whether a client reaches a container over a network of both, and not through a port of the host. */
 function isNeighbour({ groups }: Owner, { container, published }: DnsServer): boolean {
   return !published && container?.groups.some((group) => group !== 0 && groups.includes(group)) === true;
+}
+
+/** The times at which the aliases of one target expire, by their names. */
+type Expiries = Map<string, number>;
+
+/** The aliases (CNAME) that containers have resolved. Some clients follow an alias with a query of their own. */
+export class Aliases {
+  readonly #now: () => number;
+  /** By client and target. */
+  readonly #clients = new Map<string, Map<string, Expiries>>();
+  #collectedAt = 0;
+
+  constructor(now: () => number) {
+    this.#now = now;
+  }
+
+  /** Returns the names that lead to `target` by answers which the client has got, and which are still valid. */
+  of(client: string, target: string): string[] {
+    return this.#valid(client, target).map(([name]) => name);
+  }
+
+  /** Records that a name leads to the targets. So do its own aliases, as long as these are valid. */
+  add(client: string, name: string, targets: readonly { name: string; ttl: number }[]): void {
+    this.#collect();
+    const aliases = [...this.#valid(client, name), [name, Infinity] as const];
+    const known = this.#clients.get(client) ?? new Map<string, Expiries>();
+    this.#clients.set(client, known);
+    for (const target of targets) {
+      const seconds = Math.min(Math.max(target.ttl, SHORTEST_TTL_SECONDS), LONGEST_TTL_SECONDS);
+      const expiries = known.get(target.name) ?? new Map<string, number>();
+      for (const [alias, until] of aliases) {
+        const expires = Math.max(Math.min(until, this.#now() + seconds * 1000), expiries.get(alias) ?? 0);
+        if (alias !== target.name) setLatest(expiries, alias, expires, MAX_ALIASES);
+      }
+      setLatest(known, target.name, expiries, MAX_TARGETS);
+    }
+  }
+
+  #valid(client: string, target: string): [string, number][] {
+    const expiries = this.#clients.get(client)?.get(target) ?? [];
+    return [...expiries].filter(([, expires]) => expires > this.#now());
+  }
+
+  #collect(): void {
+    if (this.#now() - this.#collectedAt < COLLECT_MS) return;
+    this.#collectedAt = this.#now();
+    for (const [client, targets] of this.#clients) {
+      for (const target of targets.keys())
+        if (this.#valid(client, target).length === 0) targets.delete(target);
+      if (targets.size === 0) this.#clients.delete(client);
+    }
+  }
+}
+
+/** Sets an entry as the latest one, and removes the oldest if there are too many. */
+function setLatest<Value>(map: Map<string, Value>, key: string, value: Value, limit: number): void {
+  map.delete(key);
+  map.set(key, value);
+  if (map.size > limit) map.delete(map.keys().next().value!);
 }

@@ -36,7 +36,11 @@ export function serversAt(datapath: Datapath, address: string, protocol: number)
   }));
 }
 
-function serverTargets({ balancer, ipcache, services }: Datapath, to: string, protocol: 'tcp' | 'udp'): Target[] {
+function serverTargets(
+  { balancer, ipcache, services }: Datapath,
+  to: string,
+  protocol: 'tcp' | 'udp',
+): Target[] {
   const published = THIS_HOST.test(to) || ipcache.sources.host.includes(to);
   const ports = (published ? services.list() : []).filter(
     (each) =>

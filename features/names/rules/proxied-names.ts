@@ -1,19 +1,27 @@
 /** Decides which names containers reach through the upstream proxy. These resolve to a synthetic address. */
 import { type Cidr, cidrContains, parseCidr } from '../../../base/core/index.ts';
 import { type CompiledRule, METADATA, selectsName } from '../../../policy/index.ts';
-import { RealAddresses } from './real-addresses.ts';
+import { Resolver } from 'node:dns/promises';
+import { monotonicClock, parseAddress } from '../../../base/core/index.ts';
 
-/** For the proxy, these would mean its own machine or link. */
+/** The time limit of a lookup. Clients repeat their query after two seconds or more. */
+const TIMEOUT_MS = 1_500;
+const KEEP_MS = 30_000;
+const MAX_KEPT = 10_000;
+/** The limit of lookups at a time. Each has a socket. */
+const MAX_RUNNING = 512;
+
+/** The ranges that would mean the proxy's own machine or link. */
 const LOCAL = ['0.0.0.0/8', '127.0.0.0/8', '169.254.0.0/16', '::/127', 'fe80::/10', ...METADATA].map(
   parseCidr,
 );
 const LOCAL_DOMAINS = ['localhost', 'weir'];
-/** Has a dot, and the proxy cannot read it as an address, as it would `10.0.0.1` or `0x7f.0x1`. */
+/** Matches a name with a dot that the proxy cannot read as an address, as it would `10.0.0.1` or `0x7f.0x1`. */
 const SITE_NAME = /^([-\w]+\.)+(?!(\d+|0x[\da-f]*)$)[-\w]+$/;
 
 /** What is reached without the proxy. */
 export interface ProxyExceptions {
-  /** Each includes the names below it. `*` stands for all names. */
+  /** Domains, each with the names below it. `*` stands for all names. */
   domains: string[];
   cidrs: string[];
 }
@@ -57,7 +65,10 @@ export class ProxiedNames {
     return client.isAudited || isNamed(name, client.rules) ? this.#choose(name, client) : undefined;
   }
 
-  /** A denied address stays as it is, so that the proxy is no way around the rule. */
+  /**
+   * Returns the addresses that a container gets for a name. A denied address stays as it is, so that the proxy is no
+   * way around the rule.
+   */
   async #choose(name: string, { rules, server }: NameClient): Promise<string[] | undefined> {
     const { isInside, addressOf } = this.#options;
     const direct = (await this.#real.of(name, server)).filter(
@@ -92,4 +103,49 @@ function isDenied(address: string, rules: readonly CompiledRule[]): boolean {
           : verdict === 'deny' && contains(cidr) && !except.some(contains),
       ),
     );
+}
+
+/**
+ * Asks a DNS server for the addresses of a name. Behind an upstream proxy, it often has no answer for outside names.
+ */
+export class RealAddresses {
+  /** By server and name. */
+  readonly #kept = new Map<string, { addresses: string[]; until: number }>();
+  readonly #running = new Map<string, Promise<string[]>>();
+
+  /** Resolves to no addresses if the server fails or is silent. Rejects if too many lookups are in progress. */
+  async of(name: string, server: string): Promise<string[]> {
+    const key = `${server} ${name}`;
+    const kept = this.#kept.get(key);
+    if (kept !== undefined && monotonicClock.now() < kept.until) return kept.addresses;
+    if (!this.#running.has(key) && this.#running.size >= MAX_RUNNING) throw new Error('too many lookups');
+    const running = this.#running.get(key) ?? this.#start(key, name, server);
+    // a silent server delays only the first query for a name
+    return kept?.addresses.length === 0 ? [] : running;
+  }
+
+  #start(key: string, name: string, server: string): Promise<string[]> {
+    const running = lookUp(name, server).then((addresses) => {
+      this.#running.delete(key);
+      if (this.#kept.size >= MAX_KEPT) this.#kept.clear();
+      this.#kept.set(key, { addresses, until: monotonicClock.now() + KEEP_MS });
+      return addresses;
+    });
+    this.#running.set(key, running);
+    return running;
+  }
+}
+
+async function lookUp(name: string, server: string): Promise<string[]> {
+  const resolver = new Resolver({ timeout: TIMEOUT_MS / 3, tries: 3 });
+  const timer = setTimeout(() => resolver.cancel(), TIMEOUT_MS);
+  try {
+    resolver.setServers([server]);
+    const results = await Promise.allSettled([resolver.resolve4(name), resolver.resolve6(name)]);
+    return results.flatMap((result) => (result.status === 'fulfilled' ? result.value.map(parseAddress) : []));
+  } catch {
+    return []; // Node.js does not take this server
+  } finally {
+    clearTimeout(timer);
+  }
 }

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as fc from '../../../base/core/random.test-support.ts';
 import { encodeAnswer } from '../../../bpf/index.ts';
-import { describeResponse } from './query.ts';
+import { describeResponse } from './seen-queries.ts';
 import { SeenQueries, type SeenQuery } from './seen-queries.ts';
 
 const CLIENT = { address: '10.210.0.4', port: 40000 };

@@ -1,21 +1,20 @@
 /** Reports the answered DNS queries of containers: from the copies of the datapath, and from the agent's own servers. */
 import type { api } from '../../../base/core/index.ts';
-import { answerSize, decodeAnswer } from '../../../bpf/index.ts';
 import type { RingBuffer } from '../../../base/kernel/index.ts';
-import { isResponse, parseQuestion } from '../proxy/message.ts';
+import { answerSize, decodeAnswer } from '../../../bpf/index.ts';
+import { isResponse, parseQuestion, QUESTION_END, readAnswer, responseCode } from '../proxy/message.ts';
 import { orIgnore, type QueryEnds } from '../proxy/name-rules.ts';
-import { describeResponse } from './query.ts';
 
 const [TCP, UDP] = [6, 17] as const;
 const NS_PER_MS = 1e6;
-/** Docker passes on an answer at once, so few others come between. */
+/** The number of recent queries that are kept. Docker passes on an answer at once, so few others come between. */
 const MAX_RECENT = 256;
 const RECENT_MS = 1000;
-/** About as many as the ring holds. */
+/** The limit of dropped queries that are kept: about as many as the ring holds. */
 const MAX_DROPPED = 8192;
 
 export interface SeenQuery extends QueryEnds {
-  /** Of the answer, in ms since 1970. */
+  /** The time of the answer, in ms since 1970. */
   time: number;
   dns: api.FlowDns;
   /** Set if the container may have made up the answer, which must allow nothing then. */
@@ -82,7 +81,10 @@ export class SeenQueries {
     if (dns !== undefined) this.#add({ time: Date.now(), ...ends, dns });
   }
 
-  /** The same in place of Docker's server, unless that has forwarded the query through the container's device. */
+  /**
+   * Reports an answer that was given in place of Docker's server, unless that has forwarded the query through the
+   * container's device.
+   */
   reportOfDocker(response: Buffer, ends: QueryEnds): void {
     const dns = describeResponse(response);
     if (dns === undefined) return;
@@ -118,4 +120,34 @@ function isForwarded({ time, client, dns }: SeenQuery, other: SeenQuery): boolea
     dns.query === other.dns.query &&
     dns.type === other.dns.type
   );
+}
+
+const TYPES: Partial<Record<number, string>> = {
+  1: 'A',
+  2: 'NS',
+  5: 'CNAME',
+  6: 'SOA',
+  12: 'PTR',
+  15: 'MX',
+  16: 'TXT',
+  28: 'AAAA',
+  33: 'SRV',
+  64: 'SVCB',
+  65: 'HTTPS',
+  255: 'ANY',
+};
+
+/**
+ * Describes a DNS query by the response that a container has got. Returns undefined if the message is no response to
+ * one question. Of a cut message, complete records count.
+ */
+export function describeResponse(response: Buffer): api.FlowDns | undefined {
+  const question = parseQuestion(response);
+  if (question === undefined || !isResponse(response)) return undefined;
+  const type = response.readUInt16BE(question.end - QUESTION_END);
+  const rcode = responseCode(response);
+  const dns = { query: question.name, type: TYPES[type] ?? String(type), rcode, addresses: [] };
+  if (rcode !== 0) return dns;
+  const { addresses, ttl } = readAnswer(response, question);
+  return ttl === Infinity ? dns : { ...dns, addresses, ttl };
 }

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { after, test } from 'node:test';
 import { isOn, parseDockerArguments, optionValues } from './docker-arguments.ts';
 import { refuseOpenings, warningsAbout } from './openings.ts';
-import { openReportFile } from './report-file.ts';
+import { openReportFile } from './run.ts';
 import { addedVariables, collectVariables } from './variables.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'weir-run-'));

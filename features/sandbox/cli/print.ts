@@ -42,7 +42,8 @@ const OTHERWISE = ['label', 'env', 'volume', 'rm', 'detach', 'quiet'];
 export function asCommand(container: SandboxContainer): string {
   const { network } = container;
   const lines = containerArguments(container, network.name).map((words) => words.map(quoted).join(' '));
-  const create = network.id === undefined ? `docker ${creationArguments(network).map(quoted).join(' ')}\n` : '';
+  const create =
+    network.id === undefined ? `docker ${creationArguments(network).map(quoted).join(' ')}\n` : '';
   return `${create}docker run ${lines.join(' \\\n  ')}\n`;
 }
 
@@ -85,7 +86,10 @@ function composeVolumes({ docker, mounts }: SandboxContainer): string[] {
   return [...optionValues(docker, 'volume'), ...mounts];
 }
 
-function composeKeys(keys: Record<string, string>, valueOf: (option: string) => unknown): Record<string, unknown> {
+function composeKeys(
+  keys: Record<string, string>,
+  valueOf: (option: string) => unknown,
+): Record<string, unknown> {
   return Object.fromEntries(Object.entries(keys).map(([option, key]) => [key, valueOf(option)]));
 }
 

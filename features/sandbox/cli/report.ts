@@ -3,8 +3,11 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { Client } from '../../../base/command/index.ts';
 import { denialText, inert, shellWord, siteText } from './denial-text.ts';
 import { FlowFollower } from './follow-flows.ts';
-import { presetsFor } from './preset-match.ts';
 import { type Counted, type Reached, Tally, type Totals } from './tally.ts';
+import type { api } from '../../../base/core/index.ts';
+import type { Denial } from './denial.ts';
+
+const ITEM = /^(?<name>[-\w.*]+):(?<port>\d+)(?:\/tcp)?(?:\s+(?<methods>[A-Z|]+))?(?:\s+(?<path>\/\S*))?$/;
 
 export interface Report extends Totals {
   container: string;
@@ -14,12 +17,18 @@ export interface Report extends Totals {
   reason?: string;
 }
 
-/** The agent reads the proxy's log every 50 ms. It reads the datapath's events before a container's network ends. */
+/**
+ * The wait for the last flows. The agent reads the proxy's log every 50 ms, and the datapath's events before a
+ * container's network ends.
+ */
 const PROXY_LOG_MS = 75;
 const PRESETS_MS = 2_000;
 const MAX_LINES = 20;
 
-/** Call it before the container starts, and `finish` after it has ended. Neither waits long, nor rejects. */
+/**
+ * Collects the flows of a sandbox. Call it before the container starts, and `finish` after it has ended. Neither waits
+ * long, nor rejects.
+ */
 export function watchSandbox(client: Client, containerName: string): Promise<{ finish(): Promise<Report> }> {
   const tally = new Tally();
   let gap: string | undefined;
@@ -49,7 +58,10 @@ export function watchSandbox(client: Client, containerName: string): Promise<{ f
   return Promise.resolve({ finish });
 }
 
-/** Each denial has its own item too, so the report does without presets if the agent does not answer. */
+/**
+ * Adds the presets that would allow each denial. Each has its own item too, so the report does without them if the
+ * agent does not answer.
+ */
 async function withPresets(client: Client, denied: Counted[]): Promise<Counted[]> {
   if (denied.every(({ allow }) => allow === undefined)) return denied;
   const all = await client.call('listPresets', { timeoutMs: PRESETS_MS }).catch(() => []);
@@ -100,4 +112,42 @@ export function formatReport({ reached, denied, failed, reason }: Report): strin
     ...(reason === undefined ? [] : [`weir: this report is incomplete: ${inert(reason)}`]),
   ];
   return `${lines.join('\n') || 'weir: nothing was reached, and nothing was denied'}\n`;
+}
+
+function matchesName(pattern: string, name: string): boolean {
+  if (!pattern.startsWith('*')) return pattern === name;
+  const rest = pattern.replace(/^\*+/, '');
+  return name.endsWith(rest) && (pattern.startsWith('**') || !name.slice(0, -rest.length).includes('.'));
+}
+
+function matchesPath(pattern: string, path: string): boolean {
+  try {
+    return new RegExp(`^(?:${pattern})$`).test(path);
+  } catch {
+    return false; // JavaScript lacks a part of weir's syntax
+  }
+}
+
+function allows(item: string, denial: Denial): boolean {
+  const { name, port, methods, path } = ITEM.exec(item)?.groups ?? {};
+  if (name === undefined || !matchesName(name, denial.name)) return false;
+  if (denial.kind === 'dns') return true;
+  if (Number(port) !== denial.port || (denial.protocol ?? 'tcp') !== 'tcp') return false;
+  return denial.kind !== 'request' || allowsRequest(methods, path, denial);
+}
+
+function allowsRequest(methods: string | undefined, path: string | undefined, request: Denial): boolean {
+  const hasMethod = methods?.split('|').includes(request.method ?? '') ?? true;
+  return hasMethod && (path === undefined || matchesPath(path, request.path ?? ''));
+}
+
+/**
+ * Finds the presets that would allow a denial. It reads only items with a DNS name and one port; others never match.
+ * Returns names such as `@pypi`.
+ */
+export function presetsFor(denial: Denial, presets: readonly api.Preset[]): string[] {
+  if (denial.allow === undefined) return [];
+  return presets
+    .filter(({ items }) => items.some((item) => allows(item, denial)))
+    .map(({ name }) => `@${name}`);
 }

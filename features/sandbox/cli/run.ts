@@ -1,15 +1,23 @@
 /** weir run: asks the agent what a sandbox needs, lets Docker run it, and reports on it. */
+import {
+  closeSync,
+  constants,
+  fstatSync,
+  ftruncateSync,
+  lstatSync,
+  openSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
 import { type Client, CommandError, type Io, printable, USAGE, usage } from '../../../base/command/index.ts';
 import type { api } from '../../../base/core/index.ts';
 import { containerArguments, type SandboxContainer } from './container.ts';
-import { type DockerArguments, isOn, parseDockerArguments, optionValues } from './docker-arguments.ts';
+import { type DockerArguments, isOn, optionValues, parseDockerArguments } from './docker-arguments.ts';
 import { runDocker } from './docker.ts';
 import { findNetwork } from './network.ts';
 import { refuseOpenings, warningsAbout } from './openings.ts';
-import { openReportFile } from './report-file.ts';
 import { formatReport, type Report, watchSandbox } from './report.ts';
-import { surprisesIn } from './surprises.ts';
-import { addedVariables, proxiesIn, collectVariables } from './variables.ts';
+import { addedVariables, collectVariables, proxiesIn } from './variables.ts';
 
 export interface RunOptions {
   allow?: string[];
@@ -22,7 +30,10 @@ export interface RunOptions {
   print?: true | 'docker' | 'compose';
 }
 
-/** As in `docker run`, so that a script can tell it from the exit codes of programs. */
+/**
+ * The exit code if no container was started. It is that of `docker run`, so that a script can tell it from the exit
+ * codes of programs.
+ */
 const NOT_STARTED = 125;
 
 /** Resolves to the exit code of the container. */
@@ -125,11 +136,85 @@ async function runWatched(
   return { ...(await watch.finish()), exitCode };
 }
 
-/** The report needs the name before the container exists. */
+/** Returns the container's name, and the flags that set it. The report needs it before the container exists. */
 function chooseName(docker: DockerArguments): { name: string; flags: string[] } {
   const given = optionValues(docker, 'name').at(-1);
   if (given === '') throw usage('--name is empty', 'write a name, or leave it out');
   if (given !== undefined) return { name: given.replace(/^\//, ''), flags: [] };
   const name = `sandbox-${Math.random().toString(16).slice(2, 10)}`;
   return { name, flags: ['--name', name] };
+}
+
+type Labels = Record<string, string>;
+
+/** Finds arguments of `docker run` that the rules of a sandbox keep from working. Returns a line for each. */
+export function surprisesIn(docker: DockerArguments, labels: Labels): string[] {
+  return [
+    ...closedPorts(docker, labels['weir.ingress'] ?? 'none'),
+    ...fixedNames(docker, labels['weir.egress'] ?? ''),
+  ];
+}
+
+function closedPorts(docker: DockerArguments, ingress: string): string[] {
+  const ports = optionValues(docker, 'publish').flatMap(
+    (text) => /(\d+)(?:-\d+)?(?:\/\w+)?$/.exec(text)?.[1] ?? [],
+  );
+  const closed = ports.filter((port) => !ingress.split(/,\s*/).some((item) => admits(item, Number(port))));
+  if (isOn(docker, 'publish-all') && ingress === 'none') closed.push('PORT');
+  return [...new Set(closed)].map(
+    (port) =>
+      `a published port is closed without --ingress for the container's port, as in --ingress host:${port}`,
+  );
+}
+
+function admits(item: string, port: number): boolean {
+  const [, first, last = first] = /:(\d+)(?:-(\d+))?(?:\/\w+)?(?:\s|$)/.exec(item) ?? [];
+  return first === undefined ? item !== 'none' : Number(first) <= port && port <= Number(last);
+}
+
+/** Warns about names with a fixed address, because rules on names apply to what DNS has answered. */
+function fixedNames(docker: DockerArguments, egress: string): string[] {
+  return optionValues(docker, 'add-host').flatMap((entry) => {
+    const [, name = '', address = ''] = /^([^:=]+)[:=]\[?(.*?)\]?$/.exec(entry) ?? [];
+    const peer = address === 'host-gateway' ? 'host' : address;
+    if (egress.split(/[\s,[]+/).some((item) => item.startsWith(peer))) return [];
+    const item = `${peer.includes(':') ? `[${peer}]` : peer}:PORT`;
+    return `with --add-host, rules and secrets for ${name} do not apply: write --allow ${item}`;
+  });
+}
+
+const { O_WRONLY, O_CREAT, O_TRUNC, O_NOFOLLOW, O_APPEND } = constants;
+
+/**
+ * The file of `--report`. It is often in a folder that the container can write. Opens the file at once, and returns the
+ * function that writes it. No link that a container has left is followed.
+ */
+export function openReportFile(path: string): (report: object) => void {
+  const isStream = /^\/(dev|proc)\/(std|fd\/|self\/|null)/.test(path);
+  const fd = attempt(path, () =>
+    openSync(path, isStream ? O_WRONLY | O_APPEND : O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW),
+  );
+  return (report) =>
+    attempt(path, () => {
+      const text = `${JSON.stringify(report, undefined, 2)}\n`;
+      if (isStream || lstatSync(path, { throwIfNoEntry: false })?.ino === fstatSync(fd).ino) {
+        if (!isStream) ftruncateSync(fd);
+        writeFileSync(fd, text);
+      } else {
+        rmSync(path, { force: true });
+        writeFileSync(path, text, { flag: 'wx' });
+      }
+      closeSync(fd);
+    });
+}
+
+function attempt<T>(path: string, run: () => T): T {
+  try {
+    return run();
+  } catch (error) {
+    const { code, message } = error as NodeJS.ErrnoException;
+    throw new CommandError(
+      `cannot write the report to ${path}: ${code === 'ELOOP' ? 'it is a symbolic link' : message}`,
+    );
+  }
 }

@@ -44,7 +44,11 @@ type Site = Pick<Reached, 'name' | 'port' | 'protocol'>;
 
 function flowSite(flow: api.Flow): Site {
   const { port } = flow.destination;
-  return { name: destinationName(flow), ...(port !== undefined && { port }), protocol: flow.protocol.toLowerCase() };
+  return {
+    name: destinationName(flow),
+    ...(port !== undefined && { port }),
+    protocol: flow.protocol.toLowerCase(),
+  };
 }
 
 function socketPair({ protocol, source, destination }: api.Flow): string {

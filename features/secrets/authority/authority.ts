@@ -1,25 +1,56 @@
 /** This host's certificate authority for ending TLS, and the files with which containers trust it. */
-import { join } from 'node:path';
+import { X509Certificate } from 'node:crypto';
 import {
+  chmodSync,
+  closeSync,
+  constants,
+  fchmodSync,
+  ftruncateSync,
+  lstatSync,
+  mkdirSync,
+  openSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  writeSync,
+} from 'node:fs';
+import { dirname, join } from 'node:path';
+import {
+  type api,
+  BugError,
+  type Clock,
   describeError,
   HostError,
   KeyedLock,
   Listeners,
+  type Log,
   removeStaleTemporaries,
+  systemClock,
+  UserError,
+  writeDurably,
 } from '../../../base/core/index.ts';
-import { systemClock, writeDurably } from '../../../base/core/index.ts';
-import type { api, Clock, Log } from '../../../base/core/index.ts';
-import { writeMountedFile } from './mounted-file.ts';
-import { createRoot, readRoot, formatRoot } from './root.ts';
-import type { Root } from './root.ts';
-import { SiteCertificates } from './site-certificates.ts';
+import { loadServerIssuer, type ServerIssuer } from '../../../cluster/index.ts';
+import { certificateBytes, certificatesIn } from './pem.ts';
+import { createRoot, formatRoot, readRoot, type Root, ROOT_NAME } from './root.ts';
 import { buildTrustFiles } from './trust.ts';
-import { HOST_ROOTS, readHostRoots, readUpstreamRoots, requireRoot, filesVersion } from './trusted-roots.ts';
 
 /** In the state folder: the key and the certificates of the authority. */
 export const AUTHORITY_FILE = 'authority.pem';
 /** In the run folder: the files for containers. */
 export const BUNDLE_FOLDER = 'ca';
+const DAY_MS = 86_400_000;
+/** How long before their issue certificates are valid, for clients whose clock is behind. */
+const SLACK_MS = 2 * DAY_MS;
+/**
+ * The lifetime of a site's certificate. The proxy gets no new ones while the agent is stopped, and needs none for at
+ * least eleven months.
+ */
+const VALID_MS = 365 * DAY_MS;
+const RENEWED_MS = 30 * DAY_MS;
+/** The limit of names with a certificate. With a pattern in its rules, a container chooses the names. */
+const MAX_NAMES = 8192;
+const NAME = /^[\w*.:-]{1,253}$/;
+const DER_SEQUENCE = 0x30;
 
 export interface AuthorityOptions {
   stateDir: string;
@@ -126,7 +157,9 @@ export class Authority {
     this.#current = { root, isStored, sites: new SiteCertificates(root, this.#options.clock ?? systemClock) };
   }
 
-  /** A new root that cannot be stored is used anyway, and stored as soon as possible. */
+  /**
+   * Reads the root, or creates one. A new root that cannot be stored is used anyway, and stored as soon as possible.
+   */
   async #loadRoot(): Promise<void> {
     if (this.#current === undefined) {
       const stored = readRoot(this.#file);
@@ -148,7 +181,7 @@ export class Authority {
     }
   }
 
-  /** The roots of a file that has become unreadable are not trusted any more. */
+  /** Reads the roots that servers may have. Those of a file that has become unreadable are not trusted any more. */
   async #readRoots(): Promise<void> {
     const { upstreamCa, hostRoots = HOST_ROOTS } = this.#options;
     const version = filesVersion([...hostRoots, upstreamCa ?? '']);
@@ -178,7 +211,7 @@ export class Authority {
     }
   }
 
-  /** A listener reports its own failure. */
+  /** Tells the listeners of a change. Each reports its own failure. */
   async #notify(): Promise<void> {
     await this.#attempt('listeners', () =>
       Promise.allSettled(this.onChanged.emit().map(async (done) => done)),
@@ -200,4 +233,161 @@ export class Authority {
 /** Returns the folder that containers mount, as a path of the host. The managed plugin has the host's /run in /host. */
 export function trustFolderPath({ runDir }: { runDir: string }): string {
   return join(runDir, BUNDLE_FOLDER).replace(/^\/host(?=\/run\/)/, '');
+}
+
+const { O_CREAT, O_NOFOLLOW, O_NONBLOCK, O_RDWR } = constants;
+
+/**
+ * Writes files that containers bind-mount. Such a mount keeps its inode, so a file is never replaced by another one.
+ * Gives the file this content and makes it readable by all. Writes nothing if it has the content.
+ */
+export function writeMountedFile(file: string, text: string | Buffer): void {
+  mkdirSync(dirname(file), { recursive: true });
+  chmodSync(dirname(file), 0o755);
+  // Docker creates a folder if the source of a mount is missing.
+  if (lstatSync(file, { throwIfNoEntry: false })?.isFile() === false) rmSync(file, { recursive: true });
+  const fd = openSync(file, O_RDWR | O_CREAT | O_NOFOLLOW | O_NONBLOCK, 0o644);
+  try {
+    fchmodSync(fd, 0o644);
+    const content = Buffer.from(text);
+    if (lstatSync(file).size === content.length && readFileSync(fd).equals(content)) return;
+    // Truncate last: readers never see an empty file, and a full disk leaves the space that the file has.
+    for (let done = 0; done < content.length;) done += writeSync(fd, content, done, undefined, done);
+    ftruncateSync(fd, content.length);
+  } finally {
+    closeSync(fd);
+  }
+}
+
+interface Issued {
+  time: number;
+  text: Promise<string>;
+}
+
+/** The certificates that one root has signed for names. */
+export class SiteCertificates {
+  readonly #root: Root;
+  readonly #clock: Clock;
+  /** The certificates by name; the one that was asked for last is at the end. */
+  readonly #issued = new Map<string, Issued>();
+  #issuer: Promise<ServerIssuer> | undefined;
+
+  constructor(root: Root, clock: Clock) {
+    this.#root = root;
+    this.#clock = clock;
+  }
+
+  /** Resolves to the same text for a name until `dropOld` drops it. */
+  get(name: string): Promise<string> {
+    const time = this.#clock.now();
+    const issued = this.#issued.get(name) ?? { time, text: this.#issue(name, time) };
+    this.#issued.delete(name);
+    this.#issued.set(name, issued);
+    const [oldest = name] = this.#issued.keys();
+    if (this.#issued.size > MAX_NAMES) this.#issued.delete(oldest);
+    return issued.text;
+  }
+
+  /** Drops certificates that are due for renewal, or from the future because the clock was set. True if there was one. */
+  dropOld(): boolean {
+    const now = this.#clock.now();
+    const old = [...this.#issued].filter(([, { time }]) => now > time + RENEWED_MS || now < time - DAY_MS);
+    for (const [name] of old) this.#issued.delete(name);
+    return old.length > 0;
+  }
+
+  async #issue(name: string, time: number): Promise<string> {
+    if (!NAME.test(name)) throw new BugError(`${JSON.stringify(name)} is no name for a certificate`);
+    this.#issuer ??= loadServerIssuer().then((issuers) => issuers.of(this.#root));
+    const validity = { notBefore: new Date(time - SLACK_MS), notAfter: new Date(time + VALID_MS) };
+    const { certificate, key } = await (await this.#issuer).createServerPair(name, validity);
+    return certificate + this.#root.link + key;
+  }
+}
+
+// The authorities from which the certificates of servers must come: those of the host, and of `upstream-ca`.
+
+/** The first one that exists counts. scripts/plugin-build links their folders to those of the host. */
+export const HOST_ROOTS = [
+  '/etc/ssl/certs/ca-certificates.crt', // Debian, Ubuntu, Alpine, Arch
+  '/etc/pki/ca-trust/extracted/pem/tls-ca-bundle.pem', // Red Hat, Fedora
+  '/etc/pki/tls/certs/ca-bundle.crt',
+  '/var/lib/ca-certificates/ca-bundle.pem', // SUSE
+  '/etc/ssl/ca-bundle.pem',
+  '/etc/ssl/cert.pem',
+];
+
+/** Returns the roots of the host as PEM, or those of Node.js if it has no such file. */
+export function readHostRoots(files: readonly string[]): string {
+  const file = files.find((path) => statSync(path, { throwIfNoEntry: false })?.isFile() === true);
+  const content =
+    file === undefined
+      ? Buffer.from(process.getBuiltinModule('node:tls').rootCertificates.join('\n'))
+      : readFileSync(file);
+  // If an administrator has added weir's root to the host, it must not stay in the bundle after a rotation.
+  return certificatesIn(content)
+    .filter((certificate) => !certificateBytes(certificate).includes(ROOT_NAME))
+    .join('');
+}
+
+/** Returns only the certificates of a PEM or DER file, as PEM. Throws UserError CONFIG_INVALID. */
+export function readUpstreamRoots(file: string): string {
+  const content = readUpstreamFile(file);
+  const found: (string | Buffer)[] = certificatesIn(content);
+  if (found.length === 0 && content[0] === DER_SEQUENCE) found.push(content);
+  if (found.length === 0) throw invalid(`${file} contains no certificate`);
+  return found
+    .map((certificate, index) => {
+      try {
+        return new X509Certificate(certificate).toString();
+      } catch {
+        throw invalid(`certificate ${index + 1} in ${file} is damaged`);
+      }
+    })
+    .join('');
+}
+
+/** Throws UserError CONFIG_INVALID if no chain of these certificates ends at a root, so that they let no server pass. */
+export function requireRoot(file: string, upstream: string, hostRoots: string): void {
+  const parse = (pem: string): X509Certificate[] =>
+    certificatesIn(Buffer.from(pem)).map((each) => new X509Certificate(each));
+  const own = parse(upstream);
+  if (own.some(({ subject, issuer }) => subject === issuer)) return;
+  if (parse(hostRoots).some((root) => own.some((each) => each.checkIssued(root)))) return;
+  const issuer = own.at(-1)?.issuer.replaceAll('\n', ', ');
+  throw new UserError(
+    'CONFIG_INVALID',
+    `--upstream-ca: ${file} contains no root certificate, and so has no effect`,
+    {
+      hint: `add the certificate of ${issuer}, and of each authority above it`,
+    },
+  );
+}
+
+function readUpstreamFile(file: string): Buffer {
+  try {
+    if (statSync(file).isFile()) return readFileSync(file);
+  } catch (cause) {
+    throw invalid(`cannot read ${file}`, cause);
+  }
+  throw invalid(`${file} is not a file`);
+}
+
+function invalid(message: string, cause?: unknown): UserError {
+  const hint = 'name a file with the certificates of authorities, from "-----BEGIN CERTIFICATE-----" on';
+  return new UserError('CONFIG_INVALID', `--upstream-ca: ${message}`, { cause, hint });
+}
+
+/** Returns a text that changes when one of the files does. */
+export function filesVersion(files: readonly string[]): string {
+  return files
+    .map((file) => {
+      try {
+        const { ino, size, ctimeMs } = statSync(file);
+        return `${ino} ${size} ${ctimeMs}`;
+      } catch {
+        return '';
+      }
+    })
+    .join();
 }

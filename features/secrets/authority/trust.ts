@@ -2,7 +2,7 @@
  * How a container trusts the CA: a folder that it mounts, and variables that point its programs there. No file of the
  * image is hidden, so that its package manager can still write them.
  */
-import { buildJavaStore } from './java-store.ts';
+import { certificateBytes, certificatesIn } from './pem.ts';
 
 /** Where containers mount the folder. */
 export const TRUST_TARGET = '/run/weir/ca';
@@ -32,4 +32,44 @@ export function buildTrustFiles(roots: string, own: string): Record<string, stri
     env: variables.join(''),
     'bundle.crt': roots + own, // last, because Docker's start waits for it
   };
+}
+
+const TAG = { integer: 0x02, octets: 0x04, id: 0x06, sequence: 0x30, set: 0x31, explicit: 0xa0 };
+const VERSION = der(TAG.integer, Buffer.of(3));
+const DATA = id('2a864886f70d010701'); // 1.2.840.113549.1.7.1
+const CERTIFICATE_BAG = id('2a864886f70d010c0a0103'); // 1.2.840.113549.1.12.10.1.3
+const X509 = id('2a864886f70d01091601'); // 1.2.840.113549.1.9.22.1
+const TRUSTED_USAGE = id('6086480186f966adca7b0101'); // 2.16.840.1.113894.746875.1.1
+const ANY_USAGE = id('551d2500'); // 2.5.29.37.0
+/** The attribute that marks a certificate as trusted. Java ignores one without it. */
+const TRUSTED = der(TAG.set, der(TAG.sequence, TRUSTED_USAGE, der(TAG.set, ANY_USAGE)));
+
+/** Writes a trust store for Java, which reads no PEM: PKCS #12 (RFC 7292) without encryption and without a password. */
+export function buildJavaStore(pem: string): Buffer {
+  const bags = certificatesIn(Buffer.from(pem)).map((certificate) =>
+    der(
+      TAG.sequence,
+      CERTIFICATE_BAG,
+      der(TAG.explicit, typed(X509, certificateBytes(certificate))),
+      TRUSTED,
+    ),
+  );
+  const contents = der(TAG.sequence, typed(DATA, der(TAG.sequence, ...bags)));
+  return der(TAG.sequence, VERSION, typed(DATA, contents));
+}
+
+function typed(type: Buffer, content: Buffer): Buffer {
+  return der(TAG.sequence, type, der(TAG.explicit, der(TAG.octets, content)));
+}
+
+function id(hex: string): Buffer {
+  return der(TAG.id, Buffer.from(hex, 'hex'));
+}
+
+function der(tag: number, ...parts: Buffer[]): Buffer {
+  const content = Buffer.concat(parts);
+  const digits: number[] = [];
+  for (let rest = content.length; rest > 0; rest >>= 8) digits.unshift(rest & 0xff);
+  const length = content.length < 0x80 ? [content.length] : [0x80 | digits.length, ...digits];
+  return Buffer.concat([Buffer.of(tag, ...length), content]);
 }

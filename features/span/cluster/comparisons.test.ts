@@ -6,7 +6,7 @@ import { eventually, until } from '../../../base/core/wait.test-support.ts';
 import { EtcdServer } from '../../../base/kvstore/etcd-server.test-support.ts';
 import { openEtcdMembership, openEtcdStore } from '../../../base/kvstore/index.ts';
 import { POLICY_KEY, PolicyRepository } from '../../../network/index.ts';
-import { compareAlarms, comparePolicy } from './comparisons.ts';
+import { compareAlarms, comparePolicy } from './sync.ts';
 
 const RULES = [{ endpointSelector: {}, ingressDeny: [{ fromEntities: ['world'] }] }];
 const server = await EtcdServer.start({ 'quota-backend-bytes': '2000000' });

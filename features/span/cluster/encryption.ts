@@ -9,9 +9,15 @@ import {
   type Routes,
   type Subsystem,
   type Supervisor,
+  type TaskOptions,
 } from '../../../base/core/index.ts';
 import type { Cluster, Questions } from '../../../cluster/index.ts';
-import type { Datapath, HostEncryption } from '../../../network/datapath/index.ts';
+import {
+  type Datapath,
+  type HostEncryption,
+  SandboxRoutes,
+  usableMtu,
+} from '../../../network/datapath/index.ts';
 import type { Endpoints, Networks, Runtime } from '../../../network/endpoint/index.ts';
 import { missingPlace } from '../../../network/index.ts';
 import type { NetworkConfig } from '../../../network/settings.ts';
@@ -20,12 +26,12 @@ import type { Encryption } from '../encryption/encryption.ts';
 import type { Command as EncryptionCommand, Setting as EncryptionSetting } from '../encryption/setting.ts';
 import type { ClusterHosts } from '../hosts.ts';
 import { requireCluster } from './cluster-view.ts';
-import { containerMtuTask } from './container-mtu.ts';
 
 const QUESTION = 'wireguard';
 const ANSWER_MS = 10_000;
 const POLL_MS = 100;
 const MAX_REASONS = 3;
+const CHECK_MS = 500;
 
 interface Sources {
   config: NetworkConfig;
@@ -69,7 +75,10 @@ export function encryptionRoutes(parts: Sources): Routes {
   };
 }
 
-/** An answer has only the message of an error, so that includes the hint. */
+/**
+ * Answers another host's question whether this one can encrypt. An answer has only the message of an error, so that
+ * includes the hint.
+ */
 async function canEncrypt(encryption: Encryption): Promise<true> {
   try {
     await encryption.check();
@@ -88,7 +97,7 @@ async function changeEncryption(parts: Sources, command: EncryptionCommand): Pro
   return createEncryption(parts);
 }
 
-/** A host publishes its key for questions shortly after it has joined. */
+/** Waits until new hosts can be asked. A host publishes its key for questions shortly after it has joined. */
 async function keysOfNewHosts({ hosts }: Sources): Promise<void> {
   const isMissing = (): boolean => [...hosts!.peers.values()].some(({ publicKey }) => publicKey === '');
   for (let waited = 0; waited < ANSWER_MS && isMissing(); waited += POLL_MS) await sleep(POLL_MS);
@@ -184,4 +193,42 @@ function encryptionStatus({ state, hosts }: api.Encryption, isExplained: boolean
         message: `${text}; ${isExplained ? 'not all hosts are ready' : summarize(problems)}`,
       }
     : { state: 'ok', message: text };
+}
+
+interface MtuSources {
+  datapath: Datapath;
+  networks: Networks;
+  endpoints: Endpoints;
+  runtime: Runtime;
+}
+
+/**
+ * Lowers the MTU of running containers on networks of the cluster when encryption needs more of each packet. A network
+ * that has an MTU of its own keeps it. Its containers learn the smaller one from ICMP messages.
+ */
+export function containerMtuTask({ datapath, networks, endpoints, runtime }: MtuSources): TaskOptions {
+  const sandboxes = new SandboxRoutes((sandbox) => runtime.namespaceOf(sandbox));
+  /** The limit that each endpoint has got from this process. */
+  const limits = new WeakMap<object, number>();
+  const run = (): void => {
+    if (!datapath.hosts.isEncrypting) return;
+    const tunnelMtu = datapath.hosts.tunnelMtu();
+    for (const endpoint of datapath.endpoints.list()) {
+      const {
+        key,
+        isSpanned,
+        owner,
+        networkId = '',
+        addresses: [address = ''],
+      } = endpoint;
+      const mtu = usableMtu(tunnelMtu, endpoint.addresses);
+      if (!isSpanned || owner === undefined || limits.get(endpoint) === mtu) continue;
+      if (networks.find(networkId)?.mtu !== undefined) continue;
+      // the host's side first, because a veth pair drops packets that are too large for the receiving end
+      datapath.endpoints.limitMtu(key, mtu);
+      const sandbox = endpoints.sandboxOf(address);
+      if (sandbox !== undefined && sandboxes.limitMtu(sandbox, address, mtu)) limits.set(endpoint, mtu);
+    }
+  };
+  return { name: 'lower the MTU of containers', everyMs: CHECK_MS, run };
 }

@@ -1,9 +1,9 @@
 /** Background tasks of a cluster that weir manages itself: admitting hosts, members of etcd, and certificates. */
 import type { Server } from 'node:https';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { backgroundTasks, type Subsystem } from '../../../base/core/index.ts';
+import { backgroundTasks, type Subsystem, type Task } from '../../../base/core/index.ts';
 import type { Environment } from '../../../base/feature/index.ts';
-import { openEtcdMembership, type Store } from '../../../base/kvstore/index.ts';
+import { openEtcdMembership, type Store, type Watch } from '../../../base/kvstore/index.ts';
 import {
   addressIn,
   admit,
@@ -13,12 +13,16 @@ import {
   type Cluster,
   ClusterMembers,
   extend,
-  isRevoked,
-  type ManagedCluster,
   findObstacle,
+  isRevoked,
+  keepAuthorityKey,
+  type ManagedCluster,
   PEER_PORT,
+  recordCertificate,
+  renewExpired,
   serveJoins,
   Turn,
+  watchRevoked,
 } from '../../../cluster/index.ts';
 import type { Datapath } from '../../../network/datapath/index.ts';
 import type { Networks } from '../../../network/endpoint/index.ts';
@@ -26,12 +30,23 @@ import { addressOfNode, mdnsAddresses, missingPlace, type PolicyRepository } fro
 import type { NetworkConfig } from '../../../network/settings.ts';
 import type { Encryption } from '../encryption/encryption.ts';
 import type { ClusterHosts } from '../hosts.ts';
-import { openCertificates } from './certificates.ts';
 import { requireCurrent } from './recovery.ts';
 
 const UPDATE_MS = 2_000;
-/** Added for each host, so that all hosts together send at most 100 requests a second to etcd. */
+/**
+ * The pause between updates that each host of the cluster adds, so that all together send at most 100 requests a second
+ * to etcd.
+ */
 const UPDATE_PAUSE_MS = 10;
+const RENEW_MS = 3_600_000;
+const EXPIRY = { everyMs: 60_000, maxRetryMs: 5_000 };
+/**
+ * Interval for requests to other hosts whether this one was evicted. It cannot read that from etcd, which refuses its
+ * certificate then.
+ */
+const EVICTION_CHECK_MS = 5_000;
+/** Interval for checking the file with revoked certificates, which is also written after each change. */
+const REVOCATION_CHECK_MS = 60_000;
 
 /** Intervals for asking missing hosts whether they have recovered the cluster. */
 const MISSING = { afterMs: 3_000, everyMs: 5_000, maxRetryMs: 5_000 };
@@ -55,7 +70,7 @@ interface Sources {
 
 type Tasks = Required<Pick<Subsystem, 'serve' | 'close'>>;
 
-/** Does nothing if the user manages the etcd of the cluster. */
+/** Starts the tasks. It does nothing if the user manages the etcd of the cluster. */
 export function openManagedCluster(
   environment: Environment,
   parts: Sources,
@@ -197,4 +212,67 @@ async function requirePorts(parts: Sources, { known }: ClusterMembers): Promise<
     managed.ownPair(),
   );
   if (closed.length > 0) throw new Error(closed.join('; '));
+}
+
+export interface CertificateOptions {
+  managed: ManagedCluster;
+  store: Store;
+  /** Returns the addresses of the other hosts. */
+  others: () => string[];
+  restart: () => void;
+  onEvicted: () => Promise<void>;
+}
+
+/**
+ * Background tasks for the certificates of a cluster that weir manages itself. Renews the certificate of this host,
+ * refuses revoked ones, and detects that its own was revoked.
+ */
+export function openCertificates(
+  { supervisor, config }: Environment,
+  { managed, store, others, restart, onEvicted }: CertificateOptions,
+): Required<Pick<Subsystem, 'serve' | 'close'>> {
+  const record = (): Promise<void> =>
+    recordCertificate(store, config.nodeName, managed.ownPair().certificate);
+  const renew = async (): Promise<void> => {
+    if (await managed.renew(store)) restart();
+  };
+  const renewIfExpired = async (): Promise<void> => {
+    if (await renewExpired(managed, others())) restart();
+  };
+  const checkEviction = async (): Promise<void> => {
+    const isConnected = await store.probe().then(
+      () => true,
+      () => false,
+    );
+    if (!isConnected && (await managed.wasEvicted())) await onEvicted();
+  };
+  const tasks = backgroundTasks(supervisor, [
+    { name: 'record the certificate of this host', run: record },
+    { name: 'check whether this host was evicted', everyMs: EVICTION_CHECK_MS, run: checkEviction },
+    { name: 'renew the certificate of this host', everyMs: RENEW_MS, run: renew },
+    { name: 'renew an expired certificate', ...EXPIRY, run: renewIfExpired },
+    { name: 'keep the key of the CA', ...EXPIRY, run: () => keepAuthorityKey(managed, store) },
+  ]);
+  let revoked: readonly string[] | undefined;
+  const refuseRevoked = async (): Promise<void> => {
+    if (revoked !== undefined && managed.membership !== undefined) await managed.setRevoked(revoked);
+  };
+  let refusing: Task | undefined;
+  let revocations: Watch | undefined;
+  return {
+    serve: async () => {
+      const everyMs = REVOCATION_CHECK_MS;
+      refusing = supervisor.start({ name: 'refuse revoked certificates', everyMs, run: refuseRevoked });
+      revocations = watchRevoked(store, (serials) => {
+        revoked = serials;
+        refusing?.wake();
+      });
+      await tasks.serve();
+    },
+    close: async () => {
+      revocations?.close();
+      await refusing?.stop();
+      await tasks.close();
+    },
+  };
 }

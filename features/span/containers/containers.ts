@@ -3,18 +3,32 @@
  * store has a copy of the records of other hosts, for a start while the shared store is not reachable.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { describeError, Listeners } from '../../../base/core/index.ts';
+import {
+  cidrContains,
+  describeError,
+  ipFamily,
+  Listeners,
+  type Log,
+  monotonicClock,
+  parseCidr,
+} from '../../../base/core/index.ts';
+import { networkLabel } from '../../../base/identity/index.ts';
 import { CONTAINERS as PREFIX, SharedRecords } from '../../../cluster/index.ts';
+import type { Endpoint } from '../../../network/datapath/index.ts';
 import type { EndpointDatapath } from '../../../network/endpoint/index.ts';
 import type { ServiceView } from '../../../network/service/index.ts';
 import { Announcements } from './announcements.ts';
-import { catchingUp } from './catch-up.ts';
 import type { ClusterContainersOptions } from './options.ts';
-import { OwnContainers } from './own-containers.ts';
 import { RemoteContainers } from './remote-containers.ts';
 import type { SharedContainer } from './shared-container.ts';
 
 const START_MS = 200;
+/**
+ * The longest wait for the cluster's state. It is enough for this host's member of etcd to start and to find the
+ * others.
+ */
+const TIMEOUT_MS = 10_000;
+const CHECK_MS = 10;
 
 export class ClusterContainers {
   /** Called with the key of a container of another host that has changed; undefined if any, or `isAbsent`, may have. */
@@ -26,7 +40,9 @@ export class ClusterContainers {
   readonly #remote: RemoteContainers;
   readonly announcements: Announcements;
   readonly own: OwnContainers;
-  /** A container on a network of the cluster waits for these, at most 200 ms. Background tasks repeat failed ones. */
+  /**
+   * Steps for which a container on a network of the cluster waits, at most 200 ms. Background tasks repeat failed ones.
+   */
   readonly beforeStart: (() => Promise<void> | undefined)[] = [];
   #hasFailed = false;
   #isOpen = false;
@@ -232,5 +248,103 @@ export class ClusterContainers {
     const names = new Set([...this.#remote.all.keys()].map((key) => key.slice(0, key.indexOf('/'))));
     const { cluster, health } = this.#options;
     return [...names].filter((name) => cluster.nodes.isPresent(name) && !health.isUnreachable(name));
+  }
+}
+
+/**
+ * Delays containers that start right after the agent, until this host has the present state of the cluster: the policy
+ * may have changed while it was off. If the shared store does not answer, they start with the last known state. Returns
+ * a function that waits for the condition, but at most until ten seconds from now.
+ */
+export function catchingUp(isDone: () => boolean, log: Log): () => Promise<void> {
+  const end = monotonicClock.now() + TIMEOUT_MS;
+  let waiting: Promise<void> | undefined;
+  const wait = async (): Promise<void> => {
+    while (!isDone() && monotonicClock.now() < end) await sleep(CHECK_MS);
+    if (!isDone()) log.warn('containers start with the last known policy: the shared store does not answer');
+  };
+  return () => (waiting ??= wait());
+}
+
+/** This host's containers on networks of the cluster. */
+export class OwnContainers {
+  readonly #options: ClusterContainersOptions;
+  readonly #aliases = new WeakMap<Endpoint, string[] | undefined>();
+
+  constructor(options: ClusterContainersOptions) {
+    this.#options = options;
+  }
+
+  isShared(networkId: string | undefined): boolean {
+    return networkId !== undefined && this.#options.networks.find(networkId)?.isSpanned === true;
+  }
+
+  /** Returns the addresses that containers of this host have on networks with slices, with their subnets. */
+  addresses(): { subnet: string; address: string; container: string }[] {
+    const { cluster, datapath, networks } = this.#options;
+    return datapath.endpoints.list().flatMap(({ addresses, networkId = '', owner }) => {
+      if (!this.isShared(networkId)) return [];
+      const { pools: subnets = [], isOfSwarm } = networks.find(networkId) ?? {};
+      if (isOfSwarm === true) return [];
+      return addresses.flatMap((address) => {
+        const subnet =
+          subnets.find((each) => ipFamily(each) === ipFamily(address) && cluster.slices.has(each, address)) ??
+          subnets.find((each) => cidrContains(parseCidr(each), address));
+        return subnet === undefined ? [] : [{ subnet, address, container: owner?.containerName ?? '' }];
+      });
+    });
+  }
+
+  /** Returns the addresses that a swarm's managers have given to containers of this host. */
+  #addressesOfSwarm(): string[] {
+    const { datapath, networks } = this.#options;
+    return datapath.endpoints
+      .list()
+      .filter(({ networkId = '' }) => networks.find(networkId)?.isOfSwarm === true)
+      .flatMap(({ addresses }) => addresses);
+  }
+
+  /** Returns the addresses of this host's containers that no other host can have. */
+  #claimed(): Set<string> {
+    const { slices } = this.#options.cluster;
+    const claimed = this.addresses().filter(({ subnet, address }) => slices.has(subnet, address));
+    return new Set([...this.#addressesOfSwarm(), ...claimed.map(({ address }) => address)]);
+  }
+
+  #meshField(networkId: string, labels: readonly string[]): Pick<SharedContainer, 'mesh'> {
+    const { networks } = this.#options;
+    if (networks.find(networkId)?.isMesh !== true) return {};
+    const names = networks.list().flatMap(({ isMesh, name }) => (isMesh && name) ?? []);
+    return { mesh: names.filter((name) => labels.includes(networkLabel(name))) };
+  }
+
+  /** Returns this host's containers by address. Omits those with an address or identity that it has not claimed. */
+  records(): Map<string, SharedContainer> {
+    const { datapath, networks, address, aliasesOf, backendOf } = this.#options;
+    const host = address();
+    const own = new Map<string, SharedContainer>();
+    if (host === undefined) return own;
+    const [claimed, blocks] = [this.#claimed(), this.#options.cluster.blocks];
+    for (const endpoint of datapath.endpoints.list()) {
+      const { key, addresses, networkId = '', owner } = endpoint;
+      const network = networks.find(networkId)?.name;
+      if (network === undefined || owner === undefined || !this.isShared(networkId)) continue;
+      const { containerName: name, identity, labels, containerId } = owner;
+      if (!blocks.has(identity, labels)) continue;
+      const aliases = this.#aliases.get(endpoint) ?? aliasesOf(containerId, { id: networkId, name: network });
+      this.#aliases.set(endpoint, aliases);
+      const record = {
+        name,
+        ...(aliases && { aliases }),
+        network,
+        ...this.#meshField(networkId, labels),
+        identity,
+        labels,
+        host,
+        ...backendOf(containerId, key),
+      };
+      for (const each of addresses.filter((address) => claimed.has(address))) own.set(each, record);
+    }
+    return own;
   }
 }

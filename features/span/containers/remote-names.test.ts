@@ -4,7 +4,7 @@ import { silentLog } from '../../../base/core/index.ts';
 import { sketchOf } from '../../../base/core/sketch.test-support.ts';
 import type { SpanOptions } from '../options.ts';
 import type { SharedContainer } from './shared-container.ts';
-import { RemoteNames } from './remote-names.ts';
+import { RemoteNames } from './remote-containers.ts';
 
 type Names = SpanOptions['datapath']['names'];
 

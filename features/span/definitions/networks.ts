@@ -4,12 +4,22 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
-import { describeError, monotonicClock } from '../../../base/core/index.ts';
-import type { Clock, Log } from '../../../base/core/index.ts';
-import type { DockerNetworkSpec, NetworkSpecs } from '../../../network/endpoint/index.ts';
-import type { NetworkSettings, Networks } from '../../../network/endpoint/index.ts';
+import {
+  addressFromNumber,
+  addressNumber,
+  type Clock,
+  describeError,
+  type Log,
+  monotonicClock,
+  parseCidr,
+} from '../../../base/core/index.ts';
 import type { Entry, Store, Watch, WatchEvent } from '../../../base/kvstore/index.ts';
-import { specAddresses, hasSameOptions, isRequestFor, specSubnets } from './network-spec.ts';
+import type {
+  DockerNetworkSpec,
+  Networks,
+  NetworkSettings,
+  NetworkSpecs,
+} from '../../../network/endpoint/index.ts';
 import { ReturningNetworks } from './returning-networks.ts';
 
 export interface ClusterNetworksOptions {
@@ -171,7 +181,10 @@ export class ClusterNetworks {
     this.#problems.delete(network.name);
   }
 
-  /** A store that has lost claims may have lost networks, too: they are published again instead of removed. */
+  /**
+   * Checks that the shared store still has this host's claims. One that has lost claims may have lost networks, too:
+   * they are published again instead of removed.
+   */
   async #confirm(): Promise<void> {
     this.#isNew = false;
     try {
@@ -348,4 +361,45 @@ export async function removeStaleCopies({
 
 function originField({ origin }: SharedNetwork): Pick<Common, 'origin'> {
   return origin === undefined ? {} : { origin };
+}
+
+type Options = Pick<DockerNetworkSpec, 'Internal' | 'EnableIPv6' | 'Options'>;
+
+export function specSubnets({ IPAM }: DockerNetworkSpec): string[] {
+  return IPAM.Config.flatMap(({ Subnet }) => (Subnet === undefined ? [] : [parseCidr(Subnet).text]));
+}
+
+/** Returns the settings of each subnet. Docker does not always show a default gateway. */
+export function specAddresses({ IPAM }: DockerNetworkSpec): Set<unknown> {
+  const settings = IPAM.Config.flatMap(({ Subnet, Gateway, IPRange, AuxiliaryAddresses }) => {
+    if (Subnet === undefined) return [];
+    const gateway = Gateway || addressFromNumber(addressNumber(parseCidr(Subnet).address) + 1n);
+    return { gateway, range: IPRange ?? '', auxiliary: AuxiliaryAddresses ?? {} };
+  });
+  return new Set(settings);
+}
+
+/**
+ * Whether networks have the same options, apart from those for the address families, which only some versions of Docker
+ * add.
+ */
+export function hasSameOptions(...specs: [Options, Options]): boolean {
+  const [a, b] = specs.map(({ Internal, EnableIPv6, Options }) => {
+    const options = Object.entries(Options).filter(([key]) => !/\.enable_ipv[46]$/.test(key));
+    return [Internal, EnableIPv6, Object.fromEntries(options)];
+  });
+  return isDeepStrictEqual(a, b);
+}
+
+/** Whether a new network has the subnets and options of a specification. */
+export function isRequestFor(
+  { pools, internal, options }: NetworkSettings,
+  spec: DockerNetworkSpec,
+): boolean {
+  const subnets = specSubnets(spec);
+  return (
+    subnets.length > 0 &&
+    subnets.every((subnet) => pools.includes(subnet)) &&
+    hasSameOptions({ ...spec, Internal: internal, Options: options }, spec)
+  );
 }

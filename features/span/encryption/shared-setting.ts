@@ -94,7 +94,8 @@ export class SharedSetting {
   #follow(entry: Entry | undefined): void {
     const setting = isSetting(entry?.value) ? entry.value : OFF;
     const { current } = this;
-    const isLost = current !== undefined && encryptionMode(current) === 'required' && setting.step < current.step;
+    const isLost =
+      current !== undefined && encryptionMode(current) === 'required' && setting.step < current.step;
     this.#lost = isLost ? (entry?.revision ?? 0) : undefined;
     if (!isLost) this.#set(setting);
   }

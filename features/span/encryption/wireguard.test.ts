@@ -3,7 +3,7 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
-import { loadKey } from './keys.ts';
+import { loadKey } from './encryption.ts';
 import { setKey } from './wireguard.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'weir-wg-'));

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { PortState, ProbeTransport } from '../../../cluster/index.ts';
-import { ChannelChecks } from './channel-checks.ts';
+import { ChannelChecks } from './host-health.ts';
 import { HostHealth } from './host-health.ts';
 
 /** host2 answers probes, and "old" has a version without them. */

@@ -6,13 +6,13 @@ import { type HostQuery, traceHere } from '../host/trace-here.ts';
 import type { ParsedTrace, TraceSources } from '../sources.ts';
 import { cannotAsk, type End, EndFinder } from './ends.ts';
 import { type HostTrace, isRefused, mergeTraces, strictness } from './merge.ts';
-import { type Pair, pairEnds } from './pairs.ts';
 import { withBackend } from './service.ts';
 
 export const TRACE_QUESTION = 'trace';
 const ANSWER_MS = 10_000;
 /** Labels of an identity that contain rules. */
 const RULE_LABEL = /^(container:weir\.|weir:image-|weir:guest-)(in|e)gress=/;
+const MAX_PAIRS = 1_000;
 
 type TraceAnswer = { result: api.TraceResult } | { invalid: api.Error };
 
@@ -144,8 +144,18 @@ class PairTracer {
     const on = async (dports: api.TracePort[]): Promise<api.TraceResult> =>
       mergeTraces(
         await Promise.all([
-          this.#ask(source.host.node, { ...common, ...egress, peerAddress: firstAddress(destination), dports }),
-          this.#ask(destination.host.node, { ...common, ...ingress, peerAddress: firstAddress(source), dports }),
+          this.#ask(source.host.node, {
+            ...common,
+            ...egress,
+            peerAddress: firstAddress(destination),
+            dports,
+          }),
+          this.#ask(destination.host.node, {
+            ...common,
+            ...ingress,
+            peerAddress: firstAddress(source),
+            dports,
+          }),
         ]),
       );
     if (common.request !== undefined) return on(common.dports);
@@ -178,4 +188,59 @@ async function withProtocol(
   for (const protocol of ['TCP', 'UDP', 'SCTP'] as const)
     if (!isRefused(await trace([{ ...dport, protocol }]))) return { ...dport, protocol };
   return { ...dport, protocol: 'TCP' };
+}
+
+/** The two ends of a trace. One is undefined if it is no container. */
+export interface Pair {
+  source: End | undefined;
+  destination: End | undefined;
+}
+
+/**
+ * Chooses the pairs of containers for a trace whose source and destination fit several. Returns at least one pair. If
+ * some share a network, returns only those. Throws UserError TRACE_INVALID if there are too many, or if no network of
+ * the cluster connects the hosts of any.
+ */
+export function pairEnds(sources: readonly End[], destinations: readonly End[]): Pair[] {
+  const [from, to] = [distinct(sources), distinct(destinations)];
+  if (from.length * to.length > MAX_PAIRS)
+    throw new UserError('TRACE_INVALID', `trace: more than ${MAX_PAIRS} different pairs of containers fit`, {
+      hint: 'give more labels, or container-name:NAME',
+    });
+  const pairs = from.flatMap((source) => to.flatMap((destination) => connected({ source, destination })));
+  if (pairs.length === 0) {
+    const [source, destination] = [sources[0]!, destinations[0]!].map(
+      ({ host, endpoints }) => `${endpoints[0].containerName} on host ${host.node}`,
+    );
+    throw new UserError('TRACE_INVALID', `trace: no packet gets from ${source} to ${destination}`, {
+      hint: 'both need a network with the option weir.span=cluster',
+    });
+  }
+  return pairs.some(sharesNetwork) ? pairs.filter(sharesNetwork) : pairs;
+}
+
+/** Returns one of the containers that a host treats alike. */
+function distinct(ends: readonly End[]): (End | undefined)[] {
+  const keyOf = ({ host, endpoints }: End): string =>
+    JSON.stringify([host.node, endpoints.map((each) => [each.identity.id, each.network, each.policy.audit])]);
+  return ends.length === 0 ? [undefined] : [...new Map(ends.map((end) => [keyOf(end), end])).values()];
+}
+
+/**
+ * Returns the pair with the endpoints that can connect: between two hosts, only those on networks of the cluster.
+ * Returns none if a side has no such network.
+ */
+function connected(pair: Pair): Pair[] {
+  const { source, destination } = pair;
+  if (source === undefined || destination === undefined || source.host === destination.host) return [pair];
+  const [from, to] = [source, destination].map(({ host, endpoints }): End | undefined => {
+    const [first, ...others] = endpoints.filter(({ network }) => host.spanned.includes(network));
+    return first && { host, endpoints: [first, ...others] };
+  });
+  return from && to ? [{ source: from, destination: to }] : [];
+}
+
+function sharesNetwork({ source, destination }: Pair): boolean {
+  const networks = new Set(source?.endpoints.map(({ network }) => network));
+  return destination?.endpoints.some(({ network }) => networks.has(network)) ?? false;
 }

@@ -35,7 +35,11 @@ function firewallClient(
   state: FirewallState,
   { source, dport, isMasqueraded = false }: FirewallQuery,
 ): Client | undefined {
-  const peer = resolveTracePeers(state.compiled, { source, destination: ['reserved:host'] }, state.context).source;
+  const peer = resolveTracePeers(
+    state.compiled,
+    { source, destination: ['reserved:host'] },
+    state.context,
+  ).source;
   if (peer.id === RESERVED.host) return undefined;
   const isClusterHost = peer.id === RESERVED['remote-node'];
   if (!isClusterHost && !source.some((label) => /^(cidr:|fqdn:|reserved:world)/.test(label)))

@@ -113,7 +113,11 @@ async function tracePublished(
       reason: `${title}, on which only the container's policy decides`,
     });
   const source = labelsOfParty(sources, query.source, []);
-  const step = traceFirewall(readFirewallState(sources), { source, dport, isMasqueraded: query.isMasqueraded });
+  const step = traceFirewall(readFirewallState(sources), {
+    source,
+    dport,
+    isMasqueraded: query.isMasqueraded,
+  });
   return withStep(withFirewall(result, [step], sources.config.nodeName), { verdict: 'none', reason: title });
 }
 

@@ -53,7 +53,10 @@ export class HostSnapshot {
     for (const { identity: id, labels, name } of overlay.list().values()) {
       if (!isMeshIdentity(id)) continue;
       this.ofMesh.set(id, { id, labels });
-      this.#names.set(id, (this.#names.get(id) ?? new Set<string>()).add(`${name}@${labelledCluster(labels)}`));
+      this.#names.set(
+        id,
+        (this.#names.get(id) ?? new Set<string>()).add(`${name}@${labelledCluster(labels)}`),
+      );
     }
   }
 

@@ -1,22 +1,21 @@
 /** Traces a connection with the rules, settings and endpoints of this host. */
-import type { api } from '../../../base/core/index.ts';
+import { type api, ipFamily, UserError } from '../../../base/core/index.ts';
 import { NETWORK_LABEL } from '../../../base/identity/index.ts';
+import type { GatewayMode } from '../../../network/datapath/index.ts';
 import { selectEndpoints } from '../../../network/endpoint/index.ts';
 import { endpointViews } from '../../../network/index.ts';
-import { trace, type TraceQuery } from '../../../policy/index.ts';
+import { KAFKA_API_KEYS, type Request, trace, type TraceQuery } from '../../../policy/index.ts';
 import { withEdge } from '../firewall/edge.ts';
 import type { ParsedTrace, TraceSources } from '../sources.ts';
-import { findGatewayFacts } from './gateway.ts';
 import {
-  partyEndpoints,
   isAudited,
   labelsOfParty,
   networkOfParty,
+  partyEndpoints,
   refusedAddress,
   resolvedParties,
 } from './party.ts';
 import { findPath } from './path.ts';
-import { parseTracedRequest } from './request.ts';
 
 const NETWORK_PREFIX = `${NETWORK_LABEL}=`;
 
@@ -29,7 +28,10 @@ export interface HostQuery extends ParsedTrace {
   peerAddress?: string;
 }
 
-/** A DNS name that rules allow can have an address that they deny. Returns the trace of that address then. */
+/**
+ * Returns the trace of a connection. A DNS name that rules allow can have an address that they deny; it returns the
+ * trace of that address then.
+ */
 export function traceHere(sources: TraceSources, request: HostQuery): api.TraceResult {
   const result = runTrace(sources, request);
   if (result.verdict === 'denied') return result;
@@ -112,4 +114,78 @@ function listPublishedPorts(sources: TraceSources, { endpoint, address }: api.Tr
     .list()
     .filter(({ key }) => containers.has(owners.get(key) ?? ''))
     .map(({ port, protocol }) => ({ port, protocol: protocol === 'tcp' ? 'TCP' : 'UDP' }));
+}
+
+type GatewayFacts = Pick<TraceQuery, 'isIsolated' | 'isUnprotected' | 'isRouted'>;
+
+/**
+ * The effect of gateway modes on a trace. A container that is given by name is isolated if all its addresses are, and
+ * open if one of them is.
+ */
+export function findGatewayFacts(
+  { networks }: Pick<TraceSources, 'networks'>,
+  { source, destination }: Pick<ParsedTrace, 'source' | 'destination'>,
+  endpoints: readonly api.Endpoint[],
+): GatewayFacts {
+  const modesOf = (party: api.TraceParty): GatewayMode[] =>
+    partyEndpoints(party, endpoints).flatMap(({ network, ipv4, ipv6 }) => {
+      const modes = networks.list().find(({ name }) => name === network)?.gatewayModes;
+      const addresses = party.address === undefined ? [ipv4, ipv6].filter(Boolean) : [party.address];
+      return addresses.map((address) => modes?.[ipFamily(address)] ?? 'nat');
+    });
+  const [from, to] = [modesOf(source), modesOf(destination)];
+  return {
+    isIsolated: [from, to].some((modes) => modes.length > 0 && modes.every((mode) => mode === 'isolated')),
+    isUnprotected: to.includes('nat-unprotected'),
+    isRouted: to.includes('routed'),
+  };
+}
+
+/**
+ * Makes a complete request of the parts that a trace names. Returns undefined if no part is given. Throws UserError
+ * TRACE_INVALID.
+ */
+export function parseTracedRequest(asked: api.TracedRequest = {}): Request | undefined {
+  const { method, path, host, headers, serverName, ...kafka } = asked;
+  const isHttp = [method, path, host, headers].some((part) => part !== undefined);
+  const isKafka = Object.keys(kafka).length > 0;
+  if (isKafka && (isHttp || serverName !== undefined))
+    throw invalid(
+      'the request has parts of several protocols',
+      'give a Kafka request without parts of HTTP or TLS',
+    );
+  if (isKafka) return toKafkaRequest(kafka);
+  if (isHttp) return toHttpRequest(asked);
+  return serverName === undefined ? undefined : { kind: 'tls', serverName };
+}
+
+function toHttpRequest({ method = 'GET', path = '/', host, headers = [] }: api.TracedRequest): Request {
+  if (!path.startsWith('/') && path !== '*')
+    throw invalid('the path must begin with /', 'write a path such as /public/a');
+  const fields = headers.map(parseHeader);
+  const named = fields.find(([name]) => name.toLowerCase() === 'host')?.[1];
+  return { kind: 'http', method, path, host: host ?? named ?? '', headers: fields };
+}
+
+function parseHeader(text: string): [name: string, value: string] {
+  const [, name, value = ''] = /^([\w!#$%&'*+.^`|~-]+)(?::(.*))?$/.exec(text.trim()) ?? [];
+  if (name === undefined) throw invalid('a header has no valid name', 'write it as "X-Token: 123"');
+  return [name, value.trim()];
+}
+
+function toKafkaRequest(asked: api.TracedRequest): Request {
+  const { kafkaApiKey = '', kafkaApiVersion = 0, kafkaClientId = '', kafkaTopics = [] } = asked;
+  const apiKey = /^\d{1,4}$/.test(kafkaApiKey)
+    ? Number(kafkaApiKey)
+    : KAFKA_API_KEYS.get(kafkaApiKey.toLowerCase());
+  if (apiKey === undefined) {
+    const problem =
+      kafkaApiKey === '' ? 'a Kafka request needs an API key' : `unknown Kafka API key "${kafkaApiKey}"`;
+    throw invalid(problem, 'write --kafka-api-key with a number, or a name such as produce or fetch');
+  }
+  return { kind: 'kafka', apiKey, apiVersion: kafkaApiVersion, clientID: kafkaClientId, topics: kafkaTopics };
+}
+
+function invalid(problem: string, hint: string): UserError {
+  return new UserError('TRACE_INVALID', `trace: ${problem}`, { hint });
 }

@@ -57,7 +57,10 @@ export class EntryIndex {
 
   /** Returns the egress entries of the source and the ingress entries of the destination. */
   sidesOf(source: Peer, destination: Peer): SideEntries[] {
-    return [this.#sideEntries('egress', source, destination), this.#sideEntries('ingress', destination, source)];
+    return [
+      this.#sideEntries('egress', source, destination),
+      this.#sideEntries('ingress', destination, source),
+    ];
   }
 
   #sideEntries(direction: Direction, subject: Peer, peer: Peer): SideEntries {

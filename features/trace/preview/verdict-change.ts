@@ -3,19 +3,22 @@ import { CidrIdentities, type CidrIdentity, RESERVED } from '../../../base/ident
 import {
   compile,
   decide,
+  decideFilter,
   type Direction,
+  exampleName,
+  filterContent,
   isOtherMachine,
-  peerMeshNetworks,
   NameSelectors,
   type Peer,
+  peerMeshNetworks,
   type PolicyContext,
+  type RequestFilter,
   type Rule,
+  TCP,
   withCidrs,
 } from '../../../policy/index.ts';
 import { EntryIndex, type Flow, isAllowed, type SideEntries } from './entry-index.ts';
-import { NamedPeers } from './named-peers.ts';
 import { isAdjacent, type Port, type PortRange, splitPorts } from './port-ranges.ts';
-import { compareRequestPorts, compareRequests, type RequestDifference } from './request-change.ts';
 
 /** A port range for which two policies have different verdicts on new connections between two peers. */
 export interface VerdictChange {
@@ -38,7 +41,7 @@ export interface RequestChange extends PortRange, RequestDifference {
   destination: Peer;
 }
 
-/** Represents all protocols without entries of their own. */
+/** The number that stands for all protocols without entries of their own. */
 const OTHER_PROTOCOL = 255;
 
 /**
@@ -172,7 +175,7 @@ export class PolicyComparison {
   }
 }
 
-/** For a source without rules for a name, its addresses are part of the world. */
+/** Whether a peer is a DNS name for which the source has no rules. Its addresses are part of the world then. */
 function isPartOfWorld({ id, named }: Peer, sides: readonly SideEntries[]): boolean {
   return named !== undefined && sides.every(({ entries }) => entries.every(({ peer }) => peer !== id));
 }
@@ -264,4 +267,127 @@ function comparePorts(before: SideEntries[], after: SideEntries[], published: re
     } else changes.push({ ...range, after: verdict, ruleLabels });
   }
   return changes;
+}
+
+export interface NamedPeersOptions {
+  /** The selectors of DNS names in the rules. */
+  selectors: NameSelectors;
+  /** The names that have resolved to each address. */
+  resolved: ReadonlyMap<string, readonly string[]>;
+  identities: CidrIdentities;
+  /** Returns the closest CIDR of the rules around an address. */
+  rangeOf: (address: string) => string | undefined;
+  /** The CIDR of the rules that contains all addresses, if there is one. */
+  everywhere: string | undefined;
+}
+
+/** The peers of a comparison for DNS names: one for each selector, and for resolved addresses that rules treat otherwise. */
+export class NamedPeers {
+  readonly byAddress = new Map<string, Peer>();
+  readonly #byId = new Map<number, Peer>();
+  readonly #identities: CidrIdentities;
+
+  constructor({ selectors, resolved, identities, rangeOf, everywhere }: NamedPeersOptions) {
+    this.#identities = identities;
+    for (const selector of selectors)
+      this.#add(selectors.selecting(exampleName(selector)), everywhere, [`fqdn:${selector}`]);
+    for (const [address, names] of resolved) {
+      const selecting = [...new Set(names.flatMap((name) => selectors.selecting(name)))];
+      if (selecting.length === 0) continue;
+      const within = rangeOf(address);
+      const labels = [
+        ...selecting.map((each) => `fqdn:${each}`),
+        ...(within === undefined ? [] : [`cidr:${within}`]),
+      ];
+      this.byAddress.set(address, this.#add(selecting, within, labels));
+    }
+  }
+
+  list(): Peer[] {
+    return [...this.#byId.values()];
+  }
+
+  #add(selectors: readonly string[], within: string | undefined, labels: string[]): Peer {
+    const id = this.#identities.ofGroup(JSON.stringify([selectors.toSorted(), within]));
+    const peer = this.#byId.get(id) ?? { id, labels, named: { selectors, within } };
+    this.#byId.set(id, peer);
+    return peer;
+  }
+}
+
+// Compares the rules on requests of two policies.
+
+export interface RequestDifference {
+  /**
+   * How the rules differ. "added" also stands for rules of another protocol than before. Both reset open connections.
+   */
+  change: 'added' | 'changed' | 'removed';
+  /** Labels of the rules on requests that apply, in the old policy and in the new one. */
+  ruleLabels: string[];
+}
+
+/** Returns how the rules on requests change for a connection; undefined if they do not, or the new policy denies it. */
+export function compareRequests(
+  before: SideEntries[],
+  after: SideEntries[],
+  flow: Flow,
+): RequestDifference | undefined {
+  const [old, next] = [requestFilters(before, flow), requestFilters(after, flow)];
+  const changes = next.map((filter, side) => filterChange(old[side], filter));
+  if (changes.every((change) => change === undefined) || !isAllowed(after, flow)) return undefined;
+  const isKept = next.some((filter) => filter !== undefined);
+  const change = changes.includes('added') ? 'added' : isKept ? 'changed' : 'removed';
+  return { change, ruleLabels: [...new Set([...filterLabels(before, old), ...filterLabels(after, next)])] };
+}
+
+/** Returns the TCP ports on which the rules on requests between two peers change. */
+export function compareRequestPorts(
+  before: SideEntries[],
+  after: SideEntries[],
+  published: readonly Port[],
+): (PortRange & RequestDifference)[] {
+  const sides = [...before, ...after];
+  const restricted = sides.flatMap(({ requests }) => requests.map((entry) => ({ ...entry, protocol: TCP })));
+  const open = published
+    .filter(({ protocol }) => protocol === TCP)
+    .map((port) => ({ ...port, portBits: 16 }));
+  const ranges = splitPorts([...restricted, ...open, ...sides.flatMap(({ entries }) => entries)]);
+  const changes: (PortRange & RequestDifference)[] = [];
+  for (const range of ranges.filter(({ protocol }) => protocol === TCP)) {
+    const flow = {
+      protocol: TCP,
+      port: range.first,
+      published: open.some(({ port }) => port === range.first),
+    };
+    const found = compareRequests(before, after, flow);
+    const previous = changes.at(-1);
+    if (found === undefined) continue;
+    if (previous?.change === found.change && isAdjacent(previous, range)) {
+      previous.last = range.last;
+      previous.ruleLabels = [...new Set([...previous.ruleLabels, ...found.ruleLabels])];
+    } else changes.push({ ...range, ...found });
+  }
+  return changes;
+}
+
+type Filter = RequestFilter | undefined;
+
+function requestFilters(sides: SideEntries[], flow: Flow): Filter[] {
+  return sides.map(({ requests, direction, peer, sameNetwork }) =>
+    decideFilter(requests, { direction, peer, sameNetwork, ...flow }),
+  );
+}
+
+function filterChange(before: Filter, after: Filter): RequestDifference['change'] | undefined {
+  if (after === undefined) return before && 'removed';
+  if (before?.kind !== after.kind) return 'added';
+  return filterContent(before) === filterContent(after) ? undefined : 'changed';
+}
+
+function filterLabels(sides: SideEntries[], filters: Filter[]): string[] {
+  return sides.flatMap(({ rules }, side) =>
+    (filters[side]?.layers ?? []).flatMap((layer) =>
+      layer.flatMap(({ rule }) => rules[rule - 1]?.rule.labels ?? []),
+    ),
+  );
 }

@@ -3,16 +3,22 @@
  * cannot change them later.
  */
 import { addressBits, cidrContains, ipFamily, parseCidr } from '../../../base/core/index.ts';
-import { Netlink, TABLE } from '../../../base/kernel/index.ts';
-import type { Link } from '../../../base/kernel/index.ts';
+import { type Link, Netlink, type NewRoute, type Route, TABLE } from '../../../base/kernel/index.ts';
 import { LOCAL_GSO, LOCAL_MTU } from './local-segments.ts';
-import { type MeshPlace, setMeshRoutes } from './mesh-routes.ts';
 
 const LINK_LOCAL = /^(fe80:|169\.254\.)/;
-/** Routing table of the replies from an interface: this number and that of the interface. */
+/** The first routing table for replies. That of an interface has this number plus that of the interface. */
 const FIRST_TABLE = 77_000;
-/** Before the main table, and after rules of VPNs in the container, which usually have smaller numbers. */
+/**
+ * The priority of the rules for these tables: before the main table, and after rules of VPNs in the container, which
+ * usually have smaller numbers.
+ */
 const PRIORITY = 32_700;
+/**
+ * The metric of a route is this number plus that of its interface. So each mesh network has its own routes, and the next
+ * one takes over when an interface goes. Neither conflicts with the routes that dockerd adds.
+ */
+const FIRST_METRIC = 77_000;
 
 /** Static routes through one interface of a container. */
 export interface SandboxRoutesBy {
@@ -134,5 +140,36 @@ export class SandboxRoutes {
     } finally {
       netlink.close();
     }
+  }
+}
+
+/** A container's address on a mesh network, and the gateway there. */
+export interface MeshPlace {
+  address: string;
+  gateway: string;
+}
+
+/**
+ * Routes the ranges of other clusters through each of these interfaces that exists, and removes the routes to former
+ * ranges. Idempotent.
+ */
+export function setMeshRoutes(
+  netlink: Netlink,
+  places: readonly MeshPlace[],
+  ranges: readonly string[],
+): void {
+  const interfaces = new Map(netlink.addresses().map(({ address, ifindex }) => [address, ifindex]));
+  const routes = netlink.routes(TABLE.main);
+  for (const { address, gateway } of places) {
+    const ifindex = interfaces.get(address);
+    if (ifindex === undefined) continue;
+    const via: Omit<NewRoute, 'destination'> = { gateway, ifindex, metric: FIRST_METRIC + ifindex };
+    const present = routes.filter((route) => route.gateway === gateway && route.ifindex === ifindex);
+    for (const destination of ranges)
+      if (ipFamily(destination) === ipFamily(address)) netlink.addRoute({ ...via, destination });
+    // those of dockerd are replaced, so that the metric shows later which routes are to be removed
+    const isObsolete = ({ destination, metric }: Route): boolean =>
+      (metric === via.metric) !== ranges.includes(destination);
+    for (const route of present.filter(isObsolete)) netlink.deleteRoute(route);
   }
 }

@@ -269,7 +269,9 @@ export class EndpointTable {
 
   #unprotected(): Endpoint[] {
     const { devices } = this.#options;
-    return this.list().filter((each) => each.owner !== undefined && devices.lacksPrograms(endpointDevice(each)));
+    return this.list().filter(
+      (each) => each.owner !== undefined && devices.lacksPrograms(endpointDevice(each)),
+    );
   }
 
   /**

@@ -1,8 +1,12 @@
 /** The agent's part in moving connections between hosts. bpf/lib/service/move.h has that of the programs. */
 import type { Log, Supervisor, Task } from '../../../base/core/index.ts';
 import type { Datapath } from '../datapath.ts';
-import { replaceLostRelays } from './lost-relays.ts';
 import { relaxTcpTracking, restoreTcpTracking } from './tcp-tracking.ts';
+import { CtWay } from '../../../bpf/index.ts';
+import { TrackedConnections } from '../../../base/kernel/index.ts';
+import type { Conntrack, Flow } from '../conntrack.ts';
+import type { Frontend } from '../service/frontend.ts';
+import { PUBLISHED } from '../stack/marks.ts';
 
 export interface HandoverOptions {
   datapath: Pick<Datapath, 'floating' | 'hosts' | 'conntrack' | 'balancer' | 'uplinks'>;
@@ -13,12 +17,12 @@ export interface HandoverOptions {
   log: Log;
 }
 
-/** Linux reports no change of a sysctl. */
+/** The interval of the check. Linux reports no change of a sysctl. */
 const CHECK_MS = 30_000;
 
 export class Handover {
   readonly #options: HandoverOptions;
-  /** Exists only while there are floating addresses. */
+  /** The task of the check, while there are floating addresses. */
   #task: Task | undefined;
   /** Addresses of the hosts that were reachable in the last run. */
   #relays: ReadonlySet<string> | undefined;
@@ -28,7 +32,7 @@ export class Handover {
     this.#options = options;
   }
 
-  /** Call it after the floating addresses or the health of a host have changed. */
+  /** Starts or stops the check. Call it after the floating addresses or the health of a host have changed. */
   update(): void {
     const { datapath, supervisor, runDir } = this.#options;
     if (this.#isClosed) return;
@@ -57,4 +61,53 @@ export class Handover {
     this.#relays = relays;
     if (connections > 0) log.info('this host answers the clients of a lost host itself', { connections });
   }
+}
+
+export interface LostRelayParts {
+  conntrack: Pick<Conntrack, 'flows' | 'amend'>;
+  balancer: { frontends(): Frontend[] };
+  uplinks: { leadsInside(address: string): boolean };
+}
+
+/**
+ * Returns the frontend of a relayed connection. A relay does not pass it on, so it is known only if no other one leads
+ * to the backend.
+ */
+function findFrontend({ protocol, destination }: Flow, frontends: readonly Frontend[]): Frontend | undefined {
+  const [found, ...others] = frontends.filter(
+    (frontend) =>
+      frontend.protocol === protocol &&
+      frontend.targets.some(
+        ({ address, port }) => address === destination.address && port === destination.port,
+      ),
+  );
+  return others.length === 0 ? found : undefined;
+}
+
+/**
+ * Makes this host translate the replies of connections to floating addresses whose relay is lost. The client's next
+ * packet would show the new way, but the server may be the next to send. `relays` are the addresses of the hosts that
+ * are reachable. Returns the number of connections. Throws KernelError.
+ */
+export async function replaceLostRelays(parts: LostRelayParts, relays: ReadonlySet<string>): Promise<number> {
+  const { conntrack, balancer, uplinks } = parts;
+  const frontends = balancer.frontends().filter(({ isFloating }) => isFloating);
+  if (frontends.length === 0) return 0;
+  const tracked = new TrackedConnections(PUBLISHED);
+  let count = 0;
+  try {
+    for await (const flow of conntrack.flows()) {
+      const { protocol, source, destination: newDestination, entry } = flow;
+      const destination = entry.isRelayed && !relays.has(entry.node) && findFrontend(flow, frontends);
+      // containers of the lost host have gone with it, and one of this host may have the same address
+      if (!destination || uplinks.leadsInside(source.address)) continue;
+      const seconds = Math.max(flow.expiresSeconds, 1);
+      tracked.replace({ protocol, source, destination, newDestination, hasLabel: true }, seconds);
+      conntrack.amend(flow, { isRelayed: 0, node: '::', way: CtWay.WAY_NETFILTER });
+      count++;
+    }
+  } finally {
+    tracked.close();
+  }
+  return count;
 }

@@ -1,18 +1,36 @@
 /** Keeps the datapath's data about the other hosts of the cluster up to date. */
 import { isDeepStrictEqual } from 'node:util';
-import { Listeners } from '../../../base/core/index.ts';
-import type { Log } from '../../../base/core/index.ts';
-import type { Maps } from '../../../bpf/index.ts';
+import { Listeners, type Log } from '../../../base/core/index.ts';
 import type { Netlink } from '../../../base/kernel/index.ts';
+import { ConfigFlag, type Maps, NodeFlag } from '../../../bpf/index.ts';
 import type { Ipcache } from '../policy/ipcache.ts';
 import type { Uplinks } from '../uplink/uplinks.ts';
-import { encryptedWays, listPeerKeys, wireguardDevice } from './encrypted-ways.ts';
-import type { EncryptedWay, EncryptionState, PeerKey } from './encrypted-ways.ts';
-import { TunnelUse } from './tunnel-use.ts';
-import type { TunnelMode } from './tunnel-use.ts';
-import { DEFAULT_MTU, encryptedMtu, encryptedWayTo, tunnelBytes, wayTo } from './way.ts';
-import type { HostEncryption, HostFacts, HostLink, Routing, View, Way } from './way.ts';
-import { writeWays } from './way-maps.ts';
+import {
+  type EncryptedWay,
+  encryptedWays,
+  type EncryptionState,
+  listPeerKeys,
+  type PeerKey,
+  publicKeyNumber,
+  wireguardDevice,
+} from './encrypted-ways.ts';
+import { isMeshHost } from './mesh-ways.ts';
+import { type TunnelMode, TunnelUse } from './tunnel-use.ts';
+import {
+  DEFAULT_MTU,
+  encryptedMtu,
+  encryptedWayTo,
+  type HostEncryption,
+  type HostFacts,
+  type HostLink,
+  NO_ADDRESS,
+  NO_MAC,
+  type Routing,
+  tunnelBytes,
+  type View,
+  type Way,
+  wayTo,
+} from './way.ts';
 
 export interface HostsOptions {
   netlink: Pick<Netlink, 'links' | 'addresses' | 'routeTo' | 'neighbours' | 'resolveNeighbour'>;
@@ -120,7 +138,7 @@ export class Hosts {
     return isNative ? this.cardOf(this.#options.hostAddress?.()).mtu : this.tunnelMtu();
   }
 
-  /** Like `mtu`. Packets to other clusters are always encrypted. */
+  /** Returns the MTU for the containers of a network. Packets to other clusters are always encrypted. */
   mtuOf({ isSpanned, isMesh }: { isSpanned?: true; isMesh?: true }): number {
     return isMesh === true ? this.tunnelMtu(true) : this.mtu(isSpanned === true);
   }
@@ -189,4 +207,67 @@ export class Hosts {
       routeTo: (address) => netlink.routeTo(address),
     };
   }
+}
+
+interface Ways {
+  /** By the name of the host, as `encrypted`. */
+  ways: ReadonlyMap<string, Way>;
+  encrypted: ReadonlyMap<string, EncryptedWay>;
+  keys: readonly PeerKey[];
+  mode: EncryptionState['mode'];
+}
+
+/**
+ * Writes the ways to other hosts to the maps. Writes in such an order that no packet is lost, and that NODE_ENCRYPTED
+ * is never set while the clear is accepted.
+ */
+export function writeWays(
+  maps: Pick<Maps, 'config' | 'node' | 'nodeKey' | 'wireguard'>,
+  { ways, encrypted, keys, mode }: Ways,
+): void {
+  maps.nodeKey.replace(keys.map(({ publicKey, address }) => [publicKeyNumber(publicKey), address]));
+  const wireguard = [...ways].flatMap(([name, { address }]) => {
+    const way = encrypted.get(name);
+    return way === undefined ? [] : [[address, wireguardEntry(way)] as const];
+  });
+  for (const [address, entry] of wireguard) maps.wireguard.set(address, entry);
+  if (mode === 'required') requireEncryption(maps.config, true);
+  maps.node.replace(
+    [...ways.values()].map((way) => [way.address, nodeEntry(way)]),
+    isOwn,
+  );
+  if (mode !== 'required') requireEncryption(maps.config, false);
+  maps.wireguard.replace(wireguard, isOwn);
+}
+
+function isOwn(host: string): boolean {
+  return !isMeshHost(host);
+}
+
+function wireguardEntry({ device, publicKey }: EncryptedWay): Parameters<Maps['wireguard']['set']>[1] {
+  return {
+    ifindex: device.ifindex,
+    number: publicKeyNumber(publicKey),
+    ownNumber: publicKeyNumber(device.publicKey),
+  };
+}
+
+function nodeEntry(way: Way): Parameters<Maps['node']['set']>[1] {
+  const { address, ownAddress = NO_ADDRESS, routing, segment, isEncrypted, wireguardPort } = way;
+  const { ifindex = 0, mac = NO_MAC, ownMac = NO_MAC } = segment ?? {};
+  const flags =
+    (routing === 'native' ? NodeFlag.NODE_NATIVE : 0) |
+    (isEncrypted ? NodeFlag.NODE_ENCRYPTED : 0) |
+    (wireguardPort === undefined ? 0 : NodeFlag.NODE_WIREGUARD);
+  // without a key, no packet fits the fast path; the slow path reports the drop
+  const mtu = isEncrypted && wireguardPort === undefined ? 0 : way.mtu;
+  return { address, ownAddress, flags, ifindex, mtu, mac, ownMac };
+}
+
+function requireEncryption(config: Maps['config'], isRequired: boolean): void {
+  const current = config.get(0);
+  if (current === undefined) return;
+  const others = current.flags & ~ConfigFlag.CONFIG_ENCRYPTED;
+  const flags = isRequired ? others | ConfigFlag.CONFIG_ENCRYPTED : others;
+  if (flags !== current.flags) config.set(0, { ...current, flags });
 }

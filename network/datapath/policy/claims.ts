@@ -48,7 +48,9 @@ export class Claims {
     // of equal keys the last one counts, so the oldest container holds an unannounced address
     const endpoints = [...this.#endpoints.values()].sort((a, b) => b.ifindex - a.ifindex);
     this.#map.replace(
-      endpoints.flatMap(({ ifindex, prefixes }) => prefixes.flatMap((prefix) => claimEntries(ifindex, prefix))),
+      endpoints.flatMap(({ ifindex, prefixes }) =>
+        prefixes.flatMap((prefix) => claimEntries(ifindex, prefix)),
+      ),
     );
   }
 }

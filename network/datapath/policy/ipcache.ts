@@ -285,7 +285,9 @@ export class Ipcache {
   }
 
   #read(): void {
-    this.#present = new Map([...this.#map.entries()].map(([key, entry]) => [ipcacheKeyText(key), { key, entry }]));
+    this.#present = new Map(
+      [...this.#map.entries()].map(([key, entry]) => [ipcacheKeyText(key), { key, entry }]),
+    );
   }
 
   /**

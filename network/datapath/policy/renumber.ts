@@ -14,7 +14,14 @@ import {
   TCP,
 } from '../../../policy/index.ts';
 import type { Distance, RequestFilter, RequestKey, Resolution, TlsFilter } from '../../../policy/index.ts';
-import { allEntries, tableEntries, insert, type Position, type RequestTable, valueAt } from './request-table.ts';
+import {
+  allEntries,
+  tableEntries,
+  insert,
+  type Position,
+  type RequestTable,
+  valueAt,
+} from './request-table.ts';
 
 export interface Numbering {
   table: RequestTable;

@@ -4,15 +4,33 @@
  */
 import { Listeners, UserError } from '../../../base/core/index.ts';
 import type { Maps, PolicyKey } from '../../../bpf/index.ts';
-import { filterText, type RequestEntry, type RequestFilter, TCP } from '../../../policy/index.ts';
+import {
+  type Direction,
+  DISTANCES,
+  filterText,
+  lookupOrder,
+  PEER_ANY,
+  PEER_NETWORK,
+  type RequestEntry,
+  type RequestFilter,
+  type RequestKey,
+  TCP,
+} from '../../../policy/index.ts';
 import { countMeshEntries, type PeerTable } from './mesh-room.ts';
 import { fromMapKey, GENERATIONS, toMapKey } from './policy-key.ts';
 import { type NextPolicy, type Numbering, renumber } from './renumber.ts';
-import { allEntries, tableEntries, insert, type RequestTable, type SetEntry } from './request-table.ts';
-import { SetNumbers } from './set-numbers.ts';
-import { type CanBeNear, listSetPairs, type SetPair } from './set-pairs.ts';
+import {
+  allEntries,
+  insert,
+  type Position,
+  type RequestTable,
+  type SetEntry,
+  tableEntries,
+  valueAt,
+} from './request-table.ts';
 
 const MAX_RELEASED = 64;
+const LAST_SET = 65_535;
 
 /** The sets of rules on requests that are in force. While the agent restores its state, only `released` is known. */
 export interface RequestSets {
@@ -84,7 +102,9 @@ export class RequestMap implements RequestSets, PeerTable {
   }
 
   setsOf(subject: number): number[] {
-    return tableEntries(this.#table, subject).flatMap(({ far, near }) => [far, near].filter((set) => set !== 0));
+    return tableEntries(this.#table, subject).flatMap(({ far, near }) =>
+      [far, near].filter((set) => set !== 0),
+    );
   }
 
   forget(set: number): void {
@@ -241,4 +261,103 @@ function requestKey(generation: number, [subject, entry]: Owned): PolicyKey {
 
 function setsIn(table: RequestTable): Set<number> {
   return new Set(allEntries(table).flatMap(([, { far, near }]) => [far, near].filter((set) => set !== 0)));
+}
+
+/**
+ * Gives numbers to filters. A filter with its number is a set. Hands out numbers in turn, because an idle connection
+ * may still have a number that is no longer in use.
+ */
+export class SetNumbers {
+  #last = 0;
+
+  /** Continues after the highest of these numbers. */
+  skip(used: Iterable<number>): void {
+    for (const set of used) this.#last = Math.max(this.#last, set);
+  }
+
+  /** Throws UserError POLICY_TOO_LARGE if all numbers are taken. */
+  next(isTaken: (set: number) => boolean): number {
+    for (let tries = 0; tries < LAST_SET; tries++) {
+      this.#last = (this.#last % LAST_SET) + 1;
+      if (!isTaken(this.#last)) return this.#last;
+    }
+    throw new UserError(
+      'POLICY_TOO_LARGE',
+      `the policy has more than ${LAST_SET} sets of rules on requests`,
+      {
+        hint: 'use the same rules for more peers and ports',
+      },
+    );
+  }
+}
+
+/** Numbers of sets; 0 for none. */
+export type SetPair = Record<Direction, number>;
+
+/** Whether a client can be on the network of a server's address. Both are subjects. */
+export type CanBeNear = (client: number, server: number) => boolean;
+
+type Ports = Pick<RequestKey, 'port' | 'portBits'>;
+
+/** One direction of a subject. */
+interface Side {
+  subject: number;
+  /** The ports with rules on requests. */
+  ports: Ports[];
+  /** Whether it can have a set for a peer. This spares the lookups for most pairs of subjects. */
+  restricts: (peer: number) => boolean;
+}
+
+/**
+ * Finds the combinations of an egress and an ingress set that connections on this host can get. Returns the pairs in
+ * ascending order. Each set is also paired with 0, for peers without rules on this host.
+ */
+export function listSetPairs(table: RequestTable, canBeNear: CanBeNear): SetPair[] {
+  const pairs = new Map<number, SetPair>();
+  const add = (pair: SetPair): unknown => pairs.set(pair.egress * 65_536 + pair.ingress, pair);
+  for (const [, entry] of allEntries(table))
+    for (const distance of DISTANCES) add({ egress: 0, ingress: 0, [entry.direction]: entry[distance] });
+  const servers = listSides(table, 'ingress');
+  for (const { subject: client, ports, restricts } of listSides(table, 'egress')) {
+    for (const { subject: server, ...other } of servers.filter(
+      (each) => restricts(each.subject) && each.restricts(client),
+    )) {
+      if (!ports.some((one) => other.ports.some((each) => overlap(one, each)))) continue;
+      for (const distance of canBeNear(client, server) ? DISTANCES : (['far'] as const))
+        pairsBetween(table, { client, server, distance }).forEach(add);
+    }
+  }
+  pairs.delete(0);
+  return [...pairs].toSorted(([a], [b]) => a - b).map(([, pair]) => pair);
+}
+
+/** Returns the subjects that have rules on requests in a direction. */
+function listSides(table: RequestTable, direction: Direction): Side[] {
+  return [...table].flatMap(([subject, peers]) => {
+    const entriesFor = (peer: number): SetEntry[] =>
+      peers.get(peer)?.filter((entry) => entry.direction === direction) ?? [];
+    const ports = entriesFor(PEER_ANY);
+    const isGeneral = [...ports, ...entriesFor(PEER_NETWORK)].some(({ far, near }) => far + near > 0);
+    return ports.length === 0
+      ? []
+      : { subject, ports, restricts: (peer: number) => isGeneral || peers.has(peer) };
+  });
+}
+
+function overlap(a: Ports, b: Ports): boolean {
+  return (a.port ^ b.port) >> (16 - Math.min(a.portBits, b.portBits)) === 0;
+}
+
+/** Looks up both sides on each prefix of ports that one of them has an entry for. */
+function pairsBetween(
+  table: RequestTable,
+  { client, server, distance }: { client: number; server: number } & Pick<Position, 'distance'>,
+): SetPair[] {
+  const entriesFor = (subject: number, peer: number): Ports[] =>
+    lookupOrder(peer, distance).flatMap((each) => table.get(subject)?.get(each) ?? []);
+  return [...entriesFor(client, server), ...entriesFor(server, client)].map(({ port, portBits }) => {
+    const setOf = (subject: number, direction: Direction, peer: number): number =>
+      valueAt(table, { subject, key: { direction, peer, port, portBits }, distance }) ?? 0;
+    return { egress: setOf(client, 'egress', server), ingress: setOf(server, 'ingress', client) };
+  });
 }

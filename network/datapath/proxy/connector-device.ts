@@ -13,7 +13,14 @@ import {
 } from '../../../base/kernel/index.ts';
 import { Netlink, openAnyAddress, TABLE } from '../../../base/kernel/index.ts';
 import { enableForwarding, isForwardingDisabled } from '../endpoint/forwarding.ts';
-import { findLinkFault, hasProgramInside, leadsInside, type Pair, setUpInside, withNetlink } from './namespace.ts';
+import {
+  findLinkFault,
+  hasProgramInside,
+  leadsInside,
+  type Pair,
+  setUpInside,
+  withNetlink,
+} from './namespace.ts';
 
 const DEVICE = 'weirup';
 const INSIDE = 'weirupp';

@@ -77,7 +77,11 @@ export class DnsRedirect {
   faults(): string[] {
     const netlink = Netlink.open();
     try {
-      const fault = findLinkFault(netlink.link(DEVICE), { path: this.#path, outside: DEVICE, inside: INSIDE });
+      const fault = findLinkFault(netlink.link(DEVICE), {
+        path: this.#path,
+        outside: DEVICE,
+        inside: INSIDE,
+      });
       return fault === undefined ? [] : [fault];
     } finally {
       netlink.close();

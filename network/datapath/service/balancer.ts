@@ -2,19 +2,16 @@
  * Load balancing: ports of services, each with several backends. A change takes effect in one step for every address:
  * the backends are written under a new id, and then the frontend refers to that id.
  */
-import { ipFamily, Listeners, UserError } from '../../../base/core/index.ts';
-import type { Family } from '../../../base/core/index.ts';
-import { ServiceFlag } from '../../../bpf/index.ts';
-import type { Maps, Service as MapEntry, ServiceKey } from '../../../bpf/index.ts';
+import { type Family, ipFamily, Listeners, UserError } from '../../../base/core/index.ts';
 import type { HostPort } from '../../../base/kernel/index.ts';
+import { type Maps, type Service as MapEntry, ServiceFlag, type ServiceKey } from '../../../bpf/index.ts';
 import { configureExternal } from '../config.ts';
 import type { Ipcache } from '../policy/ipcache.ts';
 import { BackendNumbers, isBalanced } from './backend-numbers.ts';
 import type { BalancedPort } from './balanced-port.ts';
 import type { ConnectedSockets } from './connected-sockets.ts';
 import type { Frontend } from './frontend.ts';
-import { type HeldPorts, holdPorts, releaseHeld } from './held-ports.ts';
-import { backendsAt, type Place, listPlaces, PROTOCOL, placeSet } from './places.ts';
+import { backendsAt, listPlaces, type Place, placeSet, PROTOCOL } from './places.ts';
 import { ANY, isWildcard } from './port-table.ts';
 import { PublicPorts } from './public-ports.ts';
 import { type Relayed, RelayedBackends } from './relayed-backends.ts';
@@ -37,9 +34,9 @@ export interface BalancerOptions {
 interface BackendSet {
   id: number;
   slots: number;
-  /** The last slots, whose backends are on other hosts. */
+  /** The number of the last backend slots, whose backends are on other hosts. */
   far: number;
-  /** Of the backends. */
+  /** The address family of the backends. */
   family: Family;
 }
 
@@ -54,9 +51,9 @@ interface Entry {
   published: Frontend[];
 }
 
-/** Published ports have smaller ids. */
+/** The lowest id of a service's port. Published ports have smaller ones. */
 const FIRST_ID = 65_536;
-/** Port 0 stands for all. */
+/** The ports that take DNS queries; 0 stands for all. */
 const DNS_PORTS = [53, 0];
 const NONE_HELD: HeldPorts = new Map();
 const TICK_NS = 2 ** 30;
@@ -184,7 +181,7 @@ export class Balancer {
       );
   }
 
-  /** Idempotent. */
+  /** Removes a port. Idempotent. */
   remove(key: string): void {
     const entry = this.#entries.get(key);
     if (entry === undefined) return;
@@ -277,7 +274,7 @@ export class Balancer {
     releaseHeld(entry.held, next?.held);
   }
 
-  /** The other ports of a service have the same address. */
+  /** Counts the users of a port's addresses, which the other ports of its service have too. */
   #useAddresses({ addresses, isKubernetes }: BalancedPort, change: 1 | -1): void {
     const { ipcache } = this.#options;
     for (const address of addresses) {
@@ -358,4 +355,31 @@ export class Balancer {
     ];
     return ports.length === 0 ? NONE_HELD : holdPorts(ports, (port) => reserve(port, key), before);
   }
+}
+
+/** By address and port. */
+export type HeldPorts = ReadonlyMap<string, Disposable>;
+
+/** Reserves all ports that are not reserved `before`, or none. Throws what `reserve` throws. */
+export function holdPorts(
+  ports: readonly HostPort[],
+  reserve: (port: HostPort) => Disposable,
+  before?: HeldPorts,
+): HeldPorts {
+  const held = new Map<string, Disposable>();
+  try {
+    for (const port of ports) {
+      const name = `${port.address} ${port.port}`;
+      held.set(name, held.get(name) ?? before?.get(name) ?? reserve(port));
+    }
+    return held;
+  } catch (error) {
+    releaseHeld(held, before);
+    throw error;
+  }
+}
+
+/** Closes the sockets that are not `kept`. */
+export function releaseHeld(held: HeldPorts, kept?: HeldPorts): void {
+  for (const [name, socket] of held) if (kept?.get(name) !== socket) socket[Symbol.dispose]();
 }

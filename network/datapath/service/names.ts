@@ -314,7 +314,9 @@ export class Names {
 
   /** Returns the addresses of the containers with a name; undefined if the name does not exist. */
   #nameAddresses({ name, group }: GroupName): string[] | undefined {
-    const found = [this.#local, this.#remote].flatMap((names) => names.get(groupNameKey({ name, group })) ?? []);
+    const found = [this.#local, this.#remote].flatMap(
+      (names) => names.get(groupNameKey({ name, group })) ?? [],
+    );
     if (found.length > 0) return found.flatMap(({ addresses }) => addresses);
     const short = { name: name.slice(0, name.indexOf('.')), group };
     const isForm = name === short.name + DOMAIN && this.#hasDomain(group);

@@ -36,7 +36,10 @@ export function isWildcard(address: string): boolean {
 }
 
 /** Whether the port is open on the container's own address. It takes no port of the host. */
-export function isOnOwnAddress({ hostAddress, address }: Pick<PublishedPort, 'hostAddress' | 'address'>): boolean {
+export function isOnOwnAddress({
+  hostAddress,
+  address,
+}: Pick<PublishedPort, 'hostAddress' | 'address'>): boolean {
   return hostAddress === address;
 }
 

@@ -198,7 +198,9 @@ export class Services {
     });
     map.deleteAll(leaked);
     const targets = new Set(this.#table.all().filter(isFrontend).map(targetKey).map(serviceKeyText));
-    frontends.deleteAll([...frontends.entries()].flatMap(([key]) => (targets.has(serviceKeyText(key)) ? [] : [key])));
+    frontends.deleteAll(
+      [...frontends.entries()].flatMap(([key]) => (targets.has(serviceKeyText(key)) ? [] : [key])),
+    );
     if (leaked.length > 0) this.onChange.emit();
   }
 

@@ -64,7 +64,10 @@ export function clientFields({ address, affinitySeconds }: Frontend): nft.Field[
 }
 
 /** Returns each target with the condition that selects it, if that of no earlier one has. */
-function weightedChoices({ targets, protocol }: Frontend, fields: readonly nft.Field[]): [Target, nft.Rule][] {
+function weightedChoices(
+  { targets, protocol }: Frontend,
+  fields: readonly nft.Field[],
+): [Target, nft.Rule][] {
   const total = targets.reduce((sum, { weight }) => sum + weight, 0);
   let below = 0;
   return targets.map((target) => {

@@ -106,7 +106,11 @@ class Scope {
     const keeping = frontend.affinitySeconds && frontend.targets.length > 0 ? [keepingChain(frontend)] : [];
     const chains = [...sourceChain(frontend, keeping[0]?.name ?? this.#choice), ...keeping];
     if (chains[0] === undefined) return undefined;
-    return { sets: clientSets(frontend), chains, entry: [...matchFrontend(frontend), nft.goTo(chains[0].name)] };
+    return {
+      sets: clientSets(frontend),
+      chains,
+      entry: [...matchFrontend(frontend), nft.goTo(chains[0].name)],
+    };
   }
 }
 

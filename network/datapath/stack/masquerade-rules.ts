@@ -49,7 +49,9 @@ function usableRanges(protocol: number, all: PortRange): PortRange[] {
   if (protocol !== UDP) return [all];
   const below = { first: all.first, last: Math.min(all.last, TUNNEL_PORTS.first - 1) };
   const above = { first: Math.max(all.first, TUNNEL_PORTS.last + 1), last: all.last };
-  return [below, above].filter((range) => rangeSize(range) > 0).toSorted((a, b) => rangeSize(a) - rangeSize(b));
+  return [below, above]
+    .filter((range) => rangeSize(range) > 0)
+    .toSorted((a, b) => rangeSize(a) - rangeSize(b));
 }
 
 /** A published server also sends from its published port. Of several ports, the first one counts. */

@@ -138,7 +138,10 @@ export class StaleConnections {
     this.#pending.set(protocol, (this.#pending.get(protocol) ?? new Set<number>()).add(port));
   }
 
-  #findFrontend({ protocol, destination }: TrackedConnection, own: ReadonlySet<string>): Frontend | undefined {
+  #findFrontend(
+    { protocol, destination }: TrackedConnection,
+    own: ReadonlySet<string>,
+  ): Frontend | undefined {
     const exact = portKey(protocol, destination);
     const anywhere = portKey(protocol, { ...destination, address: ANY[ipFamily(destination.address)] });
     const nodePort = own.has(destination.address) ? this.#exposed.get(anywhere) : undefined;

@@ -1,21 +1,30 @@
 /** The content of weir's tables in nf_tables, one for each family. Pure functions. */
-import { ipFamily, parseCidr } from '../../../base/core/index.ts';
-import type { Family } from '../../../base/core/index.ts';
+import { type Family, ipFamily, parseCidr } from '../../../base/core/index.ts';
+import { nft, type NftChain, type TableContent } from '../../../base/kernel/index.ts';
 import { StackTag } from '../../../bpf/index.ts';
-import { nft } from '../../../base/kernel/index.ts';
-import type { NftChain, TableContent } from '../../../base/kernel/index.ts';
 import { floatingRules } from '../floating/rules.ts';
 import type { Frontend } from '../service/frontend.ts';
-import { bridgeReplyChains } from './bridge-replies.ts';
-import { exposedRules } from './exposed-hooks.ts';
-import type { ExposedContent } from './exposed-rules.ts';
-import { forwardConsent, inputConsent, obeysPolicy } from './host-consent.ts';
-import type { AskedPort, ConsentFacts } from './host-consent.ts';
-import { EXPOSED, LEFT_TO_HOST, OWN_DEVICES, PUBLISHED, RESTRICTED } from './marks.ts';
-import { masqueradeRules, UNMASQUERADED } from './masquerade-rules.ts';
-import type { MasqueradeOptions } from './masquerade-rules.ts';
-import { inputRules, translationRules } from './port-rules.ts';
 import { affinityRules } from './backend-rules.ts';
+import type { ExposedContent } from './exposed-rules.ts';
+import {
+  type AskedPort,
+  type ConsentFacts,
+  forwardConsent,
+  inputConsent,
+  obeysPolicy,
+} from './host-consent.ts';
+import { EXPOSED, LEFT_TO_HOST, OWN_DEVICES, PUBLISHED, RESTRICTED } from './marks.ts';
+import { type MasqueradeOptions, masqueradeRules, UNMASQUERADED } from './masquerade-rules.ts';
+import { FROM_LINK, inputRules, onDevices, translationRules } from './port-rules.ts';
+
+const RAW = -300;
+const BRIDGES = ['docker0', 'docker_gwbridge', 'br-+'];
+/** Turns 172.16.0.0/12, fd00::/8 and 2000::/4 into reserved ranges, and back. */
+const FLIPPED_BITS = 0x50;
+/** The priority after connection tracking, and before the host firewall. */
+const BEFORE_FIREWALL = -160;
+/** The rule that passes the packets of containers, which the programs have translated. */
+const OF_CONTAINERS: nft.Rule = [nft.input(OWN_DEVICES), nft.accept];
 
 /** What the tables depend on besides published ports. */
 export interface HostFacts extends Pick<MasqueradeOptions, 'masqueradePorts' | 'subnets'>, ConsentFacts {
@@ -33,7 +42,7 @@ export interface HostFacts extends Pick<MasqueradeOptions, 'masqueradePorts' | '
   closesIpv6: boolean;
   /** Names of the devices whose IPv4 packets are forwarded only for weir. */
   closesIpv4From: readonly string[];
-  /** weir's policy for firewalld accepts all packets to containers. */
+  /** Whether firewalld runs. weir's policy for it accepts all packets to containers. */
   hasFirewalld: boolean;
   /** Whether Docker drops packets to its containers that arrive on other devices. */
   guardsBridges: boolean;
@@ -41,16 +50,16 @@ export interface HostFacts extends Pick<MasqueradeOptions, 'masqueradePorts' | '
   floating: readonly string[];
   /** Whether there are, or have been, node ports or other public ports with Kubernetes' rules. */
   hasExposed: boolean;
-  /** Only with these: names of the uplinks that are no bridges. */
+  /** With floating addresses: the names of the uplinks that are no bridges. */
   plainUplinks: readonly string[];
 }
 
 /** The ports of one table. */
 export interface TablePorts {
   frontends: readonly Frontend[];
-  /** Those of the frontends on which the host's firewall decides. */
+  /** The frontends on which the host's firewall decides. */
   asked: readonly AskedPort[];
-  /** Of the table's family. */
+  /** The rules for Kubernetes' ports of the table's family. */
   exposed: ExposedContent | undefined;
 }
 
@@ -64,7 +73,10 @@ const RESETS: NftChain = {
   rules: [[nft.tcpFlags(RST), nft.setPriority(StackTag.STACK_RESET)]],
 };
 
-/** A bridge that Docker creates while the agent is stopped must be closed too, so these are no list of devices. */
+/**
+ * Returns the conditions for Docker's bridges. They are no list of devices: a bridge that Docker creates while the
+ * agent is stopped must be closed too.
+ */
 function dockerBridges({ exits }: HostFacts, side: 'input' | 'output' = 'output'): nft.Rule[] {
   const [is, isNot] = side === 'input' ? [nft.input, nft.notInput] : [nft.output, nft.notOutput];
   const others = exits.filter((name) => name.startsWith('br-')).map(isNot);
@@ -107,7 +119,10 @@ function fromContainers(facts: HostFacts, native: readonly nft.Term[]): nft.Rule
   ];
 }
 
-/** After the host's filter chains, so that those see the mark as the host has set it. Its drops hold whatever they accept. */
+/**
+ * Returns the chain for forwarded packets. It runs after the host's filter chains, so that those see the mark as the
+ * host has set it. Its drops hold whatever they accept.
+ */
 function forwardChain(family: Family, facts: HostFacts): NftChain {
   const leave = [nft.input(OWN_DEVICES), nft.goTo('from-containers')];
   const named = namedDevices(facts)?.map((name) => [nft.output(name), ...leave]);
@@ -133,7 +148,7 @@ export function isPublic({ address }: Frontend): boolean {
   return !/^(?:127\.|::1$)/.test(address);
 }
 
-/** `takesInput`: whether the kernel has the expression `dup`. */
+/** Returns the table of a family. `takesInput` says whether the kernel has the expression `dup`. */
 export function buildTable(
   family: Family,
   facts: HostFacts,
@@ -186,5 +201,119 @@ export function buildTable(
       { name: 'from-containers', rules: fromContainers(facts, native) },
       ...parts.flatMap(({ chains }) => chains),
     ],
+  };
+}
+
+/**
+ * Lets the replies of published ports reach clients on Docker's bridges. Since version 28, Docker drops in the table
+ * `raw` what arrives on another device for a container's address, and no other table can overrule a drop. Its own ports
+ * masquerade such clients, but policy needs their address. So the destination is another one while that table looks at
+ * it. weir's chain `forward` drops all but replies on this way. Pure functions. `exits` are names of devices that are
+ * not Docker's.
+ */
+export function bridgeReplyChains(family: Family, exits: readonly string[]): NftChain[] {
+  const flip = nft.flipDestination(family, FLIPPED_BITS);
+  return [
+    {
+      name: 'before-raw',
+      base: { hook: 'prerouting', type: 'filter', priority: RAW - 1 },
+      rules: [[nft.input(OWN_DEVICES), nft.goTo('hide-destination')]],
+    },
+    {
+      name: 'hide-destination',
+      rules: [
+        ...exits.filter((name) => name.startsWith('br-')).map((name) => [nft.routedTo(name), nft.accept]),
+        // each rule looks the route up, and most packets leave by the first exit
+        ...exits.slice(0, 1).map((name) => [nft.routedTo(name), nft.accept]),
+        ...BRIDGES.map((name) => [
+          nft.routedTo(name),
+          flip,
+          nft.setPriority(StackTag.STACK_HIDDEN),
+          nft.accept,
+        ]),
+      ],
+    },
+    {
+      name: 'after-raw',
+      base: { hook: 'prerouting', type: 'filter', priority: RAW + 1 },
+      rules: [[nft.priority(StackTag.STACK_HIDDEN), flip, nft.setPriority(0)]],
+    },
+  ];
+}
+
+export interface HookOptions {
+  family: Family;
+  /** Names of the devices on which the ports are open. Default: all. */
+  devices: readonly string[] | undefined;
+  /** Names of the uplinks that are no bridges. */
+  plainUplinks: readonly string[];
+  /** Whether new connections need a rule of the host in its FORWARD chain. */
+  obeysPolicy: boolean;
+}
+
+function translating({ family, devices }: HookOptions, content: ExposedContent): NftChain[] {
+  const { nodePorts, externalPorts } = content;
+  const exempt = [OF_CONTAINERS, ...(family === 6 ? [[FROM_LINK, nft.accept]] : [])];
+  return [
+    // the label tells the host firewall that the packet is for this host
+    {
+      name: 'external-early',
+      base: { hook: 'prerouting', type: 'filter', priority: BEFORE_FIREWALL },
+      rules: [[nft.state('new'), nft.inSet(externalPorts), nft.goTo('external-label')]],
+    },
+    {
+      name: 'external-label',
+      rules: [
+        ...exempt,
+        [nft.isLocal(nft.DESTINATION), nft.accept],
+        ...onDevices(devices, [nft.addLabel(PUBLISHED)]),
+      ],
+    },
+    {
+      name: 'exposed-prerouting',
+      base: { hook: 'prerouting', type: 'nat', priority: -96 },
+      rules: [
+        ...exempt,
+        ...onDevices(devices, [nft.inSet(externalPorts), nft.goTo(externalPorts.name)]),
+        ...onDevices(devices, [nft.inSet(nodePorts), nft.isLocal(nft.DESTINATION), nft.goTo(nodePorts.name)]),
+      ],
+    },
+    // the host would reset a connection for a packet that netfilter has not translated
+    {
+      name: 'exposed-input',
+      base: { hook: 'input', type: 'filter', priority: 190 },
+      rules: [nodePorts, externalPorts].map((ports) => [nft.state('invalid'), nft.inSet(ports), nft.drop]),
+    },
+  ];
+}
+
+/**
+ * Returns the chain that marks packets for other machines. It runs before the host's filter chains, where weir's accept
+ * rule looks for the mark.
+ */
+function forwarding({ plainUplinks, obeysPolicy }: HookOptions, { addresses }: ExposedContent): NftChain {
+  const exposed = nft.hasLabel(EXPOSED);
+  const marked = obeysPolicy ? [[nft.state('established')], [nft.state('related')]] : [[]];
+  return {
+    name: 'exposed-forward',
+    base: { hook: 'forward', type: 'filter', priority: -5 },
+    rules: [
+      OF_CONTAINERS,
+      [nft.output(OWN_DEVICES), nft.accept],
+      ...marked.map((state) => [exposed, ...state, nft.addMark(RESTRICTED)]),
+      [exposed, nft.accept],
+      // the router would send them back
+      ...plainUplinks.map((name) => [nft.input(name), nft.inSet(addresses), nft.drop]),
+    ],
+  };
+}
+
+/**
+ * Returns the chains that lead packets to the rules for node ports and external addresses, and on to other machines.
+ */
+export function exposedRules(options: HookOptions, content: ExposedContent): TableContent {
+  return {
+    sets: content.sets,
+    chains: [...content.chains, ...translating(options, content), forwarding(options, content)],
   };
 }

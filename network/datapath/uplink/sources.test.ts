@@ -3,7 +3,7 @@ import test from 'node:test';
 import type { InterfaceAddress, Route } from '../../../base/kernel/index.ts';
 import { fakeMaps } from '../fake-maps.test-support.ts';
 import type { Uplink } from './choice.ts';
-import { findRouteSources, writeSources } from './sources.ts';
+import { findRouteSources, writeSources } from './uplinks.ts';
 
 const ETH0 = 2;
 const uplink: Uplink = {

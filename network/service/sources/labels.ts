@@ -29,7 +29,10 @@ export function parseLabels(labels: Member['labels']): LabelledPort[] {
   const ports = labelItems(labels, SERVICE_LABEL).map(({ text, where }) => parseService(text, where));
   const repeated = ports.find((port, at) => ports.findIndex((other) => isSame(port, other)) !== at);
   if (repeated !== undefined)
-    throw invalid(`label ${SERVICE_LABEL}: ${labelledPortText(repeated)} is declared twice`, 'declare each port once');
+    throw invalid(
+      `label ${SERVICE_LABEL}: ${labelledPortText(repeated)} is declared twice`,
+      'declare each port once',
+    );
   for (const { text, where } of labelItems(labels, PUBLISH_LABEL)) publish(ports, text, where);
   return ports;
 }
@@ -116,7 +119,9 @@ function findPort(
   const [found, ...others] = ports.filter((each) => each.port === port && each.protocol === protocol);
   if (found === undefined) {
     const hint =
-      ports.length === 0 ? `add ${SERVICE_LABEL}=web:${port}` : `declared: ${ports.map(labelledPortText).join(', ')}`;
+      ports.length === 0
+        ? `add ${SERVICE_LABEL}=web:${port}`
+        : `declared: ${ports.map(labelledPortText).join(', ')}`;
     throw invalid(`${where}: label ${SERVICE_LABEL} declares no port ${port}/${protocol}`, hint);
   }
   if (others.length > 0)

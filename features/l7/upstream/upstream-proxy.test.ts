@@ -1,0 +1,25 @@
+import assert from 'node:assert/strict';
+import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { SyntheticAddresses } from './upstream-proxy.ts';
+
+test('each name has its own address, which survives a restart and is freed only when it is unused', (context) => {
+  const folder = mkdtempSync(join(tmpdir(), 'weir-synthetic-'));
+  context.after(() => rmSync(folder, { recursive: true }));
+  const names = Array.from({ length: 254 }, (_, at) => `n${at}.example`);
+  const first = new SyntheticAddresses(folder, '198.18.0.0/24');
+  const addresses = names.map((name) => first.of(name));
+  assert.equal(new Set(addresses).add('198.18.0.0').add('198.18.0.255').size, 256);
+  const next = new SyntheticAddresses(folder, '198.18.0.0/24');
+  assert.deepEqual(
+    names.map((name) => next.of(name)),
+    addresses,
+  );
+  assert.equal(next.of('new.example'), undefined);
+  next.collect((name) => name !== names[7]);
+  assert.equal(next.of('new.example'), addresses[7]);
+  assert.match(new SyntheticAddresses(folder, '198.19.0.0/24').of('new.example') ?? '', /^198\.19\./);
+  assert.equal(readdirSync(folder).length, 1);
+});
