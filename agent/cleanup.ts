@@ -35,6 +35,9 @@ export async function cleanUp(config: AgentConfig): Promise<string[]> {
   return [...lines, ...[api, join(config.stateDir, STORE_FILE)].map((path) => `${path} removed`)];
 }
 
+/**
+ * @error AGENT_RUNNING Stop the agent before you run `weir cleanup`.
+ */
 function agentRunning(where: string): HostError {
   return new HostError('AGENT_RUNNING', `an agent ${where}`, { hint: 'stop it first' });
 }

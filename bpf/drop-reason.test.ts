@@ -18,8 +18,8 @@ test('the generated list equals the reasons in drop.h', () => {
   assert.deepEqual(Object.entries(DropReason), inHeader);
 });
 
-test('the table has each reason of drop.h, and one that only the agent reports', () => {
-  const codes = [...Object.values(DropReason).filter((code) => code !== 0), 223];
+test('the table has each reason of drop.h', () => {
+  const codes = Object.values(DropReason).filter((code) => code !== 0);
   assert.deepEqual(new Set(Object.keys(DROP_REASONS).map(Number)), new Set(codes));
   assert.equal(new Set(Object.values(DROP_REASONS).map(([name]) => name)).size, codes.length);
 });

@@ -136,7 +136,7 @@ function handle(client: Client, token: string, request: IncomingMessage, respons
 
 /** Port 0 is a free one. Throws CommandError if the port cannot be opened. */
 export async function servePage(client: Client, wanted: number): Promise<PageServer> {
-  const { createServer } = process.getBuiltinModule('node:http'); // see base/core/http.ts
+  const { createServer } = process.getBuiltinModule('node:http'); // see base/core/listen.ts
   const token = randomBytes(16).toString('hex');
   const server = createServer((request, response) => handle(client, token, request, response));
   await once(server.listen(wanted, '127.0.0.1'), 'listening').catch(({ code }: NodeJS.ErrnoException) => {

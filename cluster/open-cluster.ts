@@ -31,7 +31,11 @@ const RETRY_MS = 200;
 /** Time that a start waits for the format version. A host has to start without etcd, too. */
 const FORMAT_MS = 1_000;
 
-/** Throws HostError ETCD_CERTIFICATES if a file cannot be read. */
+/**
+ * Throws HostError ETCD_CERTIFICATES if a file cannot be read.
+ * @error ETCD_CERTIFICATES A file in the folder of the setting `etcd-certificates` cannot be read. The folder needs
+ * `ca.crt` (etcd's CA), `client.crt` and `client.key`.
+ */
 function certificatesIn(folder: string): Certificates {
   const read = (name: string): Buffer => {
     try {

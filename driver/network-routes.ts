@@ -118,7 +118,11 @@ function requireNoStopped({ networkUsers }: Sources, { id, name }: api.Network):
     });
 }
 
-/** Turns the errors of Docker's client into those of the API. */
+/**
+ * Turns the errors of Docker's client into those of the API.
+ * @error DOCKER_REFUSED `weir network create` or `delete` has passed the change to Docker, which refused it. The
+ * message has Docker's reason.
+ */
 async function explained<T>(action: string, call: Promise<T>): Promise<T> {
   try {
     return await call;

@@ -33,6 +33,10 @@ export class DockerRuntime implements Runtime {
     return this.#options.files?.containerIn(sandbox);
   }
 
+  /**
+   * @error CONTAINER_UNKNOWN weir could not find out which container was started. The container has the identity
+   * `init`, for which everything is denied by default, until Docker's API provides its labels.
+   */
   async identify(networkId: string, endpointId: string): Promise<EndpointFacts> {
     const { docker, lookupMs = LOOKUP_MS } = this.#options;
     const facts = await withinMs(docker.isWatching ? BUSY_MS : lookupMs, (signal) =>

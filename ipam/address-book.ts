@@ -88,6 +88,9 @@ export class AddressBook {
 
   /**
    * Allocates a specific address. Durable when it resolves. Rejects with UserError ADDRESS_IN_USE or ADDRESS_RESERVED.
+   * @error ADDRESS_IN_USE The address of `--ip`, `--gateway` or `--aux-address` is already in use.
+   * @error ADDRESS_RESERVED The requested address is the network address, the broadcast address or an address of the
+   * host.
    */
   async hold(block: AddressBlock, address: string, pool: Pool, owner?: AddressOwner): Promise<string> {
     const number = numberOf(address);

@@ -151,6 +151,9 @@ export class Allocator {
     return this.#book.hold(block, address, pool, owner);
   }
 
+  /**
+   * @error ADDRESS_OUTSIDE The requested address is not inside the network's subnet.
+   */
   #inside(pool: Pool, text: string): string {
     const address = parseAddress(text);
     if (this.#pools.subnetsOf(pool).some((cidr) => cidrContains(cidr, address))) return address;

@@ -84,6 +84,7 @@ async function done(work: Promise<void>): Promise<object> {
 /**
  * Throws UserError IPAM_OPTION_UNKNOWN for options of the user, which would have no effect. Docker's own options are
  * hints that weir does not need.
+ * @error IPAM_OPTION_UNKNOWN weir's IPAM driver has no `--ipam-opt` options. Remove the option.
  */
 function rejectOptions(options: PluginBody): void {
   const unknown = Object.keys(options).find((name) => !name.startsWith('com.docker.'));

@@ -325,6 +325,7 @@ function describePool(registry: PoolRegistry, pool: Pool, cidr: Cidr): PoolStatu
 /**
  * Returns the pool that Docker requests, with a free subnet if the request names none, or only its prefix `length`. Throws
  * UserError.
+ * @error RANGE_INVALID The `--ip-range` is not inside the network's `--subnet`, or there is no `--subnet`.
  */
 export function parsePoolRequest(
   { addressSpace, subnet, range, ipv6, use }: PoolRequest,

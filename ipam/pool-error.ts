@@ -8,6 +8,12 @@ import type { Pool } from './pool-id.ts';
 /** Maximum number of hosts in a message. */
 const MAX_OWNERS = 8;
 
+/**
+ * @error POOL_EXHAUSTED All addresses of the network, or of its `--ip-range`, are in use. The message says how to get
+ * more. (A network without `--subnet` gets further subnets by itself, until the cluster CIDR has none.) On a
+ * cluster-wide network, the message names the hosts that have the other address blocks. Remove containers there, also
+ * stopped ones, or run `weir cluster evict` for a host that is lost or has left.
+ */
 export async function exhausted(
   { cidr, range }: Pool,
   block: AddressBlock,
@@ -31,6 +37,10 @@ export async function exhausted(
   );
 }
 
+/**
+ * @error POOL_UNKNOWN Docker requests an address from a network that this agent does not know, for example because the
+ * state folder was removed. Remove the network and create it again.
+ */
 export function unknownPool(poolId: string): UserError {
   return new UserError('POOL_UNKNOWN', `pool ${JSON.stringify(poolId.slice(0, 100))} is unknown`, {
     hint: 'remove the network and create it again',

@@ -239,6 +239,10 @@ export class PoolRegistry {
     }
   }
 
+  /**
+   * @error IPV6_UNAVAILABLE IPv6 is disabled in the host's kernel (`ipv6.disable=1`). Create the network without
+   * `--ipv6`, or boot without this setting.
+   */
   #clusterRange(family: Family): { cidr: Cidr; subnetLength: number } {
     const found = this.#clusters.find(({ cidr }) => cidr.family === family);
     if (found !== undefined) return found;

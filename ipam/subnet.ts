@@ -15,7 +15,11 @@ const UNUSABLE: [Cidr, string][] = [
 /** The smallest subnet has four addresses, two or three of which are usable. */
 const HOST_BITS = 2;
 
-/** Parses --subnet. Throws UserError SUBNET_INVALID. */
+/**
+ * Parses --subnet. Throws UserError SUBNET_INVALID.
+ * @error SUBNET_INVALID The `--subnet` cannot be used for containers: it is a loopback, link-local, multicast or
+ * reserved range, or smaller than /30 (IPv6: /126).
+ */
 export function parseSubnet(text: string): Cidr {
   const cidr = parseCidr(text);
   const size = 'write the address of a subnet; only --subnet of Docker 29 or newer can give just a size';

@@ -82,7 +82,7 @@ export interface HeaderMatch {
   mismatch?: 'ADD' | 'REPLACE' | 'DELETE' | 'LOG';
 }
 
-/** All fields must match. `method`, `path` and `host` are RE2 patterns for the whole value: see `targetOf`. */
+/** All fields must match. `method`, `path` and `host` are RE2 patterns for the whole value: see `compileTarget`. */
 export interface HttpRule {
   method?: string;
   path?: string;

@@ -35,6 +35,9 @@ export interface RouterOptions {
   isShared?: boolean;
 }
 
+/**
+ * @error ROOT_ONLY Users of Docker have [a part of the API](../guides/sandbox.md). This command needs root.
+ */
 const REFUSAL: api.Error = {
   code: 'ROOT_ONLY',
   message: 'no permission for this command',
@@ -123,6 +126,10 @@ function httpStatus(error: unknown): number {
   return 500;
 }
 
+/**
+ * @error REQUEST_INVALID A request to the API has an unknown parameter, a body that does not match
+ * `agent/openapi.yaml`, or is too large. Nothing was changed.
+ */
 function errorBody(error: unknown): api.Error {
   if (isHttpError(error) && error.limit !== undefined)
     return { code: 'REQUEST_INVALID', message: `the body is larger than the limit of ${error.limit} bytes` };
@@ -159,7 +166,10 @@ function respondWithError(log: Log): ErrorRequestHandler {
   };
 }
 
-/** Rejects requests whose path has no route. */
+/**
+ * Rejects requests whose path has no route.
+ * @error PATH_NOT_FOUND The API does not have this path or method. `agent/openapi.yaml` lists them.
+ */
 const rejectUnknownPath: RequestHandler = (request) => {
   throw new UserError('PATH_NOT_FOUND', `${request.method} ${request.path} is not part of the API`, {
     hint: 'agent/openapi.yaml lists the paths',

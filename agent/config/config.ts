@@ -72,6 +72,10 @@ function command(): Command {
   return parser;
 }
 
+/**
+ * @error USAGE The command line has an unknown option, a missing value or too many arguments. Add `--help` to see what
+ * is possible.
+ */
 function parseFlags(argv: string[]): Map<string, string> | { help: string } {
   const parser = command();
   try {
@@ -120,6 +124,10 @@ function lookupIn(flags: Map<string, string>, sources: ConfigSources): Lookup {
   };
 }
 
+/**
+ * @error NOT_SUPPORTED_YET The agent serves no web page. Remove the setting `ui-listen`, and run `weir ui` to see the
+ * map.
+ */
 function rejectUnsupported(lookup: Lookup): void {
   for (const flag of UNSUPPORTED) {
     const found = lookup(flag);

@@ -121,7 +121,7 @@ export class Client {
     call: ApiRequest<Id>,
     signal?: AbortSignal,
   ): Promise<IncomingMessage> {
-    const { request } = process.getBuiltinModule('node:http'); // see base/core/http.ts
+    const { request } = process.getBuiltinModule('node:http'); // see base/core/listen.ts
     const [method, path] = OPERATIONS[operation];
     const { id = '', query, body, timeoutMs = RESPONSE_TIMEOUT_MS, outcomeHint: hint } = call;
     const options: RequestOptions = {

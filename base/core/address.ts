@@ -30,7 +30,11 @@ export function tryAddress(text: string): string | undefined {
   return new ipaddr.IPv6(ipaddr.IPv6.parse(text).parts).toRFC5952String();
 }
 
-/** Returns the canonical text of an address. Throws BAD_ADDRESS. */
+/**
+ * Returns the canonical text of an address. Throws BAD_ADDRESS.
+ * @error BAD_ADDRESS The text is not a complete IP address. Short forms (`10.1`), octal numbers and zones
+ * (`fe80::1%eth0`) are not accepted.
+ */
 export function parseAddress(text: string): string {
   const address = tryAddress(text);
   if (address === undefined) throw new UserError('BAD_ADDRESS', `"${text}" is not an IP address`);
@@ -71,7 +75,11 @@ function formatBytes(bytes: Buffer): string {
   return addressFromBytes(bytes.length === 16 ? bytes : Buffer.concat([MAPPED, bytes]));
 }
 
-/** Parses a CIDR. An address without a length is a CIDR with one address. Throws BAD_CIDR, also if host bits are set. */
+/**
+ * Parses a CIDR. An address without a length is a CIDR with one address. Throws BAD_CIDR, also if host bits are set.
+ * @error BAD_CIDR The text is not an address prefix, or it has host bits set. In that case the message contains the
+ * correct prefix.
+ */
 export function parseCidr(text: string): Cidr {
   const bad = (why: string): UserError => new UserError('BAD_CIDR', `"${text}" is not a CIDR: ${why}`);
   const parts = text.split('/');

@@ -9,7 +9,7 @@ export interface WeirErrorOptions {
   retryable?: boolean;
 }
 
-/** Base class of weir's errors. `code` is an UPPER_SNAKE name with a heading in docs/reference/errors.md. */
+/** Base class of weir's errors. `code` is an UPPER_SNAKE name that one comment explains (scripts/reference/errors.js). */
 export class WeirError extends Error {
   readonly code: string;
   readonly hint: string | undefined;
@@ -32,6 +32,10 @@ export class HostError extends WeirError {}
 
 /** A bug in weir: an invariant does not hold. */
 export class BugError extends WeirError {
+  /**
+   * @error BUG An internal assumption of weir is wrong. Please [report](../troubleshooting.md#report-a-bug) the log
+   * line.
+   */
   constructor(message: string, options: WeirErrorOptions = {}) {
     super('BUG', message, options);
   }

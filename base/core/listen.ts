@@ -45,7 +45,10 @@ function refuse(_error: Error, socket: Duplex): void {
   if (socket.writable) socket.end(`${head}Content-Length: ${NOT_HTTP.length}\r\n\r\n${NOT_HTTP}`);
 }
 
-/** Throws HostError SOCKET_IN_USE if a process listens on the socket. */
+/**
+ * Throws HostError SOCKET_IN_USE if a process listens on the socket.
+ * @error SOCKET_IN_USE Another process listens on the socket, most likely another agent on this host. Stop it first.
+ */
 export async function requireUnusedSocket(path: string): Promise<void> {
   if (!(await isListening(path))) return;
   throw new HostError('SOCKET_IN_USE', `socket ${path} is already in use`, {
@@ -53,7 +56,10 @@ export async function requireUnusedSocket(path: string): Promise<void> {
   });
 }
 
-/** Creates the folder of a socket. Throws HostError SOCKET_FAILED. */
+/**
+ * Creates the folder of a socket. Throws HostError SOCKET_FAILED.
+ * @error SOCKET_FAILED The socket cannot be created. The message contains the reason.
+ */
 export function makeSocketFolder(path: string): void {
   try {
     // whatever the umask is: the mode of each socket decides who can open it

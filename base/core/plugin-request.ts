@@ -67,7 +67,10 @@ async function run(method: PluginMethod, text: string, calls?: UnfinishedCalls):
   }
 }
 
-/** Reads the body to its end, also beyond the limit, because the client reads the response only after sending it. */
+/**
+ * Reads the body to its end, also beyond the limit, because the client reads the response only after sending it.
+ * @error REQUEST_TOO_LARGE A call to the plugin socket is larger than 16 MiB.
+ */
 async function readBody(request: IncomingMessage): Promise<string> {
   const chunks: Buffer[] = [];
   let size = 0;
@@ -89,6 +92,10 @@ function errorStack(error: unknown): string {
   return error instanceof Error ? (error.stack ?? error.message) : String(error);
 }
 
+/**
+ * @error BAD_REQUEST A call to the plugin socket is empty, not a JSON object, or has a field of the wrong type. Docker
+ * sends an empty call when it repeats one that the end of the agent interrupted. Run the Docker command again.
+ */
 function parseBody(text: string): PluginBody {
   if (text === '') {
     const hint = 'Docker lost the connection to the agent during a call; run the command again';

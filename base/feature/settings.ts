@@ -50,7 +50,11 @@ export function defineSettings<Config>(
   return { name: 'settings', needs: [], open: () => ({}) as never, topics, ...(check && { check }) };
 }
 
-/** Calls `read`. If it fails, rethrows the error with the place in front of its message. */
+/**
+ * Calls `read`. If it fails, rethrows the error with the place in front of its message.
+ * @error CONFIG_INVALID A setting has an invalid value, or the configuration file contains an unknown key. The message
+ * starts with the place: the option, the variable, or file and line.
+ */
 export function readAt<T>(place: string, read: () => T): T {
   try {
     return read();

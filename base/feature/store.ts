@@ -37,7 +37,10 @@ export const storeSubsystem = defineSubsystem({
   },
 });
 
-/** Locks the folder in the kernel: this needs no disk space, and the lock is released when the process ends. */
+/**
+ * Locks the folder in the kernel: this needs no disk space, and the lock is released when the process ends.
+ * @error STORE_LOCKED Another agent uses the state folder. Stop it, or give this one another `state-dir`.
+ */
 function lockState(folder: string): Disposable {
   const lock = lockFolder(folder);
   if (lock !== undefined) return lock;

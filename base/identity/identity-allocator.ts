@@ -248,6 +248,10 @@ export class IdentityAllocator {
     this.#install({ id, labels }, false);
   }
 
+  /**
+   * @error IDENTITY_EXHAUSTED All identity numbers are in use. This happens when labels differ for each container, such
+   * as a build number. Exclude such labels with a label filter. Unused numbers become available after an hour.
+   */
   #create(labels: string[]): Assignment {
     const id = this.#freeNumber();
     if (id === undefined) {
@@ -327,6 +331,10 @@ function labelSetKey(labels: string[]): string {
   return JSON.stringify(labels);
 }
 
+/**
+ * @error IDENTITY_RECORD_INVALID The stored identities were changed by another program. Restore a backup of the state
+ * folder.
+ */
 function readRecord(key: string, number: string, value: unknown): Identity {
   const labels = (value as { labels?: unknown } | null)?.labels;
   const id = /^\d{1,8}$/.test(number) ? Number(number) : 0;

@@ -22,6 +22,9 @@ export function errnoName(code: number): string {
 export class KernelError extends HostError {
   readonly errno: string;
 
+  /**
+   * @error KERNEL_REFUSED A system call failed. The message names the operation, the object and the kernel's error.
+   */
   constructor(
     operation: string,
     code: number,
@@ -40,6 +43,13 @@ export class MapFullError extends KernelError {
   readonly map: string;
   readonly size: number;
 
+  /**
+   * @error MAP_FULL A BPF map has no space for another entry: there are too many endpoints, published ports or CIDRs in
+   * policies. The request is refused and changes nothing. `weir status` shows map usage and warns from 90 % on. To
+   * enlarge a map, set `bpf-map-size`, as in `bpf-map-size: ipcache=131072`, and restart the agent. Connections stay
+   * open. A size that is too small for the stored state does not stop the agent from starting. It uses a larger map,
+   * and `weir status` shows which size to set.
+   */
   constructor(map: string, size: number, code: number) {
     super(`update map ${map}`, code, `all ${size} entries are in use`, {
       kind: 'MAP_FULL',

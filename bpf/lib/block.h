@@ -24,7 +24,10 @@ struct block_entry {
 	__u32 prefix_length; /* as in the key */
 };
 
-/* Single addresses. With 100,000 entries, a hash is five times as fast as a trie. */
+/*
+ * Single addresses. With 100,000 entries, a hash is five times as fast as a trie.
+ * @map blocked address → its expiry | agent | with the block lists
+ */
 struct {
 	__uint(type, BPF_MAP_TYPE_HASH);
 	__uint(map_flags, BPF_F_NO_PREALLOC);
@@ -33,6 +36,7 @@ struct {
 	__type(value, struct block_entry);
 } weir_block_address SEC(".maps");
 
+/* @map blocked prefix → its expiry | agent | with the block lists */
 struct {
 	__uint(type, BPF_MAP_TYPE_LPM_TRIE);
 	__uint(map_flags, BPF_F_NO_PREALLOC);
@@ -41,7 +45,10 @@ struct {
 	__type(value, struct block_entry);
 } weir_block_prefix SEC(".maps");
 
-/* Sources that no prefix blocks. The agent keeps them out of weir_block_address, which saves a lookup in a flood. */
+/*
+ * Sources that no prefix blocks. The agent keeps them out of weir_block_address, which saves a lookup in a flood.
+ * @map sources that are never blocked | agent | with the block lists
+ */
 struct {
 	__uint(type, BPF_MAP_TYPE_LPM_TRIE);
 	__uint(map_flags, BPF_F_NO_PREALLOC);

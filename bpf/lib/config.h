@@ -35,6 +35,7 @@ struct config {
 	__u8 unused[6];
 };
 
+/* @map policy generation in force, flags, default uplink, masquerade ports | agent | copied */
 struct {
 	__uint(type, BPF_MAP_TYPE_ARRAY);
 	__uint(max_entries, 1);
@@ -66,7 +67,10 @@ static __always_inline bool is_masquerade_port(__be16 port)
 	       (config && number >= config->nat_low && number <= config->nat_high);
 }
 
-/* Counter of changes to endpoints and devices. The fast path only uses connection entries of the current epoch. */
+/*
+ * Counter of changes to endpoints and devices. The fast path only uses connection entries of the current epoch.
+ * @map counter of changes that end the fast path | agent | pinned
+ */
 struct {
 	__uint(type, BPF_MAP_TYPE_ARRAY);
 	__uint(max_entries, 1);
@@ -90,6 +94,7 @@ struct uplink {
 	struct addr ip6;
 };
 
+/* @map uplink → addresses for masquerading | agent | copied */
 struct {
 	__uint(type, BPF_MAP_TYPE_HASH);
 	__uint(max_entries, 1024);

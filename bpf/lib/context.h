@@ -232,6 +232,7 @@ struct context {
 	struct arrival arrival;
 };
 
+/* @map state of the current packet | programs | one packet */
 struct {
 	__uint(type, BPF_MAP_TYPE_PERCPU_ARRAY);
 	__uint(max_entries, 1);

@@ -45,6 +45,7 @@ struct device {
 	__u32 unused;
 };
 
+/* @map host side of a veth pair → its endpoint; ring of the network's devices | agent | copied */
 struct {
 	__uint(type, BPF_MAP_TYPE_HASH);
 	__uint(map_flags, BPF_F_NO_PREALLOC);
@@ -53,6 +54,7 @@ struct {
 	__type(value, struct device);
 } weir_device SEC(".maps");
 
+/* @map local address → endpoint, identity, network groups | agent | copied */
 struct {
 	__uint(type, BPF_MAP_TYPE_HASH);
 	__uint(map_flags, BPF_F_NO_PREALLOC);

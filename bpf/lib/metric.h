@@ -12,7 +12,10 @@ struct metric {
 #define METRIC_DIRECTIONS 4
 #define METRIC_LOST 255 /* events lost because the ring buffer was full */
 
-/* Index: reason * METRIC_DIRECTIONS + direction. Reason 0 counts forwarded packets. */
+/*
+ * Index: reason * METRIC_DIRECTIONS + direction. Reason 0 counts forwarded packets.
+ * @map packets and bytes by drop reason and direction | programs | copied
+ */
 struct {
 	__uint(type, BPF_MAP_TYPE_PERCPU_ARRAY);
 	__uint(max_entries, 256 * METRIC_DIRECTIONS);

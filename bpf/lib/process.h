@@ -17,6 +17,7 @@ struct process {
 	__u8 command[COMMAND_SIZE] __attribute__((aligned(8)));
 };
 
+/* @map hash of a socket → its process | programs for sockets | pinned */
 struct {
 	__uint(type, BPF_MAP_TYPE_ARRAY);
 	__uint(max_entries, 1 << PROCESS_BITS);

@@ -189,7 +189,7 @@ async function fetchResponse(
   signal: AbortSignal,
   body?: object,
 ): Promise<string> {
-  const { request } = process.getBuiltinModule('node:http'); // see base/core/http.ts
+  const { request } = process.getBuiltinModule('node:http'); // see base/core/listen.ts
   const post = body && { method: 'POST', headers: { 'content-type': 'application/json' } };
   const response = await new Promise<IncomingMessage>((resolve, reject) => {
     request({ socketPath, path: `/v1/${path}`, agent: false, signal, ...post }, resolve)

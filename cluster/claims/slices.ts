@@ -100,6 +100,8 @@ export class Slices {
   /**
    * Claims the slice that contains an address, if no host has it. Rejects with UserError ADDRESS_ELSEWHERE if another host
    * has it.
+   * @error ADDRESS_ELSEWHERE On a cluster-wide network, each host assigns addresses from its own address blocks. The
+   * address of `--ip` belongs to another host. The message says which addresses this host has.
    */
   async extendTo(subnet: string, address: string): Promise<void> {
     if (this.has(subnet, address)) return;

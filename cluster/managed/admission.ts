@@ -50,7 +50,12 @@ export async function revokeTokens(store: Store): Promise<void> {
   for (const { key } of await store.list(SECRETS)) await store.delete(key);
 }
 
-/** Rejects with UserError JOIN_REFUSED unless a secret is that of a valid token. */
+/**
+ * Rejects with UserError JOIN_REFUSED unless a secret is that of a valid token.
+ * @error JOIN_REFUSED The cluster does not admit this host. The message says why: the token is older than 24 hours, a
+ * host was evicted since it was created, or another host has the same name. A host that is switched off keeps its name
+ * until it is evicted.
+ */
 export async function requireToken(store: Store, secret: string): Promise<void> {
   const found = await store.get(SECRETS + certificateFingerprint(secret));
   if (found === undefined)

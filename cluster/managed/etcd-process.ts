@@ -150,6 +150,10 @@ export class EtcdProcess {
     await this.#spawn(membership);
   }
 
+  /**
+   * @error ETCD_MISSING This host has to run an etcd member, but etcd is not installed: `apt-get install etcd-server`.
+   * Hosts that only join do not need it.
+   */
   async #spawn(membership: Membership): Promise<void> {
     if (this.#problem === undefined) this.#ends = undefined;
     this.#problem = undefined;

@@ -26,7 +26,14 @@ export interface Found {
   source: string;
 }
 
-/** Returns the first host that answers. Rejects with HostError CLUSTER_UNREACHABLE. */
+/**
+ * Returns the first host that answers. Rejects with HostError CLUSTER_UNREACHABLE.
+ * @error CLUSTER_UNREACHABLE No host of the cluster answers, or its etcd does not. A new host connects to TCP port 2481
+ * of the hosts in its token, and then to etcd, on port 2479 of the etcd members. Check their firewalls. If their
+ * addresses have changed, use a new token: `weir cluster token`. `weir policy suggest` reads the connections of every
+ * running host on its TCP port 2482, and fails if one does not answer. `weir policy trace` asks the hosts of both
+ * containers there, and gives no verdict without them.
+ */
 export async function findHost(token: Token, hints: Hints, log: Log): Promise<Found> {
   const { preferred, seeds, addresses } = hints;
   const reasons = new Set<string>();

@@ -142,6 +142,7 @@ function limitedWarning(log: Log): (address: string, error: unknown) => void {
 /**
  * Returns the certificate of the cluster's authority from a host. Rejects if the host does not answer, or if the
  * fingerprint is another one.
+ * @error FOREIGN_CLUSTER A host at an address of the token belongs to another cluster. Use a new token.
  */
 export async function fetchAuthority(host: string, fingerprint: string): Promise<string> {
   const authority = await call(host, { path: '/authority', rejectUnauthorized: false });

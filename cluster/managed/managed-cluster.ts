@@ -166,6 +166,8 @@ export class ManagedCluster {
   /**
    * Creates a cluster with this host as the only member. Returns its authority, which must be stored with
    * `keepAuthority`.
+   * @error ETCD_FAILED etcd has ended right after its start. The message has the reason from its log. Usually another
+   * process uses one of its ports: `ss -ltnp`.
    */
   async init(cluster: string, { address, card }: Place, node = this.#options.node): Promise<KeyPair> {
     this.#requireNone();
@@ -312,6 +314,11 @@ export class ManagedCluster {
     this.folder.remove();
   }
 
+  /**
+   * @error CLUSTER_EXISTS This host belongs to a cluster already. `weir cluster leave` ends that; its containers keep
+   * running. To [restore only the policy](../guides/operate-cluster.md#back-up-and-restore) from a backup, use `weir
+   * policy import --replace-all`.
+   */
   #requireNone(): void {
     const { membership } = this;
     if (membership !== undefined)

@@ -396,6 +396,10 @@ export class DockerClient {
     });
   }
 
+  /**
+   * @error DOCKER_UNREACHABLE Docker's API does not answer. Running containers are not affected. weir reconnects by
+   * itself.
+   */
   #failure(path: string, cause: unknown): HostError {
     const text = `Docker API request ${path} failed: ${describeError(cause).trim()}`;
     return new HostError('DOCKER_UNREACHABLE', text, {

@@ -101,7 +101,11 @@ async function createNetwork(options: NetworkDriverOptions, body: PluginBody): P
     log.warn('network option has no effect', { network: network.id, option });
 }
 
-/** Rejects with UserError if a network cannot have its options with this scope, host or IPAM driver. */
+/**
+ * Rejects with UserError if a network cannot have its options with this scope, host or IPAM driver.
+ * @error IPAM_REQUIRED A network with `-o weir.span=cluster` needs `--ipam-driver weir`, which divides its subnet among
+ * the hosts. In Compose, add `ipam: { driver: weir }` to the network.
+ */
 async function requirePossible(request: NetworkRequest, options: NetworkDriverOptions): Promise<void> {
   const { scope = 'local', hasPool = () => true } = options;
   if (request.options.isMesh === true && scope === 'global')

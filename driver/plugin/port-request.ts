@@ -25,6 +25,10 @@ function readPort(item: PluginBody, name: string, least: number): number {
   throw invalidPort(`has no ${name} from ${least} to ${LAST_PORT}: ${JSON.stringify(value)}`);
 }
 
+/**
+ * @error PORT_PROTOCOL `-p` publishes only TCP and UDP ports. For SCTP, use a [service](services.md) with the label
+ * `weir.publish`.
+ */
 function readProtocol(item: PluginBody): 'tcp' | 'udp' {
   const protocol = PROTOCOLS.get(item['Proto']);
   if (protocol !== undefined) return protocol;

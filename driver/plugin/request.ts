@@ -56,6 +56,10 @@ function bareAddress(text: string): string {
   return parseAddress(text.split('/')[0] ?? '');
 }
 
+/**
+ * @error ADDRESSES_REQUIRED A weir network needs addresses. Remove `--ipam-driver null`, or add `--ipv6` to
+ * `--ipv4=false`.
+ */
 function parsePool(text: string, family: Family): string {
   const pool = parseCidr(text);
   if (pool.family === family && pool.length > 0) return pool.text;

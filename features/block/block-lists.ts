@@ -97,7 +97,10 @@ export class BlockLists {
     }));
   }
 
-  /** Throws UserError BLOCK_LIST_NOT_FOUND. */
+  /**
+   * Throws UserError BLOCK_LIST_NOT_FOUND.
+   * @error BLOCK_LIST_NOT_FOUND This host has no list of that name. A list exists only while it has entries.
+   */
   entries(list: string): api.BlockEntry[] {
     const [entries, now] = [this.store.lists().get(list), bootSeconds()];
     if (entries === undefined)

@@ -63,7 +63,11 @@ export class ListFiles {
     return lists;
   }
 
-  /** An empty list has no file. Throws HostError BLOCK_LIST_UNSAVED; the file is unchanged then. */
+  /**
+   * An empty list has no file. Throws HostError BLOCK_LIST_UNSAVED; the file is unchanged then.
+   * @error BLOCK_LIST_UNSAVED The list cannot be written to the state folder, for example because the disk is full. It
+   * is unchanged.
+   */
   async save(name: string, entries: Entries): Promise<void> {
     const path = join(this.#folder, name + SUFFIX);
     try {

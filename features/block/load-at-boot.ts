@@ -17,6 +17,8 @@ interface Folders {
 /**
  * Resolves to the names of the devices; undefined if there are no lists, or if an agent or an earlier call has put them into
  * force. Throws HostError BLOCK_LIST_UNREADABLE after it has loaded the other lists.
+ * @error BLOCK_LIST_UNREADABLE The file of a list is damaged, so the boot has put only the other lists into force.
+ * Import the list again, or delete it.
  */
 export async function loadAtBoot({ stateDir, bpffs }: Folders): Promise<string[] | undefined> {
   const [folder, pins] = [join(stateDir, BLOCK_FOLDER), join(bpffs, 'weir')];

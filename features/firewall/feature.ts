@@ -169,7 +169,11 @@ export const firewallCommandsSubsystem = defineSubsystem({
 
 // What the policy has to do for the rules of the host firewall.
 
-/** Throws UserError HOST_OUTDATED if a running host could not read the rules. It would follow no further revision. */
+/**
+ * Throws UserError HOST_OUTDATED if a running host could not read the rules. It would follow no further revision.
+ * @error HOST_OUTDATED A running host of the cluster has a version of weir that would misread the change, so nothing
+ * was changed. Upgrade the hosts that the message names.
+ */
 export function requireHostFirewalls(rules: readonly Rule[], nodes: readonly Node[]): void {
   const outdated = nodes
     .filter(({ isLocal, labels }) => !isLocal && labels === undefined)

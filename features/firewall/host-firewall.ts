@@ -199,6 +199,11 @@ export class HostFirewall {
     this.#adopt(next, content);
   }
 
+  /**
+   * @error FIREWALL_FAILED The kernel has refused the table of the [host firewall](host-firewall.md), so the former
+   * rules stay in force. The table needs the modules `nft_ct`, `nft_fib_inet`, `nft_limit`, `nft_log` and
+   * `nfnetlink_log`.
+   */
   #replace(content: TableContent | undefined): void {
     try {
       this.#table.write(content);

@@ -79,6 +79,11 @@ export class Lockout {
     if (rules !== undefined) this.#requireFirewall(rules);
   }
 
+  /**
+   * @error FIREWALL_LOST The host has a [firewall](host-firewall.md), but no rule of the cluster that it would join
+   * selects it. Run `weir firewall set --all-hosts` in the cluster first. Or join with `--force`, and run `weir
+   * firewall set` again at once.
+   */
   #requireFirewall(rules: readonly Rule[]): void {
     const { hostFirewall } = this.#parts;
     const isClosed = hostFirewall.mode === 'enforce' && hostFirewall.policy.isEnforced;

@@ -38,7 +38,11 @@ export function savedContent(saved: SavedFirewall): TableContent | undefined {
   return firewallTable({ ...saved, policy, isAudit: mode === 'audit' });
 }
 
-/** Returns undefined if there is no file. Throws HostError FIREWALL_UNREADABLE. */
+/**
+ * Returns undefined if there is no file. Throws HostError FIREWALL_UNREADABLE.
+ * @error FIREWALL_UNREADABLE `firewall.json` in the state folder is damaged, so the host firewall could not be loaded
+ * during the boot. The agent writes the file again from the policy, with the mode `enforce`.
+ */
 export function readSaved(stateDir: string): SavedFirewall | undefined {
   const file = join(stateDir, FIREWALL_FILE);
   try {

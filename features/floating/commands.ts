@@ -118,7 +118,12 @@ export class FloatingCommands {
     return addresses;
   }
 
-  /** Returns the range with the same name, if there is one. */
+  /**
+   * Returns the range with the same name, if there is one.
+   * @error FLOATING_EXISTS The range overlaps another one, or its name has other addresses. At `weir cluster join`, a
+   * range or an address of this host has another meaning in the cluster. Delete it with `weir floating delete`, or
+   * choose other addresses.
+   */
   #requireNoOther(range: Range): Range | undefined {
     const { table } = this.#options;
     const before = table.range(range.name);
@@ -142,6 +147,10 @@ export class FloatingCommands {
     return before;
   }
 
+  /**
+   * @error FLOATING_IN_USE A service publishes a port on the range or address. Stop its containers, or end its
+   * `--publish`.
+   */
   #requireUnused(span: Span, what: string, name?: string): void {
     const uses = this.#options
       .uses()

@@ -33,6 +33,10 @@ const SPECIAL = Object.entries({
   multicast: ['224.0.0.0/4', 'ff00::/8'],
 });
 
+/**
+ * @error FLOATING_INVALID The range is not well-formed, or would [disturb the network](floating.md#ranges). The message
+ * says what would be right.
+ */
 export function invalid(message: string, hint: string): UserError {
   return new UserError('FLOATING_INVALID', message, { hint });
 }

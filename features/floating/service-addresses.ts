@@ -130,6 +130,10 @@ export class ServiceAddresses implements FloatingAddresses {
     return undefined;
   }
 
+  /**
+   * @error FLOATING_NOT_FOUND No range has this name, or the address belongs neither to a range nor to this host. See
+   * `weir floating list --ranges`.
+   */
   #rangeNamed(on: string): Range {
     const { table } = this.#options;
     const range = table.range(on);
@@ -141,7 +145,11 @@ export class ServiceAddresses implements FloatingAddresses {
     throw new UserError('FLOATING_NOT_FOUND', `${on} is ${what}`, { hint: knownRanges(table.ranges) });
   }
 
-  /** Returns the lowest address that no service has or uses. */
+  /**
+   * Returns the lowest address that no service has or uses.
+   * @error FLOATING_FULL Each address of the range is reserved, also for stopped services. `weir floating list` shows
+   * them, and `weir floating delete ADDRESS` releases one.
+   */
   #freeIn(range: Range): string {
     const { table, reports } = this.#options;
     const others = reports.live();

@@ -54,7 +54,14 @@ export class ProxyCheck {
     return !('problem' in (this.#first ??= this.#choice.find()));
   }
 
-  /** Throws UserError PROXY_UNSUPPORTED if the engine cannot enforce the rules, or PROXY_MISSING if they need it. */
+  /**
+   * Throws UserError PROXY_UNSUPPORTED if the engine cannot enforce the rules, or PROXY_MISSING if they need it.
+   * @error PROXY_MISSING An HTTP or SNI rule needs HAProxy 2.6 or newer except 3.3, or Envoy 1.40 or newer with
+   * `proxy-engine: envoy`, and this host has none. Install it as the message says, and repeat the import or start the
+   * container again.
+   * @error PROXY_UNSUPPORTED The host has `proxy-engine: envoy`, and a rule or label needs something that [only HAProxy
+   * does](envoy.md). Remove that part, or set `proxy-engine: haproxy` and restart the agent.
+   */
   require(rules: readonly Rule[]): void {
     const refusal = this.#choice.refusalOf(rules);
     if (refusal !== undefined)

@@ -28,6 +28,9 @@ export interface CommandsOptions extends ConnectOptions {
   connectWaitMs: number;
 }
 
+/**
+ * @error MESH_NOT_FOUND This cluster has no name in a mesh. Run `weir mesh init NAME --cidr RANGE` first.
+ */
 function requireSelf({ self }: Registered): MeshMember {
   if (self !== undefined) return { name: self.name, cidr: self.cidr };
   throw new UserError('MESH_NOT_FOUND', 'this cluster has no name in a mesh', {
@@ -56,7 +59,12 @@ export class MeshCommands {
     return { ...(await this.token({ rotate: false })), unchecked };
   }
 
-  /** Returns a token. With `rotate`, all earlier ones become invalid. */
+  /**
+   * Returns a token. With `rotate`, all earlier ones become invalid.
+   * @error MESH_UNREACHABLE No host in the token answers on TCP port 2483. Open that port and UDP port 8475 there. A
+   * host behind 1:1 NAT or port forwarding needs the setting `mesh-address`, and then a new token. One direction is
+   * enough: if this cluster is reachable, run `weir mesh token` here and `weir mesh connect` there.
+   */
   async token({ rotate }: { rotate: boolean }): Promise<api.MeshToken> {
     const { registry } = this.#options;
     const self = requireSelf(await registry.read());
@@ -89,7 +97,10 @@ export class MeshCommands {
     return { ...describeMember(token, stateOf(), this.#options.hosts.node), ...connected };
   }
 
-  /** Removes a peer, also one that does not answer. */
+  /**
+   * Removes a peer, also one that does not answer.
+   * @error MESH_PEER_NOT_FOUND This cluster is not connected with one of that name. `weir mesh status` lists them.
+   */
   async disconnect(text: string): Promise<api.MeshDisconnection> {
     const { registry, started } = this.#options;
     const name = parseName(text);
@@ -106,6 +117,10 @@ export class MeshCommands {
     return { name, cidr: peer.cidr, self: self.name, isMutual, validTokens };
   }
 
+  /**
+   * @error MESH_IN_USE `weir mesh init` changes the name or the range only of a cluster that has no connections and no
+   * mesh networks. The message lists the commands that remove them.
+   */
   async #requireUnused({ name, cidr }: MeshMember, peers: Registered['peers']): Promise<void> {
     const steps = [
       ...peers.map((peer) => `\`weir mesh disconnect ${peer.name}\``),

@@ -9,7 +9,10 @@ interface Indexed {
   peers: readonly MeshPeer[];
 }
 
-/** Returns the first free index after the last one: packets and flows may still carry that of a former peer. */
+/**
+ * Returns the first free index after the last one: packets and flows may still carry that of a former peer.
+ * @error MESH_FULL A cluster can be connected with 126 others. Remove one with `weir mesh disconnect`.
+ */
 export function nextIndex({ self, peers }: Indexed): number {
   const last = self?.lastIndex ?? 0;
   for (let step = 0; step < LAST_MESH_INDEX; step++) {

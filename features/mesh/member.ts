@@ -23,7 +23,11 @@ export function parseName(text: unknown): string {
   });
 }
 
-/** Throws UserError BAD_CIDR or MESH_RANGE. */
+/**
+ * Throws UserError BAD_CIDR or MESH_RANGE.
+ * @error MESH_RANGE A mesh range is a /24 or larger, inside 10.0.0.0/8, 172.16.0.0/12, 192.168.0.0/16, 100.64.0.0/10 or
+ * 198.18.0.0/15.
+ */
 function parseRange(text: unknown): string {
   const cidr = parseCidr(typeof text === 'string' ? text.slice(0, 64) : '');
   const refuse = (why: string, hint: string): UserError =>

@@ -35,6 +35,10 @@ export function newSecret(): string {
   return randomBytes(32).toString('base64url');
 }
 
+/**
+ * @error MESH_BUSY Another `weir mesh` command runs in this cluster or in the other one. Nothing has changed: try
+ * again.
+ */
 function busy(): HostError {
   return new HostError('MESH_BUSY', 'another `weir mesh` command is running', { hint: 'try again' });
 }

@@ -73,6 +73,11 @@ export async function planSandbox(parts: Sources, spec: api.SandboxSpec): Promis
   return image === undefined ? plan : adaptedTo(image, plan);
 }
 
+/**
+ * @error SANDBOX_OPEN `weir run` starts no container, because this host would not enforce its rules. The message names
+ * the setting. With `scope: global` (Swarm), add `--network` with an attachable network that has a container on this
+ * node.
+ */
 function requireEnforcement({ config, datapath }: Sources): void {
   const refusal = (state: string, hint: string): UserError =>
     new UserError('SANDBOX_OPEN', `${state}, so a sandbox would restrict nothing`, { hint });

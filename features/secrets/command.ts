@@ -17,6 +17,10 @@ const NOT_FOUND = 'exited with code 127';
 /** Resolves to the value that a command prints. Rejects with UserError SECRET_COMMAND_FAILED. */
 export type CommandRunner = (command: string, signal: AbortSignal) => Promise<string>;
 
+/**
+ * @error SECRET_COMMAND_FAILED The command of [`--from-command`](secrets.md) has failed, has printed no valid value, or
+ * cannot run in the managed plugin. Nothing was changed.
+ */
 export function commandFailed(message: string, hint: string): UserError {
   return new UserError('SECRET_COMMAND_FAILED', message, { hint });
 }

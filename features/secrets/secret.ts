@@ -44,7 +44,11 @@ export function secretHeaderValue({ header, value }: Secret): string | undefined
 
 export const NAME_HINT = 'write up to 63 letters, digits, dots, dashes and underscores, such as openai';
 
-/** The message must not quote input, which may be a value in the wrong place. */
+/**
+ * The message must not quote input, which may be a value in the wrong place.
+ * @error SECRET_INVALID The name, value, `--for`, `--header` or PEM of a [secret](secrets.md) is not valid. Nothing was
+ * changed.
+ */
 export function invalidSecret(message: string, hint: string): UserError {
   return new UserError('SECRET_INVALID', message, { hint });
 }

@@ -124,6 +124,10 @@ export class Secrets {
     if (this.#folderProblem !== undefined || this.#damaged.has(name)) throw this.#damage(name);
   }
 
+  /**
+   * @error SECRET_DAMAGED The file of a secret cannot be read, and weir does not overwrite it. Repair it and restart
+   * the agent, or delete the secret and set it again.
+   */
   #damage(name: string): UserError {
     if (this.#folderProblem !== undefined)
       return new UserError('SECRET_DAMAGED', this.#folderProblem, {
@@ -141,6 +145,10 @@ function checkedName(name: string): string {
   throw invalidSecret('the name of the secret is not valid', NAME_HINT);
 }
 
+/**
+ * @error SECRET_NOT_FOUND This host has no such secret. `weir secret list` shows its secrets; each host needs its own
+ * `weir secret set`.
+ */
 function notFound(name: string, hint: string): UserError {
   return new UserError('SECRET_NOT_FOUND', `no secret ${name} on this host`, { hint });
 }

@@ -23,6 +23,9 @@ interface Sources extends EndpointSources {
   identities: IdentityAllocator;
 }
 
+/**
+ * @error IDENTITY_NOT_FOUND This host has no identity with this number. `weir identity list` shows all identities.
+ */
 export function endpointRoutes(parts: Sources): Routes {
   const { endpoints } = parts;
   const keysOf = (id: string): string[] =>

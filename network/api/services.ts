@@ -18,6 +18,10 @@ interface Sources {
   extensions: Extensions;
 }
 
+/**
+ * @error SERVICE_NOT_FOUND No service has this name, or no service or published port has this number. `weir service
+ * list` shows all.
+ */
 export function serviceRoutes(parts: Sources, audited: AuditedServiceChange): Routes {
   const { serviceCommands: commands, extensions } = parts;
   const requireOwn = (name: string, verb: 'edit' | 'delete'): void => {

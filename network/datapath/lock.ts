@@ -3,7 +3,11 @@ import { mkdirSync } from 'node:fs';
 import { HostError } from '../../base/core/index.ts';
 import { lockFolder } from '../../base/kernel/index.ts';
 
-/** Throws HostError DATAPATH_IN_USE if another process has the lock. */
+/**
+ * Throws HostError DATAPATH_IN_USE if another process has the lock.
+ * @error DATAPATH_IN_USE Another agent uses the datapath in this BPF file system (the setting `bpffs`). Run one agent
+ * per host. Agents in separate network namespaces each need their own BPF file system.
+ */
 export function lockDatapath(folder: string): Disposable {
   mkdirSync(folder, { recursive: true });
   const held = lockFolder(folder);

@@ -159,7 +159,10 @@ export function setAudit(endpoint: Endpoint, audit: boolean): void {
   else delete endpoint.audit;
 }
 
-/** Returns the MAC address for a repeated CreateEndpoint. Throws UserError ENDPOINT_BUSY if the request differs. */
+/**
+ * Returns the MAC address for a repeated CreateEndpoint. Throws UserError ENDPOINT_BUSY if the request differs.
+ * @error ENDPOINT_BUSY Docker used an endpoint ID again for another container or address. Start the container again.
+ */
 export function sameEndpoint(known: Endpoint, { networkId, addresses }: EndpointRequest): string {
   const hasSameAddresses = endpointAddresses(known).join() === endpointAddresses(addresses).join();
   if (known.networkId === networkId && hasSameAddresses) return known.mac;

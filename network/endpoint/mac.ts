@@ -10,7 +10,10 @@ export function macOfAddress(address: string): string {
   return ['02', '77', ...bytes].join(':');
 }
 
-/** Returns a MAC address that a container can have, in lower case. Throws UserError BAD_REQUEST or MAC_INVALID. */
+/**
+ * Returns a MAC address that a container can have, in lower case. Throws UserError BAD_REQUEST or MAC_INVALID.
+ * @error MAC_INVALID The `--mac-address` is a multicast address or zero. Use a unicast address.
+ */
 export function parseMac(text: string): string {
   if (!/^[0-9a-f]{2}(:[0-9a-f]{2}){5}$/i.test(text))
     throw new UserError('BAD_REQUEST', `MAC address ${JSON.stringify(text)} is not valid`, {

@@ -25,6 +25,9 @@ const GATEWAY_MODES = ['nat', 'nat-unprotected', 'routed', 'isolated'] as const;
 const MAX_TRUSTED = 8;
 const DEVICE_NAME = /^[^\s/]{1,15}$/;
 
+/**
+ * @error OPTION_INVALID The `-o` option has an invalid value. The message says which values are possible.
+ */
 function invalidOption(name: string, value: unknown, right: string): UserError {
   return new UserError('OPTION_INVALID', `option ${name}: ${JSON.stringify(value)} is not possible`, {
     hint: right,
@@ -140,6 +143,10 @@ export function isOwnOption(name: string): boolean {
   return name.toLowerCase().startsWith('weir.');
 }
 
+/**
+ * @error OPTION_UNKNOWN The `weir.…` option does not exist. The message lists the known ones. Options of other drivers
+ * are accepted; `weir network list` shows those without effect.
+ */
 export function unknownOption(kind: 'network' | 'endpoint', name: string, hint: string): UserError {
   return new UserError('OPTION_UNKNOWN', `unknown ${kind} option ${JSON.stringify(name)}`, { hint });
 }
@@ -194,7 +201,11 @@ export interface NetworkConditions {
   presets?: () => Promise<Presets>;
 }
 
-/** Rejects with UserError if this host cannot have a network with these options. */
+/**
+ * Rejects with UserError if this host cannot have a network with these options.
+ * @error NO_CLUSTER `-o weir.span=cluster` creates a network on all hosts of a cluster, but this host belongs to none.
+ * Run `weir cluster init`, or join an existing one: see [Create a cluster](../guides/cluster.md).
+ */
 export async function requireConditions(options: NetworkOptions, host: NetworkConditions): Promise<void> {
   if (options.policy !== undefined) checkPolicyTexts(options.policy, 'option', await host.presets?.());
   if (options.isSpanned !== true || host.isClustered === true) return;

@@ -156,7 +156,11 @@ export class Networks {
     return this.#byId.get(id);
   }
 
-  /** Returns a network. Throws UserError NETWORK_UNKNOWN. */
+  /**
+   * Returns a network. Throws UserError NETWORK_UNKNOWN.
+   * @error NETWORK_UNKNOWN Docker uses a network that weir does not know, because weir's state was lost. Remove the
+   * network and create it again. With CNI, `name` in the configuration must be that of a weir network.
+   */
   get(id: string): Network {
     const network = this.#byId.get(id);
     if (network !== undefined) return network;
@@ -283,7 +287,12 @@ export class Networks {
     return [...changed].map((item) => item.id);
   }
 
-  /** Returns why containers cannot join networks of Docker, or this one: another runtime's network has the name. */
+  /**
+   * Returns why containers cannot join networks of Docker, or this one: another runtime's network has the name.
+   * @error NETWORK_EXISTS weir has a network with this name already, and containers of every runtime can join it. Use
+   * it, or choose another name. Docker does not ask weir about the name of a new network, so its containers get this
+   * error.
+   */
   nameConflicts(id?: string): UserError[] {
     return [...this.#taken]
       .filter(([key, name]) => (id ?? key) === key && this.#isTaken(name, this.get(key)))
@@ -337,6 +346,9 @@ export class Networks {
     return network;
   }
 
+  /**
+   * @error NETWORKS_EXHAUSTED This host has reached the limit of 65,534 weir networks.
+   */
   #freeGroup(): number {
     const taken = new Set(this.list().map((network) => network.group));
     for (let group = COMMON_GROUP + 1; group <= LAST_GROUP; group++) if (!taken.has(group)) return group;

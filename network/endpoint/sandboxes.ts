@@ -153,7 +153,10 @@ export function listSandboxes(endpoints: Endpoint[]): Set<string> {
   return new Set(endpoints.map(({ sandbox }) => sandbox).filter((sandbox) => sandbox !== undefined));
 }
 
-/** Throws UserError TOO_MANY_NETWORKS if a container with these endpoints cannot join another network. */
+/**
+ * Throws UserError TOO_MANY_NETWORKS if a container with these endpoints cannot join another network.
+ * @error TOO_MANY_NETWORKS A container can join at most eight weir networks. Disconnect it from one first.
+ */
 export function requireSpace(endpoints: readonly Endpoint[]): void {
   if (endpoints.length < MAX_NETWORKS) return;
   throw new UserError('TOO_MANY_NETWORKS', `a container can be on ${MAX_NETWORKS} weir networks at most`, {

@@ -25,6 +25,8 @@ function endpointMatchers(id: string): ((endpoint: api.Endpoint) => boolean)[] {
 /**
  * Returns all endpoints of one container, or a single endpoint. Throws UserError ENDPOINT_NOT_FOUND, or
  * ENDPOINT_AMBIGUOUS if `id` is the start of several container IDs.
+ * @error ENDPOINT_NOT_FOUND No endpoint on this host has this number, container name or `prefix:value`. `weir endpoint
+ * list` shows all endpoints. `weir policy trace` also looks on the other hosts: see `weir endpoint list --all-hosts`.
  */
 export function selectEndpoints(endpoints: api.Endpoint[], id: string): api.Endpoint[] {
   for (const matches of endpointMatchers(id)) {
@@ -59,6 +61,10 @@ export function selectIdentity(endpoints: api.Endpoint[], id: string): api.Ident
   return found[0]!.identity;
 }
 
+/**
+ * @error ENDPOINT_AMBIGUOUS Several containers have an ID that starts like this, or the container has several endpoints
+ * and the command needs one. Use one of the numbers in the message.
+ */
 function ambiguous(found: api.Endpoint[], id: string): UserError {
   const each = found.map((endpoint) => `${endpoint.id} (${endpoint.containerName} on ${endpoint.network})`);
   return new UserError('ENDPOINT_AMBIGUOUS', `"${id}" matches ${each.length} endpoints`, {

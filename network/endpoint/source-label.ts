@@ -10,6 +10,10 @@ const LABEL = 'weir.sources' satisfies LabelKey;
 const MAX_ITEMS = 64;
 const FORM = 'write addresses and CIDRs with commas between them, as in 10.0.0.100,10.244.1.0/24';
 
+/**
+ * @error SOURCES_INVALID The label `weir.sources` of a container has a mistake. It contains addresses and CIDRs with
+ * commas between them: see [containers that route](../guides/routers.md).
+ */
 function invalid(problem: string, hint = FORM): UserError {
   return new UserError('SOURCES_INVALID', `label ${LABEL}: ${problem}`, { hint });
 }

@@ -125,6 +125,9 @@ export class EndpointTable {
   }
 }
 
+/**
+ * @error ENDPOINT_UNKNOWN Docker uses an endpoint that weir does not know. Start the container again.
+ */
 function unknown(key: string): UserError {
   return new UserError('ENDPOINT_UNKNOWN', `endpoint ${key.slice(0, 12)} is not known to weir`, {
     hint: 'start the container again',

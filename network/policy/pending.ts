@@ -78,7 +78,11 @@ export class PendingChange {
     return this.covers(state) && this.remainingMs === 0;
   }
 
-  /** Throws UserError POLICY_PENDING: a change without a rollback would either confirm the pending one, or be lost with it. */
+  /**
+   * Throws UserError POLICY_PENDING: a change without a rollback would either confirm the pending one, or be lost with it.
+   * @error POLICY_PENDING A change with `--rollback` waits for its confirmation. End it with `weir policy confirm` or
+   * `weir policy rollback`, or add `--rollback` to the new change too.
+   */
   async requireNone(current: PolicyState): Promise<void> {
     await this.follow(current);
     if (!this.covers(current)) return;

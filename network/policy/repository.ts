@@ -189,7 +189,10 @@ export class PolicyRepository {
     return { revision, imported };
   }
 
-  /** Deletes the rules that have all the labels. Throws UserError POLICY_NOT_FOUND if there is none. */
+  /**
+   * Deletes the rules that have all the labels. Throws UserError POLICY_NOT_FOUND if there is none.
+   * @error POLICY_NOT_FOUND No rule has all of these labels. `weir policy get` shows the rules with their labels.
+   */
   delete(which: { labels: string[] } | 'all', options: ChangeOptions = {}): Promise<Changed> {
     return this.#change((current) => {
       const rules = which === 'all' ? [] : deleteRules([...current], which.labels);
@@ -292,6 +295,8 @@ export class PolicyRepository {
   /**
    * Writes the shared entry. Returns false if it has another revision. If the response is lost, reads the entry to find
    * out whether the write succeeded.
+   * @error OUTCOME_UNKNOWN etcd did not confirm a change of the policy, so it may take effect on all hosts or not. Look
+   * at `weir policy get` when etcd answers again, and repeat the change if it is not there.
    */
   async #replace(shared: Store, next: PolicyState, revision: number): Promise<boolean> {
     try {

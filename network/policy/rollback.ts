@@ -120,6 +120,10 @@ function restored(current: PolicyState, { previous }: Kept): PolicyState {
   return { revision: current.revision + 1, rules: previous.rules };
 }
 
+/**
+ * @error POLICY_NOT_PENDING No change waits for `weir policy confirm`: it is confirmed already, or its time was over
+ * and it has been [rolled back](host-firewall.md#rollback). `weir policy get` shows the rules in force.
+ */
 function notPending(message: string): UserError {
   return new UserError('POLICY_NOT_PENDING', message, { hint: '`weir policy get` shows the rules in force' });
 }

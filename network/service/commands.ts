@@ -33,6 +33,10 @@ export class ServiceCommands {
     return this.#commands.run('', () => this.#create(spec));
   }
 
+  /**
+   * @error SERVICE_EXISTS A service with this name and port exists on the network with other settings. Change it with
+   * `weir service update`.
+   */
   async #create(spec: api.ServiceSpec): Promise<ServiceView[]> {
     if (spec.network === undefined)
       throw invalid(
@@ -90,6 +94,11 @@ export class ServiceCommands {
     return this.#commands.run('', () => this.#delete(name, where));
   }
 
+  /**
+   * @error SERVICE_IN_USE Labels of running containers declare the service, so it cannot be deleted. Stop these
+   * containers first. Change a service of Docker Swarm with `docker service`, and one of Kubernetes with `kubectl`.
+   * Remove a service that only [another cluster](mesh.md#services) declares in that cluster.
+   */
   async #delete(name: string, where: { network?: string; port?: number }): Promise<api.Deletion> {
     const ports = this.#find(name, where);
     const [service] = ports;
@@ -114,6 +123,8 @@ export class ServiceCommands {
   /**
    * Returns the ports of one service. Throws UserError SERVICE_AMBIGUOUS if several networks have it, and SERVICE_IN_USE
    * if only Docker Swarm declares it.
+   * @error SERVICE_AMBIGUOUS Services on several networks have this name. Add `--network`, or write
+   * `service:NETWORK/NAME` in `weir policy trace`.
    */
   #find(name: string, { network, port }: { network?: string; port?: number }): ServiceView[] {
     const networkId = network === undefined ? undefined : findNetwork(this.#networks, network).id;

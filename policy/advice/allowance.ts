@@ -158,27 +158,25 @@ function containerText(peer: api.FlowPeer, selector: Record<string, string>): st
 
 function portPart(flow: api.Flow, isNamed: boolean): Part {
   const reason = 'only a rule for all ports allows it';
-  if (flow.icmp !== undefined) {
-    const family = flow.protocol === 'ICMPv6' ? 'IPv6' : 'IPv4';
-    return { reason, fields: { icmps: [{ fields: [{ family, type: flow.icmp.type }] }] } };
-  }
+  if (flow.icmp !== undefined) return { reason, fields: icmpFields(flow.protocol, flow.icmp.type) };
   const [port, protocol] =
     refusedName(flow) === undefined ? [flow.destination.port, flow.protocol] : [HTTPS, 'TCP'];
   if (!port) return { reason };
   const isHttps = isNamed && port === HTTPS && protocol !== 'SCTP';
   if (isHttps && protocol === 'UDP')
     return { reason: 'QUIC would bypass the SNI check; clients fall back to TCP' };
-  const request = requestPart(flow, isNamed);
-  // a port alone is also UDP, except with a request, and 443 of a DNS name
-  const suffix = isHttps || request.text ? '' : `/${protocol.toLowerCase()}`;
-  return {
-    ...(request.reason === undefined
-      ? { text: `:${port}${suffix}${request.text}` }
-      : { reason: request.reason }),
-    ...(request.fields && {
-      fields: { toPorts: [{ ports: [{ port: String(port), protocol }], ...request.fields }] },
-    }),
+  const { text, fields, reason: obstacle } = requestPart(flow, isNamed);
+  const ofFile = fields && {
+    fields: { toPorts: [{ ports: [{ port: String(port), protocol }], ...fields }] },
   };
+  if (obstacle !== undefined) return { reason: obstacle, ...ofFile };
+  // a port alone is also UDP, except with a request, and 443 of a DNS name
+  const suffix = isHttps || text ? '' : `/${protocol.toLowerCase()}`;
+  return { text: `:${port}${suffix}${text}`, ...ofFile };
+}
+
+function icmpFields(protocol: string, type: number): object {
+  return { icmps: [{ fields: [{ family: protocol === 'ICMPv6' ? 'IPv6' : 'IPv4', type }] }] };
 }
 
 function requestPart({ request }: api.Flow, isNamed: boolean): Part {

@@ -65,7 +65,7 @@ export function resolve(
 
 /**
  * Returns `resolve` for one endpoint after the other. Those with the same rules and networks share the work and the
- * entries. `sharesFilters` is for the datapath: see shared-filter.ts.
+ * entries. `sharesFilters` is for the datapath: see resolve-requests.ts.
  */
 export function resolver(
   policy: CompiledPolicy,

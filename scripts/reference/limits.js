@@ -4,9 +4,10 @@
 //
 // The value is that of the next line: a constant, a `count` or a map's `max_entries`. It is in bytes if WHAT starts with
 // "size", and in milliseconds if it starts with "time".
-import { readdirSync, readFileSync } from 'node:fs';
+
 import { runInNewContext } from 'node:vm';
 import { table, targetOf, titleOf } from './markdown.js';
+import { files, read, unwrap } from './sources.js';
 
 const TOPICS = [
   'containers',
@@ -21,19 +22,9 @@ const TOPICS = [
   'cluster',
   'flows',
 ];
-const SKIPPED = /^(\.|node_modules$|dist$|coverage$)/;
+
 const TAG = /@limit ([^]*?)\*\/\n(.*)/g;
 const VALUE = /(?:const \w+ =|count:|max_entries,) ([\w *<+-]+)/;
-
-const read = (path) => readFileSync(path, 'utf8');
-
-function filesIn(folder) {
-  const entries = readdirSync(folder, { withFileTypes: true }).filter(({ name }) => !SKIPPED.test(name));
-  return entries.flatMap((entry) => {
-    const path = folder === '.' ? entry.name : `${folder}/${entry.name}`;
-    return entry.isDirectory() ? filesIn(path) : path;
-  });
-}
 
 /** Computes the value on a line. It may use other constants of its file. */
 function valueOf(line, source) {
@@ -53,7 +44,7 @@ function format(value, what) {
 function rowsOf(path) {
   const source = read(path);
   return [...source.matchAll(TAG)].map(([, tag, line]) => {
-    const fields = tag.replace(/\n\s*\*? ?/g, ' ').split('|');
+    const fields = unwrap(tag).split('|');
     const [topic, what, effect, setting] = fields.map((field) => field.trim());
     if (!TOPICS.includes(topic) || !effect || !VALUE.test(line))
       throw new Error(`${path}: "@limit ${tag.trim()}" is not valid: see scripts/reference/limits.js`);
@@ -76,7 +67,6 @@ function linksOf(path) {
   });
 }
 
-const files = filesIn('.').toSorted();
 const rows = files.filter((path) => /\.(ts|h)$/.test(path)).flatMap(rowsOf);
 const pages = files.filter((path) => path.endsWith('.md') && path !== 'docs/reference/limits.md');
 

@@ -1,10 +1,10 @@
 // docs/reference/settings.md, from the tables that agent/config/settings.ts lists.
 /* oxlint-disable no-restricted-imports -- reads the compiled files, which no index exports */
-import { flagOf, SETTINGS, TOPICS, variableOf } from '../../dist/agent/config/settings.js';
+import { settingFlag, SETTINGS, TOPICS, settingVariable } from '../../dist/agent/config/settings.js';
 import { sentence } from '../help-pages.js';
 import { plain, table } from './markdown.js';
 
-const KEYS = new Set(Object.keys(SETTINGS).map(flagOf));
+const KEYS = new Set(Object.keys(SETTINGS).map(settingFlag));
 /** The help of a setting whose default is no value describes it at its end. */
 const DESCRIBED = / \(default: (.+)\)$/;
 /** Defaults that differ between hosts. */
@@ -26,13 +26,13 @@ function meaningOf({ help }) {
 }
 
 function row([name, setting]) {
-  const key = flagOf(name);
+  const key = settingFlag(name);
   const value = setting.placeholder.replace(/^\[(.*)\]$/, '<$1>');
   return [
     `\`${key}: ${value}\``,
     defaultOf(name, setting),
     meaningOf(setting),
-    `\`--${key}\`, \`${variableOf(key)}\``,
+    `\`--${key}\`, \`${settingVariable(key)}\``,
   ];
 }
 

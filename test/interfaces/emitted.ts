@@ -36,9 +36,9 @@ function readError(node: Node, bindings: Bindings): Entry[] | undefined {
   return texts(code, bindings).flatMap((text): Entry[] => (CODE.test(text) ? [[text, ...wording]] : []));
 }
 
-/** The headings of errors.md add the codes that are computed. scripts/check-docs compares them with the sources. */
+/** The headings of errors.md add the codes that are computed.  */
 export function errors(): Entry[] {
-  const documented = readNamed('errors.md').match(/(?<=^### )[A-Z\d_]+$/gm) ?? [];
+  const documented = readNamed('errors.md').match(/(?<=^## )[A-Z\d_]+$/gm) ?? [];
   const helpers = [...sources.values()].flatMap((text) => text.match(EXPORTED_HELPER) ?? []).join('|');
   const thrown = search(nodesInFiles(new RegExp(`${MAKES_ERROR.source}|\\b(${helpers})\\(`)), {
     read: readError,

@@ -11,6 +11,7 @@ const BEYOND_TESTS = [
   'DROP_NONE',
   'DROP_WRITE_ERROR', // writing a header that was already read
   'DROP_MAPPING_LOST', // only earlier versions report it
+  'DROP_NAME_LIMIT', // only the agent reports it
   'DROP_DNS_NAME', // only the agent reports it: test/lab/dns-rules.test.ts
 ];
 
@@ -18,5 +19,5 @@ test('every drop reason has a test case', () => {
   const files = readdirSync(FOLDER).filter((name) => name.endsWith('.test.ts') && !OTHERS.includes(name));
   const text = files.map((name) => readFileSync(join(FOLDER, name), 'utf8')).join('\n');
   const missing = Object.keys(DropReason).filter((name) => !new RegExp(`\\b${name}\\b`).test(text));
-  assert.deepEqual(missing, BEYOND_TESTS);
+  assert.deepEqual(new Set(missing), new Set(BEYOND_TESTS));
 });

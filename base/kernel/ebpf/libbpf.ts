@@ -182,6 +182,10 @@ export function bindAll<T>(library: LibraryHandle, prototypes: Record<keyof T & 
   return Object.fromEntries(entries.map(([name, prototype]) => [name, library.func(prototype)])) as Bound<T>;
 }
 
+/**
+ * @error LIBBPF_MISSING `libbpf.so.1` (libbpf 1.0 or later) is not installed. On Debian 12 and Ubuntu 23.04 or later:
+ * `apt-get install libbpf1`.
+ */
 function openLibbpf(): Bound<Libbpf> {
   let library: LibraryHandle;
   try {

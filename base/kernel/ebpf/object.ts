@@ -72,6 +72,9 @@ function differences(wanted: Omit<MapShape, 'name'>, pinned: MapShape): string[]
 /**
  * Checks that a pinned map has the same shape and layout. libbpf only returns EINVAL for other sizes, and ignores a
  * different order of fields.
+ * @error MAP_INCOMPATIBLE A pinned BPF map has another layout than this version needs. The message lists the
+ * differences. The agent normally migrates such maps by itself, so please [report](../troubleshooting.md#report-a-bug)
+ * this error.
  */
 function checkPinned(object: Pointer, map: Pointer, [name, path]: [string, string]): void {
   const fd = openPinned(path, 'map');
@@ -293,6 +296,10 @@ export function decisiveLines(log: string): string[] {
 export class VerifierError extends KernelError {
   readonly log: string;
 
+  /**
+   * @error PROGRAM_REFUSED The kernel's verifier rejected a BPF program. Please report the message; the agent's debug
+   * log contains the full verifier log.
+   */
   constructor(operation: string, code: number, log: string) {
     super(operation, code, decisiveLines(log).join('; '), { kind: 'PROGRAM_REFUSED' });
     this.log = log;

@@ -27,7 +27,11 @@ export function pinObject(fd: number, path: string): void {
   expect(libbpf().bpf_obj_pin(fd, path), `pin ${path}`);
 }
 
-/** Opens a pinned object. Returns undefined if there is no pin. Throws HostError if it is of another kind. */
+/**
+ * Opens a pinned object. Returns undefined if there is no pin. Throws HostError if it is of another kind.
+ * @error PIN_OF_ANOTHER_KIND A file in weir's folder of the BPF file system has an unexpected type, for example a
+ * program instead of a map. Remove this file.
+ */
 export function openPinned(path: string, kind: PinnedKind): number | undefined {
   const fd = libbpf().bpf_obj_get(path);
   if (fd === -ERRNO.ENOENT) return undefined;

@@ -49,7 +49,11 @@ function mounts(): string[] {
   return found.map((path) => path.replaceAll('\\040', ' '));
 }
 
-/** Opens the root cgroup through a temporary mount. */
+/**
+ * Opens the root cgroup through a temporary mount.
+ * @error CGROUP_NOT_ROOT The host cannot reach published ports by its own addresses, because the agent cannot see the
+ * host's control groups. Run the agent in the host's cgroup namespace. Other machines and containers reach the ports.
+ */
 function openByMount(): number {
   const at = mkdtempSync(join(tmpdir(), 'weir-cgroup-'));
   try {

@@ -27,6 +27,9 @@ function running(): HostFacts {
   return { userId: process.geteuid?.() ?? -1, kernel: release(), isContained: isContained() };
 }
 
+/**
+ * @error NOT_ROOT Run the agent as root. It loads BPF programs and configures network interfaces.
+ */
 function requireRoot({ userId }: HostFacts): void {
   if (userId === 0) return;
   throw new HostError('NOT_ROOT', `weir agent runs as user ${userId} and needs root`, {
@@ -34,6 +37,9 @@ function requireRoot({ userId }: HostFacts): void {
   });
 }
 
+/**
+ * @error KERNEL_TOO_OLD The agent needs Linux 5.10 or later.
+ */
 function requireKernel({ kernel }: HostFacts): void {
   if (isKernelAtLeast(MIN_KERNEL, kernel)) return;
   throw new HostError('KERNEL_TOO_OLD', `kernel ${kernel} is older than ${MIN_KERNEL}`, {
@@ -41,6 +47,10 @@ function requireKernel({ kernel }: HostFacts): void {
   });
 }
 
+/**
+ * @error NO_BPF BPF is not available on this host, or this process may not use it. If the agent runs in a container,
+ * start the container with `--privileged`.
+ */
 function requireBpf(): void {
   libbpf();
   try {
@@ -64,6 +74,8 @@ function requireBpf(): void {
 /**
  * Throws if the kernel lacks a BPF feature. It ignores inconclusive tests: if such a feature is missing, loading the
  * programs fails.
+ * @error BPF_FEATURE_MISSING The kernel lacks a BPF feature that weir needs. The message names the feature and the
+ * Linux release that introduced it.
  */
 function requireFeatures(): void {
   const lacking = probeHost().filter((probe) => probe.required && probe.conclusive && !probe.present);
@@ -82,6 +94,8 @@ function isBpffs(path: string): boolean {
 /**
  * Mounts a bpffs if `path` is not in one. Not in a container, where the new mount and the pins in it would be deleted
  * with the container: there the host must have a bpffs.
+ * @error BPFFS_MISSING No BPF file system is mounted, and the agent could not mount one. Run `mount -t bpf bpf
+ * /sys/fs/bpf` on the host. The managed plugin cannot mount it by itself.
  */
 export function requireBpffs(path: string, contained = isContained()): void {
   if (isBpffs(path)) return;

@@ -36,6 +36,10 @@ interface Sqlite {
 
 let opened: Sqlite | undefined;
 
+/**
+ * @error SQLITE_MISSING `libsqlite3.so.0`, with which weir reads Podman's labels, is not installed: `apt-get install
+ * libsqlite3-0`.
+ */
 function library(): Sqlite {
   try {
     return (opened ??= bindAll<Sqlite>(koffi.load('libsqlite3.so.0'), SQLITE));

@@ -40,6 +40,10 @@ export function sshConnections(): SshConnection[] {
 /**
  * Returns the error HOST_LOCKOUT. `change` is the subject of its message, such as "the block of 192.0.2.0/24". A
  * connection with `host` leads to that other host.
+ * @error HOST_LOCKOUT The change would cut the open SSH connection that the message names, so nothing was changed.
+ * Allow that client, or add `--force` if it should lose its access. See [Protection against
+ * lock-out](host-firewall.md#protection-against-lock-out). `weir block add` also refuses [what is never
+ * blocked](block.md#what-is-never-blocked).
  */
 export function lockoutError(
   change: string,

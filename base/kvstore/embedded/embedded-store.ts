@@ -67,6 +67,10 @@ async function create(file: string, database: Low<State>): Promise<void> {
   }
 }
 
+/**
+ * @error STORE_WRITE The store could not be written, usually because the disk is full. Nothing was changed. Free some
+ * space and try again. In a cluster, the cause can also be [a full database of etcd](cluster.md#a-full-database).
+ */
 function writeError(file: string, cause: unknown): HostError {
   return new HostError('STORE_WRITE', `write store ${file}`, {
     cause,

@@ -19,7 +19,12 @@ export interface State {
 const FORMAT = 'weir-store';
 const VERSION = 1;
 
-/** Returns the error for a damaged or missing file. */
+/**
+ * Returns the error for a damaged or missing file.
+ * @error STORE_CORRUPT The store's file or its journal is damaged or missing, and weir does not start with incomplete
+ * data. Restore a backup of both files. Or move both away to start with an empty store, and create the Docker networks
+ * again.
+ */
 export function corrupt(file: string, why: string, cause?: unknown): HostError {
   return new HostError('STORE_CORRUPT', `read store ${file}: ${why}`, {
     cause,
@@ -41,7 +46,10 @@ export class SnapshotAdapter implements Adapter<State> {
     return this.#size;
   }
 
-  /** Returns null if there is no file. Rejects with STORE_CORRUPT, STORE_VERSION or STORE_UNREADABLE. */
+  /**
+   * Returns null if there is no file. Rejects with STORE_CORRUPT, STORE_VERSION or STORE_UNREADABLE.
+   * @error STORE_UNREADABLE The store's file cannot be read. The message contains the reason.
+   */
   async read(): Promise<State | null> {
     await removeStaleTemporaries(this.#file);
     let text: string;
@@ -92,6 +100,9 @@ export class SnapshotAdapter implements Adapter<State> {
     return [key, { json: JSON.stringify(value), revision, ...(typeof leaseId === 'string' && { leaseId }) }];
   }
 
+  /**
+   * @error STORE_VERSION A newer version of weir wrote the store, the cluster's data or the backup. Run that version.
+   */
   #wrongVersion(version: unknown): HostError {
     return new HostError(
       'STORE_VERSION',

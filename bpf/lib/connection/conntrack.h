@@ -114,6 +114,7 @@ struct ct_entry {
 	__u32 nat_device;   /* uplink by which the initiator has last sent; 0 = not known */
 };
 
+/* @map connections, one entry for both directions | programs; the agent deletes | copied */
 struct {
 	__uint(type, BPF_MAP_TYPE_HASH);
 	__uint(map_flags, BPF_F_NO_PREALLOC);

@@ -9,6 +9,7 @@
 #include "../packet/fragment.h"
 #include "../packet/rewrite.h"
 
+/* @map address that a UDP client of a container with several addresses used | programs | pinned */
 struct {
 	__uint(type, BPF_MAP_TYPE_LRU_HASH);
 	__uint(max_entries, 4096);

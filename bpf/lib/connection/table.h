@@ -12,12 +12,14 @@
 /* Most tickets of weir_old that are reviewed for one packet. */
 #define TABLE_STEPS 64
 
+/* @map queue of the tickets of the latest connections | programs | pinned */
 struct {
 	__uint(type, BPF_MAP_TYPE_QUEUE);
 	__uint(max_entries, CT_SIZE / 16);
 	__uint(value_size, sizeof(struct ticket));
 } weir_young SEC(".maps");
 
+/* @map queue of the tickets of all other connections | programs | pinned */
 struct {
 	__uint(type, BPF_MAP_TYPE_QUEUE);
 	__uint(max_entries, CT_SIZE);
@@ -29,7 +31,10 @@ struct share {
 	__u32 brief; /* all others: deleted when there are too many */
 };
 
-/* Index 0 has the sum of all others; see `share_of`. */
+/*
+ * Index 0 has the sum of all others; see `share_of`.
+ * @map number of tickets in `weir_old`, for each endpoint | programs | pinned
+ */
 struct {
 	__uint(type, BPF_MAP_TYPE_ARRAY);
 	__uint(max_entries, 2 * 65536);
@@ -37,7 +42,10 @@ struct {
 	__type(value, struct share);
 } weir_share SEC(".maps");
 
-/* max_entries of weir_ct, 0 = CT_SIZE. */
+/*
+ * max_entries of weir_ct, 0 = CT_SIZE.
+ * @map size of `weir_ct` | agent | rebuilt
+ */
 struct {
 	__uint(type, BPF_MAP_TYPE_ARRAY);
 	__uint(max_entries, 1);

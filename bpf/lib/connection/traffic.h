@@ -12,6 +12,7 @@
 #define TRAFFIC_ROOM (TRAFFIC_SIZE * 3 / 4)
 #define TRAFFIC_CLIENTS 4096
 
+/* @map edge and turn → bytes and connections | programs; the agent deletes | copied */
 struct {
 	__uint(type, BPF_MAP_TYPE_HASH);
 	__uint(map_flags, BPF_F_NO_PREALLOC);
@@ -20,6 +21,7 @@ struct {
 	__type(value, struct edge_count);
 } weir_traffic SEC(".maps");
 
+/* @map number of the turn in which the programs count | agent | copied */
 struct {
 	__uint(type, BPF_MAP_TYPE_ARRAY);
 	__uint(max_entries, 1);
@@ -32,7 +34,10 @@ struct edge_share {
 	__u32 edges; /* added in that turn */
 };
 
-/* By a hash of the client. The last index has the sum of all others. */
+/*
+ * By a hash of the client. The last index has the sum of all others.
+ * @map number of edges in this turn, for each client | programs | pinned
+ */
 struct {
 	__uint(type, BPF_MAP_TYPE_ARRAY);
 	__uint(max_entries, TRAFFIC_CLIENTS + 1);

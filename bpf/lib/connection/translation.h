@@ -38,7 +38,7 @@ static __always_inline __u32 hash_address(const struct addr *address)
 	return address->word[0] * 31 + address->word[1] * 17 + address->word[2] * 7 + address->word[3];
 }
 
-/* Masquerading: local address and port -> container. */
+/* @map masquerade address and port → container | programs; the agent deletes | copied */
 struct {
 	__uint(type, BPF_MAP_TYPE_HASH);
 	__uint(map_flags, BPF_F_NO_PREALLOC);
@@ -47,7 +47,7 @@ struct {
 	__type(value, struct nat_entry);
 } weir_nat SEC(".maps");
 
-/* Load balancing: frontend -> backend. */
+/* @map connection to a service → its backend | programs; the agent deletes | copied */
 struct {
 	__uint(type, BPF_MAP_TYPE_HASH);
 	__uint(map_flags, BPF_F_NO_PREALLOC);

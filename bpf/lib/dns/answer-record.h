@@ -26,12 +26,16 @@ struct answer_record {
 	__u8 message[ANSWER_MAX];
 };
 
+/* @map ring buffer of containers' DNS answers and dropped queries | programs | pinned */
 struct {
 	__uint(type, BPF_MAP_TYPE_RINGBUF);
 	__uint(max_entries, 1 << 19);
 } weir_answers SEC(".maps");
 
-/* Space in the ring can only be reserved with a constant size, and most answers are short. */
+/*
+ * Space in the ring can only be reserved with a constant size, and most answers are short.
+ * @map buffer for the copy of a DNS answer | programs | one packet
+ */
 struct {
 	__uint(type, BPF_MAP_TYPE_PERCPU_ARRAY);
 	__uint(max_entries, 1);

@@ -19,6 +19,7 @@ struct proxy {
 	__u16 unused;
 };
 
+/* @map where to redirect DNS | agent | rebuilt */
 struct {
 	__uint(type, BPF_MAP_TYPE_ARRAY);
 	__uint(max_entries, 1);
@@ -38,6 +39,7 @@ _Static_assert(sizeof(struct client_port) == 24, "the hash covers every byte, pa
 /*
  * Connections that are not redirected to the agent: those that it opens itself from a container, and, as port 0, all
  * new ones of an address that has too many.
+ * @map DNS connections that are not redirected | agent | pinned
  */
 struct {
 	__uint(type, BPF_MAP_TYPE_HASH);
@@ -50,6 +52,7 @@ struct {
 /*
  * Connections whose handshake with the agent is not complete. The agent may have no socket for them yet (SYN cookies),
  * so the last packet of the handshake is redirected by these entries.
+ * @map unfinished TCP handshakes with the DNS proxy | programs | pinned
  */
 struct {
 	__uint(type, BPF_MAP_TYPE_LRU_HASH);
@@ -58,7 +61,10 @@ struct {
 	__type(value, __u32); /* not used */
 } weir_handshake SEC(".maps");
 
-/* Original destinations of redirected UDP queries, which the agent cannot read from its socket. */
+/*
+ * Original destinations of redirected UDP queries, which the agent cannot read from its socket.
+ * @map original destination of a redirected UDP query | programs | pinned
+ */
 struct {
 	__uint(type, BPF_MAP_TYPE_LRU_HASH);
 	__uint(max_entries, 1024);

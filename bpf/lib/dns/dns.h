@@ -81,6 +81,7 @@ struct dns_buffers {
 	struct name_key key __attribute__((aligned(8)));
 };
 
+/* @map buffers for a DNS answer | programs | one packet */
 struct {
 	__uint(type, BPF_MAP_TYPE_PERCPU_ARRAY);
 	__uint(max_entries, 1);

@@ -17,6 +17,7 @@ struct name_entry {
 	struct addr ip6; /* :: if there is none */
 };
 
+/* @map DNS name of a service or container → addresses | agent | copied */
 struct {
 	__uint(type, BPF_MAP_TYPE_HASH);
 	__uint(map_flags, BPF_F_NO_PREALLOC);

@@ -31,6 +31,7 @@
 /*
  * The agent's sockets in containers, and the connections that they accept. Only the agent can add one, and the kernel removes
  * it when the socket is closed.
+ * @map marks the agent's sockets in containers | agent | until the socket closes
  */
 struct {
 	__uint(type, BPF_MAP_TYPE_SK_STORAGE);

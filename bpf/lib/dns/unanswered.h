@@ -29,6 +29,7 @@ struct unanswered_value {
 	__u8 message[UNANSWERED_MAX];
 };
 
+/* @map UDP queries for the agent that have no answer yet | programs | pinned */
 struct {
 	__uint(type, BPF_MAP_TYPE_LRU_HASH);
 	__uint(max_entries, 2048);
@@ -36,7 +37,10 @@ struct {
 	__type(value, struct unanswered_value);
 } weir_unanswered SEC(".maps");
 
-/* A value is too large for the stack. */
+/*
+ * A value is too large for the stack.
+ * @map buffer for the copy of a DNS query | programs | one packet
+ */
 struct {
 	__uint(type, BPF_MAP_TYPE_PERCPU_ARRAY);
 	__uint(max_entries, 1);

@@ -15,6 +15,7 @@
 /*
  * The device of the container whose datagram this CPU is copying, else 0. `to_container` runs within the helper that
  * sends the copy, so it cannot mistake another packet for a copy.
+ * @map sender of the datagram that is being copied | programs | one packet
  */
 struct {
 	__uint(type, BPF_MAP_TYPE_PERCPU_ARRAY);

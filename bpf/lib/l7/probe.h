@@ -20,6 +20,7 @@ struct kept_syn {
 	__u8 frame[L4_OFFSET6 + TCP_HEADER_MAX];
 };
 
+/* @map SYN of a client, while it is sent to the server as a probe | programs | with the programs */
 struct {
 	__uint(type, BPF_MAP_TYPE_LRU_HASH);
 	__uint(max_entries, 1024);
@@ -27,7 +28,10 @@ struct {
 	__type(value, struct kept_syn);
 } weir_kept_syn SEC(".maps");
 
-/* Client, server and its port -> tick until which no probe is needed. */
+/*
+ * Client, server and its port -> tick until which no probe is needed.
+ * @map servers that have answered the proxy recently | programs | with the programs
+ */
 struct {
 	__uint(type, BPF_MAP_TYPE_LRU_HASH);
 	__uint(max_entries, 1024);

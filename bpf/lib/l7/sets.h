@@ -13,7 +13,10 @@ struct request_entry {
 	__u16 near;
 };
 
-/* Has the keys and generations of weir_policy. Each port with such rules has an entry for PEER_ANY. */
+/*
+ * Has the keys and generations of weir_policy. Each port with such rules has an entry for PEER_ANY.
+ * @map the same key → set of rules on requests | agent | copied
+ */
 struct {
 	__uint(type, BPF_MAP_TYPE_LPM_TRIE);
 	__uint(map_flags, BPF_F_NO_PREALLOC);
@@ -22,7 +25,10 @@ struct {
 	__type(value, struct request_entry);
 } weir_request SEC(".maps");
 
-/* Sets whose rules were removed. Their connections stay with the proxy, which lets all requests pass. */
+/*
+ * Sets whose rules were removed. Their connections stay with the proxy, which lets all requests pass.
+ * @map sets whose rules were removed, while their connections go on | agent | copied
+ */
 struct {
 	__uint(type, BPF_MAP_TYPE_HASH);
 	__uint(map_flags, BPF_F_NO_PREALLOC);
@@ -34,6 +40,7 @@ struct {
 /*
  * Identity of a container with allows -> the identity that it had before. Connections from that time keep the egress sets
  * of the former one, which allow no more.
+ * @map identity of a container with allows → its identity before them | agent | copied
  */
 struct {
 	__uint(type, BPF_MAP_TYPE_HASH);
@@ -51,7 +58,10 @@ struct slot_key {
 	__u16 unused;
 };
 
-/* The agent writes a slot when the proxy has its rules. */
+/*
+ * The agent writes a slot when the proxy has its rules.
+ * @map sets of client and server → listener of the proxy | agent | copied
+ */
 struct {
 	__uint(type, BPF_MAP_TYPE_HASH);
 	__uint(map_flags, BPF_F_NO_PREALLOC);

@@ -24,6 +24,7 @@ struct subnet_options {
 	__u32 unused;
 };
 
+/* @map subnet → gateway mode, trusted devices, address for masquerading | agent | rebuilt */
 struct {
 	__uint(type, BPF_MAP_TYPE_LPM_TRIE);
 	__uint(map_flags, BPF_F_NO_PREALLOC);

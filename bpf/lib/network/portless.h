@@ -6,7 +6,10 @@
 #pragma once
 #include "../connection/nat.h"
 
-/* IP protocol -> 1, if the host itself has such tunnels. Containers would get their packets, and could forge them. */
+/*
+ * IP protocol -> 1, if the host itself has such tunnels. Containers would get their packets, and could forge them.
+ * @map protocols without ports that the host itself uses | agent | rebuilt
+ */
 struct {
 	__uint(type, BPF_MAP_TYPE_HASH);
 	__uint(max_entries, 8);

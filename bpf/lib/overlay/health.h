@@ -43,6 +43,7 @@ struct health {
 	__u32 unused;
 };
 
+/* @map number of this boot, and time of the agent's last probe | agent, programs | copied */
 struct {
 	__uint(type, BPF_MAP_TYPE_ARRAY);
 	__uint(max_entries, 1);
@@ -50,12 +51,16 @@ struct {
 	__type(value, struct health);
 } weir_health SEC(".maps");
 
+/* @map ring buffer of replies to probes, and of alerts from other hosts | programs | pinned */
 struct {
 	__uint(type, BPF_MAP_TYPE_RINGBUF);
 	__uint(max_entries, 1 << 18);
 } weir_probes SEC(".maps");
 
-/* Replies of other clusters, which so cannot displace those of this one. */
+/*
+ * Replies of other clusters, which so cannot displace those of this one.
+ * @map ring buffer of replies from hosts of other clusters | programs | pinned
+ */
 struct {
 	__uint(type, BPF_MAP_TYPE_RINGBUF);
 	__uint(max_entries, 1 << 17);

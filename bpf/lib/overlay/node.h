@@ -29,6 +29,7 @@ struct node_mac {
 	__u16 unused;
 };
 
+/* @map other host → the way to it | agent | rebuilt */
 struct {
 	__uint(type, BPF_MAP_TYPE_HASH);
 	__uint(map_flags, BPF_F_NO_PREALLOC);
@@ -38,6 +39,7 @@ struct {
 	__type(value, struct node);
 } weir_node SEC(".maps");
 
+/* @map MAC address → other host, for native routing | agent | rebuilt */
 struct {
 	__uint(type, BPF_MAP_TYPE_HASH);
 	__uint(map_flags, BPF_F_NO_PREALLOC);

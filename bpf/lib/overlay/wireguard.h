@@ -27,6 +27,7 @@ struct wireguard {
 	__u32 own_number;
 };
 
+/* @map other host → WireGuard device, and the numbers of both keys | agent | rebuilt */
 struct {
 	__uint(type, BPF_MAP_TYPE_HASH);
 	__uint(map_flags, BPF_F_NO_PREALLOC);
@@ -35,7 +36,7 @@ struct {
 	__type(value, struct wireguard);
 } weir_wireguard SEC(".maps");
 
-/* Number of a key → address of the host that has it. */
+/* @map number of a WireGuard key → other host | agent | rebuilt */
 struct {
 	__uint(type, BPF_MAP_TYPE_HASH);
 	__uint(map_flags, BPF_F_NO_PREALLOC);

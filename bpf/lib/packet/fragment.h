@@ -38,6 +38,7 @@ struct fragment_entry {
 	__u8 unused;
 };
 
+/* @map ports of a datagram's first fragment | programs | copied */
 struct {
 	__uint(type, BPF_MAP_TYPE_LRU_HASH);
 	__uint(max_entries, 4096);

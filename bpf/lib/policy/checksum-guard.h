@@ -18,7 +18,10 @@
 #define SOCKET_INET 2 /* AF_INET; <sys/socket.h> needs libc headers */
 #define SOCKET_INET6 10
 
-/* Device of a container with egress rules -> device of the detour. If that does not exist, the packet is dropped. */
+/*
+ * Device of a container with egress rules -> device of the detour. If that does not exist, the packet is dropped.
+ * @map device of a container with egress rules → device of the checksum guard | agent | copied
+ */
 struct {
 	__uint(type, BPF_MAP_TYPE_HASH);
 	__uint(map_flags, BPF_F_NO_PREALLOC);

@@ -47,6 +47,7 @@ struct ipcache_entry {
 	__u16 groups[GROUPS_MAX] __attribute__((aligned(8)));
 };
 
+/* @map prefix → identity and host | agent | rebuilt */
 struct {
 	__uint(type, BPF_MAP_TYPE_LPM_TRIE);
 	__uint(map_flags, BPF_F_NO_PREALLOC);

@@ -71,6 +71,7 @@ struct policy_entry {
 	__u32 rule; /* 1-based number of the rule in the revision, 0 = default isolation */
 };
 
+/* @map generation, subject, peer, direction, protocol, port → verdict | agent | rebuilt */
 struct {
 	__uint(type, BPF_MAP_TYPE_LPM_TRIE);
 	__uint(map_flags, BPF_F_NO_PREALLOC);

@@ -19,6 +19,7 @@ struct claim {
 	__u32 holder; /* of an unannounced virtual address; 0 = the prefix is not in the subnet */
 };
 
+/* @map device and prefix → further source addresses of a container | agent | rebuilt */
 struct {
 	__uint(type, BPF_MAP_TYPE_LPM_TRIE);
 	__uint(map_flags, BPF_F_NO_PREALLOC);
@@ -27,7 +28,7 @@ struct {
 	__type(value, struct claim);
 } weir_claim SEC(".maps");
 
-/* Virtual address -> device of its holder. */
+/* @map virtual address → container that has announced it last | programs | copied */
 struct {
 	__uint(type, BPF_MAP_TYPE_LRU_HASH);
 	__uint(max_entries, 1024);

@@ -9,7 +9,10 @@
 #include "service.h"
 #include "../connection/translation.h"
 
-/* The backend of each client of a service with affinity. The keys have no port of the client. */
+/*
+ * The backend of each client of a service with affinity. The keys have no port of the client.
+ * @map client of a service with affinity → its backend | programs; the agent deletes | copied
+ */
 struct {
 	__uint(type, BPF_MAP_TYPE_LRU_HASH);
 	__uint(max_entries, 16384);

@@ -10,7 +10,10 @@ enum relayed_flag {
 	RELAYED_FLOATING = 2,  /* a floating address leads to the backend (move.h) */
 };
 
-/* Addresses and ports of this host's backends of published services. The value is enum relayed_flag. */
+/*
+ * Addresses and ports of this host's backends of published services. The value is enum relayed_flag.
+ * @map backends to which other hosts may relay or move their clients | agent | rebuilt
+ */
 struct {
 	__uint(type, BPF_MAP_TYPE_HASH);
 	__uint(map_flags, BPF_F_NO_PREALLOC);

@@ -45,7 +45,10 @@ static __always_inline __u32 service_nearest_slots(const struct service *service
 	return near && !(service->flags & SERVICE_KUBERNETES) ? near : service->slots;
 }
 
-/* A published port needs an entry for IPv4 and one for IPv6, so 16,384 ports fit. */
+/*
+ * A published port needs an entry for IPv4 and one for IPv6, so 16,384 ports fit.
+ * @map published port or port of a service → its backends | agent | rebuilt
+ */
 struct {
 	__uint(type, BPF_MAP_TYPE_HASH);
 	__uint(map_flags, BPF_F_NO_PREALLOC);
@@ -61,6 +64,7 @@ struct {
 /*
  * The reverse: address and port of a container -> published address and port, both of the same family. If a port is
  * published more than once, this is the first one. 0.0.0.0 and :: stand for the address of the route's uplink.
+ * @map container port → published port, for servers that send first | agent | rebuilt
  */
 struct {
 	__uint(type, BPF_MAP_TYPE_HASH);
@@ -86,6 +90,7 @@ struct backend {
 	__u16 number;
 };
 
+/* @map service and slot → backend | agent | rebuilt */
 struct {
 	__uint(type, BPF_MAP_TYPE_HASH);
 	__uint(map_flags, BPF_F_NO_PREALLOC);

@@ -28,7 +28,11 @@ struct socket_route {
 	__u32 is_connected;
 };
 
-/* The kernel keeps each entry with its socket, so no other socket can displace it. */
+/*
+ * The kernel keeps each entry with its socket, so no other socket can displace it.
+ * @map socket of the host → the address that it asked for, and the container | programs for sockets | until the socket
+ * closes
+ */
 struct {
 	__uint(type, BPF_MAP_TYPE_SK_STORAGE);
 	__uint(map_flags, BPF_F_NO_PREALLOC);
@@ -39,6 +43,7 @@ struct {
 /*
  * Copies for the agent, by the cookie of the socket: the UDP sockets that are connected to a Service of Kubernetes
  * (connected-sockets.ts). Linux does not list the storage of UDP sockets.
+ * @map the same for UDP sockets that are connected to a Service of Kubernetes | programs for sockets | pinned
  */
 struct {
 	__uint(type, BPF_MAP_TYPE_HASH);
@@ -71,6 +76,7 @@ struct peer {
 #define ONE_SOCKET (1ULL << 62)
 #define SOCKET_TICKS 168
 
+/* @map addresses that unconnected UDP sockets asked for; affinity of the host | programs for sockets | pinned */
 struct {
 	__uint(type, BPF_MAP_TYPE_LRU_HASH);
 	__uint(max_entries, 4096);
@@ -87,6 +93,7 @@ struct socket_probe {
 	__u64 netns; /* filled by the program */
 };
 
+/* @map finds the cookie of the host's network namespace | agent, programs for sockets | not pinned */
 struct {
 	__uint(type, BPF_MAP_TYPE_ARRAY);
 	__uint(max_entries, 1);

@@ -16,7 +16,7 @@ enum stack_tag {
 	STACK_COPY = 0x77000004,       /* only for netfilter's connection tracking */
 	STACK_RESET = 0x77000005,      /* see stray-reset.h */
 	STACK_ACCEPTED = 0x77000006,   /* see input_return */
-	STACK_HIDDEN = 0x77000007,     /* only between two chains (network/datapath/stack/bridge-replies.ts) */
+	STACK_HIDDEN = 0x77000007,     /* only between two chains (network/datapath/stack/tables.ts) */
 };
 
 /* In the mark: only weir's own rule in the host's firewall has accepted the packet. */

@@ -4,6 +4,10 @@ import { isIpv4, type Prefix, prefixesOfRange, tryAddressPrefix, tryPrefix } fro
 
 const SHOWN = 50;
 
+/**
+ * @error BLOCK_LIST_INVALID An entry, a line of a [file](block.md#files) or the name of a list is not valid, or the
+ * file has no entries. The list is unchanged.
+ */
 export function invalidList(message: string, hint: string): UserError {
   return new UserError('BLOCK_LIST_INVALID', message, { hint });
 }

@@ -126,7 +126,11 @@ export class Attachments {
     return this.list().filter(({ containerId }) => !this.#calls.isBusy(containerId));
   }
 
-  /** Returns the addresses of an attachment that works. Throws UserError ENDPOINT_UNKNOWN or ATTACHMENT_BROKEN. */
+  /**
+   * Returns the addresses of an attachment that works. Throws UserError ENDPOINT_UNKNOWN or ATTACHMENT_BROKEN.
+   * @error ATTACHMENT_BROKEN CHECK has found that a container's interface is missing, down, or without its address or
+   * weir's programs. Start the container again.
+   */
   check(name: AttachmentName): readonly string[] {
     const record = this.#table.find(attachmentKey(name));
     const endpoint = record && this.#options.datapath.endpoints.get(record.key);
@@ -265,6 +269,10 @@ export class Attachments {
   }
 }
 
+/**
+ * @error INTERFACE_EXISTS The container has an interface of this name already, from another plugin or from an ADD with
+ * other settings.
+ */
 function taken(request: AttachRequest): UserError {
   return new UserError(
     'INTERFACE_EXISTS',
@@ -275,7 +283,11 @@ function taken(request: AttachRequest): UserError {
   );
 }
 
-/** Identifies the network namespace of a container. Throws UserError NAMESPACE_INVALID. */
+/**
+ * Identifies the network namespace of a container. Throws UserError NAMESPACE_INVALID.
+ * @error NAMESPACE_INVALID The path is no network namespace of a container, or the agent does not see it. The runtime
+ * must run as root, and share its mounts and processes with the agent. Rootless runtimes are not supported.
+ */
 export function containerNamespace(path: string): AttachmentRecord['namespace'] {
   let inode: number;
   try {

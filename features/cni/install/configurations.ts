@@ -87,6 +87,10 @@ export function networkOfName(path: string): string {
   return basename(path, '.conflist').replace(/^(\d\d-)?weir-/, '');
 }
 
+/**
+ * @error CNI_FILE_CONFLICT `weir cni install` would replace a file that is not weir's, define a network twice, or
+ * change the default network without `--default`. It has changed nothing. The message names the file.
+ */
 function requireFree({ network, path }: Placement, foreign: readonly string[]): void {
   const other = foreign.find((each) => each === path || networkIn(each) === network);
   if (other !== undefined)

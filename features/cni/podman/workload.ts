@@ -5,7 +5,12 @@ import { configuresWeir, countedLabels, needsImage, ownKeys } from '../../../net
 import type { DnsSettings } from '../attachments/contract.ts';
 import type { PodmanStore, StoredContainer } from './store.ts';
 
-/** Rejects with UserError LABELS_UNKNOWN, LABELS_CONFLICT or LABELS_OF_MEMBER. */
+/**
+ * Rejects with UserError LABELS_UNKNOWN, LABELS_CONFLICT or LABELS_OF_MEMBER.
+ * @error LABELS_OF_MEMBER A container in a pod has one of weir's labels that the pod lacks. All of them share one
+ * interface, so a label cannot apply to one container alone. Create the pod with the label, or the container outside of
+ * it.
+ */
 export async function readWorkload(
   store: PodmanStore,
   id: string,
@@ -35,7 +40,12 @@ export async function readWorkload(
   return { container, dns: stored.dns };
 }
 
-/** An annotation may come from the image, so it cannot count as a label. */
+/**
+ * An annotation may come from the image, so it cannot count as a label.
+ * @error LABEL_INVALID The text is not a label. Write `key=value` or `source:key=value`. A key contains no spaces and
+ * no `=`. If Quadlet has cut a rule at a space, put quotes around the whole `Label="KEY=VALUE"`, and run `systemctl
+ * daemon-reload`.
+ */
 function refuseAnnotations({ name, annotations }: StoredContainer, { labels }: Container): void {
   const key = ownKeys(annotations, labels).find(configuresWeir);
   if (key !== undefined)
@@ -91,7 +101,11 @@ async function readLabels(
   return { stored, name, labels: { ...labels, ...own }, own: Object.keys(own) };
 }
 
-/** Adds the options of all its networks: a container has one set of labels. */
+/**
+ * Adds the options of all its networks: a container has one set of labels.
+ * @error LABELS_CONFLICT A container of Podman has two values for one key, in its labels or in the options of its
+ * networks. Set it once.
+ */
 function withOptions({ name, networks }: StoredContainer, own: Labels): Labels {
   const labels = new Map(Object.entries(own));
   for (const [network, options] of networks)

@@ -53,6 +53,9 @@ export class CniCalls {
     }
   }
 
+  /**
+   * @error CNI_VERSION The plugin has the versions 0.4.0, 1.0.0 and 1.1.0 of CNI. GC and STATUS need the last one.
+   */
   async #run(command: string, call: Call, config: Field): Promise<object | void> {
     if (command === 'ADD') return this.#add(call, config);
     if (command === 'DEL') return this.#options.attachments.remove(readAttachmentName(call, config));
@@ -124,6 +127,9 @@ export class CniCalls {
     await attachments.collect();
   }
 
+  /**
+   * @error CNI_UNAVAILABLE STATUS has found that no container can start, usually because the network does not exist.
+   */
   #status(config: Field): void {
     const network = readNetworkName(config);
     try {

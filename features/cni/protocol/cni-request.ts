@@ -36,6 +36,9 @@ export function readNetworkName(config: Field): string {
   return name.text();
 }
 
+/**
+ * @error CNI_VARIABLE A `CNI_` variable is missing or invalid. A value in `CNI_ARGS` cannot contain a semicolon.
+ */
 function variable({ env }: Call, name: string, form: RegExp, right: string): string {
   const value = env[name] ?? '';
   if (form.test(value)) return value;

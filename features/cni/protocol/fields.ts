@@ -13,7 +13,10 @@ export class Field {
     this.path = path;
   }
 
-  /** Throws UserError CNI_NOT_JSON. */
+  /**
+   * Throws UserError CNI_NOT_JSON.
+   * @error CNI_NOT_JSON The plugin's input is no JSON object. Check the file in `/etc/cni/net.d`.
+   */
   static parse(input: string): Field {
     try {
       const value: unknown = JSON.parse(input.replace(/^\uFEFF/, ''));
@@ -68,6 +71,9 @@ export class Field {
     throw this.invalid(`a port from ${least} to ${LAST_PORT}`);
   }
 
+  /**
+   * @error CNI_CONFIG A value in the call's JSON is missing or has the wrong type. The message has its path.
+   */
   invalid(right: string): UserError {
     const given = this.value === undefined ? 'is missing' : `is ${JSON.stringify(this.value).slice(0, 80)}`;
     return new UserError('CNI_CONFIG', `${this.path} ${given}`, { hint: `write ${right}` });

@@ -13,7 +13,11 @@ export interface Credentials {
 
 type Section = Partial<Record<string, unknown>>;
 
-/** Reads the files that it names too, so call it again for a renewed token. Throws UserError KUBECONFIG_INVALID. */
+/**
+ * Reads the files that it names too, so call it again for a renewed token. Throws UserError KUBECONFIG_INVALID.
+ * @error KUBECONFIG_INVALID weir cannot use the address of the API server or the credentials for it. It needs
+ * `https://`, an authority that it can verify, and a token or a client certificate.
+ */
 export function readKubeconfig(path: string): Credentials {
   try {
     const config = asSection(yaml().parse(readFileSync(path, 'utf8'), { logLevel: 'error' }));

@@ -56,6 +56,11 @@ async function ask<T>(credentials: Credentials, path: string, body?: object): Pr
   }
 }
 
+/**
+ * @error KUBERNETES_FORBIDDEN The credentials of `weir kubernetes install` are not accepted, or lack a permission.
+ * Apply the objects that the command prints, and use the token of their service account: see
+ * [Installation](kubernetes.md#installation).
+ */
 async function leastCredentials(given: Credentials, role: Role): Promise<Credentials> {
   const name = `${ACCOUNT_NAMESPACE}/${ACCOUNTS[role]}`;
   try {
@@ -94,6 +99,10 @@ async function requirePermissions(credentials: Credentials, role: Role): Promise
   });
 }
 
+/**
+ * @error KUBERNETES_UNREACHABLE The API server does not answer, its certificate does not fit, or its address is a
+ * ClusterIP. weir itself serves ClusterIPs, so it needs the address that `kubectl cluster-info` shows.
+ */
 function isClusterIp({ origin }: URL): UserError {
   return new UserError(
     'KUBERNETES_UNREACHABLE',

@@ -68,7 +68,12 @@ export async function install(
   };
 }
 
-/** Throws if the host would become another node, because its pods would lose their policy. */
+/**
+ * Throws if the host would become another node, because its pods would lose their policy.
+ * @error KUBERNETES_NODE_NAME The name of `weir kubernetes install` is not that of this host's node, so the agent would
+ * see other pods than kubelet starts. Start kubelet first, and give the name that `kubectl get nodes` shows with
+ * `--node-name`.
+ */
 function requireSameNode(before: string | undefined, now: string | undefined): void {
   if (before !== undefined && before !== now)
     throw new UserError('KUBERNETES_NODE_NAME', `this host is the node ${before}`, {

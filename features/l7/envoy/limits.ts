@@ -1,4 +1,4 @@
-/** Tells a trace what `decisionsOf` does with the rules that Envoy cannot enforce. */
+/** Tells a trace what `slotDecisions` does with the rules that Envoy cannot enforce. */
 import { decideRequest, type HttpRule, type ProxyLimits } from '../../../policy/index.ts';
 import { changedBy, INSIDE_TLS, refusalText, TLS_TO_SERVERS, unsupportedInHttp } from './unsupported.ts';
 

@@ -145,6 +145,11 @@ export class Authority {
     return { state: 'ok', message: 'certificate authority for rules inside TLS' };
   }
 
+  /**
+   * @error AUTHORITY_FAILED The CA (certificate authority) for TLS interception cannot be read or stored, or its bundle
+   * cannot be written. If the disk is full, free some space: the agent tries again every ten seconds. If the file is
+   * damaged, `weir ca rotate` creates a new CA; then restart the containers that use it.
+   */
   #required(): { root: Root; sites: SiteCertificates } {
     if (this.#current !== undefined) return this.#current;
     throw new HostError(

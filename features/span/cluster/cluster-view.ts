@@ -13,7 +13,11 @@ interface Sources {
   managed: ManagedCluster;
 }
 
-/** Throws UserError CLUSTER_NOT_FOUND. */
+/**
+ * Throws UserError CLUSTER_NOT_FOUND.
+ * @error CLUSTER_NOT_FOUND This host belongs to no cluster. `weir cluster init` creates one, and `weir cluster join`
+ * joins one: see [Create a cluster](../guides/cluster.md).
+ */
 export function requireCluster({ cluster }: Pick<Sources, 'cluster'>): Cluster {
   if (cluster !== undefined) return cluster;
   throw new UserError('CLUSTER_NOT_FOUND', 'this host belongs to no cluster', {

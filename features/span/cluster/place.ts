@@ -17,7 +17,11 @@ interface Wishes {
   source?: string;
 }
 
-/** Throws NO_ADDRESS if this host has none, or not the given one. */
+/**
+ * Throws NO_ADDRESS if this host has none, or not the given one.
+ * @error NO_ADDRESS This host has no address that other hosts could reach, or not the one given with `--address`. `ip
+ * address` lists its addresses. If the setting `node-address` has one, `--address` must be the same.
+ */
 export function choosePlace(parts: Sources, { address: given, source }: Wishes): Place {
   const leading = source !== undefined && hasAddress(parts, source) ? source : undefined;
   const address =

@@ -53,7 +53,11 @@ export function advanced({ phase, step, generations }: Setting): Setting | undef
   return { phase: next, step: step + 1, generations: kept };
 }
 
-/** Returns the setting after a command, or undefined if it changes nothing. Throws UserError ENCRYPTION_NOT_ON. */
+/**
+ * Returns the setting after a command, or undefined if it changes nothing. Throws UserError ENCRYPTION_NOT_ON.
+ * @error ENCRYPTION_NOT_ON Keys can only be rotated while encryption is on. `weir cluster encryption status` shows
+ * which hosts a change waits for.
+ */
 export function commanded({ phase, step, generations }: Setting, command: Command): Setting | undefined {
   const isWanted = ['starting', 'on', 'rotating'].includes(phase);
   const next = { step: step + 1, generations };

@@ -39,7 +39,13 @@ function searchPath(): string {
   return `${process.env['PATH'] ?? '/usr/bin'}:/usr/sbin`;
 }
 
-/** Resolves to the output of a program. Errors never contain it, because that of `wg` has the private key. */
+/**
+ * Resolves to the output of a program. Errors never contain it, because that of `wg` has the private key.
+ * @error NO_WIREGUARD A host cannot [encrypt](../guides/encryption.md); the message names it and the reason. Each host
+ * needs a version of weir that can encrypt, the package `wireguard-tools`, and `wireguard-go` if its kernel has no
+ * WireGuard. `weir cluster encryption on` asks all hosts on TCP port 2482: start those that do not answer, or remove
+ * them with `weir cluster evict`.
+ */
 function run(program: keyof typeof PACKAGES, args: readonly string[], input?: number): Promise<string> {
   // wireguard-go continues in the background, and must not get the signals of the agent's terminal
   const child = spawn(program, args, {

@@ -42,7 +42,7 @@ export async function traceMesh(
   ]);
 }
 
-/** If some of the containers on both sides share a network, returns only these, as `pairsOf` does. */
+/** If some of the containers on both sides share a network, returns only these, as `pairEnds` does. */
 async function listCases(
   sources: MeshTraceSources,
   request: ParsedTrace,

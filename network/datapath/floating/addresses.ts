@@ -32,7 +32,10 @@ export class FloatingAddresses {
     return addresses.filter(({ address }) => !this.has(address));
   }
 
-  /** Returns the port. Throws UserError HOST_ADDRESS_UNKNOWN if its address is floating. */
+  /**
+   * Returns the port. Throws UserError HOST_ADDRESS_UNKNOWN if its address is floating.
+   * @error HOST_ADDRESS_UNKNOWN `-p` names an address that this host does not have.
+   */
   requireOrdinary(port: HostPort): HostPort {
     if (!this.has(port.address)) return port;
     throw new UserError(

@@ -289,6 +289,10 @@ export class Balancer {
     }
   }
 
+  /**
+   * @error SERVICE_ROUTING Node ports and external addresses of Kubernetes need netfilter, which `host-routing: direct`
+   * bypasses. The Service's ClusterIP works. Start the agent with `host-routing: auto`.
+   */
   #requireAccepted(port: BalancedPort, places: readonly Place[]): void {
     if (this.#options.skipsStack && port.isKubernetes && places.some(({ kind }) => kind !== 'own'))
       throw new UserError(

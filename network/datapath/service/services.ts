@@ -240,6 +240,11 @@ export class Services {
     }
   }
 
+  /**
+   * @error PORT_IN_USE The port of `-p`, of the label `weir.publish` or of `weir service --publish` is already
+   * published for another container or service, or a process on the host uses it. The message names it. Choose another
+   * port, or omit the host's port and let weir choose one.
+   */
   #choose(key: string, request: PortRequest): Entry[] {
     const { hostAddress: address, port: own } = request;
     if (this.#options.ownerOf(key).addresses.includes(address)) {
@@ -265,7 +270,12 @@ export class Services {
     throw new UserError('PORT_IN_USE', `no port in ${range} is free`, { cause });
   }
 
-  /** Chooses one port number for both families. */
+  /**
+   * Chooses one port number for both families.
+   * @error PORTS_EXHAUSTED No free port is left in `net.ipv4.ip_local_port_range` for a `-p` without a host port. Or
+   * the agent has reached its limit of open files, because each published port needs two: raise `LimitNOFILE=` in its
+   * systemd unit.
+   */
   #chooseAny(key: string, request: PortRequest, places: Place[]): Entry[] {
     const { first, last } = this.#options.range();
     const count = last - first + 1;
@@ -407,7 +417,12 @@ interface Place {
   socket: 'own' | 'both' | 'none';
 }
 
-/** An IPv6 address of the host leads to the endpoint's IPv4 address where it has no other. */
+/**
+ * An IPv6 address of the host leads to the endpoint's IPv4 address where it has no other.
+ * @error PORT_FAMILY `-p` names an IPv4 address of the host, but the container has only IPv6. Use an IPv6 address, or
+ * none to publish on all IPv6 addresses of the host. With `weir.publish`, the network lacks the family of the range or
+ * address.
+ */
 function ownerPlaces({ addresses }: PortOwner, request: PortRequest, hasIpv6: boolean): Place[] {
   const { hostAddress, port, isHeld } = request;
   const wanted = hostAddress === '' ? (hasIpv6 ? [ANY[4], ANY[6]] : [ANY[4]]) : [hostAddress];
