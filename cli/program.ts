@@ -1,7 +1,8 @@
 /** The commands of all folders, in the order of the help. */
 import type { Command } from 'commander';
 import { addHostOption, type Context, emptyProgram, execute, type Io, usage } from '../base/command/index.ts';
-import { readBuild } from '../base/core/index.ts';
+// past the index: loading it would delay each command
+import { readBuild } from '../base/core/installation.ts';
 import { addKvstore } from '../cluster/cli.ts';
 import { addBlock } from '../features/block/cli.ts';
 import { addCni } from '../features/cni/cli.ts';

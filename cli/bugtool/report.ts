@@ -4,7 +4,9 @@ import type { IncomingMessage } from 'node:http';
 import { resolve } from 'node:path';
 import { gzipSync } from 'node:zlib';
 import { CommandError, type Io, printable } from '../../base/command/index.ts';
-import { type api, readBuild } from '../../base/core/index.ts';
+import type { api } from '../../base/core/index.ts';
+// past the index: loading it would delay each command
+import { readBuild } from '../../base/core/installation.ts';
 import { auditSource, hostSources } from './host-sources.ts';
 import { Redactor } from './redactor.ts';
 import { type Content, MAX_BYTES, parseLines, type Source } from './source.ts';

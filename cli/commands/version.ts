@@ -8,7 +8,9 @@ import {
   show,
   withOutput,
 } from '../../base/command/index.ts';
-import { type api, readBuild } from '../../base/core/index.ts';
+import type { api } from '../../base/core/index.ts';
+// past the index: loading it would delay each command
+import { readBuild } from '../../base/core/installation.ts';
 
 interface Versions {
   client: { version: string; commit: string; node: string };

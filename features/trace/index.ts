@@ -5,7 +5,7 @@
  * `trace` is pure. It uses `resolve` and `decide` of policy/, so it agrees with the datapath. `traceHere` adds the state of
  * this host, with its firewall and block lists, and `tracePolicy` lets the host of each container or port decide on its side.
  *
- * Some pure parts are in policy/, because lower layers need them: `ProxyLimits` (features/l7/), `denialHint` and `defaultDenyOf`
+ * Some pure parts are in policy/, because lower layers need them: `ProxyLimits` (features/l7/), `denialHint` and `defaultDenyOrigins`
  * (flows), and policy/report, whose checks also serve the labels of containers.
  */
 export { tracePolicy } from './firewall/trace-policy.ts';
