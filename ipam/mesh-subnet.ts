@@ -40,8 +40,6 @@ function usualLength({ family, length }: Cidr, use: PoolUse): number {
 /**
  * Returns a free subnet of the own range for a network that is or may be a mesh network, else undefined. A subnet cannot be
  * changed later, and one of this range works for every network. Throws UserError POOLS_EXHAUSTED for a mesh network.
- * @error POOLS_EXHAUSTED The cluster CIDR has no free subnet for another network. Remove networks, create this one with
- * a `--subnet` outside of the cluster CIDR, or set a larger `cluster-cidr`. Existing networks keep their subnets.
  */
 export function meshSubnet(
   { own }: MeshRanges,
@@ -62,13 +60,7 @@ export function meshSubnet(
   });
 }
 
-/**
- * Throws UserError POOL_OVERLAP if a subnet overlaps the range of another cluster.
- * @error POOL_OVERLAP The subnet overlaps with another weir network, with a route of the host or with the host's own
- * address. The message names it. Choose another `--subnet`. A subnet inside a wider route, such as that of a VPN, is
- * accepted with a warning. If you did not set a `--subnet`, such a wider route covers the whole cluster CIDR. Create
- * the network with a `--subnet`, or set another `cluster-cidr`. Existing networks keep working.
- */
+/** Throws UserError POOL_OVERLAP if a subnet overlaps the range of another cluster. */
 export function requireNotForeign({ foreign }: MeshRanges, subnet: Cidr): void {
   const range = foreign.find(({ cidr }) => cidrsOverlap(parseCidr(cidr), subnet));
   if (range === undefined) return;

@@ -158,7 +158,13 @@ export class PoolRegistry {
     this.#clusterRange(family);
   }
 
-  /** Returns a free subnet, with this prefix length if one is given. Throws UserError POOL_OVERLAP or POOLS_EXHAUSTED, or HostError IPV6_UNAVAILABLE. */
+  /**
+   * Returns a free subnet, with this prefix length if one is given. Throws UserError POOL_OVERLAP or POOLS_EXHAUSTED, or
+   * HostError IPV6_UNAVAILABLE.
+   * @error POOLS_EXHAUSTED The cluster CIDR has no free subnet for another network. Remove networks, create this one
+   * with a `--subnet` outside of the cluster CIDR, or set a larger `cluster-cidr`. Existing networks keep their
+   * subnets.
+   */
   freeSubnet(wish: SubnetWish): Cidr {
     const { family, length } = wish;
     const { cidr } = this.#clusterRange(family);

@@ -129,6 +129,7 @@ function httpStatus(error: unknown): number {
 /**
  * @error REQUEST_INVALID A request to the API has an unknown parameter, a body that does not match
  * `agent/openapi.yaml`, or is too large. Nothing was changed.
+ * @error INTERNAL The agent failed unexpectedly. Its log contains the stack trace; please report it.
  */
 function errorBody(error: unknown): api.Error {
   if (isHttpError(error) && error.limit !== undefined)

@@ -49,6 +49,10 @@ export function proxyUserId({ isOnHost }: SpawnOptions): number {
   return isOnHost === true ? ON_HOST_ID : PROXY_ID;
 }
 
+/**
+ * @error PROXY_FAILED A proxy for L7 rules did not start. Connections with such rules fail until it runs; the agent
+ * tries again. The message ends with the proxy's own output.
+ */
 export function startError(name: string, reason: string): HostError {
   return new HostError('PROXY_FAILED', `start ${name}: ${reason}`);
 }

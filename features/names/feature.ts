@@ -153,7 +153,11 @@ const nameRoutesSubsystem = defineSubsystem({
       const [names, addresses] = [learned.map(({ name }) => name), learned.map(({ address }) => address)];
       return [
         gauge('weir_fqdn_active_names', 'DNS names that were learned for rules', new Set(names).size),
-        gauge('weir_fqdn_active_ips', 'Addresses of these DNS names', new Set(addresses).size),
+        gauge(
+          'weir_fqdn_active_ips',
+          'Addresses of the DNS names that were learned for rules',
+          new Set(addresses).size,
+        ),
       ];
     };
     return { routes: { listNames: () => nameViews(inputs) }, metrics };

@@ -13,9 +13,6 @@ import type { api } from '../../base/core/index.ts';
 import { addNetworkChanges, ignoredOptions } from './network.ts';
 import { parseOptions } from './options.ts';
 
-/**
- * @error INTERNAL The agent failed unexpectedly. Its log contains the stack trace; please report it.
- */
 const networks: ListCommand<'listNetworks'> = {
   operation: 'listNetworks',
   description: 'list the networks of weir',

@@ -401,7 +401,12 @@ export class Endpoints {
     if (found !== undefined) endpoint.container = found;
   }
 
-  /** Returns the container; undefined if it is not found in time. Asking the runtime also names the network. */
+  /**
+   * Returns the container; undefined if it is not found in time. Asking the runtime also names the network.
+   * @error LABELS_UNKNOWN weir cannot read the container's labels, so the container does not start: it would lack its
+   * rules. The message says what failed. [Other runtimes](cni.md) lists where weir looks. A `pre_start` hook of Compose
+   * needs the container of its service: run it with `docker compose up`.
+   */
   async #find(endpoint: Endpoint, sandbox: string, isNamed: boolean): Promise<Container | undefined> {
     const { runtime, log } = this.#options;
     const container = endpoint.container ?? (await runtime.containerIn(sandbox));

@@ -84,12 +84,7 @@ export class PeerServices {
     return this.#options.declared.peers.clustersOf(service).length === 0;
   }
 
-  /**
-   * Services that a cluster no longer declares count until they make room for a new one.
-   * @error SERVICE_INVALID A label `weir.service` or `weir.publish` of a container, or an option of `weir service`, has
-   * a mistake. The message contains the wrong part and says what would be right. [Services](services.md) describes
-   * both.
-   */
+  /** Services that a cluster no longer declares count until they make room for a new one. */
   async #clusterWithRoom(clusters: readonly string[]): Promise<string> {
     const { known, remove } = this.#options;
     for (const cluster of clusters) {

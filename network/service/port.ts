@@ -7,7 +7,11 @@ const PROTOCOLS: readonly string[] = ['tcp', 'udp', 'sctp'] satisfies Protocol[]
 /** Underscores are not valid in host names, but Compose allows them in names of services, and resolvers accept them. */
 const NAME = /^[a-z0-9]([a-z0-9_-]{0,61}[a-z0-9])?$/;
 
-/** Returns an error about a service that cannot exist. `hint` says what would be right. */
+/**
+ * Returns an error about a service that cannot exist. `hint` says what would be right.
+ * @error SERVICE_INVALID A label `weir.service` or `weir.publish` of a container, or an option of `weir service`, has a
+ * mistake. The message contains the wrong part and says what would be right. [Services](services.md) describes both.
+ */
 export function invalid(message: string, hint: string): UserError {
   return new UserError('SERVICE_INVALID', message, { hint });
 }

@@ -54,7 +54,7 @@ export class FlowMetrics {
     verdicts: series('policy_verdicts_total', 'Decisions of the policy', 'direction match action'),
     queries: series('dns_queries_total', 'DNS queries', 'qtypes'),
     responses: series('dns_responses_total', 'DNS responses', 'qtypes rcode'),
-    http: series('http_requests_total', 'HTTP requests', 'method protocol status reporter'),
+    http: series('http_requests_total', 'HTTP and gRPC requests', 'method protocol status reporter'),
     httpSeconds: series('http_request_duration_seconds', 'Time until the response began', 'method reporter'),
     kafka: series('kafka_requests_total', 'Kafka requests, by topic', 'topic api_key error_code reporter'),
     kafkaSeconds: series(

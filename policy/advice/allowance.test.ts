@@ -40,6 +40,7 @@ const SERVERS = {
     'container:com.docker.compose.project=shop',
   ),
   host: { ip: '10.0.0.1', identity: 1, labels: ['reserved:host'] },
+  namedHost: { ip: '10.0.0.1', identity: 1, labels: ['reserved:host'], dnsNames: ['api.test'] },
 };
 
 const PROTOCOLS = ['TCP', 'UDP', 'SCTP'] as const;
@@ -91,7 +92,7 @@ function passes({ server, port, protocol, request }: Attempt, label: string, imp
   );
   const query = {
     source,
-    destination: dnsNames?.map((name) => `fqdn:${name}`) ?? address,
+    destination: server === 'site' ? dnsNames!.map((name) => `fqdn:${name}`) : address,
     dports: [{ port, protocol }],
     ...(request && { request: { kind: 'http' as const, host: 'api.test', headers: [], ...request } }),
   };
@@ -153,4 +154,10 @@ test('advice for TCP names the protocol, and that for a WebDAV request the metho
     findAllowance(denialOf({ server: 'address', port: 5432, protocol: 'TCP', request }), 'egress').item;
   assert.equal(itemFor(), '192.0.2.9:5432/tcp');
   assert.equal(itemFor({ method: 'PROPFIND', path: '/dav' }), '192.0.2.9:5432 PROPFIND /dav');
+});
+
+test('advice for a container on another network names that network first', () => {
+  const flow = denialOf({ server: 'container', port: 80, protocol: 'TCP', request: undefined });
+  flow.destination.labels = ['weir:name=db', 'weir:network=far'];
+  assert.equal(findAllowance(flow, 'egress').item, 'weir:network=far+weir:name=db:80/tcp');
 });

@@ -96,12 +96,13 @@ function serverPart(flow: api.Flow, select: typeof serviceSelector): Part {
       return { reason: 'a reverse lookup, which few programs need' };
     return sitePart(refused, 'not the name of a site, or of a container on its network');
   }
-  if (isKnownContainer(destination)) return containerPart(flow, destination, 'to', select);
+  // rules on names apply only to outside addresses
+  if (isKnownContainer(destination) || hostEntity(destination))
+    return addressedPart(flow, destination, 'to', select);
   const asked = askedName(flow);
   if (asked !== undefined && asked !== addressText(destination.ip))
     return sitePart(asked, 'the host is not the name of a site');
-  const resolved =
-    asked === undefined && !hostEntity(destination) ? destination.dnsNames?.find(isSite) : undefined;
+  const resolved = asked === undefined ? destination.dnsNames?.find(isSite) : undefined;
   return resolved === undefined ? addressedPart(flow, destination, 'to', select) : sitePart(resolved, '');
 }
 
@@ -134,26 +135,31 @@ function containerPart(
 ): Part {
   const selector = select(peer);
   if (selector === undefined) return { reason: 'the container is not known' };
-  const isApart = crossesNetworks(flow);
+  const [network] = crossesNetworks(flow) ? labelValues(peer.labels, 'weir:network') : [];
   const matchLabels = {
     ...selector,
-    ...(isApart && { 'weir:network': labelValues(peer.labels, 'weir:network')[0] }),
+    ...(network !== undefined && { 'weir:network': network }),
     ...(peer.cluster !== undefined && { 'weir:cluster': peer.cluster }),
   };
   const fields = { [`${prefix}Endpoints`]: [{ matchLabels }] };
-  if (isApart) return { reason: 'the containers share no network, so each of them needs a rule', fields };
-  const text = containerText(peer, selector);
+  const text = containerText(peer, selector, network);
   return text === undefined ? { reason: 'a label cannot name this container', fields } : { text, fields };
 }
 
-function containerText(peer: api.FlowPeer, selector: Record<string, string>): string | undefined {
+/** `network` is set for a container that shares none with the subject. After its prefix, a name needs its key. */
+function containerText(
+  peer: api.FlowPeer,
+  selector: Record<string, string>,
+  network?: string,
+): string | undefined {
   const labels = Object.entries(selector);
   const [[key, name]] = labels as [[string, string]];
+  const prefix = network === undefined ? '' : `weir:network=${network}+`;
   const isBare = isBareName(name) && !hasPodLabels(peer);
-  if (peer.cluster !== undefined) return isBare ? `${name}@${peer.cluster}` : undefined;
-  if (hasPodLabels(peer)) return labels.map((label) => label.join('=')).join('+');
-  if (isBare) return name;
-  return /^[-\w./]+$/.test(name) ? `${key}=${name}` : undefined;
+  if (peer.cluster !== undefined) return isBare ? `${prefix}${name}@${peer.cluster}` : undefined;
+  if (hasPodLabels(peer)) return prefix + labels.map((label) => label.join('=')).join('+');
+  if (isBare && prefix === '') return name;
+  return /^[-\w./]+$/.test(name) ? `${prefix}${key}=${name}` : undefined;
 }
 
 function portPart(flow: api.Flow, isNamed: boolean): Part {

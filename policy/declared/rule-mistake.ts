@@ -36,6 +36,9 @@ function misreadPeer(item: string): RuleMistake | undefined {
       message: 'it is read as the name of a container',
       hint: `write HOST:443 GET|${item} in one item`,
     };
+  const [, peer, network, rest] = /^([^+]+=[^+]+)\+(weir:network=[-\w.]+)(.*)$/s.exec(item) ?? [];
+  if (network !== undefined && !item.startsWith('weir:cluster='))
+    return { message: 'the network must come first', hint: `write ${network}+${peer}${rest}` };
   const meant = item.includes('?') ? respellItem(item) : undefined;
   return meant === undefined
     ? undefined

@@ -53,11 +53,7 @@ const RESTRICTING = /"(fromRequires|toRequires|authentication)":/;
 /** Labels of a rule that say where it is from. */
 const OWN_LABEL = /^weir:|^\w+:io\.cilium\.k8s\.policy\./;
 
-/**
- * An object has paths, but no lines.
- * @error POLICY_INVALID The policy file is invalid. The message says `file:line:column: path: what is wrong; what would
- * be right`. Nothing was imported.
- */
+/** An object has paths, but no lines. */
 class ObjectSource extends Source {
   override error(_offset: number, path: string, text: string): UserError {
     return new UserError('POLICY_INVALID', `${path}: ${text}`.replace(/[\s\p{Cc}]+/gu, ' '));

@@ -21,7 +21,11 @@ export class Source {
     return (this.#lines ??= new (yaml().LineCounter)());
   }
 
-  /** Creates a one-line error with the position and path. */
+  /**
+   * Creates a one-line error with the position and path.
+   * @error POLICY_INVALID The policy file is invalid. The message says `file:line:column: path: what is wrong; what
+   * would be right`. Nothing was imported.
+   */
   error(offset: number, path: string, text: string): UserError {
     const { line, col } = this.lines.linePos(offset);
     const message = `${this.file}:${Math.max(line, 1)}:${Math.max(col, 1)}: ${path}: ${text}`;

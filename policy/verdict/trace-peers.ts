@@ -129,6 +129,10 @@ export function bothElsewhere(): UserError {
   return invalid('both ends are in other clusters', 'trace it in one of them');
 }
 
+/**
+ * @error TRACE_INVALID The source, destination or request of `weir policy trace` is invalid. The message says why.
+ * Labels with the source `reserved:` or `cidr:` cannot be combined with others.
+ */
 function invalid(problem: string, hint: string): UserError {
   return new UserError('TRACE_INVALID', `trace: ${problem}`, { hint });
 }

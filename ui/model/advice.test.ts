@@ -79,7 +79,11 @@ const CASES: [title: string, flow: api.Flow, label: string | undefined][] = [
   ['a consumer', denied(tool, broker, kafka('fetch')), 'tool:80 produce a, tool:80 consume b|c'],
   ['another Kafka request', denied(tool, broker, kafka('createtopics')), undefined],
   ['a ping', denied(tool, db, { protocol: 'ICMPv4', icmp: { type: 8, code: 0, name: '' } }), undefined],
-  ['another network', denied(container('tool', 'weir:network=other'), db), undefined],
+  [
+    'another network',
+    denied(container('tool', 'weir:network=other'), db),
+    'api:80, weir:network=other+weir:name=tool:80/tcp',
+  ],
 ];
 
 for (const [title, flow, value] of CASES)
@@ -90,7 +94,11 @@ for (const [title, flow, value] of CASES)
     assert.equal(label?.value, value);
     if (label === undefined) return;
     checkPolicyLabels({ [label.key]: label.value });
-    assert.equal(verdictOf(flow, [], label), 'allowed');
+    // between networks, the client needs its rule too
+    const ofClient = parsePolicy(rulesText(rules!), 'rule').filter(
+      ({ egress }) => egress && label.key === 'weir.ingress',
+    );
+    assert.equal(verdictOf(flow, ofClient, label), 'allowed');
   });
 
 test('a refused name is offered with HTTPS and its DNS query', () => {
@@ -146,4 +154,17 @@ test('advises the host of a denied request, not another name of its address', ()
   const request = { kind: 'http', method: 'GET', path: '/', host: 'B.test:80' } as const;
   const flow = denied(job, { ...site('192.0.2.1'), dnsNames: ['a.test'] }, { ...EGRESS, request });
   assert.equal(findAllowance(flow, 'egress').item, 'b.test:80 GET /');
+});
+
+test('the rules for two clients, or for two similar paths, do not replace each other when they are imported', () => {
+  const get = (path: string): Partial<api.Flow> => ({
+    request: { kind: 'http', method: 'GET', path, host: 'db' },
+  });
+  const flows = [
+    denied(site('192.0.2.9'), db),
+    denied(site('192.0.2.10'), db),
+    denied(job, db, get('/c+d')),
+    denied(job, db, get('/c,d')),
+  ];
+  assert.equal(new Set(flows.map((flow) => String(adviceFor(flow).rules![0]!['labels']))).size, 4);
 });

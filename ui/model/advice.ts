@@ -117,13 +117,18 @@ function imageNote(subject: api.FlowPeer, direction: Direction, item: string | u
     : `The image's label weir.${direction} restricts the container until you replace it with your own.`;
 }
 
-/** An import replaces the rule with the same labels, so each case has its own. */
-function ruleLabel(flow: api.Flow, direction: Direction): string {
+/** Returns a readable label for a rule. An import replaces the rule with the same labels, so it ends with a checksum. */
+function ruleLabel(flow: api.Flow, direction: Direction, ruleItems: object[]): string {
   const words = [...flowParties(flow).map(partyTitle), flowPortText(flow), requestText(flow), direction];
-  return `allow=${words
+  const text = words
     .join(' ')
     .replace(/[^\w./]+/g, '-')
-    .slice(0, 200)}`;
+    .slice(0, 200);
+  const bytes = new TextEncoder().encode(
+    JSON.stringify([serviceSelector(ruleSubject(flow, direction)), ruleItems]),
+  );
+  const checksum = bytes.reduce((sum, byte) => (Math.imul(sum, 16_777_619) ^ byte) >>> 0, 2_166_136_261);
+  return `allow=${text}-${checksum.toString(36)}`;
 }
 
 function findObstacle(flow: api.Flow): string | undefined {
@@ -142,7 +147,7 @@ function rulesFor(flow: api.Flow, direction: Direction): api.Rule[] {
   const subject = ruleSubject(flow, direction);
   const [matchLabels, { ruleItems }] = [serviceSelector(subject), findAllowance(flow, direction)];
   if (matchLabels === undefined || ruleItems.length === 0 || subject.cluster !== undefined) return [];
-  const rule = { labels: [ruleLabel(flow, direction)], endpointSelector: { matchLabels } };
+  const rule = { labels: [ruleLabel(flow, direction, ruleItems)], endpointSelector: { matchLabels } };
   return [{ ...rule, enableDefaultDeny: { [direction]: false }, [direction]: ruleItems }];
 }
 
@@ -152,7 +157,7 @@ function hostAdvice(flow: api.Flow): Advice {
   const overview = 'The host firewall decides on this port. weir firewall status shows to whom it is open.';
   if (ruleItems.length === 0 || flow.node === undefined) return { notes: [overview] };
   const rule = {
-    labels: [ruleLabel(flow, 'ingress')],
+    labels: [ruleLabel(flow, 'ingress', ruleItems)],
     nodeSelector: { matchLabels: { 'weir:name': flow.node } },
     enableDefaultDeny: { ingress: false },
     ingress: ruleItems,

@@ -15,7 +15,7 @@ struct request_entry {
 
 /*
  * Has the keys and generations of weir_policy. Each port with such rules has an entry for PEER_ANY.
- * @map the same key → set of rules on requests | agent | copied
+ * @map key of `weir_policy` → set of rules on requests | agent | copied
  */
 struct {
 	__uint(type, BPF_MAP_TYPE_LPM_TRIE);

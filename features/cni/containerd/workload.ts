@@ -39,12 +39,7 @@ export async function workloadOfContainerd(
   };
 }
 
-/**
- * The call has NAMESPACE-ID, and both can contain dashes.
- * @error LABELS_UNKNOWN weir cannot read the container's labels, so the container does not start: it would lack its
- * rules. The message says what failed. [Other runtimes](cni.md) lists where weir looks. A `pre_start` hook of Compose
- * needs the container of its service: run it with `docker compose up`.
- */
+/** The call has NAMESPACE-ID, and both can contain dashes. */
 async function find(containerd: Containerd, full: string): Promise<Found | undefined> {
   const lookups = [...full.matchAll(/-/g)].map(async ({ index }): Promise<Found[]> => {
     const [namespace, id] = [full.slice(0, index), full.slice(index + 1)];

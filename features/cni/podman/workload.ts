@@ -40,12 +40,7 @@ export async function readWorkload(
   return { container, dns: stored.dns };
 }
 
-/**
- * An annotation may come from the image, so it cannot count as a label.
- * @error LABEL_INVALID The text is not a label. Write `key=value` or `source:key=value`. A key contains no spaces and
- * no `=`. If Quadlet has cut a rule at a space, put quotes around the whole `Label="KEY=VALUE"`, and run `systemctl
- * daemon-reload`.
- */
+/** An annotation may come from the image, so it cannot count as a label. */
 function refuseAnnotations({ name, annotations }: StoredContainer, { labels }: Container): void {
   const key = ownKeys(annotations, labels).find(configuresWeir);
   if (key !== undefined)

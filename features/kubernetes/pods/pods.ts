@@ -70,13 +70,7 @@ export class Pods {
     this.#namespaces.onChange.add(note);
   }
 
-  /**
-   * Describes a pod that is about to start. Rejects with UserError LABELS_UNKNOWN or POLICY_LABEL_INVALID.
-   * @error POLICY_LABEL_INVALID A [label](labels.md) of the container has a mistake in its value or its key:
-   * `weir.ingress`, `weir.egress`, `weir.secrets`, `weir.inspect`, `weir.no-inspect` or `weir.deny-response`. The same
-   * error covers the network options `weir.ingress` and `weir.egress`, and the rules given to `weir run`, `weir allow`
-   * and `weir firewall set`. The message contains the wrong entry and a correct example.
-   */
+  /** Describes a pod that is about to start. Rejects with UserError LABELS_UNKNOWN or POLICY_LABEL_INVALID. */
   async find(wanted: PodName): Promise<PodFacts & Pick<Container, 'name'> & Pick<Pod, 'nameservers'>> {
     const { presets, hasPolicy } = this.#options;
     const name = podKey(wanted);

@@ -130,10 +130,6 @@ class Envoy implements Engine {
     return decisions;
   }
 
-  /**
-   * @error PROXY_FAILED A proxy for L7 rules did not start. Connections with such rules fail until it runs; the agent
-   * tries again. The message ends with the proxy's own output.
-   */
   #createProcess(): ProxyProcess {
     const { folder } = this.#options;
     const program = findEnvoy(this.#program);

@@ -237,11 +237,6 @@ export class Allows {
   }
 }
 
-/**
- * @error ALLOW_REFUSED [`weir allow`](allow.md) has changed nothing: the rule has a likely mistake, the container has
- * no egress rules or too many allows, `policy-labels` is off, or the command ran in a container. The message says
- * which.
- */
 function tooMany({ containerName }: RunningContainer): UserError {
   return new UserError('ALLOW_REFUSED', `${containerName} would have more than ${MAX_ALLOWS} allows`, {
     hint: 'remove some, or write a pattern such as *.example.com:443',

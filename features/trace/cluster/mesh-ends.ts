@@ -37,11 +37,7 @@ interface NameInCluster {
   cluster: string;
 }
 
-/**
- * Returns the parts of `api@us` or `api.us.weir`. Throws UserError TRACE_INVALID for an unknown cluster after `@`.
- * @error TRACE_INVALID The source, destination or request of `weir policy trace` is invalid. The message says why.
- * Labels with the source `reserved:` or `cidr:` cannot be combined with others.
- */
+/** Returns the parts of `api@us` or `api.us.weir`. Throws UserError TRACE_INVALID for an unknown cluster after `@`. */
 export function nameInCluster(
   { meshSettings }: MeshTraceSources,
   { endpoint, labels = [] }: api.TraceParty,

@@ -38,6 +38,11 @@ export class PolicyTooLargeError extends UserError {
   /** Size of a policy map that has space for the policy. */
   readonly mapSize: number;
 
+  /**
+   * @error POLICY_TOO_LARGE The policy needs more entries than the BPF map has space for. The previous policy stays in
+   * force. Use ranges of ports or addresses instead of single ones. [Other clusters](mesh.md#policy) get at most half
+   * of the map; beyond that, their further containers are not reachable.
+   */
   constructor(size: number, capacity: number) {
     super(
       'POLICY_TOO_LARGE',

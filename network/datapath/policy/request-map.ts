@@ -186,12 +186,7 @@ export class RequestMap implements RequestSets, PeerTable {
     this.#maps.request.deleteAll(keys.filter((key) => key.generation !== generation));
   }
 
-  /**
-   * Throws UserError POLICY_TOO_LARGE if the map has no space for so many entries.
-   * @error POLICY_TOO_LARGE The policy needs more entries than the BPF map has space for. The previous policy stays in
-   * force. Use ranges of ports or addresses instead of single ones. [Other clusters](mesh.md#policy) get at most half
-   * of the map; beyond that, their further containers are not reachable.
-   */
+  /** Throws UserError POLICY_TOO_LARGE if the map has no space for so many entries. */
   requireSpace(size: number): void {
     const { capacity } = this;
     if (size <= capacity) return;
