@@ -3,12 +3,17 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { silentLog } from '../../base/core/index.ts';
-import { mapSizesFor } from '../../bpf/index.ts';
-import { datapathChecks, tearDownHost } from '../../network/datapath/index.ts';
-import type { Datapath, DatapathOptions } from '../../network/datapath/index.ts';
 import { Netlink } from '../../base/kernel/index.ts';
+import { mapSizesFor } from '../../bpf/index.ts';
+import {
+  type Datapath,
+  datapathChecks,
+  type DatapathOptions,
+  tearDownHost,
+} from '../../network/datapath/index.ts';
 import { parsePolicy } from '../../policy/index.ts';
 import { longTest } from '../support/long.ts';
+import { needsBursts } from '../support/needs.ts';
 import * as rig from './datapath-rig.ts';
 import { enterEmptyNamespace } from './empty-namespace.ts';
 import { IdleConnections } from './idle-connections.ts';
@@ -84,6 +89,7 @@ test('status and log name a container whose share is nearly full, until its conn
 
 longTest(
   '200,000 idle connections of one container all continue, also after a sweep and a migration',
+  needsBursts(),
   async () => {
     await using host = await openHost({ mapSizes: mapSizesFor({}, { memory: 2 ** 33, conntrackMax: 0 }) });
     using idle = new IdleConnections();

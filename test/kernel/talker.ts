@@ -6,6 +6,7 @@
  */
 import { createSocket } from 'node:dgram';
 import type { RemoteInfo } from 'node:dgram';
+import { readFileSync } from 'node:fs';
 import { createConnection, createServer } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 
@@ -27,6 +28,8 @@ export interface Result {
 const LAST_ANSWERS_MS = 30_000;
 /** A talker continues until it has sent and received more datagrams than this. */
 const LEAST = 500;
+/** Datagrams without an answer at which a talker waits. They fit into the buffer of a server that does not run. */
+const WINDOW = 100;
 const PUSH = 'push';
 const STOP = 'stop';
 
@@ -60,6 +63,19 @@ function serve(port: number): void {
   socket.bind(port, () => console.log('up'));
 }
 
+/** Returns the number of datagrams that have arrived at a port while this process did not run, and found no room. */
+function overflowed(port: number): number {
+  const local = `:${port.toString(16).toUpperCase().padStart(4, '0')} 00000000:0000`;
+  const line = readFileSync('/proc/self/net/udp', 'utf8')
+    .split('\n')
+    .find((each) => each.includes(local));
+  // the drops of a socket include wrong checksums, which must count as lost
+  const [names = [], counts = []] = readFileSync('/proc/self/net/snmp', 'utf8')
+    .match(/^Udp: .*/gm)!
+    .map((each) => each.split(' '));
+  return Math.min(Number(line?.trim().split(/ +/).at(-1)), Number(counts[names.indexOf('RcvbufErrors')]));
+}
+
 /** Counts the datagrams that the server sends. `stop` ends them. */
 function pull(address: string, port: number, result: Result): { stop: () => void } {
   const socket = createSocket('udp4');
@@ -69,7 +85,7 @@ function pull(address: string, port: number, result: Result): { stop: () => void
     const [, sent] = /^sent (\d+)$/.exec(bytes.toString('latin1')) ?? [];
     if (sent === undefined) seen.add(bytes.readUInt32LE());
     else result.pushed = Number(sent);
-    result.pulled = seen.size;
+    result.pulled = seen.size + (result.pushed < 0 ? 0 : overflowed(socket.address().port));
   });
   socket.send(PUSH, port, address);
   return { stop: () => socket.send(STOP, port, address) };
@@ -87,6 +103,7 @@ async function talk(address: string, port: number): Promise<void> {
   const { stop } = pull(address, port, result);
   console.log('up');
   const timer = setInterval(() => {
+    if (result.sent - result.datagrams >= WINDOW) return;
     const number = numbered(result.sent++);
     socket.send(number, port, address);
     stream.write(number);
