@@ -12,10 +12,10 @@ let build: { version: string; commit: string } | undefined;
 
 /** Returns the version and the commit as they were at the first call: an upgrade replaces the files of a running agent. */
 export function readBuild(): { version: string; commit: string } {
-  const read = (path: string): string => readFileSync(installedPath(path), 'utf8');
+  // scripts/runtime-files finds the files of a package by these calls
   build ??= {
-    version: (JSON.parse(read('package.json')) as { version: string }).version,
-    commit: read('dist/commit').trim(),
+    version: (JSON.parse(readFileSync(installedPath('package.json'), 'utf8')) as { version: string }).version,
+    commit: readFileSync(installedPath('dist/commit'), 'utf8').trim(),
   };
   return build;
 }
