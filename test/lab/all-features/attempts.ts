@@ -6,6 +6,9 @@ import { sharingPorts } from '../shared-ports.ts';
 import type { Attempt } from './site.ts';
 import type { Site } from './site.ts';
 
+/** An exit code of curl. */
+const NOT_RESOLVED = 6;
+
 /** Seconds. An allowed client has time for a slow machine. A denied one is silently dropped, and gives up early. */
 export const TIMEOUT = { allowed: 30, denied: 1 } as const;
 
@@ -27,10 +30,21 @@ function curl(site: Site, from: string, url: string, flags: string[]): Promise<R
   return from === 'world' ? site.world.attempt(command) : site.workload.attempt(from, command);
 }
 
+/**
+ * A name's first answer waits until the proxy has its certificate. On a busy machine, that takes longer than a resolver
+ * waits, and curl has no option for that time.
+ */
+async function curlAllowed(site: Site, from: string, url: string, flags: string[]): ReturnType<typeof curl> {
+  for (const end = Date.now() + TIMEOUT.allowed * 1000; ;) {
+    const result = await curl(site, from, url, ['-m', `${TIMEOUT.allowed}`, ...flags]);
+    if (result.code !== NOT_RESOLVED || Date.now() > end) return result;
+  }
+}
+
 /** The server gets a request for `url` followed by the mark, and the client its answer. */
 export function passes(from: string, url: string, ...flags: string[]): Attempt {
   return async (site, mark) => {
-    const { stdout, stderr } = await curl(site, from, url + mark, ['-m', `${TIMEOUT.allowed}`, ...flags]);
+    const { stdout, stderr } = await curlAllowed(site, from, url + mark, flags);
     assert.equal(stdout, '200', `status ${stdout} ${stderr}`);
     assert.ok(
       site.arrived().some((path) => path.endsWith(mark)),
@@ -42,7 +56,7 @@ export function passes(from: string, url: string, ...flags: string[]): Attempt {
 /** The proxy answers with 403. Unlike `fails`, this promises an answer, so it belongs to the allows. */
 export function getsForbidden(from: string, url: string, ...flags: string[]): Attempt {
   return async (site, mark) => {
-    const { stdout, stderr } = await curl(site, from, url + mark, ['-m', `${TIMEOUT.allowed}`, ...flags]);
+    const { stdout, stderr } = await curlAllowed(site, from, url + mark, flags);
     assert.equal(stdout, '403', `status ${stdout} ${stderr}`);
   };
 }
