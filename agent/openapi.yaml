@@ -598,6 +598,44 @@ paths:
           description: What the container needs
           content: { application/json: { schema: { $ref: '#/components/schemas/SandboxPlan' } } }
         default: { $ref: '#/components/responses/Error' }
+  /v1/sandbox/starts:
+    get:
+      operationId: listStarts
+      summary: List when the latest container of each name first started, as far as this agent has seen it
+      responses:
+        '200':
+          description: The starts
+          content:
+            application/json:
+              schema: { type: array, items: { $ref: '#/components/schemas/ContainerStart' } }
+        default: { $ref: '#/components/responses/Error' }
+  /v1/sandbox/jobs/{id}:
+    put:
+      operationId: startJob
+      summary: Tie the next container with this name to the calling process, with which it ends
+      parameters:
+        - { name: id, in: path, required: true, description: Name of the container, schema: { type: string } }
+      responses:
+        '200':
+          description: The job
+          content: { application/json: { schema: { $ref: '#/components/schemas/SandboxJob' } } }
+        default: { $ref: '#/components/responses/Error' }
+    delete:
+      operationId: endJob
+      summary: End the job of the calling process, and its container if that still runs
+      parameters:
+        - { name: id, in: path, required: true, description: Name of the container, schema: { type: string } }
+        - {
+            name: failed,
+            in: query,
+            description: The command docker run has failed,
+            schema: { type: boolean },
+          }
+      responses:
+        '200':
+          description: The job
+          content: { application/json: { schema: { $ref: '#/components/schemas/SandboxJob' } } }
+        default: { $ref: '#/components/responses/Error' }
   /v1/ca:
     get:
       operationId: getAuthority
@@ -2703,6 +2741,24 @@ components:
             description: Items of weir.ingress,
             x-checks: { maxItems: 1000, items: { maxLength: 60000 } },
           }
+        deny:
+          {
+            type: array,
+            items: { type: string },
+            description: Items of weir.egress-deny,
+            x-checks: { maxItems: 1000, items: { maxLength: 60000 } },
+          }
+        ruleFiles:
+          type: array
+          description: Further items of weir.egress, in the format of presets
+          x-checks: { maxItems: 100 }
+          items:
+            type: object
+            additionalProperties: false
+            required: [path, text]
+            properties:
+              path: { type: string, x-checks: { maxLength: 4096 } }
+              text: { type: string, x-checks: { minLength: 0, maxLength: 65536 } }
         secrets:
           { type: array, items: { type: string }, x-checks: { maxItems: 1000, items: { maxLength: 60000 } } }
         noInspect:
@@ -2718,6 +2774,20 @@ components:
           type: object
           additionalProperties: { type: string }
           description: The container's variables that name a proxy
+    ContainerStart:
+      type: object
+      additionalProperties: false
+      required: [container, startedAt]
+      properties:
+        container: { type: string }
+        startedAt: { type: string, description: RFC 3339 }
+    SandboxJob:
+      type: object
+      additionalProperties: false
+      required: [container, isStopped]
+      properties:
+        container: { type: string }
+        isStopped: { type: boolean, description: Whether the agent has stopped the container }
     SandboxPlan:
       type: object
       additionalProperties: false
@@ -2735,6 +2805,7 @@ components:
         hasImage: { type: boolean, description: 'If false, pull the image and ask again' }
         mounts: { type: array, items: { type: string }, description: As for docker run --volume }
         variables: { type: object, additionalProperties: { type: string } }
+        hosts: { type: array, items: { type: string }, description: As for docker run --add-host }
         warnings: { type: array, items: { type: string } }
     Authority:
       type: object
@@ -2872,7 +2943,7 @@ components:
           {
             type: array,
             items: { type: string },
-            description: 'The only places that may get the value, as NAME[:PORT][/PATH]',
+            description: 'The only places that may get the value, as NAME[:PORT][/PATH]; or one @RECIPE',
           }
         command:
           {
@@ -2885,6 +2956,18 @@ components:
           {
             type: string,
             description: 'Such as "Authorization: Bearer {}"',
+            x-checks: { minLength: 0, maxLength: 1048576 },
+          }
+        basic:
+          {
+            type: string,
+            description: 'In place of header: the user whose password the value is',
+            x-checks: { minLength: 0, maxLength: 1048576 },
+          }
+        query:
+          {
+            type: string,
+            description: 'In place of header: the parameter of the URL that gets the value',
             x-checks: { minLength: 0, maxLength: 1048576 },
           }
         certificate:
@@ -2928,7 +3011,7 @@ components:
         name: { type: string }
         kind: { type: string, enum: [value, certificate, ca, certificate+ca] }
         names: { type: array, items: { type: string } }
-        header: { type: string, description: Name of the header }
+        header: { type: string, description: 'Name of the header, or ? and that of the parameter' }
         setAt: { type: string, description: 'When it was set or renewed last, as RFC 3339' }
         everySeconds: { type: number, description: Time after which a command renews the value }
         expires: { type: string, description: 'End of the validity of the certificate, as RFC 3339' }

@@ -11,7 +11,7 @@ import { addFloating } from '../features/floating/cli.ts';
 import { addKubernetes } from '../features/kubernetes/cli.ts';
 import { addMesh } from '../features/mesh/cli.ts';
 import { addFqdn } from '../features/names/cli.ts';
-import { addAllow, addRun } from '../features/sandbox/cli.ts';
+import { addAllow, addReport, addRun } from '../features/sandbox/cli.ts';
 import { addCa, addSecret } from '../features/secrets/cli.ts';
 import { addCluster, addHealth, addNode } from '../features/span/cli.ts';
 import { addSuggest } from '../features/suggest/cli.ts';
@@ -69,6 +69,7 @@ export function createProgram(context: Context): Command {
   addSuggest(program, context);
   addFirewall(program, context);
   addAllow(program, context);
+  addReport(program, context);
   addBlock(program, context);
   addPreset(program, context);
   addSecret(program, context);

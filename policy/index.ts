@@ -181,3 +181,14 @@ export { trace, PROTOCOLS } from './verdict/trace.ts';
 export { bothElsewhere, resolveTracePeers } from './verdict/trace-peers.ts';
 export type { TraceQuery, TracePort, TraceResult } from './verdict/query.ts';
 export { isBareName, labelValues, serviceSelector } from './advice/peers.ts';
+
+export { LABEL_METHODS } from './advice/allowance.ts';
+export { checkDenials, DENY_KEY, denyLabels } from './declared/egress-deny.ts';
+export { ENDED_LABEL } from './declared/sandbox-labels.ts';
+export { type Denials, deniedMethods, deniedPaths, hasRequest, SPELLED } from './requests/denials.ts';
+export { BODY_HEADER } from './requests/http.ts';
+export { nameDenials } from './resolve/decide-name.ts';
+export { PUBLIC_NAMES } from './resolve/dns-name.ts';
+export { finalAddress, isPublicAddress } from './resolve/public-address.ts';
+export type { DeniedSite } from './rule.ts';
+export { fieldKey, IN_QUERY, secretBindings } from './secret-use.ts';

@@ -88,10 +88,22 @@ export interface HttpRule {
   path?: string;
   /** Only in rules of labels: a path without `\?` allows any query. */
   anyQuery?: true;
+  /** Only in rules of labels: the request must have no body and no upgrade, or its body must be a GraphQL query. */
+  body?: 'none' | 'query';
   host?: string;
   /** `Name`, or `Name: value` with a literal value. */
   headers?: string[];
   headerMatches?: HeaderMatch[];
+}
+
+/** A DNS name of `weir.egress-deny`. With a method or a path, only these requests to it are denied. */
+export interface DeniedSite {
+  /** The entry as it was written. */
+  text: string;
+  /** As in `NameSelector.matchPattern`. */
+  name: string;
+  method?: string;
+  path?: string;
 }
 
 /** All fields must match. At most one of `role` and `apiKey` is set. */
@@ -210,6 +222,11 @@ export interface Rule {
   presets?: string[];
   /** A secret of `weir.secrets`, with its places for `secretTarget`. Such a rule has no items. As `layer`. */
   secret?: { name: string; names: string[] };
+  /**
+   * An entry of `weir.egress-deny` with a name, and the ports on which the proxy looks for it. `isWhole`: the name does
+   * not resolve either. As `layer`.
+   */
+  denies?: { site: DeniedSite; ports: PortSpec[]; isWhole: boolean };
   /** The label `weir.inspect`. Such a rule has no items, but changes those of the others. As `layer`. */
   inspect?: Inspection;
   /** The label `weir.only-labels`. As `layer`. */

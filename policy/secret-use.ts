@@ -10,6 +10,7 @@ export interface KnownSecret {
   /** The only places that may get the value, for `secretTarget`. */
   names?: string[];
   header?: { name: string };
+  bindings?: { names: string[]; header: { name: string } }[];
   certificate?: string;
   authority?: string;
 }
@@ -23,6 +24,28 @@ const NEEDS = {
   terminatingTLS: ['certificate and key', ({ certificate }) => certificate],
   originatingTLS: ['authority or certificate', ({ authority, certificate }) => authority ?? certificate],
 } satisfies Record<SecretUse, [string, (secret: KnownSecret) => string | undefined]>;
+
+/** In the place of a header's name, it starts that of a parameter of the query. */
+export const IN_QUERY = '?';
+
+/** Returns a header's name in lower case, and a parameter's as it is. */
+export function fieldKey(name: string): string {
+  return name.startsWith(IN_QUERY) ? name : name.toLowerCase();
+}
+
+interface Bound<Header> {
+  names: string[];
+  header: Header;
+}
+
+/** Returns the headers that the label `weir.secrets` sets with a secret, each with its places. */
+export function secretBindings<Header>({
+  names,
+  header,
+  bindings,
+}: Partial<Bound<Header>> & { bindings?: Bound<Header>[] }): Bound<Header>[] {
+  return bindings ?? (names && header ? [{ names, header }] : []);
+}
 
 export function secretText({ namespace, name }: SecretName): string {
   return namespace === undefined ? name : `${namespace}/${name}`;

@@ -100,6 +100,11 @@ const MeshConnectRequest = c.object({
 const SandboxSpec = c.object({
   allow: c.orNull(c.list(c.text(1, 60000), undefined, 1000)),
   ingress: c.orNull(c.list(c.text(1, 60000), undefined, 1000)),
+  deny: c.orNull(c.list(c.text(1, 60000), undefined, 1000)),
+  ruleFiles: c.orNull(c.list(c.object({
+  path: c.text(1, 4096),
+  text: c.text(0, 65536),
+}, ['path', 'text']), undefined, 100)),
   secrets: c.orNull(c.list(c.text(1, 60000), undefined, 1000)),
   noInspect: c.orNull(c.list(c.text(1, 60000), undefined, 1000)),
   network: c.text(1, 1024),
@@ -113,6 +118,8 @@ const SecretSpec = c.object({
   command: c.text(0, 1048576),
   everySeconds: c.number,
   header: c.text(0, 1048576),
+  basic: c.text(0, 1048576),
+  query: c.text(0, 1048576),
   certificate: c.text(0, 1048576),
   key: c.text(0, 1048576),
   authority: c.text(0, 1048576),
@@ -337,6 +344,11 @@ export const REQUEST_CHECKS: Partial<Record<string, c.RequestChecks>> = {
   },
   planSandbox: {
     body: SandboxSpec,
+  },
+  endJob: {
+    query: {
+      failed: c.single(c.flag),
+    },
   },
   createToken: {
     query: {

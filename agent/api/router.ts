@@ -36,7 +36,7 @@ export interface RouterOptions {
 }
 
 /**
- * @error ROOT_ONLY Users of Docker have [a part of the API](../guides/sandbox.md). This command needs root.
+ * @error ROOT_ONLY Users of Docker have [a part of the API](sandbox.md#without-root). This command needs root.
  */
 const REFUSAL: api.Error = {
   code: 'ROOT_ONLY',

@@ -1129,6 +1129,13 @@ export interface SandboxSpec {
   allow?: string[];
   /** Items of weir.ingress */
   ingress?: string[];
+  /** Items of weir.egress-deny */
+  deny?: string[];
+  /** Further items of weir.egress, in the format of presets */
+  ruleFiles?: {
+    path: string;
+    text: string;
+  }[];
   secrets?: string[];
   /** DNS names and patterns, or all */
   noInspect?: string[];
@@ -1139,6 +1146,16 @@ export interface SandboxSpec {
   proxies?: {
     [k: string]: string;
   };
+}
+export interface ContainerStart {
+  container: string;
+  /** RFC 3339 */
+  startedAt: string;
+}
+export interface SandboxJob {
+  container: string;
+  /** Whether the agent has stopped the container */
+  isStopped: boolean;
 }
 export interface SandboxPlan {
   network: {
@@ -1157,6 +1174,8 @@ export interface SandboxPlan {
   variables: {
     [k: string]: string;
   };
+  /** As for docker run --add-host */
+  hosts?: string[];
   warnings: string[];
 }
 export interface Authority {
@@ -1247,7 +1266,7 @@ export interface FloatingRelease {
 export interface SecretSpec {
   /** One line of ASCII. Spaces around it are removed. */
   value?: string;
-  /** The only places that may get the value, as NAME[:PORT][/PATH] */
+  /** The only places that may get the value, as NAME[:PORT][/PATH]; or one @RECIPE */
   names?: string[];
   /** In place of value: a shell command that prints it. Only for root. */
   command?: string;
@@ -1255,6 +1274,10 @@ export interface SecretSpec {
   everySeconds?: number;
   /** Such as "Authorization: Bearer {}" */
   header?: string;
+  /** In place of header: the user whose password the value is */
+  basic?: string;
+  /** In place of header: the parameter of the URL that gets the value */
+  query?: string;
   /** PEM, with its chain */
   certificate?: string;
   /** PEM */
@@ -1291,7 +1314,7 @@ export interface Secret {
   name: string;
   kind: 'value' | 'certificate' | 'ca' | 'certificate+ca';
   names: string[];
-  /** Name of the header */
+  /** Name of the header, or ? and that of the parameter */
   header?: string;
   /** When it was set or renewed last, as RFC 3339 */
   setAt: string;
@@ -1846,6 +1869,24 @@ export interface Operations {
     query: Record<string, never>;
     body: SandboxSpec;
     result: SandboxPlan;
+  };
+  listStarts: {
+    id: undefined;
+    query: Record<string, never>;
+    body: undefined;
+    result: ContainerStart[];
+  };
+  startJob: {
+    id: string;
+    query: Record<string, never>;
+    body: undefined;
+    result: SandboxJob;
+  };
+  endJob: {
+    id: string;
+    query: { failed?: boolean };
+    body: undefined;
+    result: SandboxJob;
   };
   getAuthority: {
     id: undefined;

@@ -3,7 +3,7 @@ import { closeSync, openSync, readFileSync, readSync } from 'node:fs';
 
 export const RESOLV_CONF = '/etc/resolv.conf';
 /** systemd-resolved writes its upstream servers here. Runtimes read this file if its stub is the only server. */
-const BEHIND_STUB = '/run/systemd/resolve/resolv.conf';
+export const BEHIND_STUB = '/run/systemd/resolve/resolv.conf';
 const STUB = '127.0.0.53';
 /** A container can write to its resolv.conf. */
 const MAX_BYTES = 4096;

@@ -19,10 +19,10 @@ export interface WeirLabel {
   summary: string;
   example: string;
   /**
-   * What the label does if it comes from the image. Default: nothing. Only a label that allows nothing may count, and only
-   * with the one value in `syntax`.
+   * What the label does if it comes from the image. Default: nothing. Only a label that allows nothing may count: with
+   * the one value in `syntax`, or with any value if it `denies`.
    */
-  ofImage?: 'counts' | 'restricts';
+  ofImage?: 'counts' | 'denies' | 'restricts';
   /** Default: `warn`. */
   typos?: Typos;
   /** In docs/. */
@@ -76,6 +76,25 @@ const ROWS = [
     ofImage: 'restricts',
     typos: 'rule',
     page: 'guides/egress.md',
+  },
+  {
+    key: 'weir.egress-deny',
+    places: ['container'],
+    syntax: 'PEER[:PORT][/PROTOCOL] [REQUEST], …',
+    summary: 'Denies these domains, requests, containers and addresses, whatever other rules allow.',
+    example: 'ads.example.com, api.example.com:443 DELETE /.*',
+    ofImage: 'denies',
+    typos: 'similar',
+    page: 'reference/sandbox.md',
+  },
+  {
+    key: 'weir.localhost',
+    places: ['container'],
+    syntax: 'PORT, …',
+    summary:
+      "Leads these TCP ports of the container's `localhost` to the host's, if its rules allow `host:PORT`.",
+    example: '11434',
+    page: 'reference/sandbox.md',
   },
   {
     key: 'weir.ports',
@@ -183,5 +202,8 @@ export function knownKeys(rows: readonly WeirLabel[]): string {
 
 /** Whether a label counts also if the image has it. Otherwise an image could cancel a restriction by having it too. */
 export function countsFromImage(key: string, value: string): boolean {
-  return CONTAINER_LABELS.some((row) => row.key === key && row.ofImage === 'counts' && row.syntax === value);
+  return CONTAINER_LABELS.some(
+    (row) =>
+      row.key === key && (row.ofImage === 'denies' || (row.ofImage === 'counts' && row.syntax === value)),
+  );
 }

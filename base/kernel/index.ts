@@ -86,3 +86,5 @@ export * from './ebpf/test-run.ts';
 export { VerifierError } from './ebpf/object.ts';
 export { isPeerInContainer } from './host/peer-container.ts';
 export { peerCredentials } from './host/peer-credentials.ts';
+
+export { processBirth } from './host/process-birth.ts';

@@ -82,11 +82,13 @@ interface DetailsResponse {
 }
 
 interface ImageResponse {
+  Id?: string;
   Os?: string;
   Config?: { Labels?: Record<string, string> | null; Env?: string[] | null } | null;
 }
 
 export interface DockerImage {
+  id?: string;
   labels: Record<string, string>;
   /** Entries of the form NAME=VALUE. */
   environment: string[];
@@ -360,11 +362,56 @@ export class DockerClient {
       )) as ImageResponse;
       // containerd's store also lists images whose content it does not have
       if (response.Os === '') return undefined;
-      return { labels: response.Config?.Labels ?? {}, environment: response.Config?.Env ?? [] };
+      return {
+        ...(response.Id && { id: response.Id }),
+        labels: response.Config?.Labels ?? {},
+        environment: response.Config?.Env ?? [],
+      };
     } catch (error) {
       if (isMissing(error)) return undefined;
       throw error;
     }
+  }
+
+  /**
+   * Returns files of an image, each inside a tar archive, through a container that never starts. It leaves out a file
+   * that is missing or larger than `maxBytes`.
+   */
+  async imageFiles(image: string, paths: readonly string[], maxBytes: number): Promise<Buffer[]> {
+    const container = await this.#docker.createContainer({
+      Image: image,
+      Entrypoint: ['-'],
+      HostConfig: { NetworkMode: 'none' },
+    });
+    const read = async (path: string): Promise<Buffer> => {
+      const chunks: Buffer[] = [];
+      let size = 0;
+      for await (const chunk of (await container.getArchive({ path })) as AsyncIterable<Buffer>) {
+        if ((size += chunk.length) > maxBytes) throw new Error('too large');
+        chunks.push(chunk);
+      }
+      return Buffer.concat(chunks);
+    };
+    try {
+      const results = await Promise.allSettled(paths.map(read));
+      return results.flatMap((result) => (result.status === 'fulfilled' ? [result.value] : []));
+    } finally {
+      await container.remove({ v: true });
+    }
+  }
+
+  /** Ends a container at once; its restart policy does not start it again. Resolves to whether it was running. */
+  async kill(containerId: string, signal: AbortSignal): Promise<boolean> {
+    // Docker answers this only when a start in progress has ended
+    const isRunning = async (): Promise<boolean> =>
+      (await this.details(containerId, signal))?.isRunning === true;
+    if (!(await isRunning())) return false;
+    try {
+      await this.#docker.getContainer(containerId).kill({ abortSignal: signal });
+    } catch (error) {
+      if (await isRunning()) throw this.#failure('kill', error);
+    }
+    return true;
   }
 
   #get(path: string, query: Query, signal: AbortSignal): Promise<unknown> {

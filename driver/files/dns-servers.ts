@@ -1,17 +1,20 @@
 /** Finds the DNS servers of containers. Docker stores them when a container starts, and the container keeps them. */
+import { statSync } from 'node:fs';
 import { basename, join } from 'node:path';
-import { isLoopbackServer, PUBLIC_SERVERS } from '../../base/core/index.ts';
-import { readDnsServers } from './container-file.ts';
-import type { DockerFolderSource } from './docker-folder.ts';
-import { databaseTime, readSandboxServers, type SandboxServers } from './sandbox-record.ts';
 import {
+  BEHIND_STUB,
   behindStub,
+  isLoopbackServer,
   nameserversIn,
+  PUBLIC_SERVERS,
   readHostFile,
   readResolvConf,
   RESOLV_CONF,
   searchDomainsIn,
 } from '../../base/core/index.ts';
+import { readDnsServers } from './container-file.ts';
+import type { DockerFolderSource } from './docker-folder.ts';
+import { databaseTime, readSandboxServers, type SandboxServers } from './sandbox-record.ts';
 
 /** The time within which changes of a file can have the same timestamp. */
 const SAME_TIME_MS = 100;
@@ -58,6 +61,24 @@ export class DnsServers {
     return stored.isHost && own.length === 0 ? stored.servers : [];
   }
 
+  /**
+   * Returns the host's present server in place of one that the container got from the host when it started, as on a
+   * laptop that has joined another network. Undefined if the server still counts.
+   */
+  movedServer(containerId: string, server: string): string | undefined {
+    const folder = this.#folder();
+    if (folder === undefined) return undefined;
+    const startedAt = changeTime(join(folder.path, 'containers', containerId, 'resolv.conf'));
+    if (startedAt === 0 || Math.max(changeTime(RESOLV_CONF), changeTime(BEHIND_STUB)) <= startedAt)
+      return undefined;
+    const present = defaultDnsServers(folder.mounts.replace(/mountinfo$/, 'cmdline'));
+    const isUsed = [...present, ...nameserversIn(readHostFile(RESOLV_CONF))].includes(server);
+    if (isUsed || present.length === 0 || readDnsServers(folder.path, containerId).length > 0)
+      return undefined;
+    const stored = [...this.#read().values()].find((each) => each.containerId === containerId)?.servers ?? [];
+    return stored.includes(server) ? present[stored.indexOf(server) % present.length] : undefined;
+  }
+
   /** Whether Docker has started a container without any server, as Docker 29 does if the host has none. */
   hasNone(containerId: string): boolean {
     const folder = this.#folder()?.path;
@@ -83,6 +104,14 @@ export class DnsServers {
       // `verify` reports it
     }
     return this.#stored;
+  }
+}
+
+function changeTime(path: string): number {
+  try {
+    return statSync(path).ctimeMs;
+  } catch {
+    return 0;
   }
 }
 

@@ -3,6 +3,7 @@ import { existsSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { monotonicClock, replaceFile } from '../../base/core/index.ts';
+import { processBirth } from '../../base/kernel/index.ts';
 
 /** Time for the requests in progress when a process is stopped. */
 export const STOP_MS = 60_000;
@@ -18,19 +19,6 @@ export interface ProcessRecord {
   stopSignal: NodeJS.Signals;
   /** Set when it has got that signal: the time of `monotonicClock` at which it is killed. */
   deadline?: number;
-}
-
-/** Returns undefined if the process has ended. */
-export function processBirth(pid: number): string | undefined {
-  try {
-    const stat = readFileSync(`/proc/${pid}/stat`, 'utf8');
-    const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
-    if (fields[0] === 'Z') return undefined;
-    return `${readFileSync('/proc/sys/kernel/random/boot_id', 'utf8').trim()} ${fields[19]}`;
-  } catch (error) {
-    if (['ENOENT', 'ESRCH'].includes((error as NodeJS.ErrnoException).code ?? '')) return undefined;
-    throw error;
-  }
 }
 
 export function isRunning({ pid, birth }: ProcessRecord): boolean {

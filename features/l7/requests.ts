@@ -1,24 +1,33 @@
 /** Keeps the proxies and the datapath's slots in line with the rules on requests that are in force. */
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { describeError, KeyedLock, Listeners, monotonicClock } from '../../base/core/index.ts';
-import type { api, Comparison, Log, Supervisor, Task } from '../../base/core/index.ts';
+import {
+  type api,
+  type Comparison,
+  describeError,
+  KeyedLock,
+  Listeners,
+  type Log,
+  monotonicClock,
+  type Supervisor,
+  type Task,
+} from '../../base/core/index.ts';
 import type { Datapath } from '../../network/datapath/index.ts';
-import type { ProxyLimits, RequestKind } from '../../policy/index.ts';
+import { type ProxyLimits, type RequestKind, secretBindings } from '../../policy/index.ts';
 import { proxyComparisons } from './comparisons.ts';
 import { type Engine, type EngineOptions, type RequestRecord, type Slot, SLOTS } from './engine.ts';
 import { findDatapathFaults, lacksSlot, type UsedProxy, withoutListeners } from './faults.ts';
 import type { Program } from './find-program.ts';
 import { openHaproxy } from './haproxy/index.ts';
 import { openKafka } from './kafka/engine.ts';
-import { stopProxyProcess } from './process.ts';
 import { readRecords, signal } from './process-record.ts';
+import { stopProxyProcess } from './process.ts';
 import { Proxy } from './proxy.ts';
 import { asLimited } from './sites/limited.ts';
 import { Sites } from './sites/sites.ts';
 import type { SiteSources } from './sites/sources.ts';
 import { deleteLeakedSlots, listSlotKeys } from './slot-keys.ts';
-import { type Assigned, type Plan, Slots, slotKeyText } from './slots.ts';
+import { type Assigned, type Plan, slotKeyText, Slots } from './slots.ts';
 
 const NAMES = ['http', 'kafka'] as const;
 type EngineName = (typeof NAMES)[number];
@@ -266,7 +275,8 @@ export class Requests {
 
   #proxy(name: string, open: HttpEngine['open']): Proxy {
     const { recordsValues, authority, secrets, supervisor, log } = this.#options;
-    const secretHeaders = (): string[] => secrets.list().flatMap(({ header }) => header?.name ?? []);
+    const secretHeaders = (): string[] =>
+      secrets.list().flatMap((secret) => secretBindings(secret).map(({ header }) => header.name));
     const roots = (): string => authority.roots();
     const folder = join(this.#options.folder, name);
     return new Proxy(folder, (namespace) => {

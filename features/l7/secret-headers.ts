@@ -1,6 +1,11 @@
 /** Finds the headers that slots look at or change, and keeps those with secrets out of records. */
-import { ruleHeaderMatches } from '../../policy/index.ts';
-import type { Clause, HeaderMatch, HttpRule } from '../../policy/index.ts';
+import {
+  type Clause,
+  fieldKey,
+  type HeaderMatch,
+  type HttpRule,
+  ruleHeaderMatches,
+} from '../../policy/index.ts';
 import type { RequestRecord, Slot } from './engine.ts';
 
 /** A slot or a site. */
@@ -22,7 +27,7 @@ export function listHeaderUses(slots: readonly Slot[]): HeaderMatch[] {
     ...sites
       .flatMap(({ headers }) => headers)
       .map(({ name, secret }): HeaderMatch => ({
-        name: name.toLowerCase(),
+        name: fieldKey(name),
         secret: { name: secret },
         mismatch: 'REPLACE',
       })),

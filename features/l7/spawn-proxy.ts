@@ -12,8 +12,8 @@ import {
 } from 'node:fs';
 import { join } from 'node:path';
 import { describeError, HostError, type Log } from '../../base/core/index.ts';
-import { inNetworkNamespace } from '../../base/kernel/index.ts';
-import { processBirth, type ProcessRecord, writeRecord } from './process-record.ts';
+import { inNetworkNamespace, processBirth } from '../../base/kernel/index.ts';
+import { type ProcessRecord, writeRecord } from './process-record.ts';
 
 /** User and group of the proxies. Debian and systemd give this number to no account. */
 const PROXY_ID = 65_527;

@@ -10,3 +10,5 @@ export { answerQuery } from './proxy/answer.ts';
 export { DnsProxy } from './proxy/proxy.ts';
 export { ProxiedNames, type ProxyExceptions } from './rules/proxied-names.ts';
 export { refusedNames, allowedProxies } from './allowed-proxies.ts';
+
+export { relayedEvent } from './rules/denied-query.ts';

@@ -10,6 +10,8 @@ export interface Resolvers {
     hostServersOf(sandbox: string, containerId: string): readonly string[] | undefined;
     /** Whether a container has started without any server. */
     hasNone(containerId: string): boolean;
+    /** Returns the host's present server in place of one that a container got from it earlier. */
+    movedServer(containerId: string, server: string): string | undefined;
   };
   /** Whether the runtime's own server resolves a name for a container. */
   resolves(containerId: string, name: string): boolean;

@@ -5,6 +5,7 @@ import {
   type AuditChange,
   backgroundTasks,
   type Routes,
+  type Task,
   UserError,
 } from '../../base/core/index.ts';
 import {
@@ -13,7 +14,8 @@ import {
   type Feature,
   storeSubsystem,
 } from '../../base/feature/index.ts';
-import { isPeerInContainer } from '../../base/kernel/index.ts';
+import { RESERVED } from '../../base/identity/index.ts';
+import { isPeerInContainer, peerCredentials } from '../../base/kernel/index.ts';
 import { dockerSubsystem } from '../../driver/feature.ts';
 import {
   endpointsSubsystem,
@@ -23,11 +25,17 @@ import {
   runtimeSubsystem,
 } from '../../network/feature.ts';
 import { monitorSubsystem } from '../../observe/feature.ts';
+import { relayedEvent } from '../names/index.ts';
+import { authoritySubsystem } from '../secrets/feature.ts';
 import { TRACE_NEEDS } from '../trace/feature.ts';
-import { AllowTable, isExpired, allowLabelValue } from './allow/allow-table.ts';
+import { traceHere } from '../trace/index.ts';
+import { allowLabelValue, AllowTable, isExpired } from './allow/allow-table.ts';
 import { Allows } from './allow/allows.ts';
 import { rulesOfItems } from './allow/checks.ts';
+import { Jobs, JobTable } from './jobs.ts';
+import { LOCALHOST_KEY, LocalhostRelays, parseLocalhostPorts } from './localhost.ts';
 import { planSandbox } from './plan.ts';
+import { Starts } from './starts.ts';
 
 /** The stored allows of `weir allow`. Those that have expired are not restored. */
 export const allowTableSubsystem = defineSubsystem({
@@ -50,12 +58,14 @@ export const allowTableSubsystem = defineSubsystem({
 });
 
 const REVIEW_MS = 1_000;
+const TCP = 6;
 
 /** What `weir allow` has added to running containers. */
 export const allowsSubsystem = defineSubsystem({
   name: 'allows',
   needs: [
     ...TRACE_NEEDS,
+    authoritySubsystem,
     auditLogSubsystem,
     policyLabelsSubsystem,
     presetsSubsystem,
@@ -124,4 +134,115 @@ function logged(
   return changed;
 }
 
-export const sandboxFeature: Feature = { subsystems: [allowsSubsystem] };
+const jobTableSubsystem = defineSubsystem({
+  name: 'stored jobs of sandboxes',
+  needs: [storeSubsystem, extensionsSubsystem, policyLabelsSubsystem],
+  precedes: [endpointsSubsystem],
+  open: ({ store, extensions, policyLabels }) => {
+    const starts = new Starts();
+    const jobTable = new JobTable(store);
+    extensions.addressLabels.push((_labels, addresses) => jobTable.labelsFor(addresses));
+    extensions.memberships.push((next) => ({
+      join: async (member) => {
+        if (!policyLabels.isRestoring) parseLocalhostPorts(member.labels[LOCALHOST_KEY] ?? '');
+        starts.add(member, policyLabels.isRestoring);
+        await next.join(member);
+      },
+      leave: (key) => next.leave(key),
+    }));
+    return { jobTable, restore: () => jobTable.load(), sharedRoutes: { listStarts: () => starts.list() } };
+  },
+});
+
+/** How often the agent looks for the process of a `weir run`, while there is one. */
+const JOB_MS = 200;
+
+const jobsSubsystem = defineSubsystem({
+  name: 'jobs of sandboxes',
+  needs: [jobTableSubsystem, endpointsSubsystem, dockerSubsystem, auditLogSubsystem],
+  open: (inputs) => {
+    const jobs = new Jobs(inputs, inputs.jobTable, (container, containerId) =>
+      inputs.auditLog.write({ origin: 'agent' }, { event: 'sandbox.stop', container, containerId }),
+    );
+    let task: Task | undefined;
+    const run = async (): Promise<number | undefined> => (
+      await jobs.review(),
+      jobs.isIdle ? undefined : JOB_MS
+    );
+    const sharedRoutes: Routes = {
+      startJob: ({ id, request }) => jobs.start(id, request.socket).finally(() => task?.wake()),
+      endJob: ({ id, query, request }) =>
+        jobs.end(id, peerCredentials(request.socket)?.pid ?? 0, query.failed === true),
+    };
+    return {
+      sharedRoutes,
+      serve: () =>
+        void (task = inputs.supervisor.start({
+          name: 'stop a sandbox whose weir run has ended',
+          run,
+          maxRetryMs: REVIEW_MS,
+          isVital: true,
+        })),
+      close: () => task?.stop(),
+    };
+  },
+});
+
+const localhostSubsystem = defineSubsystem({
+  name: 'ports of localhost',
+  needs: [...TRACE_NEEDS, runtimeSubsystem, dockerSubsystem, monitorSubsystem],
+  open: (inputs) => {
+    const isAllowed = (containerId: string, port: number): boolean => {
+      const ends = {
+        source: { endpoint: `container-id:${containerId}` },
+        destination: { labels: ['reserved:host'] },
+      };
+      try {
+        const { verdict, requestRules = [] } = traceHere(inputs, {
+          ...ends,
+          dports: [{ port, protocol: 'TCP' }],
+        });
+        return inputs.config.policyLabels === 'on' && verdict !== 'denied' && requestRules.length === 0;
+      } catch {
+        return false; // the container has ended
+      }
+    };
+    const onRelayed = (containerId: string, from: number, port: number): void => {
+      const endpoint = inputs.datapath.endpoints
+        .list()
+        .find(({ owner }) => owner?.containerId === containerId);
+      if (endpoint === undefined) return;
+      const client = { address: endpoint.addresses[0] ?? '', port: from, protocol: TCP, endpoint };
+      const event = relayedEvent({ client, server: { address: '127.0.0.1', port, identity: RESERVED.host } });
+      inputs.monitor.publish({ ...event, revision: inputs.policy.revision });
+    };
+    const relays = new LocalhostRelays({ ...inputs, isAllowed, onRelayed });
+    let task: Task | undefined;
+    inputs.datapath.enforcement.onApplied.add(() => task?.wake());
+    inputs.datapath.onLinkChange.add(() => task?.wake());
+    // the first program of a container may connect at once
+    inputs.onStarting.add(() => {
+      try {
+        relays.update();
+      } catch {
+        // the task reports the error
+      }
+      task?.wake();
+    });
+    const run = (): number | undefined => (relays.update() ? REVIEW_MS : undefined);
+    return {
+      serve: () =>
+        void (task = inputs.supervisor.start({
+          name: 'listen on the ports of weir.localhost',
+          run,
+          maxRetryMs: REVIEW_MS,
+        })),
+      close: async () => {
+        await task?.stop();
+        relays.close();
+      },
+    };
+  },
+});
+
+export const sandboxFeature: Feature = { subsystems: [allowsSubsystem, jobsSubsystem, localhostSubsystem] };

@@ -7,6 +7,8 @@ import type { Networks, PolicyLabels } from '../../network/endpoint/index.ts';
 import type { HostPresets } from '../../network/index.ts';
 import {
   allowedProxyWarnings,
+  DENY_KEY,
+  denyLabels,
   findProxyVariables,
   INSPECT_KEY,
   POLICY_KEYS,
@@ -14,21 +16,26 @@ import {
   secretNames,
   SECRETS_KEY,
   selectsName,
+  splitItems,
 } from '../../policy/index.ts';
 import type { ProxyConfig } from '../l7/settings.ts';
 import {
+  type Authority,
   type Secret,
   type Secrets,
   TRUST_TARGET,
-  TRUST_VARIABLES,
   trustFolderPath,
+  trustVariables,
   usableSecrets,
 } from '../secrets/index.ts';
-import { planEgress, planIngress, sandboxRules } from './rules.ts';
+import { passesTls, trustFolderFor } from './image-trust.ts';
+import { LOCALHOST_KEY, parseLocalhostPorts } from './localhost.ts';
+import { DOCKER_HOST, planDenials, planEgress, planIngress, sandboxRules } from './rules.ts';
 
 const NETWORK = 'weir-sandbox';
 const IMAGE_MS = 20_000;
 const PLACEHOLDER = 'set-by-weir';
+
 const JAVA = 'JAVA_TOOL_OPTIONS';
 
 interface Sources {
@@ -39,38 +46,66 @@ interface Sources {
   policyLabels: PolicyLabels;
   presets: HostPresets;
   docker: DockerClient;
+  authority: Authority;
 }
 
 export async function planSandbox(parts: Sources, spec: api.SandboxSpec): Promise<api.SandboxPlan> {
   requireEnforcement(parts);
   requireNetwork(parts, spec);
-  const { allow = [] } = spec;
-  if (allow.some((text) => text.includes('@'))) await parts.presets.refresh();
-  const names = [...new Set((spec.secrets ?? []).flatMap(splitList))];
-  const secrets = usableSecrets(names, parts.secrets);
-  const { egress, warnings } = planEgress(parts, allow, secrets);
-  const labels = {
-    [POLICY_KEYS.ingress]: planIngress(parts, spec.ingress ?? []),
-    [POLICY_KEYS.egress]: egress,
-    ...(names.length > 0 && { [SECRETS_KEY]: names.join(',') }),
-    ...sandboxLabels((spec.noInspect ?? []).flatMap(splitList)),
-  };
+  if (JSON.stringify([spec.allow, spec.ruleFiles]).includes('@')) await parts.presets.refresh();
+  const secrets = usableSecrets([...new Set((spec.secrets ?? []).flatMap(splitList))], parts.secrets);
+  const planned = planEgress(parts, spec, secrets);
+  const labels = planLabels(parts, spec, planned, secrets);
   checkInterception(parts, labels);
   const image = await inspectImage(parts, spec.image);
-  const proxies = proxyPlan(egress, {
+  const proxies = proxyPlan(planned.egress, {
     own: spec.proxies ?? {},
     ofImage: image?.environment ?? [],
     hasUpstreamProxy: parts.config.upstreamProxy !== undefined,
   });
+  const seesServers = spec.noInspect?.length || passesTls(sandboxRules(parts, planned.egress));
+  const trusted = seesServers ? await trustFolderFor(parts, image) : TRUST_TARGET;
   const plan = {
-    network: planNetwork(parts, spec.network ?? NETWORK),
+    network: planNetwork(parts, spec),
     labels,
     mounts: [`${trustFolderPath(parts.config)}:${TRUST_TARGET}:ro`],
-    variables: { ...TRUST_VARIABLES, ...secretPlaceholders(secrets), ...proxies.variables },
-    warnings: [...warnings, ...proxies.warnings],
+    ...planHosts(planned),
+    variables: { ...trustVariables(trusted), ...secretPlaceholders(secrets), ...proxies.variables },
+    warnings: [...planned.warnings, ...proxies.warnings],
     hasImage: image !== undefined,
   };
   return image === undefined ? plan : adaptedTo(image, plan);
+}
+
+type Egress = ReturnType<typeof planEgress>;
+
+function planLabels(
+  parts: Sources,
+  spec: api.SandboxSpec,
+  { egress, localhost }: Egress,
+  secrets: readonly Secret[],
+): Record<string, string> {
+  const denials = planDenials(parts, spec.deny ?? [], egress);
+  if (localhost.length > 0) requireLocalhost(parts, localhost);
+  return {
+    [POLICY_KEYS.ingress]: planIngress(parts, spec.ingress ?? []),
+    [POLICY_KEYS.egress]: egress,
+    ...(denials !== 'none' && { [DENY_KEY]: denials }),
+    ...(localhost.length > 0 && { [LOCALHOST_KEY]: localhost.join(',') }),
+    ...(secrets.length > 0 && { [SECRETS_KEY]: secrets.map(({ name }) => name).join(',') }),
+    ...sandboxLabels((spec.noInspect ?? []).flatMap(splitList)),
+  };
+}
+
+/** On Linux, Docker gives a container this name only with `--add-host`. */
+function planHosts({ egress, localhost }: Egress): Pick<api.SandboxPlan, 'hosts'> {
+  const hosts = [
+    ...(localhost.length > 0 ? [`${DOCKER_HOST}:127.0.0.1`] : []),
+    ...(splitItems(egress).some((item) => item.startsWith(DOCKER_HOST))
+      ? [`${DOCKER_HOST}:host-gateway`]
+      : []),
+  ];
+  return hosts.length === 0 ? {} : { hosts };
 }
 
 /**
@@ -87,6 +122,16 @@ function requireEnforcement({ config, datapath }: Sources): void {
     throw refusal('the agent enforces no policy', 'set policy-mode to default or always');
   if (datapath.audit)
     throw refusal('this host is in audit mode', 'end it with weir config PolicyAuditMode=disable');
+}
+
+function requireLocalhost({ config }: Sources, ports: readonly number[]): void {
+  parseLocalhostPorts(ports.join());
+  if (config.policyLabels !== 'on')
+    throw new UserError(
+      'POLICY_LABEL_INVALID',
+      '--allow localhost: with policy-labels narrow, no label opens anything',
+      { hint: 'set policy-labels to on' },
+    );
 }
 
 /**
@@ -107,7 +152,11 @@ function requireNetwork({ config, networks }: Sources, { network }: api.SandboxS
  */
 function checkInterception(parts: Sources, labels: Record<string, string>): void {
   try {
-    parts.policyLabels.checkInspection(labels, sandboxRules(parts, labels[POLICY_KEYS.egress] ?? ''));
+    const rules = [
+      ...sandboxRules(parts, labels[POLICY_KEYS.egress] ?? ''),
+      ...parts.policyLabels.rulesOf(denyLabels(labels)),
+    ];
+    parts.policyLabels.checkInspection(labels, rules);
   } catch (error) {
     if (!(error instanceof UserError)) throw error;
     const { code, message, cause, hint } = error;
@@ -127,14 +176,18 @@ async function inspectImage({ docker }: Sources, name: string | undefined): Prom
   return docker.image(name, AbortSignal.timeout(IMAGE_MS)).catch(() => undefined);
 }
 
-function planNetwork({ networks }: Sources, name: string): api.SandboxPlan['network'] {
+function planNetwork(
+  { networks }: Sources,
+  { network: name = NETWORK }: api.SandboxSpec,
+): api.SandboxPlan['network'] {
   const id = networks.list().find((network) => network.name === name)?.id;
   return { name, driver: driverName(), ...(id !== undefined && { id }) };
 }
 
-/** The variables that the vendors' clients send to a site in a header. */
+/** For secrets without a recipe: the variables that the vendors' clients send to a site in a header. */
 const VARIABLES = [
   { site: 'api.openai.com', header: 'authorization', name: 'OPENAI_API_KEY' },
+  { site: 'api.openai.com', header: 'authorization', name: 'CODEX_API_KEY' },
   { site: 'api.anthropic.com', header: 'x-api-key', name: 'ANTHROPIC_API_KEY' },
   { site: 'api.anthropic.com', header: 'authorization', name: 'ANTHROPIC_AUTH_TOKEN' },
   { site: 'generativelanguage.googleapis.com', header: 'x-goog-api-key', name: 'GEMINI_API_KEY' },
@@ -149,11 +202,15 @@ export function secretPlaceholders(secrets: readonly Secret[]): Record<string, s
   const used = VARIABLES.filter(({ site, header }) =>
     secrets.some(
       (secret) =>
+        secret.bindings === undefined &&
         secret.header?.name.toLowerCase() === header &&
         secretNames(secret.names).some((name) => selectsName(name, site)),
     ),
   );
-  return Object.fromEntries(used.map(({ name }) => [name, PLACEHOLDER]));
+  const names = [...used.map(({ name }) => name), ...secrets.flatMap(({ variables = [] }) => variables)];
+  return Object.fromEntries(
+    names.map((text) => [text.replace(/=.*/, ''), /=(.*)/.exec(text)?.[1] ?? PLACEHOLDER]),
+  );
 }
 
 /**
@@ -181,7 +238,7 @@ export function adaptedTo(image: DockerImage, plan: api.SandboxPlan): api.Sandbo
 
 function javaOptions({ environment }: DockerImage, own: string): string {
   const ofImage = environment.find((entry) => entry.startsWith(`${JAVA}=`))?.slice(JAVA.length + 1) ?? '';
-  return `${ofImage.replace(own, '').trim()} ${own}`.trim();
+  return `${ofImage.replace(/-Djavax\.net\.ssl\.trustStore=\/run\/weir\/ca\/\S*/, '').trim()} ${own}`.trim();
 }
 
 interface ProxySources {

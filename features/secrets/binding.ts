@@ -1,9 +1,10 @@
 /** Parses where a secret goes: its DNS names with ports and paths, and its header. */
 import { isIP } from 'node:net';
 import { getDomain } from 'tldts';
-import { exampleName, FRAMING, isPeerName, SECRET_PORT } from '../../policy/index.ts';
+import type { api } from '../../base/core/index.ts';
+import { exampleName, FRAMING, IN_QUERY, isPeerName, SECRET_PORT } from '../../policy/index.ts';
 import { parsePath } from './path.ts';
-import { invalidSecret, PLACEHOLDER, type Secret } from './secret.ts';
+import { type Header, invalidSecret, PLACEHOLDER } from './secret.ts';
 
 /** @limit secrets | entries of `--for` | `weir secret set` fails. */
 const MAX_NAMES = 64;
@@ -82,7 +83,7 @@ export function matchesOtherOwners(pattern: string): boolean {
 }
 
 /** Parses `Name: text {}`. Throws UserError SECRET_INVALID. */
-export function parseHeader(text: string): NonNullable<Secret['header']> {
+export function parseHeader(text: string): Header {
   const [, name, template = ''] = /^([-\w!#$%&'*+.^`|~]+) *:(.*)$/s.exec(text.trim()) ?? [];
   if (name === undefined) throw invalidSecret('--header does not start with a name and a colon', EXAMPLE);
   if (['host', ...FRAMING].includes(name.toLowerCase()))
@@ -95,4 +96,27 @@ export function parseHeader(text: string): NonNullable<Secret['header']> {
   if (text.length > MAX_HEADER || !/^[ -~]+$/.test(template.trim()))
     throw invalidSecret(`--header must be one line of at most ${MAX_HEADER} ASCII characters`, EXAMPLE);
   return { name, template: template.trim() };
+}
+
+/** Returns the header for `--header`, `--basic` or `--query`; undefined without them. Throws UserError SECRET_INVALID. */
+export function parseScheme({
+  header,
+  basic,
+  query,
+}: Pick<api.SecretSpec, 'header' | 'basic' | 'query'>): Header | undefined {
+  if ([header, basic, query].filter((each) => each !== undefined).length > 1)
+    throw invalidSecret('a secret has only one of --header, --basic and --query', 'set one secret for each');
+  if (basic !== undefined && !/^[!-9;-~]{0,256}$/.test(basic))
+    throw invalidSecret(
+      '--basic is not the name of a user',
+      'write the name alone; the password is the value',
+    );
+  if (query !== undefined && !/^[\w.-]{1,64}$/.test(query))
+    throw invalidSecret(
+      '--query is not the name of a parameter',
+      'write the name alone, as in --query api_key',
+    );
+  if (basic !== undefined) return { name: 'Authorization', template: `Basic ${PLACEHOLDER}`, user: basic };
+  if (query !== undefined) return { name: IN_QUERY + query, template: PLACEHOLDER };
+  return header === undefined ? undefined : parseHeader(header);
 }

@@ -5,7 +5,7 @@ import { test } from 'node:test';
 import { createSecureContext } from 'node:tls';
 import { type api, describeError } from '../../base/core/index.ts';
 import { changedSecret, doubtsAbout } from './change.ts';
-import { secretHeaderValue, type Secret } from './secret.ts';
+import { headerValue, type Secret } from './secret.ts';
 
 const VALUE = 'sk-PLANTED-$&{}';
 const BOUND = { value: VALUE, names: ['api.example.com'], header: 'Authorization: Bearer {}' };
@@ -34,7 +34,7 @@ function keyPair(algorithm = 'ed25519'): { certificate: string; key: string } {
 
 test('the value goes into the header as text, without the blanks around it', () => {
   for (const value of [VALUE, `${VALUE}\n`, `\ufeff ${VALUE}\r\n\r\n`, `\t\u00a0${VALUE}\u200b`])
-    assert.equal(secretHeaderValue(make({ ...BOUND, value })), `Bearer ${VALUE}`);
+    assert.equal(headerValue(make(BOUND).header!, make({ ...BOUND, value }).value!), `Bearer ${VALUE}`);
 });
 
 test('a new value keeps the names and the header; new names keep the header', () => {
@@ -86,7 +86,7 @@ test('input that is not valid is refused without quoting it', () => {
     [{ authority: 'PLANTED' }, /has no value/],
   ];
   for (const [spec, message] of cases) assert.match(refusal({ ...BOUND, ...spec }), message);
-  assert.match(refusal({ value: VALUE, header: BOUND.header }), /--header needs --for/);
+  assert.match(refusal({ value: VALUE, header: BOUND.header }), /--header, --basic and --query need --for/);
 });
 
 test('an item of --for has a port and a path, as in a URL or as in a rule', () => {

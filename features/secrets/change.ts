@@ -1,8 +1,9 @@
 /** Turns the input of `weir secret set` into a secret. */
 import type { api } from '../../base/core/index.ts';
-import { secretNames, secretTarget } from '../../policy/index.ts';
-import { parseHeader, parseNames } from './binding.ts';
+import { IN_QUERY, secretNames, secretTarget } from '../../policy/index.ts';
+import { parseNames, parseScheme } from './binding.ts';
 import { parseCertificates, parseKeyPair } from './pem.ts';
+import { BUILT_IN_RECIPES, readRecipe } from './recipe.ts';
 import { parseRenewal } from './renewal-spec.ts';
 import { invalidSecret, PLACEHOLDER, type Secret } from './secret.ts';
 
@@ -18,11 +19,16 @@ type Content = Omit<Secret, 'name'>;
 
 /** Returns the secret after a change. What `spec` does not contain stays, except for the command: a value without one
  * ends the renewal. Throws UserError SECRET_INVALID. */
-export function changedSecret(name: string, spec: api.SecretSpec, present: Secret | undefined): Secret {
+export function changedSecret(
+  name: string,
+  spec: api.SecretSpec,
+  present: Secret | undefined,
+  recipeFolders: readonly string[] = [BUILT_IN_RECIPES],
+): Secret {
   const isTls = [spec.certificate, spec.key, spec.authority].some((text) => text !== undefined);
   if (
     isTls &&
-    [spec.value, spec.names, spec.header, spec.command, spec.everySeconds].some(
+    [spec.value, spec.names, spec.header, spec.basic, spec.query, spec.command, spec.everySeconds].some(
       (field) => field !== undefined,
     )
   )
@@ -36,9 +42,17 @@ export function changedSecret(name: string, spec: api.SecretSpec, present: Secre
       'choose another name, or delete it first',
     );
   const { renewal: _, ...kept }: Content = present ?? {};
-  const secret = { ...kept, ...(isTls ? tlsContent(spec) : valueContent(spec)), name };
+  const secret = {
+    ...(isTls
+      ? { ...kept, ...tlsContent(spec) }
+      : { ...placesAfter(kept, spec, recipeFolders), ...valueContent(spec) }),
+    name,
+  };
   if (secret.header !== undefined && secret.names === undefined)
-    throw invalidSecret('--header needs --for', 'add the names that may get it, as in --for api.example.com');
+    throw invalidSecret(
+      '--header, --basic and --query need --for',
+      'add the names that may get it, as in --for api.example.com',
+    );
   return secret;
 }
 
@@ -52,14 +66,33 @@ function tlsContent({ certificate, key, authority }: api.SecretSpec): Content {
 }
 
 function valueContent(spec: api.SecretSpec): Content {
-  const { value = '', names, header } = spec;
   const renewal = parseRenewal(spec);
-  return {
-    ...(renewal && { renewal }),
-    ...(names !== undefined && { names: parseNames(names) }),
-    ...(header !== undefined && { header: parseHeader(header) }),
-    value: parseValue(value),
-  };
+  return { ...(renewal && { renewal }), value: parseValue(spec.value ?? '') };
+}
+
+/** Returns where the value goes after a change. A recipe is replaced only as a whole. */
+function placesAfter(present: Content, spec: api.SecretSpec, recipeFolders: readonly string[]): Content {
+  const header = parseScheme(spec);
+  const recipe = recipeName(spec.names ?? [], header !== undefined);
+  if (recipe !== undefined) return readRecipe(recipe, recipeFolders);
+  const changed = { ...(spec.names && { names: parseNames(spec.names) }), ...(header && { header }) };
+  if (present.bindings === undefined || Object.keys(changed).length === 0) return { ...present, ...changed };
+  if (changed.names && changed.header) return changed;
+  throw invalidSecret(
+    'the secret has the names and headers of a recipe',
+    'give both --for and --header, or another recipe',
+  );
+}
+
+/** Returns undefined if `--for` has DNS names. */
+function recipeName(names: readonly string[], hasHeader: boolean): string | undefined {
+  const words = names.flatMap((text) => text.split(/[\s,]+/)).filter(Boolean);
+  const recipe = words.find((word) => word.startsWith('@'));
+  if (recipe === undefined || (words.length === 1 && !hasHeader)) return recipe?.slice(1).toLowerCase();
+  throw invalidSecret(
+    'a recipe has its own names and headers',
+    'write --for @NAME alone, or set another secret',
+  );
 }
 
 /** Throws UserError SECRET_INVALID. */
@@ -96,6 +129,10 @@ export function doubtsAbout({ value = '', header, names = [] }: Secret): string[
   const prefix = header?.template.split(PLACEHOLDER)[0]?.toLowerCase() ?? '';
   const checks = [
     [/^(["']).*\1$/.test(value), 'the value is in quotes, which are sent with it'],
+    [
+      header?.name.startsWith(IN_QUERY) === true,
+      'a server can repeat a URL in the body of its answer, and with it the value; prefer a header',
+    ],
     [
       /^(export )?[A-Z]+(_[A-Z\d]+)+ ?= ?[^=]/.test(value),
       'the value looks like NAME=VALUE, and all of it is sent',

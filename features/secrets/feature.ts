@@ -13,7 +13,9 @@ import {
   policySubsystem,
 } from '../../network/feature.ts';
 import { Authority, AUTHORITY_FILE, BUNDLE_FOLDER } from './authority/authority.ts';
+import { IMAGE_ROOTS_FOLDER } from './authority/image-roots.ts';
 import { commandFailed, type CommandRunner, runCommand } from './command.ts';
+import { BUILT_IN_RECIPES } from './recipe.ts';
 import { Renewals } from './renewals.ts';
 import { authorityRoutes, secretRoutes } from './routes.ts';
 import { withSecretLabel } from './secret-label.ts';
@@ -71,7 +73,13 @@ export const secretsSubsystem = defineSubsystem({
     for (const reason of secrets.problems)
       log.child('secrets').error('a secret is not available', { reason });
     const isPlugin = config.runDir.startsWith('/host/run/');
-    const renewals = new Renewals(secrets, isPlugin ? refuseInPlugin : runCommand, log.child('secrets'));
+    const recipeFolders = [join(config.presetDir, '../recipes'), BUILT_IN_RECIPES];
+    const renewals = new Renewals(
+      secrets,
+      isPlugin ? refuseInPlugin : runCommand,
+      log.child('secrets'),
+      recipeFolders,
+    );
     let task: Task | undefined;
     secrets.onChanged.add(() => task?.wake());
     secrets.onChanged.add(() => datapath.enforcement.redeclare());
@@ -113,5 +121,5 @@ const secretRoutesSubsystem = defineSubsystem({
 export const secretsFeature: Feature = {
   subsystems: [authoritySubsystem, secretRoutesSubsystem],
   runFiles: [BUNDLE_FOLDER],
-  stateFiles: [`${AUTHORITY_FILE}*`, SECRETS_FOLDER],
+  stateFiles: [`${AUTHORITY_FILE}*`, SECRETS_FOLDER, IMAGE_ROOTS_FOLDER],
 };

@@ -5,9 +5,10 @@
  * a value or a key.
  */
 export { Authority, trustFolderPath } from './authority/authority.ts';
-export { TRUST_TARGET, TRUST_VARIABLES } from './authority/trust.ts';
+export { certificatesAmong } from './authority/image-roots.ts';
+export { TRUST_TARGET, trustVariables } from './authority/trust.ts';
 export { type CommandRunner } from './command.ts';
 export { usableSecrets } from './label.ts';
-export { secretHeaderValue, type Secret, type SecretName, type StoredSecret } from './secret.ts';
+export { headerValue, secretTexts, type Secret, type SecretName, type StoredSecret } from './secret.ts';
 export { Secrets } from './secrets.ts';
 export { secretRoutes } from './routes.ts';

@@ -2,8 +2,10 @@
 import { splitList, UserError } from '../../base/core/index.ts';
 import {
   exampleName,
+  fieldKey,
   isSecretName,
   mayShareAPath,
+  secretBindings,
   SECRETS_KEY,
   secretTarget,
   selectsName,
@@ -48,16 +50,20 @@ export function usableSecrets(names: readonly string[], secrets: Pick<Secrets, '
 }
 
 function requireNoConflict(a: Secret, b: Secret): void {
-  if (a.header?.name.toLowerCase() !== b.header?.name.toLowerCase()) return;
-  const shared = (a.names ?? []).find((one) => b.names?.some((other) => overlap(one, other)));
-  if (shared === undefined) return;
-  throw new UserError(
-    'SECRET_UNUSABLE',
-    `secrets ${a.name} and ${b.name} both set ${a.header?.name} for ${shared}`,
-    {
-      hint: 'use one of them, or limit them with --for to paths that start or end differently',
-    },
-  );
+  for (const { names, header } of secretBindings(a)) {
+    const rivals = secretBindings(b).filter((each) => fieldKey(each.header.name) === fieldKey(header.name));
+    const shared = names.find((one) =>
+      rivals.some((rival) => rival.names.some((other) => overlap(one, other))),
+    );
+    if (shared !== undefined)
+      throw new UserError(
+        'SECRET_UNUSABLE',
+        `secrets ${a.name} and ${b.name} both set ${header.name} for ${shared}`,
+        {
+          hint: 'use one of them, or limit them with --for to paths that start or end differently',
+        },
+      );
+  }
 }
 
 /** Whether one pattern of names includes the other, and a request can fit both places. */

@@ -19,12 +19,14 @@ export class Renewals {
   readonly #secrets: Secrets;
   readonly #run: CommandRunner;
   readonly #log: Log;
+  readonly #recipeFolders: readonly string[] | undefined;
   /** A change replaces the object of a secret, and so ends its failure. */
   readonly #failures = new WeakMap<StoredSecret, Failure>();
   readonly #running = new Map<StoredSecret, Promise<void>>();
   readonly #closing = new AbortController();
 
-  constructor(secrets: Secrets, run: CommandRunner, log: Log) {
+  constructor(secrets: Secrets, run: CommandRunner, log: Log, recipeFolders?: readonly string[]) {
+    this.#recipeFolders = recipeFolders;
     this.#secrets = secrets;
     this.#run = run;
     this.#log = log;
@@ -52,7 +54,7 @@ export class Renewals {
   async set(name: string, spec: api.SecretSpec): Promise<StoredSecret> {
     const isRenewed = spec.command !== undefined || spec.everySeconds !== undefined;
     const complete = isRenewed ? await this.#withValue(name, spec) : spec;
-    return this.#secrets.set(name, (present) => changedSecret(name, complete, present));
+    return this.#secrets.set(name, (present) => changedSecret(name, complete, present, this.#recipeFolders));
   }
 
   /** Starts the commands that are due, and resolves when these have ended. Calls may overlap. Never rejects. */
@@ -78,7 +80,7 @@ export class Renewals {
     const present = this.#secrets.changeable(name);
     const whole = { ...present?.renewal, ...spec };
     // a mistake in the other options must not run the command
-    changedSecret(name, { ...whole, value: 'unknown' }, present);
+    changedSecret(name, { ...whole, value: 'unknown' }, present, this.#recipeFolders);
     return { ...whole, value: await this.#run(whole.command ?? '', this.#closing.signal) };
   }
 

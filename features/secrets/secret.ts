@@ -1,4 +1,14 @@
 import { UserError } from '../../base/core/index.ts';
+import { IN_QUERY, secretBindings } from '../../policy/index.ts';
+
+export interface Header {
+  /** After `IN_QUERY`, the name of a parameter of the query. */
+  name: string;
+  /** Contains `{}` once, for the value. */
+  template: string;
+  /** Set for HTTP Basic authentication, in which the value is the password of this user. */
+  user?: string;
+}
 
 /** A secret has either a value, or the texts for TLS. */
 export interface Secret {
@@ -10,8 +20,12 @@ export interface Secret {
    * case and without a final dot.
    */
   names?: string[];
-  /** The header that containers with the secret in their label get. `template` contains `{}` once, for the value. */
-  header?: { name: string; template: string };
+  /** The header that containers with the secret in their label get. With `bindings`, it is that of the first one. */
+  header?: Header;
+  /** From a recipe: the header for each of the places. */
+  bindings?: { names: string[]; header: Header }[];
+  /** From a recipe: the variables that `weir run` sets to a placeholder, or to the text after their `=`. */
+  variables?: string[];
   /** The shell command that prints the value, and the time after which it runs again. */
   renewal?: { command: string; everySeconds: number };
   /** PEM of a certificate and its chain. It comes with `key`. */
@@ -36,10 +50,22 @@ export interface SecretName {
 /** The place of the value in the template of a header. */
 export const PLACEHOLDER = '{}';
 
-/** Returns the header's value with the secret in it; undefined if the secret has no header. */
-export function secretHeaderValue({ header, value }: Secret): string | undefined {
-  if (header === undefined || value === undefined) return undefined;
-  return header.template.replace(PLACEHOLDER, () => value);
+/** Returns the value of a header or parameter with a secret's value in it. */
+export function headerValue(header: Header, value: string): string {
+  return header.template.replace(PLACEHOLDER, () => encodedValue(header, value));
+}
+
+function encodedValue({ name, user }: Header, value: string): string {
+  if (user !== undefined) return Buffer.from(`${user}:${value}`).toString('base64');
+  return name.startsWith(IN_QUERY) ? encodeURIComponent(value) : value;
+}
+
+/** Returns the value of a secret, and each form in which it is sent. */
+export function secretTexts(secret: Secret): string[] {
+  const { value } = secret;
+  return value === undefined
+    ? []
+    : [value, ...secretBindings(secret).map(({ header }) => encodedValue(header, value))];
 }
 
 export const NAME_HINT = 'write up to 63 letters, digits, dots, dashes and underscores, such as openai';

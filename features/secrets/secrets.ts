@@ -9,17 +9,17 @@ import {
   UserError,
   writeDurably,
 } from '../../base/core/index.ts';
-import { isSecretName, secretTarget } from '../../policy/index.ts';
+import { IN_QUERY, isSecretName, secretTarget } from '../../policy/index.ts';
 import { isPathPattern } from './path.ts';
 import { parseCertificates, parseKeyPair } from './pem.ts';
 import { parseRenewal } from './renewal-spec.ts';
 import { invalidSecret, NAME_HINT, type Secret, type SecretName, type StoredSecret } from './secret.ts';
 
 /**
- * The format of a secret's file. Format 2 has ports, paths and commands. Secrets without them keep format 1, which
- * earlier versions can read.
+ * The format of a secret's file. Format 2 has ports, paths and commands, and format 3 recipes, `--basic` and `--query`.
+ * A secret has the lowest format that holds it, so that earlier versions can read it.
  */
-const FORMAT = 2;
+const FORMAT = 3;
 const SUFFIX = '.json';
 
 /** The secrets of this host. */
@@ -195,11 +195,15 @@ export async function writeSecret(folder: string, { name, ...secret }: StoredSec
   await mkdir(folder, { recursive: true, mode: 0o700 });
   await chmod(folder, 0o700);
   await syncFolder(dirname(folder));
-  const isPlain = secret.renewal === undefined && !secret.names?.some((text) => /[:/]/.test(text));
   await writeDurably(
     secretFile(folder, name),
-    `${JSON.stringify({ format: isPlain ? 1 : FORMAT, secret })}\n`,
+    `${JSON.stringify({ format: lowestFormat(secret), secret })}\n`,
   );
+}
+
+function lowestFormat({ bindings, header, renewal, names = [] }: Omit<Secret, 'name'>): number {
+  if ((bindings ?? header?.user) !== undefined || header?.name.startsWith(IN_QUERY) === true) return 3;
+  return renewal !== undefined || names.some((text) => /[:/]/.test(text)) ? 2 : 1;
 }
 
 export async function removeSecret(folder: string, name: string): Promise<void> {
@@ -216,11 +220,26 @@ function parseSecret(text: string): StoredSecret {
   }
   if (typeof file?.format === 'number' && file.format > FORMAT)
     throw new Error('a newer version of weir has written it');
-  if ((file?.format !== 1 && file?.format !== FORMAT) || !hasShape(file.secret))
+  if (![1, 2, FORMAT].includes(file?.format as number) || !hasShape(file?.secret))
     throw new Error('it contains no secret');
   checkContent(file.secret);
   checkOptions(file.secret);
+  checkRecipe(file.secret);
   return file.secret;
+}
+
+function checkRecipe({ setAt, bindings = [], variables = [] }: StoredSecret): void {
+  const isList =
+    Array.isArray(bindings) &&
+    Array.isArray(variables) &&
+    variables.every((each) => typeof each === 'string');
+  if (!isList) throw new Error('its recipe is not valid');
+  for (const binding of bindings) {
+    const part = { name: '', value: '', setAt, ...binding };
+    if (!binding?.names || !binding.header || !hasShape(part)) throw new Error('its recipe is not valid');
+    checkContent(part);
+    checkOptions(part);
+  }
 }
 
 /**
@@ -228,7 +247,10 @@ function parseSecret(text: string): StoredSecret {
  * into the configuration of the proxy.
  */
 function checkContent({ value = '', header, certificate, key, authority }: StoredSecret): void {
-  if (/[^ -~]/.test([value, header?.name, header?.template].join('')))
+  if (
+    /[^ -~]/.test([value, header?.name, header?.template].join('')) ||
+    /^\?.*[^\w.-]/.test(header?.name ?? '')
+  )
     throw new Error('its value or header is not valid');
   if (certificate !== undefined) parseKeyPair(certificate, key ?? '');
   if (authority !== undefined) parseCertificates(authority, '--ca');

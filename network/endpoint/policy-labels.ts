@@ -20,6 +20,7 @@ import {
   checkSandboxLabels,
   containerNamesIn,
   DeclaredRules,
+  denyLabels,
   doubtsAbout,
   imageRuleLabels,
   INSPECT_KEY,
@@ -244,6 +245,7 @@ export class PolicyLabels {
     const network = this.#networks.find(networkId)?.name;
     return this.rulesOf([
       ...own,
+      ...denyLabels(labels),
       ...imageRuleLabels(imageRules),
       ...(network === undefined ? [] : [networkLabel(network)]),
     ]);

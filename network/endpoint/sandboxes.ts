@@ -6,6 +6,7 @@
 import { UserError } from '../../base/core/index.ts';
 import { NAME_LABEL, networkLabel, podIdentityLabels, RESERVED } from '../../base/identity/index.ts';
 import {
+  denyLabels,
   imageRuleLabels,
   inspectLabels,
   labelledSecrets,
@@ -15,7 +16,7 @@ import {
 } from '../../policy/index.ts';
 import type { Owner } from '../datapath/index.ts';
 import type { Container, EndpointDatapath, IdentitySource, LabelFilter } from './contract.ts';
-import { endpointAddresses, type Endpoint } from './endpoint.ts';
+import { type Endpoint, endpointAddresses } from './endpoint.ts';
 import type { Network, Networks } from './networks.ts';
 import { isOfDocker } from './requests.ts';
 
@@ -90,6 +91,7 @@ export class Sandboxes {
       ...secretLabels(labelledSecrets(container.labels)),
       ...inspectLabels(container.labels),
       ...onlyLabels(container.labels),
+      ...denyLabels(container.labels),
       ...(hasName(name) ? [`${NAME_LABEL}=${name}`] : []),
     ];
   }

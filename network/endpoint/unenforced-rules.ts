@@ -3,8 +3,8 @@
  * container a network without calling weir, so this looks at the network namespace that the container has got.
  */
 import { readFileSync, statSync } from 'node:fs';
+import { denyLabels, readPolicyTexts } from '../../policy/index.ts';
 import { type Datapath, SandboxLink } from '../datapath/index.ts';
-import { readPolicyTexts } from '../../policy/index.ts';
 import type { Container, Runtime } from './contract.ts';
 import type { Endpoints } from './endpoints.ts';
 import type { Guests } from './guests.ts';
@@ -54,7 +54,7 @@ export function unenforcedLine(runtime: string, name: string, reason: string): s
 }
 
 export function hasRules(labels: Labels): boolean {
-  return Object.keys(readPolicyTexts(labels)).length > 0;
+  return Object.keys(readPolicyTexts(labels)).length + denyLabels(labels).length > 0;
 }
 
 /** A container whose labels are not known yet is undefined. */

@@ -12,13 +12,17 @@ test('all built-in presets are valid, and have a description', () => {
     presets
       .filter(({ problem, description }) => problem === undefined && description !== '')
       .map(({ name }) => name),
-    'anthropic apk apt cargo github go huggingface maven npm openai pypi'.split(' '),
+    `anthropic apk apt cargo claude codex composer conda dockerhub gemini ghcr github go huggingface maven npm nuget
+    openai playwright pypi rubygems`.split(/\s+/),
   );
 });
 
 test('presets of registries allow only GET, HEAD, and POST to named paths', () => {
-  for (const { name, items } of presets.filter((each) => !['openai', 'anthropic'].includes(each.name)))
-    for (const item of items) assert.match(item, /^\S+:(80|443) (GET\|HEAD( \/\S+)?|POST \/\S+)$/, name);
+  for (const { name, items } of presets.filter(
+    (each) => !['openai', 'anthropic', 'claude', 'codex', 'gemini'].includes(each.name),
+  ))
+    for (const item of items)
+      assert.match(item, /^\S+:(80|443) (GET\|HEAD( \/\S+)?|POST \/\S+( query)?)$/, name);
 });
 
 test('CHANGELOG.md mentions the present version of each built-in preset', () => {

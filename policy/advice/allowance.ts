@@ -47,8 +47,15 @@ const TOPIC = /^[-\w.]{1,249}$/;
 /** Stands for a credential in the path of a flow. */
 const HIDDEN = '[secret]';
 
+/** Returns the entry of `weir.egress-deny` that has denied a flow. */
+export function denyingEntry({ ruleLabels }: api.Flow): string | undefined {
+  return labelValues(ruleLabels, 'weir:from=weir.egress-deny')[0];
+}
+
 /** Whether a flow was denied only because no rule allows it. Otherwise no further rule helps. */
-export function lacksRule({ type, reason, reasonCode }: api.Flow): boolean {
+export function lacksRule(flow: api.Flow): boolean {
+  const { type, reason, reasonCode } = flow;
+  if (denyingEntry(flow) !== undefined) return false;
   if (![DROP_POLICY_DENIED, DROP_DNS_NAME].includes(reasonCode)) return false;
   return type !== 'l7' || /^(L7$|Policy denied|the path has an encoded slash)/.test(reason);
 }

@@ -4,13 +4,14 @@
  * storage. The label itself is part of the identity, and selects the containers of the rule.
  */
 import { describeError, UserError } from '../../base/core/index.ts';
-import { NAME_LABEL, NETWORK_LABEL, parseLabel } from '../../base/identity/index.ts';
+import { NETWORK_LABEL, parseLabel } from '../../base/identity/index.ts';
 import { RequestWarnings } from '../report/request-warnings.ts';
 import { compile } from '../resolve/compile.ts';
 import type { Direction } from '../resolve/entry.ts';
 import { METADATA } from '../resolve/metadata.ts';
 import type { EgressItem, IngressItem, Rule } from '../rule.ts';
 import { ALLOW_LABEL } from './allows.ts';
+import { checkDenials, DENY_KEY, DENY_LABEL, denyRules } from './egress-deny.ts';
 import { isTooLarge, isTooLargeWhenSplit } from './image-limit.ts';
 import { invalidItem } from './invalid-item.ts';
 import { respellItem } from './item-spelling.ts';
@@ -20,12 +21,15 @@ import { doubtAbout, explain, rejectMistake } from './peer-mistakes.ts';
 import { parseItem, type PeerItem, STACK_LABEL, withBothMeanings } from './peer-text.ts';
 import { isPreset, parsePresetName, Presets, presetsIn } from './presets.ts';
 import { splitItems } from './request-text.ts';
+import { containerItems, egressItem, ingressItem } from './rule-items.ts';
 import {
-  parseExemptNames,
+  ENDED_LABEL,
+  ENDED_RULE,
   INSPECT_KEY,
   INSPECT_LABEL,
   ONLY_LABELS,
   ONLY_LABELS_RULE,
+  parseExemptNames,
 } from './sandbox-labels.ts';
 import { SECRET_LABEL } from './secret-label.ts';
 import { withSiteNames } from './site-names.ts';
@@ -99,6 +103,7 @@ export function readPolicyTexts(labels: Readonly<Record<string, string>>): Polic
 /** Checks the labels of a container. A misspelt key is an error too, because the container would have no rules. */
 export function checkPolicyLabels(labels: Readonly<Record<string, string>>, presets?: Presets): void {
   checkRuleKeys(labels);
+  checkDenials(labels[DENY_KEY] ?? '');
   checkPolicyTexts(readPolicyTexts(labels), 'label', presets);
 }
 
@@ -152,7 +157,7 @@ function requestDoubts(text: string, direction: Direction): string[] {
  */
 export class DeclaredRules {
   readonly #sources: DeclaredSources;
-  readonly #cache = new Map<string, Rule>();
+  readonly #cache = new Map<string, Rule | Rule[]>();
 
   constructor(sources: DeclaredSources) {
     this.#sources = sources;
@@ -202,7 +207,13 @@ export class DeclaredRules {
     if (label === INSPECT_LABEL) return [this.#ofInspection(value)];
     // in the other modes, labels cannot stand in for imported rules
     if (label === ONLY_LABELS) return this.#sources.mode === 'on' ? [ONLY_LABELS_RULE] : [];
-    if (this.#sources.mode === 'off') return [];
+    if (label === ENDED_LABEL) return [ENDED_RULE];
+    return this.#sources.mode === 'off' ? [] : this.#ofList(label, value, stack);
+  }
+
+  /** Returns the rules for a label with a list of peers; none for other labels. */
+  #ofList(label: string, value: string, stack: string | undefined): Rule[] {
+    if (label === DENY_LABEL) return this.#cached({ deny: value, stack }, () => denyRules(value, stack));
     const ofGuest = DIRECTIONS.find((each) => label === GUEST_LABELS[each]);
     if (ofGuest !== undefined)
       return [this.#rule({ direction: ofGuest, label, value, text: value, layer: `guest ${value}`, stack })];
@@ -251,11 +262,10 @@ export class DeclaredRules {
     );
   }
 
-  #cached(source: object, derive: () => Rule): Rule {
+  #cached<Result extends Rule | Rule[]>(source: object, derive: () => Result): Result {
     const key = JSON.stringify(source);
-    let rule = this.#cache.get(key);
-    if (rule === undefined) this.#cache.set(key, (rule = derive()));
-    return rule;
+    if (!this.#cache.has(key)) this.#cache.set(key, derive());
+    return this.#cache.get(key) as Result;
   }
 }
 
@@ -308,15 +318,6 @@ function declaredRule(declaration: Declaration, checksServerNames: boolean): Rul
 
 function originLabel(origin: string, text: string): string {
   return `${ORIGIN}=${origin}=${/[\r\n]/.test(text) ? splitItems(text).join(', ') : text}`;
-}
-
-/** Returns items for containers whose names have dots, like DNS names. Docker resolves such a name to the container. */
-function containerItems(items: readonly PeerItem[]): PeerItem[] {
-  return items.flatMap(({ name, ...ports }) =>
-    name?.matchName === undefined
-      ? []
-      : { ...ports, endpoints: [{ matchLabels: { [NAME_LABEL]: name.matchName } }] },
-  );
 }
 
 /** Returns items for the DNS queries that a list needs: for its names, or for all if it contains the world. */
@@ -400,24 +401,4 @@ function mapItems(text: string, where: string, parse: (item: string) => PeerItem
       );
     }
   });
-}
-
-function ingressItem({ endpoints, cidr, entity, toPorts }: PeerItem): IngressItem {
-  return {
-    ...(endpoints && { fromEndpoints: endpoints }),
-    ...(cidr !== undefined && { fromCIDR: [cidr] }),
-    ...(entity && { fromEntities: [entity] }),
-    ...(toPorts && { toPorts }),
-  };
-}
-
-function egressItem({ endpoints, cidr, entity, name, toPorts, preset }: PeerItem): EgressItem {
-  return {
-    ...(preset !== undefined && { preset }),
-    ...(endpoints && { toEndpoints: endpoints }),
-    ...(cidr !== undefined && { toCIDR: [cidr] }),
-    ...(entity && { toEntities: [entity] }),
-    ...(name && { toFQDNs: [name] }),
-    ...(toPorts && { toPorts }),
-  };
 }

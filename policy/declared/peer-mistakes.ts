@@ -86,7 +86,11 @@ const CAUSES: readonly [item: RegExp, problem: string, hint: string][] = [
     'write PEER:PORT before it, as in web:80 GET /public/.*',
   ],
   [/^\*@/, '"*" is not a container', 'write weir:cluster=NAME for all containers of a cluster'],
-  [/^\*(:|$)/, '"*" is not a peer', 'write world for external addresses, or all for every peer'],
+  [
+    /^\*(:\d+)?$/,
+    '"*" stands for public sites, so it is possible in weir.egress only',
+    'write world for external addresses, or all for every peer',
+  ],
   [/^\.[a-z]/i, 'starts with a dot', 'write *.example.com for the names below a domain'],
   [
     /^(\w[\w.-]*:)?\d+:\d+(\/\w+)?$/,

@@ -3,6 +3,7 @@ import { parseCidr } from '../../base/core/index.ts';
 import { CLUSTER_LABEL, NAME_LABEL, NETWORK_LABEL, parseLabel } from '../../base/identity/index.ts';
 import { canonicalName } from '../parse/names.ts';
 import { HTTPS, sharesTcpPort } from '../parse/ports.ts';
+import { PUBLIC_NAMES } from '../resolve/dns-name.ts';
 import type { Entity, LabelSelector, NameSelector, PortRule, PortSpec, Protocol } from '../rule.ts';
 import { invalidItem } from './invalid-item.ts';
 import { parseRequest, splitRequest } from './request-text.ts';
@@ -58,7 +59,18 @@ export function parseItem(text: string, stack?: string): PeerItem {
       'port 443 of a DNS name has TLS, in which only HTTP rules apply',
       'write NAME:443 alone',
     );
-  return { ...peer, toPorts: [{ ports, rules }] };
+  return {
+    ...peer,
+    toPorts: [{ ports, rules: peer.name?.matchPattern === PUBLIC_NAMES ? readingOnly(rules) : rules }],
+  };
+}
+
+/** With `*`, GET and HEAD stand for reading, so they have no body. */
+function readingOnly(rules: NonNullable<PortRule['rules']>): NonNullable<PortRule['rules']> {
+  const [http] = rules.http ?? [];
+  return /^(GET|HEAD)(\|(GET|HEAD))?$/.test(http?.method ?? '')
+    ? { http: [{ ...http, body: 'none' }] }
+    : rules;
 }
 
 function parsePeerAndPorts(text: string, stack?: string): PeerItem {
@@ -98,6 +110,7 @@ function requireBrackets(text: string): string {
 function parsePeer(text: string, stack?: string): PeerItem {
   const entity = ENTITIES.find((name) => name === text);
   if (entity !== undefined) return { entity };
+  if (text === '*') return { name: { matchPattern: PUBLIC_NAMES } };
   if (text.includes('=') || OF_PROJECT.test(text) || OF_ALL_CLUSTERS.test(text)) return parseContainers(text);
   const address = text.replace(/^\[(.*)\](\/\d+)?$/, '$1$2');
   if (address !== text || LIKE_ADDRESS.test(text)) return { cidr: parseAddressRange(address) };

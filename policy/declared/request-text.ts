@@ -1,4 +1,4 @@
-/** Parses what follows the port in an item of a label: `[METHOD] [PATH]`, or `produce|consume [TOPIC]`. */
+/** Parses what follows the port in an item of a label: `[METHOD] [PATH] [query]`, or `produce|consume [TOPIC]`. */
 import { splitList, UserError } from '../../base/core/index.ts';
 import { LABEL_METHODS } from '../advice/allowance.ts';
 import { quote } from '../parse/field.ts';
@@ -51,6 +51,16 @@ function parseKafkaRules(role: (typeof ROLES)[number], [topics, next]: string[])
 }
 
 function parseHttpRule(words: string[]): HttpRule {
+  if (words.length === 1 || words.at(-1) !== 'query') return parseMethodAndPath(words);
+  const rule = parseMethodAndPath(words.slice(0, -1));
+  if (rule.method === 'POST' && rule.path !== undefined) return { ...rule, body: 'query' };
+  throw invalidItem(
+    '"query" needs POST and a path',
+    'write it as in api.example.com:443 POST /graphql query',
+  );
+}
+
+function parseMethodAndPath(words: string[]): HttpRule {
   const methods = (words[0] ?? '').toUpperCase().replace(/^\((.*)\)$/, '$1');
   const hasMethod = methods.split('|').every((each) => LABEL_METHODS.includes(each));
   const [path, next] = words.slice(hasMethod ? 1 : 0);

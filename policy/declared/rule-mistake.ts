@@ -18,7 +18,7 @@ export function ruleMistake(item: string): RuleMistake | undefined {
   const [peer, request] = splitRequest(item);
   const path = rule.rules.http[0]?.path ?? '';
   const { text, problems } = respellPath(path);
-  const meant = request.slice(0, request.length - path.length) + text;
+  const meant = request.replace(path, () => text);
   if (name === undefined && rule.ports.every((spec) => withoutPort(spec, HTTPS).length === 0))
     return {
       message: 'it denies all HTTPS, because rules apply inside TLS only for DNS names',

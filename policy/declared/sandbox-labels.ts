@@ -2,6 +2,7 @@
 import { type LabelKey, splitList } from '../../base/core/index.ts';
 import { canonicalName } from '../parse/names.ts';
 import { HTTPS, sharesTcpPort } from '../parse/ports.ts';
+import { hasRequest } from '../requests/denials.ts';
 import { isHttp } from '../requests/port-rule.ts';
 import { commonSelectors, selectorName } from '../resolve/dns-name.ts';
 import type { Rule } from '../rule.ts';
@@ -23,6 +24,15 @@ export const ONLY_LABELS_RULE: Rule = {
   ingress: [{ fromEntities: ['none'] }],
   egress: [{ toEntities: ['none'] }],
   onlyLabels: true,
+};
+
+/** Key of the identity label of a sandbox whose `weir run` has ended. */
+export const ENDED_LABEL = 'weir:ended';
+export const ENDED_RULE: Rule = {
+  labels: [`${ORIGIN}=the end of weir run`],
+  endpointSelector: { matchLabels: { [ENDED_LABEL]: 'true' } },
+  ingressDeny: [{ fromEntities: ['all'] }],
+  egressDeny: [{ toEntities: ['all'] }],
 };
 
 type Labels = Readonly<Record<string, string>>;
@@ -107,7 +117,9 @@ export function checkExemptNames(rules: readonly Rule[]): void {
   }
 }
 
-function namesWithRequests({ egress = [] }: Rule): string[] {
+function namesWithRequests({ egress = [], denies }: Rule): string[] {
+  if (denies !== undefined)
+    return hasRequest(denies.site) && sharesTcpPort(denies.ports, [HTTPS]) ? [denies.site.name] : [];
   return egress
     .filter(({ toPorts = [] }) => toPorts.some((each) => isHttp(each) && sharesTcpPort(each.ports, [HTTPS])))
     .flatMap(({ toFQDNs = [] }) => toFQDNs.map(selectorName));

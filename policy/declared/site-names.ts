@@ -3,7 +3,7 @@
  * TLS on port 443, and the only hosts for HTTP on port 80.
  */
 import { HTTP, HTTPS, sharesTcpPort, withoutPort } from '../parse/ports.ts';
-import { hostPattern, selectorName } from '../resolve/dns-name.ts';
+import { hostPattern, PUBLIC_NAMES, selectorName } from '../resolve/dns-name.ts';
 import type { EgressItem, IcmpRule, NameSelector, PortRule, PortSpec } from '../rule.ts';
 
 const EVERY_PORT = (['TCP', 'UDP', 'SCTP'] as const).map((protocol) => ({ port: '0', protocol }));
@@ -21,9 +21,17 @@ const PING: IcmpRule = {
 export function withSiteNames(items: readonly EgressItem[]): EgressItem[] {
   const itemFor = (port: PortSpec, checksOf: (names: string[]) => Partial<PortRule>): EgressItem[] => {
     const selectors = items.flatMap((item) => (isChecked(item, [port]) ? (item.toFQDNs ?? []) : []));
-    const names = new Map<string, NameSelector>(selectors.map((name) => [selectorName(name), name]));
-    const toPorts = [{ ports: [port], ...checksOf([...names.keys()]) }];
-    return names.size === 0 ? [] : [{ toFQDNs: [...names.values()], toPorts }];
+    const all = new Map<string, NameSelector>(selectors.map((name) => [selectorName(name), name]));
+    // in one item with others, `*` would also count at their private addresses
+    const groups = [true, false].map((isPublic) =>
+      [...all].filter(([name]) => (name === PUBLIC_NAMES) === isPublic),
+    );
+    return groups
+      .filter((names) => names.length > 0)
+      .map((names) => ({
+        toFQDNs: names.map(([, selector]) => selector),
+        toPorts: [{ ports: [port], ...checksOf(names.map(([name]) => name)) }],
+      }));
   };
   return [
     ...items.flatMap((item) => (isChecked(item, [HTTP, HTTPS]) ? withOtherPorts(item) : withHost(item))),

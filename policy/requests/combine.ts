@@ -1,8 +1,11 @@
 /** Combines the rules that allow a connection into its filter. */
 import type { HttpRule } from '../rule.ts';
+import type { Denials } from './denials.ts';
 import type { Clause, HttpFilter, NameClause, RequestFilter, TlsFilter } from './filter.ts';
 import { isHttp, type PortPart } from './port-rule.ts';
 import { hasEffect, hasMismatch } from './server-name.ts';
+
+const TLS_PORTS = [443, 8443];
 
 export type LabelSecrets = Pick<TlsFilter, 'secrets' | 'secretPort' | 'missing'>;
 
@@ -92,4 +95,14 @@ export function intersectFilters(filters: readonly RequestFilter[]): RequestFilt
 export function withSecrets(filter: RequestFilter | undefined, label: LabelSecrets): RequestFilter {
   if (filter === undefined) return { kind: 'tls', layers: [], ...label };
   return filter.kind === 'tls' ? { ...filter, ...label } : filter;
+}
+
+/** Adds the entries of the client's `weir.egress-deny`. Without other rules, the port says which protocol it has. */
+export function withDenials(
+  filter: RequestFilter | undefined,
+  denied: Denials,
+  port: number,
+): RequestFilter | undefined {
+  if (denied.length === 0 || filter?.kind === 'kafka') return filter;
+  return { ...(filter ?? { kind: TLS_PORTS.includes(port) ? 'tls' : 'http', layers: [] }), denied };
 }

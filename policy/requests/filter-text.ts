@@ -14,12 +14,12 @@ function cached(compute: (filter: RequestFilter) => string): (filter: RequestFil
 export const filterText = cached((filter) => JSON.stringify(filter));
 
 /** Returns what a filter allows, without the numbers of its rules, which change when other rules are removed. */
-export const filterContent = cached(({ kind, layers, limits: _, ...others }) => {
+export const filterContent = cached(({ kind, layers, limits: _, denied = [], ...others }) => {
   const clauses = layers.map((layer) =>
     layer.map((clause) => {
       if ('inside' in clause) return [clause.match, clause.inside];
       return 'isTlsOnly' in clause ? [clause.match] : clause.match;
     }),
   );
-  return JSON.stringify([kind, clauses, ...Object.entries(others)]);
+  return JSON.stringify([kind, clauses, ...Object.entries(others), ...denied.map(({ match }) => match)]);
 });

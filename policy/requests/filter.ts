@@ -1,5 +1,5 @@
 /** The rules on requests that apply to one side of a connection. */
-import type { HttpRule, KafkaRule, SecretName } from '../rule.ts';
+import type { DeniedSite, HttpRule, KafkaRule, SecretName } from '../rule.ts';
 
 export interface Clause<Match> {
   /** 1-based position of the rule that contains it. */
@@ -60,6 +60,8 @@ export type RequestFilter = Limits &
   );
 
 interface Limits {
+  /** The entries of the client's `weir.egress-deny`. They come before all layers. */
+  denied?: readonly Clause<DeniedSite>[];
   /** How many of the last layers only restrict, as the rules of a network or an image do. Only egress has it. */
   limits?: number;
 }

@@ -7,6 +7,9 @@ import { parsePattern } from './pattern.ts';
 import type { HttpRequest, RequestVerdict } from './request.ts';
 import { matchesTarget } from './target.ts';
 
+/** Matches the start of a header with which a request has a body, or becomes a WebSocket. Also for PCRE. */
+export const BODY_HEADER = String.raw`(?:upgrade:|transfer-encoding:|content-length:\x200*[1-9])`;
+
 type Layers = readonly (readonly Clause<HttpRule>[])[];
 
 /** Whether each layer has the clause `{}`. Such a filter shows requests, and refuses none, whatever their path. */
@@ -59,12 +62,22 @@ function allows(rule: HttpRule, { method, path, host, headers }: HttpRequest): b
   return (
     matches(rule.method, method) &&
     matchesTarget(rule, path) &&
+    mayHaveBody(rule, path, headers) &&
     [host, host.replace(/:\d+$/, '')].some((each) => matches(rule.host, each, true)) &&
     ruleHeaderMatches(rule).every(
       (match) =>
         (match.secret === undefined || match.value !== undefined) &&
         (match.mismatch !== undefined || hasHeader(match, headers)),
     )
+  );
+}
+
+/** A trace has no body, so it takes that of a request for a query. A query in the URL could be another operation. */
+function mayHaveBody({ body }: HttpRule, path: string, headers: HttpRequest['headers']): boolean {
+  if (body === 'query') return !path.includes('?');
+  return (
+    body === undefined ||
+    !headers.some((header) => new RegExp(`^${BODY_HEADER}`, 'i').test(header.join(': ')))
   );
 }
 

@@ -15,6 +15,8 @@ export function usedRequestKinds(rules: readonly Rule[]): Set<RequestKind> {
   const items = rules.flatMap(({ ingress = [], egress = [] }) => [...ingress, ...egress]);
   const kinds = items.flatMap(({ toPorts = [] }) => toPorts.flatMap((each) => portRequestKind(each) ?? []));
   return new Set(
-    rules.some(({ secret, inspect }) => (secret ?? inspect) !== undefined) ? [...kinds, 'tls'] : kinds,
+    rules.some(({ secret, inspect, denies }) => (secret ?? inspect ?? denies) !== undefined)
+      ? [...kinds, 'tls']
+      : kinds,
   );
 }

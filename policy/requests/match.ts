@@ -1,4 +1,5 @@
-import type { RequestFilter, TlsFilter } from './filter.ts';
+import { findDenial } from './denials.ts';
+import type { HttpFilter, RequestFilter, TlsFilter } from './filter.ts';
 import { decideHttp } from './http.ts';
 import { decideKafka } from './kafka.ts';
 import { decideLayers } from './layers.ts';
@@ -10,7 +11,7 @@ import { treatName } from './server-name.ts';
  * name. Apart from that, a request of another kind than the filter's matches no clause.
  */
 export function decideRequest(filter: RequestFilter, request: Request): RequestVerdict {
-  if (filter.kind === 'http' && request.kind === 'http') return decideHttp(filter.layers, request);
+  if (filter.kind === 'http' && request.kind === 'http') return decideInHttp(filter, request);
   if (filter.kind === 'kafka' && request.kind === 'kafka') return decideKafka(filter.layers, request);
   if (filter.kind === 'tls' && request.kind !== 'kafka') return decideTls(filter, request);
   return decideLayers<unknown>(filter.layers, () => undefined);
@@ -19,7 +20,11 @@ export function decideRequest(filter: RequestFilter, request: Request): RequestV
 function decideTls(filter: TlsFilter, request: HttpRequest | TlsRequest): RequestVerdict {
   const name = request.kind === 'tls' ? request.serverName : request.host.replace(/:\d+$/, '');
   const treatment = treatName(filter, name);
-  if (treatment.action === 'open' && request.kind === 'http')
-    return decideHttp(treatment.filter.layers, request);
+  if (treatment.action === 'open' && request.kind === 'http') return decideInHttp(treatment.filter, request);
   return { isAllowed: treatment.action !== 'refuse', rule: treatment.rule };
+}
+
+function decideInHttp({ layers, denied }: HttpFilter, request: HttpRequest): RequestVerdict {
+  const denial = findDenial(denied, request);
+  return denial === undefined ? decideHttp(layers, request) : { isAllowed: false, rule: denial.rule };
 }

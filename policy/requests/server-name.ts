@@ -2,6 +2,7 @@
 import { exampleName, selectsName } from '../resolve/dns-name.ts';
 import type { HttpRule, SecretName } from '../rule.ts';
 import { SECRET_PORT, secretNames } from '../secret-target.ts';
+import { type Denials, denialsOfName, hasRequest } from './denials.ts';
 import type { Clause, HttpFilter, NameClause, TlsFilter } from './filter.ts';
 
 /** A name whose TLS the proxy ends. The other fields are as in `Inside`. */
@@ -31,6 +32,9 @@ type NamesOf = (secret: string) => readonly string[] | undefined;
  */
 export function treatName(filter: TlsFilter, serverName: string, namesOf?: NamesOf): NameTreatment {
   const name = serverName.toLowerCase();
+  const denied = denialsOfName(filter.denied, name);
+  const ofName = denied.find(({ match }) => !hasRequest(match));
+  if (ofName !== undefined) return { action: 'refuse', rule: ofName.rule };
   const layers = filter.layers.map((layer) => layer.filter((clause) => isFor(clause, name)));
   const refusing = layers.findIndex((layer) => layer.length === 0);
   if (refusing >= 0) return { action: 'refuse', rule: firstRule(filter.layers[refusing]) };
@@ -39,8 +43,8 @@ export function treatName(filter: TlsFilter, serverName: string, namesOf?: Names
   const secrets = (filter.secrets ?? []).filter((secret) =>
     selects(secretNames(namesOf?.(secret), filter.secretPort ?? SECRET_PORT), name),
   );
-  if (opening.length === 0 && secrets.length === 0) return { action: 'pass', rule };
-  return opened(rule, opening, secrets);
+  if (opening.length + secrets.length + denied.length === 0) return { action: 'pass', rule };
+  return opened(rule, opening, secrets, denied);
 }
 
 function firstRule([first]: readonly NameClause[] = []): number {
@@ -67,18 +71,23 @@ function clauseRequests({ rule, inside }: NameClause): Clause<HttpRule>[] {
   return (inside?.http ?? [{}]).map((match) => ({ rule, match }));
 }
 
-function opened(rule: number, layers: NameClause[][], secrets: string[]): OpenedName {
+function opened(rule: number, layers: NameClause[][], secrets: string[], denied: Denials): OpenedName {
+  const isOfLabel = secrets.length + denied.length > 0;
   const all = layers.flat().flatMap(({ inside }) => inside ?? []);
   const terminatingTLS = all.find((inside) => inside.terminatingTLS)?.terminatingTLS;
   const originatingTLS = all.find((inside) => inside.originatingTLS)?.originatingTLS;
   return {
     action: 'open',
     rule,
-    filter: { kind: 'http', layers: layers.map((layer) => layer.flatMap(clauseRequests)) },
+    filter: {
+      kind: 'http',
+      layers: layers.map((layer) => layer.flatMap(clauseRequests)),
+      ...(denied.length > 0 && { denied }),
+    },
     secrets,
-    isResolved: secrets.length > 0 || all.some(({ isResolved }) => isResolved),
-    isHttps: secrets.length > 0 || all.some(({ isHttps }) => isHttps),
-    hasOrigin: secrets.length > 0 || all.some(({ hasOrigin }) => hasOrigin),
+    isResolved: isOfLabel || all.some(({ isResolved }) => isResolved),
+    isHttps: isOfLabel || all.some(({ isHttps }) => isHttps),
+    hasOrigin: isOfLabel || all.some(({ hasOrigin }) => hasOrigin),
     ...(terminatingTLS && { terminatingTLS }),
     ...(originatingTLS && { originatingTLS }),
   };
@@ -87,9 +96,13 @@ function opened(rule: number, layers: NameClause[][], secrets: string[]): Opened
 /**
  * Returns the filter for connections that the proxy does not open. It refuses the names whose requests are restricted.
  */
-export function unopenedFilter({ layers }: TlsFilter): TlsFilter {
+export function unopenedFilter({ layers, denied }: TlsFilter): TlsFilter {
   const plain = layers.map((layer) => layer.filter(isPlain));
-  return { kind: 'tls', layers: plain.filter((layer) => layer.every(({ match }) => match !== '')) };
+  return {
+    kind: 'tls',
+    layers: plain.filter((layer) => layer.every(({ match }) => match !== '')),
+    ...(denied && { denied }),
+  };
 }
 
 export function passesOtherProtocols({ layers }: TlsFilter): boolean {
@@ -122,10 +135,16 @@ export function opensMore(before: TlsFilter, after: TlsFilter): boolean {
 }
 
 /** Returns the patterns of the clauses that open TLS. Only `treatName` tells whether a name of them is opened. */
-export function openedPatterns({ layers }: TlsFilter): { pattern: string; isResolved: boolean }[] {
-  return layers
-    .flat()
-    .flatMap(({ match, inside }) => (inside ? { pattern: match, isResolved: inside.isResolved } : []));
+export function openedPatterns({
+  layers,
+  denied = [],
+}: TlsFilter): { pattern: string; isResolved: boolean }[] {
+  return [
+    ...layers
+      .flat()
+      .flatMap(({ match, inside }) => (inside ? { pattern: match, isResolved: inside.isResolved } : [])),
+    ...denied.flatMap(({ match }) => (hasRequest(match) ? { pattern: match.name, isResolved: true } : [])),
+  ];
 }
 
 function isPlain({ inside }: NameClause): boolean {

@@ -92,3 +92,15 @@ export function acceptsQuery(
   const { entries } = resolve(policy, server, [query.peer], context);
   return decide(entries, { ...query, direction: 'ingress' }).verdict === 'allow';
 }
+
+/** Returns a function that finds the number of the rule which keeps an endpoint from resolving a name; 0 for none. */
+export function nameDenials(
+  policy: CompiledPolicy,
+  subject: Peer,
+  context: PolicyContext,
+): (name: string) => number {
+  const rules = new SubjectPolicy(policy, subject, [], context).rules.filter(
+    ({ rule }) => rule.denies?.isWhole,
+  );
+  return (name) => rules.find(({ rule }) => selectsName(rule.denies?.site.name ?? '', name))?.number ?? 0;
+}

@@ -2,6 +2,8 @@ import type { NameSelector } from '../rule.ts';
 
 const NAME = /^[-a-z0-9_]+(\.[-a-z0-9_]+)*$/;
 const DEEP = '**';
+/** The selector for `*` in a label: every name with a dot, but only at its public addresses. */
+export const PUBLIC_NAMES = '**.**';
 
 /** Returns the selector as text. A name contains no `*`, so both kinds have different texts. */
 export function selectorName({ matchName, matchPattern = '' }: NameSelector): string {

@@ -8,13 +8,16 @@ import {
   intersectFilters,
   type LabelSecrets,
   uniteGrants,
+  withDenials,
   withSecrets,
 } from '../requests/combine.ts';
 import type { RequestFilter } from '../requests/filter.ts';
 import { isHttp } from '../requests/port-rule.ts';
+import type { DeniedSite } from '../rule.ts';
 import { SECRET_PORT, secretNames, secretTarget } from '../secret-target.ts';
 import type { CompiledItem, CompiledRule } from './compile.ts';
-import { type Direction, entryCovers, PEER_ANY, type PortSet, TCP } from './entry.ts';
+import { type Direction, entryCovers, PEER_ANY, PEER_WORLD, type PortSet, TCP } from './entry.ts';
+import { portSetsOfRule } from './item-ports.ts';
 import { DISTANCES, lookupOrder, type RequestEntry } from './request-entry.ts';
 
 /** What `resolveRequests` needs of `SubjectPolicy`. */
@@ -31,6 +34,8 @@ interface Allow extends Grant {
   layer: string;
   ports: PortSet[];
   isOfSecret: boolean;
+  /** Set for an entry of `weir.egress-deny`, which allows nothing either. */
+  denied?: DeniedSite;
 }
 
 /**
@@ -41,6 +46,7 @@ export function resolveRequests(direction: Direction, subject: Subject, isShared
   const restricted = distinct([
     ...subject.rules.flatMap(({ items }) => items[direction]).flatMap((item) => restrictedPorts(item)),
     ...secretRules(direction, subject).flatMap(secretPorts),
+    ...denyingRules(direction, subject).flatMap(deniedPorts),
   ]);
   if (restricted.length === 0) return [];
   const allows = new Allows(direction, subject, restricted);
@@ -63,6 +69,14 @@ function secretPorts({ rule }: CompiledRule): PortSet[] {
       portBits: 16,
     })),
   );
+}
+
+function denyingRules(direction: Direction, { rules }: Subject): CompiledRule[] {
+  return direction === 'egress' ? rules.filter(({ rule }) => rule.denies !== undefined) : [];
+}
+
+function deniedPorts({ rule: { denies } }: CompiledRule): PortSet[] {
+  return denies === undefined || denies.ports.length === 0 ? [] : portSetsOfRule({ ports: denies.ports });
 }
 
 function hasNames({ rule }: CompiledRule): boolean {
@@ -115,6 +129,7 @@ class Allows {
         }
       }
     }
+    for (const rule of denyingRules(direction, subject)) this.#addDenial(rule);
     const ofSecrets = secretRules(direction, subject);
     this.#secrets = labelSecrets(ofSecrets);
     for (const rule of ofSecrets)
@@ -138,7 +153,9 @@ class Allows {
   portsOf(peer: number): PortSet[] {
     const all = this.#of(DISTANCES.flatMap((distance) => lookupOrder(peer, distance)));
     const own = allowedPorts(this.#of([peer]));
-    const restricted = allowedPorts(all.filter((allow) => allow.requests !== undefined || allow.isOfSecret));
+    const restricted = allowedPorts(
+      all.filter((allow) => (allow.requests ?? allow.denied) !== undefined || allow.isOfSecret),
+    );
     return allowedPorts(all).filter((set) => covers(own, set) && covers(restricted, set));
   }
 
@@ -151,10 +168,17 @@ class Allows {
       const filter = this.#combineAllows(
         covering.toSorted((a, b) => a.order - b.order),
         named,
+        set.port,
       );
       if (filter !== undefined) entry[distance] = filter;
     }
     return entry;
+  }
+
+  /** Any outside address may serve a denied name. */
+  #addDenial(rule: CompiledRule): void {
+    const allow = { ...allowSource(rule), ports: deniedPorts(rule), requests: undefined, names: [] };
+    if (rule.rule.denies) this.#add({ ...allow, denied: rule.rule.denies.site }, [PEER_WORLD]);
   }
 
   #add(added: Omit<Allow, 'order'>, peers: Iterable<number>): void {
@@ -171,14 +195,24 @@ class Allows {
     return [...new Set([...new Set(peers)].flatMap((peer) => this.#byPeer.get(peer) ?? []))];
   }
 
-  #combineAllows(allows: readonly Allow[], named: readonly Allow[]): RequestFilter | undefined {
-    const key = [allows, named].map((list) => list.map(({ order }) => order).join()).join(' ');
+  #combineAllows(
+    covering: readonly Allow[],
+    named: readonly Allow[],
+    port: number,
+  ): RequestFilter | undefined {
+    const denials = covering.flatMap(({ rule, denied }) => (denied ? { rule, match: denied } : []));
+    const orders = [covering, named].map((list) => list.map(({ order }) => order).join());
+    const key = [...orders, denials.length > 0 && port].join(' ');
     if (!this.#filters.has(key)) {
+      const allows = covering.filter(({ denied }) => denied === undefined);
       const filter = directionFilter(this.#direction, allows, named);
       const ofSecret = [...allows, ...(filter === undefined ? [] : named)].find((allow) => allow.isOfSecret);
       const secretPort = ofSecret?.ports[0]?.port ?? SECRET_PORT;
       const label = { ...this.#secrets, ...(secretPort !== SECRET_PORT && { secretPort }) };
-      this.#filters.set(key, ofSecret === undefined ? filter : withSecrets(filter, label));
+      this.#filters.set(
+        key,
+        withDenials(ofSecret === undefined ? filter : withSecrets(filter, label), denials, port),
+      );
     }
     return this.#filters.get(key);
   }

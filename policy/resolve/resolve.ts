@@ -195,7 +195,10 @@ export class SubjectPolicy {
   keyOf(direction: Direction): string {
     const rules = this.rules.filter(
       (rule) =>
-        rule.enforces[direction] || rule.items[direction].length > 0 || isOfSecret(rule) || rule.rule.inspect,
+        rule.enforces[direction] ||
+        rule.items[direction].length > 0 ||
+        isOfSecret(rule) ||
+        (rule.rule.inspect ?? rule.rule.denies),
     );
     const numbers = rules.map(({ number }) => number).join(); // one word, because names of networks can be numbers
     return [direction, this.#subject.id === RESERVED.init, numbers, ...this.#networks].join(' ');
@@ -217,10 +220,20 @@ export class SubjectPolicy {
     return [...names].map((name) => this.rules.filter(({ rule }) => rule.layer === name));
   }
 
-  /** Whether a rule contains DNS names or the container's DNS servers, so that the agent has to handle the queries. */
+  /**
+   * Whether the agent has to handle the queries: a rule contains DNS names or the container's DNS servers. It also
+   * refuses those of a sandbox that may ask no server, which would wait for a timeout otherwise.
+   */
   get hasNames(): boolean {
     const items = this.rules.flatMap((rule) => rule.items.egress);
-    return items.some(({ dns, peers }) => dns !== undefined || peers.names.length > 0);
+    if (items.some(({ dns, peers }) => dns !== undefined || peers.names.length > 0)) return true;
+    const reachesDns = ({ verdict, ports, peers }: CompiledItem): boolean =>
+      verdict === 'allow' &&
+      peers.ids.length + peers.ranges.length + peers.selectors.length > 0 &&
+      ports.some((set) =>
+        DNS_PROTOCOLS.some((protocol) => entryCovers(set, { protocol, port: DNS_PORT, portBits: 16 })),
+      );
+    return this.rules.some(({ rule }) => rule.onlyLabels) && !items.some(reachesDns);
   }
 
   /** Whether the endpoint has secrets, so that the agent has to see the answers to its queries. */

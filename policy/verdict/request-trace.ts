@@ -1,5 +1,6 @@
 /** The part of a trace about rules on requests. */
 import { UserError } from '../../base/core/index.ts';
+import { denialsOfName, findDenial, hasRequest } from '../requests/denials.ts';
 import type {
   Clause,
   HttpFilter,
@@ -24,11 +25,14 @@ import {
 import { targetHint } from '../requests/target.ts';
 import type { Query } from '../resolve/decide.ts';
 import { decideFilter, type RequestEntry } from '../resolve/request-entry.ts';
-import type { HeaderMatch } from '../rule.ts';
+import type { DeniedSite, HeaderMatch } from '../rule.ts';
 import { getsSecret, secretPaths } from '../secret-target.ts';
 import {
   bindingProblem,
+  fieldKey,
+  IN_QUERY,
   type KnownSecret,
+  secretBindings,
   type SecretLookup,
   secretProblem,
   secretText,
@@ -118,11 +122,20 @@ function answer(filter: RequestFilter, request: Request, secretOf: SecretLookup)
   if (filter.kind !== 'http' || request.kind !== 'http')
     return { request, ...decideRequest(filter, request) };
   const { layers, originatingTLS } = filter;
-  const found = answerHttp(layers, request, { secretOf });
+  const found = answerDenied(filter, request) ?? answerHttp(layers, request, { secretOf });
   if (originatingTLS === undefined) return found;
   const cause = secretProblem('originatingTLS', originatingTLS, secretOf);
   if (cause !== undefined) return { request, rule: found.rule, isAllowed: false, isFinal: true, cause };
   return found.effects ? { ...found, effects: [...found.effects, 'sends it to the server in TLS'] } : found;
+}
+
+function answerDenied({ denied }: HttpFilter, request: HttpRequest): RequestAnswer | undefined {
+  const denial = findDenial(denied, request);
+  return denial && deniedBy(denial, request);
+}
+
+function deniedBy({ rule, match }: Clause<DeniedSite>, request: Request): RequestAnswer {
+  return { request, rule, isAllowed: false, cause: `it matches "${match.text}" of weir.egress-deny` };
 }
 
 export function requestReason({ filter, opened, asked }: RequestDecision): string {
@@ -236,6 +249,8 @@ export function decideTls(
       }),
     };
   }
+  const denial = denialsOfName(filter.denied, serverName).find(({ match }) => !hasRequest(match));
+  if (denial !== undefined) return { filter, asked: deniedBy(denial, { kind: 'tls', serverName }) };
   if (request === undefined) return { filter };
   const isNameless = request.kind === 'http' && serverName === '' && place.serverName === undefined;
   if (isNameless && openedPatterns(filter).length === 0 && passesOtherProtocols(filter)) return undefined;
@@ -265,19 +280,29 @@ function answerOpened(
   request: Asked,
   place: TlsPlace,
 ): RequestAnswer {
-  const { rule, filter, hasOrigin, secrets } = site;
-  const { secretOf } = place;
+  const [{ rule }, { secretOf }] = [site, place];
   const cause = contextProblem(site, secretOf) ?? (site.isResolved ? disagreement(name, request, place) : '');
   if (cause) return { request, rule, isAllowed: false, isFinal: true, cause };
   if (request.kind === 'tls') return { request, rule, isAllowed: true };
   if (request.method.toUpperCase() === 'CONNECT')
     return { request, rule, isAllowed: false, isFinal: true, cause: 'TLS that is opened has no tunnels' };
+  return answerDenied(site.filter, request) ?? answerInside(site, name, request, secretOf);
+}
+
+function answerInside(
+  site: OpenedName & { port: number | undefined },
+  name: string,
+  request: HttpRequest,
+  secretOf: SecretLookup,
+): RequestAnswer {
+  const { rule, filter, hasOrigin, secrets } = site;
   const answer = answerHttp(filter.layers, request, {
     secretOf,
     verified: site.isHttps && site.port === undefined ? name : undefined,
     labelled: secrets
       .flatMap((each) => secretOf({ name: each }) ?? [])
-      .filter(({ names = [] }) => getsSecret(secretPaths(names, name, site.port), request.path)),
+      .flatMap((secret) => secretBindings(secret).map((binding) => ({ ...binding, name: secret.name })))
+      .filter(({ names }) => getsSecret(secretPaths(names, name, site.port), request.path)),
   });
   const plain = answer.isAllowed && !hasOrigin ? ['sends it to the server without TLS'] : [];
   return { ...answer, rule: answer.rule || rule, effects: [...(answer.effects ?? []), ...plain] };
@@ -312,7 +337,11 @@ export function answerHttp(written: Layers, request: HttpRequest, place: HttpPla
   const changes = withLabelled(headerChanges(layers, request), place.labelled ?? []);
   if (request.method.toUpperCase() === 'TRACE' && changes.some(putsSecret))
     return { ...verdict, isAllowed: false, isFinal: true, cause: 'the answer would repeat a secret' };
-  if (verdict.isAllowed) return { ...verdict, effects: changes.map(changeText) };
+  const others = layers.map((layer) => layer.filter(({ match }) => match.body !== 'query'));
+  const ofBody = decideHttp(others, request).isAllowed
+    ? []
+    : ['denies it unless its body is a GraphQL query'];
+  if (verdict.isAllowed) return { ...verdict, effects: [...ofBody, ...changes.map(changeText)] };
   const cause = unusableSecret(written, request, place);
   return { ...verdict, ...(cause !== undefined && { cause }) };
 }
@@ -357,7 +386,7 @@ function unusableSecret(layers: Layers, request: HttpRequest, place: HttpPlace):
 /** Adds the secrets of the label to the changes of headers. They have the last word on theirs. */
 function withLabelled(changes: readonly HeaderMatch[], secrets: readonly KnownSecret[]): HeaderMatch[] {
   const set = secrets.flatMap(({ name, header }): HeaderMatch[] =>
-    header ? [{ name: header.name.toLowerCase(), secret: { name }, mismatch: 'REPLACE' }] : [],
+    header ? [{ name: fieldKey(header.name), secret: { name }, mismatch: 'REPLACE' }] : [],
   );
   const isKept = ({ name, mismatch }: HeaderMatch): boolean =>
     mismatch === 'LOG' || !set.some((each) => each.name === name);
@@ -370,5 +399,5 @@ function putsSecret({ secret, mismatch }: HeaderMatch): boolean {
 
 function changeText(match: HeaderMatch): string {
   const source = match.secret && putsSecret(match) ? ` from the secret ${secretText(match.secret)}` : '';
-  return `${VERBS[match.mismatch ?? 'LOG']} the header ${match.name}${source}`;
+  return `${VERBS[match.mismatch ?? 'LOG']} the ${match.name.startsWith(IN_QUERY) ? 'parameter' : 'header'} ${match.name}${source}`;
 }

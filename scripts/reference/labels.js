@@ -3,7 +3,7 @@
 import { CONTAINER_LABELS, NETWORK_OPTIONS } from '../../dist/base/core/index.js';
 import { table, targetOf } from './markdown.js';
 
-const OF_IMAGE = { counts: 'counts', restricts: 'only restricts' };
+const OF_IMAGE = { counts: 'counts', denies: 'counts', restricts: 'only restricts' };
 
 const columns = ({ key, syntax, summary, example, page }) => [
   `[\`${key}\`](${targetOf(`docs/${page}`)})`,

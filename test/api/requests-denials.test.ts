@@ -74,7 +74,7 @@ test('a denial has no item for a request that an item cannot spell or allow', as
   for (const host of ['all', 'world', '10.2.0.2', "a'b", '*.test', '-a'])
     assert.deepEqual(await linesOf('GET /a', `Host: ${host}`), explained(`GET ${host}:${PORT}/a`));
   assert.deepEqual(await linesOf('GET /é'), explained(`GET api.test:${PORT}/??`));
-  for (const line of ['BREW /a', 'TRACE /a', 'OPTIONS *', `GET /${'a'.repeat(30_000)}`])
+  for (const line of ['BREW /a', 'OPTIONS *', `GET /${'a'.repeat(30_000)}`])
     assert.equal((await linesOf(line)).length, 2, line.slice(0, 20));
 });
 

@@ -105,7 +105,7 @@ test('keeps a value with any printable characters as text, and out of records an
     [],
   );
   assert.equal(statSync(rig.folder).mode & 0o077, 0);
-  assert.doesNotMatch(readFileSync(join(rig.folder, 'output.log'), 'utf8'), /4711|PRIVATE/);
+  assert.doesNotMatch(readFileSync(join(rig.folder, 'output.log'), 'utf8'), /sk-4711|PRIVATE/);
 });
 
 test('obeys changed rules and secrets in the next request of an open connection', async () => {

@@ -1,15 +1,16 @@
 /** `weir allow` on the wire. All names but other.example share their addresses. */
 import assert from 'node:assert/strict';
+import { Client } from '../../base/command/client.ts';
 import type { api } from '../../base/core/index.ts';
 import { eventually } from '../../base/core/wait.test-support.ts';
-// past the index: cli/ has no index
-import { Client } from '../../base/command/client.ts';
-import { formatReport, watchSandbox } from '../../features/sandbox/cli/report.ts';
+import { formatReport } from '../../features/sandbox/cli.ts';
+import { watchSandbox } from '../../features/sandbox/cli/report.ts';
 import { setPolicy } from './api.ts';
 import { IMAGE, remove } from './containers.ts';
 import { DRIVERS } from './driver.ts';
 import { type LabHost, WEIR } from './host.ts';
 import { BUNDLE, curl, HttpsClient, httpsLab, NETWORK, OTHER, startClient } from './https-lab.ts';
+// past the index: cli/ has no index
 
 const https = httpsLab('allow');
 const [BASE, ADDED] = ['https://api.example/', 'https://a.wild.example/'];
@@ -192,7 +193,7 @@ https.test(
 
 https.test('the items of a report allow what was denied, and no more', async (host) => {
   const socket = `/proc/${host.machine.pid}/root/run/weir/weir.sock`;
-  const watch = await watchSandbox(new Client(socket), 'box');
+  const watch = watchSandbox(new Client(socket), 'box');
   const labels = ['egress=api.example:443 GET /a', 'inspect=all', 'deny-response=icmp'].flatMap((each) => [
     '-l',
     `weir.${each}`,

@@ -16,6 +16,8 @@ export const SITE = '192.168.93.2';
 export const SITE6 = '2001:db8:93::2';
 /** The same machine, but only other.example resolves to it. */
 export const OTHER = '192.168.93.3';
+/** The same machine at an address that counts as public. The names below public.example resolve to it. */
+export const PUBLIC = '198.51.100.9';
 export const BUNDLE = '/run/weir/ca/bundle.crt:/etc/ssl/certs/ca-certificates.crt:ro';
 export const NETWORK = 'shop';
 /** The common name of the authority of the sites. */
@@ -28,7 +30,14 @@ const OWN_ETC = `
   cp /etc/resolv.conf "$1"
   mount -t overlay overlay -o "lowerdir=/etc,upperdir=$1,workdir=$1.work" /etc`;
 /** The sites have no certificate for other names. */
-const NAMES = ['api.openai.com', '*.github.com', 'api.example', 'other.example', '*.wild.example'];
+const NAMES = [
+  'api.openai.com',
+  '*.github.com',
+  'api.example',
+  'other.example',
+  '*.wild.example',
+  '*.public.example',
+];
 
 export interface Outside {
   place: LabNamespace;
@@ -45,6 +54,11 @@ export interface HttpsLab extends Lab {
   restart(...flags: string[]): Promise<void>;
 }
 
+function addressesOf(name: string): string[] {
+  if (name.endsWith('.public.example')) return [PUBLIC];
+  return name === 'other.example' ? [OTHER] : [SITE, SITE6];
+}
+
 export function httpsLab(name: string): HttpsLab {
   let [segment, outside, names]: [Lan?, Outside?, Disposable?] = [];
   const restart = async (host: LabHost, flags: string[] = []): Promise<void> => {
@@ -54,12 +68,18 @@ export function httpsLab(name: string): HttpsLab {
   const shared = lab(
     async () => {
       segment = await Lan.start(`${name}-lan`);
-      const place = await segment.neighbour(`${name}-out`, `${SITE}/24`, `${OTHER}/24`, `${SITE6}/64`);
+      const place = await segment.neighbour(
+        `${name}-out`,
+        `${SITE}/24`,
+        `${OTHER}/24`,
+        `${PUBLIC}/32`,
+        `${SITE6}/64`,
+      );
       const authority = await makeCertificate(place.folder, [REAL]);
       const certificate = await makeCertificate(place.folder, NAMES, authority);
       const server = new HttpsServer(place, 443, certificate);
       outside = { place, folder: place.folder, authority, certificate, server };
-      names = serveNames(place, SITE, (each) => (each === 'other.example' ? [OTHER] : [SITE, SITE6]));
+      names = serveNames(place, SITE, addressesOf);
       const lan = {
         segment,
         address: '192.168.93.1/24',

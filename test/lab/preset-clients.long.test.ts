@@ -1,8 +1,9 @@
 /** Each built-in preset with its clients. A test is skipped if its client is not in PATH. */
 import assert from 'node:assert/strict';
+import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import { httpsLab } from './https-lab.ts';
-import { json, lacks, type Pages, redirect, StandIns } from './preset-lab.ts';
+import { json, lacks, type Pages, redirect, type Reply, StandIns } from './preset-lab.ts';
 import * as registry from './preset-registries.ts';
 
 const lab = httpsLab('presets');
@@ -172,6 +173,41 @@ check('@github', 'git clones and fetches but cannot push, and the API only reads
     curl -s -w '%{http_code}' -o /dev/null -d {} https://api.github.com/graphql`,
   output: /^hello$.*403.*^release api 403$/ms,
   writes: [`POST ${REPOSITORY}/git-upload-pack`],
+});
+
+check('@github', 'gh reads with GraphQL, but cannot change anything', {
+  needs: 'command -v gh',
+  pages: () => ({
+    'api.github.com/graphql': (_, body) => {
+      assert.doesNotMatch(body.toString(), /mutation/);
+      const issue = { __typename: 'Issue', id: 'I_1', number: 1, title: 'a <b> & c', state: 'OPEN' };
+      const issues = { totalCount: 1, nodes: [issue], pageInfo: { hasNextPage: false } };
+      return json({
+        data: { repository: { id: 'R_1', name: 'app', hasIssuesEnabled: true, issue, issues } },
+      });
+    },
+  }),
+  script: `export GH_TOKEN=t GH_REPO=acme/app; gh issue list --json title; gh repo view acme/app --json name
+    ! gh issue close 1 || exit 1; ! gh api graphql -f query='mutation { a }' || exit 1`,
+  output: /"title":"a .*"name":"app".*403.*403/s,
+  writes: ['POST api.github.com/graphql'],
+});
+
+check('@conda', 'micromamba reads a channel', {
+  needs: 'command -v micromamba && command -v zstd',
+  pages: () => {
+    const hello = { name: 'hello', version: '1.0', build: '0', build_number: 0, depends: [] };
+    const index = (packages: object): Reply => ({
+      body: execFileSync('zstd', { input: JSON.stringify({ packages }) }),
+    });
+    return {
+      'conda.anaconda.org/conda-forge/noarch/repodata.json.zst': index({ 'hello-1.0-0.tar.bz2': hello }),
+      'conda.anaconda.org/conda-forge/linux-64/repodata.json.zst': index({}),
+    };
+  },
+  script:
+    ' micromamba create --dry-run --no-rc --ssl-verify $SSL_CERT_FILE -y -p /home/env -c conda-forge hello',
+  output: /hello +1\.0/,
 });
 
 check('@github', 'git lfs downloads an object, but cannot upload one', {

@@ -53,7 +53,7 @@ lab.test(
 
     await writePreset(host, 'ours', 'api.example:443 GET /b');
     await reaches(host, 'job', 'https://api.example/b', '200 weir');
-    assert.equal(await statusOf(host), 'ok: 12 presets');
+    assert.equal(await statusOf(host), 'ok: 22 presets');
     assert.doesNotMatch(await host.weir('status'), /cannot start again/);
   },
 );

@@ -7,7 +7,7 @@ import {
   DROP_POLICY_DENY,
 } from '../../base/core/drop-reasons.ts';
 import type { api } from '../../base/core/index.ts';
-import { findAllowance, lacksRule } from '../../policy/advice/allowance.ts';
+import { denyingEntry, findAllowance, lacksRule } from '../../policy/advice/allowance.ts';
 import {
   crossesNetworks,
   hasPodLabels,
@@ -16,7 +16,7 @@ import {
   serviceSelector,
 } from '../../policy/advice/peers.ts';
 import type { Direction } from '../../policy/index.ts';
-import { DNS_PORT, hasProxyReason, flowOutcome, flowPortText, requestText, ruleName } from './flow-text.ts';
+import { DNS_PORT, flowOutcome, flowPortText, hasProxyReason, requestText, ruleName } from './flow-text.ts';
 import { flowParties, partyTitle } from './party.ts';
 
 export interface Decision {
@@ -37,7 +37,8 @@ function denialText(flow: api.Flow, side: string): string {
   const mode = flowOutcome(flow) === 'audited' ? ' Audit mode let it pass.' : '';
   if (flow.reasonCode === DROP_HOST_POLICY_DENY) return `A deny rule of the host firewall matches.${mode}`;
   if (flow.reasonCode === DROP_HOST_POLICY_DENIED) return `No rule of the host firewall allows it.${mode}`;
-  if (flow.reasonCode === DROP_POLICY_DENY) return `A deny rule for the ${side} matches.${mode}`;
+  if (flow.reasonCode === DROP_POLICY_DENY || denyingEntry(flow) !== undefined)
+    return `A deny rule for the ${side} matches.${mode}`;
   if (flow.reasonCode === DROP_AUTH_REQUIRED)
     return `A rule for the ${side} requires authentication, which the peer does not have.${mode}`;
   if (hasProxyReason(flow)) return `Refused: ${flow.reason}.${mode}`;
@@ -133,6 +134,8 @@ function ruleLabel(flow: api.Flow, direction: Direction, ruleItems: object[]): s
 
 function findObstacle(flow: api.Flow): string | undefined {
   const { reasonCode } = flow;
+  if (denyingEntry(flow) !== undefined)
+    return 'The label weir.egress-deny wins over every allow. Change it, and create the container again.';
   if (reasonCode === DROP_POLICY_DENY || reasonCode === DROP_HOST_POLICY_DENY)
     return 'A deny rule wins over every label and allow rule. Change or delete it: weir policy get shows it.';
   if (reasonCode === DROP_AUTH_REQUIRED)

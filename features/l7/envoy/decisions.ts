@@ -4,9 +4,24 @@
  */
 import { type Clause, type Direction, type HttpRule, selectsName } from '../../../policy/index.ts';
 import type { RequestRecord, Slot, SlotSide } from '../engine.ts';
-import { all, ALWAYS, type Condition, httpCondition, IS_AMBIGUOUS, nameCondition } from './conditions.ts';
-import { not, some } from './conditions.ts';
-import { changedBy, INSIDE_TLS, refusalText, TLS_TO_SERVERS, unsupportedInHttp } from './unsupported.ts';
+import {
+  all,
+  ALWAYS,
+  type Condition,
+  httpCondition,
+  IS_AMBIGUOUS,
+  nameCondition,
+  not,
+  some,
+} from './conditions.ts';
+import {
+  changedBy,
+  DENIED_NAMES,
+  INSIDE_TLS,
+  refusalText,
+  TLS_TO_SERVERS,
+  unsupportedInHttp,
+} from './unsupported.ts';
 
 export type Verdict = Pick<RequestRecord, 'verdict' | 'direction' | 'rule'>;
 
@@ -77,6 +92,10 @@ function sideDenials({ direction, isAudited, layers }: Side): [Verdict, Conditio
 function refusedIn(slot: Slot, problems: string[]): Condition[] {
   if (slot.origin !== undefined) {
     problems.push(`${refusalText(TLS_TO_SERVERS)}, so such a rule allows nothing`);
+    return [ALWAYS];
+  }
+  if (slot.egress?.filter.denied !== undefined) {
+    problems.push(`${refusalText(DENIED_NAMES)}, so they deny every request`);
     return [ALWAYS];
   }
   const names = openedIn(slot);

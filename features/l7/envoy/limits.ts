@@ -1,12 +1,22 @@
 /** Tells a trace what `slotDecisions` does with the rules that Envoy cannot enforce. */
 import { decideRequest, type HttpRule, type ProxyLimits } from '../../../policy/index.ts';
-import { changedBy, INSIDE_TLS, refusalText, TLS_TO_SERVERS, unsupportedInHttp } from './unsupported.ts';
+import {
+  changedBy,
+  DENIED_NAMES,
+  INSIDE_TLS,
+  refusalText,
+  TLS_TO_SERVERS,
+  unsupportedInHttp,
+} from './unsupported.ts';
 
 export const ENVOY_LIMITS: ProxyLimits = {
-  ofFilter: (filter) =>
-    filter.kind === 'http' && filter.originatingTLS !== undefined
-      ? `the proxy refuses every request: ${refusalText(TLS_TO_SERVERS)}`
-      : undefined,
+  ofFilter: (filter) => {
+    const what =
+      filter.kind === 'http' && filter.originatingTLS !== undefined
+        ? TLS_TO_SERVERS
+        : filter.denied && DENIED_NAMES;
+    return what && `the proxy refuses every request: ${refusalText(what)}`;
+  },
   ofOpening: () => refusalText(INSIDE_TLS),
   ofRequest: (filter, request) => {
     if (filter.kind !== 'http') return undefined;

@@ -4,6 +4,7 @@ import type { HeaderMatch, HttpRule, Rule } from '../../../policy/index.ts';
 import { otherValues } from './conditions.ts';
 
 export const INSIDE_TLS = 'rules and secrets inside TLS';
+export const DENIED_NAMES = 'DNS names in weir.egress-deny';
 export const TLS_TO_SERVERS = 'originatingTLS';
 
 /** Envoy adds, removes or rewrites these before it decides. */
@@ -17,6 +18,7 @@ type PortRule = NonNullable<Item['toPorts']>[number];
 export function unsupportedIn(rules: readonly Rule[]): string | undefined {
   if (rules.some(({ inspect }) => inspect !== undefined)) return 'TLS interception';
   if (rules.some(({ secret }) => secret !== undefined)) return INSIDE_TLS;
+  if (rules.some(({ denies }) => denies !== undefined)) return DENIED_NAMES;
   const items = rules.flatMap(({ ingress = [], egress = [] }): Item[] => [...ingress, ...egress]);
   return items.flatMap((item) => (item.toPorts ?? []).flatMap((each) => inPortRule(each, item) ?? []))[0];
 }
@@ -31,6 +33,7 @@ function inPortRule(rule: PortRule, { toFQDNs = [] }: Item): string | undefined 
 }
 
 export function unsupportedInHttp(rule: HttpRule): string | undefined {
+  if (rule.body !== undefined) return 'a rule on the body of a request';
   return ruleHeaderMatches(rule).flatMap((match) => inHeader(match) ?? [])[0];
 }
 

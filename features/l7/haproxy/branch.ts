@@ -2,16 +2,28 @@
  * Translates clauses into patterns for the keys that rules-config.ts and config.ts build. After its tag, the key has these lines:
  * target, method, host, the ruler and the headers; or server name and the ruler.
  */
-import { ruleHeaderMatches, lineToPcre, literalToPcre } from '../../../policy/index.ts';
-import { parsePattern, patternToPcre, SPELLINGS, compileTarget } from '../../../policy/index.ts';
-import type { Clause, HeaderMatch, HttpRule, Spelling } from '../../../policy/index.ts';
+import {
+  BODY_HEADER,
+  type Clause,
+  compileTarget,
+  type HeaderMatch,
+  type HttpRule,
+  lineToPcre,
+  literalToPcre,
+  parsePattern,
+  patternToPcre,
+  ruleHeaderMatches,
+  type Spelling,
+  SPELLINGS,
+} from '../../../policy/index.ts';
 import { type Branch, isTooLarge } from './combine.ts';
+import { IS_QUERY } from './graphql.ts';
 
 const LEADING_BYTE = /(?:[A-Za-z\d]|\\x[\da-f]{2})(?!\{)/gy;
 const ANY_LINE = String.raw`[^\n]*+\n`;
 
 /** Scheme and authority of a target. HAProxy's own `path` is not safe: it finds /public in http://host?/public. */
-const AUTHORITY = String.raw`(?:[A-Za-z][A-Za-z\d+.-]*+://[^/?\x23\\\n]*+)?+`;
+export const AUTHORITY = String.raw`(?:[A-Za-z][A-Za-z\d+.-]*+://[^/?\x23\\\n]*+)?+`;
 const IS_PATH = String.raw`(?=[/\n]|\*\n|[\w.:\[\]-]++\nCONNECT\n)`;
 
 const inPath = (spelling: Spelling): string => String.raw`[^?\n]*?${spelling.regex(String.raw`[?\n]`)}`;
@@ -56,6 +68,8 @@ function toBranch({ rule, match }: Clause<HttpRule>, condition: string, isCompac
     if (each.secret !== undefined && each.value === undefined) return ['(?!)'];
     return each.mismatch === undefined ? [headerCondition(each, isCompact)] : [];
   });
+  if (match.body === 'query') conditions.push(`(?=${skipTo(IS_QUERY)})`);
+  if (match.body === 'none') conditions.push(`(?!${skipTo(BODY_HEADER)})`);
   if (host !== undefined) conditions.push(`(?!${skipTo('host:')}${skipTo('host:')})`);
   return { rule, tokens, conditions: conditions.join('') + condition };
 }
@@ -91,7 +105,7 @@ export function headerCondition({ name, value, regex }: HeaderMatch, isCompact =
 }
 
 /** Matches up to the end of the next line with this start. A lazy repeat would need stack for each line. */
-function skipTo(start: string): string {
+export function skipTo(start: string): string {
   return `(?:(?!${start})${ANY_LINE})*+${start}${ANY_LINE}`;
 }
 

@@ -1,4 +1,5 @@
 /** The part of HAProxy's configuration that changes headers, as the lines of changes.ts say. */
+import { IN_QUERY } from '../../../policy/index.ts';
 import { MARK, MAX_STEPS, refusal, SINGLE, stepName, token, TOKEN } from './changes.ts';
 
 /** A field for the log. It has the tokens of a request without their values. */
@@ -43,6 +44,7 @@ export function changeLookups(map: string, names?: readonly string[]): string[] 
 export function changeRules(names: readonly string[]): string[] {
   const several = names.flatMap((name) => {
     const start = `${token(TOKEN.add, name)}=`;
+    if (name.startsWith(IN_QUERY)) return setRules(name, valueAfter(`regsub(^.*${start},)`), hasToken(start));
     return [
       `http-request del-header ${quoted(name)} if ${hasToken(`${token(TOKEN.remove, name)}.`)}`,
       `http-request add-header ${quoted(name)} ${valueAfter(`regsub(^.*${start},)`)} if ${hasToken(start)}`,
@@ -54,11 +56,45 @@ export function changeRules(names: readonly string[]): string[] {
 function singleRules(names: readonly string[], condition = ''): string[] {
   return names.flatMap((name) => {
     const isThis = startsWith(`${token(SINGLE, name)}.`) + condition;
-    return [
-      `http-request set-header ${quoted(name)} ${valueAfter('field(2,=)')} if ${isThis}`,
-      `http-request allow if ${isThis}`,
-    ];
+    return [...setRules(name, valueAfter('field(2,=)'), isThis), `http-request allow if ${isThis}`];
   });
+}
+
+/** Returns the rules that replace a header, or a parameter of the query. */
+function setRules(name: string, value: string, condition: string): string[] {
+  if (!name.startsWith(IN_QUERY)) return [`http-request set-header ${quoted(name)} ${value} if ${condition}`];
+  return [
+    `http-request set-var(txn.others) 'query,regsub(^,&),regsub("&(${parameterPattern(name)}(=[^&]*)?)?(?=&|$)",,g)' if ${condition}`,
+    `http-request set-query ${name.slice(1)}=${value}%[var(txn.others)] if ${condition}`,
+  ];
+}
+
+function parameterPattern(name: string): string {
+  return name.slice(1).replaceAll('.', '[.]');
+}
+
+/**
+ * For a backend, before its other rules on responses. A server repeats the query in a redirect, in the body of that, and
+ * in links to further pages. The client gets these without the secret.
+ */
+export function echoRules(names: readonly string[]): string[] {
+  return names
+    .filter((name) => name.startsWith(IN_QUERY))
+    .flatMap((name) => {
+      const isSet = hasToken(`${token(TOKEN.add, name)}=`);
+      const cleared = (header: string): string =>
+        `'%[res.fhdr(${header}),regsub("(?<=[?&]${parameterPattern(name)}=)[^&#>]*",,g)]'`;
+      return [
+        ...['link', 'content-location', 'location'].map(
+          (header) =>
+            `http-response set-header ${header} ${cleared(header)} if ${isSet} { res.fhdr(${header}) -m sub ${name.slice(1)}= }`,
+        ),
+        ...[301, 302, 303, 307, 308].map(
+          (status) =>
+            `http-response redirect location %[res.fhdr(location)] code ${status} if ${isSet} { status ${status} } { res.fhdr(location) -m found }`,
+        ),
+      ];
+    });
 }
 
 /** `cut` is a converter that removes the text before the value. */

@@ -9,8 +9,13 @@
  * name in hex. The token that adds a header also has `=VALUE`. If a request only gets one header replaced, as with most
  * secrets, the result starts with `SINGLE` and that name, and the request takes a shorter way through the configuration.
  */
-import { AMBIGUOUS_PATH, ruleHeaderMatches } from '../../../policy/index.ts';
-import type { HeaderMatch, HttpRule } from '../../../policy/index.ts';
+import {
+  AMBIGUOUS_PATH,
+  fieldKey,
+  type HeaderMatch,
+  type HttpRule,
+  ruleHeaderMatches,
+} from '../../../policy/index.ts';
 import type { SecretHeader } from '../engine.ts';
 import { secretClauses, type Sides } from '../secret-headers.ts';
 import { headerCondition, HTTP_RULER, httpBranch, httpPattern } from './branch.ts';
@@ -66,7 +71,7 @@ export function stepName(at: number): string {
 /** `id` is the first line of the key. The lines contain secrets. */
 export function changeLines(id: string, sides: Sides, headers: readonly SecretHeader[] = []): ChangeLines {
   const fixed = new Map(
-    headers.filter(({ paths }) => !paths).map((header) => [header.name.toLowerCase(), header]),
+    headers.filter(({ paths }) => !paths).map((header) => [fieldKey(header.name), header]),
   );
   const choices = headerActions(sides, headers, new Set(fixed.keys())).map(actionChoices);
   const always = Array.from(fixed.values(), replacement);
@@ -82,7 +87,7 @@ export function changeLines(id: string, sides: Sides, headers: readonly SecretHe
 }
 
 function replacement({ name, value, secret }: SecretHeader): HeaderMatch {
-  return { name: name.toLowerCase(), value, secret: { name: secret }, mismatch: 'REPLACE' };
+  return { name: fieldKey(name), value, secret: { name: secret }, mismatch: 'REPLACE' };
 }
 
 export function refusal(reason: keyof typeof REFUSALS): string {

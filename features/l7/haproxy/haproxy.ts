@@ -4,7 +4,7 @@ import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { HostError, Listeners, replaceFile, type Task } from '../../../base/core/index.ts';
-import { type Direction, selectsName } from '../../../policy/index.ts';
+import { type Direction, fieldKey, selectsName } from '../../../policy/index.ts';
 import type { Engine, EngineOptions, RequestRecord, SiteName, Slot } from '../engine.ts';
 import { connectionLimits, fileLimit } from '../limits.ts';
 import { STOP_MS } from '../process-record.ts';
@@ -313,7 +313,7 @@ export class ChangedNames {
     const changed = listHeaderUses(slots).filter(
       ({ mismatch }) => mismatch !== undefined && mismatch !== 'LOG',
     );
-    const needed = [...changed.map(({ name }) => name), ...expected.map((name) => name.toLowerCase())].filter(
+    const needed = [...changed.map(({ name }) => name), ...expected.map(fieldKey)].filter(
       (name) => !USUAL.includes(name),
     );
     if (needed.length === 0) return false;

@@ -4,13 +4,23 @@
  * A request takes one step for each layer, first those of egress. A step looks up the request's key, which starts with
  * the numbers of step and slot. All steps of a slot are in one map, so one commit changes them together.
  */
-import { allowsEveryRequest, passesOtherProtocols, patternToPcre } from '../../../policy/index.ts';
-import type { Clause, Direction, HttpRule } from '../../../policy/index.ts';
+import {
+  allowsEveryRequest,
+  type Clause,
+  type Denials,
+  type Direction,
+  hasRequest,
+  type HttpRule,
+  passesOtherProtocols,
+  patternToPcre,
+} from '../../../policy/index.ts';
 import type { Site, Slot, SlotSide } from '../engine.ts';
-import type { Sides } from '../secret-headers.ts';
+import { secretClauses, type Sides } from '../secret-headers.ts';
 import { HTTP_RULER, httpBranch, httpPattern, serverNameBranch } from './branch.ts';
 import { changeLines } from './changes.ts';
 import { type Branch, combine } from './combine.ts';
+import { denialPatterns } from './denials.ts';
+import { WANTS_QUERY } from './graphql.ts';
 
 export const MAX_LAYERS = 4;
 /** Slots share maps, because each map needs a frontend, which needs memory. */
@@ -49,6 +59,8 @@ interface Step {
   isOfHosts?: boolean;
   /** A pattern for the start of the keys whose denial a further item of `weir.egress` would lift. */
   suggestFor?: string | undefined;
+  /** Set for the step of `weir.egress-deny`, which has no branches. */
+  denied?: Denials;
 }
 
 export function mapName(kind: HaproxyKind, slot: number): string {
@@ -66,7 +78,7 @@ export function linesOfSides(id: string, sides: Sides & Partial<Site>, isHttp = 
   const lines: SlotLines = { matches: [], defaults: [], problems: [] };
   const steps = DIRECTIONS.flatMap((direction) => {
     const side = sides[direction];
-    return side === undefined ? [] : sideSteps(side, direction, lines.problems);
+    return side === undefined ? [] : [...denyingSteps(side), ...sideSteps(side, direction, lines.problems)];
   });
   if (steps.length === 0 && sides.names !== undefined)
     steps.push({ direction: 'egress', isAudited: false, branches: [], otherwise: 0 });
@@ -74,15 +86,24 @@ export function linesOfSides(id: string, sides: Sides & Partial<Site>, isHttp = 
   const changes = changeLines(id, sides, sides.headers);
   for (const [at, step] of steps.entries()) {
     const last = changes.mark + (isOpen ? ACTION.open : ACTION.allow);
-    addStep(lines, step, {
+    (step.denied ? addDenyingStep : addStep)(lines, step, {
       tag: String.raw`\A${at === 0 ? '' : at + 1}${id}\n`,
       isHttp,
       action: at === steps.length - 1 ? last : ACTION.next,
     });
   }
-  lines.defaults.push(...changes.lines);
+  lines.defaults.push(...changes.lines, ...queryLines(id, sides));
   lines.problems.push(...changes.problems);
   return lines;
+}
+
+/** Returns the lines that find the requests whose body a clause needs. */
+function queryLines(id: string, sides: Sides): string[] {
+  const clauses = secretClauses(sides).filter(({ match }) => match.body === 'query');
+  const branches = clauses.map(({ match: { body: _, ...match } }) => httpBranch({ rule: 0, match }));
+  return combine(branches).patterns.map(
+    ({ pattern }) => String.raw`\A${WANTS_QUERY}${id}\n${httpPattern(pattern)} 1`,
+  );
 }
 
 /** Without a line, other protocols than TLS pass and get no record. */
@@ -100,6 +121,11 @@ function otherProtocolLines(slot: Slot): string[] {
     : [String.raw`\A${OTHER_PROTOCOL}s${slot.number}\n ${result}${side.slice(0, 1)}${rule}`];
 }
 
+function denyingSteps({ filter: { denied }, isAudited }: SlotSide): Step[] {
+  const isOfHosts = denied?.every(({ match }) => !hasRequest(match)) === true;
+  return denied === undefined ? [] : [{ direction: 'egress', isAudited, branches: [], denied, isOfHosts }];
+}
+
 function sideSteps(
   { filter, isAudited, isLimited }: SlotSide,
   direction: Direction,
@@ -108,9 +134,10 @@ function sideSteps(
   const side = { direction, isAudited };
   if (filter.layers.length === 0) return [{ ...side, branches: [], otherwise: 0 }];
   if (filter.kind === 'kafka') return [{ ...side, branches: [] }];
-  if (filter.layers.length > MAX_LAYERS) {
+  const count = filter.layers.length + Number(filter.denied !== undefined);
+  if (count > MAX_LAYERS) {
     problems.push(
-      `${filter.layers.length} sets of ${direction} rules restrict the same requests, so all are denied; at most ${MAX_LAYERS} can`,
+      `${count} sets of ${direction} rules restrict the same requests, so all are denied; at most ${MAX_LAYERS} can`,
     );
     return [{ ...side, branches: [] }];
   }
@@ -134,10 +161,39 @@ function knownHosts(layer: readonly Clause<HttpRule>[]): string | undefined {
   return pattern.length > MAX_HOSTS ? undefined : String.raw`(?:[^\n]*+\n){2}(?:${pattern})(?::\d+)?\n`;
 }
 
+interface StepPlace {
+  /** The pattern for the first line of the key. */
+  tag: string;
+  isHttp: boolean;
+  /** What follows if the step lets a request pass. */
+  action: string;
+}
+
+function addDenyingStep(
+  lines: SlotLines,
+  { denied = [], isAudited }: Step,
+  { tag, isHttp, action }: StepPlace,
+): void {
+  const { none, entries } = denialPatterns(denied, isHttp);
+  const refusal = (rule: number, note = ''): string =>
+    isAudited ? `${action}ue${rule}` : `${ACTION.deny}de${rule}${note}`;
+  const start = `(*LIMIT_MATCH=${10 * MATCH_LIMIT})${tag}`;
+  if (none === undefined)
+    lines.problems.push(
+      'the entries of a label weir.egress-deny are too large together, so they deny every request',
+    );
+  else
+    lines.matches.push(
+      `${start}${none} ${action}ae0`,
+      ...entries.map(({ pattern, rule, note }) => `${start}${pattern} ${refusal(rule, note)}`),
+    );
+  lines.defaults.push(`${tag} ${refusal(denied[0]?.rule ?? 0)}`);
+}
+
 function addStep(
   lines: SlotLines,
   { direction, isAudited, branches, otherwise, suggestFor }: Step,
-  { tag, isHttp, action }: { tag: string; isHttp: boolean; action: string },
+  { tag, isHttp, action }: StepPlace,
 ): void {
   const side = direction.slice(0, 1);
   const { patterns, tooLarge } = combine(branches);

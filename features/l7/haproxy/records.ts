@@ -98,7 +98,7 @@ function cachedDecisionOf(results: string): Decision | undefined {
 function parseDecision(results: string): Decision | undefined {
   let decision: Decision | undefined;
   for (const result of results.split('/').toReversed()) {
-    const [, letter, side, rule, ruler = ''] = /^.([aud])([ei])(\d+)(x*)$/.exec(result) ?? [];
+    const [, letter, side, rule, ruler = ''] = /^.([aud])([ei])(\d+)(x*)(?::[-\w]*)?$/.exec(result) ?? [];
     if (letter === undefined) return undefined;
     const verdict = VERDICTS[letter as keyof typeof VERDICTS];
     const step: Decision = {
@@ -114,7 +114,8 @@ function parseDecision(results: string): Decision | undefined {
 function outweighs(later: Decision, earlier: Decision): boolean {
   if (later.verdict === 'denied') return true;
   return (
-    earlier.verdict === 'allowed' && (later.verdict === 'audited' || later.direction !== earlier.direction)
+    earlier.verdict === 'allowed' &&
+    (later.verdict === 'audited' || earlier.rule === 0 || later.direction !== earlier.direction)
   );
 }
 

@@ -1,9 +1,11 @@
 /** The parts of HAProxy's configuration that slots and sites have in common. */
-import { ENTITIES, SPELLINGS } from '../../../policy/index.ts';
+import { ENTITIES, LABEL_METHODS, SPELLINGS } from '../../../policy/index.ts';
 import { SHARED } from '../process.ts';
 import { bodyRules, IS_DRAINED } from './answers-config.ts';
 import { changeLookups } from './changes-config.ts';
 import { RULER } from './combine.ts';
+import { BEFORE_ENTRY } from './denials.ts';
+import { queryRules } from './graphql.ts';
 import { ACTION, MAX_LAYERS } from './maps.ts';
 import { KEEP_ENDS } from './records.ts';
 
@@ -23,8 +25,9 @@ const DOTS = [SPELLINGS.parent, SPELLINGS.dot].map(({ regex }) => regex(String.r
  */
 const PATH = String.raw`(?!.*(?:${DOTS}))/(?:[\w./~@:=&;!+()-]|%(?!00)[\da-fA-F]{2})*`;
 /** Matches the text `METHOD HOST PATH` of a request that an item can allow. */
-const FITS_ITEM = String.raw`^(?:GET|HEAD|POST|PUT|PATCH|DELETE|OPTIONS)\x20${DENIAL_NAME}\x20(?!.{${MAX_PATH}})${PATH}\z`;
+const FITS_ITEM = String.raw`^(?:${LABEL_METHODS.filter((method) => method !== 'CONNECT').join('|')})\x20${DENIAL_NAME}\x20(?!.{${MAX_PATH}})${PATH}\z`;
 const REQUEST = 'weir: the egress rules of this container do not allow %[var(txn.denied)]';
+const BY_ENTRY = `weir: %[var(txn.denied)] matches this entry of --deny or weir.egress-deny: %[var(txn.entry)]`;
 const ITEM = "'%[var(txn.item)]'";
 const ADVICE = [
   `To allow it, add this item to the label weir.egress: %[var(txn.item)]`,
@@ -113,6 +116,7 @@ export function decisionRules(map: string, changedNames?: readonly string[]): st
   const isFree = `${resultIs(ACTION.open)} !{ req.fhdr(upgrade) -m sub -i h2 http tls }`;
   const allowPlain = `http-request allow if ${IS_ALLOWED} !{ req.fhdr(upgrade) -m found }`;
   return [
+    ...queryRules(`${SHARED}/${map}`),
     first,
     allowPlain,
     ...later,
@@ -146,6 +150,7 @@ export function denialTexts(isInsideTls: boolean): string[] {
     set('verb', `method,concat(),${shown(32)}`),
     set('peer', `req.fhdr(host),lower,regsub("[.]?(:[0-9]*)?$",),${shown(255)}`),
     set('path', String.raw`url,regsub("^[a-z]+://[^/?]*",,i),regsub("[?\\x23].*",),${shown(MAX_PATH)}`),
+    `http-request set-var(txn.entry) var(txn.result),field(2,${BEFORE_ENTRY}),ub64dec if ${BY_EGRESS} { var(txn.result) -m sub ${BEFORE_ENTRY} }`,
     format('denied', '%[var(txn.verb)] %[var(txn.peer)]:%[dst_port]%[var(txn.path)]', BY_EGRESS),
     format('parts', '%[var(txn.verb)] %[var(txn.peer)] %[var(txn.path)]', `${mayHelp} ${isWhole}`),
     String.raw`http-request set-var(txn.path) 'var(txn.path),regsub("[.+()]","\\x5c\\0",g)' if ${HAS_REQUEST}`,
@@ -179,6 +184,7 @@ export function httpDenials(condition: string): string[] {
     String.raw`lf-string "${FIRST_LINE}\r\n${lines.join(String.raw`\r\n`)}\r\n" hdr x-content-type-options nosniff`;
   return [
     answer(explained([REQUEST, ...ADVICE]), HAS_ITEM),
+    answer(explained([BY_ENTRY]), '{ var(txn.entry) -m found }'),
     answer(explained([REQUEST]), HAS_REQUEST),
     answer(String.raw`string "${FIRST_LINE}\r\n"`),
   ];

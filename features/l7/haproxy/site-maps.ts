@@ -15,6 +15,8 @@ export const RULE_MAPS = Array.from({ length: 4 }, (_, at) => `site${at}.map`);
 export const FIELD = { map: 1, rules: 2, origin: 3, listener: 4 };
 /** The value for a name that is refused. */
 export const REFUSED = 'refused';
+/** The value for a name of `weir.egress-deny`. The steps refuse it, so that its record has the rule. */
+export const DENIED = 'denied';
 /** The origin without TLS. */
 export const PLAIN = 'plain';
 

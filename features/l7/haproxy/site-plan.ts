@@ -4,13 +4,24 @@
  * The ID of a site's rules follows from their content. So a new name changes no rules, and a name can never lead to the
  * rules or secrets of another site while the maps change one after the other.
  */
-import { selectsName } from '../../../policy/index.ts';
+import { type Denials, hasRequest, selectsName } from '../../../policy/index.ts';
 import type { Origin, Site, SiteName, Slot } from '../engine.ts';
 import { linesOfSides, type SlotLines } from './maps.ts';
-import { authorityFile, pemDigest, keyPairFile, type PemFile } from './pem.ts';
-import { nameLines, NAMES_MAP, ORIGINS_MAP, patternLine, PATTERNS_MAP } from './site-maps.ts';
-import { drainingLines, PLAIN, REFUSED, RULE_MAPS, unopenedLines } from './site-maps.ts';
-import { listName, type TlsNeeds, type OriginFiles } from './tls-setup.ts';
+import { authorityFile, keyPairFile, pemDigest, type PemFile } from './pem.ts';
+import {
+  DENIED,
+  drainingLines,
+  nameLines,
+  NAMES_MAP,
+  ORIGINS_MAP,
+  patternLine,
+  PATTERNS_MAP,
+  PLAIN,
+  REFUSED,
+  RULE_MAPS,
+  unopenedLines,
+} from './site-maps.ts';
+import { listName, type OriginFiles, type TlsNeeds } from './tls-setup.ts';
 
 const SERVER_NAME = /^[a-z\d_-]+(\.[a-z\d_-]+)*$/;
 
@@ -72,10 +83,15 @@ class Round {
     this.#roots = this.#authority(roots);
   }
 
-  add({ number, kind, sites = [], opened = [], draining, unopenedAt, origin }: Slot): void {
+  add(slot: Slot): void {
+    const { number, kind, origin } = slot;
     if (kind === 'http' && origin !== undefined)
       this.#lines.origins.push(`${number} ${this.#origin(origin, 'a rule on HTTP') ?? REFUSED}`);
-    if (kind !== 'tls') return;
+    if (kind === 'tls') this.#addTls(slot);
+  }
+
+  #addTls({ number, sites = [], opened = [], draining, unopenedAt, ...slot }: Slot): void {
+    this.#addDenied(number, slot.egress?.filter.denied);
     const earlier: Earlier = { patterns: [], names: new Map() };
     for (const site of sites) {
       const target = this.#target(site);
@@ -83,6 +99,7 @@ class Round {
     }
     this.#addDraining(number, draining);
     for (const line of unopenedAt ? unopenedLines(number, unopenedAt) : []) this.#lines.names.push(line);
+
     for (const pattern of opened) this.#lines.patterns.push(patternLine(number, pattern, REFUSED));
   }
 
@@ -132,6 +149,11 @@ class Round {
     names.set(name, taken.concat(free));
     const key = [slot, name, value, ...free].join(' ');
     this.#lines.names.push(...this.#memos.names.get(key, () => nameLines(slot, name, free, value)));
+  }
+
+  #addDenied(slot: number, denied: Denials = []): void {
+    for (const { match } of denied)
+      if (!hasRequest(match)) this.#lines.patterns.push(patternLine(slot, match.name, DENIED));
   }
 
   #addDraining(slot: number, draining: Slot['draining'] = []): void {

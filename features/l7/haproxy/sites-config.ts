@@ -8,12 +8,21 @@
 import { SHARED } from '../process.ts';
 import { DRAIN_SERVER, listenerSocket, unansweredRules } from './answers-config.ts';
 import { failureAnswers, note, refuse } from './causes.ts';
-import { changeRules } from './changes-config.ts';
+import { changeRules, echoRules } from './changes-config.ts';
 import { HANDSHAKE_FORMAT } from './handshake-record.ts';
 import { logFormat, RING } from './records.ts';
 import { decisionRules, HTTP_BACKEND, HTTP_FRONTEND, IS_GRPC, keyRules, section } from './rules-config.ts';
-import { DRAINING, FIELD, NAMES_MAP, ORIGINS_MAP, PATTERNS_MAP } from './site-maps.ts';
-import { PLAIN, REFUSED, RULE_MAPS } from './site-maps.ts';
+import {
+  DENIED,
+  DRAINING,
+  FIELD,
+  NAMES_MAP,
+  ORIGINS_MAP,
+  PATTERNS_MAP,
+  PLAIN,
+  REFUSED,
+  RULE_MAPS,
+} from './site-maps.ts';
 import { listName, type TlsSetup } from './tls-setup.ts';
 
 interface Options {
@@ -27,7 +36,8 @@ interface Options {
 type Origin = TlsSetup['origins'][number];
 
 const HAS_SITE = '{ var(txn.site) -m found }';
-const IS_REFUSED = `{ var(txn.site) -m str ${REFUSED} }`;
+const IS_REFUSED = `{ var(txn.site) -m str ${REFUSED} ${DENIED} }`;
+const IS_DENIED = '{ var(txn.denied) -m found }';
 const ORIGIN_OF_SLOT = `so_name,map_str(${SHARED}/${ORIGINS_MAP})`;
 const WITHOUT_DOT = 'regsub("[.]$",)';
 /** Host as a name for TLS. */
@@ -82,9 +92,11 @@ export function openingRules(): string[] {
     `${rule} set-var(txn.bare) 'var(txn.name),${WITHOUT_DOT}'`,
     ...siteKeys(rule, 'txn', 'so_name'),
     ...siteLookups(rule, 'txn'),
+    `${rule} set-var(txn.denied) bool(1) if { var(txn.site) -m str ${DENIED} }`,
+    `${rule} unset-var(txn.site) if ${IS_DENIED}`,
     `${rule} ${note('site')} if ${IS_REFUSED}`,
     `${rule} reject if ${IS_REFUSED}`,
-    ...addressRules(`!{ var(txn.exact),map_str(${SHARED}/${NAMES_MAP}) -m found }`),
+    ...addressRules(`!${IS_DENIED} !{ var(txn.exact),map_str(${SHARED}/${NAMES_MAP}) -m found }`),
     `${rule} set-log-level silent if ${HAS_SITE}`,
     `${rule} accept if ${HAS_SITE}`,
   ];
@@ -121,6 +133,7 @@ function backends({ tls, changedNames, version }: Options): string[] {
   const backend = (name: string, rules: string[], targets: string[] = []): string =>
     section(`backend ${name}`, [
       ...HTTP_BACKEND,
+      ...echoRules(changedNames),
       ...unansweredRules(version),
       ...rules,
       ...changeRules(changedNames),

@@ -26,3 +26,10 @@ test('of the names that were resolved before, the latest that are opened get a c
   names.follow(PATTERNS, new Set(['n7.a.example']), () => true);
   assert.deepEqual(names.all, ['n7.a.example']);
 });
+
+test('names that were resolved before a pattern came into force make room for a new one at once', () => {
+  const names = new OpenedNames(() => 0);
+  const earlier = new Set(Array.from({ length: MAX_NAMES + 10 }, (_, at) => `old${at}.test`));
+  names.follow(new Set(['*.test']), earlier, () => true);
+  assert.deepEqual([names.use('new.test'), names.full], [true, []]);
+});

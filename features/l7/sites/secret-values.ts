@@ -1,7 +1,14 @@
 /** Looks up the secrets that rules and labels name. What is missing or not allowed is undefined, and one of `problems`. */
-import { bindingProblem, secretPaths, secretProblem } from '../../../policy/index.ts';
-import type { HttpFilter, HttpRule, SecretUse } from '../../../policy/index.ts';
-import { secretHeaderValue, type Secret, type SecretName } from '../../secrets/index.ts';
+import {
+  bindingProblem,
+  type HttpFilter,
+  type HttpRule,
+  secretBindings,
+  secretPaths,
+  secretProblem,
+  type SecretUse,
+} from '../../../policy/index.ts';
+import { headerValue, type Secret, type SecretName } from '../../secrets/index.ts';
 import type { Origin, SecretHeader } from '../engine.ts';
 import type { SiteSources } from './sources.ts';
 
@@ -24,14 +31,17 @@ export class SecretValues {
     return [];
   };
 
-  /** Returns the header for the requests to a server. Default port: 443. */
-  header(name: string, server: string, port?: number): SecretHeader | undefined {
+  /** Returns the headers for the requests to a server. Default port: 443. */
+  headers(name: string, server: string, port?: number): SecretHeader[] {
     const secret = this.#secrets.get({ name });
-    const value = secret && secretHeaderValue(secret);
-    const paths = secretPaths(secret?.names ?? [], server, port);
-    return secret?.header && value !== undefined
-      ? { secret: name, name: secret.header.name, value, ...(paths && { paths }) }
-      : undefined;
+    if (secret?.value === undefined) return [];
+    const { value } = secret;
+    return secretBindings(secret).flatMap(({ names, header }) => {
+      const paths = secretPaths(names, server, port);
+      return paths?.length === 0
+        ? []
+        : { secret: name, name: header.name, value: headerValue(header, value), ...(paths && { paths }) };
+    });
   }
 
   certificate(name: SecretName): string | undefined {
@@ -50,7 +60,7 @@ export class SecretValues {
    * Returns a filter whose header matches have the values of their secrets. `verified` is the server's name, if the
    * requests go to its port 443 over verified TLS.
    */
-  withValues({ layers }: HttpFilter, verified?: string): HttpFilter {
+  withValues({ layers, denied }: HttpFilter, verified?: string): HttpFilter {
     const fill = (rule: HttpRule): HttpRule =>
       rule.headerMatches === undefined
         ? rule
@@ -58,6 +68,7 @@ export class SecretValues {
     return {
       kind: 'http',
       layers: layers.map((layer) => layer.map(({ rule, match }) => ({ rule, match: fill(match) }))),
+      ...(denied && { denied }),
     };
   }
 

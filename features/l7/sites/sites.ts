@@ -10,6 +10,7 @@ import {
   type TlsFilter,
   treatName,
 } from '../../../policy/index.ts';
+import { secretTexts } from '../../secrets/index.ts';
 import { type RequestRecord, type Slot, type SlotSide, UNTRUSTED } from '../engine.ts';
 import { HiddenValues } from './hidden-values.ts';
 import { limitField } from './limited.ts';
@@ -75,7 +76,7 @@ export class Sites {
   /** Chooses the opened names again. Call it when filters or secrets have changed. */
   review(): void {
     this.#reviewAt = 0;
-    this.#hidden.set(this.#sources.secrets.list().flatMap(({ value }) => value ?? []));
+    this.#hidden.set(this.#sources.secrets.list().flatMap(secretTexts));
   }
 
   /** Records an answer for a name. Returns whether the engine lacks the name, or one of its addresses. */
@@ -358,8 +359,9 @@ export class OpenedNames {
           (name) => selectsName(pattern, name) && resolved.has(name) && !known.has(name) && isOpened(name),
         )
         .slice(0, MAX_NAMES - kept.length)
-        .map((name): [string, number] => [name, this.#now()]);
-      this.#patterns.set(pattern, new Map([...kept, ...others.toReversed()]));
+        .map((name): [string, number] => [name, -Infinity]);
+      // ended containers may have resolved the others, so they make room at once until they are used
+      this.#patterns.set(pattern, new Map([...others.toReversed(), ...kept]));
     }
   }
 

@@ -1,13 +1,15 @@
 /** Gives a slot of the kind `tls` its sites. */
 import {
   exampleName,
+  isPublicAddress,
   openedPatterns,
+  PUBLIC_NAMES,
   SECRET_PORT,
   secretNames,
   selectsName,
+  type TlsFilter,
   unopenedFilter,
 } from '../../../policy/index.ts';
-import type { TlsFilter } from '../../../policy/index.ts';
 import type { Site, SiteName, Slot, SlotSide } from '../engine.ts';
 import type { SecretValues } from './secret-values.ts';
 import { slotTreatment } from './treatment.ts';
@@ -103,6 +105,16 @@ async function findEntry(
   };
 }
 
+/** Leaves out the private addresses of a name that only `*` allows. Another rule may allow connections to them. */
+function atAllowedAddresses(slot: Slot, { name, addresses }: ResolvedName): ResolvedName {
+  const isOnlyPublic = (layer: TlsFilter['layers'][number]): boolean =>
+    layer.every(({ match }) => match === PUBLIC_NAMES || (match !== '' && !selectsName(match, name)));
+  const isLimited = tlsFilters(slot).some(({ layers }) =>
+    layers.some((layer) => layer.some(({ match }) => match === PUBLIC_NAMES) && isOnlyPublic(layer)),
+  );
+  return { name, addresses: isLimited ? addresses.filter(isPublicAddress) : addresses };
+}
+
 /** Joins the sites of resolved names that have the same rules. Patterns keep their order, because they can overlap. */
 function grouped(sites: readonly Site[]): Site[] {
   const groups = new Map<string | Site, Site>();
@@ -120,7 +132,9 @@ function grouped(sites: readonly Site[]): Site[] {
  * client certificate. No request gets a secret any more.
  */
 export function releasedSlot(slot: Slot, former: Slot | undefined): Slot | undefined {
-  const isReleased = [slot.egress, slot.ingress].every((side) => (side?.filter.layers.length ?? 0) === 0);
+  const isReleased = [slot.egress, slot.ingress].every(
+    (side) => (side?.filter.layers.length ?? 0) === 0 && !side?.filter.denied,
+  );
   if (!isReleased || tlsFilters(slot).some(({ secrets }) => secrets !== undefined)) return undefined;
   const sites = (former?.sites ?? []).flatMap(({ names, origin }) =>
     origin?.client === undefined ? { names, headers: [], ...(origin && { origin }) } : [],
@@ -137,7 +151,9 @@ export async function tlsSlot(slot: Slot, sources: TlsSources): Promise<Slot> {
   };
   const patterns = resolvedPatterns(slot, sources.secrets);
   const names = [
-    ...sources.resolved.filter(({ name }) => patterns.some((pattern) => selectsName(pattern, name))),
+    ...sources.resolved
+      .filter(({ name }) => patterns.some((pattern) => selectsName(pattern, name)))
+      .map((each) => atAllowedAddresses(slot, each)),
     ...unresolvedPatterns(slot).map((name) => ({ name })),
   ];
   const entries = (await Promise.all(names.map((name) => findEntry(slot, name, sources)))).flatMap(

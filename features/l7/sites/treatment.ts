@@ -42,7 +42,7 @@ function sideStage(side: SlotSide | undefined, name: string, secrets: SecretValu
   if (treatment.action === 'pass') return {};
   if (!isAudited) return undefined;
   // audit mode lets the requests pass, and they need their secrets
-  const unruled = treatName({ ...filter, layers: [] }, name, secrets.namesOf);
+  const unruled = treatName({ ...filter, layers: [], denied: [] }, name, secrets.namesOf);
   return { ...(unruled.action === 'open' && { opened: unruled }), filter: NOTHING };
 }
 
@@ -76,8 +76,8 @@ function buildSite(
   if (origin === undefined) return undefined;
   const verified = origin && stages.first.isHttps ? name : undefined;
   const port = slot.egress?.filter.kind === 'tls' ? slot.egress.filter.secretPort : undefined;
-  const headers = (stages.egress.opened?.secrets ?? []).flatMap(
-    (secret) => secrets.header(secret, name, port) ?? [],
+  const headers = (stages.egress.opened?.secrets ?? []).flatMap((secret) =>
+    secrets.headers(secret, name, port),
   );
   if (headers.length > 0 && verified === undefined) {
     secrets.problems.add(`${name} is refused, because terminatingTLS would send its secret without TLS`);
@@ -85,7 +85,7 @@ function buildSite(
   }
   const sideOf = (direction: Direction): Partial<Site> => {
     const [side, { filter }] = [slot[direction], stages[direction]];
-    return side && filter?.layers.length
+    return side && filter && (filter.layers.length > 0 || filter.denied)
       ? {
           [direction]: {
             ...side,

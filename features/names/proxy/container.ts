@@ -270,7 +270,10 @@ export class ContainerDns {
       this.#await(client, -1);
     };
     if (route !== undefined && answerItself(message.subarray(PREFIX), route.rules, false, deliver)) return;
-    const upstream = route === undefined || client.destroyed ? undefined : this.#connect(route.server);
+    const upstream =
+      route === undefined || client.destroyed
+        ? undefined
+        : this.#connect(route.rules.movedTo ?? route.server);
     if (route === undefined || upstream === undefined) {
       client.destroy();
       return;

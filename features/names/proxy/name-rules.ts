@@ -21,6 +21,8 @@ export interface NameRules {
   onForwarded?(name: string, client: ClientPort): void;
   /** Whether queries that are not allowed are only reported. */
   isAudited?(): boolean;
+  /** The server to ask in place of the container's, which its host no longer uses. */
+  movedTo?: string | undefined;
   /** Returns the search domains of the container, in lower case. */
   searchDomains?(): readonly string[];
 }

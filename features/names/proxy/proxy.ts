@@ -105,7 +105,9 @@ export class DnsProxy {
       rulesOf: () => this.#options.rulesOf?.(address, host),
       // the container could forge answers in its own network namespace (see upstreams.ts)
       connect: (isRestricted) =>
-        isRestricted ? connectHere({ host, port }) : this.#options.connect(address, { host, port }),
+        isRestricted
+          ? connectHere({ host: this.#options.rulesOf?.(address, host)?.movedTo ?? host, port })
+          : this.#options.connect(address, { host, port }),
     });
   }
 

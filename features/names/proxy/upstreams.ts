@@ -38,8 +38,9 @@ export class Upstreams {
   }
 
   /** Sends a query to its server, and later reports and returns the response. There may be none. */
-  send(query: Buffer, { client, server, rules, reply }: Origin): void {
+  send(query: Buffer, { client, server: asked, rules, reply }: Origin): void {
     if (answerItself(query, rules, true, reply)) return;
+    const server = rules.movedTo ?? asked;
     const key = `${client} ${server}`;
     const { upstream, idle } = this.#upstreams.get(key) ?? this.#add(key, server);
     idle.refresh();

@@ -1,13 +1,17 @@
 /** Reports DNS queries that are not allowed like packets that the datapath drops, or only audits. */
 import { DROP_NAME_LIMIT } from '../../../base/core/index.ts';
-import { DropReason, EventType, PolicyDirection } from '../../../bpf/index.ts';
-import type { Endpoint } from '../../../network/datapath/index.ts';
 import { RESERVED } from '../../../base/identity/index.ts';
+import { CtState, DropReason, EventType, PolicyDirection } from '../../../bpf/index.ts';
+import type { Endpoint } from '../../../network/datapath/index.ts';
 import type { FlowEvent } from '../../../observe/index.ts';
 import type { ClientPort } from '../proxy/name-rules.ts';
 
+const SYN = 0x02;
+
 export interface DeniedQuery {
   name: string;
+  /** The number of the deny rule, if one matches. */
+  rule?: number;
   /** Egress for the rules of the client, ingress for those of the server. */
   direction: 'ingress' | 'egress';
   /** Whether the query is forwarded, because the container with these rules is in audit mode. */
@@ -35,9 +39,21 @@ export function refusedAnswerEvent({ name, address, client }: RefusedAnswer): Om
   };
 }
 
+/** Returns the event of an allowed connection that the agent makes for a container, without the policy revision. */
+export function relayedEvent(ends: Pick<DeniedQuery, 'client' | 'server'>): Omit<FlowEvent, 'revision'> {
+  const { dnsName: _, ...event } = deniedQueryEvent({
+    name: '',
+    direction: 'egress',
+    isAudited: true,
+    ...ends,
+  });
+  return { ...event, audit: 0, reason: 0, ctState: CtState.CT_NEW, tcpFlags: SYN };
+}
+
 /** Returns the event of a query, without the policy revision. */
 export function deniedQueryEvent({
   name,
+  rule = 0,
   direction,
   isAudited,
   client,
@@ -64,7 +80,7 @@ export function deniedQueryEvent({
     destinationIdentity: server.identity,
     service: '::',
     length: 0,
-    rule: 0,
+    rule,
     match: 0,
     tcpFlags: 0,
     ctState: 0,

@@ -64,6 +64,7 @@ function rig({ rule, ingress, noWorld, audit, hasSecret }: Setup) {
     },
     endpoints: { isMixed: () => false },
     runtime: { dnsServersOf: () => [...SERVERS, OUTSIDE] },
+    files: { dnsServers: { movedServer: () => undefined } },
     policyLabels: { rulesOf: (each) => declared.of(each) },
   });
   Object.assign(parts.datapath.enforcement, {

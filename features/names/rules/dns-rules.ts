@@ -1,22 +1,24 @@
 /** Decides which DNS names a container may resolve with which server. */
 import { monotonicClock } from '../../../base/core/index.ts';
-import type { Datapath, Endpoint, Owner } from '../../../network/datapath/index.ts';
 import { isMeshIdentity } from '../../../base/identity/index.ts';
+import type { Datapath, Endpoint, Owner } from '../../../network/datapath/index.ts';
+import type { Endpoints, PolicyLabels, Runtime } from '../../../network/endpoint/index.ts';
 import {
   acceptsQuery,
+  type CompiledPolicy,
   isResolvable,
+  nameDenials,
   resolvableNames,
   RuleIndex,
   verdictWithoutSecrets,
   withRules,
 } from '../../../policy/index.ts';
-import type { CompiledPolicy } from '../../../policy/index.ts';
+import type { LearnedNames } from '../learned/learned-names.ts';
+import type { Resolvers } from '../options.ts';
 import type { ClientPort, NameRules } from '../proxy/name-rules.ts';
-import type { Endpoints, PolicyLabels, Runtime } from '../../../network/endpoint/index.ts';
 import type { DeniedQuery, RefusedAnswer } from './denied-query.ts';
 import { type DnsServer, serversAt } from './dns-server.ts';
 import type { ProxiedNames } from './proxied-names.ts';
-import type { LearnedNames } from '../learned/learned-names.ts';
 
 const DNS_PORT = 53;
 const MAX_CACHED = 10_000;
@@ -36,6 +38,7 @@ const COLLECT_MS = 60_000;
 export interface DnsRulesOptions {
   datapath: Datapath;
   runtime: Pick<Runtime, 'dnsServersOf' | 'searchDomainsOf'>;
+  files: Pick<Resolvers, 'dnsServers'>;
   endpoints: Pick<Endpoints, 'isMixed'>;
   learnedNames: LearnedNames;
   policyLabels: Pick<PolicyLabels, 'rulesOf'>;
@@ -131,11 +134,15 @@ export class DnsRules {
     const isListed = (name: string): boolean => isResolvable(lists, name);
     const aliasesOf = (name: string): string[] => this.#aliases.of(endpoint.key, name);
     const isAudited = (): boolean => isOpen && (owner.audit === true || datapath.audit);
+    const subject = { id: owner.identity, labels: owner.labels };
+    const denyingRule = nameDenials(query.policy, subject, datapath.enforcement.context);
     let domains: string[] | undefined;
     return {
       searchDomains: () => (domains ??= [...runtime.searchDomainsOf(owner.containerId)]),
-      isAllowed: (name) => isOpen && (isListed(name) || aliasesOf(name).some(isListed)),
+      isAllowed: (name) =>
+        isOpen && denyingRule(name) === 0 && (isListed(name) || aliasesOf(name).some(isListed)),
       isAudited,
+      movedTo: isTrusted ? this.#options.files.dnsServers.movedServer(owner.containerId, server) : undefined,
       ...(isTrusted && !owner.noWorld && this.#throughProxy(query, isListed)),
       onAlias: (name, targets) => {
         if (isTrusted) this.#aliases.add(endpoint.key, name, targets);
@@ -150,6 +157,7 @@ export class DnsRules {
       onDenied: (name, port) =>
         onDenied({
           name,
+          rule: denyingRule(name),
           direction: 'egress',
           isAudited: isAudited(),
           client: { ...port, address: client, endpoint },

@@ -1,8 +1,19 @@
 /** Decides which names containers reach through the upstream proxy. These resolve to a synthetic address. */
-import { type Cidr, cidrContains, parseCidr } from '../../../base/core/index.ts';
-import { type CompiledRule, METADATA, selectsName } from '../../../policy/index.ts';
 import { Resolver } from 'node:dns/promises';
-import { monotonicClock, parseAddress } from '../../../base/core/index.ts';
+import {
+  type Cidr,
+  cidrContains,
+  monotonicClock,
+  parseAddress,
+  parseCidr,
+} from '../../../base/core/index.ts';
+import {
+  type CompiledRule,
+  isPublicAddress,
+  METADATA,
+  PUBLIC_NAMES,
+  selectsName,
+} from '../../../policy/index.ts';
 
 /** The time limit of a lookup. Clients repeat their query after two seconds or more. */
 const TIMEOUT_MS = 1_500;
@@ -75,6 +86,7 @@ export class ProxiedNames {
       (address) =>
         this.#direct.some((cidr) => cidrContains(cidr, address)) ||
         isInside(address) ||
+        (!isPublicAddress(address) && !isNamed(name, rules, PUBLIC_NAMES)) ||
         isDenied(address, rules),
     );
     if (direct.length > 0) return direct;
@@ -83,11 +95,13 @@ export class ProxiedNames {
   }
 }
 
-function isNamed(name: string, rules: readonly CompiledRule[]): boolean {
+/** Whether a rule allows a name, or has a secret for it. The selector `ignored` does not count. */
+function isNamed(name: string, rules: readonly CompiledRule[], ignored?: string): boolean {
   return rules.some(({ items, rule }) =>
-    [...items.egress.flatMap(({ peers }) => peers.names), ...(rule.secret?.names ?? [])].some((selector) =>
-      selectsName(selector, name),
-    ),
+    [
+      ...items.egress.flatMap(({ verdict, peers }) => (verdict === 'allow' ? peers.names : [])),
+      ...(rule.secret?.names ?? []),
+    ].some((selector) => selector !== ignored && selectsName(selector, name)),
   );
 }
 

@@ -20,6 +20,7 @@ import type { LearnedNames } from '../../names/index.ts';
 import type { Secrets } from '../../secrets/index.ts';
 import type { ClusterContainers } from '../../span/index.ts';
 import { type EdgeSources, traceHere } from '../../trace/index.ts';
+import { isLocalhostItem } from '../rules.ts';
 import type { RunningContainer } from './running-container.ts';
 
 interface Sources extends EdgeSources {
@@ -77,6 +78,11 @@ export async function checkedItems({ presets }: Sources, texts: readonly string[
   for (const item of items) {
     const mistake = ruleMistake(item);
     if (mistake !== undefined) throw refused(`${JSON.stringify(item)}: ${mistake.message}`, mistake.hint);
+    if (isLocalhostItem(item))
+      throw refused(
+        'a running container cannot get a port of localhost',
+        `start it with weir run --allow ${item}`,
+      );
     if (item === 'none') throw refused('"none" allows nothing', 'take allows back with --remove');
   }
   // the items must also keep their meaning in one list

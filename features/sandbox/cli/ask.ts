@@ -95,6 +95,8 @@ async function offer(
 ): Promise<void> {
   io.out(`${inert(container)}: denied ${denialText(denial)}\n`);
   if (denial.hint !== undefined) io.out(`  hint: ${inert(denial.hint)}\n`);
+  if (denial.kind === 'dns' && denial.name === 'host.docker.internal')
+    return io.out('  no allow helps: the container needs --add-host host.docker.internal:host-gateway\n');
   if (denial.allow === undefined) return io.out(`  no allow helps: ${inert(denial.reason ?? '')}\n`);
   for (let rule; (rule = await ruleFor(answers, denial.allow)) !== undefined;) {
     try {

@@ -8,7 +8,7 @@ export interface SandboxContainer extends api.SandboxPlan {
 
 /** Returns the arguments of `docker run` in groups of an option and its value. `network` is a name or an ID. */
 export function containerArguments(container: SandboxContainer, network: string): string[][] {
-  const { labels, mounts, variables, docker } = container;
+  const { labels, mounts, variables, hosts = [], docker } = container;
   const pairs = (option: string, values: Record<string, string>): string[][] =>
     Object.entries(values).map(([name, value]) => [option, `${name}=${value}`]);
   return [
@@ -16,6 +16,7 @@ export function containerArguments(container: SandboxContainer, network: string)
     ['--network', network],
     ...pairs('--label', labels),
     ...mounts.map((mount) => ['--volume', mount]),
+    ...hosts.map((host) => ['--add-host', host]),
     ...pairs('--env', variables),
     [docker.image, ...docker.command],
   ];

@@ -11,6 +11,7 @@ import type { api } from '../../../base/core/index.ts';
 import {
   addressText,
   askedName,
+  denyingEntry,
   findAllowance,
   isSite,
   lacksRule,
@@ -54,8 +55,14 @@ export function destinationName(flow: api.Flow): string {
   const { containerName, dnsNames, ip } = destination;
   const asked = askedName(flow);
   if (asked !== undefined) return clip(asked, MAX_NAME);
+  if (isToLocalhost(flow)) return 'localhost';
   if (containerName !== undefined) return inCluster(containerName, destination);
   return hostEntity(destination) ?? dnsNames?.find(isSite) ?? addressText(ip);
+}
+
+/** Whether the agent has relayed a connection for `weir.localhost`. */
+export function isToLocalhost({ type, verdict, destination }: api.Flow): boolean {
+  return type === 'policy-verdict' && verdict === 'allowed' && destination.ip === '127.0.0.1';
 }
 
 /** Returns undefined for a flow that is no denial. */
@@ -75,10 +82,17 @@ function describePacket(flow: api.Flow): Denial {
 }
 
 function findRemedy(flow: api.Flow): Remedy {
+  const entry = denyingEntry(flow);
+  if (entry !== undefined) return { reason: `it matches --deny '${entry}'` };
   if (flow.reasonCode === DROP_POLICY_DENY)
     return { reason: `a deny rule matches ${flow.ruleLabels.join(', ')}`.trim() };
   if (!lacksRule(flow)) return { reason: flow.reason };
   if (flow.direction === 'ingress') return { reason: 'the ingress rules of the destination deny it' };
+  if (
+    flow.ruleLabels.some((label) => label.startsWith('weir:from=network ')) &&
+    !flow.ruleLabels.some((label) => label.startsWith('weir:from=weir.egress='))
+  )
+    return { reason: 'the option weir.egress of the network denies it' };
   const { item, reason = '' } = findAllowance(flow, 'egress', nameSelector);
   return item === undefined ? { reason } : { allow: item };
 }

@@ -3,9 +3,9 @@ import { mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'n
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
-import { isOn, parseDockerArguments, optionValues } from './docker-arguments.ts';
+import { isOn, optionValues, parseDockerArguments } from './docker-arguments.ts';
+import { openOutputFile } from './files.ts';
 import { refuseOpenings, warningsAbout } from './openings.ts';
-import { openReportFile } from './run.ts';
 import { addedVariables, collectVariables } from './variables.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'weir-run-'));
@@ -57,7 +57,7 @@ test('arguments with which a container can leave the sandbox get a warning', () 
   ];
   for (const flags of risky) assert.equal(warningsAbout(parse(`${flags} alpine`)).length, 1, flags);
   assert.deepEqual(
-    warningsAbout(parse(`-v ${folder}:/src -v /run/weir/ca:/ca -v cache:/c --cap-add NET_ADMIN alpine`)),
+    warningsAbout(parse(`-v ${folder}:/src -v /run/weir/ca:/ca:ro -v cache:/c --cap-add NET_RAW alpine`)),
     [],
   );
 });
@@ -79,13 +79,31 @@ test("the user's variables win, options for Java are joined, and the proxy of Do
 
 test('a report is never written through a link that a container has left, and replaces a forged one', () => {
   const [path, victim] = [join(folder, 'report.json'), written('victim', 'mine')];
-  const write = openReportFile(path);
+  const file = openOutputFile(path, 'the report');
   rmSync(path);
   symlinkSync(victim, path);
-  assert.throws(() => openReportFile(path), /symbolic link/);
-  write({ denied: [1] });
+  assert.throws(() => openOutputFile(path, 'the report'), /symbolic link/);
+  file.write('{"denied": [1, 2, 3]}', false);
+  file.write('{"denied": [1]}', true);
   assert.deepEqual(
     [readFileSync(victim, 'utf8'), JSON.parse(readFileSync(path, 'utf8'))],
     ['mine', { denied: [1] }],
   );
+});
+
+test('NET_ADMIN and a writable mount of the CA get a warning', () => {
+  for (const flags of [
+    '--cap-add net_admin',
+    '-v /run/weir/ca:/ca',
+    '--mount type=bind,src=/run/weir/ca/bundle.crt,dst=/b',
+  ])
+    assert.equal(warningsAbout(parse(`${flags} alpine`)).length, 1, flags);
+  assert.deepEqual(warningsAbout(parse('--mount type=bind,src=/run/weir/ca,dst=/b,readonly alpine')), []);
+});
+
+test("a placeholder does not displace the user's key in another variable", () => {
+  const planned = { ANTHROPIC_AUTH_TOKEN: 'set-by-weir', GH_TOKEN: 'set-by-weir' };
+  assert.deepEqual(addedVariables(planned, { CLAUDE_CODE_OAUTH_TOKEN: 'mine' }, { HOME: folder }), {
+    GH_TOKEN: 'set-by-weir',
+  });
 });

@@ -46,7 +46,19 @@ const SHORT: Record<string, string> = {
   v: 'volume',
   w: 'workdir',
 };
-const OWN_OPTIONS = ['allow', 'secret', 'inspect', 'no-inspect', 'ingress', 'print', 'report'];
+const OWN_OPTIONS = [
+  'allow',
+  'deny',
+  'rules',
+  'learn',
+  'fail-on-denied',
+  'secret',
+  'inspect',
+  'no-inspect',
+  'ingress',
+  'print',
+  'report',
+];
 const EXAMPLE = 'write weir run --allow @pypi -- -it python:3 bash';
 
 /** Throws a usage error if there is no image, or if it is not clear where an option ends. */

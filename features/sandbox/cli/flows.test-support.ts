@@ -50,7 +50,7 @@ export function request(
 }
 
 /** An allowed lookup. */
-export function resolved(query = 'api.test'): api.Flow {
-  const dns = { query, type: 'A', addresses: ['192.0.2.1'], ttl: 60, rcode: 0 };
+export function resolved(query = 'api.test', address = '192.0.2.1'): api.Flow {
+  const dns = { query, type: 'A', addresses: [address], ttl: 60, rcode: 0 };
   return dropped(serial, 53, { type: 'dns', verdict: 'allowed', protocol: 'UDP', reasonCode: 0, dns });
 }

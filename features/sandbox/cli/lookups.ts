@@ -8,20 +8,32 @@ export class Lookups {
   readonly #names = new Map<string, string | undefined>();
   /** Names without a dot that were tried with a search domain. */
   readonly #completed = new Set<string>();
+  /** The name that has resolved to each address last. */
+  readonly #latest = new Map<string, string>();
 
   add({ dns, dnsName, searchDomain }: api.Flow): void {
     const name = dnsName ?? dns?.query;
     if (name === undefined) return;
+    if (dns !== undefined) this.#noteAnswer(dns);
     if (this.#names.size >= MAX_NAMES && !this.#names.has(name)) return;
     this.#names.set(name, searchDomain ?? this.#names.get(name));
     if (searchDomain !== undefined || dns !== undefined) this.#completed.add(name.split('.', 1)[0]!);
   }
 
-  /** A flow also has the names that other containers have resolved to its address. Returns it without these. */
+  #noteAnswer({ query, addresses }: api.FlowDns): void {
+    if (this.#latest.size >= MAX_NAMES) this.#latest.clear();
+    for (const address of addresses) this.#latest.set(address, query);
+  }
+
+  /**
+   * A flow also has the names that other containers have resolved to its address. Returns it without these. Of its own,
+   * a program connects to the one that it has just looked up.
+   */
   withOwnNames(flow: api.Flow): api.Flow {
     const { dnsNames } = flow.destination;
     if (dnsNames === undefined || flow.type === 'l7' || this.#names.size >= MAX_NAMES) return flow;
-    const own = dnsNames.filter((name) => this.#names.has(name));
+    const latest = this.#latest.get(flow.destination.ip);
+    const own = latest === undefined ? dnsNames.filter((name) => this.#names.has(name)) : [latest];
     return { ...flow, destination: { ...flow.destination, dnsNames: own } };
   }
 

@@ -7,6 +7,8 @@ import { type DockerArguments, isOn, optionValues } from './docker-arguments.ts'
 /** The labels that `weir run` sets, with the option for each. */
 const OPTION_OF: Record<string, string> = {
   'weir.egress': '--allow',
+  'weir.egress-deny': '--deny',
+  'weir.localhost': '--allow localhost:PORT',
   'weir.ingress': '--ingress',
   'weir.secrets': '--secret',
   'weir.inspect': '--no-inspect',
@@ -54,7 +56,22 @@ export function warningsAbout(docker: DockerArguments): string[] {
       .filter(containsKey)
       .map((source) => `the mount of ${source}`),
   ];
-  return ways.map((way) => `with ${way}, the container can leave the sandbox`);
+  const changesNetwork = optionValues(docker, 'cap-add').some((name) => /^(CAP_)?NET_ADMIN$/i.test(name));
+  const writable = mountSources(docker, { onlyWritable: true }).filter(
+    (source) => !containsKey(source) && isTrustFolder(source),
+  );
+  return [
+    ...ways.map((way) => `with ${way}, the container can leave the sandbox`),
+    ...(changesNetwork
+      ? [
+          'with --cap-add NET_ADMIN, the container can remove the check of its DNS queries, and send data in them',
+        ]
+      : []),
+    ...writable.map(
+      (source) =>
+        `the mount of ${source} is writable, so the container can change whom all sandboxes trust: add :ro`,
+    ),
+  ];
 }
 
 /** Returns the lines of a file of labels or variables. Throws a usage error for a pipe, which only Docker may read. */
@@ -67,13 +84,19 @@ export function readLines(file: string): string[] {
   throw usage(`${file} is not a regular file, so weir cannot check it`, 'write its lines as options');
 }
 
-function mountSources(docker: DockerArguments): string[] {
+function mountSources(docker: DockerArguments, { onlyWritable = false } = {}): string[] {
+  const given = (option: string, readOnly: RegExp): string[] =>
+    optionValues(docker, option).filter((text) => !onlyWritable || !readOnly.test(text));
   return [
-    ...optionValues(docker, 'volume').flatMap((volume) => /^([/.][^:]*):/.exec(volume)?.[1] ?? []),
-    ...optionValues(docker, 'mount').flatMap(
+    ...given('volume', /:.*[:,]ro(,|$)/).flatMap((volume) => /^([/.][^:]*):/.exec(volume)?.[1] ?? []),
+    ...given('mount', /(^|,)(ro|readonly)(=(1|true))?(,|$)/i).flatMap(
       (mount) => /(?:^|,)(?:source|src)=([/.][^,]*)/i.exec(mount)?.[1] ?? [],
     ),
   ];
+}
+
+function isTrustFolder(source: string): boolean {
+  return `${resolvePath(source)}/`.startsWith('/run/weir/ca/');
 }
 
 function containsKey(source: string): boolean {

@@ -74,6 +74,7 @@ function composeService(container: SandboxContainer): Record<string, unknown> {
     ...composeKeys(LISTS, (option) => optionValues(docker, option)),
     ...composeKeys(SWITCHES, (option) => isOn(docker, option) || undefined),
     labels: { ...optionPairs(docker, 'label', ''), ...labels },
+    extra_hosts: [...optionValues(docker, 'add-host'), ...(container.hosts ?? [])],
     volumes: composeVolumes(container),
     environment: { ...optionPairs(docker, 'env', null), ...variables },
   };

@@ -7,7 +7,8 @@ import { Client } from '../../../base/command/index.ts';
 import type { api } from '../../../base/core/index.ts';
 import { eventually } from '../../../base/core/wait.test-support.ts';
 import { connected, dropped, lookup, request, resolved } from './flows.test-support.ts';
-import { formatReport, type Report, watchSandbox } from './report.ts';
+import { formatReport } from './report-text.ts';
+import { type Report, watchSandbox } from './report.ts';
 import { addRun } from './run-command.ts';
 
 const { fakeAgent } = withCommands(addRun);
@@ -28,7 +29,7 @@ async function reportOf(flows: api.FlowRecord[], first = resolved()): Promise<Re
       response.end(lines(records.slice(-1)), () => isFirst && stream?.write(lines(records)));
     },
   });
-  const watch = await watchSandbox(new Client(agent.socket), 'box');
+  const watch = watchSandbox(new Client(agent.socket), 'box');
   await eventually(() => assert.ok(stream));
   return await watch.finish();
 }
@@ -117,7 +118,7 @@ test('a flood of lookups leaves room for other denials, and makes the report inc
 test('a report is incomplete if flows were lost, or the agent is not running', async () => {
   const lost = await reportOf([{ type: 'lost', count: 1 }, dropped(1, 22)]);
   assert.match(formatReport(lost), /incomplete: the host had more flows/);
-  const watch = await watchSandbox(new Client('/nonexistent/weir.sock'), 'box');
+  const watch = watchSandbox(new Client('/nonexistent/weir.sock'), 'box');
   assert.match(
     formatReport(await watch.finish()),
     /^weir: this report is incomplete: weir agent is not running/,
@@ -125,7 +126,7 @@ test('a report is incomplete if flows were lost, or the agent is not running', a
 });
 
 test('an address that only other containers have resolved is reported as an address', async () => {
-  const { denied } = await reportOf([dropped(1, 443)], resolved('other.test'));
+  const { denied } = await reportOf([dropped(1, 443)], resolved('other.test', '192.0.2.2'));
   assert.deepEqual(
     denied.map(({ allow }) => allow),
     ['192.0.2.1:443/tcp'],

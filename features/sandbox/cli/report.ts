@@ -1,11 +1,11 @@
 /** What a sandbox has reached and what was denied, with the option that would allow each denial. */
+import { existsSync, readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Client } from '../../../base/command/index.ts';
-import { denialText, inert, shellWord, siteText } from './denial-text.ts';
-import { FlowFollower } from './follow-flows.ts';
-import { type Counted, type Reached, Tally, type Totals } from './tally.ts';
 import type { api } from '../../../base/core/index.ts';
 import type { Denial } from './denial.ts';
+import { FlowFollower } from './follow-flows.ts';
+import { Tally, type Totals } from './tally.ts';
 
 const ITEM = /^(?<name>[-\w.*]+):(?<port>\d+)(?:\/tcp)?(?:\s+(?<methods>[A-Z|]+))?(?:\s+(?<path>\/\S*))?$/;
 
@@ -23,17 +23,20 @@ export interface Report extends Totals {
  */
 const PROXY_LOG_MS = 75;
 const PRESETS_MS = 2_000;
-const MAX_LINES = 20;
 
 /**
  * Collects the flows of a sandbox. Call it before the container starts, and `finish` after it has ended. Neither waits
  * long, nor rejects.
  */
-export function watchSandbox(client: Client, containerName: string): Promise<{ finish(): Promise<Report> }> {
+export function watchSandbox(
+  client: Client,
+  containerName: string,
+  onFlow: (flow: api.Flow) => void = () => {},
+): { current(): Report; finish(): Promise<Report> } {
   const tally = new Tally();
   let gap: string | undefined;
   const follower = new FlowFollower(client, containerName, {
-    onFlow: (flow) => tally.add(flow),
+    onFlow: (flow) => onFlow(tally.add(flow)),
     onGap: (reason) => void (gap ??= reason),
   });
   const finish = async (): Promise<Report> => {
@@ -44,74 +47,59 @@ export function watchSandbox(client: Client, containerName: string): Promise<{ f
       await follower.catchUp();
     }
     follower.stop();
-    const totals = tally.totals();
-    const reason =
-      gap ?? (totals.omitted > 0 ? `${totals.omitted} flows did not fit in the lists` : undefined);
-    const state = reason === undefined ? { isComplete: true } : { isComplete: false, reason };
-    return {
-      container: containerName,
-      ...state,
-      ...totals,
-      denied: await withPresets(client, totals.denied),
-    };
+    return withPresets(client, toReport(containerName, tally, gap));
   };
-  return Promise.resolve({ finish });
+  return {
+    current: () => toReport(containerName, tally, gap ?? 'weir run was killed, or still runs'),
+    finish,
+  };
+}
+
+/** `gap` says why flows may be missing. */
+export function toReport(container: string, tally: Tally, gap: string | undefined): Report {
+  const totals = tally.totals();
+  const reason = gap ?? (totals.omitted > 0 ? `${totals.omitted} flows did not fit in the lists` : undefined);
+  return {
+    container,
+    ...(reason === undefined ? { isComplete: true } : { isComplete: false, reason }),
+    ...totals,
+  };
 }
 
 /**
  * Adds the presets that would allow each denial. Each has its own item too, so the report does without them if the
  * agent does not answer.
  */
-async function withPresets(client: Client, denied: Counted[]): Promise<Counted[]> {
-  if (denied.every(({ allow }) => allow === undefined)) return denied;
+export async function withPresets(client: Client, report: Report): Promise<Report> {
+  if (report.denied.every(({ allow }) => allow === undefined)) return report;
   const all = await client.call('listPresets', { timeoutMs: PRESETS_MS }).catch(() => []);
-  return denied.map((denial) => {
+  const denied = report.denied.map((denial) => {
     const presets = presetsFor(denial, all);
     return presets.length === 0 ? denial : { ...denial, presets };
   });
+  return { ...report, denied };
 }
 
-function counted(count: number, noun: string): string[] {
-  return count === 0 ? [] : [`${count} ${noun}${count === 1 ? '' : 's'}`];
+/** Replaces the advice `host:PORT` where this machine listens only on its loopback device, which that does not reach. */
+export function withLocalhostAdvice<Full extends Report>(report: Full): Full {
+  const denied = report.denied.map((denial) => {
+    const port = /^host:(\d+)\/tcp$/.exec(denial.allow ?? '')?.[1];
+    return port !== undefined && isOnlyOnLoopback(Number(port))
+      ? { ...denial, allow: `localhost:${port}` }
+      : denial;
+  });
+  return { ...report, denied };
 }
 
-function reachedLine(site: Reached): string {
-  const counts =
-    site.requests > 0 ? counted(site.requests, 'request') : counted(site.connections, 'connection');
-  const details = [...counts, ...site.secrets.map((name) => `secret ${inert(name)}`)];
-  return `  ${siteText(site)}  ${details.join(', ')}`.trimEnd();
-}
-
-function remedyText({ allow, reason = '', presets = [], kind }: Counted): string {
-  if (allow === undefined) return inert(reason);
-  const notes = [
-    ...(kind === 'dns' ? ['if the port is 443'] : []),
-    ...presets.map((preset) => `or --allow ${shellWord(preset)}`),
-  ];
-  return `--allow ${shellWord(allow)}${notes.length > 0 ? `  # ${notes.join('; ')}` : ''}`;
-}
-
-function deniedLine(denial: Counted): string {
-  const { count, hint } = denial;
-  const lines = [remedyText(denial), ...(hint === undefined ? [] : [`hint: ${inert(hint)}`])];
-  return [`  ${denialText(denial)}${count > 1 ? ` (${count} times)` : ''}`, ...lines].join('\n      ');
-}
-
-function section(title: string, lines: string[]): string[] {
-  const more =
-    lines.length > MAX_LINES ? [`  and ${lines.length - MAX_LINES} more; --report FILE lists them`] : [];
-  return lines.length === 0 ? [] : [`weir: ${title}`, ...lines.slice(0, MAX_LINES), ...more];
-}
-
-/** Returns lines for a terminal, each with its line feed. */
-export function formatReport({ reached, denied, failed, reason }: Report): string {
-  const lines = [
-    ...section('reached', reached.map(reachedLine)),
-    ...section('denied', denied.map(deniedLine)),
-    ...section('allowed, but failed', failed.map(deniedLine)),
-    ...(reason === undefined ? [] : [`weir: this report is incomplete: ${inert(reason)}`]),
-  ];
-  return `${lines.join('\n') || 'weir: nothing was reached, and nothing was denied'}\n`;
+function isOnlyOnLoopback(port: number): boolean {
+  const listener = new RegExp(`: (\\w+):${port.toString(16).toUpperCase().padStart(4, '0')} \\S+ 0A `, 'g');
+  const tables = ['/proc/net/tcp', '/proc/net/tcp6'].filter((path) => existsSync(path));
+  const addresses = tables.flatMap((path) =>
+    Array.from(readFileSync(path, 'utf8').matchAll(listener), ([, address]) => address),
+  );
+  return (
+    addresses.length > 0 && addresses.every((address) => /^(0100007F|0{24}01000000)$/.test(address ?? ''))
+  );
 }
 
 function matchesName(pattern: string, name: string): boolean {

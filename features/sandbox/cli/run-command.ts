@@ -26,6 +26,11 @@ export function addRun(program: Command, context: Context): void {
       ),
     )
     .addOption(
+      listed('--deny <rule>', "deny a domain or a request, whatever allows it: 'a.com:443 DELETE /.*'"),
+    )
+    .addOption(listed('--rules <file>', 'allow the entries of this file, which has the format of a preset'))
+    .option('--learn <file>', 'allow all public sites, and write the rules that would have sufficed')
+    .addOption(
       listed(
         '--secret <name>',
         'add this secret to requests; allows its domains unless --allow names one of them',
@@ -41,6 +46,7 @@ export function addRun(program: Command, context: Context): void {
     .addOption(listed('--ingress <rule>', 'accept connections, as in host:3000 (default: none)'))
     .option('--network <name>', 'use this network of weir (default: weir-sandbox, which is created)')
     .option('--report <file>', 'write what was reached and denied as JSON')
+    .option('--fail-on-denied', 'exit with 77 if something was denied')
     .option('--quiet', 'print no report')
     .addOption(
       new Option('--print [form]', 'start nothing; show the container as a command and for Compose').choices([

@@ -1,26 +1,25 @@
 /** weir run: asks the agent what a sandbox needs, lets Docker run it, and reports on it. */
-import {
-  closeSync,
-  constants,
-  fstatSync,
-  ftruncateSync,
-  lstatSync,
-  openSync,
-  rmSync,
-  writeFileSync,
-} from 'node:fs';
+import { resolve } from 'node:path';
 import { type Client, CommandError, type Io, printable, USAGE, usage } from '../../../base/command/index.ts';
 import type { api } from '../../../base/core/index.ts';
 import { containerArguments, type SandboxContainer } from './container.ts';
 import { type DockerArguments, isOn, optionValues, parseDockerArguments } from './docker-arguments.ts';
 import { runDocker } from './docker.ts';
+import { readRuleFile } from './files.ts';
+import { asJob, JobOutputs, NOT_STARTED } from './job.ts';
 import { findNetwork } from './network.ts';
 import { refuseOpenings, warningsAbout } from './openings.ts';
-import { formatReport, type Report, watchSandbox } from './report.ts';
+import { formatReport } from './report-text.ts';
+import { type Report, withLocalhostAdvice } from './report.ts';
+import { NO_REQUEST } from './tally.ts';
 import { addedVariables, collectVariables, proxiesIn } from './variables.ts';
 
 export interface RunOptions {
   allow?: string[];
+  deny?: string[];
+  rules?: string[];
+  learn?: string;
+  failOnDenied?: true;
   secret?: string[];
   noInspect?: string[];
   ingress?: string[];
@@ -30,11 +29,10 @@ export interface RunOptions {
   print?: true | 'docker' | 'compose';
 }
 
-/**
- * The exit code if no container was started. It is that of `docker run`, so that a script can tell it from the exit
- * codes of programs.
- */
-const NOT_STARTED = 125;
+/** The exit code of `--fail-on-denied`: EX_NOPERM of sysexits.h. */
+const DENIED = 77;
+/** Docker's default for `--stop-timeout`. */
+const STOP_SECONDS = 10;
 
 /** Resolves to the exit code of the container. */
 export async function runSandbox(
@@ -63,19 +61,49 @@ async function planContainer(
   docker: DockerArguments,
 ): Promise<SandboxContainer> {
   refuseOpenings(docker);
-  if (options.report !== undefined && isOn(docker, 'detach'))
-    throw usage(
-      '--report needs the end of the container, and -d does not wait for it',
-      'leave out one of them',
-    );
-  const { allow, ingress, secret: secrets, noInspect, network } = options;
+  refuseConflicts(options, docker);
+  const { deny, ingress, secret: secrets, noInspect, network } = options;
+  const allow = options.learn === undefined ? options.allow : [...(options.allow ?? []), '*'];
+  const ruleFiles = options.rules?.map(readRuleFile);
   const own = collectVariables(docker, io.env);
-  const body = { allow, ingress, secrets, noInspect, network, image: docker.image, proxies: proxiesIn(own) };
+  const body = {
+    allow,
+    deny,
+    ruleFiles,
+    ingress,
+    secrets,
+    noInspect,
+    network,
+    image: docker.image,
+    proxies: proxiesIn(own),
+  };
   const ask = (): Promise<api.SandboxPlan> => client.call('planSandbox', { body });
   const first = await ask();
   const plan = options.print === undefined && (await pull(docker, first)) ? await ask() : first;
   const warnings = [...plan.warnings, ...warningsAbout(docker), ...surprisesIn(docker, plan.labels)];
-  return { ...plan, docker, warnings, variables: addedVariables(plan.variables, own, io.env) };
+  // the user's own address for a name wins
+  const hosts = (plan.hosts ?? []).filter(
+    (host) => !optionValues(docker, 'add-host').some((own) => own.split(/[:=]/)[0] === host.split(':')[0]),
+  );
+  return { ...plan, docker, warnings, hosts, variables: addedVariables(plan.variables, own, io.env) };
+}
+
+function refuseConflicts(options: RunOptions, docker: DockerArguments): void {
+  const waiting = Object.entries({
+    report: options.report,
+    learn: options.learn,
+    'fail-on-denied': options.failOnDenied,
+  }).find(([, value]) => value !== undefined)?.[0];
+  if (waiting !== undefined && isOn(docker, 'detach'))
+    throw usage(
+      `--${waiting} needs the end of the container, and -d does not wait for it`,
+      'leave out one of them; "weir report" works with -d',
+    );
+  if (
+    options.learn !== undefined &&
+    options.rules?.some((path) => resolve(path) === resolve(options.learn ?? '')) === true
+  )
+    throw usage('--learn would replace the file of --rules', 'write to another file, and compare them');
 }
 
 /** Pulls the image if `docker run` would, because the plan depends on it. Resolves to whether it has. */
@@ -107,7 +135,7 @@ async function start(
   container: SandboxContainer,
 ): Promise<number> {
   const { docker, network } = container;
-  const write = options.report === undefined ? undefined : openReportFile(options.report);
+  const outputs = new JobOutputs(options);
   // By its ID, so that the start fails if Docker's command talks to another dockerd than the agent.
   const id = network.id ?? (await findNetwork(client, network, options.network === undefined));
   const { name, flags } = chooseName(docker);
@@ -115,25 +143,31 @@ async function start(
   if (io.interrupted.aborted) throw new CommandError('interrupted before the start');
   const run = (): Promise<number> =>
     runDocker(words, { interactive: isOn(docker, 'interactive'), tty: isOn(docker, 'tty') });
-  if (isOn(docker, 'detach') || (options.quiet && write === undefined)) return run();
-  const report = await runWatched(client, name, run);
-  const hasRun = report.exitCode !== NOT_STARTED || report.reached.length + report.denied.length > 0;
-  if (options.quiet === undefined && hasRun) io.err(formatReport(report));
-  write?.(report);
-  return report.exitCode;
+  if (isOn(docker, 'detach')) return run();
+  const stopSeconds = Number(optionValues(docker, 'stop-timeout').at(-1) ?? STOP_SECONDS);
+  const runJob = (): Promise<number> => asJob({ io, client, name, stopSeconds }, run);
+  if (options.quiet && !outputs.isWanted && options.failOnDenied === undefined) return runJob();
+  const report = withLocalhostAdvice(await outputs.collect(client, name, runJob));
+  return conclude(io, options, outputs, report);
 }
 
-async function runWatched(
-  client: Client,
-  name: string,
-  run: () => Promise<number>,
-): Promise<Report & { exitCode: number }> {
-  const watch = await watchSandbox(client, name);
-  const exitCode = await run().catch(async (error: unknown) => {
-    await watch.finish();
-    throw error;
-  });
-  return { ...(await watch.finish()), exitCode };
+/** Shows and writes the report. Returns the exit code. */
+function conclude(
+  io: Io,
+  options: RunOptions,
+  outputs: JobOutputs,
+  report: Report & { exitCode: number },
+): number {
+  const hasRun = report.exitCode !== NOT_STARTED || report.reached.length + report.denied.length > 0;
+  if (options.quiet === undefined && hasRun) io.err(formatReport(report));
+  outputs.write(report, hasRun);
+  const hasDenials = report.denied.some(({ reason }) => reason?.startsWith(NO_REQUEST) !== true);
+  if (options.failOnDenied === undefined || !hasRun || (report.isComplete && !hasDenials))
+    return report.exitCode;
+  io.err(
+    `weir: exit code ${DENIED}, because ${hasDenials ? 'something was denied' : 'denials may be missing'}; the container's was ${report.exitCode}\n`,
+  );
+  return DENIED;
 }
 
 /** Returns the container's name, and the flags that set it. The report needs it before the container exists. */
@@ -181,40 +215,4 @@ function fixedNames(docker: DockerArguments, egress: string): string[] {
     const item = `${peer.includes(':') ? `[${peer}]` : peer}:PORT`;
     return `with --add-host, rules and secrets for ${name} do not apply: write --allow ${item}`;
   });
-}
-
-const { O_WRONLY, O_CREAT, O_TRUNC, O_NOFOLLOW, O_APPEND } = constants;
-
-/**
- * The file of `--report`. It is often in a folder that the container can write. Opens the file at once, and returns the
- * function that writes it. No link that a container has left is followed.
- */
-export function openReportFile(path: string): (report: object) => void {
-  const isStream = /^\/(dev|proc)\/(std|fd\/|self\/|null)/.test(path);
-  const fd = attempt(path, () =>
-    openSync(path, isStream ? O_WRONLY | O_APPEND : O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW),
-  );
-  return (report) =>
-    attempt(path, () => {
-      const text = `${JSON.stringify(report, undefined, 2)}\n`;
-      if (isStream || lstatSync(path, { throwIfNoEntry: false })?.ino === fstatSync(fd).ino) {
-        if (!isStream) ftruncateSync(fd);
-        writeFileSync(fd, text);
-      } else {
-        rmSync(path, { force: true });
-        writeFileSync(path, text, { flag: 'wx' });
-      }
-      closeSync(fd);
-    });
-}
-
-function attempt<T>(path: string, run: () => T): T {
-  try {
-    return run();
-  } catch (error) {
-    const { code, message } = error as NodeJS.ErrnoException;
-    throw new CommandError(
-      `cannot write the report to ${path}: ${code === 'ELOOP' ? 'it is a symbolic link' : message}`,
-    );
-  }
 }

@@ -38,7 +38,8 @@ const MAX_CONNECTIONS = 4_096;
 const SAME_LOOKUP_MS = 1_000;
 const DNS_PORT = 53;
 const UNTRUSTED = 'the client does not trust';
-const UNUSED = "closed without a request: a spare connection, or a client that does not trust weir's CA";
+/** The proxy cannot tell a client that rejects its certificate from one that needs no request. No rule has denied it. */
+export const NO_REQUEST = 'closed without a request';
 
 type Site = Pick<Reached, 'name' | 'port' | 'protocol'>;
 
@@ -69,27 +70,38 @@ export class Tally {
   /** Whether a connection was allowed, about which the proxy may report more. */
   hasConnected = false;
 
-  add(seen: api.Flow): void {
+  /** Returns the flow with only the names that this container has looked up. */
+  add(seen: api.Flow): api.Flow {
     this.#lookups.add(seen);
     const flow = this.#lookups.withOwnNames(seen);
     const denial = describeDenial(flow);
     if (denial !== undefined) this.#deny(flow, denial);
     else if (flow.type === 'l7') this.#addRequest(flow);
     else if (flow.type === 'policy-verdict' && flow.destination.port !== DNS_PORT) this.#addConnection(flow);
+    return flow;
   }
 
+  /** More flows may follow, so it counts the open connections only in its result. */
   totals(): Totals {
-    for (const sockets of this.#open.keys()) this.#settle(sockets);
-    const reached = [...this.#reached.values()];
+    const entries = structuredClone(this.#reached);
+    let omitted = this.#omitted;
+    for (const site of this.#open.values()) {
+      const entry = site === 'denied' ? undefined : entryIn(entries, site);
+      if (entry !== undefined) entry.connections++;
+      else if (site !== 'denied') omitted++;
+    }
+    const reached = [...entries.values()];
     const denied = [...this.#denied.values()]
       .filter(({ kind, name }) => kind !== 'dns' || !this.#lookups.isVariant(name))
       .map((denial) => {
         const isUsed = reached.some(({ name, requests }) => name === denial.name && requests > 0);
-        return isUsed && denial.reason?.startsWith(UNTRUSTED) === true
-          ? { ...denial, reason: UNUSED }
-          : denial;
+        if (denial.reason?.startsWith(UNTRUSTED) !== true) return denial;
+        const cause = isUsed
+          ? ": a spare connection, or a client that does not trust weir's CA"
+          : `. If ${denial.reason}`;
+        return { ...denial, reason: NO_REQUEST + cause };
       });
-    return { reached, denied, failed: [...this.#failed.values()], omitted: this.#omitted };
+    return { reached, denied, failed: [...this.#failed.values()], omitted };
   }
 
   #addConnection(flow: api.Flow): void {
@@ -161,9 +173,14 @@ export class Tally {
   }
 
   #findEntry(site: Site): Reached | undefined {
-    const key = JSON.stringify(site);
-    if (this.#reached.has(key)) return this.#reached.get(key);
-    if (this.#reached.size >= MAX_ENTRIES) return void this.#omitted++;
-    return this.#reached.set(key, { ...site, connections: 0, requests: 0, secrets: [] }).get(key);
+    return entryIn(this.#reached, site) ?? void this.#omitted++;
   }
+}
+
+/** Adds a site that is new. Returns undefined if the list is full. */
+function entryIn(entries: Map<string, Reached>, site: Site): Reached | undefined {
+  const key = JSON.stringify(site);
+  if (!entries.has(key) && entries.size < MAX_ENTRIES)
+    entries.set(key, { ...site, connections: 0, requests: 0, secrets: [] });
+  return entries.get(key);
 }

@@ -13,6 +13,13 @@ const PROXIES = ['http', 'https', 'ftp', 'all'].flatMap((kind) => [
   `${kind.toUpperCase()}_PROXY`,
 ]);
 
+/** Clients take the first variable that they find of such a group, so a placeholder would displace the user's key. */
+const RIVALS = [
+  ['ANTHROPIC_API_KEY', 'ANTHROPIC_AUTH_TOKEN', 'CLAUDE_CODE_OAUTH_TOKEN'],
+  ['GH_TOKEN', 'GITHUB_TOKEN'],
+  ['GEMINI_API_KEY', 'GOOGLE_API_KEY'],
+];
+
 /** Returns the variables of `--env-file` and `--env`. One without a value has that of `env`, as in Docker. */
 export function collectVariables(docker: DockerArguments, env: Io['env']): Variables {
   const files = optionValues(docker, 'env-file').filter((file) =>
@@ -29,7 +36,8 @@ export function collectVariables(docker: DockerArguments, env: Io['env']): Varia
 /** Returns the variables to add. The user's own win, but options for Java are joined. */
 export function addedVariables(planned: Variables, own: Variables, env: Io['env']): Variables {
   const cleared = injectsProxy(env) ? Object.fromEntries(PROXIES.map((name) => [name, ''])) : {};
-  const added = Object.entries({ ...planned, ...cleared }).filter(([name]) => !Object.hasOwn(own, name));
+  const taken = [...Object.keys(own), ...RIVALS.filter((group) => group.some((name) => own[name])).flat()];
+  const added = Object.entries({ ...planned, ...cleared }).filter(([name]) => !taken.includes(name));
   const java = JAVA in planned && JAVA in own ? { [JAVA]: `${planned[JAVA]} ${own[JAVA]}` } : {};
   return { ...Object.fromEntries(added), ...java };
 }

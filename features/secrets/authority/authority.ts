@@ -4,6 +4,7 @@ import {
   chmodSync,
   closeSync,
   constants,
+  existsSync,
   fchmodSync,
   ftruncateSync,
   lstatSync,
@@ -30,9 +31,10 @@ import {
   writeDurably,
 } from '../../../base/core/index.ts';
 import { loadServerIssuer, type ServerIssuer } from '../../../cluster/index.ts';
+import { IMAGE_ROOTS_FOLDER, readImageRoots, storedIds, storeImageRoots } from './image-roots.ts';
 import { certificateBytes, certificatesIn } from './pem.ts';
 import { createRoot, formatRoot, readRoot, type Root, ROOT_NAME } from './root.ts';
-import { buildTrustFiles } from './trust.ts';
+import { buildTrustFiles, TRUST_TARGET } from './trust.ts';
 
 /** In the state folder: the key and the certificates of the authority. */
 export const AUTHORITY_FILE = 'authority.pem';
@@ -72,8 +74,10 @@ export class Authority {
   readonly #problems = new Map<string, string>();
   #current: { root: Root; sites: SiteCertificates; isStored: boolean } | undefined;
   #roots: { host: string; upstream: string; version?: string } = { host: '', upstream: '' };
-  /** The files for containers, and what they were made of. */
-  #trust: { roots: string; own: string; files: Record<string, string | Buffer> } | undefined;
+  /** The files for containers, and what they were made of. `images` are those whose bundles are written. */
+  #trust:
+    | { roots: string; own: string; files: Record<string, string | Buffer>; images: Set<string> }
+    | undefined;
 
   private constructor(options: AuthorityOptions) {
     this.#options = options;
@@ -203,12 +207,31 @@ export class Authority {
     this.#roots = roots;
   }
 
+  /**
+   * Returns the folder, as a container has it, whose bundle also contains these certificates of its image. Throws
+   * HostError AUTHORITY_FAILED.
+   */
+  trustFolderWith(certificates: readonly string[]): string {
+    const id = storeImageRoots(join(this.#options.stateDir, IMAGE_ROOTS_FOLDER), certificates, this.roots());
+    if (id === undefined) return TRUST_TARGET;
+    this.#writeBundle();
+    return `${TRUST_TARGET}/${id}`;
+  }
+
   #writeBundle(): void {
     const folder = join(this.#options.runDir, BUNDLE_FOLDER);
     const [roots, own] = [this.roots(), this.#current?.root.certificate ?? ''];
     if (this.#trust?.roots !== roots || this.#trust.own !== own)
-      this.#trust = { roots, own, files: buildTrustFiles(roots, own) };
+      this.#trust = { roots, own, files: buildTrustFiles(roots, own), images: new Set() };
     try {
+      const stored = join(this.#options.stateDir, IMAGE_ROOTS_FOLDER);
+      for (const id of storedIds(stored)) {
+        if (this.#trust.images.has(id) && existsSync(join(folder, id))) continue;
+        const files = buildTrustFiles(roots + readImageRoots(stored, id), own, `${TRUST_TARGET}/${id}`);
+        for (const [name, content] of Object.entries(files))
+          writeMountedFile(join(folder, id, name), content);
+        this.#trust.images.add(id);
+      }
       for (const [name, content] of Object.entries(this.#trust.files))
         writeMountedFile(join(folder, name), content);
     } catch (cause) {

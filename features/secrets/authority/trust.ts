@@ -6,29 +6,37 @@ import { certificateBytes, certificatesIn } from './pem.ts';
 
 /** Where containers mount the folder. */
 export const TRUST_TARGET = '/run/weir/ca';
-const BUNDLE = `${TRUST_TARGET}/bundle.crt`;
 
-export const TRUST_VARIABLES: Readonly<Record<string, string>> = {
-  SSL_CERT_FILE: BUNDLE,
-  CURL_CA_BUNDLE: BUNDLE,
-  REQUESTS_CA_BUNDLE: BUNDLE,
-  GIT_SSL_CAINFO: BUNDLE,
-  CARGO_HTTP_CAINFO: BUNDLE,
-  NODE_EXTRA_CA_CERTS: BUNDLE,
-  GRPC_DEFAULT_SSL_ROOTS_FILE_PATH: BUNDLE,
-  JAVA_TOOL_OPTIONS: `-Djavax.net.ssl.trustStore=${TRUST_TARGET}/bundle.p12`,
-  APT_CONFIG: `${TRUST_TARGET}/apt.conf`,
-  SYSTEM_WGETRC: `${TRUST_TARGET}/wgetrc`,
-};
+/** `folder` is where the container has the files. */
+export function trustVariables(folder = TRUST_TARGET): Record<string, string> {
+  const bundle = `${folder}/bundle.crt`;
+  return {
+    SSL_CERT_FILE: bundle,
+    CURL_CA_BUNDLE: bundle,
+    REQUESTS_CA_BUNDLE: bundle,
+    GIT_SSL_CAINFO: bundle,
+    CARGO_HTTP_CAINFO: bundle,
+    NODE_EXTRA_CA_CERTS: bundle,
+    GRPC_DEFAULT_SSL_ROOTS_FILE_PATH: bundle,
+    JAVA_TOOL_OPTIONS: `-Djavax.net.ssl.trustStore=${folder}/bundle.p12`,
+    APT_CONFIG: `${folder}/apt.conf`,
+    SYSTEM_WGETRC: `${folder}/wgetrc`,
+  };
+}
 
-/** Returns the files of the folder by name. The CA is last in the bundle, so a rotation changes no byte of the roots. */
-export function buildTrustFiles(roots: string, own: string): Record<string, string | Buffer> {
-  const variables = Object.entries(TRUST_VARIABLES).map(([name, value]) => `${name}=${value}\n`);
+/** Returns the files of a folder by name. The CA is last in the bundle, so a rotation changes no byte of the roots. */
+export function buildTrustFiles(
+  roots: string,
+  own: string,
+  folder = TRUST_TARGET,
+): Record<string, string | Buffer> {
+  const variables = Object.entries(trustVariables(folder)).map(([name, value]) => `${name}=${value}\n`);
   return {
     'ca.crt': own,
     'bundle.p12': buildJavaStore(roots + own),
-    'apt.conf': `Acquire::https::CAInfo "${BUNDLE}";\n`,
-    wgetrc: `ca_certificate = ${BUNDLE}\n`,
+    'apt.conf': `Acquire::https::CAInfo "${folder}/bundle.crt";\n`,
+    wgetrc: `ca_certificate = ${folder}/bundle.crt\n`,
+    npmrc: '//registry.npmjs.org/:_authToken=set-by-weir\n', // for the recipe @npm
     env: variables.join(''),
     'bundle.crt': roots + own, // last, because Docker's start waits for it
   };

@@ -33,6 +33,8 @@ const outcomeHint = '"weir secret list" shows whether it was changed';
 interface SetOptions extends OutputOptions {
   for?: string[];
   header?: string[];
+  basic?: string;
+  query?: string;
   file?: string;
   fromCommand?: string;
   every?: string;
@@ -59,7 +61,7 @@ function requireOnlyName(words: readonly string[]): void {
 }
 
 async function readSpec(io: Io, name: string, options: SetOptions): Promise<api.SecretSpec> {
-  const { for: names, header: [header, ...others] = [], file } = options;
+  const { for: names, header: [header, ...others] = [], basic, query, file } = options;
   if (others.length > 0) throw usage('a secret has one --header', 'set one secret for each header');
   const pems = await readPems(io, options);
   const renewal = renewalSpec(options);
@@ -69,6 +71,8 @@ async function readSpec(io: Io, name: string, options: SetOptions): Promise<api.
     ...renewal,
     ...(names && { names }),
     ...(header !== undefined && { header }),
+    ...(basic !== undefined && { basic }),
+    ...(query !== undefined && { query }),
     ...(hasValue && { value: await readValue(io, name, file) }),
   };
 }
@@ -105,7 +109,8 @@ function readValue(io: Io, name: string, file = '-'): Promise<string> {
 function changeText({ secret }: api.SecretChange): string {
   const { name, kind, names, header } = secret;
   const where = (names.length === 0 ? '' : ` for ${names.join(', ')}`) + renewalText(secret);
-  if (header !== undefined) return `Set secret ${name}: header ${header}${where}\n`;
+  if (header !== undefined)
+    return `Set secret ${name}: ${header.startsWith('?') ? 'parameter' : 'header'} ${header}${where}\n`;
   const note = kind === 'value' ? '; the label weir.secrets needs --for and --header' : '';
   return `Set secret ${name}${where}. Policy files can use it${note}\n`;
 }
@@ -139,7 +144,7 @@ function addSet(group: Command, context: Context): void {
     .argument('<name>', 'name of the secret, as in the label weir.secrets or in rules')
     .option(
       '--for <names>',
-      'the only places that may get the value, as NAME[:PORT][/PATH] (may be repeated)',
+      'the only places that may get the value, as NAME[:PORT][/PATH] (may be repeated); or a recipe such as @github',
       collect,
     )
     .option(
@@ -147,6 +152,8 @@ function addSet(group: Command, context: Context): void {
       "header for containers with the label, as in 'Authorization: Bearer {}'",
       collect,
     )
+    .option('--basic <user>', "in place of --header: send the value as this user's password")
+    .option('--query <name>', 'in place of --header: send the value as this parameter of the URL')
     .option('--file <path>', 'read the value from this file')
     .option(
       '--from-command <command>',

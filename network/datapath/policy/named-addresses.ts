@@ -2,10 +2,16 @@
  * External addresses to which the DNS names of rules have resolved. Addresses that the rules treat alike share an
  * identity, so a new address usually needs one write to the ipcache and none to the policy map.
  */
-import { addressBytes, cidrContains, parseCidr } from '../../../base/core/index.ts';
-import type { Cidr } from '../../../base/core/index.ts';
+import { cidrContains, parseCidr } from '../../../base/core/index.ts';
 import type { CidrIdentities } from '../../../base/identity/index.ts';
-import { type CompiledPolicy, METADATA, type Peer } from '../../../policy/index.ts';
+import {
+  type CompiledPolicy,
+  finalAddress,
+  isPublicAddress,
+  METADATA,
+  type Peer,
+  PUBLIC_NAMES,
+} from '../../../policy/index.ts';
 import type { Ipcache } from './ipcache.ts';
 
 /**
@@ -22,9 +28,6 @@ const NEVER = [
   'ff00::/8',
   ...METADATA,
 ].map(parseCidr);
-
-/** Addresses that NAT64 gateways translate to the IPv4 address in their last bytes (RFC 6052). */
-const TRANSLATED = parseCidr('64:ff9b::/96');
 
 /** Names of an address that events contain. An address of a content delivery network can have thousands. */
 const MAX_SHOWN = 10;
@@ -68,7 +71,7 @@ export class NamedAddresses {
     const own = new Set([...host, ...nodes.map(({ address }) => address)]);
     const ranges = [...NEVER, ...cluster.map(parseCidr)];
     const isExternal = (address: string): boolean => {
-      const cidr = translated(parseCidr(address));
+      const cidr = parseCidr(finalAddress(address));
       return !own.has(cidr.address) && !ranges.some((range) => cidrContains(range, cidr));
     };
     const added = addresses.filter(
@@ -170,16 +173,11 @@ function nameGroups(
   const ranges = policy.cidrs.map(parseCidr).toSorted((a, b) => b.length - a.length);
   const groups = new Map<string, Group>();
   for (const address of addresses) {
-    const selectors = [...new Set(selectorsOf(address))].toSorted();
+    const fits = (selector: string): boolean => selector !== PUBLIC_NAMES || isPublicAddress(address);
+    const selectors = [...new Set(selectorsOf(address))].filter(fits).toSorted();
     if (selectors.length === 0) continue;
     const cidr = parseCidr(address);
     groups.set(address, { selectors, within: ranges.find((range) => cidrContains(range, cidr))?.text });
   }
   return groups;
-}
-
-/** Returns the address to which packets to `cidr`, which is one address, are sent in the end. */
-function translated(cidr: Cidr): Cidr {
-  if (!cidrContains(TRANSLATED, cidr)) return cidr;
-  return parseCidr(addressBytes(cidr.address).subarray(12).join('.'));
 }

@@ -212,6 +212,21 @@ export const FEATURES: readonly Feature[] = [
     },
   },
   {
+    name: 'denied names and requests',
+    containers: {
+      careful: {
+        host: 1,
+        labels: ['weir.egress=*.example:443', 'weir.egress-deny=api.example, docs.example:443 DELETE'],
+        flags: ['--volume', BUNDLE],
+      },
+    },
+    allows: { 'a request beside a denied one': passes('careful', 'https://docs.example/') },
+    denies: {
+      'a denied name': fails('careful', 'https://api.example/'),
+      'a denied request': fails('careful', 'https://docs.example/', '-X', 'DELETE'),
+    },
+  },
+  {
     name: 'presets',
     prepare: ({ hosts }) => writePreset(hosts[1], 'docs', 'docs.example:443 GET|HEAD'),
     containers: { reader: { host: 1, labels: ['weir.egress=@docs, @pypi'], flags: ['--volume', BUNDLE] } },

@@ -1,0 +1,103 @@
+/** The life of a sandbox without `-d`: it ends with `weir run`, and its files are written however that ends. */
+import type { Client, Io } from '../../../base/command/index.ts';
+import { openOutputFile, type OutputFile } from './files.ts';
+import { Learner } from './learn.ts';
+import { type Report, watchSandbox } from './report.ts';
+
+/**
+ * The exit code if no container was started. It is that of `docker run`, so that a script can tell it from the exit
+ * codes of programs.
+ */
+export const NOT_STARTED = 125;
+/** The signals with which a runner or a closed terminal ends a job. */
+const ENDING: NodeJS.Signals[] = ['SIGTERM', 'SIGHUP'];
+/** A SIGKILL leaves the files as they were this long before. */
+const WRITE_MS = 200;
+
+interface Job {
+  io: Io;
+  client: Client;
+  name: string;
+  /** The time that the container has after a signal that ends the job. Negative for no limit. */
+  stopSeconds: number;
+}
+
+/** Runs Docker's command while the agent watches this process. Resolves to the exit code. */
+export async function asJob(
+  { io, client, name, stopSeconds }: Job,
+  run: () => Promise<number>,
+): Promise<number> {
+  await client.call('startJob', { id: name });
+  // without an answer, the agent stops the container when this process is gone
+  const end = (failed: boolean): Promise<void> =>
+    client.call('endJob', { id: name, query: { failed } }).then(
+      ({ isStopped }) =>
+        void (
+          isStopped && io.err(`weir: stopped ${name}, because a sandbox without -d ends with weir run\n`)
+        ),
+      () => {},
+    );
+  let timer: NodeJS.Timeout | undefined;
+  const onSignal = (): void => {
+    if (stopSeconds >= 0) timer ??= setTimeout(() => void end(false), stopSeconds * 1000);
+  };
+  for (const signal of ENDING) process.on(signal, onSignal);
+  let exitCode = NOT_STARTED;
+  try {
+    return (exitCode = await run());
+  } finally {
+    clearTimeout(timer);
+    for (const signal of ENDING) process.off(signal, onSignal);
+    await end(exitCode === NOT_STARTED);
+  }
+}
+
+/** The files of `--report` and `--learn`. */
+export class JobOutputs {
+  readonly #report: OutputFile | undefined;
+  readonly #rules: OutputFile | undefined;
+  readonly #learner = new Learner();
+
+  /** Opens the files. Throws CommandError. */
+  constructor({ report, learn }: { report?: string; learn?: string }) {
+    this.#report = report === undefined ? undefined : openOutputFile(report, 'the report');
+    this.#rules = learn === undefined ? undefined : openOutputFile(learn, 'the rules');
+  }
+
+  get isWanted(): boolean {
+    return (this.#report ?? this.#rules) !== undefined;
+  }
+
+  /** Collects the flows while `run` runs, and keeps the report's file up to date. */
+  async collect(
+    client: Client,
+    name: string,
+    run: () => Promise<number>,
+  ): Promise<Report & { exitCode: number }> {
+    let timer: NodeJS.Timeout | undefined;
+    const writeCurrent = (hasFlows: boolean): void => {
+      timer = undefined;
+      try {
+        this.write(watch.current(), hasFlows, false);
+      } catch {
+        // the last write reports it
+      }
+    };
+    const watch = watchSandbox(client, name, (flow) => {
+      if (this.#rules !== undefined) this.#learner.add(flow);
+      if (this.isWanted) timer ??= setTimeout(() => writeCurrent(true), WRITE_MS);
+    });
+    writeCurrent(false);
+    const [result] = await Promise.allSettled([run()]);
+    const report = await watch.finish();
+    clearTimeout(timer);
+    if (result.status === 'rejected') throw result.reason;
+    return { ...report, exitCode: result.value };
+  }
+
+  /** The former rules stay unless the container has run. */
+  write(report: Report, hasRun: boolean, isLast = true): void {
+    this.#report?.write(`${JSON.stringify(report, undefined, 2)}\n`, isLast);
+    if (hasRun) this.#rules?.write(this.#learner.text(report), isLast);
+  }
+}

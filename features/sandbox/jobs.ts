@@ -1,0 +1,164 @@
+/**
+ * Ends a sandbox with its `weir run`. A CI runner kills that process, and Docker would leave the container running with
+ * its keys. The records are stored, so that this also holds across a restart of the agent.
+ */
+import type { Socket } from 'node:net';
+import { type api, badRequest, KeyedLock, monotonicClock } from '../../base/core/index.ts';
+import { peerCredentials, processBirth } from '../../base/kernel/index.ts';
+import type { DockerClient } from '../../driver/index.ts';
+import type { Endpoints, Records } from '../../network/endpoint/index.ts';
+import { ENDED_LABEL } from '../../policy/index.ts';
+
+const PREFIX = 'jobs/';
+/** Docker may still start a container whose command has just been killed. */
+const LATE_START_MS = 30_000;
+const KILL_MS = 20_000;
+
+interface Job {
+  name: string;
+  pid: number;
+  birth: string;
+  /** The ID of a container that had the name before, and is not the job's. */
+  other?: string;
+}
+
+interface WatchedJob extends Job {
+  /** Known once the container has started, and kept if it is renamed. */
+  containerId?: string;
+  /** When the process was first found missing, on the monotonic clock. */
+  endedAt?: number;
+  /** The addresses of the container, while it is being stopped. */
+  cutOff?: string[];
+}
+
+interface Sources {
+  endpoints: Pick<Endpoints, 'list' | 'sandboxOf' | 'updateSandbox'>;
+  docker: Pick<DockerClient, 'kill'>;
+}
+
+export class JobTable {
+  /** By process and name. */
+  readonly jobs = new Map<string, WatchedJob>();
+  readonly #records: Records;
+
+  constructor(records: Records) {
+    this.#records = records;
+  }
+
+  async load(): Promise<void> {
+    for (const { value } of await this.#records.list(PREFIX))
+      this.jobs.set(jobKey(value as Job), value as Job);
+  }
+
+  async add(job: Job): Promise<void> {
+    await this.#records.put(PREFIX + jobKey(job), job);
+    this.jobs.set(jobKey(job), { ...job });
+  }
+
+  async forget(job: Job): Promise<void> {
+    this.jobs.delete(jobKey(job));
+    await this.#records.delete(PREFIX + jobKey(job));
+  }
+
+  /** Returns the identity label that denies everything, for a container that is being stopped. */
+  labelsFor(addresses: readonly string[]): string[] {
+    const isCutOff = [...this.jobs.values()].some(({ cutOff }) =>
+      cutOff?.some((each) => addresses.includes(each)),
+    );
+    return isCutOff ? [`${ENDED_LABEL}=true`] : [];
+  }
+}
+
+function jobKey({ name, pid }: Pick<Job, 'name' | 'pid'>): string {
+  return `${pid}/${name}`;
+}
+
+export class Jobs {
+  readonly #parts: Sources;
+  readonly #table: JobTable;
+  readonly #onStopped: (container: string, containerId: string) => void;
+  readonly #lock = new KeyedLock();
+
+  constructor(parts: Sources, table: JobTable, onStopped: (container: string, containerId: string) => void) {
+    [this.#parts, this.#table, this.#onStopped] = [parts, table, onStopped];
+  }
+
+  get isIdle(): boolean {
+    return this.#table.jobs.size === 0;
+  }
+
+  /** `client` is the connection of `weir run`. */
+  async start(name: string, client: Socket): Promise<api.SandboxJob> {
+    const { pid = 0 } = peerCredentials(client) ?? {};
+    const birth = processBirth(pid);
+    if (birth === undefined)
+      throw badRequest(
+        'the agent cannot see the process of weir run, so the sandbox could outlive it',
+        'run the agent in the PID namespace of the host, or add -d',
+      );
+    // what an ended job has left is stopped first, and its record does not take the new container for a late one
+    for (const old of [...this.#table.jobs.values()])
+      if (old.name === name && processBirth(old.pid) !== old.birth) await this.end(name, old.pid, false);
+    const other = this.#parts.endpoints
+      .list()
+      .find(({ containerName }) => containerName === name)?.containerId;
+    await this.#table.add({ name, pid, birth, ...(other !== undefined && { other }) });
+    return { container: name, isStopped: false };
+  }
+
+  /**
+   * `hasFailed`: Docker's command has failed. If another job has the name too, Docker has refused it to this one, and the
+   * container stays. Otherwise the command may have lost its connection to a container that runs.
+   */
+  async end(name: string, pid: number, hasFailed: boolean): Promise<api.SandboxJob> {
+    const job = this.#table.jobs.get(jobKey({ name, pid }));
+    const isOfOther =
+      hasFailed && [...this.#table.jobs.values()].some((each) => each !== job && each.name === name);
+    const isStopped = job !== undefined && !isOfOther && (await this.#stop(job));
+    if (job !== undefined) await this.#table.forget(job);
+    return { container: name, isStopped };
+  }
+
+  /** Stops the containers whose process has ended. If that fails for one, it rejects after the others. */
+  async review(): Promise<void> {
+    const results = await Promise.allSettled(
+      [...this.#table.jobs.values()].map(async (job) => {
+        if (processBirth(job.pid) === job.birth) return void this.#endpointsOf(job);
+        job.endedAt ??= monotonicClock.now();
+        if (
+          (await this.#stop(job)) ||
+          job.containerId !== undefined ||
+          monotonicClock.now() - job.endedAt > LATE_START_MS
+        )
+          await this.#table.forget(job);
+      }),
+    );
+    for (const result of results) if (result.status === 'rejected') throw result.reason;
+  }
+
+  #endpointsOf(job: WatchedJob): ReturnType<Endpoints['list']> {
+    const all = this.#parts.endpoints.list().filter(({ containerId }) => containerId !== '');
+    const named = all.find(
+      ({ containerName, containerId }) => containerName === job.name && containerId !== job.other,
+    );
+    if (named !== undefined) job.containerId ??= named.containerId;
+    return all.filter(({ containerId }) => containerId === job.containerId);
+  }
+
+  /** Resolves to whether a container was running. It loses its network first, because Docker may not answer. */
+  #stop(job: WatchedJob): Promise<boolean> {
+    return this.#lock.run(job.name, async () => {
+      const { endpoints, docker } = this.#parts;
+      job.cutOff = this.#endpointsOf(job)
+        .flatMap(({ ipv4, ipv6 }) => [ipv4, ipv6])
+        .filter(Boolean);
+      if (job.containerId === undefined) return false;
+      const sandbox = endpoints.sandboxOf(job.cutOff[0] ?? '');
+      // the container is killed all the same
+      if (sandbox !== undefined) await endpoints.updateSandbox(sandbox).catch(() => {});
+      const wasRunning = await docker.kill(job.containerId, AbortSignal.timeout(KILL_MS));
+      if (wasRunning) this.#onStopped(job.name, job.containerId);
+      return wasRunning;
+    });
+  }
+}

@@ -1,0 +1,101 @@
+import assert from 'node:assert/strict';
+import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { after, test } from 'node:test';
+// past the index: only the trace needs the first
+import { getsSecret, secretPaths } from '../../policy/secret-target.ts';
+import { changedSecret } from './change.ts';
+import { BUILT_IN_RECIPES, readRecipe } from './recipe.ts';
+import { headerValue, secretTexts } from './secret.ts';
+import { Secrets } from './secrets.ts';
+
+const folder = mkdtempSync(join(tmpdir(), 'weir-recipes-'));
+after(() => rmSync(folder, { recursive: true }));
+const GITHUB = changedSecret('github', { names: ['@github'], value: 'token' }, undefined);
+
+function sent(recipe: string, url: string): string[] {
+  const { hostname, pathname, search } = new URL(`https://${url}`);
+  return readRecipe(recipe, [BUILT_IN_RECIPES])
+    .bindings.filter(({ names }) => getsSecret(secretPaths(names, hostname), pathname + search))
+    .map(
+      ({ header }) =>
+        `${header.name}: ${header.user === undefined ? headerValue(header, 'T') : `${header.user}:T`}`,
+    );
+}
+
+test('each built-in recipe is valid, and sends its key in the scheme of the path', () => {
+  for (const file of readdirSync(BUILT_IN_RECIPES)) readRecipe(file.replace('.yaml', ''), [BUILT_IN_RECIPES]);
+  for (const [recipe, url, ...headers] of [
+    ['github', 'api.github.com/user', 'Authorization: Bearer T'],
+    ['github', 'github.com/a/b.git/info/refs?service=git-upload-pack', 'Authorization: x-access-token:T'],
+    ['github', 'github.com/settings/tokens'],
+    ['gitlab', 'gitlab.com/api/v4/projects/a%2Fb', 'PRIVATE-TOKEN: T'],
+    ['gitlab', 'gitlab.com/a/b/c.git/git-receive-pack', 'Authorization: oauth2:T'],
+    ['huggingface', 'huggingface.co/a/b/resolve/main/c.json', 'Authorization: Bearer T'],
+    ['huggingface', 'huggingface.co/datasets/a/b/info/refs', 'Authorization: hf_user:T'],
+    ['npm', 'registry.npmjs.org/@a%2fb', 'Authorization: Bearer T'],
+  ])
+    assert.deepEqual(sent(recipe!, url!), headers, url);
+});
+
+test("a user's recipe replaces the built-in one, however an editor has saved it", () => {
+  const text = '# mine\nvariables: A\nsend:\n- for: a.example\n  basic: 007\n';
+  for (const content of [
+    text,
+    `\ufeff${text.replaceAll('\n', '\r\n')}`,
+    Buffer.from(`\ufeff${text}`, 'utf16le'),
+  ]) {
+    writeFileSync(join(folder, 'npm.yml'), content);
+    const { names, header, variables } = readRecipe('npm', [folder, BUILT_IN_RECIPES]);
+    assert.deepEqual([names, header.user, variables], [['a.example'], '007', ['A']]);
+  }
+});
+
+test('a wrong recipe gets one line with its file', () => {
+  for (const [text, message] of [
+    ['send: [', /wrong\.yaml: [^\n]*line \d/],
+    ['sent: []', /has the key "sent"/],
+    ['send:\n- for: a.example', /item 1 of send needs header, basic or query/],
+    ['send:\n- for: "*.com"\n  basic: a', /sites of other owners/],
+    ['send:\n- {for: a.example, basic: a}\n- {for: a.example/b, basic: b}', /each needs a path/],
+  ] as const) {
+    writeFileSync(join(folder, 'wrong.yaml'), text);
+    assert.throws(() => readRecipe('wrong', [folder]), message);
+  }
+  assert.throws(() => readRecipe('../wrong', [folder]), /unknown recipe/);
+});
+
+test('a new value keeps the recipe, and other names or headers replace it only together', () => {
+  assert.deepEqual(changedSecret('github', { value: 'next' }, GITHUB), { ...GITHUB, value: 'next' });
+  assert.throws(() => changedSecret('github', { names: ['a.example'], value: 'v' }, GITHUB), /of a recipe/);
+  assert.throws(
+    () => changedSecret('github', { names: ['@github, a.example'], value: 'v' }, undefined),
+    /its own names/,
+  );
+  const { bindings, variables } = changedSecret(
+    'github',
+    { names: ['a.example'], query: 'key', value: 'v' },
+    GITHUB,
+  );
+  assert.deepEqual([bindings, variables], [undefined, undefined]);
+  assert.ok(secretTexts(GITHUB).includes(btoa('x-access-token:token')));
+});
+
+test('reads a file of format 3', async () => {
+  const header = { name: 'Authorization', template: 'Basic {}', user: 'me' };
+  const bindings = [
+    { names: ['a.example/git/.*'], header },
+    { names: ['b.example'], header: { name: '?key', template: '{}' } },
+  ];
+  const secret = {
+    names: ['a.example/git/.*', 'b.example'],
+    header,
+    bindings,
+    variables: ['A'],
+    value: 'v',
+    setAt: '2026-12-29T00:00:00.000Z',
+  };
+  writeFileSync(join(folder, 'a.json'), JSON.stringify({ format: 3, secret }));
+  assert.deepEqual((await Secrets.open(folder)).list(), [{ ...secret, name: 'a' }]);
+});

@@ -1,0 +1,144 @@
+/**
+ * Decides whether an entry of `weir.egress-deny` matches a request. An allow rule must match no spelling that a server
+ * could read as another request; a denial must match every one that it could read as the same.
+ */
+import { hostPattern, selectsName } from '../resolve/dns-name.ts';
+import type { DeniedSite } from '../rule.ts';
+import { compileAutomaton } from './automaton.ts';
+import { type ByteSet, hasAtMost, hasByte, namedClass, toByteSet } from './byte-set.ts';
+import { matchesEmpty, partsIn } from './compose.ts';
+import type { Clause } from './filter.ts';
+import { parsePattern, type Pattern } from './pattern.ts';
+import { MARK } from './query-split.ts';
+import type { HttpRequest } from './request.ts';
+
+export type Denials = readonly Clause<DeniedSite>[];
+
+const SLASHES = String.raw`[/\\]|%2f|%5c`;
+const SEPARATORS = `${SLASHES}|;|%3b`;
+
+/** Regular expressions that JavaScript and PCRE read alike. They ignore case, and a line feed ends the target. */
+export const SPELLED = {
+  /**
+   * A path that could stand for any other. It has a dot segment, a fragment, a byte outside ASCII, or an escape that is
+   * invalid, doubled, overlong, or of a character that needs none.
+   */
+  anyPath: String.raw`[^?\n]*?(?:%(?:00|25[\da-f]{2}|c[01]|2[de]|3\d|[46][1-9a-f]|[57][\da]|5f|7e|(?![\da-f]{2}))|[^!-~\n]|\x23|(?:${SEPARATORS})\.{1,2}(?:${SEPARATORS}|%20|[?\n]))`,
+  /** The headers with which a server replaces the path, and those with which it replaces the method. */
+  pathHeader: 'x[-_](?:original|rewrite)[-_]ur[il]',
+  methodHeader: 'x[-_](?:http[-_])?method(?:[-_]override)?',
+  /** A query with a parameter that replaces the method. A name with an escaped letter may be one. */
+  methodParameter: String.raw`[^?\n]*\?(?:[^\n]*[&;])?(?:(?:[_.+]|%20)method|(?:\$|%24)httpmethod|[^=&\n]*%(?:2e|5f|[46][1-9a-f]|[57][\da])[^=&\n\[%]*)=`,
+  /** The types of a POST's body in which frameworks look for the field `_method`. They also do without a type. */
+  formType: 'application/x-www-form-urlencoded|multipart/',
+};
+
+const SLASH = toByteSet('/');
+const UNRESERVED = (namedClass('alnum') ?? 0n) | toByteSet('-._~');
+const ESCAPE_BYTES = (namedClass('xdigit') ?? 0n) | toByteSet('%');
+/** Servlet containers remove the parameters of a segment. */
+const PARAMETERS = '(?:(?:;|%3b)[^/?]*)?';
+const SEPARATOR = parsePattern(`(?:${PARAMETERS}(?:${SLASHES}))+`);
+/** What servers ignore at the end of a path: the format of Rails, slashes, dots and spaces. */
+const END = parsePattern(
+  String.raw`(?:\.json|\.xml)?(?:${PARAMETERS}(?:${SLASHES})|%20|%09|\.)*${PARAMETERS}`,
+);
+const ANY_ESCAPE = parsePattern('%[0-9a-f]{2}');
+
+export function hasRequest({ method, path }: DeniedSite): boolean {
+  return (method ?? path) !== undefined;
+}
+
+/** Returns the methods that an entry denies, as a pattern. A server answers HEAD by running GET. */
+export function deniedMethods(method: string): string {
+  return method.split('|').includes('GET') ? `${method}|HEAD` : method;
+}
+
+/** Returns the pattern for all spellings of the paths of an entry, in lower case and without a query. Throws as `parsePattern`. */
+export function deniedPaths(path: string, ignoresCase: boolean): Pattern {
+  const decoded = path.replaceAll(/%([0-7][\da-f])/gi, String.raw`\x$1`);
+  return { kind: 'sequence', parts: [respelled(withOptionalSlash(parsePattern(decoded, ignoresCase))), END] };
+}
+
+/** Makes `/a/.*` match `/a` too. */
+function withOptionalSlash(pattern: Pattern): Pattern {
+  if (pattern.kind === 'choice') return { ...pattern, parts: pattern.parts.map(withOptionalSlash) };
+  if (pattern.kind !== 'sequence') return pattern;
+  const parts = partsIn(pattern);
+  const at = parts.findLastIndex((part) => !matchesEmpty(part));
+  const [last, before, after] = [parts[at], parts.slice(0, at), parts.slice(at + 1)];
+  if (last === undefined) return pattern;
+  if (last.kind !== 'byte' || last.set !== SLASH)
+    return { ...pattern, parts: [...before, withOptionalSlash(last), ...after] };
+  const tail: Pattern = { kind: 'sequence', parts: [last, ...after] };
+  return { ...pattern, parts: [...before, { kind: 'repeat', part: tail, min: 0, max: 1 }] };
+}
+
+function respelled(pattern: Pattern): Pattern {
+  if (pattern.kind === 'byte') return respelledByte(pattern.set & ~MARK);
+  if (pattern.kind !== 'repeat')
+    return 'parts' in pattern ? { ...pattern, parts: pattern.parts.map(respelled) } : pattern;
+  const { part, max } = pattern;
+  // `.*` and `[^/]+` match escapes as they are
+  const isWide = part.kind === 'byte' && max === Infinity && (part.set & ESCAPE_BYTES) === ESCAPE_BYTES;
+  return { ...pattern, part: isWide ? { kind: 'byte', set: part.set & ~MARK } : respelled(part) };
+}
+
+function respelledByte(set: ByteSet): Pattern {
+  if (set === SLASH) return SEPARATOR;
+  const reserved = set & ~UNRESERVED & ~SLASH;
+  const escapes = hasAtMost(reserved, 1) ? escapeOfByte(reserved) : [ANY_ESCAPE];
+  const parts: Pattern[] = [{ kind: 'byte', set }, ...escapes, ...((set & SLASH) === 0n ? [] : [SEPARATOR])];
+  return parts.length === 1 ? { kind: 'byte', set } : { kind: 'choice', parts };
+}
+
+function escapeOfByte(set: ByteSet): Pattern[] {
+  const bytes =
+    set === 0n ? [] : Array.from({ length: 256 }, (_, byte) => byte).filter((byte) => hasByte(set, byte));
+  return bytes.map((byte) => parsePattern(`%${byte.toString(16).padStart(2, '0')}`));
+}
+
+/** Returns the entries for a server name, which is in lower case. */
+export function denialsOfName(denials: Denials | undefined, name: string): Denials {
+  return (denials ?? []).filter(
+    ({ match }) => name !== '' && selectsName(match.name, name.replace(/\.$/, '')),
+  );
+}
+
+/** Returns the first entry that denies a request. */
+export function findDenial(denials: Denials | undefined, request: HttpRequest): Denials[number] | undefined {
+  const host = request.host.replace(/:\d*$/, '');
+  return denials?.find(
+    ({ match }) =>
+      compileAutomaton(parsePattern(hostPattern(match.name), true))(host) &&
+      (match.method === undefined || mayHaveMethod(request, match.method)) &&
+      (match.path === undefined || mayHavePath(request, match.path)),
+  );
+}
+
+function startsWith(text: string, pattern: string): boolean {
+  return new RegExp(`^(?:${pattern})`, 'i').test(text);
+}
+
+function hasHeader({ headers }: HttpRequest, pattern: string): boolean {
+  return headers.some(([name]) => startsWith(name, `${pattern}$`));
+}
+
+function mayHaveMethod(request: HttpRequest, methods: string): boolean {
+  const types = request.headers.filter(([name]) => name.toLowerCase() === 'content-type');
+  const isForm = types.length !== 1 || types.some(([, value]) => startsWith(value, `${SPELLED.formType}|$`));
+  return (
+    startsWith(request.method, `(?:${deniedMethods(methods)})$`) ||
+    hasHeader(request, SPELLED.methodHeader) ||
+    startsWith(request.path, SPELLED.methodParameter) ||
+    (request.method.toUpperCase() === 'POST' && isForm)
+  );
+}
+
+function mayHavePath(request: HttpRequest, path: string): boolean {
+  return (
+    hasHeader(request, SPELLED.pathHeader) ||
+    startsWith(`${request.path}\n`, SPELLED.anyPath) ||
+    compileAutomaton(deniedPaths(path, true))(request.path.replace(/\?.*/s, '').toLowerCase())
+  );
+}
