@@ -32,6 +32,8 @@ export const historySubsystem = defineSubsystem({
     const takeTraffic = (): TrafficCount[] => {
       const missed = datapath.traffic.missed();
       const counts = datapath.traffic.take();
+      // reads the DNS answers so far: without its name, a new connection would get a second edge, to its address
+      if (counts.length > 0) inputs.monitor.onBatch.emit();
       if (datapath.traffic.missed() > missed) history.missed();
       return counts;
     };
