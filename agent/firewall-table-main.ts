@@ -1,7 +1,7 @@
 /** Entry point of `weir firewall-table`, which the boot and the package use. It needs neither the agent nor its store. */
 import { join } from 'node:path';
 import { describeError, isListening, UserError } from '../base/core/index.ts';
-import { loadAtBoot } from '../features/block/index.ts';
+import { BLOCK_FOLDER, loadAtBoot, StoredLists } from '../features/block/index.ts';
 import { savedContent, FirewallTable, readSaved, type SavedFirewall } from '../features/firewall/index.ts';
 import { loadConfig } from './config/config.ts';
 import { type AgentConfig, SETTINGS } from './config/settings.ts';
@@ -29,8 +29,9 @@ function parseFolders(argv: string[]): Folders | undefined {
   }
 }
 
-function writeTable(saved: SavedFirewall | undefined): string {
-  const content = saved && savedContent(saved);
+async function writeTable({ stateDir }: Folders, saved: SavedFirewall | undefined): Promise<string> {
+  const lists = saved && (await StoredLists.open(join(stateDir, BLOCK_FOLDER)));
+  const content = saved && savedContent(saved, (name) => lists?.set(name));
   const table = new FirewallTable();
   table.write(content);
   table.close();
@@ -52,9 +53,9 @@ async function run([action = '', ...argv]: string[]): Promise<string | undefined
   if (folders === undefined) return USAGE;
   if (await isListening(join(folders.runDir, 'weir.sock')))
     return 'nothing changed: the running agent keeps the table';
-  if (action === 'remove') return writeTable(undefined);
+  if (action === 'remove') return writeTable(folders, undefined);
   // a failure of one does not keep the other from loading
-  await report(async () => writeTable(readSaved(folders.stateDir)));
+  await report(async () => writeTable(folders, readSaved(folders.stateDir)));
   return loadBlockLists(folders);
 }
 

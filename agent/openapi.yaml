@@ -1008,6 +1008,21 @@ paths:
             schema: { type: boolean },
           }
         - { name: name, in: query, description: Name of the file for messages, schema: { type: string } }
+        - {
+            name: set,
+            in: query,
+            description: 'Block nobody, and serve as a set of the host firewall',
+            schema: { type: boolean },
+          }
+        - {
+            name: publicOnly,
+            in: query,
+            description: Leave out private and reserved ranges,
+            schema: { type: boolean },
+          }
+        - { $ref: '#/components/parameters/BlockInbound' }
+        - { $ref: '#/components/parameters/BlockPorts' }
+        - { $ref: '#/components/parameters/RollbackSeconds' }
       requestBody:
         required: true
         content: { text/plain: { schema: { type: string } } }
@@ -1030,6 +1045,9 @@ paths:
             schema: { type: integer, x-checks: { minimum: 1, maximum: 315360000 } },
           }
         - { name: force, in: query, description: Also cut open SSH connections, schema: { type: boolean } }
+        - { $ref: '#/components/parameters/BlockInbound' }
+        - { $ref: '#/components/parameters/BlockPorts' }
+        - { $ref: '#/components/parameters/RollbackSeconds' }
       requestBody:
         required: true
         content: { application/json: { schema: { $ref: '#/components/schemas/BlockEdit' } } }
@@ -1053,6 +1071,25 @@ paths:
             application/json:
               schema: { $ref: '#/components/schemas/BlockChange' }
         default: { $ref: '#/components/responses/Error' }
+  /v1/block/exemptions:
+    get:
+      operationId: listBlockExemptions
+      summary: List the addresses that no list blocks
+      responses:
+        '200': { $ref: '#/components/responses/BlockExemptions' }
+        default: { $ref: '#/components/responses/Error' }
+    patch:
+      operationId: editBlockExemptions
+      summary: Add exemptions, or delete some
+      parameters:
+        - { name: force, in: query, description: Also cut open SSH connections, schema: { type: boolean } }
+      requestBody:
+        required: true
+        content: { application/json: { schema: { $ref: '#/components/schemas/BlockEdit' } } }
+      responses:
+        '200': { $ref: '#/components/responses/BlockExemptions' }
+        default: { $ref: '#/components/responses/Error' }
+      x-checks: { bodyBytes: 2097152 }
   /v1/block/check:
     get:
       operationId: checkBlock
@@ -1205,6 +1242,16 @@ components:
       in: query
       description: Make the change although it cuts an SSH connection
       schema: { type: boolean }
+    BlockInbound:
+      name: inbound
+      in: query
+      description: Block only new inbound connections
+      schema: { type: boolean }
+    BlockPorts:
+      name: ports
+      in: query
+      description: 'Block only packets to these ports, such as 22,8000-8100/tcp'
+      schema: { type: string, maxLength: 512 }
     RollbackSeconds:
       name: rollbackSeconds
       in: query
@@ -1269,6 +1316,9 @@ components:
     Policy:
       description: Policy
       content: { application/json: { schema: { $ref: '#/components/schemas/Policy' } } }
+    BlockExemptions:
+      description: Addresses and CIDRs
+      content: { application/json: { schema: { type: array, items: { type: string } } } }
     Revision:
       description: The new revision and the number of changed rules
       content: { application/json: { schema: { $ref: '#/components/schemas/Revision' } } }
@@ -1412,6 +1462,9 @@ components:
         entries: { type: integer }
         addresses: { type: integer }
         prefixes: { type: integer }
+        set: { type: boolean, description: 'It blocks nobody, and rules of the host firewall can name it' }
+        inbound: { type: boolean, description: It blocks only new inbound connections }
+        ports: { type: string, description: It blocks only packets to these ports }
     BlockEntry:
       type: object
       additionalProperties: false
@@ -1445,6 +1498,7 @@ components:
         address: { type: string }
         blocked: { type: boolean }
         entries: { type: array, items: { $ref: '#/components/schemas/BlockEntry' } }
+        only: { type: string, description: 'What is dropped, unless that is every packet' }
         exemption: { type: string, description: Why a listed address is not blocked }
     Component:
       type: object
@@ -1797,6 +1851,11 @@ components:
           items: { type: string }
           description: Empty if the port is closed; only host on loopback
         except: { type: array, items: { type: string }, description: Peers that a deny rule excludes }
+        node:
+          {
+            type: string,
+            description: 'Another host that holds the floating address, and whose firewall decides',
+          }
         openToIfEnforced: { type: array, items: { type: string }, description: In the modes audit and off }
     FirewallStatus:
       type: object

@@ -7,7 +7,7 @@ import { spread } from './spread.ts';
 import type { Testbed } from './testbed.ts';
 
 export const LIST_SIZE = 100_000;
-const LIMIT = 262_144;
+const MILLION = 1_000_000;
 /** Odd, so that its multiples are all different. bench/burst.c has it too. */
 const STRIDE = 2_654_435_761;
 
@@ -31,17 +31,16 @@ async function millisecondsOf(task: () => Promise<unknown>): Promise<number> {
   return performance.now() - start;
 }
 
-function residentMegabytes({ agentPid }: Testbed): number {
-  return Number(/VmRSS:\s*(\d+)/.exec(readFileSync(`/proc/${agentPid}/status`, 'utf8'))?.[1]) / 1024;
+function peakMegabytes({ agentPid }: Testbed): number {
+  return Number(/VmHWM:\s*(\d+)/.exec(readFileSync(`/proc/${agentPid}/status`, 'utf8'))?.[1]) / 1024;
 }
 
 export async function blockImport(testbed: Testbed, rounds: number): Promise<Report> {
   const { host } = testbed;
-  const files = [20, 21].map((first) => writeList(testbed, `list-${first}`, scattered(first, LIST_SIZE)));
-  const huge = writeList(testbed, 'list-huge', scattered(22, 10 * LIMIT));
+  const files = [20, 21].map((first) => writeList(testbed, `list-${first}`, scattered(first, MILLION)));
+  const huge = writeList(testbed, 'list-huge', scattered(22, 3 * MILLION));
   const load = (file = ''): Promise<string> => host.weir('block', 'import', file, '--list', 'bench');
-  const before = residentMegabytes(testbed);
-  const growth = await load(files[0]).then(() => residentMegabytes(testbed) - before);
+  const peak = await load(files[0]).then(() => peakMegabytes(testbed));
   const refuse = async (): Promise<void> => {
     const { stderr } = await host.attemptWeir('block', 'import', huge, '--list', 'bench');
     if (!stderr.includes('limit')) throw new Error(`the list was not refused for its size: ${stderr}`);
@@ -69,23 +68,24 @@ export async function blockImport(testbed: Testbed, rounds: number): Promise<Rep
     figures: [
       {
         ...row,
-        what: '100,000 addresses until in force',
+        what: 'a million addresses until in force',
         value: spread(times.first),
-        bar: { atMost: 2_000 },
+        bar: { atMost: 10_000 },
       },
       {
         ...row,
-        what: 'replacing them by 100,000 others',
+        what: 'replacing them by a million others',
         value: spread(times.replace),
-        bar: { atMost: 2_000 },
+        bar: { atMost: 10_000 },
       },
       { ...row, what: 'adding one address to them', value: spread(times.one) },
-      { ...row, what: 'refusing ten times the limit', value: spread(times.refuse), bar: { atMost: 1_000 } },
+      { ...row, what: 'refusing three times the limit', value: spread(times.refuse), bar: { atMost: 1_000 } },
       {
-        what: "growth of the agent's memory by the first import",
+        what: "the agent's peak memory in the first import",
         unit: 'MB',
         rounds: 1,
-        value: spread([growth]),
+        value: spread([peak]),
+        bar: { atMost: 250 },
       },
     ],
   };

@@ -13,13 +13,13 @@ import { NETWORKS, SHORT_MS, Testbed } from './testbed.ts';
 
 const CPU = '1';
 const NS_PER_US = 1000;
-const BLOCKED = 100_000;
+const [BLOCKED, RANGES] = [1_000_000, 250_000];
 const SUBNET = '192.168.78';
 const ADDRESSES = { base: `${SUBNET}.1`, weir: `${SUBNET}.2`, again: `${SUBNET}.3` } as const;
 const PORTS = { echo: 7000, accept: 7001 } as const;
 /** Added to a server's port. */
 const OFFSETS = { 'process of the host': 0, 'published port': 100 } as const;
-const LIST = `203.0.113.0/24:22/tcp, all:80, all:443, 10.0.0.0/8:5432/tcp, ${SUBNET}.0/24:7000-7101/tcp`;
+const LIST = '203.0.113.0/24:22/tcp, all:80, all:443, 10.0.0.0/8:5432/tcp, @clients:7000-7101/tcp';
 
 const KINDS: (Comparison & { command: string; port: number; read: (printed: string) => number })[] = [
   {
@@ -58,6 +58,12 @@ async function protect({ host, traffic }: Testbed, outside: LabNamespace): Promi
   );
   writeFileSync(file, addresses.join('\n'));
   await host.weir('block', 'import', file, '--list', 'bench');
+  const ranges = Array.from(
+    { length: RANGES },
+    (_, at) => `${60 + (at >> 15)}.${(at >> 7) & 255}.${(at & 127) * 2}.0/24`,
+  );
+  writeFileSync(file, [...ranges, `${SUBNET}.0/24`].join('\n'));
+  await host.weir('block', 'import', file, '--list', 'clients', '--set');
   host.machine.background([traffic, 'echo', CPU, '7200']);
   await host.weir('firewall', 'set', LIST);
   const { code } = await outside.attempt([
@@ -93,5 +99,9 @@ export async function edgeFirewall(_shared: Testbed, rounds: number): Promise<Re
       const { weir: values, ...against } = await pairedClosely(rounds, contenders);
       ratios.push(compare({ ...kind, what: `${target}: ${kind.what}` }, values, against));
     }
-  return { title: 'Host firewall and 100,000 blocked addresses', sides: ['without', 'with'], ratios };
+  return {
+    title: 'Host firewall with a set of 250,000 ranges, and a million blocked addresses',
+    sides: ['without', 'with'],
+    ratios,
+  };
 }

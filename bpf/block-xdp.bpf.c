@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
-/* Drops packets of blocked sources in the driver, with the maps of block.bpf.c. Tagged frames are left to that program. */
+/*
+ * Drops packets of blocked sources in the driver, with the maps of block.bpf.c. Tagged frames, relayed clients and lists
+ * for some packets are left to that program.
+ */
 #include <linux/if_ether.h>
 #include <linux/ip.h>
 #include <linux/ipv6.h>
@@ -14,15 +17,23 @@ int block_xdp(struct xdp_md *frame)
 	const struct ethhdr *eth = start;
 	const struct iphdr *ip4 = start + ETH_HLEN;
 	const struct ipv6hdr *ip6 = start + ETH_HLEN;
+	const __be16 *ports4 = (const void *)(ip4 + 1), *ports6 = (const void *)(ip6 + 1);
 	struct addr source;
 
-	if ((const void *)(ip4 + 1) > end)
+	if ((const void *)(ports4 + 2) > end)
 		return XDP_PASS;
-	if (eth->h_proto == bpf_htons(ETH_P_IP))
+	if (eth->h_proto == bpf_htons(ETH_P_IP)) {
+		if (ip4->protocol == IPPROTO_UDP && block_is_dhcp(false, ports4))
+			return XDP_PASS;
 		source = addr_from4(ip4->saddr);
-	else if (eth->h_proto == bpf_htons(ETH_P_IPV6) && (const void *)(ip6 + 1) <= end)
+	} else {
+		if (eth->h_proto != bpf_htons(ETH_P_IPV6) || (const void *)(ports6 + 2) > end ||
+		    (ip6->nexthdr == IPPROTO_UDP && block_is_dhcp(true, ports6)))
+			return XDP_PASS;
 		source = addr_from6(&ip6->saddr);
-	else
+	}
+	if (!block_has_source(&source))
 		return XDP_PASS;
-	return block_drops(source, end - start) ? XDP_DROP : XDP_PASS;
+	block_count(end - start);
+	return XDP_DROP;
 }

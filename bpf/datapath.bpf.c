@@ -10,6 +10,7 @@
 #include "lib/l7/connector.h"
 #include "lib/l7/listener.h"
 #include "lib/policy/checksum-guard.h"
+#include "lib/gateway/host-multicast.h"
 #include "lib/gateway/tcp-reset.h"
 #include "lib/stack/forwarded.h"
 #include "lib/stack/input.h"
@@ -126,6 +127,13 @@ int to_container(struct __sk_buff *skb)
 	if (reason || !context)
 		return drop(skb, context ? context->outcome.direction : DIRECTION_INGRESS, reason);
 	return context->l7.to_proxy ? deliver_proxy(skb, context) : TC_ACT_OK;
+}
+
+/* Egress of weir0: broadcast and multicast to and from the host's own sockets. */
+SEC("tc")
+int to_host_device(struct __sk_buff *skb)
+{
+	return host_group_frame(skb);
 }
 
 /* Ingress of the device to the proxy for requests. */
@@ -271,7 +279,9 @@ int from_loopback(struct __sk_buff *skb)
 {
 	if (is_input(skb))
 		return input_receive(skb);
-	if (skb->priority == STACK_COPY || skb->protocol != bpf_htons(ETH_P_IPV6) || !loopback_needs_ipv4(skb))
+	if (skb->priority == STACK_OUTPUT)
+		return output_split(skb);
+	if ( skb->protocol != bpf_htons(ETH_P_IPV6) || !loopback_needs_ipv4(skb))
 		return TC_ACT_UNSPEC;
 	return loopback_receive(skb);
 }

@@ -3,7 +3,7 @@
  * Never loaded. Refers to every type that user space needs, so that the compiler writes it into BTF (see
  * scripts/generate-layout).
  */
-#include "lib/block.h"
+#include "lib/block-scope.h"
 #include "lib/gateway/arp.h"
 #include "lib/dns/dns-proxy.h"
 #include "lib/connection/fast.h"
@@ -63,6 +63,8 @@ EXPORT(struct, unanswered);
 EXPORT(struct, metric);
 EXPORT(struct, block_key);
 EXPORT(struct, block_entry);
+EXPORT(struct, block_rule);
+EXPORT(enum, block_flag);
 EXPORT(enum, drop_reason);
 EXPORT(enum, config_flag);
 EXPORT(enum, trace_level);

@@ -26,9 +26,10 @@ export interface Config {
   host: number;
   mesh: number;
   hostMac: string;
+  host4: number;
 }
 export const configSize = 56;
-export const configOffset = { generation: 0, traceLevel: 4, uplink: 8, natLow: 12, natHigh: 14, flags: 16, overlay: 20, netns: 24, proxy: 32, host: 36, mesh: 40, hostMac: 44 } as const;
+export const configOffset = { generation: 0, traceLevel: 4, uplink: 8, natLow: 12, natHigh: 14, flags: 16, overlay: 20, netns: 24, proxy: 32, host: 36, mesh: 40, hostMac: 44, host4: 52 } as const;
 export function decodeConfig(bytes: Buffer, at = 0): Config {
   return {
     generation: bytes.readUInt32LE(at),
@@ -43,6 +44,7 @@ export function decodeConfig(bytes: Buffer, at = 0): Config {
     host: bytes.readUInt32LE(at + 36),
     mesh: bytes.readUInt32LE(at + 40),
     hostMac: readMac(bytes, at + 44),
+    host4: bytes.readUInt32LE(at + 52),
   };
 }
 export function encodeConfig(value: Config, bytes: Buffer = Buffer.alloc(56), at = 0): Buffer {
@@ -58,6 +60,7 @@ export function encodeConfig(value: Config, bytes: Buffer = Buffer.alloc(56), at
   bytes.writeUInt32LE(value.host, at + 36);
   bytes.writeUInt32LE(value.mesh, at + 40);
   writeMac(bytes, value.hostMac, at + 44);
+  bytes.writeUInt32LE(value.host4, at + 52);
   return bytes;
 }
 
@@ -1360,6 +1363,42 @@ export function encodeBlockEntry(value: BlockEntry, bytes: Buffer = Buffer.alloc
   return bytes;
 }
 
+/** struct block_rule */
+export interface BlockRule {
+  group: number;
+  first: number;
+  last: number;
+  protocol: number;
+  flags: number;
+}
+export const blockRuleSize = 12;
+export const blockRuleOffset = { group: 0, first: 4, last: 6, protocol: 8, flags: 9 } as const;
+export function decodeBlockRule(bytes: Buffer, at = 0): BlockRule {
+  return {
+    group: bytes.readUInt32LE(at),
+    first: bytes.readUInt16LE(at + 4),
+    last: bytes.readUInt16LE(at + 6),
+    protocol: bytes.readUInt8(at + 8),
+    flags: bytes.readUInt8(at + 9),
+  };
+}
+export function encodeBlockRule(value: BlockRule, bytes: Buffer = Buffer.alloc(12), at = 0): Buffer {
+  bytes.writeUInt32LE(value.group, at);
+  bytes.writeUInt16LE(value.first, at + 4);
+  bytes.writeUInt16LE(value.last, at + 6);
+  bytes.writeUInt8(value.protocol, at + 8);
+  bytes.writeUInt8(value.flags, at + 9);
+  return bytes;
+}
+
+/** enum block_flag */
+export const BlockFlag = {
+  BLOCK_OPENS: 1,
+  BLOCK_DIRECT: 2,
+  BLOCK_RELAYED: 4,
+  BLOCK_OPAQUE: 8,
+} as const;
+
 /** enum drop_reason */
 export const DropReason = {
   DROP_NONE: 0,
@@ -1592,11 +1631,10 @@ export const EdgeFlag = {
 export const StackTag = {
   STACK_PUBLISHED: 1996488705,
   STACK_INPUT: 1996488706,
-  STACK_REDIRECTED: 1996488707,
-  STACK_COPY: 1996488708,
   STACK_RESET: 1996488709,
   STACK_ACCEPTED: 1996488710,
   STACK_HIDDEN: 1996488711,
+  STACK_OUTPUT: 1996488712,
 } as const;
 
 /** enum event_type */

@@ -7,4 +7,4 @@ export { addPolicy } from './cli/policy.ts';
 export { addPreset } from './cli/preset.ts';
 export { addService } from './cli/service.ts';
 export { readError } from './cli/policy-files.ts';
-export { revisionLine, change, FORCE_HELP, withChangeOptions } from './cli/policy-change.ts';
+export { revisionLine, change, FORCE_HELP, withChangeOptions, withRollback } from './cli/policy-change.ts';

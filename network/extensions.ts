@@ -1,5 +1,5 @@
 /** Where features and container runtimes add to the network, which does not know them. */
-import type { api } from '../base/core/index.ts';
+import type { api, Call } from '../base/core/index.ts';
 import { defineSubsystem, storeSubsystem } from '../base/feature/index.ts';
 import type { CompiledPolicy, Rule } from '../policy/index.ts';
 import type {
@@ -38,6 +38,11 @@ export class Extensions {
     [];
   /** Return warnings for the line `policy` of `weir status`. */
   readonly policyWarnings: (() => (string | undefined)[])[] = [];
+  /** Keep or undo other changes that wait for `weir policy confirm`. Resolve to whether there were any. */
+  readonly pendingChanges: ((
+    outcome: 'confirm' | 'undo',
+    audit: Call<'confirmPolicy'>['audit'],
+  ) => Promise<boolean>)[] = [];
   /** Run one after the other, just before the restored state is put into force. */
   readonly beforeCommit: (() => void | Promise<void>)[] = [];
 

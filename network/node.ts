@@ -54,6 +54,7 @@ export function nodeFacts(parts: Sources): NodeFacts {
     address: addressOfNode(parts) ?? '',
     version: readBuild().version,
     labels: parts.config.nodeLabels,
+    hasSets: true,
     canStore: hasEtcd(),
     subnets: parts.networks.list().flatMap(({ pools }) => pools),
   };

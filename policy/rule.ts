@@ -161,6 +161,8 @@ export interface IngressItem {
   fromRequires?: LabelSelector[];
   fromCIDR?: string[];
   fromCIDRSet?: CidrRange[];
+  /** Only in `ingress` of a rule for hosts: names of sets of addresses, which each host has for itself. */
+  fromSets?: string[];
   fromEntities?: Entity[];
   toPorts?: PortRule[];
   icmps?: IcmpRule[];

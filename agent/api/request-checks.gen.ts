@@ -418,15 +418,30 @@ export const REQUEST_CHECKS: Partial<Record<string, c.RequestChecks>> = {
       force: c.single(c.flag),
       allowEmpty: c.single(c.flag),
       name: c.single(c.checked(c.text(0))),
+      set: c.single(c.flag),
+      publicOnly: c.single(c.flag),
+      inbound: c.single(c.flag),
+      ports: c.single(c.checked(c.text(0, 512))),
+      rollbackSeconds: c.single(c.decimal(1, 86400)),
     },
   },
   editBlockList: {
     query: {
       seconds: c.single(c.decimal(1, 315360000)),
       force: c.single(c.flag),
+      inbound: c.single(c.flag),
+      ports: c.single(c.checked(c.text(0, 512))),
+      rollbackSeconds: c.single(c.decimal(1, 86400)),
     },
     body: BlockEdit,
     bodyBytes: 16777216,
+  },
+  editBlockExemptions: {
+    query: {
+      force: c.single(c.flag),
+    },
+    body: BlockEdit,
+    bodyBytes: 2097152,
   },
   checkBlock: {
     query: {

@@ -72,7 +72,8 @@ const parts: Sources = sketchOf<Sources>({
   learnedNames: { all: () => [], refused: () => [] },
   config: { nodeName: 'host1' },
   hostFirewall: { policy: { isEnforced: false } },
-  blockLists: { check: () => ({ blocked: false }) },
+  blockLists: { blockers: () => [] },
+  floatingHolders: () => [],
   identities: { get: (id: number) => ({ labels: LABELS.get(id) }), list: () => [] },
   datapath: {
     conntrack: { list: () => Promise.resolve([]) },

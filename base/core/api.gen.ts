@@ -30,6 +30,12 @@ export interface BlockList {
   entries: number;
   addresses: number;
   prefixes: number;
+  /** It blocks nobody, and rules of the host firewall can name it */
+  set?: boolean;
+  /** It blocks only new inbound connections */
+  inbound?: boolean;
+  /** It blocks only packets to these ports */
+  ports?: string;
 }
 export interface BlockEntry {
   list: string;
@@ -53,6 +59,8 @@ export interface BlockCheck {
   address: string;
   blocked: boolean;
   entries: BlockEntry[];
+  /** What is dropped, unless that is every packet */
+  only?: string;
   /** Why a listed address is not blocked */
   exemption?: string;
 }
@@ -487,6 +495,8 @@ export interface FirewallPort {
   openTo: string[];
   /** Peers that a deny rule excludes */
   except: string[];
+  /** Another host that holds the floating address, and whose firewall decides */
+  node?: string;
   /** In the modes audit and off */
   openToIfEnforced?: string[];
 }
@@ -2078,13 +2088,13 @@ export interface Operations {
   };
   importBlockList: {
     id: string;
-    query: { seconds?: number; force?: boolean; allowEmpty?: boolean; name?: string };
+    query: { seconds?: number; force?: boolean; allowEmpty?: boolean; name?: string; set?: boolean; publicOnly?: boolean; inbound?: boolean; ports?: string; rollbackSeconds?: number };
     body: Uint8Array;
     result: BlockChange;
   };
   editBlockList: {
     id: string;
-    query: { seconds?: number; force?: boolean };
+    query: { seconds?: number; force?: boolean; inbound?: boolean; ports?: string; rollbackSeconds?: number };
     body: BlockEdit;
     result: BlockChange;
   };
@@ -2093,6 +2103,18 @@ export interface Operations {
     query: Record<string, never>;
     body: undefined;
     result: BlockChange;
+  };
+  listBlockExemptions: {
+    id: undefined;
+    query: Record<string, never>;
+    body: undefined;
+    result: string[];
+  };
+  editBlockExemptions: {
+    id: undefined;
+    query: { force?: boolean };
+    body: BlockEdit;
+    result: string[];
   };
   checkBlock: {
     id: undefined;

@@ -3,6 +3,9 @@ import { renameSync, writeFileSync } from 'node:fs';
 import { open, readdir, rename, rm } from 'node:fs/promises';
 import path from 'node:path';
 
+/** The content of a file, or its parts. */
+type Content = string | Uint8Array | Uint8Array[];
+
 let writes = 0;
 
 /**
@@ -10,7 +13,7 @@ let writes = 0;
  * error of the system call, the old file is unchanged. Callers must not write the same file concurrently.
  * Without `mode`, only the owner can read it.
  */
-export async function writeDurably(file: string, text: string | Uint8Array, mode?: number): Promise<void> {
+export async function writeDurably(file: string, text: Content, mode?: number): Promise<void> {
   const temporary = `${file}.${process.pid}-${++writes}.tmp`;
   try {
     await writeSynced(temporary, text, mode);
@@ -22,10 +25,10 @@ export async function writeDurably(file: string, text: string | Uint8Array, mode
   await syncFolder(path.dirname(file));
 }
 
-async function writeSynced(file: string, text: string | Uint8Array, mode: number | undefined): Promise<void> {
+async function writeSynced(file: string, text: Content, mode: number | undefined): Promise<void> {
   const handle = await open(file, 'wx', 0o600);
   try {
-    await handle.writeFile(text);
+    for (const part of [text].flat()) await handle.writeFile(part);
     if (mode !== undefined) await handle.chmod(mode);
     await handle.sync();
   } finally {

@@ -94,6 +94,8 @@ export const OPERATIONS = {
   importBlockList: ['put', '/v1/block/lists/{id}'],
   editBlockList: ['patch', '/v1/block/lists/{id}'],
   deleteBlockList: ['delete', '/v1/block/lists/{id}'],
+  listBlockExemptions: ['get', '/v1/block/exemptions'],
+  editBlockExemptions: ['patch', '/v1/block/exemptions'],
   checkBlock: ['get', '/v1/block/check'],
   listAllows: ['get', '/v1/allows'],
   getAllows: ['get', '/v1/allows/{id}'],

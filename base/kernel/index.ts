@@ -66,7 +66,15 @@ export { pipeWith } from './host/pipe.ts';
 export { selectTexts } from './host/sqlite.ts';
 export { argumentsOfProgram, processesNamed, type SocketOwner, socketOwners } from './host/socket-owners.ts';
 export { establishedSockets, listeningSockets, type Transport } from './host/socket-table.ts';
-export * from './host/ssh-connections.ts';
+export { sessionConnections } from './host/sessions.ts';
+export {
+  lockoutError,
+  SSH_PORT,
+  SSH_SERVERS,
+  type SshConnection,
+  sshConnections,
+  sshPorts,
+} from './host/ssh-connections.ts';
 export { hasPort, portUser } from './host/port-user.ts';
 export { createNetworkNamespace, inNetworkNamespace } from './namespace.ts';
 export * from './host/inet-socket.ts';

@@ -1,13 +1,17 @@
 /* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
-/* Block lists: source addresses whose packets the host drops. The maps have the union of all lists. */
+/*
+ * Block lists: source addresses whose packets the host drops. Lists that drop the same packets form a group, and the maps
+ * have the union of each group. Group 0 drops all packets; weir_block_rules describes the others.
+ */
 #pragma once
+#include <linux/in.h>
 #include "drop.h"
 #include "metric.h"
 #include "packet/addr.h"
 
 #define BLOCK_FOREVER 0x7fffffff
-/* Twice the limit: a new list is written before the former one is deleted. */
-#define BLOCK_ROOM (2 * 262144)
+/* A trie needs memory only for its entries. A new list is written before the former one is deleted. */
+#define BLOCK_ROOM (8 << 20)
 #define BLOCK_FAMILY_BITS 32
 #define BLOCK_KEY_BITS (BLOCK_FAMILY_BITS + 128)
 #define BLOCK_DIRECTION 1 /* ingress */
@@ -15,7 +19,7 @@
 
 struct block_key {
 	__u32 prefix_length; /* of family and address */
-	__u32 family;	     /* 4 or 6, so that ::/8 contains no IPv4 address */
+	__u32 family;	     /* 4 or 6, so that ::/8 contains no IPv4 address; the upper 24 bits are the group */
 	struct addr address;
 };
 
@@ -25,18 +29,19 @@ struct block_entry {
 };
 
 /*
- * Single addresses. With 100,000 entries, a hash is five times as fast as a trie.
- * @map blocked address → its expiry | agent | with the block lists
+ * Single IPv4 addresses of group 0. With 100,000 entries, a hash is five times as fast as a trie. Its buckets are
+ * allocated at once, so the agent chooses its size, and replaces the map when that no longer fits.
+ * @map blocked IPv4 address → its expiry | agent | with the block lists
  */
 struct {
 	__uint(type, BPF_MAP_TYPE_HASH);
 	__uint(map_flags, BPF_F_NO_PREALLOC);
-	__uint(max_entries, BLOCK_ROOM);
-	__type(key, struct addr);
+	__uint(max_entries, 4096);
+	__type(key, __be32);
 	__type(value, struct block_entry);
 } weir_block_address SEC(".maps");
 
-/* @map blocked prefix → its expiry | agent | with the block lists */
+/* @map group and blocked prefix → its expiry | agent | with the block lists */
 struct {
 	__uint(type, BPF_MAP_TYPE_LPM_TRIE);
 	__uint(map_flags, BPF_F_NO_PREALLOC);
@@ -62,30 +67,53 @@ static __always_inline bool block_is_current(const struct block_entry *entry)
 	return entry->until == BLOCK_FOREVER || bpf_ktime_get_boot_ns() < entry->until * NS_PER_SECOND;
 }
 
-/* A trie returns only the longest prefix. If that has expired, the search continues with the shorter ones. */
-static __always_inline bool block_has_prefix(struct block_key key)
+/* An address as two arguments: global functions take only numbers. */
+#define HALVES(address) \
+	(address).word[0] | (__u64)(address).word[1] << 32, (address).word[2] | (__u64)(address).word[3] << 32
+
+/*
+ * Whether a prefix of a group blocks an address. A trie returns only the longest prefix. If that has expired, the search
+ * continues with the shorter ones. As a global function, it is verified once.
+ */
+__noinline int block_has_prefix(__u64 first, __u64 second, __u32 group)
 {
+	struct block_key key = { BLOCK_KEY_BITS, 0, { .word = { first, first >> 32, second, second >> 32 } } };
+	const __u32 family = addr_is4(&key.address) ? 4 : 6;
+
+	key.family = group << 8 | family;
 	for (int i = 0; i <= 128; i++) {
 		const struct block_entry *entry = bpf_map_lookup_elem(&weir_block_prefix, &key);
 
 		if (!entry)
 			return false;
-		if (block_is_current(entry))
-			return true;
+		if (block_is_current(entry)) {
+			key.prefix_length = BLOCK_KEY_BITS;
+			key.family = family;
+			return bpf_map_lookup_elem(&weir_block_exempt, &key) ? false : true;
+		}
 		key.prefix_length = entry->prefix_length - 1;
 	}
 	return false;
 }
 
-/* Whether packets of this source are dropped. If so, counts a packet of that length. */
-static __always_inline bool block_drops(struct addr source, __u32 length)
+/* Whether a source is in group 0. */
+static __always_inline bool block_has_source(const struct addr *source)
 {
-	const struct block_key key = { BLOCK_KEY_BITS, addr_is4(&source) ? 4 : 6, source };
-	const struct block_entry *entry = bpf_map_lookup_elem(&weir_block_address, &key.address);
+	const struct block_entry *entry =
+		addr_is4(source) ? bpf_map_lookup_elem(&weir_block_address, &source->word[3]) : 0;
 
-	if (!(entry && block_is_current(entry)) &&
-	    (!block_has_prefix(key) || bpf_map_lookup_elem(&weir_block_exempt, &key)))
-		return false;
+	return (entry && block_is_current(entry)) || block_has_prefix(HALVES(*source), 0);
+}
+
+/* Whether the ports of a datagram are those of DHCP. It always passes, or the host could lose its address. */
+static __always_inline bool block_is_dhcp(bool is6, const __be16 ports[2])
+{
+	const __u16 first = is6 ? 546 : 67;
+
+	return (__u16)(bpf_ntohs(ports[0]) - first) <= 1 && (__u16)(bpf_ntohs(ports[1]) - first) <= 1;
+}
+
+static __always_inline void block_count(__u32 length)
+{
 	metric_count(DROP_BLOCKED, BLOCK_DIRECTION, length);
-	return true;
 }

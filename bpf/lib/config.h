@@ -1,9 +1,8 @@
 /* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
 /* Settings of the host. Changing `generation` puts a new policy into force atomically. */
 #pragma once
+#include "overlay/format.h"
 #include "packet/addr.h"
-
-#define TUNNEL_PORT 8472 /* UDP port for packets between containers of different hosts */
 
 enum config_flag {
 	CONFIG_AUDIT = 1,	   /* log policy denials without enforcing them */
@@ -32,7 +31,8 @@ struct config {
 	__u32 host;    /* ifindex of weir0 */
 	__u32 mesh;    /* ifindex of the WireGuard device to other clusters, 0 = none */
 	__u8 host_mac[6];
-	__u8 unused[6];
+	__u8 unused[2];
+	__u32 host4; /* the IPv4 address of weir0 that is no gateway, as a number */
 };
 
 /* @map policy generation in force, flags, default uplink, masquerade ports | agent | copied */

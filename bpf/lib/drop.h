@@ -311,8 +311,8 @@ enum drop_reason {
 	/*
 	 * NOT_TRANSLATED: No translation between IPv6 and IPv4 for this packet
 	 *
-	 * An IPv6 client uses a published port of a container that has only IPv4. weir translates TCP and UDP, but no
-	 * fragments and no ICMP errors except "packet too big". Send smaller datagrams, or create the network with
+	 * An IPv6 client uses a published port of a container that has only IPv4. weir translates TCP and UDP, but no UDP
+	 * without a checksum, no fragments of TCP, and no ICMP errors except "packet too big". Create the network with
 	 * `--ipv6`.
 	 */
 	DROP_NOT_TRANSLATED = 216,

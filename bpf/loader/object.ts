@@ -43,6 +43,7 @@ export type ProgramName =
   | 'to_connector'
   | 'to_uplink'
   | 'to_loopback'
+  | 'to_host_device'
   | 'reclaim'
   | UplinkProgram;
 /** For devices with Ethernet frames, for tunnels without them, and for the loopback device. */

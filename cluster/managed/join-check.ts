@@ -30,6 +30,8 @@ interface Applicant extends Side {
   urls: readonly string[];
   /** Whether a router translates the address, so that no network card has it. */
   isTranslated: boolean;
+  /** Opens the host firewall to the other end of a check. */
+  welcome: (address: string) => void;
 }
 
 interface CheckRequest extends Side {
@@ -74,9 +76,11 @@ export async function answerCheck(
   store: Store,
   request: unknown,
   own: Omit<CheckResult, 'closed' | 'largest'>,
+  welcome: Applicant['welcome'],
 ): Promise<CheckResult> {
   if (!isRequest(request)) throw new UserError('JOIN_REFUSED', 'the request is not valid');
   await requireToken(store, request.secret);
+  welcome(request.address);
   const mtu = Math.min(own.mtu, request.mtu, MAX_MTU);
   const mark = Buffer.from(request.mark, 'hex');
   const exchange = { address: request.address, mark, mtu, ports: neededUdpPorts(request) };
@@ -126,10 +130,10 @@ async function checkHost(
   // the host that has admitted this one may have been reached at a further address
   if (isMember && source !== own.address && !own.isTranslated) return [otherNetwork(address, source, own)];
   const ports = neededTcpPorts({ hasEtcd: isMember }).filter((port) => port !== PEER_PORT || own.hasEtcd);
-  const [closed, exchanged] = await Promise.all([
-    closedPorts(address, ports),
-    exchangeWith(address, contact, own),
-  ]);
+  own.welcome(address);
+  const exchanged = await exchangeWith(address, contact, own);
+  // its host firewall admits this host only after the exchange
+  const closed = await closedPorts(address, ports);
   if (exchanged === undefined) return blocked(closed, [], ['this host', address]);
   const { result, largest } = exchanged;
   if (result.address !== address) return []; // packets of containers take another path

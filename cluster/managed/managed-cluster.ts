@@ -2,24 +2,34 @@
  * Creates, joins and leaves a cluster that weir manages itself, with its own etcd and certificates. The agent restarts
  * after each of these.
  */
-import { existsSync, readFileSync } from 'node:fs';
 import { X509Certificate } from 'node:crypto';
+import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { HostError, KeyedLock, UserError, writeDurably } from '../../base/core/index.ts';
-import type { Comparison } from '../../base/core/index.ts';
-import type { Log } from '../../base/core/index.ts';
+import {
+  type Comparison,
+  HostError,
+  KeyedLock,
+  Listeners,
+  type Log,
+  UserError,
+  writeDurably,
+} from '../../base/core/index.ts';
 import type { Store } from '../../base/kvstore/index.ts';
 import type { KeyPair } from '../certificates/authority.ts';
 import { loadSigning } from '../certificates/load.ts';
 import { authorityIn } from './admission.ts';
+import { CLIENT_PORT, EtcdProcess, etcdUrl, PEER_PORT } from './etcd-process.ts';
 import type { Found, Hints } from './find-host.ts';
-import { CLIENT_PORT, EtcdProcess, PEER_PORT, etcdUrl } from './etcd-process.ts';
 import { fetchRevocation, JOIN_PORT, requestAdmission } from './join-protocol.ts';
-import { CERTIFICATE_FILES, MembershipFolder, REVOKED_FILE } from './membership.ts';
-import type { Membership, Place } from './membership.ts';
-import { decodeToken, certificateFingerprint } from './token.ts';
-import type { Token } from './token.ts';
+import {
+  CERTIFICATE_FILES,
+  type Membership,
+  MembershipFolder,
+  type Place,
+  REVOKED_FILE,
+} from './membership.ts';
+import { certificateFingerprint, decodeToken, type Token } from './token.ts';
 
 export interface ManagedClusterOptions {
   stateDir: string;
@@ -46,9 +56,14 @@ const discovery = async () => import('../discovery/discovery.ts');
 const RENEWAL_MS = 120 * 86_400_000;
 /** Time in which etcd ends if it cannot start. */
 const FAILURE_MS = 500;
+const VISIT_MS = 30_000;
 
 export class ManagedCluster {
   readonly folder: MembershipFolder;
+  /** Called after this host has become a member of etcd or ceased to be one, and after `visitors` has changed. */
+  readonly onChange = new Listeners();
+  /** The addresses of hosts that check their paths to this one, or it to them, before one of them joins. */
+  readonly visitors: string[] = [];
   /**
    * Set while this host leaves the cluster: its member of etcd is not started again, and the agent does not restart.
    */
@@ -250,6 +265,7 @@ export class ManagedCluster {
     const own = `${membership.node}=${this.peerUrl(membership)}`;
     const next: Membership = { ...membership, etcd: { peers: `${peers},${own}`, state: 'existing' } };
     await this.folder.write(next);
+    this.onChange.emit();
     await this.start();
   }
 
@@ -258,7 +274,18 @@ export class ManagedCluster {
     await this.#etcd.stop();
     const { etcd: _etcd, ...membership } = this.membership!;
     await this.folder.write(membership);
+    this.onChange.emit();
     this.folder.removeData();
+  }
+
+  /** Lets a host reach the ports of a cluster through the host firewall, for as long as a check of the paths takes. */
+  welcome(address: string): void {
+    this.visitors.push(address);
+    this.onChange.emit();
+    setTimeout(() => {
+      this.visitors.shift();
+      this.onChange.emit();
+    }, VISIT_MS).unref();
   }
 
   async setUrls(urls: string[]): Promise<void> {

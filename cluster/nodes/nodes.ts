@@ -10,6 +10,8 @@ export interface NodeFacts {
   version: string;
   /** Its setting `node-labels`. Missing if its version has no host firewall. */
   labels?: string[];
+  /** Missing if its host firewall has no sets. */
+  hasSets?: true;
   /** Subnets of its networks. */
   subnets: string[];
   /** Whether it can run a member of etcd. */

@@ -1,34 +1,48 @@
 /** The commands on block lists. */
-import { type api, describeError, UserError } from '../../base/core/index.ts';
-import { lockoutError, sshConnections } from '../../base/kernel/index.ts';
+import { type api, UserError } from '../../base/core/index.ts';
+import { lockoutError, sessionConnections } from '../../base/kernel/index.ts';
 import { bootSeconds, expiryField, untilAfter } from './boot-time.ts';
-import type { Dropper } from './dropper/dropper.ts';
 import { Entries } from './entries.ts';
-import type { Exemptions } from './exemptions.ts';
+import { type Exemptions, type Needed, publicPart } from './exemptions.ts';
+import type { List } from './list-files.ts';
 import { ListStore, type ListStoreOptions } from './list-store.ts';
+import { type Blocking, findBlockers, findMatches } from './matches.ts';
 import { invalidList, parseEntry } from './parse/entry.ts';
 import { type ListSource, parseList } from './parse/list.ts';
-import { enclosing, type Prefix, prefixText, tryAddressPrefix } from './prefix.ts';
+import { type Prefix, prefixText, tryAddressPrefix } from './prefix.ts';
+import { type Contact, parseScope, prevents } from './scope.ts';
+import { dropsAll, type Scope, scopeText } from './scope-text.ts';
+import { blockStatus } from './status.ts';
+import { EXEMPT, NO_LIST } from './stored-lists.ts';
 
 /** The list of CrowdSec's bans. Only the bouncer changes it. */
 export const CROWDSEC_LIST = 'crowdsec';
 const NAME = /^[a-z\d][\w.-]{0,62}$/i;
 const MAX_WARNINGS = 20;
+/** @limit block lists | exemptions of a host | The change is refused. */
+const MAX_EXEMPTIONS = 4_096;
 
-interface ChangeOptions {
+interface ChangeOptions extends Partial<
+  Record<'set' | 'inbound' | 'publicOnly' | 'allowEmpty', boolean | undefined>
+> {
+  ports?: string | undefined;
   /** How long the entries last. Default: until they are deleted. */
   seconds?: number | undefined;
-  /** Also blocks the client of an open SSH connection. */
+  /** Also cuts an open SSH session. */
   force?: boolean | undefined;
+  rollbackSeconds?: number | undefined;
 }
 
+type Edit = (former: List, exemptions: Exemptions) => { next: List; warnings: string[] };
+
+/** Changes throw UserError HOST_LOCKOUT if they would cut an SSH session, unless they are forced. */
 export class BlockLists {
   readonly store: ListStore;
-  readonly #dropper: Dropper;
+  readonly #options: ListStoreOptions;
 
   constructor(options: ListStoreOptions) {
     this.store = new ListStore(options);
-    this.#dropper = options.dropper;
+    this.#options = options;
   }
 
   /** Puts the stored lists into force. Without CrowdSec, nothing would end its bans, so they are deleted. */
@@ -36,65 +50,85 @@ export class BlockLists {
     await this.store.restore(hasCrowdsec ? [] : [CROWDSEC_LIST]);
   }
 
-  /** Adds entries to a list. An entry that the list has already keeps the later time. Throws UserError HOST_LOCKOUT. */
+  /** Adds entries to a list, which keeps its scope unless the options have one. An entry that it has keeps the later time. */
   async add(list: string, texts: readonly string[], options: ChangeOptions = {}): Promise<api.BlockChange> {
     this.#requireReadable(list);
-    const prefixes = texts.flatMap(parseEntry);
+    const [prefixes, asked] = [texts.flatMap(parseEntry), parseScope(options)];
     const added = Entries.of(prefixes, untilAfter(options.seconds));
-    return this.#change(list, (former, exemptions) => {
+    return this.#change(list, options, (former, exemptions) => {
+      const next = { entries: former.entries.union(added), scope: chooseScope(list, former, asked) };
+      if (next.scope.set === true) return { next, warnings: [] };
       for (const prefix of prefixes) requireBlockable(prefix, exemptions);
-      if (options.force !== true) this.#keepSsh(added, exemptions);
-      return { next: former.union(added), warnings: exemptions.warnings(added) };
+      return { next, warnings: [...exemptions.warnings(added), ...this.#insideWarnings(prefixes)] };
     });
   }
 
   /** Deletes exactly these entries, or all. Idempotent. Warns about those that are still blocked. */
-  async delete(list: string, texts: readonly string[] | 'all'): Promise<api.BlockChange> {
-    if (texts === 'all') return this.#change(list, () => ({ next: Entries.NONE, warnings: [] }));
+  async delete(
+    list: string,
+    texts: readonly string[] | 'all',
+    options: ChangeOptions = {},
+  ): Promise<api.BlockChange> {
+    if (texts === 'all')
+      return this.#change(list, options, ({ scope }) => ({ next: { ...NO_LIST, scope }, warnings: [] }));
     this.#requireReadable(list);
     const prefixes = texts.flatMap(parseEntry);
-    const change = await this.#change(list, (former) => ({
-      next: former.without(Entries.of(prefixes)),
+    const change = await this.#change(list, options, ({ entries, scope }) => ({
+      next: { entries: entries.without(Entries.of(prefixes)), scope },
       warnings: [],
     }));
-    const [lists, { exemptions }] = [this.store.lists(), this.#dropper.survey()];
+    const blocking = this.#present();
     const warnings = prefixes.flatMap((prefix) => {
-      const [other] = findBlockers(prefix, lists, exemptions);
+      const other = findBlockers(prefix, blocking)[0]?.entry;
       return other ? `${prefixText(prefix)} is still blocked by ${other.entry} of list ${other.list}` : [];
     });
     return { ...change, warnings: shortened(warnings) };
   }
 
-  /** Replaces a list. Skips entries that cover a connected subnet. Throws UserError BLOCK_LIST_INVALID or HOST_LOCKOUT. */
-  async import(
-    list: string,
-    source: ListSource,
-    options: ChangeOptions & { allowEmpty?: boolean } = {},
-  ): Promise<api.BlockChange> {
+  /** Replaces a list and its scope. Skips entries that cover a connected subnet. Throws UserError BLOCK_LIST_INVALID. */
+  async import(list: string, source: ListSource, options: ChangeOptions = {}): Promise<api.BlockChange> {
     requireName(list);
-    const entries = await parseList(source, untilAfter(options.seconds));
-    if (entries.size === 0 && options.allowEmpty !== true)
+    const scope = parseScope(options);
+    const read = await parseList(source, untilAfter(options.seconds));
+    if (read.size === 0 && options.allowEmpty !== true)
       throw invalidList(
         `${source.name} has no entries`,
         'check the download; --allow-empty empties the list',
       );
-    return this.#change(list, (_, exemptions) => {
+    const entries = options.publicOnly === true ? publicPart(read) : read;
+    const leftOut =
+      entries === read
+        ? []
+        : [`left out the private and reserved ranges in ${read.countWithout(entries)} of the entries`];
+    return this.#change(list, options, (_, exemptions) => {
+      if (scope.set === true) return { next: { entries, scope }, warnings: leftOut };
       const next = entries.without(exemptions.covering);
-      if (options.force !== true) this.#keepSsh(next, exemptions);
       const skipped = [...entries.without(next)].map(
         ([prefix]) => `skipped ${prefixText(prefix)}: it ${exemptions.ofEntry(prefix)}`,
       );
-      return { next, warnings: [...skipped, ...exemptions.warnings(next)] };
+      return {
+        next: { entries: next, scope },
+        warnings: [...leftOut, ...skipped, ...exemptions.warnings(next)],
+      };
     });
   }
 
   lists(): api.BlockList[] {
-    return [...this.store.lists()].map(([name, { size, addresses }]) => ({
-      name,
-      entries: size,
-      addresses,
-      prefixes: size - addresses,
-    }));
+    return [...this.store.lists()].map(
+      ([
+        name,
+        {
+          entries: { size, addresses },
+          scope,
+        },
+      ]) => ({
+        name,
+        entries: size,
+        addresses,
+        prefixes: size - addresses,
+        ...scope,
+      }),
+    );
   }
 
   /**
@@ -102,16 +136,41 @@ export class BlockLists {
    * @error BLOCK_LIST_NOT_FOUND This host has no list of that name. A list exists only while it has entries.
    */
   entries(list: string): api.BlockEntry[] {
-    const [entries, now] = [this.store.lists().get(list), bootSeconds()];
-    if (entries === undefined)
+    const [found, now] = [this.store.lists().get(list), bootSeconds()];
+    if (found === undefined)
       throw new UserError('BLOCK_LIST_NOT_FOUND', `no block list "${list}" on this host`, {
         hint: 'weir block list shows them',
       });
-    return Array.from(entries, ([prefix, until]) => ({
+    return Array.from(found.entries, ([prefix, until]) => ({
       list,
       entry: prefixText(prefix),
       ...expiryField(until, now),
     }));
+  }
+
+  /** Returns the addresses and prefixes that no list blocks. */
+  exemptions(): string[] {
+    return Array.from(this.#options.stored.get(EXEMPT).entries, ([prefix]) => prefixText(prefix));
+  }
+
+  /** Adds exemptions, or deletes exactly these. Idempotent. Resolves to all. */
+  async exempt(
+    how: 'add' | 'delete',
+    texts: readonly string[],
+    { force }: ChangeOptions = {},
+  ): Promise<string[]> {
+    const given = Entries.of(texts.flatMap(parseEntry));
+    await this.store.update(EXEMPT, ({ entries: former, scope }) => {
+      const entries = how === 'add' ? former.union(given) : former.without(given);
+      if (entries.size > MAX_EXEMPTIONS)
+        throw new UserError('BLOCK_LIST_FULL', `a host has at most ${MAX_EXEMPTIONS} exemptions`, {
+          hint: 'join some',
+        });
+      const { exemptions } = this.store.survey({ exempt: Array.from(entries, ([prefix]) => prefix) });
+      if (how === 'delete' && force !== true) this.#keepSessions({ exemptions });
+      return { entries, scope };
+    });
+    return this.exemptions();
   }
 
   /** Returns the entries that contain an address, and whether its packets are dropped. Throws UserError BAD_ADDRESS. */
@@ -120,56 +179,111 @@ export class BlockLists {
     if (prefix === undefined) throw new UserError('BAD_ADDRESS', `"${text}" is not an IP address`);
     const [address, lists] = [prefixText(prefix), this.store.lists()];
     const found = findMatches(prefix, lists);
-    const entries = found.map(({ match }) => match);
-    if (found[0] === undefined) return { address, blocked: false, entries };
-    const { exemptions } = this.#dropper.survey();
-    if (findBlockers(prefix, lists, exemptions).length > 0) return { address, blocked: true, entries };
-    const own = exemptions.ofSource(prefix);
-    const exemption = own
-      ? `${address} ${own}`
-      : `${found[0].match.entry} ${exemptions.ofEntry(found[0].outer)}`;
-    return { address, blocked: false, entries, exemption };
+    const listed = { address, blocked: false, entries: found.map(({ entry }) => entry) };
+    if (found.length === 0) return listed;
+    const outer = found.find(({ scope }) => scope.set !== true)?.outer;
+    if (outer === undefined) return { ...listed, exemption: 'a set blocks nobody' };
+    const { exemptions, devices } = this.store.survey();
+    const scopes = findBlockers(prefix, { lists, exemptions }).map(({ scope }) => scope);
+    if (scopes.length === 0) return { ...listed, exemption: exemptions.explain(outer, prefix) ?? '' };
+    const inside = this.#options.dropper.explainInside(address, devices);
+    if (inside !== undefined) return { ...listed, exemption: `${address} ${inside}` };
+    const only = [...new Set(scopes.map(scopeText))].join(', and ');
+    return { ...listed, blocked: true, ...(!scopes.some(dropsAll) && { only }) };
+  }
+
+  /** Returns the entries that prevent a connection with an address. */
+  blockers(address: string, contact: Contact): api.BlockEntry[] {
+    return this.check(address).blocked ? this.#preventing(address, contact, this.#present()) : [];
+  }
+
+  /** Throws UserError HOST_LOCKOUT if the lists would cut an SSH session once they spare these networks, and no others. */
+  checkNetworks(networks: Needed): void {
+    if (this.store.lists().size > 0)
+      this.#keepSessions({ exemptions: this.store.survey({ networks }).exemptions });
   }
 
   /** Returns undefined if the host does not use block lists. */
   status(): api.Component | undefined {
-    return blockStatus(this.store, this.#dropper);
+    return blockStatus({ ...this.#options, store: this.store });
   }
 
-  async #change(
-    list: string,
-    change: (former: Entries, exemptions: Exemptions) => { next: Entries; warnings: string[] },
-  ): Promise<api.BlockChange> {
+  async #change(list: string, options: ChangeOptions, edit: Edit): Promise<api.BlockChange> {
     requireName(list);
     let result: Omit<api.BlockChange, 'list' | 'entries'> = { added: 0, removed: 0, warnings: [] };
-    const { size } = await this.store.update(list, (former, exemptions) => {
-      const { next, warnings } = change(former, exemptions);
-      result = {
-        added: next.without(former).size,
-        removed: former.without(next).size,
-        warnings: shortened(warnings),
-      };
+    const change = (former: List, exemptions: Exemptions): List => {
+      const { next, warnings } = edit(former, exemptions);
+      requireSameKind(list, former, next);
+      const [added, removed] = [
+        next.entries.countWithout(former.entries),
+        former.entries.countWithout(next.entries),
+      ];
+      if (next.scope.set === true) {
+        if (options.seconds !== undefined)
+          throw invalidList('the entries of a set do not expire', 'remove --for');
+        this.#options.stored.onSetCheck.emit(list, next.entries, options.force === true);
+      } else if (options.force !== true && next.entries.size > 0)
+        this.#keepSessions({ lists: new Map([[list, next]]), exemptions });
+      result = { added, removed, warnings: shortened(warnings) };
       return next;
+    };
+    const { entries } = await this.store.update(list, change, options.rollbackSeconds);
+    return { list, entries: entries.size, ...result };
+  }
+
+  #present(): Blocking {
+    return { lists: this.store.lists(), exemptions: this.store.survey().exemptions };
+  }
+
+  #preventing(address: string, contact: Contact, blocking: Blocking): api.BlockEntry[] {
+    const prefix = tryAddressPrefix(address);
+    return (prefix ? findBlockers(prefix, blocking) : [])
+      .filter(({ scope }) => prevents(scope, contact, this.#options.dropper.frontends))
+      .map(({ entry }) => entry);
+  }
+
+  /** Returns a line for each single address whose packets no list checks. */
+  #insideWarnings(prefixes: readonly Prefix[]): string[] {
+    const { devices } = this.store.survey();
+    return prefixes.map(prefixText).flatMap((text) => {
+      const inside = !text.includes('/') && this.#options.dropper.explainInside(text, devices);
+      return inside ? `${text} ${inside}, so it is not blocked` : [];
     });
-    return { list, entries: size, ...result };
   }
 
   #requireReadable(list: string): void {
-    const reason = this.store.unreadable.get(list);
+    const reason = this.#options.stored.unreadable.get(list);
     if (reason !== undefined)
       throw invalidList(reason, `import it again, or run weir block delete --all --list ${list}`);
   }
 
-  /** Throws if entries would block the client of an SSH connection. One that is blocked already has nothing to lose. */
-  #keepSsh(entries: Entries, exemptions: Exemptions): void {
-    const lists = new Map([['', entries]]);
-    for (const connection of sshConnections()) {
-      const prefix = tryAddressPrefix(connection.client);
-      const [cause] = prefix ? findBlockers(prefix, lists, exemptions) : [];
-      if (cause !== undefined && !this.check(connection.client).blocked)
+  /** Throws if a change would cut a connection of an SSH session. One that is blocked already has nothing to lose. */
+  #keepSessions(change: Pick<Blocking, 'exemptions'> & Partial<Blocking>): void {
+    const after = { lists: this.store.lists(), ...change };
+    for (const connection of sessionConnections()) {
+      const { client, port, protocol, isOutgoing } = connection;
+      const contact = isOutgoing === true ? 'outgoing' : { protocol, port };
+      const [cause] = this.#preventing(client, contact, after);
+      if (cause === undefined || this.#preventing(client, contact, this.#present()).length > 0) continue;
+      if (this.#options.dropper.explainInside(client, this.store.survey().devices) === undefined)
         throw lockoutError(`blocking ${cause.entry}`, [connection], 'add --force if that is not yours');
     }
   }
+}
+
+/** Returns the scope of a list after `add`. Options must not change what its other entries block. */
+function chooseScope(list: string, former: List, asked: Scope): Scope {
+  if (former.entries.size === 0) return asked;
+  if (dropsAll(asked) || scopeText(asked) === scopeText(former.scope)) return former.scope;
+  throw invalidList(`list ${list} blocks ${scopeText(former.scope)}`, 'choose another one with --list');
+}
+
+/** A forgotten --set must not block a whole country. */
+function requireSameKind(list: string, former: List, next: List): void {
+  if (former.entries.size === 0 || former.scope.set === next.scope.set) return;
+  const [kind, option] =
+    former.scope.set === true ? ['a set', 'add --set'] : ['a block list', 'choose another name'];
+  throw invalidList(`${list} is ${kind}`, `${option}, or run weir block delete --all --list ${list} first`);
 }
 
 function requireName(list: string): void {
@@ -190,62 +304,7 @@ function requireBlockable(prefix: Prefix, exemptions: Exemptions): void {
   });
 }
 
-/** Returns the entries that contain a prefix, the most specific first. */
-function findMatches(
-  prefix: Prefix,
-  lists: Map<string, Entries>,
-): { outer: Prefix; match: api.BlockEntry }[] {
-  return enclosing(prefix).flatMap((outer) =>
-    [...lists].flatMap(([list, entries]) => {
-      const until = entries.until(outer);
-      return until === 0 ? [] : { outer, match: { list, entry: prefixText(outer), ...expiryField(until) } };
-    }),
-  );
-}
-
-/** Returns those of the entries that make the programs drop its packets. */
-function findBlockers(prefix: Prefix, lists: Map<string, Entries>, exemptions: Exemptions): api.BlockEntry[] {
-  if (exemptions.ofSource(prefix) !== undefined) return [];
-  return findMatches(prefix, lists).flatMap(({ outer, match }) =>
-    exemptions.covering.until(outer) > 0 ? [] : match,
-  );
-}
-
 function shortened(warnings: string[]): string[] {
   const more = warnings.length - MAX_WARNINGS;
   return more > 0 ? [...warnings.slice(0, MAX_WARNINGS), `and ${more} more`] : warnings;
-}
-
-/** Returns the line of block lists in `weir status`, or undefined if the host does not use them. */
-export function blockStatus(store: ListStore, dropper: Dropper): api.Component | undefined {
-  const lists = [...store.lists()];
-  const failures = [
-    ...[...store.unreadable].map(([name, reason]) => `${reason}; import or delete the list ${name}`),
-    ...(store.failure === undefined ? [] : [`not in force: ${describeError(store.failure)}`]),
-  ];
-  if (failures.length > 0) return { state: 'failure', message: failures.join('; ') };
-  const { xdp, devices } = dropper;
-  if (lists.length === 0 && xdp === undefined) return undefined;
-  const faults = dropper.faults();
-  if (faults.length > 0) return { state: 'failure', message: faults.join('; ') };
-  if (store.unsaved !== undefined)
-    return { state: 'warning', message: `the next boot would use former exemptions: ${store.unsaved}` };
-  const sum = lists.reduce((total, [, { size }]) => total + size, 0);
-  const sizes = `${counted(sum, 'entry', 'entries')} in ${counted(lists.length, 'list', 'lists')}`;
-  const native = (xdp ?? []).filter(({ refusal }) => refusal === undefined).map(({ device }) => device);
-  const refusals = (xdp ?? []).flatMap(({ device, refusal }) =>
-    refusal ? `tc instead of XDP on ${device}: ${refusal}` : [],
-  );
-  return {
-    state: native.length === 0 && refusals.length > 0 ? 'warning' : 'ok',
-    message: [sizes, ...(native.length > 0 ? [`XDP on ${native.join(', ')}`] : []), ...refusals].join('; '),
-    details: {
-      devices: devices.join(', '),
-      ...Object.fromEntries(lists.map(([name, { size }]) => [`list ${name}`, size])),
-    },
-  };
-}
-
-function counted(count: number, one: string, many: string): string {
-  return `${count} ${count === 1 ? one : many}`;
 }

@@ -17,15 +17,17 @@ import {
   withOutput,
 } from '../../base/command/index.ts';
 import type { api } from '../../base/core/index.ts';
-import { readError } from '../../network/cli.ts';
+import { readError, withRollback } from '../../network/cli.ts';
+import { dropsAll, scopeText } from './scope-text.ts';
 
 const MIB = 1024 * 1024;
 /** @limit block lists | size of an imported file | The import is refused. */
 const MAX_BYTES = 64 * MIB;
 /** @limit block lists | lines of an imported file | The import is refused. */
-const MAX_LINES = 600_000;
+const MAX_LINES = 2_200_000;
 const LINE_FEED = 0x0a;
 const FORCE = 'also block the client of an open SSH connection';
+const ENTRIES = 'addresses, CIDRs, or ranges as FIRST-LAST';
 
 interface Options extends OutputOptions {
   list: string;
@@ -33,6 +35,11 @@ interface Options extends OutputOptions {
   force?: true;
   all?: true;
   allowEmpty?: true;
+  set?: true;
+  publicOnly?: true;
+  inbound?: true;
+  ports?: string;
+  rollback?: number;
 }
 
 function requireList(list: string): string {
@@ -41,7 +48,17 @@ function requireList(list: string): string {
 }
 
 function importQuery(options: Options): NonNullable<ApiRequest<'importBlockList'>['query']> {
-  return { seconds: options.for, force: options.force, allowEmpty: options.allowEmpty };
+  const { force, allowEmpty, set, publicOnly, inbound, ports } = options;
+  return {
+    seconds: options.for,
+    rollbackSeconds: options.rollback,
+    force,
+    allowEmpty,
+    set,
+    publicOnly,
+    inbound,
+    ports,
+  };
 }
 
 function changeText({ list, entries, added, removed }: api.BlockChange): string {
@@ -49,8 +66,14 @@ function changeText({ list, entries, added, removed }: api.BlockChange): string 
 }
 
 function listsText(lists: api.BlockList[]): string {
-  const rows = lists.map(({ name, addresses, prefixes }) => [name, addresses, prefixes]);
-  return table(['LIST', 'ADDRESSES', 'PREFIXES'], rows);
+  const isMixed = !lists.every(dropsAll);
+  const rows = lists.map((list) => [
+    list.name,
+    list.addresses,
+    list.prefixes,
+    ...(isMixed ? [scopeText(list)] : []),
+  ]);
+  return table(['LIST', 'ADDRESSES', 'PREFIXES', ...(isMixed ? ['BLOCKS'] : [])], rows);
 }
 
 function entriesText(entries: api.BlockEntry[]): string {
@@ -64,9 +87,10 @@ function entriesText(entries: api.BlockEntry[]): string {
   return table(['ENTRY', 'LIST', 'EXPIRES'], rows);
 }
 
-function checkText({ address, blocked, entries, exemption }: api.BlockCheck): string {
+function checkText({ address, blocked, entries, exemption, only }: api.BlockCheck): string {
   if (entries.length === 0) return `${address} is on no block list\n`;
-  return `${address} is ${blocked ? 'blocked' : `not blocked: ${printable(exemption ?? '')}`}\n${entriesText(entries)}`;
+  const limit = only === undefined ? '' : ` only for ${only}`;
+  return `${address} is ${blocked ? `blocked${limit}` : `not blocked: ${printable(exemption ?? '')}`}\n${entriesText(entries)}`;
 }
 
 function lineEndsIn(bytes: Buffer): number {
@@ -115,12 +139,52 @@ async function change<Id extends 'importBlockList' | 'editBlockList' | 'deleteBl
     .call(operation, { ...call, id: requireList(options.list), outcomeHint });
   for (const warning of result.warnings) context.io.err(`Warning: ${printable(warning)}\n`);
   await show(context.io, options, result, changeText);
+  if (options.rollback !== undefined)
+    context.io.err(
+      `The change is rolled back in ${durationText(options.rollback)} unless you run \`weir policy confirm\`.\n`,
+    );
+}
+
+/** Adds the options of the commands that block. */
+function withBlocking(command: Command): Command {
+  return withRollback(withOutput(command))
+    .option('--inbound', 'block only new inbound connections, so that replies pass')
+    .option('--ports <ports>', 'block only these ports of the host, such as 22,8000-8100/tcp');
+}
+
+function addExemptions(group: Command, context: Context): void {
+  const exempt = group.command('exempt').description('keep addresses from being blocked by any list or ban');
+  const print = (command: Command, all: string[]): Promise<void> =>
+    show(context.io, command.opts<OutputOptions>(), all, () =>
+      table(
+        ['EXEMPT'],
+        all.map((entry) => [entry]),
+      ),
+    );
+  const edit = async (command: Command, body: api.BlockEdit): Promise<void> => {
+    const query = { force: command.opts<Options>().force };
+    await print(command, await context.client(command).call('editBlockExemptions', { query, body }));
+  };
+  withOutput(exempt.command('add'))
+    .description('never block these sources')
+    .argument('<entries...>', ENTRIES)
+    .action((add: string[], _options: Options, command: Command) => edit(command, { add }));
+  withOutput(exempt.command('delete'))
+    .description('delete exemptions')
+    .argument('<entries...>', 'as they were added')
+    .option('--force', FORCE)
+    .action((entries: string[], _options: Options, command: Command) => edit(command, { delete: entries }));
+  withOutput(exempt.command('list'))
+    .description('show the exemptions')
+    .action(async (_options: Options, command: Command) =>
+      print(command, await context.client(command).call('listBlockExemptions')),
+    );
 }
 
 function addChanges(group: Command, context: Context): void {
-  withOutput(group.command('add'))
+  withBlocking(group.command('add'))
     .description('drop all packets from these sources, also those of open connections')
-    .argument('<entries...>', 'addresses, CIDRs, or ranges as FIRST-LAST')
+    .argument('<entries...>', ENTRIES)
     .option('--list <name>', 'the list', 'manual')
     .option('--for <time>', 'unblock them after this time, such as 4h', forSeconds(3_650))
     .option('--force', FORCE)
@@ -132,16 +196,19 @@ function addChanges(group: Command, context: Context): void {
     .argument('[entries...]', 'as they were added')
     .option('--list <name>', 'the list', 'manual')
     .option('--all', 'delete the whole list')
-    .action((entries: string[], { all }: Options, command: Command) => {
+    .option('--force', 'delete from a set although that cuts an open SSH connection')
+    .action((entries: string[], { all, force }: Options, command: Command) => {
       if ((all === true) === entries.length > 0) throw usage('give either entries or --all');
       if (all) return change(context, command, 'deleteBlockList');
-      return change(context, command, 'editBlockList', { body: { delete: entries } });
+      return change(context, command, 'editBlockList', { query: { force }, body: { delete: entries } });
     });
-  withOutput(group.command('import'))
+  withBlocking(group.command('import'))
     .description('replace a list by the entries of a file')
     .argument('<file>', 'one entry in a line; - is standard input')
     .requiredOption('--list <name>', 'the list')
     .option('--for <time>', 'unblock them after this time, such as 2d', forSeconds(3_650))
+    .option('--public-only', 'leave out private and reserved ranges')
+    .option('--set', 'block nobody: weir firewall set can name the list as @NAME')
     .option('--allow-empty', 'accept a file without entries')
     .option('--force', FORCE)
     .action(async (path: string, options: Options, command: Command) => {
@@ -155,6 +222,7 @@ export function addBlock(program: Command, context: Context): void {
     .command('block')
     .description('block source addresses for this host and all its containers');
   addChanges(group, context);
+  addExemptions(group, context);
   withOutput(group.command('list'))
     .description('show the lists with their sizes, or the entries of one')
     .option('--list <name>', 'show the entries of this list')

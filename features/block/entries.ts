@@ -1,11 +1,11 @@
 /** Sets of prefixes, each with the time at which it expires. An entry takes 24 bytes. */
 import { UserError } from '../../base/core/index.ts';
-import { ADDRESS_BITS, contains, type Prefix } from './prefix.ts';
+import { ADDRESS_BITS, contains, enclosing, isIpv4, MAPPED, type Prefix, prefixesAround } from './prefix.ts';
 
 /** The time of an entry that does not expire: BLOCK_FOREVER in block.h. Other times are those of `bootSeconds`. */
 export const FOREVER = 0x7fff_ffff;
 /** @limit block lists | single addresses in all lists of a host, and as many prefixes | The change is refused. */
-export const MAX_ENTRIES = 262_144;
+export const MAX_ENTRIES = 1_048_576;
 
 /** An entry has the five numbers of its prefix, and then its time. */
 const LENGTH = 4;
@@ -37,7 +37,9 @@ class Writer {
   }
 
   finish(): Entries {
-    return new Entries(this.#end === this.#words.length ? this.#words : this.#words.slice(0, this.#end));
+    // a copy frees the rest, but needs twice the memory for a moment
+    const isMostlyUsed = this.#end >= this.#words.length * 0.9;
+    return new Entries(this.#words[isMostlyUsed ? 'subarray' : 'slice'](0, this.#end));
   }
 }
 
@@ -45,6 +47,7 @@ class Writer {
 export class Entries {
   static readonly NONE = new Entries(new Uint32Array());
   readonly words: Uint32Array;
+  #summary: { addresses: number; firstExpiry: number } | undefined;
 
   constructor(words: Uint32Array) {
     this.words = words;
@@ -62,16 +65,12 @@ export class Entries {
 
   /** The number of single addresses. */
   get addresses(): number {
-    let count = 0;
-    for (let at = LENGTH; at < this.words.length; at += WORDS) if (this.words[at] === ADDRESS_BITS) count++;
-    return count;
+    return this.#summarize().addresses;
   }
 
   /** The earliest time of an entry. */
   get firstExpiry(): number {
-    let first = FOREVER;
-    for (let at = UNTIL; at < this.words.length; at += WORDS) first = Math.min(first, this.words[at]!);
-    return first;
+    return this.#summarize().firstExpiry;
   }
 
   *[Symbol.iterator](): Generator<[Prefix, until: number]> {
@@ -112,7 +111,24 @@ export class Entries {
   }
 
   without(other: Entries): Entries {
-    return this.#filter(other, (_, theirs) => theirs === undefined);
+    return other.size === 0 ? this : this.#filter(other, (_, theirs) => theirs === undefined);
+  }
+
+  /** Returns the number of entries that `other` lacks. */
+  countWithout(other: Entries): number {
+    let count = 0;
+    this.#compareWith(other, (_, theirs) => (count += Number(theirs === undefined)));
+    return count;
+  }
+
+  /** Replaces each entry that contains some of `holes` by the prefixes around them. Single addresses stay. */
+  around(holes: readonly Prefix[]): Entries {
+    const isWide = (outer: Prefix): boolean => outer[LENGTH] < ADDRESS_BITS && this.until(outer) > 0;
+    const wide = Entries.of(holes.flatMap(enclosing).filter(isWide));
+    const parts = new EntryCollector();
+    for (const [outer] of wide)
+      for (const part of prefixesAround(outer, holes)) parts.add(part, this.until(outer));
+    return this.without(wide).union(parts.finish());
   }
 
   /** Returns the entries that `other` lacks, or has with another time. */
@@ -133,6 +149,16 @@ export class Entries {
     );
   }
 
+  #summarize(): { addresses: number; firstExpiry: number } {
+    if (this.#summary !== undefined) return this.#summary;
+    let [addresses, firstExpiry] = [0, FOREVER];
+    for (let at = 0; at < this.words.length; at += WORDS) {
+      if (this.words[at + LENGTH] === ADDRESS_BITS) addresses++;
+      firstExpiry = Math.min(firstExpiry, this.words[at + UNTIL]!);
+    }
+    return (this.#summary = { addresses, firstExpiry });
+  }
+
   /** Returns the offset of the first entry that is not lower than a prefix. */
   #find(wanted: Uint32Array): number {
     let [low, high] = [0, this.size];
@@ -144,44 +170,89 @@ export class Entries {
     return low * WORDS;
   }
 
+  /** `visit` gets the offset of each entry, and the time that `other` has for its prefix. */
+  #compareWith(other: Entries, visit: (at: number, theirs: number | undefined) => void): void {
+    const [a, b] = [this.words, other.words];
+    for (let [i, j] = [0, 0]; i < a.length; i += WORDS) {
+      while (j < b.length && compare(b, j, a, i) < 0) j += WORDS;
+      visit(i, j < b.length && compare(b, j, a, i) === 0 ? b[j + UNTIL] : undefined);
+    }
+  }
+
   /** `keeps` gets the times that the two sets have for a prefix. Returns this object if it keeps all. */
   #filter(other: Entries, keeps: (own: number, theirs: number | undefined) => boolean): Entries {
-    const [a, b] = [this.words, other.words];
-    const each = (visit: (at: number) => void): void => {
-      for (let [i, j] = [0, 0]; i < a.length; i += WORDS) {
-        while (j < b.length && compare(b, j, a, i) < 0) j += WORDS;
-        if (keeps(a[i + UNTIL]!, j < b.length && compare(b, j, a, i) === 0 ? b[j + UNTIL] : undefined))
-          visit(i);
-      }
-    };
+    const { words } = this;
     let room = 0;
-    each(() => (room += WORDS));
-    if (room === a.length) return this;
+    this.#compareWith(other, (at, theirs) => (room += keeps(words[at + UNTIL]!, theirs) ? WORDS : 0));
+    if (room === words.length) return this;
     const writer = new Writer(room);
-    each((at) => writer.copy(a, at));
+    this.#compareWith(other, (at, theirs) => keeps(words[at + UNTIL]!, theirs) && writer.copy(words, at));
     return writer.finish();
   }
 }
 
-/** Takes entries in any order. */
-export class EntryCollector {
-  #words = new Uint32Array(16 * WORDS);
+/** An array of words that grows. */
+class Words {
+  #all = new Uint32Array(96);
   #end = 0;
 
-  add(prefix: Prefix, until: number): void {
-    if (this.#end === this.#words.length) {
+  get used(): Uint32Array {
+    return this.#all.subarray(0, this.#end);
+  }
+
+  get length(): number {
+    return this.#end;
+  }
+
+  push(word: number): void {
+    if (this.#end === this.#all.length) {
       const larger = new Uint32Array(2 * this.#end);
-      larger.set(this.#words);
-      this.#words = larger;
+      larger.set(this.#all);
+      this.#all = larger;
     }
-    for (const word of prefix) this.#words[this.#end++] = word;
-    this.#words[this.#end++] = until;
+    this.#all[this.#end++] = word;
+  }
+}
+
+/** Bits for the position of an entry in its sort key. */
+const POSITION_BITS = 24;
+
+/** Takes entries in any order. Those of IPv4 are sorted as numbers of 64 bits, which is ten times as fast as comparing. */
+export class EntryCollector {
+  /** For each IPv4 entry, its length and position, and then its address. */
+  readonly #keys = new Words();
+  readonly #times = new Words();
+  readonly #ipv6 = new Words();
+
+  add(prefix: Prefix, until: number): void {
+    if (!isIpv4(prefix)) return [...prefix, until].forEach((word) => this.#ipv6.push(word));
+    this.#keys.push(prefix[LENGTH] * 2 ** POSITION_BITS + this.#times.length);
+    this.#keys.push(prefix[3]);
+    this.#times.push(until);
   }
 
   finish(): Entries {
-    const words = this.#words;
-    const order = new Uint32Array(this.#end / WORDS).map((_, index) => index * WORDS);
-    const writer = new Writer(this.#end);
+    return this.#sortIpv4().union(this.#sortIpv6());
+  }
+
+  #sortIpv4(): Entries {
+    const [keys, times] = [this.#keys.used, this.#times.used];
+    // oxlint-disable-next-line unicorn/no-array-sort -- in place: it is a view of `keys`
+    new BigUint64Array(keys.buffer, 0, times.length).sort();
+    const [writer, entry] = [new Writer(times.length * WORDS), Uint32Array.of(0, 0, MAPPED, 0, 0, 0)];
+    for (let at = 0; at < keys.length; at += 2) {
+      entry[3] = keys[at + 1]!;
+      entry[LENGTH] = keys[at]! >>> POSITION_BITS;
+      entry[UNTIL] = times[keys[at]! % 2 ** POSITION_BITS]!;
+      writer.copy(entry, 0);
+    }
+    return writer.finish();
+  }
+
+  #sortIpv6(): Entries {
+    const words = this.#ipv6.used;
+    const order = new Uint32Array(words.length / WORDS).map((_, index) => index * WORDS);
+    const writer = new Writer(words.length);
     for (const at of order.toSorted((i, j) => compare(words, i, words, j))) writer.copy(words, at);
     return writer.finish();
   }

@@ -1,8 +1,8 @@
-/** What no list blocks, because the host would lose its own network or its cluster. Pure. */
+/** What no list blocks, because the host would lose its own network, its cluster or its administrators. Pure. */
 import type { HostView } from '../../network/datapath/index.ts';
 import type { Link } from '../../base/kernel/index.ts';
 import { Entries } from './entries.ts';
-import { contains, enclosing, type Prefix, prefixText, tryPrefix } from './prefix.ts';
+import { ADDRESS_BITS, contains, enclosing, type Prefix, prefixText, tryPrefix } from './prefix.ts';
 
 export interface ClusterView {
   /** The addresses of the other hosts, by name. */
@@ -11,10 +11,56 @@ export interface ClusterView {
   ranges: readonly string[];
 }
 
+/** Addresses or CIDRs, each with what it is, as in "a DNS server of this host". */
+export type Needed = readonly (readonly [text: string, what: string])[];
+
+/** What the host depends on besides its routes and its cluster. */
+export interface Needs {
+  /** Those of `weir block exempt`. */
+  exempt: readonly Prefix[];
+  /** No entry blocks them. */
+  servers: Needed;
+  /** An entry that contains one of them spares it. Their parts can be blocked. */
+  networks: Needed;
+}
+
 /** Exemptions as CIDRs. */
 export interface SavedExemptions {
   sources: readonly string[];
   subnets: readonly string[];
+  spared?: readonly string[];
+}
+
+/** Shorter routes, such as the two halves that VPNs add, stand for the default route. */
+const SHORTEST_ROUTE = { 4: 8, 6: 7 } as const;
+/** A host with more routes takes part in BGP, so only its routes to private ranges count. */
+const MAX_ROUTES = 1_000;
+const RESERVED = [
+  ...[
+    '0.0.0.0/8',
+    '10.0.0.0/8',
+    '100.64.0.0/10',
+    '127.0.0.0/8',
+    '169.254.0.0/16',
+    '172.16.0.0/12',
+    '192.0.0.0/24',
+  ],
+  ...['192.0.2.0/24', '192.168.0.0/16', '198.18.0.0/15', '198.51.100.0/24', '203.0.113.0/24', '224.0.0.0/3'],
+  ...[
+    '::/127',
+    '64:ff9b:1::/48',
+    '100::/64',
+    '2001:db8::/32',
+    '3fff::/20',
+    'fc00::/7',
+    'fe80::/9',
+    'ff00::/8',
+  ],
+].flatMap((text) => [tryPrefix(text)!]);
+
+/** Returns the entries without the private and reserved ranges of IANA. */
+export function publicPart(entries: Entries): Entries {
+  return entries.without(Entries.of(RESERVED.flatMap((range) => entries.within(range)))).around(RESERVED);
 }
 
 interface Described {
@@ -33,6 +79,26 @@ const OF_THE_LINK = [
   ...['0.0.0.0', '::'].flatMap((text) => described(text, 'the source of machines without an address')),
 ];
 
+/** Returns the destinations that the host has routes to on these devices, which are by index. */
+function routedNetworks({ routes }: HostView, devices: ReadonlyMap<number, string>): Described[] {
+  const all = routes
+    .filter(({ type, ifindex = 0 }) => type === 'unicast' && devices.has(ifindex))
+    .filter(({ destination, family }) => Number(destination.split('/')[1]) >= SHORTEST_ROUTE[family])
+    .flatMap(({ destination, ifindex = 0 }) =>
+      described(destination, `a network behind ${devices.get(ifindex)}`),
+    );
+  return all.length <= MAX_ROUTES
+    ? all
+    : all.filter(({ prefix }) => RESERVED.some((range) => contains(range, prefix)));
+}
+
+export interface Circumstances {
+  cluster: ClusterView;
+  needs: Needs;
+  /** Those of the last boot. */
+  former?: SavedExemptions | undefined;
+}
+
 export class Exemptions {
   /** Packets of these sources pass, whichever entry contains them. */
   readonly sources: Entries;
@@ -40,9 +106,10 @@ export class Exemptions {
   readonly covering: Entries;
   readonly #sources: Described[];
   readonly #subnets: Described[];
+  readonly #spared: Described[];
 
   /** `devices` lead outside. */
-  constructor(host: HostView, devices: readonly Link[], cluster: ClusterView, former?: SavedExemptions) {
+  constructor(host: HostView, devices: readonly Link[], { cluster, needs, former }: Circumstances) {
     const names = new Map(devices.map(({ index, name }) => [index, name]));
     const gateways = new Set(
       host.routes.flatMap(({ gateway, ifindex = 0 }) => (names.has(ifindex) && gateway) || []),
@@ -56,12 +123,23 @@ export class Exemptions {
         described(range, "a range of the cluster's containers"),
       ),
       ...OF_THE_LINK,
+      ...needs.exempt.map((prefix) => ({ prefix, what: 'an exemption of weir block exempt' })),
+      ...needs.servers.flatMap(([text, what]) => described(text, what)),
       ...(former?.sources ?? []).flatMap((text) => described(text, 'exempt since the last boot')),
     ];
     this.#subnets = host.addresses
       .filter(({ ifindex, scope }) => names.has(ifindex) && scope === 'global')
       .flatMap(({ address, length, ifindex }) => described(`${address}/${length}`, names.get(ifindex) ?? ''))
       .concat((former?.subnets ?? []).flatMap((text) => described(text, 'the last boot')));
+    this.#spared = [
+      ...needs.networks.flatMap(([text, what]) => described(text, what)),
+      ...routedNetworks(host, names),
+      ...(former?.spared ?? []).flatMap((text) => described(text, 'spared since the last boot')),
+    ].filter(
+      ({ prefix }) =>
+        !this.ofSource(prefix) &&
+        !this.#subnets.some((subnet) => contains(prefix, subnet.prefix) && prefix[4] === subnet.prefix[4]),
+    );
     this.sources = Entries.of(this.#sources.map(({ prefix }) => prefix));
     this.covering = Entries.of(this.#subnets.flatMap(({ prefix }) => enclosing(prefix)));
   }
@@ -69,13 +147,13 @@ export class Exemptions {
   get saved(): SavedExemptions {
     const texts = (all: Described[]): string[] =>
       [...new Set(all.map(({ prefix }) => prefixText(prefix)))].sort();
-    return { sources: texts(this.#sources), subnets: texts(this.#subnets) };
+    return { sources: texts(this.#sources), subnets: texts(this.#subnets), spared: texts(this.#spared) };
   }
 
   /** Returns the entries that have an effect. */
   effective(entries: Entries): Entries {
     const exempt = Entries.of(this.#sources.flatMap(({ prefix }) => entries.within(prefix)));
-    return entries.without(exempt.union(this.covering));
+    return entries.without(exempt.union(this.covering)).around(this.#spared.map(({ prefix }) => prefix));
   }
 
   /** If all of a prefix is exempt, returns why, as in "is link-local". */
@@ -89,14 +167,34 @@ export class Exemptions {
   /** If an entry has no effect, returns why, as in "covers the subnet 10.0.0.0/24 of eth0". */
   ofEntry(entry: Prefix): string | undefined {
     const subnet = this.#subnets.find(({ prefix }) => contains(entry, prefix));
-    return subnet ? `covers the subnet ${prefixText(subnet.prefix)} of ${subnet.what}` : this.ofSource(entry);
+    if (subnet) return `covers the subnet ${prefixText(subnet.prefix)} of ${subnet.what}`;
+    const spared = this.#sparing(entry, entry);
+    return spared ? `is ${spared.what}` : this.ofSource(entry);
   }
 
-  /** Returns a line for each host and gateway that these entries contain. */
+  /** If an entry does not block a part of it, returns a sentence that says why. */
+  explain(entry: Prefix, part: Prefix): string | undefined {
+    const [own, spared] = [this.ofSource(part), this.#sparing(entry, part)];
+    if (own !== undefined) return `${prefixText(part)} ${own}`;
+    if (this.covering.until(entry) > 0) return `${prefixText(entry)} ${this.ofEntry(entry)}`;
+    return spared && `${prefixText(entry)} spares ${prefixText(spared.prefix)}, ${spared.what}`;
+  }
+
+  /** Returns a line for each address and network that these entries contain, but do not block. */
   warnings(entries: Entries): string[] {
-    return this.#sources
-      .filter((source) => !OF_THE_LINK.includes(source))
-      .filter(({ prefix }) => enclosing(prefix).some((outer) => entries.until(outer) > 0))
-      .map(({ prefix, what }) => `${prefixText(prefix)} is ${what}, and is not blocked`);
+    const isListed = (outer: Prefix): boolean => entries.until(outer) > 0;
+    const isWide = (outer: Prefix): boolean => outer[4] < ADDRESS_BITS && isListed(outer);
+    const lines = [
+      ...this.#sources.filter(
+        (source) => !OF_THE_LINK.includes(source) && enclosing(source.prefix).some(isListed),
+      ),
+      ...this.#spared.filter(({ prefix }) => enclosing(prefix).some(isWide)),
+    ].map(({ prefix, what }) => `${prefixText(prefix)} is ${what}, and is not blocked`);
+    return [...new Set(lines)];
+  }
+
+  #sparing(entry: Prefix, part: Prefix): Described | undefined {
+    if (entry[4] === ADDRESS_BITS) return undefined;
+    return this.#spared.find(({ prefix }) => contains(entry, prefix) && contains(prefix, part));
   }
 }

@@ -4,27 +4,56 @@ import {
   type api,
   backgroundTasks,
   badRequest,
+  BEHIND_STUB,
   type Call,
   gauge,
+  isLoopbackServer,
+  nameserversIn,
   readBuild,
+  readHostFile,
+  RESOLV_CONF,
   type Routes,
   type Subsystem,
 } from '../../base/core/index.ts';
-import { defineSubsystem, type Feature, type InputsOf, storeSubsystem } from '../../base/feature/index.ts';
+import {
+  auditLogSubsystem,
+  defineSubsystem,
+  type Feature,
+  type InputsOf,
+  storeSubsystem,
+} from '../../base/feature/index.ts';
 import { hasFeature } from '../../base/kernel/index.ts';
-import { datapathSubsystem } from '../../network/feature.ts';
+import { clusterSettings } from '../../cluster/settings.ts';
+import { datapathSubsystem, extensionsSubsystem } from '../../network/feature.ts';
 import { spanSubsystem } from '../span/feature.ts';
 import { BlockLists } from './block-lists.ts';
 import { Bouncer } from './crowdsec/bouncer.ts';
 import { Dropper } from './dropper/dropper.ts';
+import type { Needed } from './exemptions.ts';
 import { BLOCK_FOLDER } from './list-files.ts';
+import type { ListStore } from './list-store.ts';
 import { blockSettings } from './settings.ts';
+import { StoredLists } from './stored-lists.ts';
 
 const POLL_MS = 2_000;
 
+/** The lists as they are stored. The host firewall needs its sets before anything else is restored. */
+export const storedListsSubsystem = defineSubsystem({
+  name: 'files of block lists',
+  needs: [storeSubsystem], // locks the state folder
+  open: async ({ config }) => {
+    /** Return networks that wide entries spare. Their subsystem opens before `blockSubsystem` restores. */
+    const sparedNetworks: (() => Needed)[] = [];
+    return { storedLists: await StoredLists.open(join(config.stateDir, BLOCK_FOLDER)), sparedNetworks };
+  },
+});
+
 const NEEDS = [
   blockSettings,
-  storeSubsystem, // locks the state folder
+  clusterSettings,
+  auditLogSubsystem,
+  storedListsSubsystem,
+  extensionsSubsystem,
   datapathSubsystem,
   spanSubsystem, // restores the other hosts, which are never blocked
 ] as const;
@@ -34,16 +63,21 @@ export const blockSubsystem = defineSubsystem({
   name: 'block lists',
   needs: NEEDS,
   open: (inputs): Subsystem & { blockLists: BlockLists } => {
-    const { config, datapath, supervisor, log } = inputs;
-    const folder = join(config.stateDir, BLOCK_FOLDER);
+    const { config, datapath, supervisor, log, storedLists: stored } = inputs;
     const blockLists = new BlockLists({
-      folder,
+      stored,
+      needs: () => ({
+        servers: neededServers(config),
+        networks: inputs.sparedNetworks.flatMap((list) => list()),
+      }),
       dropper: openDropper(inputs),
       repairs: datapath.repairs,
       supervisor,
     });
     const { store } = blockLists;
-    datapath.hosts.onChange.add(() => store.noteChange());
+    for (const event of [datapath.hosts.onChange, datapath.balancer.onPublished])
+      event.add(() => store.noteChange());
+    offerRollback(inputs, store);
     const { crowdsecUrl: url, crowdsecKeyFile: keyFile } = config;
     const access =
       url === undefined || keyFile === undefined
@@ -77,6 +111,31 @@ export const blockSubsystem = defineSubsystem({
   },
 });
 
+/** Returns the DNS servers of the host, and the servers in its settings. Names among these are ignored. */
+function neededServers({ etcd, crowdsecUrl }: Inputs['config']): Needed {
+  const dns = [RESOLV_CONF, BEHIND_STUB].flatMap((path) => nameserversIn(readHostFile(path)));
+  const addressIn = (url: string): string => new URL(url).hostname.replaceAll(/[[\]]/g, '');
+  return [
+    ...dns.map((server) => [server, 'a DNS server of this host'] as const),
+    ...etcd.map((url) => [addressIn(url), 'a member of etcd'] as const),
+    ...(crowdsecUrl === undefined ? [] : [[addressIn(crowdsecUrl), "CrowdSec's local API"] as const]),
+  ].filter(([address]) => !isLoopbackServer(address));
+}
+
+/** Lets `weir policy confirm` and `rollback` end the pending changes of lists too. */
+function offerRollback({ extensions, auditLog, log }: Inputs, store: ListStore): void {
+  extensions.pendingChanges.push(async (outcome, audit) => {
+    const lists = await store.endPending(outcome);
+    for (const list of lists)
+      audit(outcome === 'confirm' ? { event: 'block.confirm', list } : { event: 'block.rollback', list });
+    return lists.length > 0;
+  });
+  store.onRolledBack.add((list) => {
+    log.child('block').warn('rolled back an unconfirmed change of a list', { list });
+    auditLog.write({ origin: 'agent' }, { event: 'block.rollback', list });
+  });
+}
+
 function openDropper({ config, datapath }: Inputs): Dropper {
   const addressesOfHosts = (): [string, string[]][] =>
     Array.from(datapath.hosts.facts ?? [], ([name, { address, addresses = [] }]) => [
@@ -90,31 +149,52 @@ function openDropper({ config, datapath }: Inputs): Dropper {
     metrics: datapath.object.maps.metrics.map,
     uplinks: () => datapath.uplinks.current.map(({ ifindex }) => ifindex),
     cluster: () => ({ hosts: new Map(addressesOfHosts()), ranges: datapath.ipcache.sources.cluster }),
+    frontends: () => [
+      ...datapath.services.frontends(),
+      ...datapath.balancer.frontends(),
+      ...datapath.balancer.nodePorts(),
+    ],
   });
 }
 
 /** CrowdSec keeps its own record of decisions, so the audit log has only the changes of `weir block`. */
 export function blockRoutes(
-  lists: Pick<BlockLists, 'add' | 'delete' | 'import' | 'lists' | 'entries' | 'check'>,
+  lists: Pick<
+    BlockLists,
+    'add' | 'delete' | 'import' | 'lists' | 'entries' | 'check' | 'exempt' | 'exemptions'
+  >,
 ): Routes {
   return {
     listBlockLists: () => lists.lists(),
     getBlockList: ({ id }) => lists.entries(id),
     checkBlock: ({ query }) => lists.check(query.address),
-    deleteBlockList: (call) => logged(call, 'block.delete', lists.delete(call.id, 'all')),
+    deleteBlockList: (call) => logged(call, 'block.delete', lists.delete(call.id, 'all', call.query)),
     editBlockList: (call) => {
-      const { seconds, force = false } = call.query;
-      const { add, delete: gone } = call.body();
-      if (add && !gone) return logged(call, 'block.add', lists.add(call.id, add, { seconds, force }), add);
-      if (gone && !add) return logged(call, 'block.delete', lists.delete(call.id, gone), gone);
-      throw badRequest('$ must have either add or delete');
+      const [how, entries] = readEdit(call.body());
+      const event = how === 'add' ? 'block.add' : 'block.delete';
+      return logged(call, event, lists[how](call.id, entries, call.query), entries);
     },
     importBlockList: (call) => {
-      const { name = 'the body', seconds, force = false, allowEmpty = false } = call.query;
-      const source = { name, chunks: call.request.iterator({ destroyOnReturn: false }) };
-      return logged(call, 'block.import', lists.import(call.id, source, { seconds, force, allowEmpty }));
+      const source = {
+        name: call.query.name ?? 'the body',
+        chunks: call.request.iterator({ destroyOnReturn: false }),
+      };
+      return logged(call, 'block.import', lists.import(call.id, source, call.query));
+    },
+    listBlockExemptions: () => lists.exemptions(),
+    editBlockExemptions: async ({ body, query, audit }) => {
+      const [how, entries] = readEdit(body());
+      const all = await lists.exempt(how, entries, query);
+      audit({ event: 'block.exempt', [how]: entries, force: query.force });
+      return all;
     },
   };
+}
+
+function readEdit({ add, delete: gone }: api.BlockEdit): ['add' | 'delete', string[]] {
+  if (add && !gone) return ['add', add];
+  if (gone && !add) return ['delete', gone];
+  throw badRequest('$ must have either add or delete');
 }
 
 async function logged(
@@ -134,6 +214,10 @@ async function logged(
     removed,
     seconds: query.seconds,
     force: query.force,
+    set: query.set,
+    inbound: query.inbound,
+    ports: query.ports,
+    rollbackSeconds: query.rollbackSeconds,
   });
   return result;
 }

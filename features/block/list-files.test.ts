@@ -7,13 +7,11 @@ import { tryPrefix } from './prefix.ts';
 
 const SAVED: BootTime = { boot: 'a', seconds: 1000, bootedAt: 50_000 };
 /** The first entry has 600 s left when it is saved. */
-const FILE = encodeList(
-  Entries.of([tryPrefix('192.0.2.7')!], 1600).union(Entries.of([tryPrefix('2001:db8::/32')!])),
-  SAVED,
-);
+const entries = Entries.of([tryPrefix('192.0.2.7')!], 1600).union(Entries.of([tryPrefix('2001:db8::/32')!]));
+const FILE = Buffer.concat(encodeList({ entries, scope: {} }, SAVED));
 
 function secondsLeft(now: BootTime): number[] {
-  return Array.from(decodeList(FILE, now).at(now.seconds), ([, until]) =>
+  return Array.from(decodeList(FILE, now).entries.at(now.seconds), ([, until]) =>
     until === FOREVER ? Infinity : until - now.seconds,
   );
 }
@@ -36,5 +34,5 @@ test('a file that is cut off, changed or of another version is refused', () => {
   const changed = Buffer.concat([FILE.subarray(0, -1), Buffer.of(0)]);
   for (const file of [Buffer.alloc(0), FILE.subarray(0, 20), FILE.subarray(0, -24), changed])
     assert.throws(() => decodeList(file, SAVED), /damaged/);
-  assert.throws(() => decodeList(Buffer.from('{"version":2,"x":1}\n'), SAVED), /format 2/);
+  assert.throws(() => decodeList(Buffer.from('{"version":3,"x":1}\n'), SAVED), /format 3/);
 });

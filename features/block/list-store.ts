@@ -1,12 +1,23 @@
-/** The lists of this host: in memory, in their files, and in force. */
-import { describeError, KeyedLock, type Supervisor, type Task, UserError } from '../../base/core/index.ts';
+/** Changes the lists of this host, and keeps them in force. */
+import { isDeepStrictEqual } from 'node:util';
+import {
+  describeError,
+  KeyedLock,
+  Listeners,
+  type Supervisor,
+  type Task,
+  UserError,
+} from '../../base/core/index.ts';
 import type { Repair, Repairs } from '../../network/datapath/index.ts';
 import { bootSeconds, readBootTime } from './boot-time.ts';
 import type { Dropper, Surroundings } from './dropper/dropper.ts';
-import { Entries, FOREVER, MAX_ENTRIES, tooMany, uniteEntries } from './entries.ts';
-import type { Exemptions } from './exemptions.ts';
-import { ListFiles } from './list-files.ts';
+import type { Groups } from './dropper/entry-map.ts';
+import { type Entries, FOREVER, MAX_ENTRIES, tooMany, uniteEntries } from './entries.ts';
+import type { Exemptions, Needs } from './exemptions.ts';
+import type { List } from './list-files.ts';
 import { saveSurroundings } from './saved-surroundings.ts';
+import { groupNumber, scopeRules } from './scope.ts';
+import { EXEMPT, NO_LIST, type StoredLists } from './stored-lists.ts';
 
 /** @limit block lists | lists of a host | The new list is refused. */
 const MAX_LISTS = 64;
@@ -15,26 +26,37 @@ const TIDY_MS = 60_000;
 const CLOCK_STEP_SECONDS = 5;
 
 export interface ListStoreOptions {
-  /** For the files of the lists. */
-  folder: string;
+  stored: StoredLists;
   dropper: Dropper;
+  /** Returns what the host depends on besides its routes and its cluster. */
+  needs: () => Omit<Needs, 'exempt'>;
   repairs: Pick<Repairs, 'add'>;
   supervisor: Supervisor;
 }
 
+/** Returns the union of the lists that drop the same packets, by the number of their group. */
+export function groupLists(lists: Iterable<List>): Groups {
+  const groups = new Map<number, Entries[]>();
+  for (const { entries, scope } of lists) {
+    const group = groupNumber(scope);
+    if (scope.set !== true) groups.set(group, [...(groups.get(group) ?? []), entries]);
+  }
+  return new Map([...groups].map(([group, all]) => [group, uniteEntries(all)]));
+}
+
 export class ListStore {
-  /** The reasons why files cannot be read, by list. */
-  readonly unreadable = new Map<string, string>();
+  /** Called with the name of a list whose unconfirmed change was undone because its time was over. */
+  readonly onRolledBack = new Listeners<[list: string]>();
   /** Why the next boot would use former devices and exemptions. */
   unsaved: string | undefined;
   readonly #options: ListStoreOptions;
-  readonly #files: ListFiles;
-  readonly #lists = new Map<string, Entries>();
   readonly #lock = new KeyedLock();
-  /** Stands in for unreadable lists: what an earlier process had put into force. */
-  #inherited = Entries.NONE;
+  /** Stands in for unreadable lists: what an earlier process had put into force to drop all packets. */
+  #inherited: Entries | undefined;
   /** Of all lists; undefined after a change. */
-  #union: Entries | undefined;
+  #groups: Groups | undefined;
+  /** Those of the lists in force. */
+  #needs: Needs | undefined;
   #tasks: { repair: Repair; tidy: Task } | undefined;
   /** The wall time of the boot as the files have it. */
   #bootedAt = readBootTime().bootedAt;
@@ -43,52 +65,80 @@ export class ListStore {
 
   constructor(options: ListStoreOptions) {
     this.#options = options;
-    this.#files = new ListFiles(options.folder);
   }
 
   get failure(): unknown {
     return this.#failure;
   }
 
-  /** Returns the entries that have not expired, by the name of their list, in alphabetical order. */
-  lists(): Map<string, Entries> {
-    const now = bootSeconds();
-    const all = [...this.#lists].map(([name, entries]) => [name, entries.at(now)] as const);
-    return new Map(all.filter(([, { size }]) => size > 0).toSorted(([a], [b]) => a.localeCompare(b)));
+  /** The entries of all lists that count towards the limits. */
+  get usage(): Record<'addresses' | 'prefixes', number> {
+    return countEntries((this.#groups ??= groupLists(this.#options.stored.all.values())));
   }
 
-  /** Reads the files, except `obsolete` lists, and puts them into force. If the kernel refuses that, a task tries again. */
+  /** Returns the lists with the entries that have not expired, by name, in alphabetical order. */
+  lists(): Map<string, List> {
+    const now = bootSeconds();
+    const all = [...this.#options.stored.all].map(
+      ([name, { entries, scope }]) => [name, { entries: entries.at(now), scope }] as const,
+    );
+    return new Map(
+      all.filter(([, { entries }]) => entries.size > 0).toSorted(([a], [b]) => a.localeCompare(b)),
+    );
+  }
+
+  /** Reads the host's network. `other` takes the place of some of its present needs. */
+  survey(other: Partial<Needs> = {}): Surroundings {
+    return this.#options.dropper.survey({ ...this.#presentNeeds(), ...other });
+  }
+
+  /** Deletes `obsolete` lists, and puts the others into force. If the kernel refuses that, a task tries again. */
   async restore(obsolete: readonly string[]): Promise<void> {
-    const { dropper } = this.#options;
-    for (const [name, list] of await this.#files.load())
-      if (obsolete.includes(name)) await this.#files.save(name, Entries.NONE).catch(() => undefined);
-      else if (typeof list === 'string') this.unreadable.set(name, list);
-      else this.#lists.set(name, list);
-    if (this.unreadable.size > 0) this.#inherited = dropper.inForce();
-    if (this.#lists.size > 0 || dropper.isActive) await this.#refresh().catch(() => undefined);
+    const { dropper, stored } = this.#options;
+    for (const name of obsolete.filter((each) => stored.all.has(each) || stored.unreadable.has(each)))
+      await stored.put(name, NO_LIST).catch(() => stored.remember(name, NO_LIST));
+    if (stored.unreadable.size > 0) this.#inherited = dropper.inForce();
+    if (!this.#isIdle) await this.#refresh().catch(() => undefined);
   }
 
   /**
    * Replaces a list by the result of `change`, which may throw to refuse it. Resolves to that result when it is stored and
-   * in force. Throws UserError BLOCK_LIST_FULL.
+   * in force. Throws UserError BLOCK_LIST_FULL or POLICY_PENDING.
    */
-  update(name: string, change: (former: Entries, exemptions: Exemptions) => Entries): Promise<Entries> {
+  update(
+    name: string,
+    change: (former: List, exemptions: Exemptions) => List,
+    rollbackSeconds?: number,
+  ): Promise<List> {
+    const { stored } = this.#options;
     return this.#lock.run('', async () => {
-      const surroundings = this.#options.dropper.survey();
-      const next = change((this.#lists.get(name) ?? Entries.NONE).at(bootSeconds()), surroundings.exemptions);
-      const union = this.#unionWith(new Map(this.lists()).set(name, next));
-      await this.#files.save(name, next);
-      if (next.size > 0) this.#lists.set(name, next);
-      else this.#lists.delete(name);
-      this.unreadable.delete(name);
-      this.#union = union;
-      await this.#enforce(surroundings);
+      if (stored.former.has(name) && rollbackSeconds === undefined)
+        throw new UserError('POLICY_PENDING', `the last change of list ${name} is not confirmed`, {
+          hint: 'run `weir policy confirm` or `weir policy rollback` first',
+        });
+      const { entries, scope } = stored.get(name);
+      const next = change({ entries: entries.at(bootSeconds()), scope }, this.survey().exemptions);
+      const groups = name === EXEMPT ? this.#groups : requireRoom(this.lists().set(name, next));
+      if (rollbackSeconds !== undefined) await stored.keep(name, rollbackSeconds);
+      await stored.put(name, next);
+      this.#groups = groups;
+      await this.#enforce();
       this.#tasks?.tidy.wake();
       return next;
     });
   }
 
-  /** Call it when the hosts of the cluster have changed. */
+  /** Keeps or undoes the changes that wait for a confirmation. Resolves to the names of their lists. */
+  endPending(outcome: 'confirm' | 'undo'): Promise<string[]> {
+    const { stored } = this.#options;
+    return this.#lock.run('', async () => {
+      const names = [...stored.former.keys()];
+      for (const name of names) await (outcome === 'undo' ? this.#undo(name) : stored.dropFormer(name));
+      return names;
+    });
+  }
+
+  /** Call it when the hosts of the cluster, the needs or the published ports may have changed. */
   noteChange(): void {
     this.#tasks?.repair.request();
   }
@@ -99,31 +149,48 @@ export class ListStore {
     this.#options.dropper.close();
   }
 
-  #unionWith(lists: Map<string, Entries>): Entries {
-    const used = [...lists.values()].filter(({ size }) => size > 0);
-    if (used.length > MAX_LISTS)
-      throw new UserError('BLOCK_LIST_FULL', `a host has at most ${MAX_LISTS} block lists`, {
-        hint: 'join some',
-      });
-    const union = uniteEntries(used);
-    const { addresses, size } = union;
-    if (addresses > MAX_ENTRIES) throw tooMany('the block lists would have', 'addresses');
-    if (size - addresses > MAX_ENTRIES) throw tooMany('the block lists would have', 'prefixes');
-    return union;
+  get #isIdle(): boolean {
+    const { stored, dropper } = this.#options;
+    return stored.all.size + stored.former.size === 0 && !dropper.isActive;
+  }
+
+  #presentNeeds(): Needs {
+    return {
+      ...this.#options.needs(),
+      exempt: Array.from(this.#options.stored.get(EXEMPT).entries, ([prefix]) => prefix),
+    };
+  }
+
+  async #undo(name: string): Promise<void> {
+    const { stored } = this.#options;
+    const { entries, scope } = stored.former.get(name) ?? NO_LIST;
+    await stored.put(name, { entries, scope });
+    this.#groups = undefined;
+    await this.#enforce();
+    await stored.dropFormer(name);
   }
 
   #refresh(): Promise<void> {
     return this.#lock.run('', () => this.#enforce());
   }
 
-  async #enforce(surroundings?: Surroundings): Promise<void> {
-    const { dropper } = this.#options;
-    if (this.unreadable.size === 0) this.#inherited = Entries.NONE;
-    this.#union ??= uniteEntries([...this.#lists.values()]);
+  async #enforce(): Promise<void> {
+    const { dropper, stored } = this.#options;
+    if (stored.unreadable.size === 0) this.#inherited = undefined;
+    const lists = [...stored.all.values()];
+    this.#groups ??= groupLists(lists);
     this.#tasks ??= this.#startTasks();
     try {
-      surroundings ??= dropper.survey();
-      await dropper.enforce(this.#union.union(this.#inherited).at(bootSeconds()), surroundings);
+      this.#needs = this.#presentNeeds();
+      const surroundings = dropper.survey(this.#needs);
+      const groups = this.#inherited
+        ? groupLists([...lists, { entries: this.#inherited, scope: {} }])
+        : this.#groups;
+      await dropper.enforce(
+        groups,
+        lists.map(({ scope }) => scope),
+        surroundings,
+      );
       await this.#saveForBoot(surroundings);
       this.#failure = undefined;
     } catch (error) {
@@ -132,24 +199,37 @@ export class ListStore {
       throw error;
     }
     // not awaited: one of the tasks may be the caller
-    if (this.#lists.size === 0 && !dropper.isActive) void this.#stopTasks();
+    if (this.#isIdle) void this.#stopTasks();
   }
 
   /** A full disk does not affect the entries in force. The next change of the host or of a list tries again. */
   async #saveForBoot({ devices, exemptions }: Surroundings): Promise<void> {
+    const { folder, all } = this.#options.stored;
     const saved = { devices: devices.map(({ name }) => name), ...exemptions.saved };
-    this.unsaved = await saveSurroundings(
-      this.#options.folder,
-      this.#lists.size > 0 ? saved : undefined,
-    ).then(() => undefined, describeError);
+    this.unsaved = await saveSurroundings(folder, all.size > 0 ? saved : undefined).then(
+      () => undefined,
+      describeError,
+    );
   }
 
   #startTasks(): { repair: Repair; tidy: Task } {
     const { repairs, dropper, supervisor } = this.#options;
-    const [faults, repair] = [(): string[] => dropper.faults(), (): Promise<void> => this.#refresh()];
+    const faults = (): string[] => {
+      // nothing reports a change of resolv.conf
+      if (!isDeepStrictEqual(this.#presentNeeds(), this.#needs)) this.noteChange();
+      return dropper.faults();
+    };
     return {
-      repair: repairs.add({ name: 'enforce the block lists', faults, repair, followsHost: true }),
-      tidy: supervisor.start({ name: 'remove expired entries of block lists', run: () => this.#tidy() }),
+      repair: repairs.add({
+        name: 'enforce the block lists',
+        faults,
+        repair: () => this.#refresh(),
+        followsHost: true,
+      }),
+      tidy: supervisor.start({
+        name: 'remove expired entries of block lists',
+        run: () => this.#lock.run('', () => this.#tidy()),
+      }),
     };
   }
 
@@ -159,22 +239,60 @@ export class ListStore {
     await Promise.all([tasks?.repair.stop(), tasks?.tidy.stop()]);
   }
 
-  /** Frees the room of expired entries, which the programs ignore already. Resolves to the delay of the next run. */
-  #tidy(): Promise<number | undefined> {
-    return this.#lock.run('', async () => {
-      const { bootedAt, seconds } = readBootTime();
-      const isClockSet = Math.abs(bootedAt - this.#bootedAt) > CLOCK_STEP_SECONDS;
-      const expiring = [...this.#lists].filter(([, entries]) => entries.firstExpiry !== FOREVER);
-      for (const [name, entries] of expiring) {
-        const left = entries.at(seconds);
-        if (left.size === 0 || isClockSet) await this.#files.save(name, left);
-        if (left.size === 0) this.#lists.delete(name);
-        else this.#lists.set(name, left);
-        if (left !== entries) this.#union = undefined;
-      }
-      if (isClockSet) this.#bootedAt = bootedAt;
-      if (this.#union === undefined) await this.#enforce();
-      return expiring.length > 0 ? TIDY_MS : undefined;
-    });
+  /** Undoes the changes that were not confirmed in time, and removes expired entries. Resolves to the delay of the next run. */
+  async #tidy(): Promise<number | undefined> {
+    const { former } = this.#options.stored;
+    const leftMs = ({ returnsAt = 0 }: List): number => (returnsAt - bootSeconds()) * 1000;
+    for (const [name, list] of former) {
+      if (leftMs(list) > 0) continue;
+      await this.#undo(name);
+      this.onRolledBack.emit(name);
+    }
+    const delays = [...[...former.values()].map(leftMs), ...((await this.#removeExpired()) ? [TIDY_MS] : [])];
+    return delays.length > 0 ? Math.max(0, Math.min(...delays)) : undefined;
   }
+
+  /** Frees the room of expired entries, which the programs ignore already. Resolves to whether any list expires. */
+  async #removeExpired(): Promise<boolean> {
+    const { stored } = this.#options;
+    const { bootedAt, seconds } = readBootTime();
+    const isClockSet = Math.abs(bootedAt - this.#bootedAt) > CLOCK_STEP_SECONDS;
+    const expiring = [...stored.all].filter(([, { entries }]) => entries.firstExpiry !== FOREVER);
+    for (const [name, { entries, scope }] of expiring) {
+      const left = { entries: entries.at(seconds), scope };
+      if (left.entries.size === 0 || isClockSet) await stored.put(name, left);
+      else stored.remember(name, left);
+      if (left.entries !== entries) this.#groups = undefined;
+    }
+    if (isClockSet) this.#bootedAt = bootedAt;
+    if (this.#groups === undefined) await this.#enforce();
+    return expiring.length > 0;
+  }
+}
+
+function countEntries(groups: Groups): ListStore['usage'] {
+  const sum = (count: (entries: Entries) => number): number =>
+    [...groups.values()].reduce((total, entries) => total + count(entries), 0);
+  return {
+    addresses: sum(({ addresses }) => addresses),
+    prefixes: sum(({ size, addresses }) => size - addresses),
+  };
+}
+
+/** Returns the groups of these lists. Throws UserError BLOCK_LIST_FULL or BLOCK_LIST_INVALID if they exceed a limit. */
+function requireRoom(lists: Map<string, List>): Groups {
+  const used = [...lists.values()].filter(({ entries }) => entries.size > 0);
+  if (used.length > MAX_LISTS)
+    throw new UserError('BLOCK_LIST_FULL', `a host has at most ${MAX_LISTS} block lists`, {
+      hint: 'join some',
+    });
+  scopeRules(
+    used.map(({ scope }) => scope),
+    [],
+  );
+  const groups = groupLists(used);
+  const counts = countEntries(groups);
+  for (const kind of ['addresses', 'prefixes'] as const)
+    if (counts[kind] > MAX_ENTRIES) throw tooMany('the block lists would have', kind);
+  return groups;
 }

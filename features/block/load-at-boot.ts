@@ -3,10 +3,12 @@ import { existsSync, mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { HostError } from '../../base/core/index.ts';
 import { hasFeature, lockFolder, requireBpffs } from '../../base/kernel/index.ts';
-import { bootSeconds } from './boot-time.ts';
+
 import { Dropper } from './dropper/dropper.ts';
-import { uniteEntries } from './entries.ts';
-import { BLOCK_FOLDER, ListFiles } from './list-files.ts';
+
+import { BLOCK_FOLDER } from './list-files.ts';
+import { groupLists } from './list-store.ts';
+import { StoredLists } from './stored-lists.ts';
 import { readSurroundings } from './saved-surroundings.ts';
 
 interface Folders {
@@ -23,8 +25,8 @@ interface Folders {
 export async function loadAtBoot({ stateDir, bpffs }: Folders): Promise<string[] | undefined> {
   const [folder, pins] = [join(stateDir, BLOCK_FOLDER), join(bpffs, 'weir')];
   if (!existsSync(folder) || existsSync(join(pins, 'block'))) return undefined;
-  const lists = [...(await new ListFiles(folder).load()).values()];
-  if (lists.length === 0) return undefined;
+  const { all, unreadable } = await StoredLists.open(folder);
+  if (all.size + unreadable.size === 0) return undefined;
   requireBpffs(bpffs);
   mkdirSync(pins, { recursive: true });
   using lock = lockFolder(pins);
@@ -35,15 +37,25 @@ export async function loadAtBoot({ stateDir, bpffs }: Folders): Promise<string[]
     xdp: false,
     uplinks: () => [],
     cluster: () => ({ hosts: new Map(), ranges: [] }),
+    frontends: () => [],
   });
-  const entries = uniteEntries(lists.filter((list) => typeof list !== 'string')).at(bootSeconds());
+  const lists = [...all.values()];
+  // the surroundings of the last boot have the needs
+  const surroundings = dropper.survey(
+    { exempt: [], servers: [], networks: [] },
+    await readSurroundings(folder),
+  );
   await dropper
-    .enforce(entries, dropper.survey(await readSurroundings(folder)))
+    .enforce(
+      groupLists(lists),
+      lists.map(({ scope }) => scope),
+      surroundings,
+    )
     .finally(() => dropper.close());
-  const reason = lists.find((list) => typeof list === 'string');
+  const [reason] = unreadable.values();
   if (reason !== undefined)
     throw new HostError('BLOCK_LIST_UNREADABLE', reason, {
       hint: 'import or delete that list when the agent runs',
     });
-  return entries.size > 0 ? dropper.devices : undefined;
+  return existsSync(join(pins, 'block')) ? dropper.devices : undefined;
 }

@@ -6,7 +6,8 @@ export type Prefix = readonly [number, number, number, number, length: number];
 
 export const ADDRESS_BITS = 128;
 const MAPPED_BITS = 96;
-const MAPPED = 0xffff;
+/** The third word of an IPv4 address. */
+export const MAPPED = 0xffff;
 const OCTET = '(25[0-5]|2[0-4]\\d|1\\d\\d|[1-9]?\\d)';
 const IPV4 = new RegExp(`^${OCTET}\\.${OCTET}\\.${OCTET}\\.${OCTET}$`);
 
@@ -75,9 +76,10 @@ export function prefixText(prefix: Prefix): string {
 export function prefixesOfRange(first: Prefix, last: Prefix): Prefix[] {
   const prefixes: Prefix[] = [];
   const end = prefixNumber(last) + 1n;
-  for (let at = prefixNumber(first); at < end;) {
-    let bits = 0n;
-    while (at % (2n << bits) === 0n && at + (2n << bits) <= end) bits++;
+  // the prefixes first grow, and then shrink
+  for (let [at, bits] = [prefixNumber(first), 0n]; at < end;) {
+    while (((at >> bits) & 1n) === 0n && at + (2n << bits) <= end) bits++;
+    while (at + (1n << bits) > end) bits--;
     const word = (shift: bigint): number => Number(BigInt.asUintN(32, at >> shift));
     prefixes.push([word(96n), word(64n), word(32n), word(0n), ADDRESS_BITS - Number(bits)]);
     at += 1n << bits;
@@ -85,6 +87,21 @@ export function prefixesOfRange(first: Prefix, last: Prefix): Prefix[] {
   return prefixes;
 }
 
-function prefixNumber(prefix: Prefix): bigint {
+/** Returns the fewest prefixes that contain exactly the addresses of `outer` that are in none of `holes`. */
+export function prefixesAround(outer: Prefix, holes: readonly Prefix[]): Prefix[] {
+  const inner = holes.filter((hole) => contains(outer, hole));
+  if (inner.length === 0) return [outer];
+  if (inner.some((hole) => hole[4] === outer[4])) return [];
+  const [a, b, c, d, length] = outer;
+  const upper = (word: number, index: number): number =>
+    index === length >> 5 ? word + 2 ** (31 - (length & 31)) : word;
+  const halves: Prefix[] = [
+    [a, b, c, d, length + 1],
+    [upper(a, 0), upper(b, 1), upper(c, 2), upper(d, 3), length + 1],
+  ];
+  return halves.flatMap((half) => prefixesAround(half, inner));
+}
+
+export function prefixNumber(prefix: Prefix): bigint {
   return prefix.slice(0, 4).reduce((sum, word) => (sum << 32n) | BigInt(word), 0n);
 }

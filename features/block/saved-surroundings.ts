@@ -14,13 +14,16 @@ export interface SavedSurroundings extends SavedExemptions {
 /** `folder` is that of the lists. Resolves to undefined if the file is missing or damaged. */
 export async function readSurroundings(folder: string): Promise<SavedSurroundings | undefined> {
   try {
-    const { devices, sources, subnets }: SavedSurroundings = JSON.parse(
-      await readFile(join(folder, FILE), 'utf8'),
-    );
-    const isValid = [devices, sources, subnets].every((list) =>
+    const {
+      devices,
+      sources,
+      subnets,
+      spared = [],
+    }: SavedSurroundings = JSON.parse(await readFile(join(folder, FILE), 'utf8'));
+    const isValid = [devices, sources, subnets, spared].every((list) =>
       list.every((each) => typeof each === 'string'),
     );
-    return isValid ? { devices, sources, subnets } : undefined;
+    return isValid ? { devices, sources, subnets, spared } : undefined;
   } catch {
     return undefined;
   }

@@ -8,22 +8,9 @@ import {
   type Routes,
   UserError,
 } from '../../base/core/index.ts';
-import {
-  type Chain,
-  hasIpv6,
-  listeningSockets,
-  readChains,
-  type SocketOwner,
-  socketOwners,
-  SSH_PORT,
-  SSH_SERVERS,
-  sshConnections,
-} from '../../base/kernel/index.ts';
-import type { DockerClient } from '../../driver/index.ts';
-import type { Datapath } from '../../network/datapath/index.ts';
-import type { Endpoints } from '../../network/endpoint/index.ts';
-import type { AuditedChange, Extensions, PolicyRepository, Rollback } from '../../network/index.ts';
-import type { ServiceRegistry } from '../../network/service/index.ts';
+import { type Chain, readChains, SSH_PORT, SSH_SERVERS, sshConnections } from '../../base/kernel/index.ts';
+import type { Questions } from '../../cluster/index.ts';
+import type { AuditedChange, PolicyRepository, Rollback } from '../../network/index.ts';
 import {
   firewallLabel,
   type HostPolicy,
@@ -33,10 +20,12 @@ import {
 } from '../../policy/index.ts';
 import type { HostFirewall } from './host-firewall.ts';
 import type { Lockout } from './lockout-checks.ts';
+import { isLoopback, publishedOn, type PublishedSources, type UsedPort, usedPorts } from './used-ports.ts';
+
+export const PORT_QUESTION = 'firewall of a port';
+const ANSWER_MS = 3_000;
 
 const PROTOCOLS: Record<UsedPort['protocol'], number> = { TCP: 6, UDP: 17, SCTP: 132 };
-/** Docker's programs, whose sockets only reserve or relay a published port. */
-const DOCKER_PROGRAMS: ReadonlySet<string> = new Set(['dockerd', 'docker-proxy']);
 
 interface Sources extends PublishedSources {
   policy: PolicyRepository;
@@ -44,6 +33,9 @@ interface Sources extends PublishedSources {
   hostFirewall: HostFirewall;
   lockout: Lockout;
   audited: AuditedChange;
+  questions: Questions;
+  /** Returns the hosts that hold a floating address. */
+  floatingHolders: (address: string) => readonly string[];
 }
 
 type RuleOptions = Call<'setFirewallRule'>['query'];
@@ -82,20 +74,71 @@ async function describeFirewall(parts: Sources): Promise<api.FirewallStatus> {
     rollback: { waiting },
   } = parts;
   const { mode, policy, tableProblem } = hostFirewall;
-  const isInForce = mode === 'enforce' && tableProblem === undefined;
-  const [enforced, open] = [exposureCheck(policy), exposureCheck(hostFirewall.policyOf([]))];
-  const viewOf = (port: UsedPort): api.FirewallPort =>
-    isInForce || !policy.isEnforced
-      ? { ...port, ...enforced(port) }
-      : { ...port, ...open(port), openToIfEnforced: enforced(port).openTo };
+  const views = await Promise.all(ports.map((port) => viewsOfPort(parts, port, notes)));
   const failure = tableProblem === undefined ? [] : [`the rules are not in force: ${tableProblem}`];
   return {
     mode,
     hasRules: policy.isEnforced,
     ...(waiting && { pending: waiting }),
-    ports: ports.map(viewOf),
+    ports: views.flat(),
     notes: [...failure, ...notes, ...otherFirewalls(readChains())],
   };
+}
+
+/** Returns a function that tells to whom this host's firewall opens a port now. */
+export function describePort(hostFirewall: HostFirewall): (port: UsedPort) => api.FirewallPort {
+  const { mode, policy, tableProblem } = hostFirewall;
+  const isInForce = mode === 'enforce' && tableProblem === undefined;
+  const [enforced, open] = [exposureCheck(policy), exposureCheck(hostFirewall.policyOf([]))];
+  return (port) =>
+    isInForce || !policy.isEnforced
+      ? { ...port, ...enforced(port) }
+      : { ...port, ...open(port), openToIfEnforced: enforced(port).openTo };
+}
+
+/** Returns the hosts whose firewall decides on a port: the holders of a floating address, or else this one. */
+function decidingHosts(
+  { floatingHolders, hostFirewall }: Sources,
+  { kind, addresses: [address = ''] }: UsedPort,
+): readonly string[] {
+  const holders = kind === 'service' ? floatingHolders(address) : [];
+  return holders.length > 0 ? holders : [hostFirewall.host.name];
+}
+
+/** Returns a view for each host that decides. One that does not answer counts as open, and gets a note. */
+function viewsOfPort(parts: Sources, port: UsedPort, notes: string[]): Promise<api.FirewallPort[]> {
+  const { hostFirewall, questions } = parts;
+  const view = async (node: string): Promise<api.FirewallPort> => {
+    if (node === hostFirewall.host.name) return describePort(hostFirewall)(port);
+    try {
+      return { ...((await questions.ask(node, PORT_QUESTION, port, ANSWER_MS)) as api.FirewallPort), node };
+    } catch (error) {
+      notes.push(`${node} decides on ${portName(port)}, and may close it: ${describeError(error)}`);
+      return { ...port, openTo: ['all'], except: [], node };
+    }
+  };
+  return Promise.all(decidingHosts(parts, port).map(view));
+}
+
+function portName({ port, protocol, addresses }: UsedPort): string {
+  return `${port}/${protocol.toLowerCase()} of ${addresses.join(', ')}`;
+}
+
+/** Returns a warning if another host decides on a port, or may do so later. */
+function warnAboutHolders(parts: Sources, port: UsedPort, allHosts: boolean): string[] {
+  const others = decidingHosts(parts, port).filter((node) => node !== parts.hostFirewall.host.name);
+  const remedy = allHosts ? 'see `weir firewall status`' : 'use --all-hosts';
+  if (others.length > 0)
+    return [
+      `the firewall of ${others.join(', ')} decides on ${portName(port)}, because that address is held there: ${remedy}`,
+    ];
+  const mayMove =
+    !allHosts &&
+    parts.questions.others.length > 0 &&
+    parts.floatingHolders(port.addresses[0] ?? '').length > 0;
+  return mayMove
+    ? [`if the address moves, the firewall of another host decides on ${portName(port)}: ${remedy}`]
+    : [];
 }
 
 async function set(parts: Sources, entries: string, options: RuleOptions): Promise<api.FirewallChange> {
@@ -127,14 +170,15 @@ async function describeEffect(
   const { notes, ...sources } = await publishedOn(parts);
   const ports = await usedPorts(sources);
   const [before, after] = [exposureCheck(former), exposureCheck(policy)];
+  const changed = ports.filter((port) => !isDeepStrictEqual(before(port), after(port)));
   const own = firewallLabel(allHosts ? undefined : host.name);
   const others = policy.rules.filter(({ rule }) => rule.labels?.includes(own) !== true);
   const names = others.map(({ number, rule }) => rule.labels?.join(' ') || `number ${number}`);
   return {
     mode,
     hasRules: policy.isEnforced,
-    changed: ports
-      .filter((port) => !isDeepStrictEqual(before(port), after(port)))
+    changed: changed
+      .filter((port) => decidingHosts(parts, port).includes(host.name))
       .map((port) => ({ ...port, ...after(port) })),
     ssh: sshPortsAmong(ports).map((port) => ({
       port,
@@ -142,6 +186,7 @@ async function describeEffect(
     })),
     warnings: [
       ...notes,
+      ...changed.flatMap((port) => warnAboutHolders(parts, port, allHosts === true)),
       ...(names.length > 0 ? [`other rules select this host too: ${names.join(', ')}`] : []),
     ],
   };
@@ -158,8 +203,6 @@ function sshPortsAmong(ports: readonly UsedPort[]): number[] {
   const found = new Set([...servers, ...sshConnections()].map(({ port }) => port));
   return found.size === 0 ? [SSH_PORT] : [...found];
 }
-
-// Tells to whom the ports of the host are open, and which other firewalls filter them too.
 
 /** Returns a function that tells to whom a port is open if this policy is enforced. */
 export function exposureCheck(policy: HostPolicy): (port: Omit<UsedPort, 'owner'>) => Openness {
@@ -189,140 +232,4 @@ export function otherFirewalls(chains: readonly Chain[]): api.FirewallStatus['no
   return [...new Set(names)].map(
     (name) => `${name} filters too, and may close ports that are listed as open`,
   );
-}
-
-export interface PublishedSources {
-  datapath: Datapath;
-  endpoints: Endpoints;
-  services: ServiceRegistry;
-  extensions: Extensions;
-  docker: DockerClient;
-  hasDocker: () => boolean;
-}
-
-/** Collects the ports that weir and Docker publish on this host. `notes` says so if Docker does not answer. */
-export async function publishedOn(parts: PublishedSources): Promise<PortSources & { notes: string[] }> {
-  const notes = onOwnAddresses(parts);
-  const running = await parts.docker.runningContainers().catch((error: unknown) => {
-    if (parts.hasDocker()) notes.push(`ports of Docker's bridges may be missing: ${describeError(error)}`);
-    return [];
-  });
-  const ofDocker = running.flatMap(({ name, ports }) =>
-    ports.map(({ address, port, protocol }) =>
-      usedPort('docker', name, { addresses: [address], port, protocol }),
-    ),
-  );
-  return {
-    published: [...ofContainers(parts), ...ofServices(parts), ...ofDocker],
-    containers: new Map(running.map(({ id, name }) => [id, name])),
-    notes,
-  };
-}
-
-/** Returns a note about containers whose gateway mode opens a port on their own address. */
-function onOwnAddresses({ datapath, endpoints }: PublishedSources): string[] {
-  const open = datapath.services.list().filter(({ address, hostAddress }) => address === hostAddress);
-  const names = endpoints
-    .list()
-    .filter(({ key }) => open.some((each) => each.key === key))
-    .map(({ containerName }) => containerName);
-  if (names.length === 0) return [];
-  return [
-    `ports on the own addresses of ${[...new Set(names)].join(', ')} are no ports of the host: restrict them with weir.ingress`,
-  ];
-}
-
-/**
- * Returns the published ports of containers, without those on a container's own address, which are no ports of the
- * host.
- */
-function ofContainers({ datapath, endpoints }: PublishedSources): UsedPort[] {
-  const names = new Map(endpoints.list().map(({ key, containerName }) => [key, containerName]));
-  return datapath.services
-    .list()
-    .filter(({ address, hostAddress }) => address !== hostAddress)
-    .map(({ key, hostAddress, hostPort: port, protocol }) =>
-      usedPort('published', names.get(key) ?? '', { addresses: [hostAddress], port, protocol }),
-    );
-}
-
-function ofServices({ services, extensions }: PublishedSources): UsedPort[] {
-  const everywhere = hasIpv6() ? ['0.0.0.0', '::'] : ['0.0.0.0'];
-  const others = extensions.otherServices.flatMap(({ list, isOfOtherHosts }) =>
-    isOfOtherHosts === true ? [] : list(),
-  );
-  return [...services.list(), ...others].flatMap(({ name, protocol, hostPorts, floating = [] }) => [
-    ...hostPorts.map((port) => usedPort('service', name, { addresses: everywhere, port, protocol })),
-    ...floating.map(({ address, port }) =>
-      usedPort('service', name, { addresses: [address], port, protocol }),
-    ),
-  ]);
-}
-
-function usedPort(
-  kind: UsedPort['kind'],
-  owner: string,
-  at: { addresses: string[]; port: number; protocol: string },
-): UsedPort {
-  const protocol = (['UDP', 'SCTP'] as const).find((each) => each === at.protocol.toUpperCase()) ?? 'TCP';
-  return { port: at.port, protocol, addresses: at.addresses, kind, owner };
-}
-
-// Lists the ports of the host that accept connections: those of sockets, and published ones, which need no socket.
-
-export type UsedPort = Pick<api.FirewallPort, 'port' | 'protocol' | 'addresses' | 'kind' | 'owner' | 'pid'>;
-
-export interface PortSources {
-  /** The ports of weir, before those that Docker lists: it may list the same ones. */
-  published: readonly UsedPort[];
-  /** Names of the running containers, by ID. */
-  containers: ReadonlyMap<string, string>;
-}
-
-export function isLoopback(address: string): boolean {
-  return address === '::1' || address.startsWith('127.');
-}
-
-/** Returns one item for each port and owner, sorted by port. Loopback addresses have items of their own. */
-export async function usedPorts({ published, containers }: PortSources): Promise<UsedPort[]> {
-  const sockets = (['TCP', 'UDP'] as const).flatMap((protocol) =>
-    listeningSockets(protocol === 'TCP' ? 'tcp' : 'udp').map((socket) => ({ ...socket, protocol })),
-  );
-  const owners = await socketOwners(sockets.map(({ inode }) => inode));
-  const taken = new Set(published.map(({ port, protocol }) => `${port} ${protocol}`));
-  const listening = sockets.flatMap(
-    ({ local: { address, port }, protocol, inode, isIpv6Only }): UsedPort[] => {
-      const owner = owners.get(inode);
-      const mayReserve = owner?.pid === process.pid || DOCKER_PROGRAMS.has(owner?.name ?? '');
-      if (mayReserve && taken.has(`${port} ${protocol}`)) return [];
-      const addresses = address === '::' && !isIpv6Only ? ['0.0.0.0', '::'] : [address];
-      return [{ port, protocol, addresses, ...describe(owner, containers) }];
-    },
-  );
-  return merged([...published, ...listening]).toSorted(
-    (a, b) => a.port - b.port || a.protocol.localeCompare(b.protocol),
-  );
-}
-
-function describe(
-  owner: SocketOwner | undefined,
-  containers: PortSources['containers'],
-): Pick<UsedPort, 'kind' | 'owner' | 'pid'> {
-  if (owner === undefined) return { kind: 'kernel', owner: 'kernel' };
-  const { pid, name, containerId = '' } = owner;
-  if (pid === process.pid) return { kind: 'process', owner: 'weir agent', pid };
-  const container = containers.get(containerId);
-  return container === undefined
-    ? { kind: 'process', owner: name, pid }
-    : { kind: 'host-network', owner: container, pid };
-}
-
-function merged(ports: readonly UsedPort[]): UsedPort[] {
-  const found = new Map<string, UsedPort>();
-  for (const next of ports) {
-    const key = `${next.port} ${next.protocol} ${next.addresses.every(isLoopback)} ${next.owner}`;
-    const first = found.get(key) ?? next;
-    found.set(key, { ...first, addresses: [...new Set([...first.addresses, ...next.addresses])].toSorted() });
-  }
-  return [...found.values()];
 }

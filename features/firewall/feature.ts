@@ -1,18 +1,9 @@
 /** The firewall of this host: its table, its flows and its commands. */
-import {
-  type api,
-  type Comparison,
-  counter,
-  gauge,
-  type Log,
-  type Metric,
-  type Task,
-  UserError,
-} from '../../base/core/index.ts';
+import { type api, describeError, type Log, type Task } from '../../base/core/index.ts';
 import { defineSubsystem, type Feature } from '../../base/feature/index.ts';
 import { type LoggedPacket, readPacketLog } from '../../base/kernel/index.ts';
-import { clusterSubsystem, questionsSubsystem } from '../../cluster/feature.ts';
-import type { Node } from '../../cluster/index.ts';
+import { clusterSubsystem, meshSettingsSubsystem, questionsSubsystem } from '../../cluster/feature.ts';
+import type { Cluster } from '../../cluster/index.ts';
 import { dockerSubsystem } from '../../driver/feature.ts';
 import {
   datapathSubsystem,
@@ -24,55 +15,70 @@ import {
   rollbackSubsystem,
   servicesSubsystem,
 } from '../../network/feature.ts';
-import { FIRST_REVISION, type PolicyRepository } from '../../network/index.ts';
+import { type Extensions, FIRST_REVISION, type PolicyRepository } from '../../network/index.ts';
 import { historySubsystem, monitorSubsystem } from '../../observe/feature.ts';
-import { type Host, isHostRule, type NumberedRule, type Rule } from '../../policy/index.ts';
-import { spanSubsystem } from '../span/feature.ts';
+import { type Host, type NumberedRule, type Rule } from '../../policy/index.ts';
+import { blockSubsystem, storedListsSubsystem } from '../block/feature.ts';
+import { floatingSubsystem } from '../floating/feature.ts';
+import { encryptionSubsystem, spanSubsystem } from '../span/feature.ts';
 import { ClientRecorder } from './clients/client-recorder.ts';
 import { removeClientTables } from './clients/client-tables.ts';
-import { firewallRoutes } from './commands.ts';
+import { describePort, firewallRoutes, PORT_QUESTION } from './commands.ts';
 import { FirewallTable } from './firewall-table.ts';
 import { toFlowEvent } from './flows/logged-event.ts';
 import { HostFirewall } from './host-firewall.ts';
-import { Lockout, LOCKOUT_QUESTION } from './lockout-checks.ts';
+import { Lockout, LOCKOUT_QUESTION, sshNetworks } from './lockout-checks.ts';
 import { NFLOG_GROUP } from './nflog-group.ts';
-import { FIREWALL_FILE, FIREWALL_MODES } from './saved-firewall.ts';
-import { COUNTING_CHAINS } from './table-content.ts';
+import { findOwnPorts } from './own-ports.ts';
+import { findSetProblem, requireHostFirewalls, requireUnused, type SetFacts } from './rule-checks.ts';
+import { FIREWALL_FILE } from './saved-firewall.ts';
+import { firewallMetrics, firewallStatus, guardComparison } from './status.ts';
+import type { UsedPort } from './used-ports.ts';
 
 /** The port on which the members of etcd reach each other by default. */
 const ETCD_PEER_PORT = 2380;
-const MODE_NOTES = { enforce: '', audit: ': denied packets pass', off: ': all ports are open' } as const;
-const UNGUARDED =
-  'before Linux 5.12, `nft flush ruleset` opens the host until the rules are loaded again (docs/reference/host-firewall.md#after-a-flush)';
-const NO_HOLDER =
-  'no process holds the host firewall, so `nft flush ruleset` would open the host while the agent is stopped: install the program sleep, and restart the agent';
 
 /** The firewall of this host. `policy` gives it the rules, and `enforcement` ends its restoring. */
 export const hostFirewallSubsystem = defineSubsystem({
   name: 'host firewall',
-  needs: [clusterSubsystem, extensionsSubsystem, datapathSubsystem],
+  needs: [
+    clusterSubsystem,
+    meshSettingsSubsystem,
+    encryptionSubsystem,
+    extensionsSubsystem,
+    datapathSubsystem,
+    storedListsSubsystem,
+  ],
   precedes: [policySubsystem],
-  open: ({ config, log, supervisor, cluster, extensions, datapath }) => {
+  open: (inputs) => {
+    const { config, log, supervisor, managed, meshSettings, encryption, datapath, storedLists } = inputs;
+    const setFacts = {
+      sets: (name: string) => storedLists.set(name),
+      skipsStack: config.hostRouting === 'direct',
+    };
     const hostFirewall = new HostFirewall({
       host: describeHost(config),
       stateDir: config.stateDir,
       masqueradePorts: config.masqueradePorts,
       clusterHosts: () => datapath.ipcache.sources.nodes.map(({ address }) => address),
+      ownPorts: () => findOwnPorts(inputs),
+      sets: setFacts.sets,
       exits: () => datapath.uplinks.exits.map(({ name }) => name),
       applyMode: (mode, host) =>
         datapath.enforcement.setHost(mode === 'off' ? undefined : { host, isAudit: mode === 'audit' }),
       supervisor,
       log: log.child('firewall'),
     });
-    extensions.ruleChecks.push((rules) => requireHostFirewalls(rules, cluster?.nodes.list() ?? []));
-    extensions.ruleWriters.push((write) => (rules) => hostFirewall.apply(rules, () => write(rules)));
-    extensions.ruleLoaders.push((load) => async (policy) => {
-      const saved = hostFirewall.policy.rules;
-      await load(policy);
-      await rescueHostRules(policy, saved, log);
-    });
-    extensions.beforeCommit.push(() => hostFirewall.commit());
-    datapath.ipcache.onNodes.add(() => hostFirewall.review());
+    extendPolicy(inputs, hostFirewall, setFacts);
+    for (const event of [
+      datapath.ipcache.onNodes,
+      managed.onChange,
+      meshSettings?.onChange,
+      encryption?.setting.onChange,
+    ])
+      event?.add(() => hostFirewall.review());
+    storedLists.onSetChanged.add(() => hostFirewall.followSets());
+    inputs.sparedNetworks.push(() => sshNetworks(hostFirewall.policy));
     datapath.hostRouting.onNotified.add(() => hostFirewall.restoreIfGone());
     datapath.hostRouting.onChains.add((chains) => {
       hostFirewall.repair(chains);
@@ -80,7 +86,8 @@ export const hostFirewallSubsystem = defineSubsystem({
     });
     const status = (): api.Component | undefined => {
       if (hostFirewall.policy.isEnforced) datapath.hostRouting.update();
-      return firewallStatus(hostFirewall);
+      const problem = findSetProblem(hostFirewall.policy, setFacts);
+      return firewallStatus(hostFirewall, problem && describeError(problem));
     };
     return {
       hostFirewall,
@@ -91,6 +98,26 @@ export const hostFirewallSubsystem = defineSubsystem({
     };
   },
 });
+
+/** Lets the policy check, write and restore the rules of the host firewall. */
+function extendPolicy(
+  { extensions, cluster, log }: { extensions: Extensions; cluster: Cluster | undefined; log: Log },
+  hostFirewall: HostFirewall,
+  setFacts: SetFacts,
+): void {
+  extensions.ruleChecks.push((rules) => {
+    requireHostFirewalls(rules, cluster?.nodes.list() ?? []);
+    const problem = findSetProblem(hostFirewall.policyOf(rules), setFacts);
+    if (problem !== undefined) throw problem;
+  });
+  extensions.ruleWriters.push((write) => (rules) => hostFirewall.apply(rules, () => write(rules)));
+  extensions.ruleLoaders.push((load) => async (policy) => {
+    const saved = hostFirewall.policy.rules;
+    await load(policy);
+    await rescueHostRules(policy, saved, log);
+  });
+  extensions.beforeCommit.push(() => hostFirewall.commit());
+}
 
 /** Makes flows of what the host firewall's table denies, and in audit mode records the host's clients. */
 export const hostFlowsSubsystem = defineSubsystem({
@@ -156,6 +183,9 @@ export const firewallCommandsSubsystem = defineSubsystem({
     spanSubsystem,
     dockerSubsystem,
     endpointsSubsystem,
+    storedListsSubsystem,
+    blockSubsystem,
+    floatingSubsystem,
   ],
   open: (inputs) => {
     const lockout = new Lockout({ ...inputs, log: inputs.log.child('firewall') });
@@ -163,26 +193,15 @@ export const firewallCommandsSubsystem = defineSubsystem({
     inputs.membershipHooks.guards.push(lockout);
     inputs.policy.onCheck.add((before, after) => lockout.checkRules(before, after));
     inputs.questions.handle(LOCKOUT_QUESTION, (rules: Rule[]) => lockout.cutBy(rules));
+    inputs.questions.handle(PORT_QUESTION, (port: UsedPort) => describePort(inputs.hostFirewall)(port));
+    inputs.storedLists.onSetCheck.add((name, next, force) => {
+      if (next.size === 0) requireUnused(inputs.hostFirewall.policy, name);
+      if (!force) lockout.checkSet(name, next);
+    });
+    inputs.hostFirewall.onChanged.add(() => inputs.blockLists.store.noteChange());
     return { routes: firewallRoutes({ ...inputs, lockout }) };
   },
 });
-
-// What the policy has to do for the rules of the host firewall.
-
-/**
- * Throws UserError HOST_OUTDATED if a running host could not read the rules. It would follow no further revision.
- * @error HOST_OUTDATED A running host of the cluster has a version of weir that would misread the change, so nothing
- * was changed. Upgrade the hosts that the message names.
- */
-export function requireHostFirewalls(rules: readonly Rule[], nodes: readonly Node[]): void {
-  const outdated = nodes
-    .filter(({ isLocal, labels }) => !isLocal && labels === undefined)
-    .map(({ name }) => name);
-  if (outdated.length === 0 || !rules.some(isHostRule)) return;
-  throw new UserError('HOST_OUTDATED', `the version of weir on ${outdated.join(', ')} has no host firewall`, {
-    hint: 'upgrade all hosts before you import a rule with a nodeSelector',
-  });
-}
 
 /** Imports the `saved` rules of the host firewall if the store has been replaced by an empty one. */
 export async function rescueHostRules(
@@ -205,55 +224,6 @@ export function describeHost(config: { nodeName: string; nodeLabels: string[]; e
     .map(({ port, protocol }) => Number(port || (protocol === 'https:' ? 443 : 80)));
   const storePorts = ports.length === 0 ? [] : [...new Set([...ports, ETCD_PEER_PORT])];
   return { name: config.nodeName, labels: config.nodeLabels, storePorts };
-}
-
-// The host firewall in `weir status` and in the metrics.
-
-/** Returns undefined if no rule selects the host. */
-export function firewallStatus(firewall: HostFirewall): api.Component | undefined {
-  const { mode, policy, tableProblem, fileProblem, formerName } = firewall;
-  if (tableProblem !== undefined) return { state: 'failure', message: `not in force: ${tableProblem}` };
-  if (!policy.isEnforced && fileProblem === undefined) return undefined;
-  const { length } = policy.rules;
-  const message = `${length} ${length === 1 ? 'rule' : 'rules'}, mode ${mode}${MODE_NOTES[mode]}`;
-  const notes = firewall.guard.isSupported ? [] : [UNGUARDED];
-  const warnings = [
-    fileProblem && `the next boot would load former rules: ${fileProblem}`,
-    formerName && `a rule selects this host by its former name: replace it, or set node-name: ${formerName}`,
-  ].filter((warning) => warning !== undefined);
-  return {
-    state: warnings.length > 0 ? 'warning' : 'ok',
-    message: [message, ...warnings, ...notes].join('; '),
-  };
-}
-
-export function guardComparison(firewall: HostFirewall): Comparison {
-  return {
-    name: 'the guard of the host firewall',
-    differences: () => (firewall.guard.lacksHolder ? [NO_HOLDER] : []),
-    repair: () => firewall.repair(),
-  };
-}
-
-export function firewallMetrics(firewall: HostFirewall): Metric[] {
-  if (!firewall.policy.isEnforced) return [];
-  const counters = firewall.counters();
-  const denied = (unit: 'packets' | 'bytes'): Metric =>
-    counter(
-      `weir_host_firewall_denied_${unit}_total`,
-      `What the table of the host firewall has denied, in ${unit}`,
-      COUNTING_CHAINS.map((action) => [{ action }, counters?.[action][unit] ?? 0]),
-    );
-  return [
-    gauge('weir_host_firewall_rules', 'Rules that select this host', firewall.policy.rules.length),
-    gauge(
-      'weir_host_firewall_mode',
-      'Mode of the host firewall',
-      FIREWALL_MODES.map((mode) => [{ mode }, Number(mode === firewall.mode)]),
-    ),
-    denied('packets'),
-    denied('bytes'),
-  ];
 }
 
 export const firewallFeature: Feature = {

@@ -4,7 +4,8 @@ import { describeError, HostError, KeyedLock, Listeners } from '../../base/core/
 import type { Log, Supervisor, Task } from '../../base/core/index.ts';
 import type { Chain, nft, TableContent } from '../../base/kernel/index.ts';
 import { hostPolicyFrom, compileHostPolicy, selectsHost } from '../../policy/index.ts';
-import type { Host, HostPolicy, Rule } from '../../policy/index.ts';
+import type { Host, HostPolicy, OwnPorts, Rule } from '../../policy/index.ts';
+import { type SetLookup, setMembership } from './address-sets.ts';
 import { type FirewallCounters, FirewallTable } from './firewall-table.ts';
 import {
   savedContent,
@@ -20,6 +21,8 @@ export interface HostFirewallOptions {
   masqueradePorts: nft.PortRange;
   /** Returns the addresses of the other hosts of the cluster. */
   clusterHosts: () => readonly string[];
+  ownPorts: () => OwnPorts;
+  sets: SetLookup;
   /** Returns the names of the uplinks, and of the bridges that are not Docker's. */
   exits: () => readonly string[];
   /** Gives the mode to the programs. If it throws, they keep the former one. */
@@ -53,8 +56,8 @@ export class HostFirewall {
     const formerName = this.#saved?.name ?? options.host.name;
     this.host = formerName === options.host.name ? options.host : { ...options.host, formerName };
     this.#state = this.#saved ?? this.#stateToSave('enforce', []);
-    this.#policy = hostPolicyFrom(this.#state.rules, this.#state.storePorts);
-    this.#content = savedContent(this.#state);
+    this.#policy = this.#compile(this.#state);
+    this.#content = savedContent(this.#state, this.#options.sets);
     if (this.#content !== undefined) this.#tryWrite();
     options.applyMode(this.mode, this.host);
   }
@@ -89,7 +92,8 @@ export class HostFirewall {
 
   /** Returns what this host's policy would be with these rules. */
   policyOf(rules: readonly Rule[]): HostPolicy {
-    return compileHostPolicy(rules, this.host);
+    const { ownPorts, sets } = this.#options;
+    return compileHostPolicy(rules, { ...this.host, ownPorts: ownPorts(), inSet: setMembership(sets) });
   }
 
   isClusterHost(address: string): boolean {
@@ -139,6 +143,11 @@ export class HostFirewall {
     void this.commit();
   }
 
+  /** Call it after a set has changed. Does not throw. */
+  followSets(): void {
+    if (!this.#isRestoring) void this.commit();
+  }
+
   /** Writes what differs from the kernel's `chains`. Throws KernelError. */
   repair(chains?: readonly Chain[]): void {
     try {
@@ -180,15 +189,19 @@ export class HostFirewall {
     await this.#retry?.stop();
   }
 
+  #compile(state: SavedFirewall): HostPolicy {
+    return hostPolicyFrom(state.rules, { ...state, inSet: setMembership(this.#options.sets) });
+  }
+
   #change(next: SavedFirewall, then: () => void): void {
     if (isDeepStrictEqual(next, this.#state)) return then();
     if (this.#isRestoring) {
       then();
       this.#state = next;
-      this.#policy = hostPolicyFrom(next.rules, next.storePorts);
+      this.#policy = this.#compile(next);
       return;
     }
-    const content = savedContent(next);
+    const content = savedContent(next, this.#options.sets);
     this.#replace(content);
     try {
       then();
@@ -213,9 +226,9 @@ export class HostFirewall {
     }
   }
 
-  #adopt(state: SavedFirewall, content = savedContent(state)): void {
+  #adopt(state: SavedFirewall, content = savedContent(state, this.#options.sets)): void {
     this.#state = state;
-    this.#policy = hostPolicyFrom(state.rules, state.storePorts);
+    this.#policy = this.#compile(state);
     this.#content = content;
     this.onChanged.emit();
   }
@@ -259,6 +272,7 @@ export class HostFirewall {
       clusterHosts,
       ownBridges,
       storePorts: host.storePorts ?? [],
+      ownPorts: rules.length === 0 ? { cluster: [], world: [] } : this.#options.ownPorts(),
       masqueradePorts,
     };
   }

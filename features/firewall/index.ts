@@ -13,4 +13,4 @@ export { HostFirewall } from './host-firewall.ts';
 export { savedContent, type FirewallMode, readSaved } from './saved-firewall.ts';
 export type { SavedFirewall } from './saved-firewall.ts';
 export { type FirewallState } from './lockout-checks.ts';
-export { type PortSources, type UsedPort } from './commands.ts';
+export { type PortSources, type UsedPort } from './used-ports.ts';

@@ -2,7 +2,13 @@
 import { isDeepStrictEqual } from 'node:util';
 import { type api, describeError, type Log, UserError } from '../../base/core/index.ts';
 import { RESERVED } from '../../base/identity/index.ts';
-import { lockoutError, type nft, type SshConnection, sshConnections } from '../../base/kernel/index.ts';
+import {
+  lockoutError,
+  type nft,
+  type SshConnection,
+  sessionConnections,
+  sshPorts,
+} from '../../base/kernel/index.ts';
 import type { Store } from '../../base/kvstore/index.ts';
 import { HOSTS, type Questions } from '../../cluster/index.ts';
 import { type Datapath, type HostFacts, masqueradeRanges } from '../../network/datapath/index.ts';
@@ -10,6 +16,8 @@ import { POLICY_KEY, readState } from '../../network/index.ts';
 import type { NetworkConfig } from '../../network/settings.ts';
 import {
   compile,
+  coversPort,
+  TCP,
   decide,
   decideHost,
   type Host,
@@ -18,8 +26,9 @@ import {
   type Peer,
   resolveHost,
   type Rule,
-  TCP,
 } from '../../policy/index.ts';
+import type { BlockLists, Entries, Needed } from '../block/index.ts';
+import { setMembership } from './address-sets.ts';
 import type { HostFirewall } from './host-firewall.ts';
 
 export const LOCKOUT_QUESTION = 'ssh-lockout';
@@ -33,6 +42,7 @@ interface Sources {
   hostFirewall: HostFirewall;
   questions: Questions;
   labelsOf: (identity: number) => string[];
+  blockLists: Pick<BlockLists, 'checkNetworks'>;
 }
 
 export class Lockout {
@@ -47,6 +57,7 @@ export class Lockout {
     const rules = after.filter(isHostRule);
     if (isDeepStrictEqual(before.filter(isHostRule), rules)) return;
     refuse('the change', this.cutBy(rules));
+    this.#parts.blockLists.checkNetworks(sshNetworks(this.#parts.hostFirewall.policyOf(rules)));
     const elsewhere = await Promise.all(this.#parts.questions.others.map((host) => this.#ask(host, rules)));
     refuse('the change', elsewhere.flat());
   }
@@ -54,6 +65,15 @@ export class Lockout {
   /** Returns the connections to this host that these rules would cut. Other hosts ask for them. */
   cutBy(rules: readonly Rule[]): SshConnection[] {
     return this.#cut({ policy: this.#parts.hostFirewall.policyOf(rules) });
+  }
+
+  /** Checks that a set can get other addresses. */
+  checkSet(name: string, next: Entries): void {
+    const { policy } = this.#parts.hostFirewall;
+    const inNext = setMembership(() => next);
+    const inSet = (set: string, address: string): boolean =>
+      (set === name ? inNext : policy.inSet)?.(set, address) === true;
+    refuse(`the change of the set ${name}`, this.#cut({ policy: { ...policy, inSet } }));
   }
 
   checkEnforce(): void {
@@ -134,7 +154,7 @@ export class Lockout {
     if (!after.policy.isEnforced) return [];
     const { config, hostFirewall } = this.#parts;
     return cutConnections(
-      sshConnections(),
+      sessionConnections(),
       { before, after },
       {
         host: hostFirewall.host,
@@ -155,6 +175,16 @@ export class Lockout {
       ?.owner?.identity;
     return id === undefined ? undefined : { id, labels: labelsOf(id) };
   }
+}
+
+/** Returns the networks that the rules admit to SSH, on port 22 and on those of the running servers. */
+export function sshNetworks({ entries }: HostPolicy): Needed {
+  const ranged = entries.filter(({ verdict, ranges }) => verdict.reason === 'allow' && ranges !== undefined);
+  const ports = ranged.length === 0 ? [] : sshPorts();
+  return ranged
+    .filter((entry) => entry.ports.some((range) => ports.some((port) => coversPort(range, TCP, port))))
+    .flatMap(({ ranges = [] }) => ranges.filter(({ cidr }) => !cidr.endsWith('/0')))
+    .map(({ cidr }) => [cidr, 'a network that the firewall admits to SSH']);
 }
 
 function refuse(change: string, cut: Parameters<typeof lockoutError>[1]): void {
@@ -191,7 +221,8 @@ function passes(
   { policy, isClusterHost }: FirewallState,
   clients: Clients,
 ): boolean {
-  const { client, clientPort, port } = connection;
+  const { client, clientPort, port, protocol, isOutgoing } = connection;
+  if (isOutgoing === true) return true;
   const peer = clients.containerAt(client);
   if (peer !== undefined) {
     const entries = resolveHost(compile(policy.rules.map(({ rule }) => rule)), clients.host, [peer]);
@@ -201,7 +232,7 @@ function passes(
         direction: 'ingress',
         peer,
         sameNetwork: peer.id !== RESERVED.init,
-        protocol: TCP,
+        protocol,
         port,
       }).verdict === 'allow'
     );
@@ -211,7 +242,7 @@ function passes(
   );
   return decideHost(policy, {
     source: client,
-    protocol: TCP,
+    protocol,
     port,
     isClusterHost: isClusterHost(client),
     isMasqueraded,

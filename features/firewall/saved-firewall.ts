@@ -11,7 +11,9 @@ import {
 } from '../../base/core/index.ts';
 import type { nft, TableContent } from '../../base/kernel/index.ts';
 import { hostPolicyFrom, parsePolicy } from '../../policy/index.ts';
-import type { NumberedRule } from '../../policy/index.ts';
+import type { NumberedRule, OwnPorts } from '../../policy/index.ts';
+import type { SetLookup } from './address-sets.ts';
+import { ALL_OWN_PORTS } from './own-ports.ts';
 import { firewallTable } from './table-content.ts';
 
 export const FIREWALL_FILE = 'firewall.json';
@@ -27,15 +29,15 @@ export interface SavedFirewall {
   clusterHosts: readonly string[];
   ownBridges: readonly string[];
   storePorts: readonly number[];
+  ownPorts: OwnPorts;
   masqueradePorts: nft.PortRange;
 }
 
 /** Returns undefined if the host needs no table. */
-export function savedContent(saved: SavedFirewall): TableContent | undefined {
-  const { mode, rules, storePorts } = saved;
+export function savedContent(saved: SavedFirewall, sets: SetLookup): TableContent | undefined {
+  const { mode, rules } = saved;
   if (mode === 'off' || rules.length === 0) return undefined;
-  const policy = hostPolicyFrom(rules, storePorts);
-  return firewallTable({ ...saved, policy, isAudit: mode === 'audit' });
+  return firewallTable({ ...saved, policy: hostPolicyFrom(rules, saved), sets, isAudit: mode === 'audit' });
 }
 
 /**
@@ -46,7 +48,7 @@ export function savedContent(saved: SavedFirewall): TableContent | undefined {
 export function readSaved(stateDir: string): SavedFirewall | undefined {
   const file = join(stateDir, FIREWALL_FILE);
   try {
-    return checked(JSON.parse(readFileSync(file, 'utf8')), file);
+    return checked({ ownPorts: ALL_OWN_PORTS, ...JSON.parse(readFileSync(file, 'utf8')) }, file);
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === 'ENOENT') return undefined;
     const hint = 'start the agent, which writes it again from the policy';
@@ -65,10 +67,15 @@ export async function writeSaved(stateDir: string, saved: SavedFirewall): Promis
 }
 
 function checked(saved: SavedFirewall, file: string): SavedFirewall {
-  const { mode, rules, clusterHosts, ownBridges, storePorts, masqueradePorts } = saved;
+  const { mode, rules, clusterHosts, ownBridges, storePorts, ownPorts, masqueradePorts } = saved;
   const numbers = [
     ...rules.map(({ number }) => number),
     ...storePorts,
+    ...[...ownPorts.cluster, ...ownPorts.world].flatMap(({ protocol, first, last }) => [
+      protocol,
+      first,
+      last,
+    ]),
     masqueradePorts.first,
     masqueradePorts.last,
   ];

@@ -10,6 +10,7 @@ import {
   type HostPorts,
   type HostVerdict,
 } from '../../policy/index.ts';
+import { kernelSet, type SetLookup } from './address-sets.ts';
 import { portSet, sourceSet } from './interval-sets.ts';
 import { NFLOG_GROUP } from './nflog-group.ts';
 
@@ -17,6 +18,7 @@ const ICMP_PROTOCOLS: readonly number[] = [1, 58];
 
 export interface TableFacts {
   policy: HostPolicy;
+  sets: SetLookup;
   /** Denied packets are logged and counted, but pass. */
   isAudit: boolean;
   /** Addresses of the other hosts of the cluster. */
@@ -136,7 +138,7 @@ export function firewallTable(facts: TableFacts): TableContent {
     clusterHosts.length > 0 ? ['world', 'remote-node', 'remote-container'] : ['world'];
   const entries = policy.entries
     .filter((entry) => clients.some((client) => entry.clients.includes(client)))
-    .map((entry) => ({ ...entry, matches: entryMatches(entry) }));
+    .map((entry) => ({ ...entry, matches: entryMatches(entry, facts.sets) }));
   const chainOf = (client: HostClient): NftChain => {
     const rules = entries
       .filter((entry) => entry.clients.includes(client))
@@ -229,17 +231,29 @@ const ANY: Match = { terms: [], sets: [] };
  * Translates an entry of the host's policy into conditions of nf_tables. Pure functions. A packet matches the entry's
  * addresses and ports if it has one of the matches.
  */
-export function entryMatches({ ranges, ports }: Pick<HostEntry, 'ranges' | 'ports'>): Match[] {
-  const sources = ranges === undefined ? [ANY] : sourceMatches(ranges);
-  return portMatches(ports).flatMap((port) =>
+export function entryMatches(
+  entry: Pick<HostEntry, 'ranges' | 'sets' | 'ports'>,
+  lookup: SetLookup,
+): Match[] {
+  const sources = (entry.ranges ?? entry.sets) ? sourceMatches(entry, lookup) : [ANY];
+  return portMatches(entry.ports).flatMap((port) =>
     sources.map(({ terms, sets }) => ({ terms: [...port.terms, ...terms], sets: [...port.sets, ...sets] })),
   );
 }
 
-function sourceMatches(ranges: NonNullable<HostEntry['ranges']>): Match[] {
+/** A set that the host lacks matches nobody. */
+function sourceMatches(
+  { ranges = [], sets = [] }: Pick<HostEntry, 'ranges' | 'sets'>,
+  lookup: SetLookup,
+): Match[] {
   return ([4, 6] as const).flatMap((family) => {
-    const set = sourceSet(family, ranges);
-    return set === undefined ? [] : [{ terms: [nft.ipVersion(family), nft.inSet(set)], sets: [set] }];
+    const named = sets.flatMap((name) => {
+      const entries = lookup(name);
+      return entries ? kernelSet(name, entries, family) : [];
+    });
+    return [sourceSet(family, ranges) ?? [], named]
+      .flat()
+      .map((set) => ({ terms: [nft.ipVersion(family), nft.inSet(set)], sets: [set] }));
   });
 }
 

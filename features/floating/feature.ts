@@ -6,14 +6,17 @@
  * the shared store. The kernel gets an address only after the datapath has closed its other ports. Hosts that cannot hear
  * each other both hold an address rather than neither.
  */
+import { isDeepStrictEqual } from 'node:util';
 import {
   type Listeners,
   monotonicClock,
   monotonicClock as clock,
   type Subsystem,
+  UserError,
 } from '../../base/core/index.ts';
 import { defineSubsystem, type Feature, type InputsOf, storeSubsystem } from '../../base/feature/index.ts';
 import { isContained, Netlink } from '../../base/kernel/index.ts';
+import type { Store } from '../../base/kvstore/index.ts';
 import { clusterSubsystem, questionsSubsystem } from '../../cluster/feature.ts';
 import { Handover, restoreTcpTracking } from '../../network/datapath/index.ts';
 import {
@@ -27,22 +30,19 @@ import {
 import { clusterRanges } from '../../network/index.ts';
 import type { FloatingPorts } from '../../network/service/index.ts';
 import { hostHealthSubsystem, spanSubsystem } from '../span/feature.ts';
+import { birdStatus } from './bird.ts';
 import { FloatingCommands, RANGE_QUESTION } from './commands.ts';
 import { AddressView, Devices, removeFloatingAddresses } from './devices.ts';
 import { type Ask, REPORT_QUESTION } from './exchange.ts';
 import { Floating } from './floating.ts';
 import { RangeCheck } from './range-check.ts';
+import { isRange, isSameRange, overlaps, spanText } from './range.ts';
 import { type OtherHosts, Reports } from './reports.ts';
 import { keepReservations } from './reservations.ts';
 import { deleteService, floatingMetrics, floatingRoutes } from './routes.ts';
 import { ServiceAddresses } from './service-addresses.ts';
 import { floatingSettings } from './settings.ts';
-import { FloatingTable } from './table.ts';
-import { isDeepStrictEqual } from 'node:util';
-import { UserError } from '../../base/core/index.ts';
-import type { Store } from '../../base/kvstore/index.ts';
-import { isRange, isSameRange, overlaps, spanText } from './range.ts';
-import { type Change, readChange, isReservation, PREFIX } from './table.ts';
+import { type Change, FloatingTable, isReservation, PREFIX, readChange } from './table.ts';
 
 /**
  * How long other hosts wait for a stopped agent. It is longer than a restart takes, and shorter than the lifetime that
@@ -158,7 +158,13 @@ export const floatingSubsystem = defineSubsystem({
       event?.add(() => floating.wake());
     return {
       ...addToAgent(inputs, floating, floatingCommands),
-      status: { floating: () => (floating.isInUse ? floating.status() : undefined) },
+      floatingHolders: (address: string): readonly string[] =>
+        floating.list().find((each) => each.address === address)?.hosts ?? [],
+      status: {
+        floating: () => (floating.isInUse ? floating.status() : undefined),
+        bgp: () =>
+          table.ranges.some((range) => isRoutedHere(range, config.nodeName)) ? birdStatus() : undefined,
+      },
       restore: () => floating.restore(),
       serve: async () => {
         floating.serve();
@@ -171,6 +177,10 @@ export const floatingSubsystem = defineSubsystem({
     };
   },
 });
+
+function isRoutedHere({ announce, hosts }: Floating['ranges'][number], node: string): boolean {
+  return announce === 'route' && (hosts.length === 0 || hosts.includes(node));
+}
 
 function addToAgent(
   { config, services, extensions, membershipHooks }: Inputs,

@@ -118,8 +118,10 @@ export async function suggestForHost(sources: HostSources, seconds: number): Pro
       .list()
       .flatMap(({ owner }) => (owner ? namedBy(owner.containerName, owner.labels) : [])),
     isClusterHost: (address) => hostFirewall.isClusterHost(address),
-    isKeptOpen: ({ protocol, port }) =>
-      ['always', 'weir'].includes(decideHost(policy, { source: '::', protocol, port }).reason),
+    isKeptOpen: ({ protocol, port }, address = '::') => {
+      const query = { source: address, protocol, port, isClusterHost: hostFirewall.isClusterHost(address) };
+      return ['always', 'weir'].includes(decideHost(policy, query).reason);
+    },
     ruleOf: (ingress) => (ingress.length === 0 ? closed : { ...closed, ingress }),
   });
   if (hostFirewall.mode === 'audit') return suggestion;

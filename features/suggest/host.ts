@@ -25,7 +25,7 @@ export interface HostObservations {
   running: Parameters<typeof goneAmong>[0];
   isClusterHost: (address: string) => boolean;
   /** Whether weir keeps a port open without a rule, unless a deny rule closes it. */
-  isKeptOpen: (port: Port) => boolean;
+  isKeptOpen: (port: Port, client?: string) => boolean;
   /** Returns the rule of this host with these items. */
   ruleOf: (ingress: Item[]) => Rule;
 }
@@ -86,7 +86,7 @@ function omissionNotes(pings: readonly Allowed[], others: readonly HostClient[])
  */
 export function hostSuggestionFor(observations: HostObservations): api.PolicySuggestion {
   const { name, seen, running, isKeptOpen, ruleOf } = observations;
-  const clients = observations.clients.filter((client) => !isKeptOpen(client));
+  const clients = observations.clients.filter((client) => !isKeptOpen(client, client.address));
   const isPing = ({ protocol, port }: Port): boolean => protocol in ICMP_FAMILIES && port !== 0;
   const ports = byPort(
     clients.filter(({ protocol }) => hasPorts(protocol)),
@@ -96,7 +96,8 @@ export function hostSuggestionFor(observations: HostObservations): api.PolicySug
   const others = clients.filter((client) => !hasPorts(client.protocol) && !isPing(client));
   const isGone = goneAmong(running);
   const inside = seen.filter(
-    (each) => each.direction === 'egress' && each.peer === 'host' && !isKeptOpen(each),
+    (each) =>
+      each.direction === 'egress' && each.peer === 'host' && (hasPorts(each.protocol) || !isKeptOpen(each)),
   );
   const ofContainers = inside
     .filter((each) => !isGone(each))

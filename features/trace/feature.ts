@@ -16,6 +16,7 @@ import { readImport } from '../../network/index.ts';
 import { blockSubsystem } from '../block/feature.ts';
 import { hostFirewallSubsystem } from '../firewall/feature.ts';
 import { openHostConnections } from '../firewall/index.ts';
+import { floatingSubsystem } from '../floating/feature.ts';
 import { requestsSubsystem } from '../l7/feature.ts';
 import { meshSubsystem } from '../mesh/feature.ts';
 import { learnedNamesSubsystem } from '../names/feature.ts';
@@ -44,6 +45,7 @@ export const TRACE_NEEDS = [
   requestsSubsystem,
   hostFirewallSubsystem,
   blockSubsystem,
+  floatingSubsystem,
 ] as const;
 
 const traceSubsystem = defineSubsystem({

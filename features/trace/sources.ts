@@ -19,6 +19,10 @@ export interface ParsedTrace extends api.TraceRequest {
   backends?: api.TraceParty[];
   /** Set if the connection comes through a published port, on which the caller decides. */
   isPublished?: boolean;
+  /** With `isPublished`: the host that has that port. */
+  relay?: string;
+  /** Set if the asked host holds the floating address of the destination. */
+  isHeld?: boolean;
   /** Set if the source is the address of another host, and stands for a container there. */
   isMasqueraded?: boolean;
 }
@@ -50,7 +54,9 @@ export interface PreviewSources extends ReportSources, SnapshotSources {
 
 /** What decides on a connection besides the policy of containers. */
 export interface EdgeSources {
-  blockLists: Pick<BlockLists, 'check'>;
+  blockLists: Pick<BlockLists, 'blockers'>;
+  /** Returns the hosts that hold a floating address. */
+  floatingHolders: (address: string) => readonly string[];
   hostFirewall: Pick<HostFirewall, 'host' | 'mode' | 'policy'>;
   /** Undefined on a single host. */
   hosts: Pick<ClusterHosts, 'peers'> | undefined;
@@ -83,6 +89,7 @@ export interface TraceSources extends EndpointSources, EdgeSources {
   secrets: { get: SecretLookup };
   requests: { limits(): ProxyLimits };
   services: Pick<ServiceRegistry, 'list'>;
+  networks: Pick<Networks, 'list' | 'isSpanned'>;
   /** Undefined on a single host. */
   containers: Pick<ClusterContainers, 'others' | 'servicesElsewhere'> | undefined;
 }

@@ -26,7 +26,7 @@ interface Sources {
 }
 
 export function policyRoutes(parts: Sources): Routes {
-  const { policy, rollback, audited } = parts;
+  const { policy, audited } = parts;
   return {
     getPolicy: ({ query: { labels = [] } }) => ({
       revision: policy.revision,
@@ -40,8 +40,8 @@ export function policyRoutes(parts: Sources): Routes {
       if (all === labels.length > 0) throw badRequest('select the rules: labels, or all=true');
       return audited(call, 'policy.delete', () => policy.delete(all ? 'all' : { labels }, options));
     },
-    confirmPolicy: (call) => audited(call, 'policy.confirm', () => rollback.confirm()),
-    rollBackPolicy: (call) => audited(call, 'policy.rollback', () => rollback.undo()),
+    confirmPolicy: (call) => audited(call, 'policy.confirm', () => endPending(parts, 'confirm', call)),
+    rollBackPolicy: (call) => audited(call, 'policy.rollback', () => endPending(parts, 'undo', call)),
     validatePolicy: async (call) => {
       const { after, imported } = policy.plan((await readImport(call)).files, { replaceAll: false });
       const compiled = compile(after, parts.datapath.enforcement.context.cluster?.());
@@ -127,4 +127,16 @@ export async function waitForPolicy(
     missing,
     ...(unreachable && { unreachable }),
   };
+}
+
+/** Ends the pending changes of the policy and of features. Throws UserError POLICY_NOT_PENDING if there are none. */
+async function endPending(
+  { extensions, rollback, policy }: Sources,
+  outcome: 'confirm' | 'undo',
+  { audit }: Pick<Call<'confirmPolicy'>, 'audit'>,
+): Promise<api.Revision> {
+  const ended = await Promise.all(extensions.pendingChanges.map((end) => end(outcome, audit)));
+  return ended.includes(true) && rollback.waiting === undefined
+    ? { revision: policy.revision, count: 0 }
+    : rollback[outcome]();
 }

@@ -32,13 +32,15 @@ function rollbackSeconds(text: string): number {
 }
 
 export function withChangeOptions(command: Command): Command {
-  return command
-    .option('--force', FORCE_HELP)
-    .option(
-      '--rollback <time>',
-      'undo the change after this time, such as 60s, unless weir policy confirm follows',
-      rollbackSeconds,
-    );
+  return withRollback(command.option('--force', FORCE_HELP));
+}
+
+export function withRollback(command: Command): Command {
+  return command.option(
+    '--rollback <time>',
+    'undo the change after this time, such as 60s, unless weir policy confirm follows',
+    rollbackSeconds,
+  );
 }
 
 /** Changes the policy, with the command's --force and --rollback. If that takes long, says that an interruption does not undo it. */

@@ -1,6 +1,7 @@
 /** Writes the agent's settings to the datapath. */
-import { ConfigFlag, EMPTY_CONFIG, type Maps, TraceLevel } from '../../bpf/index.ts';
+import { addressBytes, ipFamily } from '../../base/core/index.ts';
 import type { Link } from '../../base/kernel/index.ts';
+import { ConfigFlag, EMPTY_CONFIG, type Maps, TraceLevel } from '../../bpf/index.ts';
 import type { DatapathOptions } from './options.ts';
 import { HOST_FLAGS } from './policy/host-subject.ts';
 import type { PortRange } from './service/reserved-ports.ts';
@@ -36,10 +37,17 @@ export function configure(config: Maps['config'], options: DatapathOptions): Por
 export function configureHostDevice(
   config: Maps['config'],
   link: Pick<Link, 'index' | 'mac'> | undefined,
+  nodeAddresses: readonly string[] = [],
 ): void {
+  const ipv4 = nodeAddresses.find((address) => ipFamily(address) === 4) ?? '0.0.0.0';
   const current = config.get(0);
   if (current !== undefined && link?.mac !== undefined)
-    config.set(0, { ...current, host: link.index, hostMac: link.mac });
+    config.set(0, {
+      ...current,
+      host: link.index,
+      hostMac: link.mac,
+      host4: addressBytes(ipv4).readUInt32BE(12),
+    });
 }
 
 /** Tells the programs whether services have external addresses. */

@@ -451,7 +451,11 @@ export class Datapath {
   #setUpHost(): void {
     const networks = this.#networks();
     this.#host.setUp();
-    configureHostDevice(this.object.maps.config, this.#netlink.link(HOST_DEVICE));
+    configureHostDevice(
+      this.object.maps.config,
+      this.#netlink.link(HOST_DEVICE),
+      this.#options.nodeAddresses,
+    );
     writeSubnetOptions(this.object.maps.subnet, this.#options.subnets?.() ?? [], this.#netlink);
     this.#updateAddresses();
     this.#configuredNetworks = networks;

@@ -64,7 +64,14 @@ export { datapathChecks } from './status.ts';
 export type { RequestSets } from './policy/request-map.ts';
 export type { SetPair } from './policy/request-map.ts';
 export { protectEgressRules } from './protect-egress-rules.ts';
-export { HOST_CLIENTS_TABLE, HOST_FIREWALL_TABLE, OWN_DEVICES, PUBLISHED } from './stack/marks.ts';
+export {
+  HOST_CLIENTS_TABLE,
+  HOST_FIREWALL_TABLE,
+  OWN_DEVICES,
+  PUBLISHED,
+  TUNNEL_PORTS,
+} from './stack/marks.ts';
 export { masqueradeRanges } from './stack/masquerade-rules.ts';
 export type { Frontend } from './service/frontend.ts';
 export { type LinkRoute, SandboxLink } from './endpoint/sandbox-link.ts';
+export { OVERLAY_DEVICE } from './overlay/overlay.ts';

@@ -347,7 +347,10 @@ export function ruleOfTexts(matchLabels: Record<string, string>, { ingress, egre
 export function ingressOfText(text: string, where: string, check: (item: PeerItem) => void): IngressItem[] {
   return mapItems(text, where, (item) => {
     rejectMistake(item);
-    const items = [parseEntry(item, 'ingress')].flat();
+    const [, set, ports] = /^@([a-z\d][\w.-]{0,62})([:/\s].*)?$/i.exec(item) ?? [];
+    const { toPorts } = set === undefined ? {} : parseItem(`world${ports ?? ''}`);
+    const items =
+      set === undefined ? [parseEntry(item, 'ingress')].flat() : [{ set, ...(toPorts && { toPorts }) }];
     items.forEach(check);
     return items;
   }).map(ingressItem);

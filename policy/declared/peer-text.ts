@@ -15,6 +15,8 @@ export interface PeerItem {
   /** What `SERVICE@PROJECT` also means in a label: this name in the cluster that is called like the project. */
   orInCluster?: LabelSelector[];
   cidr?: string;
+  /** Only for the host firewall: `@NAME`. */
+  set?: string;
   entity?: Entity;
   name?: NameSelector;
   toPorts?: PortRule[];
@@ -102,9 +104,11 @@ export function isPeerName(text: string): boolean {
 
 /** Throws if an IPv6 address lacks its brackets. A port after it would be ambiguous: both contain colons. */
 function requireBrackets(text: string): string {
-  if (/^[\da-f]*:[\da-f]*:[\da-f:./]*$/i.test(text))
+  if (!/^[\da-f]*:[\da-f]*:[\da-f:./]*$/i.test(text)) return text;
+  const [, address, rest] = /^([^/]*)(\/.*)$/.exec(text) ?? [];
+  if (address === undefined)
     throw invalidItem('an IPv6 address needs brackets', `write [${text}] or [${text}]:443`);
-  return text;
+  throw invalidItem('an IPv6 address needs brackets', `write [${address}]${rest}`);
 }
 
 function parsePeer(text: string, stack?: string): PeerItem {

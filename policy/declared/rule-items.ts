@@ -3,10 +3,11 @@ import { NAME_LABEL } from '../../base/identity/index.ts';
 import type { EgressItem, IngressItem } from '../rule.ts';
 import type { PeerItem } from './peer-text.ts';
 
-export function ingressItem({ endpoints, cidr, entity, toPorts }: PeerItem): IngressItem {
+export function ingressItem({ endpoints, cidr, set, entity, toPorts }: PeerItem): IngressItem {
   return {
     ...(endpoints && { fromEndpoints: endpoints }),
     ...(cidr !== undefined && { fromCIDR: [cidr] }),
+    ...(set !== undefined && { fromSets: [set] }),
     ...(entity && { fromEntities: [entity] }),
     ...(toPorts && { toPorts }),
   };

@@ -14,11 +14,18 @@ export interface HostQuery {
   isClusterHost?: boolean;
   /** Whether the source port is a masquerade port. With `isClusterHost`, the client is a container of that host. */
   isMasqueraded?: boolean;
+  /** Takes the place of the sets that have the source: it is in this one, or with null in none. */
+  set?: string | null;
 }
 
 /** Returns the verdict of the host's table in the mode `enforce`. */
 export function decideHost(policy: HostPolicy, query: HostQuery): HostVerdict {
-  return policy.entries.find((entry) => matches(entry, query))?.verdict ?? policy.otherwise;
+  const isMember = (set: string): boolean =>
+    query.set === undefined ? policy.inSet?.(set, query.source) === true : set === query.set;
+  return (
+    policy.entries.find((entry) => matches(entry, query) && (entry.sets?.some(isMember) ?? true))?.verdict ??
+    policy.otherwise
+  );
 }
 
 function matches({ clients, ranges, ports }: HostEntry, query: HostQuery): boolean {

@@ -18,7 +18,7 @@ import { portPrefixes } from '../resolve/port-prefix.ts';
 import { type PeerIndex, SubjectPolicy } from '../resolve/resolve.ts';
 import { namesSsh } from './host-policy.ts';
 import { type Host, selectsHost } from './host-rules.ts';
-import { type HostPorts, SSH, WEIR_PORTS } from './open-ports.ts';
+import { type HostPorts, SSH } from './open-ports.ts';
 
 const HOST: Peer = { id: RESERVED.host, labels: [] };
 /** The host is on no network, and `policy-mode` is for containers. */
@@ -36,7 +36,7 @@ export function resolveHost(
   const rules = policy.rules.filter(({ rule }) => selectsHost(rule, host));
   if (rules.length === 0) return undefined;
   const subject = new SubjectPolicy(policy, HOST, peers, CONTEXT);
-  const open = rules.some(({ enforces }) => enforces.ingress) ? WEIR_PORTS.flatMap(toPortSets) : [EVERY_PORT];
+  const open = rules.some(({ enforces }) => enforces.ingress) ? [] : [EVERY_PORT];
   const entries = new EntryTable([
     ...rules.flatMap((rule) => ruleEntries(rule, subject)),
     ...open.map((ports) => allowed(PEER_ANY, ports)),

@@ -1,20 +1,20 @@
 /** The firewall of a host for clients outside, as an ordered list. Containers of the host are in host-entries.ts. */
+import { parseCidr } from '../../base/core/index.ts';
 import { RESERVED } from '../../base/identity/index.ts';
 import { type CompiledItem, compileRule, type PeerSpec } from '../resolve/compile.ts';
 import { PEER_ANY, PEER_WORLD, TCP } from '../resolve/entry.ts';
-import type { CidrRange } from '../rule.ts';
-import { type Host, selectHostRules, type NumberedRule } from './host-rules.ts';
+import type { CidrRange, Rule } from '../rule.ts';
+import { type Host, type NumberedRule, selectHostRules } from './host-rules.ts';
 import {
   CONTROL_MESSAGES,
   coversPort,
   hasAllPorts,
-  toPortRanges,
+  type HostPorts,
+  type OwnPorts,
   SSH,
   tcpPorts,
-  WEIR_PORTS,
+  toPortRanges,
 } from './open-ports.ts';
-import type { HostPorts } from './open-ports.ts';
-import type { Rule } from '../rule.ts';
 
 /**
  * `remote-node`: a process of another host of the cluster. `remote-container`: a container there, which has that host's
@@ -34,8 +34,9 @@ export interface HostVerdict {
 export interface HostEntry {
   verdict: HostVerdict;
   clients: readonly HostClient[];
-  /** Default: all addresses. */
+  /** At most one of these two is set. Default: all addresses. */
   ranges?: readonly Required<CidrRange>[];
+  sets?: readonly string[];
   ports: readonly HostPorts[];
 }
 
@@ -47,6 +48,7 @@ export interface HostPolicy {
   entries: readonly HostEntry[];
   /** The verdict if no entry matches. */
   otherwise: HostVerdict;
+  inSet?: Host['inSet'];
 }
 
 const EVERYONE: readonly HostClient[] = ['world', 'remote-node', 'remote-container'];
@@ -61,13 +63,17 @@ const CLIENTS = new Map<number, readonly HostClient[]>([
 const NO_RULES: HostVerdict = { allowed: true, reason: 'no-rules' };
 
 export function compileHostPolicy(rules: readonly Rule[], host: Host): HostPolicy {
-  return hostPolicyFrom(selectHostRules(rules, host), host.storePorts);
+  return hostPolicyFrom(selectHostRules(rules, host), host);
 }
 
 /** Returns the policy of a host that all these rules select. */
 export function hostPolicyFrom(
   rules: readonly NumberedRule[],
-  storePorts: readonly number[] = [],
+  {
+    storePorts = [],
+    ownPorts = { cluster: [], world: [] },
+    inSet,
+  }: Pick<Host, 'storePorts' | 'ownPorts' | 'inSet'> = {},
 ): HostPolicy {
   if (rules.length === 0) return { isEnforced: false, rules, entries: [], otherwise: NO_RULES };
   const compiled = rules.map(({ rule, number }) => compileRule(rule, number));
@@ -77,14 +83,15 @@ export function hostPolicyFrom(
   const entries = [
     open('always', EVERYONE, CONTROL_MESSAGES),
     ...(compiled.some(({ items }) => items.ingress.some(namesSsh)) ? [] : [open('ssh', EVERYONE, [SSH])]),
-    open('weir', CLUSTER_HOSTS, [...WEIR_PORTS, ...tcpPorts(storePorts)]),
+    open('weir', CLUSTER_HOSTS, [...ownPorts.cluster, ...ownPorts.world, ...tcpPorts(storePorts)]),
     ...own.filter(({ verdict }) => !verdict.allowed),
     ...own.filter(({ verdict }) => verdict.allowed),
-    open('weir', ['world'], WEIR_PORTS), // a host that joins is not known yet
+    open('weir', ['world'], ownPorts.world),
+    ...visitEntries(ownPorts),
   ];
   const deniesByDefault = compiled.some(({ enforces }) => enforces.ingress);
   const otherwise: HostVerdict = deniesByDefault ? { allowed: false, reason: 'default-deny' } : NO_RULES;
-  return { isEnforced: true, rules, entries, otherwise };
+  return { isEnforced: true, rules, entries, otherwise, inSet };
 }
 
 /** Whether an item has port 22, alone or in a range. An item for all ports does not name it. */
@@ -102,15 +109,31 @@ function open(
   return { verdict: { allowed: true, reason }, clients, ports };
 }
 
+function visitEntries({ visit }: OwnPorts): HostEntry[] {
+  if (visit === undefined) return [];
+  const ranges = visit.addresses.map((address) => ({ cidr: parseCidr(address).text, except: [] }));
+  return [{ ...open('weir', ['world'], visit.ports), ranges }];
+}
+
 function itemEntries(item: CompiledItem, rule: number): HostEntry[] {
   const verdict: HostVerdict = { allowed: item.verdict === 'allow', reason: item.verdict, rule };
-  const [clients, ports, { ranges }] = [peerClients(item.peers), toPortRanges(item.ports), item.peers];
+  const [clients, ports, { ranges, sets = [] }] = [
+    peerClients(item.peers),
+    toPortRanges(item.ports),
+    item.peers,
+  ];
   return [
     ...(clients.length > 0 ? [{ verdict, clients, ports }] : []),
     ...(ranges.length > 0 ? [{ verdict, clients: EVERYONE, ranges, ports }] : []),
+    ...(sets.length > 0 ? [{ verdict, clients: EVERYONE, sets, ports }] : []),
   ];
 }
 
 function peerClients({ ids }: PeerSpec): HostClient[] {
   return EVERYONE.filter((client) => ids.some((id) => CLIENTS.get(id)?.includes(client)));
+}
+
+/** Returns the names of the sets in these rules. */
+export function namedSets(rules: readonly Rule[]): string[] {
+  return [...new Set(rules.flatMap(({ ingress = [] }) => ingress.flatMap(({ fromSets = [] }) => fromSets)))];
 }

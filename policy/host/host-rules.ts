@@ -2,6 +2,7 @@
 import { NAME_LABEL } from '../../base/identity/index.ts';
 import { Selector } from '../resolve/selector.ts';
 import type { Rule } from '../rule.ts';
+import type { OwnPorts } from './open-ports.ts';
 
 /** A host, as far as its rules depend on it. */
 export interface Host {
@@ -12,6 +13,9 @@ export interface Host {
   labels: readonly string[];
   /** TCP ports of an etcd that the user runs. The hosts of the cluster can always reach them. */
   storePorts?: readonly number[];
+  ownPorts?: OwnPorts;
+  /** Whether one of the host's sets has an address. Default: it has no sets. */
+  inSet?: (set: string, address: string) => boolean;
 }
 
 export interface NumberedRule {

@@ -8,7 +8,7 @@ export interface HostPorts {
   last: number;
 }
 
-const [ICMP, IGMP, UDP, ICMP6] = [1, 2, 17, 58];
+const [ICMP, IGMP, ICMP6] = [1, 2, 58];
 const LAST_PORT = 65_535;
 
 function range(protocol: number, first: number, last = first): HostPorts {
@@ -16,8 +16,11 @@ function range(protocol: number, first: number, last = first): HostPorts {
 }
 
 export const SSH = range(TCP, 22);
-/** etcd, joining and the channel between agents; the tunnels. */
-export const WEIR_PORTS: readonly HostPorts[] = [range(TCP, 2479, 2483), range(UDP, 8472, 8475)];
+/** The ports that weir needs on a host at present, by who needs them. */
+export interface OwnPorts extends Record<'cluster' | 'world', readonly HostPorts[]> {
+  /** Hosts that are about to be in one cluster with this one, and the ports that they check. */
+  visit?: { addresses: readonly string[]; ports: readonly HostPorts[] };
+}
 /** ICMP errors, IGMP, MLD and neighbour discovery. */
 export const CONTROL_MESSAGES: readonly HostPorts[] = [
   range(ICMP, 3),

@@ -55,7 +55,7 @@ export function opennessCheck(policy: HostPolicy): (query: PortQuery) => Opennes
 function fromOutside(entries: readonly HostEntry[], isOpen: boolean, families: readonly Family[]): Openness {
   const verdicts = new Map<HostClient, boolean>();
   const [allowed, denied]: [Range[], Range[]] = [[], []];
-  for (const { verdict, clients, ranges } of entries) {
+  for (const { verdict, clients, ranges } of entries.filter(({ sets }) => sets === undefined)) {
     if (ranges === undefined) {
       for (const client of clients) if (!verdicts.has(client)) verdicts.set(client, verdict.allowed);
     } else if (!verdicts.has('world'))
@@ -66,11 +66,14 @@ function fromOutside(entries: readonly HostEntry[], isOpen: boolean, families: r
   const [world, nodes] = [verdicts.get('world') ?? isOpen, verdicts.get('remote-node') ?? isOpen];
   if (world) return { openTo: [nodes ? 'all' : 'world'], except: denied.map(rangeText) };
   const open = allowed.filter((range) => !denied.some((deny) => hides(deny, range)));
-  const holes = denied.filter((deny) =>
-    open.some(({ cidr }) => cidrsOverlap(parseCidr(cidr), parseCidr(deny.cidr))),
+  const sets = verdicts.has('world')
+    ? []
+    : entries.flatMap((entry) => entry.sets ?? []).map((name) => `@${name}`);
+  const holes = denied.filter(
+    (deny) => sets.length > 0 || open.some(({ cidr }) => cidrsOverlap(parseCidr(cidr), parseCidr(deny.cidr))),
   );
   return {
-    openTo: [...open.map(({ cidr }) => cidr), ...(nodes ? ['remote-node'] : [])],
+    openTo: [...open.map(({ cidr }) => cidr), ...sets, ...(nodes ? ['remote-node'] : [])],
     except: [...open.flatMap(({ except }) => except), ...holes.map(rangeText)],
   };
 }

@@ -14,7 +14,7 @@ import type {
 } from '../rule.ts';
 import { type Field, quote } from './field.ts';
 import { parseNameSelector } from './names.ts';
-import { parseCidrRange, parseCidrText, parseEntity } from './peers.ts';
+import { parseCidrRange, parseCidrText, parseEntity, parseSetName } from './peers.ts';
 import { parsePortRules, type PortPlace } from './port-rule.ts';
 import { members, type Shape } from './shape.ts';
 
@@ -24,7 +24,7 @@ export const ICMP_FAMILIES: readonly IcmpFamily[] = ['IPv4', 'IPv6'];
 const INGRESS = {
   known: [
     ...(['fromEndpoints', 'fromRequires', 'fromCIDR', 'fromCIDRSet', 'fromEntities'] as const),
-    ...(['toPorts', 'icmps', 'authentication'] as const),
+    ...(['fromSets', 'toPorts', 'icmps', 'authentication'] as const),
   ],
   unsupported: { fromgroups: 'groups are', fromnodes: 'node selectors are' },
 } as const;
@@ -54,10 +54,20 @@ export interface ItemDialect {
   service?: (field: Field) => ServiceSelector;
   /** Default: host bits are a mistake. */
   cidr?: (field: Field) => string;
+  /** Default: `fromSets` is refused. */
+  hasSets?: boolean;
 }
 
-export function parseIngress(field: Field, { peer, port, cidr = parseCidrText }: ItemDialect): IngressItem {
+export function parseIngress(
+  field: Field,
+  { peer, port, cidr = parseCidrText, hasSets }: ItemDialect,
+): IngressItem {
   const parts = itemMembers(field, INGRESS);
+  if (hasSets !== true)
+    parts.fromSets?.fail(
+      'is possible only in ingress of a rule with a nodeSelector',
+      'write fromCIDR; to deny a list, use weir block import',
+    );
   const item: IngressItem = {
     ...(parts.fromEndpoints && { fromEndpoints: parts.fromEndpoints.list().map(peer) }),
     ...(parts.fromRequires && { fromRequires: parts.fromRequires.list().map(peer) }),
@@ -65,6 +75,7 @@ export function parseIngress(field: Field, { peer, port, cidr = parseCidrText }:
     ...(parts.fromCIDRSet && {
       fromCIDRSet: parts.fromCIDRSet.list().map((each) => parseCidrRange(each, cidr)),
     }),
+    ...(parts.fromSets && { fromSets: parts.fromSets.list().map(parseSetName) }),
     ...(parts.fromEntities && { fromEntities: parts.fromEntities.list().map(parseEntity) }),
     ...portsAndTypes(parts, { direction: 'ingress', port }),
   };

@@ -37,6 +37,13 @@ export function parseEntity(field: Field): Entity {
   return field.fail(`${quote(text)} is not an entity`, suggest(text, ENTITIES));
 }
 
+export function parseSetName(field: Field): string {
+  const text = field.text();
+  return /^[a-z\d][\w.-]{0,62}$/i.test(text)
+    ? text
+    : field.fail(`${quote(text)} is not the name of a set`, 'write a name that weir block list shows');
+}
+
 /** Returns a canonical CIDR. An address without prefix length becomes /32 or /128. */
 export function parseCidrText(field: Field): string {
   const text = field.text();

@@ -50,7 +50,9 @@ export function parseRule(field: Field, dialect: Dialect): Rule {
   const readIngress = (item: Field): object => parseIngress(item, dialect);
   const readEgress = (item: Field): object => parseEgress(item, dialect);
   const sections = {
-    ...section('ingress', parts.ingress, readIngress),
+    ...section('ingress', parts.ingress, (item) =>
+      parseIngress(item, { ...dialect, hasSets: 'nodeSelector' in subjects }),
+    ),
     ...section('ingressDeny', parts.ingressDeny, readIngress),
     ...section('egress', parts.egress, readEgress),
     ...section('egressDeny', parts.egressDeny, readEgress),

@@ -32,6 +32,8 @@ export interface PeerSpec {
   ranges: Required<CidrRange>[];
   /** Selectors of DNS names, as text. */
   names: string[];
+  /** Names of sets. Only the table of the host firewall has their addresses. */
+  sets?: string[];
 }
 
 /** An item of a rule: allows or denies these peers on these ports. */
@@ -211,11 +213,17 @@ interface PeerFields {
   cidrs: CidrRange[] | undefined;
   entities: Entity[] | undefined;
   names?: NameSelector[] | undefined;
+  sets?: string[] | undefined;
 }
 
 function fromIngress(item: IngressItem, scope: SelectorScope): PeerFields {
   const cidrs = item.fromCIDRSet ?? item.fromCIDR?.map((cidr) => ({ cidr }));
-  return { selectors: compileSelectors(item.fromEndpoints, scope), cidrs, entities: item.fromEntities };
+  return {
+    selectors: compileSelectors(item.fromEndpoints, scope),
+    cidrs,
+    entities: item.fromEntities,
+    sets: item.fromSets,
+  };
 }
 
 function fromEgress(item: EgressItem, scope: SelectorScope): PeerFields {
@@ -278,7 +286,7 @@ const NO_PEERS: PeerSpec = {
   names: [],
 };
 
-function compilePeers({ selectors = [], cidrs = [], entities = [], names = [] }: PeerFields): PeerSpec {
+function compilePeers({ selectors = [], cidrs = [], entities = [], names = [], sets }: PeerFields): PeerSpec {
   const all = [...cidrs, ...entities.flatMap((entity) => ENTITY_RANGES[entity] ?? [])];
   return {
     ids: entities.flatMap((entity) => ENTITY_IDS[entity]),
@@ -287,6 +295,7 @@ function compilePeers({ selectors = [], cidrs = [], entities = [], names = [] }:
     selectors: selectors.filter((selector) => !selector.isEmpty),
     ranges: all.map(({ cidr, except = [] }) => ({ cidr, except })),
     names: names.map(selectorName),
+    ...(sets && { sets }),
   };
 }
 

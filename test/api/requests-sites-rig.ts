@@ -129,6 +129,8 @@ export function statusOf(
   session: http2.ClientHttp2Session,
   headers: http2.OutgoingHttpHeaders = {},
 ): Promise<number> {
+  // Node.js 20 throws for a session that has had a GOAWAY
+  if (session.closed) return Promise.resolve(0);
   return new Promise((resolve) => {
     const stream = session.request(headers, { endStream: true }).resume();
     stream.on('response', (answer) => resolve(Number(answer[':status'])));

@@ -2,10 +2,12 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { test } from 'node:test';
+import { eventually } from '../../base/core/wait.test-support.ts';
 import {
   inNetworkNamespace,
   listeningSockets,
   lockoutError,
+  sessionConnections,
   sshConnections,
 } from '../../base/kernel/index.ts';
 import { Sandbox } from './sandbox.ts';
@@ -63,10 +65,37 @@ test('finds a session whose server no longer listens, but not the connections th
 });
 
 test('HOST_LOCKOUT names the first connections, and counts the others', () => {
-  const one = { client: CLIENT6, clientPort: 50_000, server: SERVER6, port: 22 };
+  const one = { client: CLIENT6, clientPort: 50_000, server: SERVER6, port: 22, protocol: 6 };
   assert.equal(
     lockoutError('the import', [{ ...one, host: 'host2' }]).message,
     'the import would cut the SSH connection from [2001:db8::7]:50000 to [2001:db8::1]:22 on host2',
   );
   assert.match(lockoutError('the import', [one, one, one, one, one]).message, /connections .* and 2 more$/);
+});
+
+test('a session needs the connections of the relay that leads it to the loopback address', async () => {
+  await using host = await openHost();
+  const relay = `socket.pipe(net.connect(22, '127.0.0.1', () => socket.write('!')));`;
+  await Promise.all([serve(host, 'sshd', 22), serve(host, 'sslh', 443, relay), serve(host, 'nginx', 80)]);
+  await Promise.all([open(host, CLIENT, SERVER, 443), open(host, CLIENT, SERVER, 80)]);
+  await eventually(() => {
+    const needed = inNetworkNamespace(host.namespace, sessionConnections);
+    assert.deepEqual(
+      needed.map(({ client, port, carrier }) => `${client} ${port} ${carrier}`),
+      [`${CLIENT} 443 sslh`],
+    );
+  });
+});
+
+test('a server with a terminal has sessions without SSH', async () => {
+  await using host = await openHost();
+  await serve(host, 'ttyd', 7681, `fs.openSync('/dev/ptmx', 'r+');`);
+  await open(host, CLIENT, SERVER, 7681);
+  await eventually(() => {
+    const needed = inNetworkNamespace(host.namespace, sessionConnections);
+    assert.match(
+      lockoutError('the change', needed).message,
+      /an SSH session: .* to 192.0.2.1:7681, which ttyd needs$/,
+    );
+  });
 });

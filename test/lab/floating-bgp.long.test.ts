@@ -3,8 +3,11 @@ import assert from 'node:assert/strict';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after } from 'node:test';
+import type { api } from '../../base/core/index.ts';
+import { eventually } from '../../base/core/wait.test-support.ts';
+import { callApi } from './api.ts';
 import { Crowd } from './crowd.ts';
-import { CHECKOUT } from './host.ts';
+import { CHECKOUT, type LabHost } from './host.ts';
 import { lab } from './lab-test.ts';
 import { Lan } from './lan.ts';
 import type { LabNamespace } from './namespace.ts';
@@ -76,6 +79,13 @@ after(async () => {
   await site?.[Symbol.asyncDispose]();
 });
 
+async function bgpStatus(host: LabHost, expected: RegExp): Promise<void> {
+  await eventually(async () => {
+    const { state, message } = (await callApi<api.Status>(host, '/v1/status')).components['bgp'] ?? {};
+    assert.match(`${state} ${message}`, expected);
+  });
+}
+
 async function routerUses(hosts: number[]): Promise<void> {
   for (const family of FAMILIES)
     await until(`the router has the next hops ${hosts.join()} for IPv${family}`, async () => {
@@ -97,8 +107,10 @@ bgp.test(
       before.map((answers) => new Set(answers)),
       FAMILIES.map((family) => new Set([0, 1, 2].map((at) => `web${at} ${CLIENT[family]}`))),
     );
+    await bgpStatus(host, /^ok sessions of BIRD: 2 BGP, 2 BFD$/);
     await site.cluster.segment.disconnect(host.machine);
     await routerUses([2, 3]);
+    await bgpStatus(host, /^failure BGP session router4 is not up/);
     assert.deepEqual(await ask(), before);
     await site.cluster.segment.reconnect(host.machine);
     await routerUses(HOSTS);

@@ -8,9 +8,9 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { silentLog, Supervisor } from '../../base/core/index.ts';
 import { eventually } from '../../base/core/wait.test-support.ts';
-import { BlockLists, Dropper } from '../../features/block/index.ts';
-import { BlockObject, DropReason, metricSize, PolicyDirection } from '../../bpf/index.ts';
 import * as kernel from '../../base/kernel/index.ts';
+import { BlockObject, DropReason, metricSize, PolicyDirection } from '../../bpf/index.ts';
+import { BlockLists, Dropper, type Needed, StoredLists } from '../../features/block/index.ts';
 import { compile, scratchBpffs } from '../kernel/scratch.ts';
 import { needs } from '../support/needs.ts';
 import { Packet } from '../support/packet.ts';
@@ -19,6 +19,9 @@ import { enterOwnNamespace } from './own-namespace.ts';
 enterOwnNamespace();
 const [SHOT, NEXT] = [2, -1];
 const OTHER_HOST = '198.51.100.9';
+const FRONTENDS = [
+  { address: '0.0.0.0', port: 443, protocol: 6, targets: [{ address: '10.210.0.2', port: 8443, weight: 1 }] },
+];
 
 function ip(command: string): string {
   return execFileSync('ip', command.split(' '), { encoding: 'utf8' });
@@ -41,6 +44,7 @@ class Host implements AsyncDisposable {
     maxEntries: 1024,
   });
   readonly uplink: number;
+  needs: Record<'servers' | 'networks', Needed> = { servers: [], networks: [] };
   readonly #wire: number;
   #lists: BlockLists | undefined;
 
@@ -67,10 +71,12 @@ class Host implements AsyncDisposable {
       metrics: this.metrics,
       uplinks: () => [],
       cluster: () => cluster,
+      frontends: () => FRONTENDS,
     });
     const repairs = { add: () => ({ request: () => {}, stop: async () => {} }) };
     this.#lists = new BlockLists({
-      folder: this.folder,
+      stored: await StoredLists.open(this.folder),
+      needs: () => this.needs,
       dropper,
       repairs,
       supervisor: new Supervisor(silentLog),
@@ -85,16 +91,20 @@ class Host implements AsyncDisposable {
 
   /** Returns the sources whose packets the program drops. */
   dropped(...sources: string[]): string[] {
+    const verdicts = this.drops(sources.map(frameFrom));
+    return sources.filter((_, index) => verdicts[index]);
+  }
+
+  /** Returns for each frame whether the program drops it. */
+  drops(frames: Buffer[], program: 'tc' | 'sent' = 'tc'): boolean[] {
     const object = new BlockObject(join(this.bpffs.path, 'weir/block/maps'), this.metrics);
-    const verdicts = sources.map(
-      (source) => kernel.testRun(object.program('tc'), { data: frameFrom(source) }).retval | 0,
-    );
+    const verdicts = frames.map((data) => kernel.testRun(object.program(program), { data }).retval | 0);
     object.close();
     assert.deepEqual(
       verdicts.filter((verdict) => verdict !== SHOT && verdict !== NEXT),
       [],
     );
-    return sources.filter((_, index) => verdicts[index] === SHOT);
+    return verdicts.map((verdict) => verdict === SHOT);
   }
 
   /** Sends a frame over the wire, and resolves when it is counted as blocked. */
@@ -239,16 +249,13 @@ test('a source that both versions of a list contain is dropped during all of the
   assert.deepEqual(host.dropped('20.0.0.1', '30.0.0.1'), ['30.0.0.1']);
 });
 
-test('a wrong, empty or too large file leaves the former list in force', async () => {
+test('a wrong or empty file leaves the former list in force', async () => {
   await using host = new Host();
   const lists = await host.start();
   await lists.import('a', file('192.0.2.7'));
   await assert.rejects(lists.import('a', file('192.0.2.8', 'oops')), /list.txt, line 2: "oops"/);
   await assert.rejects(lists.import('a', file('# nothing')), /has no entries/);
-  const large = Array.from({ length: 262_145 }, (_, i) => `20.${i >> 16}.${(i >> 8) & 255}.${i & 255}`).join(
-    '\n',
-  );
-  await assert.rejects(lists.import('a', file(large)), { code: 'BLOCK_LIST_FULL' });
+
   await host.start();
   assert.deepEqual(host.dropped('192.0.2.7', '192.0.2.8', '20.0.0.1'), ['192.0.2.7']);
 });
@@ -319,4 +326,90 @@ test('if a device has another XDP program, tc drops, and the status has the reas
   await host.blocks('192.0.2.7');
   kernel.closeFd(link);
   other.close();
+});
+
+test('a wide entry spares routed and needed networks, but a narrower one blocks their parts', async () => {
+  await using host = new Host();
+  ip('route add 172.20.0.0/24 via 10.1.0.254');
+  host.needs = {
+    servers: [['172.21.0.53', 'a DNS server']],
+    networks: [['100.64.0.0/10', 'admitted to SSH']],
+  };
+  const lists = await host.start();
+  const { warnings } = await lists.import(
+    'wide',
+    file('172.16.0.0/12', '100.64.0.0/10', '172.20.0.9', '172.21.0.53'),
+  );
+  assert.deepEqual(warnings, [
+    '172.21.0.53 is a DNS server, and is not blocked',
+    '100.64.0.0/10 is admitted to SSH, and is not blocked',
+    '172.20.0.0/24 is a network behind eth0, and is not blocked',
+  ]);
+  await lists.exempt('add', ['172.22.0.0/16']);
+  await lists.add('ban', ['100.64.0.7']);
+  const blocked = ['172.20.1.1', '172.21.0.54', '172.20.0.9', '100.64.0.7'];
+  const all = [...blocked, '172.20.0.8', '172.21.0.53', '100.64.0.8', '172.22.3.4'];
+  assert.deepEqual(host.dropped(...all), blocked);
+  assert.deepEqual(
+    all.filter((address) => lists.check(address).blocked),
+    blocked,
+  );
+  await (await host.start()).exempt('delete', ['172.22.0.0/16']);
+  assert.deepEqual(host.dropped('172.22.3.4'), ['172.22.3.4']);
+});
+
+const to = (source: string): Packet =>
+  new Packet().ip({ source, destination: source.includes(':') ? '2001:db8:1::1' : '10.1.0.1' });
+
+test('DHCP passes from a blocked server', async () => {
+  await using host = new Host();
+  await (await host.start()).add('a', ['10.255.0.1', '2001:db8::/64']);
+  const frames = [
+    to('10.255.0.1').udp({ sourcePort: 67, destinationPort: 68 }),
+    to('2001:db8::1').udp({ sourcePort: 547, destinationPort: 546 }),
+    to('10.255.0.1').udp({ sourcePort: 67, destinationPort: 69 }),
+    to('10.255.0.1').tcp({ sourcePort: 67, destinationPort: 68 }),
+  ];
+  assert.deepEqual(host.drops(frames.map((each) => each.bytes())), [false, false, true, true]);
+});
+
+test('the map of addresses grows and shrinks with its entries', async () => {
+  await using host = new Host();
+  const lists = await host.start();
+  const room = (): number => {
+    const map = kernel.BpfMap.openPinned(join(host.bpffs.path, 'weir/block/maps/weir_block_address'))!;
+    map.close();
+    return map.maxEntries;
+  };
+  await lists.add('few', ['192.0.2.7']);
+  await lists.import('many', file(...Array.from({ length: 9_000 }, (_, i) => `20.0.${i >> 8}.${i & 255}`)));
+  assert.equal(room(), 32_768);
+  await host.blocks('20.0.9.9');
+  await lists.delete('many', 'all');
+  assert.equal(room(), 4_096);
+  await host.blocks('192.0.2.7');
+});
+
+test('a change that is not confirmed is undone, also by the next agent', async () => {
+  await using host = new Host();
+  const lists = await host.start();
+  await lists.import('a', file('192.0.2.7'));
+  await lists.import('a', file('192.0.2.8'), { rollbackSeconds: 3600 });
+  await assert.rejects(lists.add('a', ['192.0.2.9']), { code: 'POLICY_PENDING' });
+  assert.equal(lists.status()?.state, 'warning');
+  assert.deepEqual(await lists.store.endPending('confirm'), ['a']);
+  await lists.import('a', file('192.0.2.9'), { rollbackSeconds: 1 });
+  const next = await host.start();
+  await eventually(() => assert.equal(next.status()?.state, 'ok'));
+  assert.deepEqual(host.dropped('192.0.2.7', '192.0.2.8', '192.0.2.9'), ['192.0.2.8']);
+});
+
+test('a set blocks nobody, and does not become a block list by accident', async () => {
+  await using host = new Host();
+  const lists = await host.start();
+  await lists.add('a', ['192.0.2.7']);
+  await lists.import('de', file('203.0.113.0/24', '10.0.0.0/8'), { set: true });
+  await assert.rejects(lists.import('de', file('203.0.113.0/24')), /de is a set/);
+  assert.deepEqual(host.dropped('203.0.113.1', '192.0.2.7'), ['192.0.2.7']);
+  assert.equal((await host.start()).lists()[1]?.entries, 2);
 });

@@ -69,6 +69,7 @@ const DIRECTION = {
   from_loopback: 1,
   to_uplink: 2,
   to_loopback: 2,
+  to_host_device: 2,
   from_overlay: 1,
   to_overlay: 2,
   from_wireguard: 1,

@@ -50,11 +50,15 @@ function linkOptions(flags: number): Buffer {
   return options;
 }
 
-/** Like `attachTcxAsync` for ingress, but the program runs before those that the interface has. */
-export async function attachTcxInFront(programFd: number, ifindex: number): Promise<number> {
+/** Like `attachTcxAsync`, but the program runs before those that the interface has. */
+export async function attachTcxInFront(
+  programFd: number,
+  ifindex: number,
+  direction: Direction = 'ingress',
+): Promise<number> {
   const options = linkOptions(BEFORE_ALL);
-  const fd = await callAsync(libbpf().bpf_link_create, programFd, ifindex, TCX.ingress, options);
-  return expect(fd, tcxAction(ifindex, 'ingress'));
+  const fd = await callAsync(libbpf().bpf_link_create, programFd, ifindex, TCX[direction], options);
+  return expect(fd, tcxAction(ifindex, direction));
 }
 
 /**

@@ -149,14 +149,13 @@ function isOpen(entry: Attributes): boolean {
   return state === TCP_ESTABLISHED && ((entry.get(ENTRY.status)?.readUInt32BE() ?? 0) & STATUS.replied) !== 0;
 }
 
-/** Returns the open connections that have ports. Throws KernelError. */
+/** Returns the open connections. Those of protocols without ports have port 0. Throws KernelError. */
 export function openTrackedConnections(): Omit<TrackedConnection, 'hasLabel'>[] {
   return askedFamilies('all').flatMap((family) => {
     const body = encodeHeader(family);
     return dump(NETFILTER.protocol, { type: MESSAGE.get, body, action: 'list the connections of netfilter' })
       .map((message) => decodeAttributes(message.subarray(body.length)))
-      .flatMap((entry) => (isOpen(entry) ? decode(entry, family) : []))
-      .filter(({ destination }) => destination.port !== 0);
+      .flatMap((entry) => (isOpen(entry) ? decode(entry, family) : []));
   });
 }
 

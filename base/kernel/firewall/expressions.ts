@@ -44,7 +44,7 @@ const META = {
 } as const;
 const HEADER = { network: 1, transport: 2 } as const;
 const OPERATOR = { equal: 0, notEqual: 1, less: 2, atMost: 3, atLeast: 5 } as const;
-const CT = { state: 0, direction: 1, status: 2, labels: 13 } as const;
+const CT = { state: 0, direction: 1, status: 2, labels: 13, zone: 17 } as const;
 const STATE = { invalid: 1, established: 2, related: 4, new: 8 } as const;
 const STATUS = { expected: 1, assured: 1 << 2, dnat: 1 << 5 } as const;
 const NAT = { source: 0, destination: 1 } as const;
@@ -356,6 +356,22 @@ export function orphan(family: Family, number: number): Term {
 export function copyToLoopback(family: Family): Term {
   const nextHop = immediate(rawAddress(LOOPBACK[family]));
   return [nextHop, immediate(word(LOOPBACK_INDEX), 2), expression('dup', u32be(1, 1), u32be(2, 2))];
+}
+
+/** Sends a copy of an IPv6 packet as the host's own. If the mark is not 0, it is the device. */
+export const copyToOutput: Term = [
+  DESTINATION[6].load(1),
+  meta(META.mark, 2),
+  expression('dup', u32be(1, 1), u32be(2, 2)),
+];
+
+/** Lets netfilter track such a copy, which it would otherwise ignore. */
+export const track: Term = [immediate(Buffer.alloc(2)), expression('ct', u32be(2, CT.zone), u32be(4, 1))];
+
+export const clearMark: Term = [immediate(word(0)), expression('meta', u32be(2, META.mark), u32be(3, 1))];
+
+export function setHopLimit(hops: number): Term {
+  return overwrite(HEADER.network, 7, Buffer.of(hops), [0, 0, 0]);
 }
 
 /** The address is in register 1. */

@@ -29,6 +29,11 @@ export interface NftSet extends SetKey {
   former?: ReadonlyMap<string, string | undefined>;
   /** Each element begins an interval, or has the data INTERVAL_END and is the first value after one. */
   hasIntervals?: true;
+  /**
+   * In place of `elements`, for a large set of intervals that never changes, so it is neither compared nor read back.
+   * Yields the bounds in ascending order: the first value of each interval, and the first one after it.
+   */
+  bounds?: () => Iterable<{ key: Uint8Array; isEnd: boolean }>;
 }
 
 export const INTERVAL_END = 'end';
@@ -85,18 +90,33 @@ function decode(fields: readonly Field[], all: Buffer | undefined): string {
 }
 
 /** `id` is unique in the transaction. */
-export function createSet({ name, key, data, elements, hasIntervals }: NftSet, id: number): Step {
+export function createSet({ name, key, data, elements, hasIntervals, bounds }: NftSet, id: number): Step {
+  const isDynamic = elements === undefined && bounds === undefined;
   return [
     'newSet',
     FLAG.create,
     text(SET.name, name),
-    u32be(SET.flags, (data ? IS_MAP : 0) | (elements ? 0 : IS_DYNAMIC) | (hasIntervals ? HAS_INTERVALS : 0)),
+    u32be(SET.flags, (data ? IS_MAP : 0) | (isDynamic ? IS_DYNAMIC : 0) | (hasIntervals ? HAS_INTERVALS : 0)),
     u32be(SET.keyType, concatenatedType(key)),
     u32be(SET.keyLength, totalSize(key)),
     u32be(SET.id, id),
     ...(data ? [u32be(SET.dataType, concatenatedType(data)), u32be(SET.dataLength, totalSize(data))] : []),
-    ...(elements ? [] : [nested(SET.limits, u32be(1, DYNAMIC_SIZE))]),
+    ...(isDynamic ? [nested(SET.limits, u32be(1, DYNAMIC_SIZE))] : []),
   ];
+}
+
+/** Returns the steps that give a new set its `bounds`. */
+export function addBounds(set: NftSet): Step[] {
+  const key = nested(ELEMENT.key, bytes(1, Buffer.alloc(totalSize(set.key))));
+  const [start, end] = [nested(1, key), nested(1, key, u32be(ELEMENT.flags, IS_END))];
+  const [steps, elements]: [Step[], Buffer[]] = [[], []];
+  for (const bound of set.bounds?.() ?? []) {
+    const element = Buffer.from(bound.isEnd ? end : start);
+    element.set(bound.key, start.length - bound.key.length);
+    if (elements.push(element) === ELEMENTS_PER_MESSAGE)
+      steps.push(...inMessages('newElements', set, elements));
+  }
+  return [...steps, ...inMessages('newElements', set, elements)];
 }
 
 export function deleteSet(name: string): Step {
@@ -152,6 +172,7 @@ function difference(some: Elements, others: Elements): [string, string][] {
   return [...some].filter(([key, data]) => others.get(key) !== data);
 }
 
+/** Empties `elements`. */
 function inMessages(kind: Step[0], { name }: NftSet, elements: Buffer[]): Step[] {
   const steps: Step[] = [];
   while (elements.length > 0)

@@ -10,13 +10,13 @@ import type { Rule } from './expressions.ts';
 import { appendRule, CHAIN_NAME, commit, flushChain } from './nftables-write.ts';
 import type { Step, TableName } from './nftables-write.ts';
 import { FAMILY_NUMBER, NETFILTER } from './nftables.ts';
-import { changeElements, createSet, deleteSet, readElements, setNames } from './sets.ts';
+import { addBounds, changeElements, createSet, deleteSet, readElements, setNames } from './sets.ts';
 import type { Elements, NftSet } from './sets.ts';
 
 export interface NftChain {
   name: string;
   /** Missing if only jumps lead to the chain. */
-  base?: { hook: (typeof HOOKS)[number]; type: 'filter' | 'nat'; priority: number };
+  base?: { hook: (typeof HOOKS)[number]; type: 'filter' | 'nat' | 'route'; priority: number };
   rules: readonly Rule[];
 }
 
@@ -164,7 +164,7 @@ export class NftTable {
     });
     const formerChains = missingIn(chains, this.#chains);
     return [
-      ...sets.flatMap((set, id) => (this.#sets.has(set.name) ? [] : [createSet(set, id)])),
+      ...sets.flatMap((set, id) => (this.#sets.has(set.name) ? [] : [createSet(set, id), ...addBounds(set)])),
       ...sets.flatMap((set) => changeElements(set, this.#sets.get(set.name) ?? NOTHING)),
       ...changed.filter(({ name }) => !this.#chains.has(name)).map(createChain),
       ...[...changed.map(({ name }) => name), ...formerChains].map(flushChain),

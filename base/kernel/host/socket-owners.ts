@@ -21,6 +21,40 @@ export function socketsOfPrograms(names: readonly string[]): Set<number> {
   return new Set(pids.flatMap((pid) => listDescriptors(pid).flatMap((fd) => socketAt(pid, fd) ?? [])));
 }
 
+export interface Holder {
+  pid: number;
+  name: string;
+  /** The inodes of its sockets. */
+  sockets: ReadonlySet<number>;
+  /** Whether it has the master of a pseudo-terminal. */
+  hasTerminal: boolean;
+  /** The names of its TUN and TAP devices. */
+  devices: readonly string[];
+}
+
+/** Returns what the other processes of this network namespace have open among their first descriptors. */
+export function listHolders(): Holder[] {
+  return processes()
+    .filter(namespaceTest())
+    .filter((pid) => pid !== process.pid)
+    .map((pid) => {
+      const open = listDescriptors(pid)
+        .slice(0, DESCRIPTORS_PER_TURN)
+        .map((fd) => ({ fd, target: tryRead(() => readlinkSync(descriptorPath(pid, `fd/${fd}`))) ?? '' }));
+      const info = (fd: number): string =>
+        tryRead(() => readFileSync(descriptorPath(pid, `fdinfo/${fd}`), 'utf8')) ?? '';
+      return {
+        pid,
+        name: readName(pid),
+        sockets: new Set(open.flatMap(({ target }) => socketInode(target) ?? [])),
+        hasTerminal: open.some(({ target }) => target.endsWith('/ptmx')),
+        devices: open.flatMap(
+          ({ fd, target }) => (target === '/dev/net/tun' && /^iff:\s*(\S+)/m.exec(info(fd))?.[1]) || [],
+        ),
+      };
+    });
+}
+
 /** Returns the processes of this network namespace that have this name. */
 export function processesNamed(name: string): number[] {
   return processes()
@@ -83,7 +117,10 @@ function listDescriptors(pid: number): number[] {
 }
 
 function socketAt(pid: number, fd: number): number | undefined {
-  const target = tryRead(() => readlinkSync(descriptorPath(pid, `fd/${fd}`)));
+  return socketInode(tryRead(() => readlinkSync(descriptorPath(pid, `fd/${fd}`))));
+}
+
+function socketInode(target: string | undefined): number | undefined {
   return target?.startsWith('socket:[') === true ? Number(target.slice('socket:['.length, -1)) : undefined;
 }
 

@@ -20,6 +20,11 @@ export function establishedSockets(isWanted: (port: number, inode: number) => bo
   return socketsIn('tcp', STATE.established, isWanted);
 }
 
+/** Returns all UDP sockets, also those with a peer. */
+export function datagramSockets(): InetSocket[] {
+  return [...socketsIn('udp', STATE.closed), ...socketsIn('udp', STATE.established)];
+}
+
 function socketsIn(
   transport: Transport,
   state: number,

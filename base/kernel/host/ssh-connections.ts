@@ -1,5 +1,6 @@
 /** Finds the SSH connections to this host, which a change of rules must not cut. */
 import { ipFamily, UserError } from '../../core/index.ts';
+import type { InetSocket } from '../netlink/connection.ts';
 import { socketsOfPrograms } from './socket-owners.ts';
 import { establishedSockets, listeningSockets } from './socket-table.ts';
 import { readSysctl } from './sysctl.ts';
@@ -10,31 +11,63 @@ export interface SshConnection {
   clientPort: number;
   server: string;
   port: number;
+  protocol: number;
+  /** The host has opened it. `client` is the other machine all the same. */
+  isOutgoing?: true;
+  /** The program or device that needs it for a session, if that is not an SSH server. */
+  carrier?: string;
 }
 
 export const SSH_PORT = 22;
 /** Names of the processes that hold a session. With socket activation, another process listens for them. */
 export const SSH_SERVERS: readonly string[] = ['sshd', 'sshd-session', 'sshd-auth', 'dropbear', 'tinysshd'];
 const MAX_NAMED = 3;
+const TCP = 6;
 
 /**
- * Returns the open TCP connections to port 22, and to an SSH server on any port. Connections of the host to itself are
- * left out. The socket table is the source, because `sudo` removes SSH_CONNECTION.
+ * Returns the open TCP connections to port 22, and to an SSH server on any port. The socket table is the source, because
+ * `sudo` removes SSH_CONNECTION.
  */
+export function connectionsToSsh(): SshConnection[] {
+  const [ofServers, isAccepted] = [socketsOfPrograms(SSH_SERVERS), acceptanceTest()];
+  // a server also opens connections, for forwarded ports
+  return establishedSockets(
+    (port, inode) => port === SSH_PORT || (ofServers.has(inode) && isAccepted(port)),
+  ).map(toConnection);
+}
+
+/** Returns the same without the connections of the host to itself. */
 export function sshConnections(): SshConnection[] {
+  return connectionsToSsh().filter((connection) => !isToItself(connection));
+}
+
+/** Returns port 22, and the other ports on which an SSH server listens. */
+export function sshPorts(): number[] {
   const ofServers = socketsOfPrograms(SSH_SERVERS);
+  const listening =
+    ofServers.size === 0 ? [] : listeningSockets('tcp').filter(({ inode }) => ofServers.has(inode));
+  return [...new Set([SSH_PORT, ...listening.map(({ local }) => local.port)])];
+}
+
+/** Returns a test for whether a local TCP port is that of a server. Its sessions may outlive its listening socket. */
+export function acceptanceTest(): (port: number) => boolean {
   const listening = new Set(listeningSockets('tcp').map(({ local }) => local.port));
   const [first = 0, last = 0] = (readSysctl('net.ipv4.ip_local_port_range') ?? '').split(/\s+/).map(Number);
-  // a server also opens connections, for forwarded ports; and its sessions outlive its listening socket
-  const isAccepted = (port: number): boolean => listening.has(port) || port < first || port > last;
-  return establishedSockets((port, inode) => port === SSH_PORT || (ofServers.has(inode) && isAccepted(port)))
-    .filter(({ local, remote }) => remote.address !== local.address && !remote.address.startsWith('127.'))
-    .map(({ local, remote }) => ({
-      client: remote.address,
-      clientPort: remote.port,
-      server: local.address,
-      port: local.port,
-    }));
+  return (port) => listening.has(port) || port < first || port > last;
+}
+
+export function toConnection({ local, remote }: Pick<InetSocket, 'local' | 'remote'>): SshConnection {
+  return {
+    client: remote.address,
+    clientPort: remote.port,
+    server: local.address,
+    port: local.port,
+    protocol: TCP,
+  };
+}
+
+export function isToItself({ client, server }: SshConnection): boolean {
+  return client === server || client.startsWith('127.');
 }
 
 /**
@@ -50,17 +83,21 @@ export function lockoutError(
   cut: readonly (SshConnection & { host?: string })[],
   hint = 'add --force to do it anyway',
 ): UserError {
-  const named = cut.slice(0, MAX_NAMED).map(({ client, clientPort, server, port, host }) => {
-    const where = host === undefined ? '' : ` on ${host}`;
+  const named = cut.slice(0, MAX_NAMED).map(({ client, clientPort, server, port, host, carrier }) => {
+    const where = `${host === undefined ? '' : ` on ${host}`}${carrier === undefined ? '' : `, which ${carrier} needs`}`;
     return `from ${endText(client, clientPort)} to ${endText(server, port)}${where}`;
   });
   const more = cut.length > MAX_NAMED ? ` and ${cut.length - MAX_NAMED} more` : '';
   const what = cut.length === 1 ? 'connection' : 'connections';
-  return new UserError('HOST_LOCKOUT', `${change} would cut the SSH ${what} ${named.join(', ')}${more}`, {
+  const kind = cut.every(({ carrier }) => carrier === undefined)
+    ? `the SSH ${what}`
+    : `an SSH session: the ${what}`;
+  return new UserError('HOST_LOCKOUT', `${change} would cut ${kind} ${named.join(', ')}${more}`, {
     hint,
   });
 }
 
 function endText(address: string, port: number): string {
+  if (port === 0) return address;
   return ipFamily(address) === 6 ? `[${address}]:${port}` : `${address}:${port}`;
 }

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
 /*
- * Broadcast and multicast between containers of one Docker network, as on a bridge without snooping. `from_container`
- * sends a copy of the datagram to the device of each other member. There `to_container` handles the copy as if it were
+ * Broadcast and multicast among the containers of one Docker network and the host, as on a bridge without snooping.
+ * `from_container` sends a copy to the device of each other member, and to weir0. There `to_container` handles the copy as if it were
  * sent to the receiver's own address. Copies open no connections: a few senders could fill the table. So the receiver's
  * reply is a flow of its own.
  */
@@ -69,6 +69,9 @@ static __always_inline int multicast_source(struct __sk_buff *skb, struct contex
 
 /* Set in weir_multicast when the search for members has passed the end of the ring. */
 #define MULTICAST_WRAPPED 0x80000000
+/* Set there if the host has sent the datagram. The device is that of the first member then. */
+#define MULTICAST_OF_HOST 0x40000000
+#define MULTICAST_DEVICE (MULTICAST_OF_HOST - 1)
 
 /*
  * Returns the next member of a network that gets a copy, or 0 if all have one. The members form a ring in the order of
@@ -80,7 +83,7 @@ __noinline long multicast_next(__u32 ifindex)
 	const struct device *device = bpf_map_lookup_elem(&weir_device, &ifindex);
 	__u32 *sender = multicast_sender();
 
-	if (!device || !sender || device->next == (*sender & ~MULTICAST_WRAPPED))
+	if (!device || !sender || device->next == (*sender & MULTICAST_DEVICE))
 		return 0;
 	if (device->next > ifindex)
 		return device->next;
@@ -90,27 +93,9 @@ __noinline long multicast_next(__u32 ifindex)
 	return device->next;
 }
 
-/* Handles a container's broadcast or multicast frame with a valid Ethernet header. Returns 0 or a drop reason. */
-static __noinline int multicast_send(struct __sk_buff *skb)
+/* Sends a copy to each member after the one in weir_multicast. As a global function, it is verified once. */
+__noinline int multicast_copy(struct __sk_buff *skb, __u32 ifindex)
 {
-	struct context *context = context_get();
-	__u32 ifindex = skb->ifindex, *sender = multicast_sender();
-	const struct device *device = bpf_map_lookup_elem(&weir_device, &ifindex);
-	int reason;
-
-	if (!context || !sender || !device)
-		return DROP_NO_CONFIGURATION;
-	/* port 0: not parsed completely */
-	if ((context->packet.protocol != IPPROTO_UDP || !context->packet.tuple.destination_port) &&
-	    !is_of_routers(&context->packet))
-		return DROP_MULTICAST;
-	if (!device->next || device->next == ifindex ||
-	    bpf_map_lookup_elem(&weir_endpoint, &context->packet.destination))
-		return DROP_MULTICAST;
-	reason = multicast_source(skb, context, device);
-	if (reason)
-		return reason;
-	*sender = ifindex;
 	/* with 32 bits, the verifier would have twice as many instructions to check for each copy */
 #pragma unroll 8
 	for (long i = 0, member = ifindex; i < MULTICAST_MAX; i++) {
@@ -119,6 +104,46 @@ static __noinline int multicast_send(struct __sk_buff *skb)
 			break;
 		bpf_clone_redirect(skb, member, 0);
 	}
+	return 0;
+}
+
+/* Whether sockets of the host can receive a datagram to this address. It has no broadcast address of a subnet. */
+static __always_inline bool is_for_host_group(const struct packet *packet)
+{
+	const __u32 address = bpf_ntohl(packet->destination.word[3]);
+
+	if (packet->protocol != IPPROTO_UDP)
+		return false;
+	return packet->is6 ? addr_is_multicast6(&packet->destination) : address >> 28 == 0xe || address == 0xffffffff;
+}
+
+/* Handles a container's broadcast or multicast frame with a valid Ethernet header. Returns 0 or a drop reason. */
+static __noinline int multicast_send(struct __sk_buff *skb)
+{
+	struct context *context = context_get();
+	__u32 ifindex = skb->ifindex, *sender = multicast_sender();
+	const struct device *device = bpf_map_lookup_elem(&weir_device, &ifindex);
+	const struct config *config = config_get();
+	bool has_host;
+	int reason;
+
+	if (!context || !sender || !device || !config)
+		return DROP_NO_CONFIGURATION;
+	/* port 0: not parsed completely */
+	if ((context->packet.protocol != IPPROTO_UDP || !context->packet.tuple.destination_port) &&
+	    !is_of_routers(&context->packet))
+		return DROP_MULTICAST;
+	has_host = config->host && is_for_host_group(&context->packet);
+	if (!device->next || (device->next == ifindex && !has_host) ||
+	    bpf_map_lookup_elem(&weir_endpoint, &context->packet.destination))
+		return DROP_MULTICAST;
+	reason = multicast_source(skb, context, device);
+	if (reason)
+		return reason;
+	*sender = ifindex;
+	if (has_host)
+		bpf_clone_redirect(skb, config->host, 0);
+	multicast_copy(skb, ifindex);
 	*sender = 0;
 	/* the receivers have used the context, too */
 	context->outcome.direction = DIRECTION_EGRESS;
@@ -141,14 +166,17 @@ __noinline int multicast_receive(__u32 otherwise)
 
 	if (!context || !sender || !*sender)
 		return otherwise;
-	ifindex = *sender & ~MULTICAST_WRAPPED;
+	ifindex = *sender & MULTICAST_DEVICE;
 	from = bpf_map_lookup_elem(&weir_device, &ifindex);
 	ifindex = context->frame.ifindex;
 	to = bpf_map_lookup_elem(&weir_device, &ifindex);
 	if (!from || !to)
 		return DROP_NO_CONFIGURATION;
 	packet = &context->packet;
-	side_of_endpoint(&from->endpoint, &context->source);
+	if (*sender & MULTICAST_OF_HOST)
+		context->source.identity = IDENTITY_HOST;
+	else
+		side_of_endpoint(&from->endpoint, &context->source);
 	packet->destination = packet->tuple.destination = packet->is6 ? to->ip6 : to->ip4;
 	/* the container does not have this address family */
 	if (addr_is_none(&packet->destination))

@@ -10,19 +10,10 @@
 #include "wireguard.h"
 
 #define TUNNEL_TTL 64
-/* Kernels before 6.0 refuse a struct bpf_tunnel_key with the fields behind this size. */
-#define TUNNEL_KEY_SIZE offsetof(struct bpf_tunnel_key, local_ipv4)
 #define VXLAN_HAS_VNI bpf_htonl(0x08000000)
 /* Flags of bpf_skb_adjust_room since Linux 6.3 */
 #define ADJ_ROOM_DECAP_L3_IPV4 (1ull << 7)
 #define ADJ_ROOM_DECAP_L3_IPV6 (1ull << 8)
-
-struct vxlan_header {
-	struct udphdr udp;
-	__be32 flags;
-	__be32 vni; /* in the upper 24 bits */
-	struct ethhdr eth;
-} __attribute__((packed));
 
 /* Between the Ethernet header and the packet of the container. */
 struct tunnel_header4 {

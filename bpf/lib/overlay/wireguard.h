@@ -10,6 +10,7 @@
  */
 #pragma once
 #include "../config.h"
+#include "format.h"
 #include "node.h"
 #include "../packet/packet.h"
 #include "../policy/ipcache.h"
@@ -44,12 +45,6 @@ struct {
 	__type(key, __u32);
 	__type(value, struct addr);
 } weir_node_key SEC(".maps");
-
-struct gre_header {
-	__be16 flags;
-	__be16 protocol;
-	__be32 key;
-};
 
 /* The header has the family of the packet, because programs cannot change it before Linux 6.3. */
 struct wireguard_header4 {

@@ -19,21 +19,31 @@ static __always_inline int ethertype_write(struct __sk_buff *skb, __be16 etherty
 /* Replaces the IPv6 header by an IPv4 header. The caller must update the L4 checksum. Returns 0 or a drop reason. */
 static __always_inline int header_to_ipv4(struct __sk_buff *skb, struct packet *packet, const struct addr *source)
 {
+	const struct fragment_header *fragment = HEADER_AT(skb, L4_OFFSET6, struct fragment_header);
 	const struct ipv6hdr *ip6 = HEADER_AT(skb, L3_OFFSET, struct ipv6hdr);
+	const __s32 extension = packet->fragment ? EXTENSION_SIZE : 0;
 	struct iphdr ip = {};
 
-	if (!ip6)
+	if (!ip6 || !fragment)
 		return DROP_INVALID;
 	/* not in the initializer: clang would copy it from .rodata, whose BTF Linux 5.10 refuses */
 	*(__u8 *)&ip = 0x45;
 	ip.tos = bpf_ntohs(*(const __be16 *)ip6) >> 4;
-	ip.tot_len = bpf_htons(bpf_ntohs(ip6->payload_len) + sizeof(ip));
+	ip.tot_len = bpf_htons(bpf_ntohs(ip6->payload_len) - extension + sizeof(ip));
+	if (extension) {
+		const __u16 offset = bpf_ntohs(fragment->offset);
+
+		/* all IPv6 clients have the same source here, so their numbers must not collide */
+		ip.id = (fragment->id ^ fragment->id >> 16) + packet->source.word[3] * 31 + (packet->source.word[3] >> 16);
+		ip.frag_off = bpf_htons(offset >> 3 | (offset & IP6_MORE_FRAGMENTS) * IP_MORE_FRAGMENTS);
+	}
 	ip.ttl = ip6->hop_limit;
 	ip.protocol = packet->protocol;
 	ip.saddr = source->word[3];
 	ip.daddr = packet->destination.word[3];
 	ip.check = checksum_of(&ip, sizeof(ip), 0);
-	if (bpf_skb_change_proto(skb, bpf_htons(ETH_P_IP), 0) < 0 || ethertype_write(skb, bpf_htons(ETH_P_IP)) < 0 ||
+	if ((extension && bpf_skb_adjust_room(skb, -extension, BPF_ADJ_ROOM_NET, 0) < 0) ||
+	    bpf_skb_change_proto(skb, bpf_htons(ETH_P_IP), 0) < 0 || ethertype_write(skb, bpf_htons(ETH_P_IP)) < 0 ||
 	    bpf_skb_store_bytes(skb, L3_OFFSET, &ip, sizeof(ip), BPF_F_RECOMPUTE_CSUM) < 0)
 		return DROP_WRITE_ERROR;
 	packet->is6 = false;
@@ -41,43 +51,59 @@ static __always_inline int header_to_ipv4(struct __sk_buff *skb, struct packet *
 	return 0;
 }
 
-/* Replaces the IPv4 header by an IPv6 header. The caller must update the L4 checksum. Returns 0 or a drop reason. */
+/*
+ * Replaces the IPv4 header by an IPv6 header, and that of a fragment if the packet is one or will become some. The caller
+ * must update the L4 checksum. Returns 0 or a drop reason.
+ */
 static __always_inline int header_to_ipv6(struct __sk_buff *skb, struct packet *packet, const struct addr *source)
 {
 	const struct iphdr *ip = HEADER_AT(skb, L3_OFFSET, struct iphdr);
+	const __s32 extension = packet->fragment ? EXTENSION_SIZE : 0;
+	struct fragment_header fragment = { .next = packet->protocol };
 	struct ipv6hdr ip6 = {};
+	__u16 offset;
 
 	if (!ip || !ip->tot_len)
 		return DROP_INVALID;
+	offset = bpf_ntohs(ip->frag_off);
+	fragment.offset = bpf_htons(offset << 3 | (offset / IP_MORE_FRAGMENTS & IP6_MORE_FRAGMENTS));
+	/* a whole datagram may have no number */
+	fragment.id = offset & (IP_MORE_FRAGMENTS | IP_FRAGMENT_OFFSET) ? ip->id ^ ip->saddr : bpf_get_prandom_u32();
 	*(__be16 *)&ip6 = bpf_htons(6 << 12 | ip->tos << 4);
-	ip6.payload_len = bpf_htons(bpf_ntohs(ip->tot_len) - sizeof(*ip));
+	ip6.payload_len = bpf_htons(bpf_ntohs(ip->tot_len) - sizeof(*ip) + extension);
 	ip6.hop_limit = ip->ttl;
-	ip6.nexthdr = packet->protocol;
+	ip6.nexthdr = extension ? IPPROTO_FRAGMENT : packet->protocol;
 	__builtin_memcpy(&ip6.saddr, source, sizeof(*source));
 	__builtin_memcpy(&ip6.daddr, &packet->destination, sizeof(packet->destination));
 	if (bpf_skb_change_proto(skb, bpf_htons(ETH_P_IPV6), 0) < 0 ||
 	    ethertype_write(skb, bpf_htons(ETH_P_IPV6)) < 0 ||
 	    bpf_skb_store_bytes(skb, L3_OFFSET, &ip6, sizeof(ip6), BPF_F_RECOMPUTE_CSUM) < 0)
 		return DROP_WRITE_ERROR;
+	if (extension && (bpf_skb_adjust_room(skb, extension, BPF_ADJ_ROOM_NET, 0) < 0 ||
+			  bpf_skb_store_bytes(skb, L4_OFFSET6, &fragment, sizeof(fragment), BPF_F_RECOMPUTE_CSUM) < 0))
+		return DROP_WRITE_ERROR;
 	packet->is6 = true;
-	packet->l4 = L4_OFFSET6;
+	packet->l4 = L4_OFFSET6 + extension;
 	return 0;
 }
 
 /*
- * Whether a packet can be translated: TCP or UDP, no extension headers, not a fragment, no ICMP error. UDP needs a
- * checksum, because IPv6 requires one.
+ * Whether a packet can be translated: UDP, or TCP that is no fragment; no other extension headers, and no ICMP error. UDP
+ * needs a checksum, because IPv6 requires one.
  */
 static __always_inline bool is_translatable(struct __sk_buff *skb, const struct packet *packet)
 {
-	const struct udphdr *udp;
+	const __u32 l4 = !packet->is6 ? L4_OFFSET4 : packet->fragment ? L4_OFFSET6 + EXTENSION_SIZE : L4_OFFSET6;
+	__sum16 check = 0;
 
-	if (packet->fragment || packet->is_error || packet->l4 != (packet->is6 ? L4_OFFSET6 : L4_OFFSET4))
+	if (packet->fragment == FRAGMENT_LATER)
+		return packet->protocol == IPPROTO_UDP;
+	if (packet->is_error || packet->l4 != l4)
 		return false;
 	if (packet->protocol != IPPROTO_UDP)
-		return packet->protocol == IPPROTO_TCP;
-	udp = HEADER_AT(skb, packet->l4, struct udphdr);
-	return udp && udp->check;
+		return packet->protocol == IPPROTO_TCP && !packet->fragment;
+	bpf_skb_load_bytes(skb, l4 + offsetof(struct udphdr, check), &check, sizeof(check));
+	return check;
 }
 
 /* Fills the quoted packet of an ICMP error: the first 28 bytes of the reply as the container sent it. */
@@ -166,8 +192,9 @@ static __noinline int family_to_ipv4(struct __sk_buff *skb)
 	reason = masquerade_choose(skb, context, &device->gateway4);
 	if (!reason)
 		reason = header_to_ipv4(skb, packet, &rewrite->new_address);
-	if (!reason)
-		reason = l4_fields_of(packet->protocol, L4_OFFSET4, &context->scratch.fields);
+	if (reason || packet->fragment == FRAGMENT_LATER)
+		return reason;
+	reason = l4_fields_of(packet->protocol, L4_OFFSET4, &context->scratch.fields);
 	if (!reason)
 		reason = rewrite_transport(skb, &context->scratch.fields, rewrite);
 	if (reason)
@@ -195,12 +222,13 @@ static __noinline int family_to_ipv6(struct __sk_buff *skb)
 	if (!is_translatable(skb, packet))
 		return DROP_NOT_TRANSLATED;
 	reason = header_to_ipv6(skb, packet, &context->service.frontend);
+	if (reason || packet->fragment == FRAGMENT_LATER)
+		return reason;
 	/* old_address and old_port were set when the mapping was found */
 	rewrite->new_address = packet->destination;
 	rewrite->new_port = packet->tuple.destination_port;
 	rewrite->is_source = false;
-	if (!reason)
-		reason = l4_fields_of(packet->protocol, L4_OFFSET6, &context->scratch.fields);
+	reason = l4_fields_of(packet->protocol, packet->l4, &context->scratch.fields);
 	if (!reason)
 		reason = rewrite_transport(skb, &context->scratch.fields, rewrite);
 	if (reason)
@@ -213,24 +241,34 @@ static __noinline int family_to_ipv6(struct __sk_buff *skb)
 	return rewrite_transport(skb, &context->scratch.fields, rewrite);
 }
 
-/* Sends a reply to an IPv6 client outside the host. Returns 0 or a drop reason. */
+/*
+ * Sends a reply to an IPv6 client outside the host. Except on the direct way, it leaves as the host's own packet
+ * (stack/output.h), and so does a datagram that needs fragments. Returns 0 or a drop reason.
+ */
 static __always_inline int family_send(struct __sk_buff *skb, struct context *context)
 {
+	struct packet *packet = &context->packet;
 	struct route route = {};
 	int reason = route_find(skb, context, &route, FAMILY_GROWTH);
 
+	if (reason == DROP_FRAGMENTATION_NEEDED && packet->protocol == IPPROTO_UDP && !skb->gso_size) {
+		reason = 0;
+		if (!packet->fragment)
+			packet->fragment = FRAGMENT_FIRST;
+	}
 	if (!reason && (context->config.flags & CONFIG_NAMED_UPLINKS) &&
 	    !bpf_map_lookup_elem(&weir_uplink, &route.ifindex))
 		reason = DROP_NO_UPLINK;
 	if (!reason)
 		reason = family_to_ipv6(skb);
-	if (!reason)
-		reason = ttl_decrement(skb, true);
 	if (reason)
 		return reason;
-	stack_show(skb, context);
-	route_send(context, &route);
-	return 0;
+	if (context->stack.way != WAY_DIRECT || packet->fragment)
+		return deliver_output(skb, context);
+	reason = ttl_decrement(skb, true);
+	if (!reason)
+		route_send(context, &route);
+	return reason;
 }
 
 /* Delivers a reply to a socket of the host, through the loopback device. Returns 0 or a drop reason. */

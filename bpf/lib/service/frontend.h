@@ -5,6 +5,7 @@
  * the context contains the flow between client and container, which policy and events use.
  */
 #pragma once
+#include "../stack/output.h"
 #include "../deliver.h"
 #include "service.h"
 
@@ -96,11 +97,13 @@ static __noinline int link_masquerade(struct __sk_buff *skb)
 /* Sends a reply to such a client. Returns 0 or a drop reason. */
 static __always_inline int deliver_link(struct __sk_buff *skb, struct context *context)
 {
-	int reason = ttl_decrement(skb, true);
+	int reason;
 
+	if (context->stack.way != WAY_DIRECT)
+		return deliver_output(skb, context);
+	reason = ttl_decrement(skb, true);
 	if (reason)
 		return reason;
-	stack_show(skb, context);
 	trace_forward(context, TRACE_TO_NETWORK);
 	context->outcome.action = bpf_redirect_neigh(context->delivery.link, 0, 0, 0);
 	return 0;

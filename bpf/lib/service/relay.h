@@ -11,9 +11,6 @@
 #include "../unmasquerade.h"
 #include "relayed.h"
 
-/* In the tunnel, in place of the sender's identity. No container or host has this number. */
-#define RELAY_IDENTITY 8
-
 /* Whether the packet is from a client of a published port of this host to a backend on another host. */
 static __always_inline bool needs_relay(const struct context *context)
 {

@@ -12,11 +12,10 @@
 enum stack_tag {
 	STACK_PUBLISHED = 0x77000001,  /* forwarded to a published port, or expected by a helper of netfilter */
 	STACK_INPUT = 0x77000002,      /* see input.h */
-	STACK_REDIRECTED = 0x77000003, /* the same, after a rule of the host has changed the destination */
-	STACK_COPY = 0x77000004,       /* only for netfilter's connection tracking */
 	STACK_RESET = 0x77000005,      /* see stray-reset.h */
 	STACK_ACCEPTED = 0x77000006,   /* see input_return */
 	STACK_HIDDEN = 0x77000007,     /* only between two chains (network/datapath/stack/tables.ts) */
+	STACK_OUTPUT = 0x77000008,     /* see output.h */
 };
 
 /* In the mark: only weir's own rule in the host's firewall has accepted the packet. */
@@ -59,22 +58,6 @@ static __always_inline bool is_exit(const struct context *context, __u32 ifindex
 	if (!uplink)
 		return !(context->config.flags & CONFIG_NAMED_UPLINKS);
 	return !uplink_is_bridge(uplink) || source_find(ifindex, peer);
-}
-
-/*
- * Shows netfilter a reply that leaves past the stack. The host's rules let the client's further packets in only if it
- * knows the state of their connection.
- */
-static __always_inline void stack_show(struct __sk_buff *skb, const struct context *context)
-{
-	struct ethhdr *eth = HEADER_AT(skb, 0, struct ethhdr);
-
-	if (!eth || context->stack.way == WAY_DIRECT)
-		return;
-	__builtin_memset(eth->h_dest, 0, sizeof(eth->h_dest));
-	skb->priority = STACK_COPY;
-	bpf_clone_redirect(skb, LOOPBACK_IFINDEX, 0); /* at the ingress, it would lose its priority */
-	skb->priority = 0;
 }
 
 /* On the direct way: whether the stack has to fragment an IPv4 packet, or has got its first fragment. */

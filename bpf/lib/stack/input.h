@@ -11,7 +11,7 @@
 
 static __always_inline bool is_input(const struct __sk_buff *skb)
 {
-	return skb->priority == STACK_INPUT || skb->priority == STACK_REDIRECTED || skb->priority == STACK_ACCEPTED;
+	return skb->priority == STACK_INPUT || skb->priority == STACK_ACCEPTED;
 }
 
 /* At the egress of the loopback device: notes the client's device, which the packet loses there. */
@@ -49,12 +49,7 @@ static __always_inline int input_receive(struct __sk_buff *skb)
 		return TC_ACT_SHOT;
 	context->frame.input = skb->mark;
 	context->stack.way = WAY_INPUT;
-	/* these replies leave past netfilter, which alone could undo the redirect */
-	if (skb->priority == STACK_REDIRECTED &&
-	    (becomes_ipv4(&context->packet) || addr_is_link_local6(&context->packet.source)))
-		reason = DROP_NOT_TRANSLATED;
-	else
-		reason = route_clear(skb);
+	reason = route_clear(skb);
 	skb->priority = skb->mark = 0;
 	if (!reason)
 		reason = receive_request(skb, context);

@@ -9,12 +9,14 @@ import { join } from 'node:path';
 import test, { type TestContext } from 'node:test';
 import { silentLog } from '../../../base/core/index.ts';
 import { sized } from '../../../base/core/long.test-support.ts';
-import { Entries } from '../entries.ts';
+import { Entries, tooMany } from '../entries.ts';
 import { Bouncer } from './bouncer.ts';
 
 class Crowdsec {
   rows: { id: number; isStreamed: boolean }[] = [];
   isBroken = false;
+  /** The bans that fit into the lists of the host. */
+  room = Infinity;
   hasList = true;
   hasIdFilter = true;
   /** The number of rows that the list has returned. */
@@ -67,8 +69,13 @@ async function start(
   const bouncer = new Bouncer({
     api,
     store: {
-      lists: () => new Map([['crowdsec', bans]]),
-      update: async (_, change) => (bans = change(bans, undefined as never)),
+      lists: () => new Map([['crowdsec', { entries: bans, scope: {} }]]),
+      update: async (_, change) => {
+        const next = change({ entries: bans, scope: {} }, undefined as never);
+        if (next.entries.size > crowdsec.room) throw tooMany('the block lists would have', 'addresses');
+        bans = next.entries;
+        return next;
+      },
     },
     log: silentLog,
     clock: () => now,
@@ -126,4 +133,17 @@ test('lifts all bans for a new database, and follows its IDs', async (context) =
   assert.equal(await pollFor(2), 'ok 0');
   crowdsec.store([1], 'late');
   assert.equal(await pollFor(12), 'ok 1');
+});
+
+test('lifts a ban although new ones do not fit', async (context) => {
+  const { crowdsec, pollFor } = await start(context);
+  crowdsec.room = 3;
+  crowdsec.store([1, 2, 3]);
+  assert.equal(await pollFor(2), 'ok 3');
+  crowdsec.store([4, 5]);
+  assert.equal(await pollFor(4), 'warning 3');
+  crowdsec.rows.shift();
+  assert.equal(await pollFor(2), 'warning 2');
+  crowdsec.rows.shift();
+  assert.equal(await pollFor(2), 'ok 3');
 });

@@ -1,5 +1,5 @@
 /** Keeps the list `crowdsec` equal to the bans of CrowdSec. While that cannot be reached, the known bans stay. */
-import { type api, describeError, type Log } from '../../../base/core/index.ts';
+import { type api, describeError, type Log, UserError } from '../../../base/core/index.ts';
 import { CROWDSEC_LIST } from '../block-lists.ts';
 import { bootSeconds, untilAfter } from '../boot-time.ts';
 import { Entries, EntryCollector } from '../entries.ts';
@@ -71,7 +71,7 @@ export class Bouncer {
   }
 
   #bans(): Entries {
-    return this.#options.store.lists().get(CROWDSEC_LIST) ?? Entries.NONE;
+    return this.#options.store.lists().get(CROWDSEC_LIST)?.entries ?? Entries.NONE;
   }
 
   /** Returns false if a ban has ended early: the stream does not tell whether its address has another one. */
@@ -97,9 +97,14 @@ export class Bouncer {
   }
 
   async #pullAll(signal: AbortSignal): Promise<void> {
-    const { api, store } = this.#options;
+    const { api } = this.#options;
     const bans = (await listBans(api, 0, signal)) ?? (await this.#streamAll(signal));
-    await store.update(CROWDSEC_LIST, () => toEntries(bans));
+    const all = toEntries(bans);
+    await this.#update(() => all).catch(async (error: unknown) => {
+      // unbans need no room
+      if (error instanceof UserError) await this.#update((former) => former.without(former.without(all)));
+      throw error;
+    });
     // a new database starts with low IDs
     const highest = highestId(bans);
     this.#ids = [Math.min(this.#ids[0], highest), Math.min(this.#ids[1], highest)];
@@ -120,8 +125,14 @@ export class Bouncer {
     const fresh = bans.filter(
       ({ prefix, seconds }) => seconds > 0 && known.until(prefix) < now + seconds - SLACK_SECONDS,
     );
-    if (fresh.length > 0)
-      await this.#options.store.update(CROWDSEC_LIST, (former) => former.union(toEntries(fresh)));
+    if (fresh.length > 0) await this.#update((former) => former.union(toEntries(fresh)));
+  }
+
+  async #update(change: (former: Entries) => Entries): Promise<void> {
+    await this.#options.store.update(CROWDSEC_LIST, ({ entries }) => ({
+      entries: change(entries),
+      scope: {},
+    }));
   }
 }
 

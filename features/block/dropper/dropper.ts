@@ -1,9 +1,7 @@
 /** Puts entries into force: loads the programs, writes their maps, and attaches them to the devices to the outside. */
-import { existsSync, readdirSync, rmSync } from 'node:fs';
+import { existsSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { setImmediate as yieldToOthers } from 'node:timers/promises';
 import { describeError } from '../../../base/core/index.ts';
-import * as kernel from '../../../base/kernel/index.ts';
 import {
   attachTcxInFront,
   attachXdp,
@@ -12,23 +10,37 @@ import {
   type Link,
   Netlink,
 } from '../../../base/kernel/index.ts';
-import { blockEntrySize, blockKeySize, BlockObject, type BlockProgram } from '../../../bpf/index.ts';
-import { chooseUplinks, type HostView } from '../../../network/datapath/index.ts';
-import { Entries, EntryCollector } from '../entries.ts';
-import { type ClusterView, Exemptions } from '../exemptions.ts';
-import { ADDRESS_BITS, isIpv4, type Prefix, prefixFromBytes, writeAddress } from '../prefix.ts';
+import {
+  BlockFlag,
+  BlockObject,
+  type BlockProgram,
+  type BlockRule,
+  blockRuleSize,
+  encodeBlockRule,
+} from '../../../bpf/index.ts';
+import {
+  chooseUplinks,
+  type Frontend,
+  type HostView,
+  OVERLAY_DEVICE,
+  WIREGUARD_DEVICES,
+} from '../../../network/datapath/index.ts';
+import { bootSeconds } from '../boot-time.ts';
+import { Entries } from '../entries.ts';
+import { type ClusterView, Exemptions, type Needs } from '../exemptions.ts';
 import type { SavedSurroundings } from '../saved-surroundings.ts';
+import type { Scope } from '../scope-text.ts';
+import { RULE_ROOM, scopeRules } from '../scope.ts';
+import { EntryMap, type Groups } from './entry-map.ts';
+import { filterHook, type Hook, LinkHook } from './hooks.ts';
 
+const TUNNELS: readonly string[] = [OVERLAY_DEVICE, ...WIREGUARD_DEVICES];
+/** The smallest size of the map of addresses. */
+const MIN_ROOM = 4096;
 /** Kinds of devices that receive the packets of their ports again, as far as those are for the host. */
 const AGGREGATES = new Set(['bridge', 'bond', 'team', 'openvswitch']);
 /** Kinds of devices that Docker creates for containers. They lead outside only if they are uplinks. */
 const OFTEN_INSIDE = new Set(['veth', 'macvlan', 'macvtap', 'ipvlan', 'netkit', 'bridge']);
-/** Offsets in struct block_key and struct block_entry. The generated codecs take ten times as long. */
-const KEY = { length: 0, family: 4, address: 8 } as const;
-const ENTRY = { until: 0, length: 4 } as const;
-const FAMILY_BITS = 32;
-/** Entries written before other work gets its turn. */
-const BATCH = 2048;
 
 export interface DropperOptions {
   /** Mount point of the bpffs. Pins are in its folder `weir/block`. */
@@ -41,20 +53,17 @@ export interface DropperOptions {
   /** Returns the indexes of the datapath's uplinks. */
   uplinks: () => number[];
   cluster: () => ClusterView;
+  /** Returns the ports to whose backends other hosts may relay clients. */
+  frontends: () => readonly Frontend[];
 }
 
 /** The host's network at one moment. */
 export interface Surroundings {
+  /** They lead outside. */
   devices: Link[];
+  /** weir's own, to the other hosts. */
+  tunnels: Link[];
   exemptions: Exemptions;
-}
-
-interface Loaded {
-  object: BlockObject;
-  blocked: EntryMap;
-  exempt: EntryMap;
-  /** The devices that have the programs of this object. */
-  attached: Record<BlockProgram, Set<number>>;
 }
 
 const OTHER_PROGRAM = 'another XDP program is attached';
@@ -66,20 +75,31 @@ const XDP_REFUSALS: Record<string, string> = {
   EINVAL: 'the driver refuses its present settings, such as a large MTU',
 };
 
+const PLACES = ['ingress', 'egress', 'xdp'] as const;
+type Place = (typeof PLACES)[number];
+
+interface Loaded {
+  object: BlockObject;
+  blocked: EntryMap;
+  exempt: EntryMap;
+  /** The devices that have the programs of this object. */
+  attached: Record<Place, Set<number>>;
+}
+
 /** Calls of `enforce` must not overlap. */
 export class Dropper {
   readonly #options: DropperOptions;
   readonly #folder: string;
-  readonly #xdp: Hook;
   readonly #xdpRefusals = new Map<number, string>();
-  #opened: { netlink: Netlink; tc: Hook } | undefined;
+  #opened: { netlink: Netlink; hooks: Record<Place, Hook> } | undefined;
   #loaded: Loaded | undefined;
   #devices: Link[] = [];
+  /** The last result of `#effective`. It takes a tenth of a second for a million entries, and each `docker run` asks for it. */
+  #known: { groups: Groups; exemptions: string; effective: Groups } | undefined;
 
   constructor(options: DropperOptions) {
     this.#options = options;
     this.#folder = join(options.bpffs, 'weir', 'block');
-    this.#xdp = new LinkHook(join(this.#folder, 'xdp'), attachXdp);
   }
 
   /** Whether there is something to do even without entries. */
@@ -92,6 +112,10 @@ export class Dropper {
     return this.#devices.map(({ name }) => name);
   }
 
+  get frontends(): readonly Frontend[] {
+    return this.#options.frontends();
+  }
+
   /** With XDP: for each device, the reason why it has no XDP program, if so. */
   get xdp(): { device: string; refusal: string | undefined }[] | undefined {
     if (!this.#options.xdp) return undefined;
@@ -99,39 +123,56 @@ export class Dropper {
   }
 
   /** Reads the host's network. `former` are the surroundings of the last boot, which count in addition. */
-  survey(former?: SavedSurroundings): Surroundings {
+  survey(needs: Needs, former?: SavedSurroundings): Surroundings {
     const { netlink } = this.#open();
     const host = { links: netlink.links(), addresses: netlink.addresses(), routes: netlink.routes() };
     const named = host.links.flatMap(({ name, index }) => (former?.devices.includes(name) ? index : []));
     const devices = outsideDevices(host, [...this.#options.uplinks(), ...named]);
-    return { devices, exemptions: new Exemptions(host, devices, this.#options.cluster(), former) };
+    const exemptions = new Exemptions(host, devices, { cluster: this.#options.cluster(), needs, former });
+    return { devices, tunnels: host.links.filter(({ name }) => TUNNELS.includes(name)), exemptions };
   }
 
-  /** Returns the entries in the kernel, which may be those of an earlier process. */
+  /** If the packets of an address arrive on none of these devices, returns why, as in "is behind docker0". */
+  explainInside(address: string, devices: readonly Link[]): string | undefined {
+    const { netlink } = this.#open();
+    const { type, ifindex = 0 } = netlink.routeTo(address) ?? {};
+    if (type === 'local') return 'is an address of this host';
+    if (type !== 'unicast' || devices.some(({ index }) => index === ifindex)) return undefined;
+    const name = netlink.link(ifindex)?.name;
+    return name && `is behind ${name}, which does not lead outside`;
+  }
+
+  /** Returns the entries in the kernel that drop all packets, which may be those of an earlier process. */
   inForce(): Entries {
-    return existsSync(this.#folder) ? this.#load().blocked.read() : Entries.NONE;
+    return (existsSync(this.#folder) && this.#load().blocked.read().get(0)) || Entries.NONE;
   }
 
-  /** Replaces the entries. Without entries and XDP, removes everything from the kernel. */
-  async enforce(entries: Entries, { devices, exemptions }: Surroundings): Promise<void> {
-    if (entries.size === 0 && !this.#options.xdp) return this.#remove();
-    const loaded = this.#load();
-    await loaded.exempt.write(exemptions.sources);
-    await loaded.blocked.write(exemptions.effective(entries));
-    this.#devices = devices;
-    const program = this.#options.metrics === undefined ? 'boot' : 'tc';
-    const failures = await attach(this.#open().tc, program, loaded, devices);
-    await this.#attachXdp(loaded, this.#options.xdp ? devices : []);
-    for (const failure of failures.values()) throw failure;
+  /** Replaces the entries. `scopes` describe their groups. Without entries and XDP, removes everything from the kernel. */
+  async enforce(groups: Groups, scopes: readonly Scope[], surroundings: Surroundings): Promise<void> {
+    const isEmpty = [...groups.values()].every((entries) => entries.at(bootSeconds()).size === 0);
+    if (isEmpty && !this.#options.xdp) return this.#remove();
+    const effective = this.#effective(groups, surroundings.exemptions);
+    const loaded = this.#loadWithRoom(effective.get(0) ?? Entries.NONE);
+    const rules = scopeRules(scopes, this.frontends);
+    await loaded.exempt.write(new Map([[0, surroundings.exemptions.sources]]));
+    await loaded.blocked.write(effective, async () => {
+      writeRules(loaded.object.maps.rules, rules);
+      await this.#attachAll(
+        loaded,
+        surroundings,
+        rules.some(({ flags }) => flags & BlockFlag.BLOCK_OPENS),
+      );
+    });
   }
 
   /** Names the devices whose program was detached. */
   faults(): string[] {
-    const { netlink, tc } = this.#open();
-    const lacks = (index: number): boolean =>
-      !tc.has(index) || (this.#loaded?.attached.xdp.has(index) === true && !this.#xdp.has(index));
-    return this.#devices
-      .filter(({ index }) => lacks(index) && netlink.link(index) !== undefined)
+    const { netlink, hooks } = this.#open();
+    const detached = PLACES.flatMap((place) =>
+      [...(this.#loaded?.attached[place] ?? [])].filter((index) => !hooks[place].has(index)),
+    );
+    return [...new Set(detached)]
+      .flatMap((index) => netlink.link(index) ?? [])
       .map(({ name }) => `device ${name}: the program for block lists is not attached`);
   }
 
@@ -139,23 +180,43 @@ export class Dropper {
   close(): void {
     this.#loaded?.object.close();
     this.#opened?.netlink.close();
-    [this.#loaded, this.#opened] = [undefined, undefined];
+    [this.#loaded, this.#opened, this.#known] = [undefined, undefined, undefined];
   }
 
-  #open(): { netlink: Netlink; tc: Hook } {
+  #open(): { netlink: Netlink; hooks: Record<Place, Hook> } {
     if (this.#opened !== undefined) return this.#opened;
     const netlink = Netlink.open();
-    const tc = this.#options.tcx
-      ? new LinkHook(join(this.#folder, 'tc'), attachTcxInFront)
-      : filterHook(netlink);
-    return (this.#opened = { netlink, tc });
+    const tc = (direction: 'ingress' | 'egress', folder: string): Hook =>
+      this.#options.tcx
+        ? new LinkHook(join(this.#folder, folder), (program, index) =>
+            attachTcxInFront(program, index, direction),
+          )
+        : filterHook(netlink, direction);
+    const xdp = new LinkHook(join(this.#folder, 'xdp'), attachXdp);
+    return (this.#opened = {
+      netlink,
+      hooks: { ingress: tc('ingress', 'tc'), egress: tc('egress', 'egress'), xdp },
+    });
   }
 
-  #load(): Loaded {
-    if (this.#loaded !== undefined) return this.#loaded;
-    const object = new BlockObject(join(this.#folder, 'maps'), this.#options.metrics);
+  #effective(groups: Groups, exemptions: Exemptions): Groups {
+    const text = JSON.stringify(exemptions.saved);
+    if (this.#known?.groups === groups && this.#known.exemptions === text) return this.#known.effective;
+    const effective = new Map(
+      [...groups].map(([group, entries]) => [group, exemptions.effective(entries.at(bootSeconds()))]),
+    );
+    this.#known = { groups, exemptions: text, effective };
+    return effective;
+  }
+
+  /** With `room`, loads the programs anew, with an empty map of addresses. The attached ones keep the former map. */
+  #load(room?: number): Loaded {
+    if (this.#loaded !== undefined && room === undefined) return this.#loaded;
+    this.#loaded?.object.close();
+    this.#loaded = undefined;
+    const object = new BlockObject(join(this.#folder, 'maps'), this.#options.metrics, room);
     const { address, prefix, exempt } = object.maps;
-    const attached = { tc: new Set<number>(), boot: new Set<number>(), xdp: new Set<number>() };
+    const attached = { ingress: new Set<number>(), egress: new Set<number>(), xdp: new Set<number>() };
     return (this.#loaded = {
       object,
       blocked: new EntryMap(prefix, address),
@@ -164,45 +225,88 @@ export class Dropper {
     });
   }
 
-  async #attachXdp(loaded: Loaded, devices: Link[]): Promise<void> {
-    const failures = await attach(this.#xdp, 'xdp', loaded, devices);
+  /** Replaces the map of addresses unless it holds the present entries and these together, and is not far too large. */
+  #loadWithRoom(next: Entries): Loaded {
+    const loaded = this.#load();
+    const [present, size] = [
+      loaded.blocked.read().get(0) ?? Entries.NONE,
+      loaded.object.maps.address.maxEntries,
+    ];
+    if (present === next) return loaded;
+    const room = Math.max(MIN_ROOM, 2 ** Math.ceil(Math.log2(2 * next.addresses)));
+    const needed = present.addresses + Math.min(next.addresses, next.countWithout(present));
+    return needed <= size && size <= 4 * room ? loaded : this.#load(room);
+  }
+
+  /** Throws the first failure, except those of XDP, after it has tried all devices. */
+  async #attachAll(loaded: Loaded, { devices, tunnels }: Surroundings, tracksFlows: boolean): Promise<void> {
+    const outside = this.#options.metrics === undefined ? 'boot' : 'tc';
+    const ofTunnel = ({ name }: Link): BlockProgram => (name === OVERLAY_DEVICE ? 'overlay' : 'wireguard');
+    this.#devices = devices;
+    const failures = [
+      await this.#attach('egress', loaded, tracksFlows ? devices : [], () => 'sent'),
+      await this.#attach('ingress', loaded, [...devices, ...tunnels], (link) =>
+        tunnels.includes(link) ? ofTunnel(link) : outside,
+      ),
+    ];
+    const refused = await this.#attach('xdp', loaded, this.#options.xdp ? devices : [], () => 'xdp');
     this.#xdpRefusals.clear();
-    for (const [index, error] of failures) {
+    for (const [index, error] of refused) {
       const known = error instanceof KernelError && XDP_REFUSALS[error.errno];
       this.#xdpRefusals.set(index, known ? `${known} (${error.errno})` : describeError(error));
     }
+    for (const failure of failures.flatMap((each) => [...each.values()])) throw failure;
+  }
+
+  /** Gives exactly these devices a program. Returns the errors by device, except for devices that were deleted meanwhile. */
+  async #attach(
+    place: Place,
+    loaded: Loaded,
+    devices: Link[],
+    programFor: (device: Link) => BlockProgram,
+  ): Promise<Map<number, unknown>> {
+    const [hook, attached, failures] = [
+      this.#open().hooks[place],
+      loaded.attached[place],
+      new Map<number, unknown>(),
+    ];
+    const current = new Set(attached);
+    for (const device of devices) {
+      const { index } = device;
+      try {
+        if (!current.has(index) || !hook.has(index))
+          await hook.attach(loaded.object.program(programFor(device)), index);
+        attached.add(index);
+        current.delete(index);
+      } catch (error) {
+        if (!(error instanceof KernelError && error.errno === 'ENODEV')) failures.set(index, error);
+      }
+    }
+    for (const index of current) attached.delete(index);
+    await hook.keepOnly(devices.map(({ index }) => index));
+    return failures;
   }
 
   async #remove(): Promise<void> {
     this.#devices = [];
     if (!existsSync(this.#folder)) return;
-    for (const hook of [this.#open().tc, this.#xdp]) await hook.keepOnly([]);
+    for (const hook of Object.values(this.#open().hooks)) await hook.keepOnly([]);
     this.close();
     rmSync(this.#folder, { recursive: true, force: true });
   }
 }
 
-/** Gives exactly these devices a program. Returns the errors by device, except for devices that were deleted meanwhile. */
-async function attach(
-  hook: Hook,
-  program: BlockProgram,
-  loaded: Loaded,
-  devices: Link[],
-): Promise<Map<number, unknown>> {
-  const [attached, failures] = [loaded.attached[program], new Map<number, unknown>()];
-  const current = new Set(attached);
-  for (const { index } of devices) {
-    try {
-      if (!current.has(index) || !hook.has(index)) await hook.attach(loaded.object.program(program), index);
-      attached.add(index);
-      current.delete(index);
-    } catch (error) {
-      if (!(error instanceof KernelError && error.errno === 'ENODEV')) failures.set(index, error);
-    }
-  }
-  for (const index of current) attached.delete(index);
-  await hook.keepOnly(devices.map(({ index }) => index));
-  return failures;
+function writeRules(map: BpfMap, rules: readonly BlockRule[]): void {
+  const key = Buffer.alloc(4);
+  if (rules.length === 0) map.delete(key);
+  else
+    map.update(
+      key,
+      Buffer.concat(
+        rules.map((rule) => encodeBlockRule(rule)),
+        RULE_ROOM * blockRuleSize,
+      ),
+    );
 }
 
 /**
@@ -218,148 +322,4 @@ export function outsideDevices(host: HostView, named: readonly number[]): Link[]
   const isOutside = ({ index, kind = '', master = 0 }: Link): boolean =>
     uplinks.has(index) || (!OFTEN_INSIDE.has(kind) && !aggregates.has(master));
   return host.links.filter((link) => !link.loopback && !link.name.startsWith('weir') && isOutside(link));
-}
-
-export interface Hook {
-  has(ifindex: number): boolean;
-  /** Replaces the program of an earlier call or process without a gap. */
-  attach(program: number, ifindex: number): Promise<void>;
-  /** Detaches the program from all devices but these. */
-  keepOnly(ifindexes: readonly number[]): Promise<void>;
-}
-
-/**
- * A hook by a link of tcx or XDP, which stays when the agent ends. Its pin is named after the device's index, which
- * outlasts a rename.
- */
-export class LinkHook implements Hook {
-  readonly #folder: string;
-  readonly #create: (program: number, ifindex: number) => Promise<number>;
-
-  constructor(folder: string, create: (program: number, ifindex: number) => Promise<number>) {
-    this.#folder = folder;
-    this.#create = create;
-  }
-
-  has(ifindex: number): boolean {
-    return kernel.pinnedTarget(this.#pin(ifindex)) === ifindex;
-  }
-
-  async attach(program: number, ifindex: number): Promise<void> {
-    if (!this.has(ifindex)) await this.#detach(ifindex);
-    const present = kernel.openPinnedLink(this.#pin(ifindex));
-    const link = present ?? (await this.#create(program, ifindex));
-    try {
-      if (present === undefined) kernel.pinObject(link, this.#pin(ifindex));
-      else kernel.updateLink(link, program);
-    } finally {
-      kernel.closeFd(link);
-    }
-  }
-
-  async keepOnly(ifindexes: readonly number[]): Promise<void> {
-    const pinned = existsSync(this.#folder) ? readdirSync(this.#folder).map(Number) : [];
-    for (const ifindex of pinned) if (!ifindexes.includes(ifindex)) await this.#detach(ifindex);
-  }
-
-  async #detach(ifindex: number): Promise<void> {
-    const link = kernel.openPinnedLink(this.#pin(ifindex));
-    if (link !== undefined) await kernel.detachLink(link);
-    kernel.unpin(this.#pin(ifindex));
-  }
-
-  #pin(ifindex: number): string {
-    return join(this.#folder, String(ifindex));
-  }
-}
-
-/** A tc filter, for kernels without tcx. */
-export function filterHook(netlink: Pick<kernel.Netlink, 'links'>): Hook {
-  return {
-    has: (ifindex) => kernel.hasClsact(ifindex, 'ingress', 'front'),
-    attach: async (program, ifindex) => kernel.attachClsact(program, ifindex, 'ingress', 'front'),
-    keepOnly: async (ifindexes) => {
-      const others = netlink.links().filter(({ index }) => !ifindexes.includes(index));
-      for (const { index } of others) kernel.detachClsact(index, 'ingress', 'front');
-    },
-  };
-}
-
-/** Keeps the maps of bpf/lib/block.h equal to a set of entries. */
-export class EntryMap {
-  readonly #trie: BpfMap;
-  readonly #hash: BpfMap | undefined;
-  /** Undefined if the maps have to be read: at first, and after a write has failed. */
-  #written: Entries | undefined;
-
-  /** Single addresses are in `hash`, if there is one. */
-  constructor(trie: BpfMap, hash?: BpfMap) {
-    this.#trie = trie;
-    this.#hash = hash;
-  }
-
-  /** Returns what the maps have. */
-  read(): Entries {
-    if (this.#written !== undefined) return this.#written;
-    const collector = new EntryCollector();
-    for (const map of this.#maps())
-      for (const { keys, values, count } of map.batches())
-        for (let i = 0; i < count; i++) {
-          const length = values.readUInt32LE(i * blockEntrySize + ENTRY.length) - FAMILY_BITS;
-          const prefix = prefixFromBytes(
-            keys,
-            i * map.keySize + (map === this.#trie ? KEY.address : 0),
-            length,
-          );
-          collector.add(prefix, values.readUInt32LE(i * blockEntrySize + ENTRY.until));
-        }
-    return (this.#written = collector.finish());
-  }
-
-  /** Adds before it deletes, so an address that both sets contain is in the maps all the time. Calls must not overlap. */
-  async write(entries: Entries): Promise<void> {
-    const former = this.read();
-    this.#written = undefined;
-    await this.#inBatches(entries.changedFrom(former), (map, keys, values) =>
-      map.updateBatch(keys, values, keys.length / map.keySize),
-    );
-    await this.#inBatches(former.without(entries), (map, keys) =>
-      map.deleteBatch(keys, keys.length / map.keySize),
-    );
-    this.#written = entries;
-  }
-
-  #maps(): BpfMap[] {
-    return this.#hash === undefined ? [this.#trie] : [this.#hash, this.#trie];
-  }
-
-  async #inBatches(
-    entries: Entries,
-    apply: (map: BpfMap, keys: Buffer, values: Buffer) => void,
-  ): Promise<void> {
-    if (entries.size === 0) return;
-    const [keys, values] = [Buffer.alloc(BATCH * blockKeySize), Buffer.alloc(BATCH * blockEntrySize)];
-    for (const map of this.#maps()) {
-      let count = 0;
-      const flush = (): void =>
-        apply(map, keys.subarray(0, count * map.keySize), values.subarray(0, count * blockEntrySize));
-      for (const [prefix, until] of entries) {
-        if (map !== ((prefix[4] === ADDRESS_BITS && this.#hash) || this.#trie)) continue;
-        (map === this.#trie ? writeKey : writeAddress)(prefix, keys, count * map.keySize);
-        values.writeUInt32LE(until, count * blockEntrySize + ENTRY.until);
-        values.writeUInt32LE(FAMILY_BITS + prefix[4], count * blockEntrySize + ENTRY.length);
-        if (++count < BATCH) continue;
-        flush();
-        count = 0;
-        await yieldToOthers();
-      }
-      flush();
-    }
-  }
-}
-
-function writeKey(prefix: Prefix, keys: Buffer, at: number): void {
-  keys.writeUInt32LE(FAMILY_BITS + prefix[4], at + KEY.length);
-  keys.writeUInt32LE(isIpv4(prefix) ? 4 : 6, at + KEY.family);
-  writeAddress(prefix, keys, at + KEY.address);
 }

@@ -3,6 +3,9 @@ import { UserError } from '../../../base/core/index.ts';
 import { isIpv4, type Prefix, prefixesOfRange, tryAddressPrefix, tryPrefix } from '../prefix.ts';
 
 const SHOWN = 50;
+/** The name of a column of CSV, or of a key of JSON, that has an entry. */
+export const ADDRESS_TITLE =
+  /^(?:(?:src|source|dst)[ _-]?)?(?:ip(?:v[46])?[ _-]?(?:addr(?:ess)?|range|prefix|cidr)?|address|cidr|network|prefix|range|subnet)$/i;
 
 /**
  * @error BLOCK_LIST_INVALID An entry, a line of a [file](block.md#files) or the name of a list is not valid, or the

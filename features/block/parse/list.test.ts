@@ -36,6 +36,23 @@ const FORMATS: Record<string, string | Buffer> = {
   'UTF-16BE': Buffer.from(`\uFEFF${PLAIN}`, 'utf16le').swap16(),
   ranges: '192.0.2.7-192.0.2.7\n198.51.100.0 - 198.51.100.255 , 000 , name\n',
   'a range with a typographic dash': '192.0.2.7\n198.51.100.0 – 198.51.100.255\n',
+  'the columns of DShield':
+    '#\nStart\tEnd\tNetblock\tAttacks\n192.000.002.007\t192.000.002.007\t32\t9\n198.51.100.0\t198.51.100.255\t24\t5\tAS, Inc.\tUS\n',
+  P2P: '# list\n[x] Name: a, b:192.0.2.7-192.0.2.7\n3Com #2:198.51.100.0-198.51.100.255\n',
+  "Tor's exit addresses":
+    'ExitNode 0011BD\nPublished 2026-01-01 10:00:00\nLastStatus 2026-01-01 11:00:00\nExitAddress 192.0.2.7 2026-01-01 11:05:00\n198.51.100.0/24\n',
+  'CSV with empty rows': 'name,ip\n,\na,192.0.2.7\n"",""\nb,198.51.100.0/24\n,,\n',
+  'JSON with nested arrays': JSON.stringify(
+    {
+      version: '1.2.3.4',
+      keys: ['a'],
+      result: { v4: ['192.0.2.7'], more: [['198.51.100.0', '198.51.100.255']] },
+    },
+    null,
+    2,
+  ),
+  'JSON with the entry in a later key':
+    '{"id":1,"cidr":"192.0.2.7/32"}\n[{"region":"x","ip_prefix":"198.51.100.0/24","network":"198.0.0.0/8"}]',
   'host bits and duplicates': '198.51.100.77/24\n192.0.2.7\n::ffff:192.0.2.7\n198.51.100.0/24\n',
 };
 
@@ -61,7 +78,9 @@ const WRONG: [string | Buffer, RegExp][] = [
   [gzipSync('192.0.2.7\n'), /line 1: .*unpack/],
   ['192.0.2.9-192.0.2.1', /is not a range/],
   ['192.0.2.9-2001:db8::1', /is not a range/],
-  ['192.0.2.0\t192.0.2.255\t24', /is followed by "192.0.2.255"/],
+  ['{\n"a": ["192.0.2.7",', /line 2: the JSON is incomplete/],
+  ['["192.0.2.7", "192.0.2.300"]', /line 1: "192.0.2.300"/],
+  ['192.0.2.0\t192.0.2.255\t25', /is followed by "192.0.2.255"/],
   ['192.0.2.0 255.255.255.0', /is followed by/],
   ['start,end,ip\n1,2,', /line 2: ""/],
   ...[

@@ -98,7 +98,7 @@ function portTable(ports: readonly Port[]): string {
     `${port.port}/${port.protocol.toLowerCase()}`,
     port.addresses.join(', '),
     OWNERS[port.kind](port),
-    peersText(port.openTo, port.except),
+    peersText(port.openTo, port.except) + (port.node === undefined ? '' : ` (on ${port.node})`),
     port.openToIfEnforced === undefined ? '' : peersText(port.openToIfEnforced),
   ]);
   const hasPublished = ports.some(({ kind }) => kind === 'published' || kind === 'service');

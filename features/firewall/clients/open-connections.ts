@@ -10,7 +10,8 @@ export async function openHostConnections(
   const { host, floating } = datapath.ipcache.sources;
   const own = new Set([...host, ...floating]);
   const tracked = openTrackedConnections().filter(
-    ({ source, destination }) => own.has(destination.address) && !own.has(source.address),
+    ({ source, destination }) =>
+      destination.port !== 0 && own.has(destination.address) && !own.has(source.address),
   );
   const translated = (await translatedConnections(datapath.conntrack)).filter(({ isOpen }) => isOpen);
   const keyOf = ({ protocol, source, destination }: HostConnection): string =>

@@ -226,6 +226,7 @@ export class ClusterCommands {
         isTranslated: !hasAddress(this.#parts, place.address),
         hasEtcd: hasEtcd(),
         isEncrypted: admitted.isEncrypted === true,
+        welcome: (other) => managed.welcome(other),
       });
     return admitted;
   }

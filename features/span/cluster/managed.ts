@@ -125,12 +125,8 @@ function openJoins({ log }: Environment, parts: Sources, { store, urls, nodes }:
     const { node: name, address: joined, etcd } = managed.membership!;
     const address = addressOfNode(parts) ?? joined;
     const { mtu } = datapath.hosts.cardOf(address);
-    return answerCheck(store, request, {
-      name,
-      address,
-      mtu,
-      hasEtcd: etcd !== undefined && address === joined,
-    });
+    const own = { name, address, mtu, hasEtcd: etcd !== undefined && address === joined };
+    return answerCheck(store, request, own, (other) => managed.welcome(other));
   };
   return serveJoins({
     pair,

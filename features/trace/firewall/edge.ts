@@ -1,14 +1,16 @@
 /** Adds what this host decides before container policy to a trace: block lists and the host firewall. */
 import type { api } from '../../../base/core/index.ts';
 import type { Frontend } from '../../../network/datapath/index.ts';
+import { PROTOCOLS } from '../../../policy/index.ts';
+import type { Contact } from '../../block/index.ts';
 import type { TraceSources } from '../sources.ts';
 import { type FirewallState, traceFirewall } from './firewall-trace.ts';
 import {
-  partyAddress,
   fitsFamily,
-  listFrontends,
   hasPort,
   isLoopback,
+  listFrontends,
+  partyAddress,
   partyRange,
   toTracePort,
 } from './host-ports.ts';
@@ -26,6 +28,9 @@ export interface EdgeQuery {
   isMasqueraded?: boolean | undefined;
   /** Set if the caller traces the port of the host that leads to the destination. */
   isPublished?: boolean | undefined;
+  relay?: string | undefined;
+  /** Whether the destination is on a network of the cluster, so that other hosts can relay clients to it. */
+  isSpanned: boolean;
 }
 
 export function readFirewallState({ hostFirewall, datapath }: TraceSources): FirewallState {
@@ -35,22 +40,52 @@ export function readFirewallState({ hostFirewall, datapath }: TraceSources): Fir
 }
 
 export function withEdge(sources: TraceSources, query: EdgeQuery, result: api.TraceResult): api.TraceResult {
+  const { source, destination, dports, isRouted, relay } = query;
+  const isBehind = destination.join() !== 'reserved:host' && !isRouted;
   const blocks = [
-    ...blockSteps(sources, query.source, 'its packets are dropped'),
-    ...blockSteps(sources, query.destination, 'its replies are dropped'),
+    // the host with the published port has checked its lists by that port
+    ...(relay === sources.config.nodeName ? [] : sourceBlocks(sources, source, dports, isBehind)),
+    ...blockSteps(sources, destination, ['outgoing'], 'its replies are dropped'),
   ];
   return blocks.reduce(withStep, withHostFirewall(sources, query, result));
 }
 
-function blockSteps({ blockLists }: TraceSources, labels: readonly string[], effect: string): Step[] {
+/** Returns a step if the lists of this host drop a client's packets to one of these ports, or without any to all. */
+export function sourceBlocks(
+  sources: TraceSources,
+  source: readonly string[],
+  dports: readonly api.TracePort[],
+  isBehind: boolean,
+): Step[] {
+  const contacts = dports.map(({ port, protocol }) => ({
+    port,
+    protocol: PROTOCOLS[protocol][0] ?? 0,
+    isBehind,
+  }));
+  return blockSteps(
+    sources,
+    source,
+    contacts.length > 0 ? contacts : [{ port: 0, protocol: 0 }],
+    'its packets are dropped',
+  );
+}
+
+function blockSteps(
+  { blockLists, config, hosts }: TraceSources,
+  labels: readonly string[],
+  contacts: readonly Contact[],
+  effect: string,
+): Step[] {
   const address = partyAddress({ labels: [...labels] });
-  const { blocked = false, entries = [] } = address === undefined ? {} : blockLists.check(address);
-  if (!blocked) return [];
-  const lists = entries.map(({ list, entry }) => `${list} (${entry})`).join(' and ');
+  const entries =
+    address === undefined ? [] : contacts.flatMap((contact) => blockLists.blockers(address, contact));
+  if (entries.length === 0) return [];
+  const lists = [...new Set(entries.map(({ list, entry }) => `${list} (${entry})`))].join(' and ');
+  const where = hosts === undefined ? '' : ` of ${config.nodeName}`;
   return [
     {
       verdict: 'denied',
-      reason: `${address} is on the block list ${lists}: ${effect} whatever the rules say`,
+      reason: `${address} is on the block list ${lists}${where}: ${effect} whatever the rules say`,
     },
   ];
 }
@@ -84,14 +119,25 @@ function closedPorts(sources: TraceSources, query: EdgeQuery): Step[] {
   return dports.flatMap((dport) => {
     const leadsThere = ({ targets, protocol }: Frontend): boolean =>
       targets.some(({ address, port }) => addresses.includes(address) && hasPort({ port, protocol }, dport));
-    const [mildest] = frontends
-      .filter(leadsThere)
+    const leading = frontends.filter(leadsThere);
+    const [mildest] = leading
       .map((frontend) => traceFirewall(state, { source, dport: toTracePort(frontend, frontend.port) }))
       .toSorted(byStrictness);
     if (mildest?.verdict !== 'denied' && mildest?.verdict !== 'audited') return [];
+    if (query.isSpanned && leading.some((frontend) => isRelayed(sources, frontend)))
+      return {
+        verdict: 'none',
+        reason: `this host closes the published port of ${dport.port}/${dport.protocol}, but other hosts relay clients too: trace the address that the client uses`,
+      };
     return {
       ...mildest,
       reason: `the published port of ${dport.port}/${dport.protocol} is closed: ${mildest.reason}`,
     };
   });
+}
+
+/** Whether other hosts have this port of a service too. */
+function isRelayed({ questions, floatingHolders, config }: TraceSources, frontend: Frontend): boolean {
+  if (frontend.isFloating) return floatingHolders(frontend.address).some((node) => node !== config.nodeName);
+  return frontend.affinitySeconds !== undefined && questions.others.length > 0;
 }

@@ -6,15 +6,15 @@ import { traceContainers } from '../cluster/trace-policy.ts';
 import { labelsOfParty } from '../host/party.ts';
 import { traceHere } from '../host/trace-here.ts';
 import type { ParsedTrace, TraceSources } from '../sources.ts';
-import { readFirewallState } from './edge.ts';
+import { readFirewallState, sourceBlocks } from './edge.ts';
 import { traceFirewall } from './firewall-trace.ts';
 import {
-  partyAddress,
   fitsFamily,
-  listFrontends,
   hasPort,
   isLoopback,
   isWildcard,
+  listFrontends,
+  partyAddress,
   partyRange,
   toTracePort,
 } from './host-ports.ts';
@@ -107,18 +107,19 @@ async function tracePublished(
       ingress: 'denied',
     };
   }
+  const source = query.isInside ? [] : labelsOfParty(sources, query.source, []);
+  const listed = sourceBlocks(sources, source, [dport], false).reduce(withStep, result);
   if (query.isInside || !sources.hostFirewall.policy.isEnforced)
-    return withStep(result, {
+    return withStep(listed, {
       verdict: 'none',
       reason: `${title}, on which only the container's policy decides`,
     });
-  const source = labelsOfParty(sources, query.source, []);
   const step = traceFirewall(readFirewallState(sources), {
     source,
     dport,
     isMasqueraded: query.isMasqueraded,
   });
-  return withStep(withFirewall(result, [step], sources.config.nodeName), { verdict: 'none', reason: title });
+  return withStep(withFirewall(listed, [step], sources.config.nodeName), { verdict: 'none', reason: title });
 }
 
 /** Returns undefined if the port has no backend. */
@@ -134,6 +135,7 @@ async function traceTargets(
       destination: { address },
       dports: [toTracePort(frontend, port)],
       isPublished: true,
+      relay: sources.config.nodeName,
     };
     const containerName = sources.endpoints
       .list()

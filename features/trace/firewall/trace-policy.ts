@@ -4,7 +4,7 @@ import { RESERVED } from '../../../base/identity/index.ts';
 import { addressOfNode } from '../../../network/index.ts';
 import { isHostRule } from '../../../policy/index.ts';
 import { type End, EndFinder } from '../cluster/ends.ts';
-import { withNote } from '../cluster/merge.ts';
+import { strictness, withNote } from '../cluster/merge.ts';
 import { findUnknownLabel, withName, withoutOwnCluster } from '../cluster/own-ends.ts';
 import { traceMesh } from '../cluster/trace-mesh.ts';
 import { askHost, traceContainers } from '../cluster/trace-policy.ts';
@@ -81,7 +81,8 @@ export async function traceToHost(sources: TraceSources, request: ParsedTrace): 
   if (!ends.some(isAway)) {
     const isContainer =
       ends.length > 0 || source.labels?.every((label) => !/^(reserved|cidr|fqdn):/.test(label));
-    return tracePort(sources, { ...request, isInside: isContainer === true || isThisHost(sources, source) });
+    const isInside = isContainer === true || isThisHost(sources, source);
+    return isInside ? tracePort(sources, { ...request, isInside }) : traceFromOutside(sources, request);
   }
   const results: api.TraceResult[] = [];
   for (const end of new Map(
@@ -95,6 +96,28 @@ export async function traceToHost(sources: TraceSources, request: ParsedTrace): 
     );
   }
   return strictestResult(results);
+}
+
+/** The holders of a floating address decide on it. A router may choose any of several, so the mildest one counts. */
+async function traceFromOutside(sources: TraceSources, request: ParsedTrace): Promise<api.TraceResult> {
+  const here = (): Promise<api.TraceResult> => tracePort(sources, { ...request, isInside: false });
+  const holders =
+    request.isHeld === true ? [] : sources.floatingHolders(partyAddress(request.destination) ?? '');
+  if (holders.length === 0) return here();
+  const results = await Promise.all(
+    holders.map((node) =>
+      node === sources.config.nodeName
+        ? here()
+        : askHost(sources, node, HOST_TRACE_QUESTION, { ...request, isHeld: true }),
+    ),
+  );
+  const mildest = results.toSorted((a, b) => strictness(a) - strictness(b))[0]!;
+  const denying = holders.filter((_, at) => results[at]?.verdict === 'denied');
+  if (mildest.verdict === 'denied' || denying.length === 0) return mildest;
+  return withStep(mildest, {
+    verdict: 'none',
+    reason: `connections that arrive at ${denying.join(', ')} are denied`,
+  });
 }
 
 /** A container of another host leaves it by its egress rules, and arrives with that host's address. */

@@ -6,6 +6,7 @@ import { selectEndpoints } from '../../../network/endpoint/index.ts';
 import { endpointViews } from '../../../network/index.ts';
 import { KAFKA_API_KEYS, type Request, trace, type TraceQuery } from '../../../policy/index.ts';
 import { withEdge } from '../firewall/edge.ts';
+import { toTracePort } from '../firewall/host-ports.ts';
 import type { ParsedTrace, TraceSources } from '../sources.ts';
 import {
   isAudited,
@@ -92,9 +93,11 @@ function runTrace(sources: TraceSources, request: HostQuery): api.TraceResult {
     sourceAudited: isAudited(sources, request.source, endpoints),
     destinationAudited: isAudited(sources, request.destination, endpoints),
   };
-  const addresses = partyEndpoints(request.destination, endpoints).flatMap(({ ipv4, ipv6 }) => [ipv4, ipv6]);
+  const targets = partyEndpoints(request.destination, endpoints);
+  const addresses = targets.flatMap(({ ipv4, ipv6 }) => [ipv4, ipv6]);
+  const isSpanned = targets.some(({ network }) => networks.isSpanned(network));
   const isRouted = query.isRouted === true || query.isUnprotected === true;
-  const edge = { ...request, source: given, destination, addresses, isRouted };
+  const edge = { ...request, source: given, destination, addresses, isRouted, isSpanned };
   const result = trace(compiled, query, context);
   return result.otherCluster === undefined ? withEdge(sources, edge, result) : result;
 }
@@ -110,10 +113,19 @@ function listPublishedPorts(sources: TraceSources, { endpoint, address }: api.Tr
       : selectEndpoints(endpoints, endpoint);
   const containers = new Set(named.map(({ containerId }) => containerId));
   const owners = new Map(endpoints.map(({ endpointId, containerId }) => [endpointId, containerId]));
-  return sources.datapath.services
+  const own = sources.datapath.services
     .list()
     .filter(({ key }) => containers.has(owners.get(key) ?? ''))
-    .map(({ port, protocol }) => ({ port, protocol: protocol === 'tcp' ? 'TCP' : 'UDP' }));
+    .map(({ port, protocol }): api.TracePort => ({ port, protocol: protocol === 'tcp' ? 'TCP' : 'UDP' }));
+  const addresses = new Set(named.flatMap(({ ipv4, ipv6 }) => [ipv4, ipv6]));
+  const ofServices = sources.datapath.balancer
+    .frontends()
+    .flatMap((frontend) =>
+      frontend.targets
+        .filter((target) => addresses.has(target.address))
+        .map(({ port }) => toTracePort(frontend, port)),
+    );
+  return [...own, ...ofServices];
 }
 
 type GatewayFacts = Pick<TraceQuery, 'isIsolated' | 'isUnprotected' | 'isRouted'>;

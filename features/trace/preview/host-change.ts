@@ -1,7 +1,13 @@
 /** Calculates which verdicts of this host's firewall an import would change. */
 import { parseCidr } from '../../../base/core/index.ts';
 import { isEndpointIdentity, RESERVED } from '../../../base/identity/index.ts';
-import type { HostPolicy, HostPorts, HostVerdict, Peer } from '../../../policy/index.ts';
+import {
+  type HostPolicy,
+  type HostPorts,
+  type HostVerdict,
+  namedSets,
+  type Peer,
+} from '../../../policy/index.ts';
 import { type Client, type HostRules, hostJudge, type Port } from '../firewall/host-judge.ts';
 import { policyCidrs, sampleAddress } from '../firewall/sample-address.ts';
 import { isAdjacent, type PortRange, toHostPorts, splitRanges } from './port-ranges.ts';
@@ -72,8 +78,16 @@ export class HostComparison {
         ? { id: RESERVED.world, labels: ['reserved:world'] }
         : { id: CIDR_IDENTITY, labels: [`cidr:${range.text}`] };
       const source = sampleAddress(range, cidrs);
-      if (source !== undefined) yield [peer, { source }];
+      if (source !== undefined) yield [peer, { source, set: null }];
     }
+    const outside = sampleAddress(parseCidr('0.0.0.0/0'), cidrs) ?? '0.0.0.0';
+    for (const set of namedSets(
+      [this.#before, this.#after].flatMap(({ policy }) => policy.rules.map(({ rule }) => rule)),
+    ))
+      yield [
+        { id: CIDR_IDENTITY, labels: [`cidr:@${set}`] },
+        { source: outside, set },
+      ];
     for (const source of clusterHosts) {
       const labels = ['reserved:remote-node', `cidr:${source}`];
       yield [

@@ -2,6 +2,8 @@
  * The members of each Docker network, to which the datapath copies broadcasts and multicasts. Each member stores the
  * device of the next one, in the order of the device numbers; the last one stores the first.
  */
+import type { Maps } from '../../../bpf/index.ts';
+
 export interface Member {
   /** Docker's network id; undefined: no broadcasts. */
   networkId?: string | undefined;
@@ -35,10 +37,20 @@ export class MulticastRings<M extends Member> {
     return ring.slice(index - 1).slice(0, 1);
   }
 
+  /** The device of the first member of each network. */
+  get firsts(): number[] {
+    return Array.from(this.#rings.values(), ([first]) => first!.ifindex);
+  }
+
   /** Returns the device of the next member; 0 if this is not a member. */
   next(member: M): number {
     const ring = this.#rings.get(member.networkId ?? '') ?? [];
     const index = ring.indexOf(member);
     return index === -1 ? 0 : ring[(index + 1) % ring.length]!.ifindex;
   }
+}
+
+/** Tells the programs where the host's own datagrams enter each ring. */
+export function writeRings(map: Maps['rings'], { firsts }: Pick<MulticastRings<Member>, 'firsts'>): void {
+  for (const [index, first] of [...firsts, 0].slice(0, map.map.maxEntries).entries()) map.set(index, first);
 }

@@ -10,7 +10,7 @@ import type { Endpoint as MapEndpoint, Maps } from '../../../bpf/index.ts';
 import { ContainerNumbers } from './container-numbers.ts';
 import type { EndpointDevices } from './device.ts';
 import { usableMtu } from './mtu.ts';
-import { MulticastRings } from './multicast-rings.ts';
+import { MulticastRings, writeRings } from './multicast-rings.ts';
 
 /** Specification of a new endpoint. */
 export interface EndpointSpec {
@@ -108,7 +108,7 @@ export interface EndpointTableOptions {
     | 'delete'
     | 'sweep'
   >;
-  maps: Pick<Maps, 'endpoint' | 'device'>;
+  maps: Pick<Maps, 'endpoint' | 'device' | 'rings'>;
   /** Returns the default MTU of a network. */
   mtu: (network: EndpointSpec['network']) => number;
   log: Log;
@@ -223,6 +223,7 @@ export class EndpointTable {
     const changed = this.#rings.add(endpoint);
     this.#write(endpoint);
     for (const other of changed) if (other !== endpoint) this.#writeDevice(other);
+    writeRings(this.#options.maps.rings, this.#rings);
     this.#options.devices.open(endpoint);
   }
 
@@ -283,6 +284,7 @@ export class EndpointTable {
     const { devices } = this.#options;
     this.#byKey.delete(key);
     for (const other of this.#rings.remove(endpoint)) this.#writeDevice(other);
+    writeRings(this.#options.maps.rings, this.#rings);
     this.#containers.release(key);
     this.#erase(endpoint);
     const going = this.#attempt(endpoint, async () => {

@@ -87,21 +87,40 @@ export function translationRules(options: PortOptions, skipsStack: boolean): Tab
   };
 }
 
+const IS_OUTPUT = nft.priority(StackTag.STACK_OUTPUT);
+/** The priority after the reassembly of fragments, and before the table `raw`. */
+const BEFORE_RAW = -350;
+const HOP_LIMIT = 64;
+
+/** The chains for replies that the programs hand to the loopback device (bpf/lib/stack/output.h ). */
+const REPLY_CHAINS: readonly NftChain[] = [
+  {
+    name: 'replies',
+    base: { hook: 'prerouting', type: 'filter', priority: BEFORE_RAW },
+    rules: [[IS_OUTPUT, nft.setHopLimit(HOP_LIMIT), nft.copyToOutput, nft.drop]],
+  },
+  // `dup` has lowered the hop limit. After a change of it, Linux looks for the route again, now with rules and IPsec.
+  {
+    name: 'replies-output',
+    base: { hook: 'output', type: 'route', priority: BEFORE_RAW },
+    rules: [[IS_OUTPUT, nft.track, nft.clearMark, nft.setHopLimit(HOP_LIMIT), nft.setPriority(0)]],
+  },
+];
+
 /** Takes what reaches a published port through the host's rules for input. bpf/lib/stack/input.h has the reasons. */
 export function inputRules(options: PortOptions): TableContent {
   const { family, frontends, devices } = options;
   const sets = portSets(PORTS, { ...options, frontends: [] });
   const tag = nft.setPriority(StackTag.STACK_INPUT);
-  const copies: NftChain = {
-    name: 'copies',
-    base: { hook: 'prerouting', type: 'filter', priority: -199 },
-    rules: [[nft.priority(StackTag.STACK_COPY), nft.drop]],
-  };
+
   const chains: NftChain[] = [
     {
       name: 'input',
       base: { hook: 'input', type: 'filter', priority: 200 },
       rules: [
+        // the host itself reports that a reply is too large for IPsec
+        [nft.priority(StackTag.STACK_INPUT), nft.accept],
+        [...TOO_BIG[family], nft.state('related'), nft.input('lo'), tag, nft.copyToLoopback(family)],
         [nft.input('lo'), nft.accept],
         [nft.isReply, nft.accept],
         ...sets.flatMap((set) => onDevices(devices, [nft.inSet(set), nft.goTo('take')])),
@@ -112,8 +131,7 @@ export function inputRules(options: PortOptions): TableContent {
       name: 'take',
       rules: [
         [nft.input(OWN_DEVICES), nft.accept],
-        // the replies would leave in the clear
-        ...(family === 6 ? [[nft.wasEncrypted, nft.accept]] : []),
+
         // the host would reset a connection for a packet that netfilter has not translated
         [nft.state('invalid'), nft.drop],
         // the host refuses the clients of a service without backends
@@ -121,7 +139,7 @@ export function inputRules(options: PortOptions): TableContent {
           .filter(({ targets }) => targets.length === 0)
           .map((each) => [...matchFrontend(each), nft.state('new'), nft.accept]),
         [tag],
-        [nft.status('dnat'), nft.setPriority(StackTag.STACK_REDIRECTED)],
+
         [nft.copyToLoopback(family)],
         [nft.state('established'), nft.drop],
         // netfilter stores a connection only if its first packet is accepted, so the host's refusal must go nowhere
@@ -130,5 +148,5 @@ export function inputRules(options: PortOptions): TableContent {
       ],
     },
   ];
-  return { sets: [], chains: family === 6 ? [...chains, copies] : chains };
+  return { sets: [], chains: family === 6 ? [...chains, ...REPLY_CHAINS] : chains };
 }

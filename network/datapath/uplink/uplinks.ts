@@ -29,6 +29,7 @@ import {
   sourceCandidates,
   type Uplink,
 } from './choice.ts';
+import { HOST_DEVICE } from './host-device.ts';
 
 /** SOURCE_OF_ROUTER in source.h. */
 const OF_ROUTER = 2 ** 31;
@@ -70,6 +71,7 @@ export class Uplinks {
   readonly #devices = new Map<number, Uplink>();
   readonly #kinds = new Map<number, Kind>();
   #isFirst = true;
+  #hostDevice: number | undefined;
 
   constructor(options: UplinkOptions) {
     this.#options = options;
@@ -143,6 +145,7 @@ export class Uplinks {
     this.#setDefault(this.#current[0]?.ifindex ?? 0);
     for (const bridge of bridges) await tasks.run(() => this.#adopt(bridge, 'bridge'));
     for (const device of loopback) await tasks.run(() => this.#adopt(device, 'loopback'));
+    await tasks.run(() => this.#attachHostDevice(host.links));
     await tasks.run(() => {
       const sources = this.exits.flatMap((exit) => [
         ...findRouteSources(exit, host),
@@ -162,6 +165,17 @@ export class Uplinks {
     object.maps.uplink.set(ifindex, { ip4: ipv4 ?? NONE.ip4, ip6: ipv6 ?? NONE.ip6 });
     this.#devices.set(ifindex, device);
     log.info(kind, { name, ...(ipv4 !== undefined && { ipv4 }), ...(ipv6 !== undefined && { ipv6 }) });
+  }
+
+  /** Gives weir0 the program for multicast. */
+  async #attachHostDevice(links: readonly Link[]): Promise<void> {
+    const { object } = this.#options;
+    const ifindex = links.find(({ name }) => name === HOST_DEVICE)?.index;
+    if (ifindex === undefined) return;
+    const device = { name: HOST_DEVICE, ifindex };
+    if (this.#hostDevice !== ifindex || !object.hasProgram(device, 'egress'))
+      await object.attach('to_host_device', device, 'egress');
+    this.#hostDevice = ifindex;
   }
 
   /** Attaches missing programs, and replaces those of an earlier process. */

@@ -1,0 +1,133 @@
+/* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
+/*
+ * Broadcast and multicast between containers and the host's own sockets. For these sockets, weir0 takes the place of the
+ * bridges of all networks. Its egress gets the host's datagrams, and the copies of those of containers (multicast.h).
+ */
+#pragma once
+#include "../packet/parse.h"
+#include "multicast.h"
+
+#define MULTICAST_NETWORKS 1024
+
+/* @map the first member of each network, until a 0 | agent | rebuilt */
+struct {
+	__uint(type, BPF_MAP_TYPE_ARRAY);
+	__uint(max_entries, MULTICAST_NETWORKS);
+	__type(key, __u32);
+	__type(value, __u32);
+} weir_rings SEC(".maps");
+
+/* Whether a socket has the port. Most datagrams are for none, and policy would report each of them. */
+static __always_inline bool host_listens(struct __sk_buff *skb, const struct packet *packet)
+{
+	struct bpf_sock_tuple tuple = {};
+	struct bpf_sock *socket;
+
+	if (packet->is6) {
+		__builtin_memcpy(tuple.ipv6.daddr, &packet->destination, sizeof(tuple.ipv6.daddr));
+		tuple.ipv6.dport = packet->tuple.destination_port;
+	} else {
+		tuple.ipv4.daddr = packet->destination.word[3];
+		tuple.ipv4.dport = packet->tuple.destination_port;
+	}
+	socket = bpf_sk_lookup_udp(skb, &tuple, packet->is6 ? sizeof(tuple.ipv6) : sizeof(tuple.ipv4),
+				   BPF_F_CURRENT_NETNS, 0);
+	if (socket)
+		bpf_sk_release(socket);
+	return socket;
+}
+
+/* Decides on a container's datagram as on one to the host's address. Returns the tc action. */
+static __always_inline int host_group_receive(struct __sk_buff *skb, struct context *context, __u32 sender)
+{
+	const struct device *from = bpf_map_lookup_elem(&weir_device, &sender);
+	int reason;
+
+	if (!from || !host_listens(skb, &context->packet))
+		return TC_ACT_SHOT;
+	side_of_endpoint(&from->endpoint, &context->source);
+	context->destination.identity = IDENTITY_HOST;
+	context->delivery.is_copy = true;
+	reason = flow_decide();
+	if (reason)
+		return drop(skb, context->outcome.direction, reason);
+	trace_forward(context, TRACE_TO_STACK);
+	return bpf_redirect(skb->ifindex, BPF_F_INGRESS);
+}
+
+
+
+/*
+ * Copies the host's datagram to one network. With `is_for_all`, it gets that network's gateway as its source, so that
+ * containers can reply; otherwise it must have that source already. Returns false after the last network.
+ */
+__noinline int host_group_copy(struct __sk_buff *skb, __u32 network, __u32 is_for_all)
+{
+	const __u32 *entry = bpf_map_lookup_elem(&weir_rings, &network), first = entry ? *entry : 0;
+	const struct device *device = bpf_map_lookup_elem(&weir_device, &first);
+	struct context *context = context_begin(skb, DIRECTION_INGRESS); /* the receivers use it too */
+	__u32 *sender = multicast_sender();
+	const struct addr *gateway;
+	struct rewrite *rewrite;
+	struct packet *packet;
+
+	if (!first || !context || !sender)
+		return false;
+	parse(skb);
+	packet = &context->packet;
+	rewrite = &context->rewrite;
+	if (!device || !packet->tuple.destination_port)
+		return true;
+	gateway = packet->is6 ? &device->gateway6 : &device->gateway4;
+	if (is_for_all ? addr_is_none(gateway) : !addr_equal(gateway, &packet->source))
+		return true;
+	rewrite->old_address = packet->source;
+	rewrite->new_address = packet->source = *gateway;
+	rewrite->old_port = rewrite->new_port = packet->tuple.source_port;
+	rewrite->is_source = true;
+	if (rewrite_apply(skb))
+		return false;
+	fragment_store(packet, &packet->destination, packet->tuple.destination_port);
+	*sender = first | MULTICAST_OF_HOST;
+	bpf_clone_redirect(skb, first, 0);
+	multicast_copy(skb, first);
+	*sender = 0;
+	return true;
+}
+
+/* As a global function, it is verified once. */
+__noinline int host_group_send(struct __sk_buff *skb, __u32 is_for_all)
+{
+	for (__u32 network = 0; network < MULTICAST_NETWORKS && host_group_copy(skb, network, is_for_all); network++)
+		;
+	return 0;
+}
+
+/*
+ * A datagram from a gateway's address goes to its network. One from the address that Linux chooses for weir0 goes to all.
+ * Returns the tc action.
+ */
+static __always_inline int host_group_frame(struct __sk_buff *skb)
+{
+	struct context *context = context_begin(skb, DIRECTION_EGRESS);
+	const __u32 *sender = multicast_sender();
+	const struct config *config = config_get();
+	struct packet *packet;
+	int reason;
+
+	if (!context || !sender || !config)
+		return TC_ACT_SHOT;
+	packet = &context->packet;
+	reason = parse(skb);
+	if ((reason && reason != DROP_MULTICAST) || !is_for_host_group(packet) || !packet->tuple.destination_port)
+		return *sender ? TC_ACT_SHOT : TC_ACT_UNSPEC;
+	if (*sender)
+		return host_group_receive(skb, context, *sender & MULTICAST_DEVICE);
+	/* only the host's own datagrams get its identity, not those that it routes */
+	if (skb->ingress_ifindex)
+		return drop(skb, DIRECTION_INGRESS, DROP_MULTICAST);
+	fragment_store(packet, &packet->destination, packet->tuple.destination_port);
+	host_group_send(skb, packet->is6 ? addr_is_link_local6(&packet->source)
+					 : bpf_ntohl(packet->source.word[3]) == config->host4);
+	return TC_ACT_UNSPEC;
+}

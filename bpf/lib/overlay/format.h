@@ -1,0 +1,26 @@
+/* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
+/* The headers of the tunnels between hosts. The programs for block lists read them too. */
+#pragma once
+#include <linux/if_ether.h>
+#include <linux/udp.h>
+
+#define TUNNEL_PORT 8472 /* UDP port for packets between containers of different hosts */
+
+/* Kernels before 6.0 refuse a struct bpf_tunnel_key with the fields behind this size. */
+#define TUNNEL_KEY_SIZE offsetof(struct bpf_tunnel_key, local_ipv4)
+/* In the tunnel, in place of the sender's identity. No container or host has this number. */
+#define RELAY_IDENTITY 8
+
+struct vxlan_header {
+	struct udphdr udp;
+	__be32 flags;
+	__be32 vni; /* in the upper 24 bits */
+	struct ethhdr eth;
+} __attribute__((packed));
+
+/* Inside WireGuard. */
+struct gre_header {
+	__be16 flags;
+	__be16 protocol;
+	__be32 key;
+};

@@ -1,0 +1,69 @@
+/** The places on devices where the programs for block lists run. */
+import { existsSync, readdirSync } from 'node:fs';
+import { join } from 'node:path';
+import * as kernel from '../../../base/kernel/index.ts';
+
+export interface Hook {
+  has(ifindex: number): boolean;
+  /** Replaces the program of an earlier call or process without a gap. */
+  attach(program: number, ifindex: number): Promise<void>;
+  /** Detaches the program from all devices but these. */
+  keepOnly(ifindexes: readonly number[]): Promise<void>;
+}
+
+/**
+ * A hook by a link of tcx or XDP, which stays when the agent ends. Its pin is named after the device's index, which
+ * outlasts a rename.
+ */
+export class LinkHook implements Hook {
+  readonly #folder: string;
+  readonly #create: (program: number, ifindex: number) => Promise<number>;
+
+  constructor(folder: string, create: (program: number, ifindex: number) => Promise<number>) {
+    this.#folder = folder;
+    this.#create = create;
+  }
+
+  has(ifindex: number): boolean {
+    return kernel.pinnedTarget(this.#pin(ifindex)) === ifindex;
+  }
+
+  async attach(program: number, ifindex: number): Promise<void> {
+    if (!this.has(ifindex)) await this.#detach(ifindex);
+    const present = kernel.openPinnedLink(this.#pin(ifindex));
+    const link = present ?? (await this.#create(program, ifindex));
+    try {
+      if (present === undefined) kernel.pinObject(link, this.#pin(ifindex));
+      else kernel.updateLink(link, program);
+    } finally {
+      kernel.closeFd(link);
+    }
+  }
+
+  async keepOnly(ifindexes: readonly number[]): Promise<void> {
+    const pinned = existsSync(this.#folder) ? readdirSync(this.#folder).map(Number) : [];
+    for (const ifindex of pinned) if (!ifindexes.includes(ifindex)) await this.#detach(ifindex);
+  }
+
+  async #detach(ifindex: number): Promise<void> {
+    const link = kernel.openPinnedLink(this.#pin(ifindex));
+    if (link !== undefined) await kernel.detachLink(link);
+    kernel.unpin(this.#pin(ifindex));
+  }
+
+  #pin(ifindex: number): string {
+    return join(this.#folder, String(ifindex));
+  }
+}
+
+/** A tc filter, for kernels without tcx. */
+export function filterHook(netlink: Pick<kernel.Netlink, 'links'>, direction: kernel.Direction): Hook {
+  return {
+    has: (ifindex) => kernel.hasClsact(ifindex, direction, 'front'),
+    attach: async (program, ifindex) => kernel.attachClsact(program, ifindex, direction, 'front'),
+    keepOnly: async (ifindexes) => {
+      const others = netlink.links().filter(({ index }) => !ifindexes.includes(index));
+      for (const { index } of others) kernel.detachClsact(index, direction, 'front');
+    },
+  };
+}

@@ -1,0 +1,56 @@
+/** Finds the entries in JSON, however deeply its publisher has nested them. */
+import { isIpv4, type Prefix, tryAddressPrefix, tryPrefix } from '../prefix.ts';
+import { ADDRESS_TITLE, invalidList, parseEntry } from './entry.ts';
+
+const MAX_DEPTH = 32;
+const FIRST = /^(?:first|start|from)(?:[_-]?ip)?$/i;
+const LAST = /^(?:last|end|to)(?:[_-]?ip)?$/i;
+
+/** Returns undefined if the text is not JSON. Throws UserError BLOCK_LIST_INVALID. */
+export function entriesOfJson(text: string): Prefix[] | undefined {
+  let document: unknown;
+  try {
+    document = JSON.parse(text);
+  } catch {
+    return undefined;
+  }
+  const prefixes = findEntries(document, 0);
+  // Spamhaus publishes one object in each line, and describes the file in the last one
+  if (prefixes.length > 0 || /^(?:\[\s*\]$|\{\s*"type":\s*"metadata")/.test(text)) return prefixes;
+  throw invalidList(`the JSON has no address: ${text.slice(0, 50)}`, 'check the download');
+}
+
+function isEntry(value: unknown): value is string {
+  return typeof value === 'string' && tryPrefix(value.split('-', 1)[0]!.trim()) !== undefined;
+}
+
+const isAddress = (value: unknown): value is string =>
+  typeof value === 'string' && tryAddressPrefix(value) !== undefined;
+
+function findEntries(value: unknown, depth: number): Prefix[] {
+  if (typeof value !== 'object' || value === null || depth > MAX_DEPTH) return [];
+  return Array.isArray(value) ? inArray(value, depth) : inObject(Object.entries(value), depth);
+}
+
+/** If one text of an array is an entry, all must be. Two addresses in an array of arrays are the ends of a range. */
+function inArray(items: unknown[], depth: number): Prefix[] {
+  const hasEntries = items.some(isEntry);
+  const areRanges = items.every((item) => Array.isArray(item) && item.length === 2 && item.every(isAddress));
+  return items.flatMap((item) => {
+    if (areRanges) return parseEntry(String(item).replace(',', '-'));
+    return hasEntries && typeof item === 'string' ? parseEntry(item) : findEntries(item, depth + 1);
+  });
+}
+
+/** Takes the first entry of each family. Other members of such an object describe it, as its network or its reporter. */
+function inObject(members: [string, unknown][], depth: number): Prefix[] {
+  const [first, last] = [FIRST, LAST].map((title) => members.find(([key]) => title.test(key))?.[1]);
+  if (isAddress(first) && isAddress(last)) return parseEntry(`${first}-${last}`);
+  const own = members.flatMap(([key, value]) =>
+    ADDRESS_TITLE.test(key) && typeof value === 'string' && /^[\da-f]*[.:][-\da-f.:/ ]*$/i.test(value)
+      ? [parseEntry(value)]
+      : [],
+  );
+  if (own.length === 0) return members.flatMap(([, value]) => findEntries(value, depth + 1));
+  return [true, false].flatMap((wanted) => own.find((prefixes) => isIpv4(prefixes[0]!) === wanted) ?? []);
+}

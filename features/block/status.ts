@@ -1,0 +1,75 @@
+/** The line of block lists in `weir status`. */
+import { type api, describeError } from '../../base/core/index.ts';
+import { bootSeconds } from './boot-time.ts';
+import type { Dropper } from './dropper/dropper.ts';
+import { MAX_ENTRIES } from './entries.ts';
+import type { ListStore } from './list-store.ts';
+import { EXEMPT, type StoredLists } from './stored-lists.ts';
+
+/** The share of a limit from which the status is a warning. */
+const NEARLY_FULL = 0.9;
+
+interface Sources {
+  store: ListStore;
+  stored: StoredLists;
+  dropper: Dropper;
+}
+
+/** Returns undefined if the host does not use block lists. */
+export function blockStatus(sources: Sources): api.Component | undefined {
+  const { store, stored, dropper } = sources;
+  const lists = [...store.lists()];
+  const remedy = (name: string): string =>
+    name === EXEMPT ? 'add the exemptions again' : `import or delete the list ${name}`;
+  const failures = [
+    ...[...stored.unreadable].map(([name, reason]) => `${reason}; ${remedy(name)}`),
+    ...(store.failure === undefined ? [] : [`not in force: ${describeError(store.failure)}`]),
+  ];
+  if (failures.length > 0) return { state: 'failure', message: failures.join('; ') };
+  const { xdp, devices } = dropper;
+  if (lists.length + stored.former.size === 0 && xdp === undefined) return undefined;
+  const faults = dropper.faults();
+  if (faults.length > 0) return { state: 'failure', message: faults.join('; ') };
+  const sum = lists.reduce((total, [, { entries }]) => total + entries.size, 0);
+  const sizes = `${counted(sum, 'entry', 'entries')} in ${counted(lists.length, 'list', 'lists')}`;
+  const [warnings, driver] = [findWarnings(sources), describeXdp(xdp ?? [])];
+  return {
+    state: warnings.length > 0 || driver.isUnused ? 'warning' : 'ok',
+    message: [sizes, ...warnings, ...driver.lines].join('; '),
+    details: {
+      devices: devices.join(', '),
+      ...Object.fromEntries(lists.map(([name, { entries }]) => [`list ${name}`, entries.size])),
+    },
+  };
+}
+
+function findWarnings({ store, stored }: Sources): string[] {
+  return [
+    ...(store.unsaved === undefined ? [] : [`the next boot would use former exemptions: ${store.unsaved}`]),
+    ...Object.entries(store.usage)
+      .filter(([, count]) => count >= NEARLY_FULL * MAX_ENTRIES)
+      .map(
+        ([kind, count]) =>
+          `nearly full: ${count} of ${MAX_ENTRIES} ${kind}, and bans beyond that are refused`,
+      ),
+    ...[...stored.former].map(
+      ([name, { returnsAt = 0 }]) =>
+        `list ${name} is rolled back in ${Math.max(0, Math.ceil(returnsAt - bootSeconds()))} s unless you run \`weir policy confirm\``,
+    ),
+  ];
+}
+
+function describeXdp(xdp: NonNullable<Dropper['xdp']>): { lines: string[]; isUnused: boolean } {
+  const native = xdp.filter(({ refusal }) => refusal === undefined).map(({ device }) => device);
+  const refusals = xdp.flatMap(({ device, refusal }) =>
+    refusal ? `tc instead of XDP on ${device}: ${refusal}` : [],
+  );
+  return {
+    lines: [...(native.length > 0 ? [`XDP on ${native.join(', ')}`] : []), ...refusals],
+    isUnused: native.length === 0 && refusals.length > 0,
+  };
+}
+
+function counted(count: number, one: string, many: string): string {
+  return `${count} ${count === 1 ? one : many}`;
+}

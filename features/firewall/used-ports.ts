@@ -1,0 +1,145 @@
+/** Lists the ports of the host that accept connections: those of sockets, and published ones, which need no socket. */
+import { type api, describeError } from '../../base/core/index.ts';
+import { hasIpv6, listeningSockets, type SocketOwner, socketOwners } from '../../base/kernel/index.ts';
+import type { DockerClient } from '../../driver/index.ts';
+import type { Datapath } from '../../network/datapath/index.ts';
+import type { Endpoints } from '../../network/endpoint/index.ts';
+import type { Extensions } from '../../network/index.ts';
+import type { ServiceRegistry } from '../../network/service/index.ts';
+
+/** Docker's programs, whose sockets only reserve or relay a published port. */
+const DOCKER_PROGRAMS: ReadonlySet<string> = new Set(['dockerd', 'docker-proxy']);
+
+export interface PublishedSources {
+  datapath: Datapath;
+  endpoints: Endpoints;
+  services: ServiceRegistry;
+  extensions: Extensions;
+  docker: DockerClient;
+  hasDocker: () => boolean;
+}
+
+/** Collects the ports that weir and Docker publish on this host. `notes` says so if Docker does not answer. */
+export async function publishedOn(parts: PublishedSources): Promise<PortSources & { notes: string[] }> {
+  const notes = onOwnAddresses(parts);
+  const running = await parts.docker.runningContainers().catch((error: unknown) => {
+    if (parts.hasDocker()) notes.push(`ports of Docker's bridges may be missing: ${describeError(error)}`);
+    return [];
+  });
+  const ofDocker = running.flatMap(({ name, ports }) =>
+    ports.map(({ address, port, protocol }) =>
+      usedPort('docker', name, { addresses: [address], port, protocol }),
+    ),
+  );
+  return {
+    published: [...ofContainers(parts), ...ofServices(parts), ...ofDocker],
+    containers: new Map(running.map(({ id, name }) => [id, name])),
+    notes,
+  };
+}
+
+/** Returns a note about containers whose gateway mode opens a port on their own address. */
+function onOwnAddresses({ datapath, endpoints }: PublishedSources): string[] {
+  const open = datapath.services.list().filter(({ address, hostAddress }) => address === hostAddress);
+  const names = endpoints
+    .list()
+    .filter(({ key }) => open.some((each) => each.key === key))
+    .map(({ containerName }) => containerName);
+  if (names.length === 0) return [];
+  return [
+    `ports on the own addresses of ${[...new Set(names)].join(', ')} are no ports of the host: restrict them with weir.ingress`,
+  ];
+}
+
+/**
+ * Returns the published ports of containers, without those on a container's own address, which are no ports of the
+ * host.
+ */
+function ofContainers({ datapath, endpoints }: PublishedSources): UsedPort[] {
+  const names = new Map(endpoints.list().map(({ key, containerName }) => [key, containerName]));
+  return datapath.services
+    .list()
+    .filter(({ address, hostAddress }) => address !== hostAddress)
+    .map(({ key, hostAddress, hostPort: port, protocol }) =>
+      usedPort('published', names.get(key) ?? '', { addresses: [hostAddress], port, protocol }),
+    );
+}
+
+function ofServices({ services, extensions }: PublishedSources): UsedPort[] {
+  const everywhere = hasIpv6() ? ['0.0.0.0', '::'] : ['0.0.0.0'];
+  const others = extensions.otherServices.flatMap(({ list, isOfOtherHosts }) =>
+    isOfOtherHosts === true ? [] : list(),
+  );
+  return [...services.list(), ...others].flatMap(({ name, protocol, hostPorts, floating = [] }) => [
+    ...hostPorts.map((port) => usedPort('service', name, { addresses: everywhere, port, protocol })),
+    ...floating.map(({ address, port }) =>
+      usedPort('service', name, { addresses: [address], port, protocol }),
+    ),
+  ]);
+}
+
+function usedPort(
+  kind: UsedPort['kind'],
+  owner: string,
+  at: { addresses: string[]; port: number; protocol: string },
+): UsedPort {
+  const protocol = (['UDP', 'SCTP'] as const).find((each) => each === at.protocol.toUpperCase()) ?? 'TCP';
+  return { port: at.port, protocol, addresses: at.addresses, kind, owner };
+}
+
+export type UsedPort = Pick<api.FirewallPort, 'port' | 'protocol' | 'addresses' | 'kind' | 'owner' | 'pid'>;
+
+export interface PortSources {
+  /** The ports of weir, before those that Docker lists: it may list the same ones. */
+  published: readonly UsedPort[];
+  /** Names of the running containers, by ID. */
+  containers: ReadonlyMap<string, string>;
+}
+
+export function isLoopback(address: string): boolean {
+  return address === '::1' || address.startsWith('127.');
+}
+
+/** Returns one item for each port and owner, sorted by port. Loopback addresses have items of their own. */
+export async function usedPorts({ published, containers }: PortSources): Promise<UsedPort[]> {
+  const sockets = (['TCP', 'UDP'] as const).flatMap((protocol) =>
+    listeningSockets(protocol === 'TCP' ? 'tcp' : 'udp').map((socket) => ({ ...socket, protocol })),
+  );
+  const owners = await socketOwners(sockets.map(({ inode }) => inode));
+  const taken = new Set(published.map(({ port, protocol }) => `${port} ${protocol}`));
+  const listening = sockets.flatMap(
+    ({ local: { address, port }, protocol, inode, isIpv6Only }): UsedPort[] => {
+      const owner = owners.get(inode);
+      const mayReserve = owner?.pid === process.pid || DOCKER_PROGRAMS.has(owner?.name ?? '');
+      if (mayReserve && taken.has(`${port} ${protocol}`)) return [];
+      const addresses = address === '::' && !isIpv6Only ? ['0.0.0.0', '::'] : [address];
+      return [{ port, protocol, addresses, ...describe(owner, containers) }];
+    },
+  );
+  return merged([...published, ...listening]).toSorted(
+    (a, b) => a.port - b.port || a.protocol.localeCompare(b.protocol),
+  );
+}
+
+function describe(
+  owner: SocketOwner | undefined,
+  containers: PortSources['containers'],
+): Pick<UsedPort, 'kind' | 'owner' | 'pid'> {
+  if (owner === undefined) return { kind: 'kernel', owner: 'kernel' };
+  const { pid, name, containerId = '' } = owner;
+  if (pid === process.pid) return { kind: 'process', owner: 'weir agent', pid };
+  const container = containers.get(containerId);
+  return container === undefined
+    ? { kind: 'process', owner: name, pid }
+    : { kind: 'host-network', owner: container, pid };
+}
+
+function merged(ports: readonly UsedPort[]): UsedPort[] {
+  const found = new Map<string, UsedPort>();
+  for (const next of ports) {
+    const key = `${next.port} ${next.protocol} ${next.addresses.every(isLoopback)} ${next.owner}`;
+    const first = found.get(key) ?? next;
+    found.set(key, { ...first, addresses: [...new Set([...first.addresses, ...next.addresses])].toSorted() });
+  }
+  return [...found.values()];
+}

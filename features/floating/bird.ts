@@ -1,0 +1,81 @@
+/** Asks BIRD for its sessions. Without them, no router knows the floating addresses of `--announce route`. */
+import { existsSync } from 'node:fs';
+import { connect } from 'node:net';
+import { type api, describeError } from '../../base/core/index.ts';
+
+/** Where the packages of Debian and Fedora, and a build from source, have its control socket. */
+const SOCKETS = ['/run/bird/bird.ctl', '/run/bird.ctl', '/usr/local/var/run/bird.ctl'];
+const CONFIGURATIONS = ['/etc/bird/bird.conf', '/etc/bird.conf'];
+const COMMANDS = ['show protocols', 'show bfd sessions'];
+const ANSWER_MS = 2_000;
+/** The greeting and each answer end with a line that has a space after its code. */
+const LAST_LINE = /^\d{4} .*\n/gm;
+
+interface Session {
+  /** Such as "BGP session router4". */
+  name: string;
+  state: string;
+  isUp: boolean;
+}
+
+/** Returns undefined if the host has no BIRD. */
+export function birdStatus(): Promise<api.Component> | api.Component | undefined {
+  const socket = SOCKETS.find((path) => existsSync(path));
+  if (socket !== undefined)
+    return ask(socket).then(describeSessions, (error: unknown) => silent(describeError(error)));
+  return CONFIGURATIONS.some((path) => existsSync(path)) ? silent(`${SOCKETS[0]} is missing`) : undefined;
+}
+
+function silent(reason: string): api.Component {
+  return { state: 'warning', message: `BIRD does not answer, so it may announce nothing: ${reason}` };
+}
+
+async function ask(path: string): Promise<string> {
+  const socket = connect({ path, signal: AbortSignal.timeout(ANSWER_MS) }).setEncoding('utf8');
+  let [text, sent] = ['', 0];
+  for await (const chunk of socket) {
+    text += chunk;
+    // BIRD takes a command only after it has answered the former one
+    if ((text.match(LAST_LINE)?.length ?? 0) <= sent) continue;
+    if (sent === COMMANDS.length) return text;
+    socket.write(`${COMMANDS[sent++]}\n`);
+  }
+  throw new Error('it has closed the connection');
+}
+
+function findSessions(answers: string): Session[] {
+  const lines = answers.split('\n').map((line) => line.replace(/^(\d{4}[- ]| )/, ''));
+  return lines.flatMap((line): Session[] => {
+    const [, protocol, running, info = ''] = /^(\S+)\s+BGP\s+\S+\s+(\S+)[-\d:.\s]*(.*)$/.exec(line) ?? [];
+    const state = info.trim().replaceAll(/\s{2,}/g, ', ') || `${running}`;
+    // a passive one only waits for dynamic neighbours
+    if (protocol !== undefined)
+      return state === 'Passive'
+        ? []
+        : [{ name: `BGP session ${protocol}`, state, isUp: state.startsWith('Established') }];
+    const [, peer, liveness = ''] = /^([\da-f.:]+)\s+\S+\s+(AdminDown|Down|Init|Up)\s/.exec(line) ?? [];
+    return peer === undefined
+      ? []
+      : [{ name: `BFD session with ${peer}`, state: liveness, isUp: liveness === 'Up' }];
+  });
+}
+
+/** `answers` are those to `COMMANDS`. */
+export function describeSessions(answers: string): api.Component {
+  const sessions = findSessions(answers);
+  const [bgp, dead] = [
+    sessions.filter(({ name }) => name.startsWith('BGP')),
+    sessions.filter(({ isUp }) => !isUp),
+  ];
+  if (bgp.length === 0) return { state: 'warning', message: 'BIRD has no BGP session' };
+  if (dead.length === 0)
+    return {
+      state: 'ok',
+      message: `sessions of BIRD: ${bgp.length} BGP, ${sessions.length - bgp.length} BFD`,
+    };
+  const message = dead.map(({ name, state }) => `${name} is not up (${state})`).join('; ');
+  return {
+    state: bgp.some(({ isUp }) => isUp) ? 'warning' : 'failure',
+    message: `${message}; see \`birdc show protocols all\``,
+  };
+}
