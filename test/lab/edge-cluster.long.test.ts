@@ -45,7 +45,7 @@ const { test } = lab(
     await createOnAll(cluster.hosts, 'shop');
     outside = await cluster.segment.neighbour('edge-client', `${CLIENT}/24`, `${OTHER}/24`);
     await compile(back, 'probe');
-    await back.weir('floating', 'add', 'lan', FLOATING, '--hosts', 'edge-front');
+    await back.weir('floating', 'add', 'lan', FLOATING, '--hosts', 'node2');
     const labels = ['weir.service=web:7', 'weir.publish=8200:7, lan:80:7'];
     await start(back, 'web', { network: 'shop', labels, command: ['probe', 'mirror', '7'] });
     for (const host of cluster.hosts)
@@ -135,9 +135,9 @@ test('status, check and trace say what the wire does', async () => {
 test('a list for the backend’s host warns that the holder decides', async (back) => {
   for (const host of cluster.hosts) await configure(host, undefined, undefined);
   const { stdout, stderr } = await back.attemptWeir('firewall', 'set', `${CLIENT}:80`);
-  assert.match(stderr, /the firewall of edge-front decides on 80\/tcp of 192.168.80.240/);
+  assert.match(stderr, /the firewall of node2 decides on 80\/tcp of 192.168.80.240/);
   assert.doesNotMatch(stdout, /192.168.80.240/);
-  assert.match(await back.weir('firewall', 'status'), /192.168.80.240 .* all \(on edge-front\)/);
+  assert.match(await back.weir('firewall', 'status'), /192.168.80.240 .* all \(on node2\)/);
 });
 
 test('clients outside reach only the ports for joining, and a ban also holds inside WireGuard', async (back) => {
