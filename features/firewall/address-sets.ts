@@ -33,22 +33,31 @@ export function kernelSet(name: string, entries: Entries, family: Family): NftSe
   };
 }
 
-/** Joins entries that overlap or touch. The last address of all has no bound after it. */
-function* bounds(entries: Entries, family: Family): Generator<{ key: Uint8Array; isEnd: boolean }> {
-  const [bytes, bits] = [Buffer.alloc(16), family === 4 ? 32 : 128];
-  const bound = (value: bigint, isEnd: boolean): { key: Uint8Array; isEnd: boolean } => {
-    bytes.writeBigUInt64BE(value >> 64n, 0);
-    bytes.writeBigUInt64BE(BigInt.asUintN(64, value), 8);
-    return { key: bytes.subarray(-bits / 8), isEnd };
-  };
-  let end: bigint | undefined;
+/** Yields the first address of each run of entries that overlap or touch, and the first one after it. */
+function* intervals(entries: Entries, family: Family): Generator<[first: bigint, end: bigint]> {
+  let open: [bigint, bigint] | undefined;
   for (const [prefix] of entries) {
     if (isIpv4(prefix) !== (family === 4)) continue;
     const first = family === 4 ? BigInt(prefix[3]) : prefixNumber(prefix);
-    const after = first + (1n << BigInt(128 - prefix[4]));
-    if (end !== undefined && first > end) yield bound(end, true);
-    if (end === undefined || first > end) yield bound(first, false);
-    if (end === undefined || after > end) end = after;
+    const end = first + (1n << BigInt(128 - prefix[4]));
+    if (open === undefined || first > open[1]) {
+      if (open !== undefined) yield open;
+      open = [first, end];
+    } else if (end > open[1]) open[1] = end;
   }
-  if (end !== undefined && end < 1n << BigInt(bits)) yield bound(end, true);
+  if (open !== undefined) yield open;
+}
+
+/** The last address of all has no bound after it. */
+function* bounds(entries: Entries, family: Family): Generator<{ key: Uint8Array; isEnd: boolean }> {
+  const [bytes, bits] = [Buffer.alloc(16), family === 4 ? 32 : 128];
+  const encode = (value: bigint): Uint8Array => {
+    bytes.writeBigUInt64BE(value >> 64n, 0);
+    bytes.writeBigUInt64BE(BigInt.asUintN(64, value), 8);
+    return bytes.subarray(-bits / 8);
+  };
+  for (const [first, end] of intervals(entries, family)) {
+    yield { key: encode(first), isEnd: false };
+    if (end < 1n << BigInt(bits)) yield { key: encode(end), isEnd: true };
+  }
 }

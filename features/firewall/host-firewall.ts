@@ -183,8 +183,9 @@ export class HostFirewall {
     }
   }
 
-  /** The table stays in force. */
+  /** The table stays in force, and no later event changes it: the agent may start again in this process. */
   async close(): Promise<void> {
+    this.#isRestoring = true;
     await this.#lock.run('file', async () => this.#table.close());
     await this.#retry?.stop();
   }

@@ -158,13 +158,7 @@ export const floatingSubsystem = defineSubsystem({
       event?.add(() => floating.wake());
     return {
       ...addToAgent(inputs, floating, floatingCommands),
-      floatingHolders: (address: string): readonly string[] =>
-        floating.list().find((each) => each.address === address)?.hosts ?? [],
-      status: {
-        floating: () => (floating.isInUse ? floating.status() : undefined),
-        bgp: () =>
-          table.ranges.some((range) => isRoutedHere(range, config.nodeName)) ? birdStatus() : undefined,
-      },
+      ...describeFloating(floating, config.nodeName),
       restore: () => floating.restore(),
       serve: async () => {
         floating.serve();
@@ -178,8 +172,21 @@ export const floatingSubsystem = defineSubsystem({
   },
 });
 
-function isRoutedHere({ announce, hosts }: Floating['ranges'][number], node: string): boolean {
-  return announce === 'route' && (hosts.length === 0 || hosts.includes(node));
+function describeFloating(
+  floating: Floating,
+  node: string,
+): Pick<Subsystem, 'status'> & { floatingHolders: (address: string) => readonly string[] } {
+  const isRoutedHere = (): boolean =>
+    floating.ranges.some(
+      ({ announce, hosts }) => announce === 'route' && (hosts.length === 0 || hosts.includes(node)),
+    );
+  return {
+    floatingHolders: (address) => floating.list().find((each) => each.address === address)?.hosts ?? [],
+    status: {
+      floating: () => (floating.isInUse ? floating.status() : undefined),
+      bgp: () => (isRoutedHere() ? birdStatus() : undefined),
+    },
+  };
 }
 
 function addToAgent(

@@ -37,7 +37,7 @@ export function configure(config: Maps['config'], options: DatapathOptions): Por
 export function configureHostDevice(
   config: Maps['config'],
   link: Pick<Link, 'index' | 'mac'> | undefined,
-  nodeAddresses: readonly string[] = [],
+  { nodeAddresses }: Pick<DatapathOptions, 'nodeAddresses'>,
 ): void {
   const ipv4 = nodeAddresses.find((address) => ipFamily(address) === 4) ?? '0.0.0.0';
   const current = config.get(0);

@@ -451,11 +451,7 @@ export class Datapath {
   #setUpHost(): void {
     const networks = this.#networks();
     this.#host.setUp();
-    configureHostDevice(
-      this.object.maps.config,
-      this.#netlink.link(HOST_DEVICE),
-      this.#options.nodeAddresses,
-    );
+    configureHostDevice(this.object.maps.config, this.#netlink.link(HOST_DEVICE), this.#options);
     writeSubnetOptions(this.object.maps.subnet, this.#options.subnets?.() ?? [], this.#netlink);
     this.#updateAddresses();
     this.#configuredNetworks = networks;

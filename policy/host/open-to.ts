@@ -52,7 +52,10 @@ export function opennessCheck(policy: HostPolicy): (query: PortQuery) => Opennes
 }
 
 /** The first entry that matches a client decides, so an entry for all addresses hides the later ones. */
-function fromOutside(entries: readonly HostEntry[], isOpen: boolean, families: readonly Family[]): Openness {
+function readEntries(
+  entries: readonly HostEntry[],
+  families: readonly Family[],
+): { verdicts: Map<HostClient, boolean>; allowed: Range[]; denied: Range[] } {
   const verdicts = new Map<HostClient, boolean>();
   const [allowed, denied]: [Range[], Range[]] = [[], []];
   for (const { verdict, clients, ranges } of entries.filter(({ sets }) => sets === undefined)) {
@@ -63,6 +66,11 @@ function fromOutside(entries: readonly HostEntry[], isOpen: boolean, families: r
         ...ranges.filter(({ cidr }) => families.includes(parseCidr(cidr).family)),
       );
   }
+  return { verdicts, allowed, denied };
+}
+
+function fromOutside(entries: readonly HostEntry[], isOpen: boolean, families: readonly Family[]): Openness {
+  const { verdicts, allowed, denied } = readEntries(entries, families);
   const [world, nodes] = [verdicts.get('world') ?? isOpen, verdicts.get('remote-node') ?? isOpen];
   if (world) return { openTo: [nodes ? 'all' : 'world'], except: denied.map(rangeText) };
   const open = allowed.filter((range) => !denied.some((deny) => hides(deny, range)));
