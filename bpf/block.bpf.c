@@ -106,7 +106,7 @@ static __always_inline bool is_opening(struct __sk_buff *skb, const struct heade
 enum { PASS = 0, DROP = 1 };
 
 /* Decides on the IP packet at an offset. `way` is BLOCK_DIRECT or BLOCK_RELAYED. */
-__noinline int block_check(struct __sk_buff *skb, __u32 offset, __u32 ethertype, __u32 way)
+static __noinline int block_check(struct __sk_buff *skb, __u32 offset, __u32 ethertype, __u32 way)
 {
 	struct headers headers = {};
 	const struct block_flow *flow = &headers.flow;

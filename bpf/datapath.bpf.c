@@ -82,10 +82,10 @@ static __always_inline int host_frame(struct __sk_buff *skb, struct context *con
 	if (reason == DROP_FORBIDDEN_ICMP6)
 		return nd_receive(skb, packet, device);
 	if (reason)
-		return reason == DROP_MULTICAST ? multicast_receive(reason) : reason;
+		return reason == DROP_MULTICAST ? multicast_deliver(skb, context, reason) : reason;
 	owner = device_owner(device, &packet->destination);
 	if (!owner)
-		return multicast_receive(DROP_UNKNOWN_L3_TARGET);
+		return multicast_deliver(skb, context, DROP_UNKNOWN_L3_TARGET);
 	if (owner != &device->endpoint)
 		side_of_endpoint(owner, &context->destination);
 	reason = external_source_check(context);

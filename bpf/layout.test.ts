@@ -14,7 +14,7 @@ interface Codec {
 
 const l = layout;
 const CODECS: Record<string, Codec> = {
-  config: { size: l.configSize, decode: l.decodeConfig, encode: l.encodeConfig, unused: 6 },
+  config: { size: l.configSize, decode: l.decodeConfig, encode: l.encodeConfig, unused: 2 },
   endpoint: { size: l.endpointSize, decode: l.decodeEndpoint, encode: l.encodeEndpoint, unused: 2 },
   device: { size: l.deviceSize, decode: l.decodeDevice, encode: l.encodeDevice, unused: 6 },
   claimKey: { size: l.claimKeySize, decode: l.decodeClaimKey, encode: l.encodeClaimKey, unused: 0 },
@@ -110,6 +110,7 @@ const CODECS: Record<string, Codec> = {
   },
   blockKey: { size: l.blockKeySize, decode: l.decodeBlockKey, encode: l.encodeBlockKey, unused: 0 },
   blockEntry: { size: l.blockEntrySize, decode: l.decodeBlockEntry, encode: l.encodeBlockEntry, unused: 0 },
+  blockRule: { size: l.blockRuleSize, decode: l.decodeBlockRule, encode: l.encodeBlockRule, unused: 2 },
 };
 
 test('this file tests every generated codec', () => {

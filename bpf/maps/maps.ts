@@ -154,7 +154,7 @@ export function openMaps(object: Pick<BpfObject, 'map'>) {
     backend: typed('weir_backend', backendKey, backend),
     subnet: typed('weir_subnet', ipcacheKey, subnetOptions),
     hostTunnel: typed('weir_host_tunnel', number32, number32),
-    rings: typed('weir_rings', number32, number32),
+    rings: typed('weir_rings', address, number32),
     relayed: typed('weir_relayed', serviceKey, number32),
     balance: typed('weir_balance', natKey, natEntry),
     affinity: typed('weir_affinity', natKey, natEntry),

@@ -9,7 +9,15 @@ import { decideHost, type HostQuery } from './decide-host.ts';
 import { resolveHost } from './host-entries.ts';
 import { compileHostPolicy } from './host-policy.ts';
 
-const HOST = { name: 'one', labels: ['role=edge'], storePorts: [2379] };
+const HOST = {
+  name: 'one',
+  labels: ['role=edge'],
+  storePorts: [2379],
+  ownPorts: {
+    cluster: [{ protocol: 17, first: 8472, last: 8472 }],
+    world: [{ protocol: 6, first: 2481, last: 2481 }],
+  },
+};
 const WEB: Peer = { id: 256, labels: ['container:app=web', 'weir:network=shop'] };
 const DB: Peer = { id: 257, labels: ['container:app=db', 'weir:network=back'] };
 const ports = (port: number, more = ''): string => `toPorts: [{ports: [{port: "${port}"${more}}]}]`;
@@ -52,6 +60,7 @@ const CASES: [title: string, fields: string, query: Partial<HostQuery>, reason: 
     { port: 22 },
     'default-deny',
   ],
+  ['strangers do not reach the tunnel', 'ingress: [{}]', { protocol: 17, port: 8472 }, 'default-deny'],
   ['a joining host reaches weir', 'ingress: [{}]', { port: 2481 }, 'weir'],
   ["a deny closes weir's ports for strangers", DENY_ALL, { port: 2481 }, 'deny'],
   [

@@ -31,10 +31,10 @@ test('a port is open to the peers of the items that have it, and else closed', (
   );
 });
 
-test("SSH is open to all until an item names it, and weir's own ports always are", () => {
+test('SSH is open to all until an item names it, and a port of clusters is closed on a single host', () => {
   assert.deepEqual(
     [describe('none', 22), describe('10.0.0.0/8:22', 22), describe('none', 2482)],
-    ['all', '10.0.0.0/8', 'all'],
+    ['all', '10.0.0.0/8', ''],
   );
 });
 
@@ -50,4 +50,15 @@ test('a deny is an exception of the peers that it overlaps, and removes those th
   assert.equal(describe('10.0.0.0/8:80, 10.1.2.3:80', 80, { deny }), '10.0.0.0/8 - 10.1.0.0/16');
   assert.equal(describe('all:80', 80, { deny }), 'all - 10.1.0.0/16 - 192.0.2.0/24');
   assert.equal(describe('10.0.0.0/8:80', 80, { deny: [{ fromEntities: ['world'] }] }), '');
+});
+
+test('a set is shown by its name, with what a deny takes out', () => {
+  assert.equal(
+    describe('@de:443, @cdn:80-443/tcp, @other:8', 443, { deny: [{ fromCIDR: ['192.0.2.0/24'] }] }),
+    '@de @cdn - 192.0.2.0/24',
+  );
+});
+
+test('the hint for an IPv6 prefix without brackets is a valid item', () => {
+  assert.throws(() => describe('2001:db8::/32:443', 443), { hint: 'write [2001:db8::]/32:443' });
 });

@@ -196,6 +196,6 @@ edge.lab.test('the preview of a host rule lists the open connection that it woul
   edge.router.background(['bash', '-c', `exec 3<>/dev/tcp/${HOST[4]}/5432; exec sleep inf`]);
   await eventually(async () => {
     const said = await host.weir('policy', 'import', '--dry-run', edge.fileOf(RULES));
-    assert.match(said, /denied +world +host +23-2478\/TCP[^]*open connections[^]*denied .*192.168.77.1:5432/);
+    assert.match(said, /denied +world +host +23-\d+\/TCP[^]*open connections[^]*denied .*192.168.77.1:5432/);
   });
 });

@@ -116,10 +116,10 @@ for (const way of ['kernel', 'direct']) {
       [
         attempt(undefined, HOST[4], 22),
         attempt(undefined, HOST[6], 22),
-        attempt(undefined, HOST[4], 2483),
+
         discovery('224.0.0.251', 5353),
       ],
-      [...fromRouter([...ALL, 5353]), ping(4), ping(6), discovery('192.168.77.255', PORTS.process)],
+      [...fromRouter([...ALL, 2483, 5353]), ping(4), ping(6), discovery('192.168.77.255', PORTS.process)],
     );
     for (const client of [host, 'box', 'control'])
       for (const family of [4, 6] as const)

@@ -54,8 +54,9 @@ const long = segment.payload(Buffer.alloc(1460));
 
 for (const way of WAYS) {
   const outside = inputOn(way, sharedRig());
-  /** netfilter gets a copy of a reply, without this address. The kernel writes the header of the reply later. */
+  /** A reply goes to netfilter without this address, and gets its hop limit there. */
   const shown = way === 'stack' ? { destination: NO_MAC } : {};
+  const ttl = way === 'direct' ? 63 : 64;
   runCases(
     [
       {
@@ -83,7 +84,7 @@ for (const way of WAYS) {
         given: published([outside, call]),
         packet: outward().tcp(REPLY),
         verdict: 'redirect',
-        becomes: replied(world.ip).ethernet(shown).ip({ ttl: 63 }).tcp(HEARD),
+        becomes: replied(world.ip).ethernet(shown).ip({ ttl }).tcp(HEARD),
         events: ['trace TO_NETWORK egress'],
       },
       {
@@ -102,7 +103,7 @@ for (const way of WAYS) {
         verdict: 'redirect',
         becomes: replied(world.ip)
           .ethernet(shown)
-          .ip({ ttl: 63 })
+          .ip({ ttl })
           .udp({ sourcePort: 5353, destinationPort: 5000 })
           .payload('me'),
         check: (rig) => {
@@ -242,10 +243,10 @@ for (const way of WAYS) {
           .quoting(long),
       },
       {
-        name: 'drops a fragment that would need translation',
+        name: 'drops a fragment of TCP',
         where: outside,
         given: published(),
-        packet: query.payload(Buffer.alloc(2000)).fragment(0, 1400),
+        packet: call.payload(Buffer.alloc(2000)).fragment(0, 1400),
         verdict: 'DROP_NOT_TRANSLATED',
       },
     ],

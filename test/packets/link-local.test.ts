@@ -35,7 +35,7 @@ const reply = packetFrom(web, GATEWAY).tcp({ sourcePort: 80, destinationPort: OU
 
 for (const way of WAYS) {
   const outside = inputOn(way, sharedRig());
-  /** netfilter gets a copy of a reply, without this address. The kernel writes the header of the reply later. */
+  /** A reply goes to netfilter without this address, and gets its hop limit there. */
   const shown = way === 'stack' ? { destination: NO_MAC } : {};
   runCases(
     [
@@ -63,7 +63,7 @@ for (const way of WAYS) {
         verdict: 'redirect',
         becomes: packetFrom(web, GATEWAY)
           .ethernet(shown)
-          .ip({ source: HOST, destination: CLIENT, ttl: 63 })
+          .ip({ source: HOST, destination: CLIENT, ttl: way === 'direct' ? 63 : 64 })
           .tcp({ sourcePort: PORT, destinationPort: 5000, flags: 'SA' }),
         events: ['trace TO_NETWORK egress'],
         check: (rig) => {

@@ -108,7 +108,7 @@ test('global functions only have number parameters, which work without BTF', () 
   );
   assert.ok(parameters.length > 0);
   assert.deepEqual(
-    parameters.flat().filter((parameter) => !/^(void|__u32 \w+)$/.test(parameter)),
+    parameters.flat().filter((parameter) => !/^(void|__u(32|64) \w+)$/.test(parameter)),
     [],
   );
 });

@@ -7,16 +7,6 @@
 #include "../packet/parse.h"
 #include "multicast.h"
 
-#define MULTICAST_NETWORKS 1024
-
-/* @map the first member of each network, until a 0 | agent | rebuilt */
-struct {
-	__uint(type, BPF_MAP_TYPE_ARRAY);
-	__uint(max_entries, MULTICAST_NETWORKS);
-	__type(key, __u32);
-	__type(value, __u32);
-} weir_rings SEC(".maps");
-
 /* Whether a socket has the port. Most datagrams are for none, and policy would report each of them. */
 static __always_inline bool host_listens(struct __sk_buff *skb, const struct packet *packet)
 {
@@ -55,52 +45,14 @@ static __always_inline int host_group_receive(struct __sk_buff *skb, struct cont
 	return bpf_redirect(skb->ifindex, BPF_F_INGRESS);
 }
 
-
-
-/*
- * Copies the host's datagram to one network. With `is_for_all`, it gets that network's gateway as its source, so that
- * containers can reply; otherwise it must have that source already. Returns false after the last network.
- */
-__noinline int host_group_copy(struct __sk_buff *skb, __u32 network, __u32 is_for_all)
+/* Returns what weir_multicast has while a datagram of the host is copied; 0 if no network gets it. */
+static __always_inline __u32 host_sender(const struct packet *packet, const struct config *config)
 {
-	const __u32 *entry = bpf_map_lookup_elem(&weir_rings, &network), first = entry ? *entry : 0;
-	const struct device *device = bpf_map_lookup_elem(&weir_device, &first);
-	struct context *context = context_begin(skb, DIRECTION_INGRESS); /* the receivers use it too */
-	__u32 *sender = multicast_sender();
-	const struct addr *gateway;
-	struct rewrite *rewrite;
-	struct packet *packet;
+	const __u32 *first = bpf_map_lookup_elem(&weir_rings, &packet->source);
 
-	if (!first || !context || !sender)
-		return false;
-	parse(skb);
-	packet = &context->packet;
-	rewrite = &context->rewrite;
-	if (!device || !packet->tuple.destination_port)
-		return true;
-	gateway = packet->is6 ? &device->gateway6 : &device->gateway4;
-	if (is_for_all ? addr_is_none(gateway) : !addr_equal(gateway, &packet->source))
-		return true;
-	rewrite->old_address = packet->source;
-	rewrite->new_address = packet->source = *gateway;
-	rewrite->old_port = rewrite->new_port = packet->tuple.source_port;
-	rewrite->is_source = true;
-	if (rewrite_apply(skb))
-		return false;
-	fragment_store(packet, &packet->destination, packet->tuple.destination_port);
-	*sender = first | MULTICAST_OF_HOST;
-	bpf_clone_redirect(skb, first, 0);
-	multicast_copy(skb, first);
-	*sender = 0;
-	return true;
-}
-
-/* As a global function, it is verified once. */
-__noinline int host_group_send(struct __sk_buff *skb, __u32 is_for_all)
-{
-	for (__u32 network = 0; network < MULTICAST_NETWORKS && host_group_copy(skb, network, is_for_all); network++)
-		;
-	return 0;
+	if (packet->is6 ? addr_is_link_local6(&packet->source) : bpf_ntohl(packet->source.word[3]) == config->host4)
+		return MULTICAST_OF_HOST | MULTICAST_FOR_ALL;
+	return first && !addr_is_none(&packet->source) ? MULTICAST_OF_HOST | *first : 0;
 }
 
 /*
@@ -110,7 +62,7 @@ __noinline int host_group_send(struct __sk_buff *skb, __u32 is_for_all)
 static __always_inline int host_group_frame(struct __sk_buff *skb)
 {
 	struct context *context = context_begin(skb, DIRECTION_EGRESS);
-	const __u32 *sender = multicast_sender();
+	__u32 *sender = multicast_sender();
 	const struct config *config = config_get();
 	struct packet *packet;
 	int reason;
@@ -127,7 +79,9 @@ static __always_inline int host_group_frame(struct __sk_buff *skb)
 	if (skb->ingress_ifindex)
 		return drop(skb, DIRECTION_INGRESS, DROP_MULTICAST);
 	fragment_store(packet, &packet->destination, packet->tuple.destination_port);
-	host_group_send(skb, packet->is6 ? addr_is_link_local6(&packet->source)
-					 : bpf_ntohl(packet->source.word[3]) == config->host4);
+	*sender = host_sender(packet, config);
+	if (*sender)
+		multicast_copy(skb, 0);
+	*sender = 0;
 	return TC_ACT_UNSPEC;
 }

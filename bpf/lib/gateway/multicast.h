@@ -69,9 +69,38 @@ static __always_inline int multicast_source(struct __sk_buff *skb, struct contex
 
 /* Set in weir_multicast when the search for members has passed the end of the ring. */
 #define MULTICAST_WRAPPED 0x80000000
-/* Set there if the host has sent the datagram. The device is that of the first member then. */
+/* Set there if the host has sent the datagram. The rest is the first member of its network, or else: */
 #define MULTICAST_OF_HOST 0x40000000
-#define MULTICAST_DEVICE (MULTICAST_OF_HOST - 1)
+/* The host's datagram is for all networks. The rest is the number of the next one. */
+#define MULTICAST_FOR_ALL 0x20000000
+#define MULTICAST_DEVICE (MULTICAST_FOR_ALL - 1)
+
+/*
+ * Each network is there by its gateways, and by a number from ::0 on.
+ * @map network → its first member | agent | rebuilt
+ */
+struct {
+	__uint(type, BPF_MAP_TYPE_HASH);
+	__uint(map_flags, BPF_F_NO_PREALLOC);
+	__uint(max_entries, 16384);
+	__type(key, struct addr);
+	__type(value, __u32);
+} weir_rings SEC(".maps");
+
+/* Returns the member that gets the host's datagram after `device`, which is NULL at first; 0 if all have it. */
+static __always_inline __u32 host_member_next(const struct device *device, __u32 ifindex, __u32 *sender)
+{
+	const struct addr number = { .word = { 0, 0, 0, bpf_htonl(*sender & MULTICAST_DEVICE) } };
+	const __u32 *first;
+
+	if (device && device->next > ifindex)
+		return device->next;
+	if (!(*sender & MULTICAST_FOR_ALL))
+		return ifindex ? 0 : *sender & MULTICAST_DEVICE;
+	*sender += 1;
+	first = bpf_map_lookup_elem(&weir_rings, &number);
+	return first ? *first : 0;
+}
 
 /*
  * Returns the next member of a network that gets a copy, or 0 if all have one. The members form a ring in the order of
@@ -83,6 +112,8 @@ __noinline long multicast_next(__u32 ifindex)
 	const struct device *device = bpf_map_lookup_elem(&weir_device, &ifindex);
 	__u32 *sender = multicast_sender();
 
+	if (sender && (*sender & MULTICAST_OF_HOST))
+		return host_member_next(device, ifindex, sender);
 	if (!device || !sender || device->next == (*sender & MULTICAST_DEVICE))
 		return 0;
 	if (device->next > ifindex)
@@ -93,8 +124,8 @@ __noinline long multicast_next(__u32 ifindex)
 	return device->next;
 }
 
-/* Sends a copy to each member after the one in weir_multicast. As a global function, it is verified once. */
-__noinline int multicast_copy(struct __sk_buff *skb, __u32 ifindex)
+/* Sends a copy to each member after this one. */
+static __noinline int multicast_copy(struct __sk_buff *skb, __u32 ifindex)
 {
 	/* with 32 bits, the verifier would have twice as many instructions to check for each copy */
 #pragma unroll 8
@@ -170,13 +201,18 @@ __noinline int multicast_receive(__u32 otherwise)
 	from = bpf_map_lookup_elem(&weir_device, &ifindex);
 	ifindex = context->frame.ifindex;
 	to = bpf_map_lookup_elem(&weir_device, &ifindex);
-	if (!from || !to)
-		return DROP_NO_CONFIGURATION;
 	packet = &context->packet;
-	if (*sender & MULTICAST_OF_HOST)
+	if (to && (*sender & MULTICAST_OF_HOST)) {
 		context->source.identity = IDENTITY_HOST;
-	else
+		context->rewrite.old_address = packet->source;
+		context->rewrite.new_address = packet->is6 ? to->gateway6 : to->gateway4;
+		context->rewrite.old_port = context->rewrite.new_port = packet->tuple.source_port;
+		context->rewrite.is_source = true;
+	} else if (to && from) {
 		side_of_endpoint(&from->endpoint, &context->source);
+	} else {
+		return DROP_NO_CONFIGURATION;
+	}
 	packet->destination = packet->tuple.destination = packet->is6 ? to->ip6 : to->ip4;
 	/* the container does not have this address family */
 	if (addr_is_none(&packet->destination))
@@ -187,4 +223,12 @@ __noinline int multicast_receive(__u32 otherwise)
 	if (!reason)
 		trace_forward(context, TRACE_TO_ENDPOINT);
 	return reason;
+}
+
+/* The same. A datagram of the host gets the gateway's address as its source, so that the container can reply. */
+static __always_inline int multicast_deliver(struct __sk_buff *skb, const struct context *context, __u32 otherwise)
+{
+	const int reason = multicast_receive(otherwise);
+
+	return reason || !context->rewrite.is_source ? reason : rewrite_apply(skb);
 }

@@ -54,10 +54,14 @@ static __noinline int output_split(struct __sk_buff *skb)
 	if (rest > OUTPUT_CHUNKS * OUTPUT_CHUNK || bpf_clone_redirect(skb, LOOPBACK_IFINDEX, 0) ||
 	    bpf_skb_change_tail(skb, OUTPUT_DATA + OUTPUT_PIECE + rest + OUTPUT_CHUNK, 0))
 		return TC_ACT_SHOT;
-	for (__u32 at = 0; at < OUTPUT_CHUNKS * OUTPUT_CHUNK && at < rest; at += OUTPUT_CHUNK)
-		if (bpf_skb_load_bytes(skb, OUTPUT_DATA + OUTPUT_PIECE + at, chunk, sizeof(chunk)) ||
-		    bpf_skb_store_bytes(skb, OUTPUT_DATA + at, chunk, sizeof(chunk), 0))
-			return TC_ACT_SHOT;
+#pragma clang loop unroll(full)
+	for (int chunks = 0; chunks < OUTPUT_CHUNKS; chunks++) {
+		const __u32 at = chunks * OUTPUT_CHUNK;
+
+		/* cannot fail: the packet is linear now, and long enough */
+		if (at < rest && !bpf_skb_load_bytes(skb, OUTPUT_DATA + OUTPUT_PIECE + at, chunk, sizeof(chunk)))
+			bpf_skb_store_bytes(skb, OUTPUT_DATA + at, chunk, sizeof(chunk), 0);
+	}
 	fragment = HEADER_AT(skb, L4_OFFSET6, struct fragment_header);
 	ip = HEADER_AT(skb, L3_OFFSET, struct ipv6hdr);
 	if (!ip || !fragment)

@@ -77,7 +77,7 @@ for (const [source, dport, mode, expected] of [
   ['reserved:world', tcp(443), 'enforce', 'denied: no rule allows it (default deny)'],
   ['cidr:198.51.100.7', tcp(81), 'enforce', 'denied: rule 2 denies it'],
   ['cidr:198.51.100.7', tcp(22), 'enforce', 'allowed: SSH stays open until a rule names port 22'],
-  ['role=a', tcp(2480), 'enforce', "allowed: weir's own ports stay open"],
+  ['role=a', tcp(2480), 'enforce', 'denied: no rule allows it (default deny)'],
   [
     'reserved:world',
     { port: 3, protocol: 'ICMP' },

@@ -173,8 +173,7 @@ export function isAllowed(all: readonly ModelRule[], client: ModelClient, to: Mo
   const matches = (each: Item): boolean => hasPeer(each, client) && hasPort(each, to);
   const isSsh = to.protocol === 'TCP' && to.port === 22;
   if (isSsh && ![...allows, ...denies].some((each) => hasPort(each, to, true))) return true;
-  const isOfWeir = to.protocol === 'TCP' && to.port >= 2479 && to.port <= 2483;
-  if (isOfWeir && 'address' in client && client.isClusterHost) return true;
+
   if (denies.some(matches)) return false;
-  return isOfWeir || allows.some(matches) || rules.every((rule) => rule.enableDefaultDeny?.ingress === false);
+  return allows.some(matches) || rules.every((rule) => rule.enableDefaultDeny?.ingress === false);
 }

@@ -19,14 +19,14 @@ test('the preview of a changed host rule lists the ranges that lose and gain the
   );
 });
 
-test('the preview of a first host rule closes all but SSH and the ports of weir, also for containers', async () => {
+test('the preview of a first host rule closes all but SSH, also for containers', async () => {
   const { changes, connections } = await preview(rule('192.0.2.0/24'));
   const tcpOf = (label: string): string[] =>
     changes.flatMap(({ source, protocol, ports }) =>
       source.labels[0] === label && protocol === 'TCP' ? ports : [],
     );
-  assert.deepEqual(tcpOf('reserved:world'), ['0-21', '23-2478', '2484-65535']);
-  assert.deepEqual(tcpOf('cidr:192.0.2.0/24'), ['0-21', '23-2478', '2484-5431', '5433-65535']);
+  assert.deepEqual(tcpOf('reserved:world'), ['0-21', '23-65535']);
+  assert.deepEqual(tcpOf('cidr:192.0.2.0/24'), ['0-21', '23-5431', '5433-65535']);
   assert.deepEqual(tcpOf('container:id=web'), tcpOf('reserved:world'));
   assert.deepEqual(
     connections.map(({ source }) => source.containerName ?? source.ip),

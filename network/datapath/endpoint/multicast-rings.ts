@@ -37,9 +37,9 @@ export class MulticastRings<M extends Member> {
     return ring.slice(index - 1).slice(0, 1);
   }
 
-  /** The device of the first member of each network. */
-  get firsts(): number[] {
-    return Array.from(this.#rings.values(), ([first]) => first!.ifindex);
+  /** The first member of each network. */
+  get firsts(): M[] {
+    return Array.from(this.#rings.values(), ([first]) => first!);
   }
 
   /** Returns the device of the next member; 0 if this is not a member. */
@@ -51,6 +51,14 @@ export class MulticastRings<M extends Member> {
 }
 
 /** Tells the programs where the host's own datagrams enter each ring. */
-export function writeRings(map: Maps['rings'], { firsts }: Pick<MulticastRings<Member>, 'firsts'>): void {
-  for (const [index, first] of [...firsts, 0].slice(0, map.map.maxEntries).entries()) map.set(index, first);
+export function writeRings(
+  map: Maps['rings'],
+  firsts: readonly { ifindex: number; gateways: readonly string[] }[],
+): void {
+  const numbered = (at: number): string => (at === 0 ? '::' : `::${at.toString(16)}`);
+  map.replace(
+    firsts.flatMap(({ ifindex, gateways }, at) =>
+      [numbered(at), ...gateways].map((key): [string, number] => [key, ifindex]),
+    ),
+  );
 }

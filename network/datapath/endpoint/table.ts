@@ -223,7 +223,7 @@ export class EndpointTable {
     const changed = this.#rings.add(endpoint);
     this.#write(endpoint);
     for (const other of changed) if (other !== endpoint) this.#writeDevice(other);
-    writeRings(this.#options.maps.rings, this.#rings);
+    this.#writeRings();
     this.#options.devices.open(endpoint);
   }
 
@@ -284,7 +284,7 @@ export class EndpointTable {
     const { devices } = this.#options;
     this.#byKey.delete(key);
     for (const other of this.#rings.remove(endpoint)) this.#writeDevice(other);
-    writeRings(this.#options.maps.rings, this.#rings);
+    this.#writeRings();
     this.#containers.release(key);
     this.#erase(endpoint);
     const going = this.#attempt(endpoint, async () => {
@@ -402,6 +402,10 @@ export class EndpointTable {
       endpoint: value,
       next: this.#rings.next(endpoint),
     });
+  }
+
+  #writeRings(): void {
+    writeRings(this.#options.maps.rings, this.#rings.firsts);
   }
 
   #erase({ addresses, ifindex }: Endpoint): void {

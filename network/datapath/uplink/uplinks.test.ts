@@ -54,6 +54,8 @@ class Rig {
           this.pinned = [...this.pinned.filter((pinned) => pinned !== from && pinned !== to), to];
       },
       attached: () => this.pinned,
+      attachFilter: () => {},
+      program: () => 0,
       hasProgram: ({ name }: { name: string }) => this.pinned.includes(name),
     };
     const netlink = {

@@ -36,7 +36,10 @@ const OF_ROUTER = 2 ** 31;
 
 export interface UplinkOptions {
   netlink: Pick<Netlink, 'link' | 'routeTo' | 'links' | 'addresses' | 'routes'>;
-  object: Pick<DatapathObject, 'attach' | 'detach' | 'rename' | 'attached' | 'hasProgram' | 'maps'>;
+  object: Pick<
+    DatapathObject,
+    'attach' | 'attachFilter' | 'program' | 'detach' | 'rename' | 'attached' | 'hasProgram' | 'maps'
+  >;
   /** Whether the kernel supports tcx. Otherwise the programs are tc filters. */
   tcx: boolean;
   log: Log;
@@ -167,14 +170,14 @@ export class Uplinks {
     log.info(kind, { name, ...(ipv4 !== undefined && { ipv4 }), ...(ipv6 !== undefined && { ipv6 }) });
   }
 
-  /** Gives weir0 the program for multicast. */
-  async #attachHostDevice(links: readonly Link[]): Promise<void> {
+  /** Gives weir0 the program for multicast. It has few packets, so a filter is fast enough, and needs no pin. */
+  #attachHostDevice(links: readonly Link[]): void {
     const { object } = this.#options;
     const ifindex = links.find(({ name }) => name === HOST_DEVICE)?.index;
     if (ifindex === undefined) return;
     const device = { name: HOST_DEVICE, ifindex };
     if (this.#hostDevice !== ifindex || !object.hasProgram(device, 'egress'))
-      await object.attach('to_host_device', device, 'egress');
+      object.attachFilter(object.program('to_host_device'), ifindex, 'egress');
     this.#hostDevice = ifindex;
   }
 
