@@ -210,6 +210,7 @@ test('fail2ban bans and unbans with the action, also the client of an open SSH c
   const connect = "net.connect({ port: 22, host: '203.0.113.6', localAddress: '203.0.113.5' })";
   host.machine.background([process.execPath, '-e', `net.createServer().listen(22, () => ${connect})`]);
   await until('the connection is open', async () => (await host.run(['ss', '-tn'])).includes('203.0.113.5'));
+  await host.run(['ip', 'address', 'delete', '203.0.113.5/32', 'dev', 'lo']); // no list blocks the host itself
   assert.match((await host.attemptWeir('block', 'add', '203.0.113.5')).stderr, /SSH connection/);
   const start = async (): Promise<void> => {
     host.machine.background([...client, '-f', 'start']);

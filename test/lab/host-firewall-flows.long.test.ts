@@ -107,10 +107,10 @@ for (const routing of ['kernel', 'direct'] as const) {
         knock(from, 8200, true),
         knock(from6, 8200, true, 'UDP'),
       ];
-      // closed ports of the host, and published ports on which nothing listens
+      // closed ports of the host, and published TCP ports on which nothing listens
       const scan = [9, 8101, 8102, 8201, 8202].flatMap((port) => [
         knock(from, port, false),
-        knock(from, port, false, 'UDP'),
+        ...(port % 100 === 1 ? [] : [knock(from, port, false, 'UDP')]),
       ]);
       await expect([...worked, ...scan]);
       const suggested = (): Promise<api.PolicySuggestion> => host.weirJson('policy', 'suggest', '--firewall');

@@ -54,8 +54,8 @@ const long = segment.payload(Buffer.alloc(1460));
 
 for (const way of WAYS) {
   const outside = inputOn(way, sharedRig());
-  /** A reply goes to netfilter without this address, and gets its hop limit there. */
-  const shown = way === 'stack' ? { destination: NO_MAC } : {};
+  /** A reply goes to netfilter without MAC addresses, and gets its hop limit there. */
+  const shown = way === 'stack' ? { destination: NO_MAC, source: NO_MAC } : {};
   const ttl = way === 'direct' ? 63 : 64;
   runCases(
     [

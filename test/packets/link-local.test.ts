@@ -35,8 +35,14 @@ const reply = packetFrom(web, GATEWAY).tcp({ sourcePort: 80, destinationPort: OU
 
 for (const way of WAYS) {
   const outside = inputOn(way, sharedRig());
-  /** A reply goes to netfilter without this address, and gets its hop limit there. */
-  const shown = way === 'stack' ? { destination: NO_MAC } : {};
+  /** A reply goes to netfilter with the client's device in place of MAC addresses, and gets its hop limit there. */
+  const shown = (ifindex: number): object => {
+    const source = Buffer.alloc(6);
+    source.writeUInt32LE(ifindex);
+    return way === 'stack'
+      ? { destination: NO_MAC, source: source.toString('hex').match(/../g)!.join(':') }
+      : {};
+  };
   runCases(
     [
       {
@@ -61,10 +67,11 @@ for (const way of WAYS) {
         given: published([outside, call]),
         packet: reply,
         verdict: 'redirect',
-        becomes: packetFrom(web, GATEWAY)
-          .ethernet(shown)
-          .ip({ source: HOST, destination: CLIENT, ttl: way === 'direct' ? 63 : 64 })
-          .tcp({ sourcePort: PORT, destinationPort: 5000, flags: 'SA' }),
+        becomes: (rig) =>
+          packetFrom(web, GATEWAY)
+            .ethernet(shown(rig.ifindex(uplink.name)))
+            .ip({ source: HOST, destination: CLIENT, ttl: way === 'direct' ? 63 : 64 })
+            .tcp({ sourcePort: PORT, destinationPort: 5000, flags: 'SA' }),
         events: ['trace TO_NETWORK egress'],
         check: (rig) => {
           const links = [...rig.maps.ct.entries()].map(([, { link }]) => link);

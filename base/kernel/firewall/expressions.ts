@@ -42,7 +42,7 @@ const META = {
   frame: 19,
   decrypted: 25,
 } as const;
-const HEADER = { network: 1, transport: 2 } as const;
+const HEADER = { link: 0, network: 1, transport: 2 } as const;
 const OPERATOR = { equal: 0, notEqual: 1, less: 2, atMost: 3, atLeast: 5 } as const;
 const CT = { state: 0, direction: 1, status: 2, labels: 13, zone: 17 } as const;
 const STATE = { invalid: 1, established: 2, related: 4, new: 8 } as const;
@@ -358,17 +358,15 @@ export function copyToLoopback(family: Family): Term {
   return [nextHop, immediate(word(LOOPBACK_INDEX), 2), expression('dup', u32be(1, 1), u32be(2, 2))];
 }
 
-/** Sends a copy of an IPv6 packet as the host's own. If the mark is not 0, it is the device. */
+/** Sends a copy of an IPv6 packet as the host's own. Its source MAC address begins with the index of a device, or 0. */
 export const copyToOutput: Term = [
   DESTINATION[6].load(1),
-  meta(META.mark, 2),
+  payload(HEADER.link, 6, 4).load(2),
   expression('dup', u32be(1, 1), u32be(2, 2)),
 ];
 
 /** Lets netfilter track such a copy, which it would otherwise ignore. */
 export const track: Term = [immediate(Buffer.alloc(2)), expression('ct', u32be(2, CT.zone), u32be(4, 1))];
-
-export const clearMark: Term = [immediate(word(0)), expression('meta', u32be(2, META.mark), u32be(3, 1))];
 
 export function setHopLimit(hops: number): Term {
   return overwrite(HEADER.network, 7, Buffer.of(hops), [0, 0, 0]);

@@ -22,9 +22,10 @@ static __always_inline int deliver_output(struct __sk_buff *skb, struct context 
 
 	if (!eth)
 		return DROP_INVALID;
-	__builtin_memset(eth->h_dest, 0, sizeof(eth->h_dest));
+	__builtin_memset(eth, 0, 2 * ETH_ALEN);
 	skb->priority = STACK_OUTPUT;
-	skb->mark = context->delivery.link;
+	/* nft cannot load a rule that takes a device from the mark */
+	__builtin_memcpy(eth->h_source, &context->delivery.link, sizeof(context->delivery.link));
 	trace_forward(context, TRACE_TO_NETWORK);
 	context->outcome.action = bpf_redirect(LOOPBACK_IFINDEX, 0); /* at the ingress, it would lose its priority */
 	return 0;

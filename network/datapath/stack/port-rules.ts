@@ -103,7 +103,7 @@ const REPLY_CHAINS: readonly NftChain[] = [
   {
     name: 'replies-output',
     base: { hook: 'output', type: 'route', priority: BEFORE_RAW },
-    rules: [[IS_OUTPUT, nft.track, nft.clearMark, nft.setHopLimit(HOP_LIMIT), nft.setPriority(0)]],
+    rules: [[IS_OUTPUT, nft.track, nft.setHopLimit(HOP_LIMIT), nft.setPriority(0)]],
   },
 ];
 
