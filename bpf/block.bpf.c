@@ -203,7 +203,9 @@ int block_sent(struct __sk_buff *skb)
 	if (!ip_read(skb, 0, skb->protocol, &headers) || shows_direction(sent->protocol) ||
 	    !ports_read(skb, &headers) || headers.is_later)
 		return TC_ACT_UNSPEC;
-	reply = (struct block_flow){ sent->destination, sent->source, { sent->ports[1], sent->ports[0] }, sent->protocol };
+	reply = (struct block_flow){
+		sent->destination, sent->source, { sent->ports[1], sent->ports[0] }, sent->protocol
+	};
 	if (block_has_rule(HALVES(reply.source), reply.protocol, bpf_ntohs(reply.ports[1]), BLOCK_DIRECT | BLOCK_OPENS))
 		block_expect_reply(&reply);
 	return TC_ACT_UNSPEC;

@@ -281,7 +281,7 @@ int from_loopback(struct __sk_buff *skb)
 		return input_receive(skb);
 	if (skb->priority == STACK_OUTPUT)
 		return output_split(skb);
-	if ( skb->protocol != bpf_htons(ETH_P_IPV6) || !loopback_needs_ipv4(skb))
+	if (skb->protocol != bpf_htons(ETH_P_IPV6) || !loopback_needs_ipv4(skb))
 		return TC_ACT_UNSPEC;
 	return loopback_receive(skb);
 }

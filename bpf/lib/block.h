@@ -68,7 +68,7 @@ static __always_inline bool block_is_current(const struct block_entry *entry)
 }
 
 /* An address as two arguments: global functions take only numbers. */
-#define HALVES(address) \
+#define HALVES(address)                                                                                                \
 	(address).word[0] | (__u64)(address).word[1] << 32, (address).word[2] | (__u64)(address).word[3] << 32
 
 /*

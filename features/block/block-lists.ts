@@ -50,7 +50,7 @@ export class BlockLists {
     await this.store.restore(hasCrowdsec ? [] : [CROWDSEC_LIST]);
   }
 
-  /** Adds entries to a list, which keeps its scope unless the options have one. An entry that it has keeps the later time. */
+  /** Adds entries to a list. An entry that it has keeps the later time. */
   async add(list: string, texts: readonly string[], options: ChangeOptions = {}): Promise<api.BlockChange> {
     this.#requireReadable(list);
     const [prefixes, asked] = [texts.flatMap(parseEntry), parseScope(options)];
@@ -271,11 +271,14 @@ export class BlockLists {
   }
 }
 
-/** Returns the scope of a list after `add`. Options must not change what its other entries block. */
+/** Returns the scope of a list after `add`. The options must be the list's: a ban must not do less than the command asks for. */
 function chooseScope(list: string, former: List, asked: Scope): Scope {
-  if (former.entries.size === 0) return asked;
-  if (dropsAll(asked) || scopeText(asked) === scopeText(former.scope)) return former.scope;
-  throw invalidList(`list ${list} blocks ${scopeText(former.scope)}`, 'choose another one with --list');
+  if (former.entries.size === 0 || scopeText(asked) === scopeText(former.scope)) return asked;
+  if (former.scope.set === true && dropsAll(asked)) return former.scope;
+  throw invalidList(
+    `list ${list} blocks ${scopeText(former.scope)}`,
+    'give its options, or choose another one with --list',
+  );
 }
 
 /** A forgotten --set must not block a whole country. */

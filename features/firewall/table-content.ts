@@ -72,6 +72,7 @@ const HOOKED: readonly NftChain[] = [
     name: 'input',
     base: { hook: 'input', type: 'filter', priority: BEFORE_DNAT },
     rules: [
+      [nft.protocol(TCP), nft.accept], // has no groups, and the lookup of a route is slow
       [nft.isReply, nft.accept],
       [nft.isLocal(nft.DESTINATION), nft.accept],
       ...[to('224.0.0.0/4'), to('ff00::/8'), nft.isTo('broadcast'), nft.isTo('anycast')].map((group) => [
@@ -128,8 +129,8 @@ function bridgeChains({ ownBridges }: TableFacts): NftChain[] {
 const ALWAYS: readonly nft.Rule[] = [
   [nft.state('related'), nft.accept],
   [nft.status('expected'), nft.accept],
-  [nft.ipVersion(4), udp(nft.PORT, 68), nft.ports(nft.SOURCE_PORT, { first: 67, last: 67 }), nft.accept],
-  [to('fe80::/10'), udp(nft.PORT, 546), nft.accept],
+  [udp(nft.PORT, 68), nft.ports(nft.SOURCE_PORT, { first: 67, last: 67 }), nft.ipVersion(4), nft.accept],
+  [udp(nft.PORT, 546), to('fe80::/10'), nft.accept],
 ];
 
 export function firewallTable(facts: TableFacts): TableContent {

@@ -5,7 +5,7 @@ import { type api, describeError } from '../../base/core/index.ts';
 
 /** Where the packages of Debian and Fedora, and a build from source, have its control socket. */
 const SOCKETS = ['/run/bird/bird.ctl', '/run/bird.ctl', '/usr/local/var/run/bird.ctl'];
-const CONFIGURATIONS = ['/etc/bird/bird.conf', '/etc/bird.conf'];
+const CONFIGURATIONS = ['/etc/bird/bird.conf', '/etc/bird.conf', '/usr/local/etc/bird.conf'];
 const COMMANDS = ['show protocols', 'show bfd sessions'];
 const ANSWER_MS = 2_000;
 /** The greeting and each answer end with a line that has a space after its code. */
@@ -18,12 +18,15 @@ interface Session {
   isUp: boolean;
 }
 
-/** Returns undefined if the host has no BIRD. */
-export function birdStatus(): Promise<api.Component> | api.Component | undefined {
-  const socket = SOCKETS.find((path) => existsSync(path));
-  if (socket !== undefined)
-    return ask(socket).then(describeSessions, (error: unknown) => silent(describeError(error)));
-  return CONFIGURATIONS.some((path) => existsSync(path)) ? silent(`${SOCKETS[0]} is missing`) : undefined;
+/** Returns the function for the status. It returns undefined if the host has no BIRD, and never had one. */
+export function birdStatus(): () => Promise<api.Component> | api.Component | undefined {
+  let socket: string | undefined;
+  return () => {
+    socket = SOCKETS.find((path) => existsSync(path)) ?? socket;
+    if (socket !== undefined)
+      return ask(socket).then(describeSessions, (error: unknown) => silent(describeError(error)));
+    return CONFIGURATIONS.some((path) => existsSync(path)) ? silent(`${SOCKETS[0]} is missing`) : undefined;
+  };
 }
 
 function silent(reason: string): api.Component {

@@ -176,6 +176,7 @@ function describeFloating(
   floating: Floating,
   node: string,
 ): Pick<Subsystem, 'status'> & { floatingHolders: (address: string) => readonly string[] } {
+  const askBird = birdStatus();
   const isRoutedHere = (): boolean =>
     floating.ranges.some(
       ({ announce, hosts }) => announce === 'route' && (hosts.length === 0 || hosts.includes(node)),
@@ -184,7 +185,7 @@ function describeFloating(
     floatingHolders: (address) => floating.list().find((each) => each.address === address)?.hosts ?? [],
     status: {
       floating: () => (floating.isInUse ? floating.status() : undefined),
-      bgp: () => (isRoutedHere() ? birdStatus() : undefined),
+      bgp: () => (isRoutedHere() ? askBird() : undefined),
     },
   };
 }

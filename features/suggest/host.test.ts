@@ -37,6 +37,17 @@ test("few clients of the host keep their addresses and protocols, and weir's por
   );
 });
 
+test('the clients of a DHCP server can renew their leases', () => {
+  const { ingress, notes } = suggest(at(67, ['0.0.0.0'], 17));
+  assert.deepEqual(ingress, [
+    '0.0.0.0:67/udp',
+    '10.0.0.0/8:67/udp',
+    '172.16.0.0/12:67/udp',
+    '192.168.0.0/16:67/udp',
+  ]);
+  assert.match(`${notes}`, /renewals/);
+});
+
 test('many clients from the internet open only their port to the world, and a host of the cluster keeps its item', () => {
   const crowd = many(256, (number) => `198.18.${number}.1`);
   const { ingress, notes } = suggest([

@@ -12,6 +12,10 @@ const ICMP_FAMILIES: Record<number, 'IPv4' | 'IPv6'> = { 1: 'IPv4', 58: 'IPv6' }
 const MAX_PEERS = 16;
 const SUBNET = { 4: 24, 6: 64 } as const;
 export const WORLD = 'world';
+const DHCP_CLIENTS: Record<string, string[]> = {
+  '67/udp': ['10.0.0.0/8', '172.16.0.0/12', '192.168.0.0/16'],
+  '547/udp': ['fe80::/10'],
+};
 
 type Port = Pick<HostClient, 'protocol' | 'port'>;
 type Item = NonNullable<Rule['ingress']>[number];
@@ -48,7 +52,15 @@ function byPort(clients: readonly HostClient[], { isClusterHost }: HostObservati
   }
   return [...ports.values()]
     .toSorted((a, b) => a.port - b.port || a.protocol - b.protocol)
-    .map(({ addresses, ...port }) => ({ ...port, peers: toHostPeers(addresses.toSorted(), isClusterHost) }));
+    .map(({ addresses, ...port }) => ({
+      ...port,
+      peers: [...toHostPeers(addresses.toSorted(), isClusterHost), ...laterPeers(port)],
+    }));
+}
+
+/** Returns the ranges of a DHCP server's clients. They renew from the addresses that they got, and new ones come. */
+function laterPeers(port: Port): HostPeer[] {
+  return (DHCP_CLIENTS[portText(port)] ?? []).map((text) => ({ text, clients: 1 }));
 }
 
 function pingItems({ protocol, port: type, peers }: Allowed): Item[] {
@@ -110,6 +122,12 @@ export function hostSuggestionFor(observations: HostObservations): api.PolicySug
   const gone = inside.filter(isGone).map(({ subject }) => subject);
   const notes = [
     ...wideningNotes([...ports, ...pings]),
+    ...ports
+      .filter((port) => laterPeers(port).length > 0)
+      .map(
+        (port) =>
+          `${portText(port)} is opened to private addresses, for the renewals and new clients of DHCP`,
+      ),
     ...omissionNotes(pings, others),
     ...notesOn([], gone),
   ];

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { start } from './containers.ts';
+import { IMAGE, start } from './containers.ts';
 import { codeBlocksOf } from './document-steps.ts';
 import { EdgeLab, SERVED } from './edge-lab.ts';
 import { HOST, ROUTER, sh, SIDES, WORLD } from './host-stack-lab.ts';
@@ -67,7 +67,11 @@ test('a set admits its addresses, is replaced without its rule, and outlasts the
   assert.match((await host.attemptWeir('block', 'delete', '--all', '--list', 'de')).stderr, /names @de/);
   await load(host, 'de', all, '--set');
   await host.killAgent();
-  await sh(host, 'nft delete table inet weir-firewall');
+  const [set] = /set-de-ipv4-\w+/.exec(await sh(host, 'nft -t list table inet weir-firewall'))!;
+  await sh(host, 'nft delete table inet weir-firewall; nft add table inet weir-firewall');
+  // as an agent leaves it that ends while it writes the set
+  for (const name of [set, `${set}-incomplete`])
+    await sh(host, `nft add set inet weir-firewall ${name} '{ type ipv4_addr; flags interval; }'`);
   assert.match(await host.weir('firewall-table', 'load'), /host firewall loaded/);
   await host.agent();
   await expectOpen([7, 8200]);
@@ -96,6 +100,10 @@ for (const routing of ['kernel', 'direct'] as const)
     assert.match(await host.weir('block', 'check', WORLD[4]), /is blocked only for new inbound connections/);
     await load(host, 'some', Object.values(WORLD), '--ports', '7,8200');
     await expectOpen([8100]);
+    assert.match(
+      (await host.attemptWeir('block', 'add', '203.0.113.1', '--list', 'some')).stderr,
+      /blocks packets to ports 7,8200/,
+    );
     await host.weir('block', 'delete', '--all', '--list', 'some');
   });
 
@@ -295,6 +303,24 @@ test('multicast passes between containers and the sockets of the host, under pol
     );
     await until(`the host answers ${group}`, async () => (await replies(inBox, group, ofBox)) !== '');
   }
+  await host.docker(
+    'network',
+    'create',
+    '-d',
+    'weir',
+    '--subnet',
+    '10.210.8.0/24',
+    '--ipam-driver',
+    'weir',
+    'second',
+  );
+  await host.docker('run', '-d', '--name', 'second', '--network', 'second', IMAGE, 'sleep', '600');
+  assert.equal(
+    await replies([], '224.0.0.251', '10.210.8.1'),
+    address,
+    'avahi sends from one of the gateways',
+  );
+  await host.docker('rm', '-f', 'second');
   await host.weir('firewall', 'set', 'all:7');
   assert.equal(await replies(inBox, '224.0.0.251', address), '');
   await edge.replaceRules([{ endpointSelector: {}, ingressDeny: [{ fromEntities: ['host'] }] }]);

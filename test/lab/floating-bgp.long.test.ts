@@ -118,6 +118,11 @@ bgp.test(
   },
 );
 
+bgp.test('status warns when BIRD has removed its socket, as it does when it stops', async (host) => {
+  await host.run(['rm', '/run/bird.ctl']);
+  await bgpStatus(host, /^warning BIRD does not answer/);
+});
+
 bgp.test('the router has no route once the service has no backend', async () => {
   for (const [at, index] of [1, 2, 2].entries()) await site.hosts[index]!.docker('rm', '-f', `web${at}`);
   await routerUses([]);

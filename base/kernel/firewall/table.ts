@@ -31,6 +31,7 @@ const [TABLE_FLAGS, OWNER] = [2, 2];
 const CHAIN = { hook: 4, type: 7 } as const;
 const HOOK = { number: 1, priority: 2 } as const;
 const NOTHING: Elements = new Map();
+const MESSAGES_PER_PART = 20;
 
 function createChain({ name, base }: NftChain): Step {
   if (base === undefined) return ['newChain', FLAG.create, text(CHAIN_NAME, name)];
@@ -46,7 +47,7 @@ function encodeChain({ rules }: NftChain): Buffer {
   return Buffer.concat(rules.flat(2));
 }
 
-/** Each change is one transaction, with only what differs. Methods throw KernelError. */
+/** Each change takes effect in one transaction, with only what differs. Methods throw KernelError. */
 export class NftTable {
   /** The number of transactions so far. */
   commits = 0;
@@ -82,6 +83,7 @@ export class NftTable {
 
   /** Writes what has changed since the last call. */
   update(content: TableContent): void {
+    for (const set of content.sets) if (set.bounds !== undefined) this.#fill(set);
     const steps = this.#steps(content);
     if (steps.length > 0) {
       commit(this.#open(), this.#name, [['newTable', FLAG.create], ...steps]);
@@ -114,6 +116,24 @@ export class NftTable {
 
   close(): void {
     this.#socket?.close();
+  }
+
+  /**
+   * Writes a large set in parts, before a rule names it. If anybody listens to changes of nf_tables, the kernel holds a
+   * page for each element until the transaction ends. A second set marks it as incomplete meanwhile.
+   */
+  #fill(set: NftSet): void {
+    const mark: NftSet = { name: `${set.name}-incomplete`, key: set.key, elements: NOTHING };
+    const isIncomplete = this.#sets.has(mark.name);
+    if (this.#sets.has(set.name) && !isIncomplete) return;
+    const write = (...steps: Step[]): void =>
+      commit(this.#open(), this.#name, [['newTable', FLAG.create], ...steps]);
+    if (isIncomplete && this.#sets.has(set.name)) write(deleteSet(set.name));
+    write(createSet(set, 0), createSet(mark, 1));
+    this.#sets.set(set.name, NOTHING).set(mark.name, NOTHING);
+    for (const steps = addBounds(set); steps.length > 0;) write(...steps.splice(0, MESSAGES_PER_PART));
+    write(deleteSet(mark.name));
+    this.#sets.delete(mark.name);
   }
 
   /** A table of another version may have sets and chains that cannot be changed into these. */

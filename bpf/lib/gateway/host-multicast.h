@@ -45,6 +45,14 @@ static __always_inline int host_group_receive(struct __sk_buff *skb, struct cont
 	return bpf_redirect(skb->ifindex, BPF_F_INGRESS);
 }
 
+/* Whether the destination is in 224.0.0.0/24 or ff02::/16. Programs such as avahi send there once for each device. */
+static __always_inline bool is_for_link(const struct packet *packet)
+{
+	if (packet->is6)
+		return bpf_ntohl(packet->destination.word[0]) >> 16 == 0xff02;
+	return bpf_ntohl(packet->destination.word[3]) >> 8 == 0xe00000;
+}
+
 /* Returns what weir_multicast has while a datagram of the host is copied; 0 if no network gets it. */
 static __always_inline __u32 host_sender(const struct packet *packet, const struct config *config)
 {
@@ -52,12 +60,14 @@ static __always_inline __u32 host_sender(const struct packet *packet, const stru
 
 	if (packet->is6 ? addr_is_link_local6(&packet->source) : bpf_ntohl(packet->source.word[3]) == config->host4)
 		return MULTICAST_OF_HOST | MULTICAST_FOR_ALL;
-	return first && !addr_is_none(&packet->source) ? MULTICAST_OF_HOST | *first : 0;
+	if (!first || addr_is_none(&packet->source))
+		return 0;
+	return MULTICAST_OF_HOST | (is_for_link(packet) ? MULTICAST_FOR_ALL : *first);
 }
 
 /*
- * A datagram from a gateway's address goes to its network. One from the address that Linux chooses for weir0 goes to all.
- * Returns the tc action.
+ * A datagram from a gateway's address goes to its network. One to a group of the link, or from the address that Linux
+ * chooses for weir0, goes to all. Returns the tc action.
  */
 static __always_inline int host_group_frame(struct __sk_buff *skb)
 {

@@ -34,7 +34,8 @@ static __always_inline int header_to_ipv4(struct __sk_buff *skb, struct packet *
 		const __u16 offset = bpf_ntohs(fragment->offset);
 
 		/* all IPv6 clients have the same source here, so their numbers must not collide */
-		ip.id = (fragment->id ^ fragment->id >> 16) + packet->source.word[3] * 31 + (packet->source.word[3] >> 16);
+		ip.id = (fragment->id ^ fragment->id >> 16) + packet->source.word[3] * 31 +
+			(packet->source.word[3] >> 16);
 		ip.frag_off = bpf_htons(offset >> 3 | (offset & IP6_MORE_FRAGMENTS) * IP_MORE_FRAGMENTS);
 	}
 	ip.ttl = ip6->hop_limit;

@@ -10,12 +10,12 @@
 
 /* What weir's tables say about a packet, in its priority: the host's rules use the mark. */
 enum stack_tag {
-	STACK_PUBLISHED = 0x77000001,  /* forwarded to a published port, or expected by a helper of netfilter */
-	STACK_INPUT = 0x77000002,      /* see input.h */
-	STACK_RESET = 0x77000005,      /* see stray-reset.h */
-	STACK_ACCEPTED = 0x77000006,   /* see input_return */
-	STACK_HIDDEN = 0x77000007,     /* only between two chains (network/datapath/stack/tables.ts) */
-	STACK_OUTPUT = 0x77000008,     /* see output.h */
+	STACK_PUBLISHED = 0x77000001, /* forwarded to a published port, or expected by a helper of netfilter */
+	STACK_INPUT = 0x77000002,     /* see input.h */
+	STACK_RESET = 0x77000005,     /* see stray-reset.h */
+	STACK_ACCEPTED = 0x77000006,  /* see input_return */
+	STACK_HIDDEN = 0x77000007,    /* only between two chains (network/datapath/stack/tables.ts) */
+	STACK_OUTPUT = 0x77000008,    /* see output.h */
 };
 
 /* In the mark: only weir's own rule in the host's firewall has accepted the packet. */

@@ -24,8 +24,8 @@ const PRIORITY = 150;
 const KEPT_SECONDS = 15;
 const BEFORE_DNAT = -140;
 const [TCP, UDP] = [6, 17];
-/** ICMP, IGMP, TCP, ICMPv6 and SCTP: their clients get an answer, or need no rule. */
-const ANSWERED = [1, 2, TCP, 58, 132];
+/** TCP, ICMP, IGMP, ICMPv6 and SCTP: their clients get an answer, or need no rule. */
+const ANSWERED = [TCP, 1, 2, 58, 132];
 /** The clients of DHCP and DHCPv6, and mDNS, which need no rule. */
 const ALWAYS_OPEN: ReadonlySet<number> = new Set([68, 546, 5353]);
 const GROUPS = { 4: '224.0.0.0/4', 6: 'ff00::/8' } as const;
@@ -56,7 +56,7 @@ function senderContent(family: Family, ports: readonly number[]): TableContent {
     nft.isTo('broadcast'),
     nft.within(nft.DESTINATION, parseCidr(GROUPS[family])),
   ];
-  const skipped = [nft.isReply, nft.input('lo'), nft.input(OWN_DEVICES), ...ANSWERED.map(nft.protocol)];
+  const skipped = [...ANSWERED.map(nft.protocol), nft.isReply, nft.input('lo'), nft.input(OWN_DEVICES)];
   const note = nft.remember(set, KEPT_SECONDS);
   return {
     sets: [set, listening],

@@ -103,7 +103,13 @@ async function tracePublished(
       dports: [dport],
     });
     return {
-      ...withStep(toHost, { verdict: 'denied', reason: `${title} without a backend` }),
+      ...withStep(
+        { ...toHost, reason: '' },
+        {
+          verdict: 'denied',
+          reason: `${title} without a backend${ipFamily(frontend.address) === 6 ? ' for IPv6' : ''}`,
+        },
+      ),
       ingress: 'denied',
     };
   }
