@@ -45,7 +45,7 @@ test('the clients of a DHCP server can renew their leases', () => {
     '172.16.0.0/12:67/udp',
     '192.168.0.0/16:67/udp',
   ]);
-  assert.match(`${notes}`, /renewals/);
+  assert.match(String(notes), /renewals/);
 });
 
 test('many clients from the internet open only their port to the world, and a host of the cluster keeps its item', () => {
