@@ -58,3 +58,34 @@ restore_owner() {
     if [[ $EUID == 0 && -e $path ]]; then chown -R --reference="$root" "$path"; fi
   done
 }
+
+# read_architecture ARGUMENT…: sets `architecture` from a leading `--arch NAME`, and `arguments` to the others. The default is
+# `native`, this machine's. Also sets `machine` to the kernel's name of it.
+# shellcheck disable=SC2034 # read by the scripts that source this file
+read_architecture() {
+  native=${HOSTTYPE/x86_64/amd64} native=${native/aarch64/arm64}
+  architecture=$native arguments=("$@")
+  if [[ ${1:-} == --arch ]]; then architecture=${2:-} arguments=("${@:3}"); fi
+  case $architecture in
+  amd64) machine=x86_64 ;;
+  arm64) machine=aarch64 ;;
+  *) fail "weir cannot be built for the architecture \"$architecture\"" "use --arch amd64 or --arch arm64" ;;
+  esac
+}
+
+# read_release: sets `version`, and exports the time that all delivered files get.
+# shellcheck disable=SC2034 # read by the scripts that source this file
+read_release() {
+  version=$(node -p 'require(process.argv[1]).version' "$root/package.json")
+  SOURCE_DATE_EPOCH=${SOURCE_DATE_EPOCH:-$(git -C "$root" log -1 --format=%ct 2>/dev/null || stat -c %Y "$root/package.json")}
+  export SOURCE_DATE_EPOCH
+}
+
+# pack ARGUMENT…: writes a tar archive to standard output that is the same for the same files.
+pack() { tar --create --format=gnu --sort=name --owner=0 --group=0 --numeric-owner --mtime="@$SOURCE_DATE_EPOCH" "$@"; }
+
+# copy_tree DIR: puts the tree of scripts/assemble for `architecture` into the new folder DIR. scripts/release builds it once
+# for all forms, and names it in WEIR_TREE.
+copy_tree() {
+  if [[ -n ${WEIR_TREE:-} ]]; then cp -a "$WEIR_TREE" "$1"; else "$root/scripts/assemble" --arch "$architecture" "$1" >&2; fi
+}
