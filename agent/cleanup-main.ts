@@ -3,17 +3,38 @@ import { describeError, UserError } from '../base/core/index.ts';
 import { cleanUp } from './cleanup.ts';
 import { loadConfig } from './config/config.ts';
 
+const FIREWALL_ONLY = '--firewall-only';
+const EFFECT = `Removes everything that weir created on this host, and prints each change. Stop the agent first.
+It disconnects all containers from weir's networks, and removes these from Docker.
+
+With ${FIREWALL_ONLY}, it only lifts the host firewall and the block lists until the agent starts.`;
+
 /** Returns the help of `weir agent`, which has the same options, for this command. */
 function cleanupHelp(agent: string): string {
-  const effect = 'Removes everything that weir created on this host. Stop the agent first.';
-  return agent.replace('weir agent', 'weir cleanup').replace(/^Runs the daemon.*/m, effect);
+  return agent.replace('weir agent', 'weir cleanup').replace(/^Runs the daemon.*/m, EFFECT);
 }
 
-try {
-  const loaded = loadConfig(process.argv.slice(3));
-  const lines = 'help' in loaded ? [cleanupHelp(loaded.help)] : await cleanUp(loaded.config);
-  process.stdout.write(`${lines.join('\n')}\n`);
-} catch (error) {
+/** Resolves to the errors of single steps. */
+async function run(argv: string[]): Promise<unknown[]> {
+  let hasPrinted = false;
+  const print = (line: string): void => {
+    process.stdout.write(`${line}\n`);
+    hasPrinted = true;
+  };
+  const loaded = loadConfig(argv.filter((word) => word !== FIREWALL_ONLY));
+  if ('help' in loaded) {
+    print(cleanupHelp(loaded.help));
+    return [];
+  }
+  const firewallOnly = argv.includes(FIREWALL_ONLY);
+  const errors = await cleanUp(loaded.config, { firewallOnly, print });
+  if (!hasPrinted && errors.length === 0)
+    print(firewallOnly ? 'no host firewall and no block list is in force' : 'nothing to remove');
+  return errors;
+}
+
+process.stdout.on('error', () => {}); // the removal continues if its reader has ended
+for (const error of await run(process.argv.slice(3)).catch((failure: unknown) => [failure])) {
   process.stderr.write(`weir cleanup: ${describeError(error)}\n`);
   process.exitCode = error instanceof UserError ? 2 : 1;
 }

@@ -1,9 +1,11 @@
-/** Removes weir from a host: devices, routes, rules, BPF pins, sysctls, sockets and state. Idempotent. */
+/** Removes weir from a host: Docker's networks, devices, routes, rules, BPF pins, sysctls, sockets and state. Idempotent. */
 import { existsSync, readdirSync, rmdirSync, rmSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { HostError, isListening } from '../base/core/index.ts';
-import { apiSocket, STORE_FILE } from '../base/feature/index.ts';
+import { apiSocket } from '../base/feature/index.ts';
 import { lockFolder } from '../base/kernel/index.ts';
+import { blockFeature } from '../features/block/feature.ts';
+import { firewallFeature } from '../features/firewall/feature.ts';
 import { USER_SOCKET } from './api/user-socket.ts';
 import type { AgentConfig } from './config/settings.ts';
 import { FEATURES } from './features.ts';
@@ -11,28 +13,38 @@ import { FEATURES } from './features.ts';
 /** Error codes of rmdir for a folder that is not empty or is a mount point. */
 const NOT_REMOVABLE = new Set(['ENOTEMPTY', 'EEXIST', 'EBUSY']);
 
+export interface CleanUpOptions {
+  /** Only lifts the host firewall and the block lists, until the agent starts. */
+  firewallOnly: boolean;
+  /** Gets one line for each change. */
+  print: (line: string) => void;
+}
+
 /**
- * Returns one line per removed item. Throws HostError AGENT_RUNNING if an agent listens on the API socket or uses the
- * datapath.
+ * Resolves to the errors of the features. One failure does not stop the others, but the files stay for another attempt.
+ * Throws HostError AGENT_RUNNING if an agent listens on the API socket or uses the datapath.
  */
-export async function cleanUp(config: AgentConfig): Promise<string[]> {
+export async function cleanUp(config: AgentConfig, options: CleanUpOptions): Promise<unknown[]> {
+  const { firewallOnly, print } = options;
   const api = apiSocket(config);
   const pins = join(config.bpffs, 'weir');
   if (await isListening(api)) throw agentRunning(`listens on ${api}`);
   using lock = existsSync(pins) ? lockFolder(pins) : undefined;
   if (lock === undefined && existsSync(pins)) throw agentRunning(`uses the datapath in ${pins}`);
-  const lines: string[] = [];
-  for (const feature of FEATURES.toReversed()) lines.push(...((await feature.cleanUp?.(config)) ?? []));
-  removeFiles(config.runDir, [
-    basename(api),
-    USER_SOCKET,
-    ...FEATURES.flatMap(({ runFiles = [] }) => runFiles),
-  ]);
-  removeFiles(
-    config.stateDir,
-    FEATURES.flatMap(({ stateFiles = [] }) => stateFiles),
-  );
-  return [...lines, ...[api, join(config.stateDir, STORE_FILE)].map((path) => `${path} removed`)];
+  const errors: unknown[] = [];
+  for (const feature of firewallOnly ? [firewallFeature, blockFeature] : FEATURES.toReversed()) {
+    try {
+      for await (const line of (await feature.cleanUp?.(config)) ?? []) print(line);
+    } catch (error) {
+      errors.push(error);
+    }
+  }
+  if (firewallOnly || errors.length > 0) return errors;
+  const runFiles = [basename(api), USER_SOCKET, ...FEATURES.flatMap((each) => each.runFiles ?? [])];
+  const stateFiles = FEATURES.flatMap((each) => each.stateFiles ?? []);
+  for (const line of [...removeFiles(config.runDir, runFiles), ...removeFiles(config.stateDir, stateFiles)])
+    print(line);
+  return [];
 }
 
 /**
@@ -42,18 +54,22 @@ function agentRunning(where: string): HostError {
   return new HostError('AGENT_RUNNING', `an agent ${where}`, { hint: 'stop it first' });
 }
 
-/** Removes weir's files from a folder, and the folder itself if it is empty then. */
-function removeFiles(folder: string, patterns: readonly string[]): void {
-  if (!existsSync(folder)) return;
+/** Removes weir's files from a folder, and the folder itself if it is empty then. Returns a line for each. */
+function removeFiles(folder: string, patterns: readonly string[]): string[] {
+  if (!existsSync(folder)) return [];
   const isOwn = (name: string): boolean =>
     patterns.some((pattern) =>
       pattern.endsWith('*') ? name.startsWith(pattern.slice(0, -1)) : name === pattern,
     );
-  for (const name of readdirSync(folder).filter(isOwn))
-    rmSync(join(folder, name), { recursive: true, force: true });
+  const paths = readdirSync(folder)
+    .filter(isOwn)
+    .map((name) => join(folder, name));
+  for (const path of paths) rmSync(path, { recursive: true, force: true });
   try {
     rmdirSync(folder);
+    paths.push(folder);
   } catch (error) {
     if (!NOT_REMOVABLE.has((error as NodeJS.ErrnoException).code ?? '')) throw error;
   }
+  return paths.map((path) => `${path} removed`);
 }

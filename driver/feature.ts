@@ -1,5 +1,4 @@
 /** Docker as a container runtime, and the commands on networks, which Docker may own. */
-import { rmSync } from 'node:fs';
 import { defineSubsystem, type Feature } from '../base/feature/index.ts';
 import {
   datapathSubsystem,
@@ -8,6 +7,7 @@ import {
   networksSubsystem,
 } from '../network/feature.ts';
 import { NetworkCommands } from './network-routes.ts';
+import { removeDockerNetworks } from './remove-networks.ts';
 import type { DockerConfig } from './settings.ts';
 import { ownNetworksSubsystem } from './subsystems/client.ts';
 import { dockerEventsSubsystem } from './subsystems/events.ts';
@@ -33,10 +33,9 @@ export const networkCommandsSubsystem = defineSubsystem({
 
 export const dockerFeature: Feature<DockerConfig> = {
   subsystems: [networkCommandsSubsystem, dockerEventsSubsystem],
-  cleanUp: async (config) => {
-    rmSync(config.pluginSocket, { recursive: true, force: true });
+  async *cleanUp(config) {
     await removeDockerSocket(config);
-    return [`${config.pluginSocket} removed`];
+    yield* removeDockerNetworks(config);
   },
   runFiles: [CALLS_FOLDER],
 };

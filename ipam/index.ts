@@ -8,7 +8,7 @@
  * Caution: networks of earlier versions share one subnet, so the subnet of a pool does not identify its network.
  */
 export type { AddressClaims, AddressOwner, ClaimsSource } from './address-claims.ts';
-export { createIpamDriver } from './ipam-driver.ts';
+export { ADDRESS_SPACES, createIpamDriver, IPAM_CAPABILITIES } from './ipam-driver.ts';
 export type {
   AddressRequest,
   IpamOptions,

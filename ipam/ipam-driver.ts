@@ -16,6 +16,9 @@ const GATEWAY = 'com.docker.network.gateway';
 /** Option with the container's name. */
 const ENDPOINT_NAME = 'com.docker.network.endpoint.name';
 
+export const IPAM_CAPABILITIES = { RequiresMACAddress: false, RequiresRequestReplay: false };
+export const ADDRESS_SPACES = { LocalDefaultAddressSpace: 'local', GlobalDefaultAddressSpace: 'global' };
+
 /** Returns the router for all IpamDriver calls. `pluginHandler` in base describes error responses. */
 export function createIpamDriver(ipam: Ipam, context: PluginContext): Router {
   const router = express.Router();
@@ -31,7 +34,7 @@ function ipamMethods(ipam: Ipam): PluginMethod[] {
     {
       name: 'GetCapabilities',
       bodyless: true,
-      run: () => ({ RequiresMACAddress: false, RequiresRequestReplay: false }),
+      run: () => IPAM_CAPABILITIES,
     },
     {
       name: 'GetDefaultAddressSpaces',
@@ -39,7 +42,7 @@ function ipamMethods(ipam: Ipam): PluginMethod[] {
       run: () => {
         // Called by dockerd when it starts, and by each new leader of a swarm.
         ipam.expectReplay();
-        return { LocalDefaultAddressSpace: 'local', GlobalDefaultAddressSpace: 'global' };
+        return ADDRESS_SPACES;
       },
     },
     { name: 'RequestPool', run: (body) => requestPool(ipam, body) },

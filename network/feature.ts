@@ -1,5 +1,5 @@
 /** The subsystems of the network, with its routes, its metrics and the status of its rules. */
-import { rmSync } from 'node:fs';
+import { existsSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { backgroundTasks } from '../base/core/index.ts';
 import { auditLogSubsystem, defineSubsystem, type Feature, storeSubsystem } from '../base/feature/index.ts';
@@ -40,7 +40,7 @@ export { extensionsSubsystem } from './extensions.ts';
 export { policySubsystem, rollbackSubsystem } from './subsystems/policy.ts';
 export { identitiesSubsystem } from './subsystems/identities.ts';
 
-const DEVICE = /^weir(?:\d+c?|l7|sum|up)$/;
+const DEVICE = /^weir(?:\d+c?|dns|l7|sum|up)$/;
 
 /** `audited` is for other routes that change the policy. */
 export const networkApiSubsystem = defineSubsystem({
@@ -101,17 +101,21 @@ export const networkApiSubsystem = defineSubsystem({
   },
 });
 
-async function removeDatapath(config: NetworkConfig): Promise<string[]> {
+async function* removeDatapath(config: NetworkConfig): AsyncGenerator<string> {
   const netlink = Netlink.open();
   try {
     const devices = netlink.links().filter((link) => DEVICE.test(link.name) && link.kind === 'veth');
-    for (const device of devices) await netlink.deleteLink(device.index);
-    await tearDownHost(netlink);
-    releasePorts(config.masqueradePorts);
-    restoreTcpTracking(config.runDir);
+    for (const { index, name } of devices) {
+      await netlink.deleteLink(index);
+      yield `device ${name} removed`;
+    }
+    yield* await tearDownHost(netlink);
+    yield* releasePorts(config.masqueradePorts);
+    yield* restoreTcpTracking(config.runDir);
     const pins = join(config.bpffs, 'weir');
+    if (!existsSync(pins)) return;
     rmSync(pins, { recursive: true, force: true });
-    return [`${devices.length} devices removed`, `${pins} removed`];
+    yield `eBPF programs and maps in ${pins} removed`;
   } finally {
     netlink.close();
   }

@@ -72,8 +72,8 @@ export function listening(listen: () => Promise<Listener>): Subsystem {
 export interface Feature<Config = HostConfig> {
   /** The agent runs these, and all that they need. */
   subsystems: readonly SubsystemDefinition[];
-  /** For `weir cleanup`: removes what it has left on the host. Idempotent. Returns lines for the user. */
-  cleanUp?: (config: Config) => Promise<string[] | void>;
+  /** For `weir cleanup`: removes what it has left on the host. Idempotent. Has a line for each change. */
+  cleanUp?: (config: Config) => Promise<string[] | void> | AsyncIterable<string>;
   /** What `weir cleanup` then removes from the run folder. A `*` at the end stands for any text. */
   runFiles?: readonly string[];
   /** The same for the state folder. */

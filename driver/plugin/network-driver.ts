@@ -56,12 +56,16 @@ export function createNetworkDriver(options: NetworkDriverOptions): Router {
   return router;
 }
 
+export function driverCapabilities(scope: 'local' | 'global'): object {
+  return { Scope: scope, ConnectivityScope: 'global', GwAllocChecker: true };
+}
+
 type Methods = Record<string, (body: PluginBody) => object | Promise<object>>;
 
 function networkMethods(options: NetworkDriverOptions): Methods {
   const { networks, endpoints, scope = 'local', expected } = options;
   return {
-    GetCapabilities: () => ({ Scope: scope, ConnectivityScope: 'global', GwAllocChecker: true }),
+    GetCapabilities: () => driverCapabilities(scope),
     // Since Docker 28, the only call with the options of a network that comes before the requests for its pools.
     GwAllocCheck: async (body) => {
       await expected?.add(asksForMesh(readDriverOptions(body)));

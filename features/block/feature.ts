@@ -25,6 +25,7 @@ import {
 import { hasFeature } from '../../base/kernel/index.ts';
 import { clusterSettings } from '../../cluster/settings.ts';
 import { datapathSubsystem, extensionsSubsystem } from '../../network/feature.ts';
+import type { NetworkConfig } from '../../network/settings.ts';
 import { spanSubsystem } from '../span/feature.ts';
 import { BlockLists } from './block-lists.ts';
 import { Bouncer } from './crowdsec/bouncer.ts';
@@ -32,6 +33,7 @@ import { Dropper } from './dropper/dropper.ts';
 import type { Needed } from './exemptions.ts';
 import { BLOCK_FOLDER } from './list-files.ts';
 import type { ListStore } from './list-store.ts';
+import { liftLists } from './load-at-boot.ts';
 import { blockSettings } from './settings.ts';
 import { StoredLists } from './stored-lists.ts';
 
@@ -222,4 +224,8 @@ async function logged(
   return result;
 }
 
-export const blockFeature: Feature = { subsystems: [blockSubsystem], stateFiles: [BLOCK_FOLDER] };
+export const blockFeature: Feature<NetworkConfig> = {
+  subsystems: [blockSubsystem],
+  cleanUp: liftLists,
+  stateFiles: [BLOCK_FOLDER],
+};

@@ -31,14 +31,7 @@ export async function loadAtBoot({ stateDir, bpffs }: Folders): Promise<string[]
   mkdirSync(pins, { recursive: true });
   using lock = lockFolder(pins);
   if (lock === undefined) return undefined;
-  const dropper = new Dropper({
-    bpffs,
-    tcx: hasFeature('tcx'),
-    xdp: false,
-    uplinks: () => [],
-    cluster: () => ({ hosts: new Map(), ranges: [] }),
-    frontends: () => [],
-  });
+  const dropper = dropperWithoutAgent(bpffs);
   const lists = [...all.values()];
   // the surroundings of the last boot have the needs
   const surroundings = dropper.survey(
@@ -58,4 +51,22 @@ export async function loadAtBoot({ stateDir, bpffs }: Folders): Promise<string[]
       hint: 'import or delete that list when the agent runs',
     });
   return existsSync(join(pins, 'block')) ? dropper.devices : undefined;
+}
+
+/** Takes the lists out of the kernel, and keeps their files. Resolves to a line if any was in force. */
+export async function liftLists({ bpffs }: Pick<Folders, 'bpffs'>): Promise<string[]> {
+  if (!existsSync(join(bpffs, 'weir', 'block'))) return [];
+  await dropperWithoutAgent(bpffs).remove();
+  return ['block lists lifted: their addresses can reach this host'];
+}
+
+function dropperWithoutAgent(bpffs: string): Dropper {
+  return new Dropper({
+    bpffs,
+    tcx: hasFeature('tcx'),
+    xdp: false,
+    uplinks: () => [],
+    cluster: () => ({ hosts: new Map(), ranges: [] }),
+    frontends: () => [],
+  });
 }

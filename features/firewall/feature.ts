@@ -1,10 +1,11 @@
 /** The firewall of this host: its table, its flows and its commands. */
 import { type api, describeError, type Log, type Task } from '../../base/core/index.ts';
 import { defineSubsystem, type Feature } from '../../base/feature/index.ts';
-import { type LoggedPacket, readPacketLog } from '../../base/kernel/index.ts';
+import { type LoggedPacket, readChains, readPacketLog } from '../../base/kernel/index.ts';
 import { clusterSubsystem, meshSettingsSubsystem, questionsSubsystem } from '../../cluster/feature.ts';
 import type { Cluster } from '../../cluster/index.ts';
 import { dockerSubsystem } from '../../driver/feature.ts';
+import { HOST_CLIENTS_TABLE, HOST_FIREWALL_TABLE } from '../../network/datapath/index.ts';
 import {
   datapathSubsystem,
   endpointsSubsystem,
@@ -229,8 +230,14 @@ export function describeHost(config: { nodeName: string; nodeLabels: string[]; e
 export const firewallFeature: Feature = {
   subsystems: [hostFlowsSubsystem, firewallCommandsSubsystem],
   cleanUp: async () => {
+    const names = readChains().flatMap(({ family, table }) =>
+      table.startsWith(HOST_FIREWALL_TABLE) || table === HOST_CLIENTS_TABLE ? `${family} ${table}` : [],
+    );
     new FirewallTable().write(undefined);
     removeClientTables();
+    if (names.length === 0) return [];
+    const tables = [...new Set(names)].join(', ');
+    return [`host firewall lifted: the ports that it has closed are open (tables ${tables} removed)`];
   },
   stateFiles: [`${FIREWALL_FILE}*`],
 };

@@ -32,7 +32,7 @@ import type { FloatingPorts } from '../../network/service/index.ts';
 import { hostHealthSubsystem, spanSubsystem } from '../span/feature.ts';
 import { birdStatus } from './bird.ts';
 import { FloatingCommands, RANGE_QUESTION } from './commands.ts';
-import { AddressView, Devices, removeFloatingAddresses } from './devices.ts';
+import { AddressView, Devices, EDGE_DEVICE, removeFloatingAddresses } from './devices.ts';
 import { type Ask, REPORT_QUESTION } from './exchange.ts';
 import { Floating } from './floating.ts';
 import { RangeCheck } from './range-check.ts';
@@ -224,7 +224,7 @@ export const handoverSubsystem = defineSubsystem({
     const handover = new Handover({ datapath, isLost, runDir, log, supervisor });
     return {
       serve: () => {
-        if (health === undefined) return restoreTcpTracking(runDir);
+        if (health === undefined) return void restoreTcpTracking(runDir);
         datapath.floating.onChange.add(() => handover.update());
         health.onChange.add(() => handover.update());
         handover.update();
@@ -272,6 +272,11 @@ export const floatingFeature: Feature = {
   // before the datapath goes: without it, they would lead to all ports of the host
   cleanUp: async () => {
     const netlink = Netlink.open();
-    await removeFloatingAddresses(netlink).finally(() => netlink.close());
+    const hadDevice = netlink.link(EDGE_DEVICE) !== undefined;
+    const count = await removeFloatingAddresses(netlink).finally(() => netlink.close());
+    return [
+      ...(count > 0 ? [`floating addresses removed: ${count}`] : []),
+      ...(hadDevice ? [`device ${EDGE_DEVICE} removed`] : []),
+    ];
   },
 };

@@ -352,7 +352,12 @@ for (const gigabytes of variants([1, 5.5]))
 function cleanUp(bpffs: string, folder: string): { status: number | null; stderr: string } {
   const main = fileURLToPath(new URL('../../bundle/cleanup.js', import.meta.url));
   const places = ['--state-dir', join(folder, 'state'), '--run-dir', join(folder, 'run')];
-  const socket = ['--plugin-socket', join(folder, 'plugin.sock')];
+  const socket = [
+    '--plugin-socket',
+    join(folder, 'plugin.sock'),
+    '--docker-socket',
+    join(folder, 'docker.sock'),
+  ];
   const command = [main, 'cleanup', '--bpffs', bpffs, ...places, ...socket];
   const { status, stderr } = spawnSync(process.execPath, command, { encoding: 'utf8' });
   return { status, stderr };

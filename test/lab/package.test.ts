@@ -9,6 +9,7 @@ import { join } from 'node:path';
 import { eventually } from '../../base/core/wait.test-support.ts';
 import { BootedMachine, NEEDS_SYSTEMD } from './booted-machine.ts';
 import { CHECKOUT } from './host.ts';
+import { differences, hostSnapshot } from './host-snapshot.ts';
 import { importImage } from './image.ts';
 import { isLong } from './lab-test.ts';
 import { run, until } from './run.ts';
@@ -19,6 +20,9 @@ const INSTALL = ['apt-get', 'install', '-y', '--reinstall', '--no-install-recomm
 /** Files of the development build in dist/ that a package must not contain. */
 const TEST_CODE =
   /\/dist\/(test|bench)\/|test-support|\.test\.|fakes?\b|sample|golden|schema-check|assert-empty/;
+
+const UPLINK = `ip link add eth0 up type veth peer name lan0; ip link set lan0 up
+  ip address add 192.0.2.2/24 dev eth0; ip route add default via 192.0.2.1`;
 
 const LONG = isLong ? NEEDS_SYSTEMD : { skip: 'runs with --long' };
 
@@ -40,6 +44,10 @@ before(
 after(async () => {
   await machine?.[Symbol.asyncDispose]();
 });
+
+function sh(script: string): Promise<string> {
+  return machine.run(['sh', '-ec', script], { timeoutMs: 240_000 });
+}
 
 function docker(...command: string[]): Promise<string> {
   return machine.run(['docker', ...command]);
@@ -149,7 +157,6 @@ test(
 );
 
 test('the host firewall is loaded before the network, also if the agent cannot start', LONG, async () => {
-  const sh = (script: string): Promise<string> => machine.run(['sh', '-ec', script]);
   await sh('command -v nft || apt-get install -y --no-install-recommends nftables');
   await sh(
     `echo '{nodeSelector: {}, ingress: [{fromEntities: [cluster]}]}' >/host.yaml; weir policy import /host.yaml`,
@@ -174,21 +181,29 @@ test('the host firewall is loaded before the network, also if the agent cannot s
   await sh('systemctl start weir docker');
 });
 
+test('apt remove lifts the firewall and the block lists, says so, and keeps the traffic', LONG, async () => {
+  await sh(`${UPLINK}; weir block add 203.0.113.9; test -d /sys/fs/bpf/weir/block`);
+  const output = await sh('apt-get remove -y weir');
+  assert.match(output, /host firewall lifted[^]*block lists lifted[^]*apt purge weir/);
+  assert.notEqual((await machine.attempt(['systemctl', 'is-active', 'weir'])).code, 0);
+  assert.doesNotMatch(await sh('nft list tables; ls /sys/fs/bpf/weir'), /weir-firewall|block/);
+  await ping('-c', '1', '-w', '10');
+});
+
 test(
-  'apt remove stops the agent, lists the networks that need it, and does not interrupt traffic',
+  'an installation after apt remove has the networks, the firewall and the block lists',
   LONG,
   async () => {
-    const output = await machine.run(['apt-get', 'remove', '-y', 'weir']);
-    assert.match(output, new RegExp(`Docker networks: ${NETWORK}`));
-    assert.notEqual((await machine.attempt(['systemctl', 'is-active', 'weir'])).code, 0);
-    assert.doesNotMatch(await machine.run(['nft', 'list', 'tables']), /weir-firewall/);
-    await ping('-c', '1', '-w', '10');
+    await machine.run(INSTALL, { timeoutMs: 480_000 });
+    await docker('run', '--rm', '--network', NETWORK, 'lab', 'ping', '-c', '1', '-w', '10', 'server');
+    assert.match(await sh('nft list tables; ls /sys/fs/bpf/weir'), /weir-firewall[^]*block/);
+    await sh('test ! -e /usr/lib/weir-removed; apt-get remove -y weir');
   },
 );
 
-test('apt purge removes everything', LONG, async () => {
+test('apt purge after apt remove removes everything', LONG, async () => {
   const proxy = await proxyPid();
-  await machine.run(['apt-get', 'purge', '-y', 'weir']);
+  assert.match(await sh('apt-get purge -y weir'), new RegExp(`Docker network ${NETWORK} removed`));
   await until(
     'the proxy has ended',
     async () => (await machine.attempt(['test', '-e', `/proc/${proxy}`])).code !== 0,
@@ -209,4 +224,42 @@ test('apt purge removes everything', LONG, async () => {
     found.split('\n').filter((path) => path !== '' && isOwn(path)),
     [],
   );
+});
+
+test('a host that has used many features is after apt purge as before the installation', LONG, async () => {
+  await sh('docker rm -f $(docker ps -aq)');
+  await machine.powerOff();
+  await machine.boot();
+  await sh(UPLINK);
+  const fresh = await hostSnapshot(machine);
+  await machine.run(INSTALL, { timeoutMs: 480_000 });
+  const create = 'docker network create --driver weir --ipam-driver weir';
+  await sh(`echo 'masquerade-ports: 2000-40000' >>/etc/weir/weir.yaml; systemctl stop weir; weir cleanup
+    systemctl start weir; weir cluster init
+    ${create} --ipv6 one; ${create} two; weir network create three; weir cni install three
+    docker run -d --restart always --name web --network one -p 8080:80 -l 'weir.ingress=world:80 GET /' lab sleep 3600
+    docker run -d --name out --network two -l weir.egress=example.com:443 lab sleep 3600
+    docker create --name idle --network two lab true
+    weir firewall set all:22; weir firewall mode audit; weir block add 203.0.113.9
+    weir floating add lan 192.0.2.100`);
+  const used = differences(fresh, await hostSnapshot(machine)).join('\n');
+  for (const name of ['weir-vxlan', 'weirsum', 'weir-clients', 'etcd', 'haproxy', '/opt/cni', '2000-40000'])
+    assert.ok(used.includes(name), name);
+  const output = await sh('apt-get purge -y weir');
+  for (const line of [
+    'container idle disconnected from two',
+    'Docker network one removed',
+    'device weir-vxlan removed',
+    'table ip weir removed',
+  ])
+    assert.ok(output.includes(line), `${line} in:\n${output}`);
+  await sh('docker kill web out');
+  await eventually(async () => assert.deepEqual(differences(fresh, await hostSnapshot(machine)), []));
+  await sh('systemctl restart docker');
+  assert.doesNotMatch(
+    await sh('journalctl _SYSTEMD_INVOCATION_ID=$(systemctl show -P InvocationID docker)'),
+    /locate plugin|connect to plugin/,
+  );
+  await machine.run(INSTALL, { timeoutMs: 480_000 });
+  await sh(`${create} one; docker run --rm --network one lab true`);
 });

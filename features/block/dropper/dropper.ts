@@ -150,7 +150,7 @@ export class Dropper {
   /** Replaces the entries. `scopes` describe their groups. Without entries and XDP, removes everything from the kernel. */
   async enforce(groups: Groups, scopes: readonly Scope[], surroundings: Surroundings): Promise<void> {
     const isEmpty = [...groups.values()].every((entries) => entries.at(bootSeconds()).size === 0);
-    if (isEmpty && !this.#options.xdp) return this.#remove();
+    if (isEmpty && !this.#options.xdp) return this.remove();
     const effective = this.#effective(groups, surroundings.exemptions);
     const loaded = this.#loadWithRoom(effective.get(0) ?? Entries.NONE);
     const rules = scopeRules(scopes, this.frontends);
@@ -287,7 +287,8 @@ export class Dropper {
     return failures;
   }
 
-  async #remove(): Promise<void> {
+  /** Removes everything from the kernel. */
+  async remove(): Promise<void> {
     this.#devices = [];
     if (!existsSync(this.#folder)) return;
     for (const hook of Object.values(this.#open().hooks)) await hook.keepOnly([]);

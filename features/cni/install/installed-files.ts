@@ -4,7 +4,7 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmdirSync
 import { dirname, join } from 'node:path';
 import { writeDurably } from '../../../base/core/index.ts';
 
-/** In --state-dir. Each line has a SHA-256 or `folder`, a space and a path. The package's postrm reads it too. */
+/** In --state-dir. Each line has a SHA-256 or `folder`, a space and a path. */
 const LIST = 'cni-files';
 const FOLDER = 'folder';
 

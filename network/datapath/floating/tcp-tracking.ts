@@ -18,10 +18,11 @@ export function relaxTcpTracking(runDir: string): void {
 }
 
 /** Reverts `relaxTcpTracking`. Idempotent. Throws KernelError. */
-export function restoreTcpTracking(runDir: string): void {
-  if (!existsSync(join(runDir, MARKER))) return;
+export function restoreTcpTracking(runDir: string): string[] {
+  if (!existsSync(join(runDir, MARKER))) return [];
   ensureSysctl(LIBERAL, '0');
   rmSync(join(runDir, MARKER));
+  return [`${LIBERAL} set to 0`];
 }
 
 /** Returns a warning for `weir status` if a setting keeps connections from moving to this host. */

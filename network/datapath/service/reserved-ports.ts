@@ -49,9 +49,10 @@ export function reservePorts(range: PortRange, before?: PortRange): void {
 }
 
 /** Releases the range that `reservePorts` reserved. */
-export function releasePorts(range: PortRange): void {
+export function releasePorts(range: PortRange): string[] {
   const present = readSysctl(RESERVED_PORTS) ?? '';
   const left = withoutRange(present, range).join(',');
-  // an empty value would be ignored, an empty line clears the list
-  if (left !== present) writeSysctl(RESERVED_PORTS, `${left}\n`);
+  if (left === present) return [];
+  writeSysctl(RESERVED_PORTS, `${left}\n`); // an empty value would be ignored, an empty line clears the list
+  return [`${RESERVED_PORTS} set to "${left}"`];
 }

@@ -1,7 +1,8 @@
 /** Makes the host's stack forward the traffic of weir's containers, and nothing more than before. */
 import { ensureSysctl, listSysctls, readSysctl, writeSysctl } from '../../../base/kernel/index.ts';
 import type { Chain } from '../../../base/kernel/index.ts';
-import { removeAcceptRule } from './accept-rule.ts';
+import { ACCEPT_CHAIN, removeAcceptRule } from './accept-rule.ts';
+import { TABLE } from './marks.ts';
 import { removeTables } from './own-tables.ts';
 
 /** Linux has no switch for the IPv6 forwarding of single devices before version 6.17. */
@@ -36,13 +37,22 @@ export function enableIpv4Forwarding(devices: readonly string[]): void {
   for (const device of unforwardedDevices(devices)) writeSysctl(ipv4Setting(device), FOR_WEIR);
 }
 
-/** Removes all of weir's firewall rules. Idempotent. Throws KernelError. */
-export function removeStackRules(chains: readonly Chain[]): void {
-  if (ipv6Forwarding() === 'for weir') setIpv6Forwarding('0');
+/** Removes all of weir's firewall rules, and returns a line for each change. Idempotent. Throws KernelError. */
+export function removeStackRules(chains: readonly Chain[]): string[] {
   const devices = listSysctls('net.ipv4.conf').filter((device) => !['all', 'default'].includes(device));
-  for (const device of forwardedForWeir(devices, false)) writeSysctl(ipv4Setting(device), '0');
+  const settings = forwardedForWeir(devices, false).map(ipv4Setting);
+  for (const setting of settings) writeSysctl(setting, '0');
+  if (ipv6Forwarding() === 'for weir') {
+    setIpv6Forwarding('0');
+    settings.push(IPV6_FORWARDING);
+  }
   removeAcceptRule(chains);
   removeTables(chains, ['ip', 'ip6', 'inet']);
+  const removed = chains.flatMap(({ family, table, name }) => {
+    if (table === TABLE) return `table ${family} ${table} removed`;
+    return name === ACCEPT_CHAIN ? `chain ${family} ${table} ${name} removed` : [];
+  });
+  return [...settings.map((setting) => `${setting} set to 0`), ...new Set(removed)];
 }
 
 /** Whether a chain drops forwarded IPv4 packets by default. */

@@ -137,14 +137,18 @@ function reserveSubnets(netlink: Netlink, wanted: ReadonlySet<string>): void {
     if (!known.has(destination)) netlink.addRoute({ destination, ifindex, metric: RESERVING_METRIC });
 }
 
-/** Removes everything that `setUp` created, the firewall rules and the tc filters of the datapath. */
-export async function tearDownHost(netlink: Netlink): Promise<void> {
-  removeFormerRoutes(netlink);
-  for (const route of containerRoutes(netlink)) netlink.deleteRoute(route);
+/** Removes everything that `setUp` created, the firewall rules and the tc filters. Resolves to a line for each change. */
+export async function tearDownHost(netlink: Netlink): Promise<string[]> {
+  const lines = removeFormerRoutes(netlink) ? ['routing table 210 and its rules removed'] : [];
+  const routes = containerRoutes(netlink);
+  for (const route of routes) netlink.deleteRoute(route);
+  if (routes.length > 0) lines.push('routes to the subnets of containers removed');
   for (const name of [HOST_DEVICE, OVERLAY_DEVICE, MESH_DEVICE, ...WIREGUARD_DEVICES]) {
     const link = netlink.link(name);
-    if (link !== undefined) await netlink.deleteLink(link.index);
+    if (link === undefined) continue;
+    await netlink.deleteLink(link.index);
+    lines.push(`device ${name} removed`);
   }
   for (const { index } of netlink.links()) detachAllClsact(index);
-  removeStackRules(readChains());
+  return [...lines, ...removeStackRules(readChains())];
 }

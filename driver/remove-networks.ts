@@ -1,0 +1,112 @@
+/** Removes weir's networks from Docker, for `weir cleanup`. dockerd waits minutes for a driver that no longer exists. */
+import { existsSync, readdirSync, readFileSync, renameSync, rmdirSync, rmSync } from 'node:fs';
+import { basename, dirname, join } from 'node:path';
+import express, { type Express } from 'express';
+import { createLog, describeError, HostError, type Log, pluginHandler } from '../base/core/index.ts';
+import { STORE_FILE } from '../base/feature/index.ts';
+import { openEmbeddedStore } from '../base/kvstore/index.ts';
+import { ADDRESS_SPACES, IPAM_CAPABILITIES } from '../ipam/index.ts';
+import { isOfDocker, Networks } from '../network/endpoint/index.ts';
+import { type Docker, Dockerode } from './client/dockerode.ts';
+import { nameAmong } from './client/running-containers.ts';
+import { createPluginApp } from './plugin/app.ts';
+import { driverCapabilities } from './plugin/network-driver.ts';
+import { listenForDocker } from './plugin/plugin-socket.ts';
+import type { DockerConfig } from './settings.ts';
+
+/** Time for each answer of dockerd, which systemd may start for the first request. */
+const ANSWER_MS = 120_000;
+/** Errors of a connection to a dockerd that does not run. */
+const NOT_RUNNING = new Set(['ENOENT', 'ECONNREFUSED']);
+const RELEASES = [
+  'NetworkDriver.RevokeExternalConnectivity',
+  'NetworkDriver.Leave',
+  'NetworkDriver.DeleteEndpoint',
+  'NetworkDriver.DeleteNetwork',
+  'NetworkDriver.EndpointOperInfo',
+  'IpamDriver.ReleaseAddress',
+  'IpamDriver.ReleasePool',
+];
+
+/**
+ * Disconnects the containers and removes the networks. Yields a line for each change, and for networks that stay.
+ * Throws HostError DOCKER_NETWORKS_LEFT.
+ * @error DOCKER_NETWORKS_LEFT `weir cleanup` could not remove weir's networks from Docker. Repair or restart Docker,
+ * and run it again.
+ */
+export async function* removeDockerNetworks(config: DockerConfig): AsyncGenerator<string> {
+  const log = createLog({ level: 'error', format: config.logFormat });
+  await using _driver = await serveReleases(config, log);
+  const docker = new Dockerode({ socketPath: config.dockerSocket, timeout: ANSWER_MS });
+  const driver = basename(config.pluginSocket, '.sock');
+  try {
+    for (const { Id, Name, Driver, IPAM, Scope, ConfigOnly } of await docker.listNetworks()) {
+      if (ConfigOnly || (Driver !== driver && IPAM?.Driver !== driver)) continue;
+      // a manager would remove it from all nodes
+      if (Scope !== 'local') yield `Docker network ${Name} stays: it belongs to the swarm`;
+      else yield* removeNetwork(docker, Id, Name);
+    }
+  } catch (error) {
+    if (!NOT_RUNNING.has((error as NodeJS.ErrnoException).code ?? ''))
+      throw new HostError('DOCKER_NETWORKS_LEFT', `remove Docker's networks: ${describeError(error).trim()}`);
+    const names = (await storedNetworks(config, log)).join(' ');
+    if (names !== '')
+      yield `Docker does not run, so it keeps weir's networks, which delay its start. Then run: docker network rm ${names}`;
+  }
+}
+
+async function* removeNetwork(docker: Docker, id: string, name: string): AsyncGenerator<string> {
+  // Docker knows the network of a container that has never started only by name
+  for (const { Id, Names } of await docker.listContainers({ all: true, filters: { network: [id, name] } })) {
+    await docker.getNetwork(name).disconnect({ Container: Id, Force: true });
+    yield `container ${nameAmong(Names)} disconnected from ${name}`;
+  }
+  await docker.getNetwork(id).remove();
+  yield `Docker network ${name} removed`;
+}
+
+/** Returns the names of Docker's networks in the agent's store; none if it is damaged. */
+async function storedNetworks({ stateDir }: DockerConfig, log: Log): Promise<string[]> {
+  const file = join(stateDir, STORE_FILE);
+  const store = existsSync(file) ? await openEmbeddedStore({ file, log }).catch(() => undefined) : undefined;
+  if (store === undefined) return [];
+  const networks = new Networks({ records: store, now: () => 0 });
+  await networks.load().finally(() => store.close());
+  return networks
+    .list()
+    .filter(isOfDocker)
+    .map(({ id, name }) => name ?? id);
+}
+
+/** Returns a driver that agrees to each removal, and creates nothing. */
+function releasingDriver({ scope }: DockerConfig, log: Log): Express {
+  const answers: Record<string, object> = {
+    ...Object.fromEntries(RELEASES.map((name) => [name, {}])),
+    // dockerd keeps these answers, also for an agent that starts later
+    'NetworkDriver.GetCapabilities': driverCapabilities(scope),
+    'IpamDriver.GetCapabilities': IPAM_CAPABILITIES,
+    'IpamDriver.GetDefaultAddressSpaces': ADDRESS_SPACES,
+  };
+  const router = express.Router();
+  for (const [name, answer] of Object.entries(answers))
+    router.post(`/${name}`, pluginHandler({ name, bodyless: true, run: () => answer }, { log }));
+  return createPluginApp({ networkDriver: router, ipamDriver: express.Router(), log });
+}
+
+/** A socket that systemd keeps open is moved aside meanwhile, because a call would start the agent. */
+async function serveReleases(config: DockerConfig, log: Log): Promise<AsyncDisposable> {
+  const path = config.pluginSocket;
+  const aside = `${path}.kept`;
+  const isKept = existsSync(path) && readFileSync('/proc/net/unix', 'utf8').includes(` ${path}\n`);
+  const created = [dirname(path), dirname(dirname(path))].filter((folder) => !existsSync(folder));
+  if (isKept) renameSync(path, aside);
+  else rmSync(path, { recursive: true, force: true });
+  const listener = await listenForDocker(releasingDriver(config, log), path);
+  return {
+    async [Symbol.asyncDispose]() {
+      await listener.close();
+      if (isKept) renameSync(aside, path);
+      for (const folder of created) if (readdirSync(folder).length === 0) rmdirSync(folder);
+    },
+  };
+}
