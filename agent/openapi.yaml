@@ -2326,6 +2326,12 @@ components:
         server: { type: string, x-checks: { maxLength: 32768 } }
         ca: { type: string, description: PEM, x-checks: { maxLength: 32768 } }
         token: { type: string, x-checks: { maxLength: 32768 } }
+        tokenFile:
+          {
+            type: string,
+            description: "A path on the agent's host at which token is renewed",
+            x-checks: { maxLength: 1024 },
+          }
         servicesOnly: { type: boolean }
         nodeName: { type: string, x-checks: { maxLength: 253 } }
         subnets: { type: array, items: { type: string }, x-checks: { maxItems: 2, items: { maxLength: 64 } } }

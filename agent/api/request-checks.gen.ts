@@ -69,6 +69,7 @@ const KubernetesInstallRequest = c.object({
   server: c.text(1, 32768),
   ca: c.text(1, 32768),
   token: c.text(1, 32768),
+  tokenFile: c.text(1, 1024),
   servicesOnly: c.orNull(c.boolean),
   nodeName: c.text(1, 253),
   subnets: c.orNull(c.list(c.text(1, 64), undefined, 2)),

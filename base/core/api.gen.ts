@@ -798,6 +798,8 @@ export interface KubernetesInstallRequest {
   /** PEM */
   ca?: string;
   token?: string;
+  /** A path on the agent's host at which token is renewed */
+  tokenFile?: string;
   servicesOnly?: boolean;
   nodeName?: string;
   subnets?: string[];

@@ -1,5 +1,5 @@
 /** weir kubernetes: makes this host a node of Kubernetes, or lets its containers use Services. */
-import { readFile } from 'node:fs/promises';
+import { readFile, stat } from 'node:fs/promises';
 import { resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Command, Option } from 'commander';
@@ -61,6 +61,7 @@ async function installRequest(options: InstallOptions): Promise<api.KubernetesIn
     server,
     ca: await read('--ca-file', caFile),
     token: await read('--token-file', tokenFile),
+    ...((await stat(tokenFile)).isFile() && { tokenFile: resolve(tokenFile) }),
   };
 }
 
@@ -106,7 +107,7 @@ function addInstall(group: Command, context: Context): void {
     )
     .option('--server <url>', 'address of the API server, not its ClusterIP')
     .option('--ca-file <file>', "certificate of the cluster's authority")
-    .option('--token-file <file>', "token of weir's service account")
+    .option('--token-file <file>', "token of weir's service account; read again when it is renewed")
     .option('--node-name <name>', 'name of this node (default: the node with an address of this host)')
     .option(
       '--subnet <cidr>',

@@ -72,12 +72,12 @@ const NODE_FIELDS = ['nodeName', 'binDir', 'confDir', 'subnets'] as const;
 /** Throws UserError REQUEST_INVALID for fields that do not fit together. */
 function checked(request: api.KubernetesInstallRequest): api.KubernetesInstallRequest {
   const has = (key: keyof typeof request): boolean => request[key] !== undefined;
-  if (has('kubeconfig') ? TOKEN_FIELDS.some(has) : !TOKEN_FIELDS.every(has))
+  if (has('kubeconfig') ? TOKEN_FIELDS.some(has) || has('tokenFile') : !TOKEN_FIELDS.every(has))
     throw badRequest('$ needs either kubeconfig, or server, ca and token');
   const ofNode = NODE_FIELDS.find(has);
   if (request.servicesOnly === true && ofNode !== undefined)
     throw badRequest(`$.${ofNode} is not possible with servicesOnly`);
-  requireAbsolutePaths(request, ['kubeconfig', 'binDir', 'confDir']);
+  requireAbsolutePaths(request, ['kubeconfig', 'tokenFile', 'binDir', 'confDir']);
   return { servicesOnly: false, subnets: [], ...request };
 }
 

@@ -104,6 +104,56 @@ describe('weir kubernetes install', { skip: NO_KUBERNETES }, () => {
     assert.equal((await install(host, ...(await kube.flagsOfAccount('weir')))).code, 0);
   });
 
+  test('a renewed token is read, and the first one applies while the file is gone', async (host) => {
+    const file = pathIn(host, 'token');
+    const secrets = '/api/v1/namespaces/kube-system/secrets';
+    const renew = async (name: string): Promise<void> => {
+      await kube.request('POST', secrets, { metadata: { name } });
+      const bound = ['--bound-object-kind=Secret', `--bound-object-name=${name}`];
+      writeFileSync(file, await kube.kubectl('create', 'token', 'weir', '-n', 'kube-system', ...bound));
+    };
+    const account = await kube.flagsOfAccount('weir');
+    await renew('first');
+    assert.equal((await install(host, ...account, '--token-file', file)).code, 0);
+    rmSync(file);
+    await host.killAgent();
+    await host.agent();
+    await shows(host, 'kubernetes', /^ok/);
+    await kube.request('DELETE', `${secrets}/first`);
+    await kube.stopApiServer(); // it caches tokens, and does not end their watches
+    await kube.startApiServer();
+    await shows(host, 'kubernetes', /^warning: .*Unauthorized/);
+    await renew('second');
+    await shows(host, 'kubernetes', /^ok/);
+  });
+
+  test('port 10256 answers as that of kube-proxy, also for a node that is about to be deleted', async (host) => {
+    const curl = ['curl', '-s', '--noproxy', '*', '-o', '/dev/null', '-w', '%{http_code}'];
+    const answers = async (port: number, wanted: string): Promise<void> => {
+      const ask = (path: string) => host.attempt([...curl, `http://${ADDRESS}:${port}/${path}`]);
+      const codes = async () =>
+        (await Promise.all(['healthz', 'livez', 'other'].map(ask))).map(({ stdout }) => stdout);
+      await until(`port ${port} answers ${wanted}`, async () => (await codes()).join() === wanted);
+    };
+    const program = join(KUBE_BIN, 'kube-proxy');
+    const flags = [`--kubeconfig=${kube.kubeconfig}`, '--hostname-override=node1', '--oom-score-adj=0'];
+    const proxy = host.machine.background([
+      program,
+      ...flags,
+      '--conntrack-max-per-core=0',
+      '--healthz-bind-address=0.0.0.0:10257',
+    ]);
+    proxy.stderr?.resume();
+    for (const port of [10256, 10257]) await answers(port, '200,200,404');
+    await kube.kubectl('taint', 'node', 'node1', 'ToBeDeletedByClusterAutoscaler=1:NoSchedule');
+    for (const port of [10256, 10257]) await answers(port, '503,200,404');
+    await kube.kubectl('taint', 'node', 'node1', 'ToBeDeletedByClusterAutoscaler-');
+    await answers(10256, '200,200,404');
+    proxy.kill('SIGKILL');
+    await exitCode(proxy);
+    await host.attempt([program, '--cleanup']);
+  });
+
   test('another CNI configuration that comes first is a failure', async (host) => {
     const other = pathIn(host, 'cni/net.d/00-other.conflist');
     writeFileSync(other, '{"name": "other"}');

@@ -1,5 +1,5 @@
 /** Reads the address of the API server and the credentials for it from a kubeconfig file. */
-import { readFileSync } from 'node:fs';
+import { readFileSync, statSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
 import { UserError, yaml } from '../../../base/core/index.ts';
 
@@ -9,6 +9,8 @@ export interface Credentials {
   /** Options of Node's TLS. */
   tls: { ca?: Buffer; cert?: Buffer; key?: Buffer; servername?: string };
   token?: string;
+  /** The absolute path at which `token` is renewed. */
+  tokenFile?: string;
 }
 
 type Section = Partial<Record<string, unknown>>;
@@ -51,12 +53,50 @@ function readCredentials(cluster: Section, user: Section, folder: string): Crede
     pem(user, 'client-certificate'),
     pem(user, 'client-key'),
   ];
-  const token = (file(user['tokenFile'])?.toString() ?? asText(user['token'])).trim();
-  if (token === '' && cert === undefined)
+  const bearer = readToken(user, folder);
+  if (bearer.token === undefined && cert === undefined)
     throw new Error('its user needs a token or a client certificate; weir runs no program for credentials');
   const servername = asText(cluster['tls-server-name']);
   const tls = Object.entries({ ca, cert, key, servername }).filter(([, value]) => Boolean(value));
-  return { server, tls: Object.fromEntries(tls), ...(token !== '' && { token }) };
+  return { server, tls: Object.fromEntries(tls), ...bearer };
+}
+
+/** With both `token` and `tokenFile`, the first is a copy that applies while the file has no renewal of it. */
+function readToken(user: Section, folder: string): Pick<Credentials, 'token' | 'tokenFile'> {
+  const copy = asText(user['token']).trim();
+  if (asText(user['tokenFile']) === '') return copy === '' ? {} : { token: copy };
+  const tokenFile = resolve(folder, asText(user['tokenFile']));
+  const token =
+    copy === '' ? readFileSync(tokenFile, 'utf8').trim() : (renewedToken(tokenFile, copy) ?? copy);
+  return token === '' ? {} : { token, tokenFile };
+}
+
+/**
+ * Returns the token in a file if it can replace `former`. The file of an installation may be deleted later, created
+ * again by another user, or used for another account.
+ */
+export function renewedToken(path: string, former: string): string | undefined {
+  try {
+    const stats = statSync(path);
+    if (!stats.isFile() || ![0, process.getuid?.()].includes(stats.uid)) return undefined;
+    const token = readFileSync(path, 'utf8').trim();
+    return isToken(token) && tokenSubject(token) === tokenSubject(former) ? token : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+export function isToken(text: string): boolean {
+  return /^[!-~]+$/.test(text);
+}
+
+/** Returns the account of a JSON Web Token; undefined for other tokens. */
+function tokenSubject(token: string): unknown {
+  try {
+    return asSection(JSON.parse(Buffer.from(token.split('.')[1] ?? '', 'base64url').toString()))['sub'];
+  } catch {
+    return undefined;
+  }
 }
 
 /** Returns an entry of `clusters`, `contexts` or `users`. Without a name, it must be the only one. */

@@ -195,3 +195,17 @@ test('a kubeconfig without a verified server or usable credentials is refused', 
       ({ cause }: Error) => reason.test(String(cause)),
     );
 });
+
+test('a stored token is replaced only by a file with a token of the same account', () => {
+  const jwt = (sub: string, signature: string): string =>
+    `e30.${Buffer.from(JSON.stringify({ sub })).toString('base64url')}.${signature}`;
+  const [first, second] = [jwt('weir', 'first'), jwt('weir', 'second')];
+  const tokenWith = (tokenFile: string): string | undefined =>
+    readKubeconfig(kubeconfigOf(root, { server: 'https://192.0.2.1' }, { token: first, tokenFile })).token;
+  const cases = { [`${second}\n`]: second, '': first, 'two words': first, [jwt('other', 'third')]: first };
+  for (const [content, wanted] of Object.entries(cases)) {
+    writeFileSync(join(root, 'renewed'), content);
+    assert.equal(tokenWith('renewed'), wanted);
+  }
+  for (const path of ['missing', '.']) assert.equal(tokenWith(path), first);
+});

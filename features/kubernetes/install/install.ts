@@ -12,7 +12,7 @@ import {
   writeDurably,
 } from '../../../base/core/index.ts';
 import { POD_NETWORK } from '../../../base/identity/index.ts';
-import { type Credentials, readKubeconfig } from '../client/kubeconfig.ts';
+import { type Credentials, isToken, readKubeconfig, renewedToken } from '../client/kubeconfig.ts';
 import { type Access, checkAccess } from './access.ts';
 import { findKubeProxy } from './kube-proxy.ts';
 import { chooseNodeName } from './nodes.ts';
@@ -64,7 +64,11 @@ export async function install(
     hasOwnToken: credentials !== given,
     subnets: [...(facts.network?.pools ?? [])],
     files,
-    warnings: [...problems.map(([, message]) => message), ...missingLoopback(files)],
+    warnings: [
+      ...problems.map(([, message]) => message),
+      ...missingLoopback(files),
+      ...unreadRenewal(credentials),
+    ],
   };
 }
 
@@ -101,6 +105,13 @@ async function store(folder: string, credentials: string, settings: object): Pro
     `${JSON.stringify({ kubeconfig, ...settings })}\n`,
     0o600,
   );
+}
+
+function unreadRenewal({ token = '', tokenFile }: Credentials): string[] {
+  if (tokenFile === undefined || renewedToken(tokenFile, token) !== undefined) return [];
+  return [
+    `the agent uses a copy of the token: it reads a renewed one from ${tokenFile} only if it sees that file, and root owns it`,
+  ];
 }
 
 function missingLoopback(files: readonly api.CniFile[]): string[] {
@@ -162,7 +173,7 @@ function podNetworkSpec(subnets: readonly string[]): api.NetworkSpec {
   return { name: POD_NETWORK, subnets: [...subnets], options };
 }
 
-// Takes the credentials of a request, and turns them into a kubeconfig that names no other file.
+// Takes the credentials of a request, and turns them into a kubeconfig that needs no other file.
 
 /** Throws UserError KUBECONFIG_INVALID. */
 export function credentialsIn({
@@ -170,17 +181,23 @@ export function credentialsIn({
   server = '',
   ca = '',
   token = '',
+  tokenFile,
 }: api.KubernetesInstallRequest): Credentials {
   if (kubeconfig !== undefined) return readKubeconfig(kubeconfig);
   const url = URL.canParse(server) ? new URL(server) : undefined;
   if (url?.protocol !== 'https:' || url.username + url.password + url.search + url.hash !== '')
     throw invalid('--server is no plain https:// URL', 'write one such as https://192.0.2.1:6443');
   if (!isCertificate(ca)) throw invalid('--ca-file has no certificate', 'give a PEM file such as ca.crt');
-  if (!/^[!-~]+$/.test(token.trim())) throw invalid('--token-file has no token', 'give a file with one line');
-  return { server: url, tls: { ca: Buffer.from(ca) }, token: token.trim() };
+  if (!isToken(token.trim())) throw invalid('--token-file has no token', 'give a file with one line');
+  return {
+    server: url,
+    tls: { ca: Buffer.from(ca) },
+    token: token.trim(),
+    ...(tokenFile !== undefined && { tokenFile }),
+  };
 }
 
-export function formatKubeconfig({ server, tls, token }: Credentials): string {
+export function formatKubeconfig({ server, tls, token, tokenFile }: Credentials): string {
   const name = 'weir';
   const cluster = {
     server: server.href.replace(/\/$/, ''),
@@ -189,6 +206,7 @@ export function formatKubeconfig({ server, tls, token }: Credentials): string {
   };
   const user = {
     token,
+    tokenFile,
     'client-certificate-data': tls.cert?.toString('base64'),
     'client-key-data': tls.key?.toString('base64'),
   };

@@ -6,10 +6,13 @@ export interface KubernetesNode {
   name: string;
   addresses: string[];
   isReady: boolean;
+  /** Whether it is being deleted, so that load balancers should stop using it. */
+  isLeaving?: true;
 }
 
 interface NodeObject {
-  metadata: { name: string };
+  metadata: { name: string; deletionTimestamp?: string };
+  spec?: { taints?: { key: string }[] };
   status?: {
     addresses?: { type: string; address: string }[];
     conditions?: { type: string; status: string }[];
@@ -20,11 +23,13 @@ export const NODES: Kind<KubernetesNode> = {
   name: 'nodes',
   path: '/api/v1/nodes',
   reduce(object) {
-    const { metadata, status: { addresses = [], conditions = [] } = {} } = object as NodeObject;
+    const { metadata, spec, status: { addresses = [], conditions = [] } = {} } = object as NodeObject;
+    const isTainted = spec?.taints?.some(({ key }) => key === 'ToBeDeletedByClusterAutoscaler') === true;
     return {
       name: metadata.name,
       addresses: addresses.flatMap(({ type, address }) => (type.endsWith('IP') ? address : [])),
       isReady: conditions.some(({ type, status }) => type === 'Ready' && status === 'True'),
+      ...((isTainted || metadata.deletionTimestamp !== undefined) && { isLeaving: true }),
     };
   },
 };

@@ -1,11 +1,11 @@
 /** Keeps the balancer equal to the Services of the view. The work for a change does not depend on the number of Services. */
-import type { Server, ServerResponse } from 'node:http';
-import { type api, describeError, http, ipFamily, Listeners, type Log } from '../../../base/core/index.ts';
+import { type api, describeError, ipFamily, Listeners, type Log } from '../../../base/core/index.ts';
 import { POD_NETWORK } from '../../../base/identity/index.ts';
 import type { BalancedPort, Balancer } from '../../../network/datapath/index.ts';
 import type { FloatingFrontend } from '../../../network/service/index.ts';
 import type { Change, Collection } from '../client/collection.ts';
 import type { View } from '../client/view.ts';
+import { NODES } from '../install/nodes.ts';
 import { Addresses, type AddressFacts } from './addresses.ts';
 import { type BackendSources, type Candidate, listCandidates } from './backends.ts';
 import { Claims } from './claims.ts';
@@ -15,6 +15,7 @@ import {
   floatingService,
   wishedAddresses,
 } from './floating-addresses.ts';
+import { HealthPorts, NodeHealth } from './health.ts';
 import { ENDPOINT_SLICES, type EndpointSlice, type Service, SERVICES } from './kinds.ts';
 import { NOTHING, type Plan, planService, type PlanSources, portKey, type Subject } from './plan.ts';
 import { PortWriter } from './port-writer.ts';
@@ -23,8 +24,6 @@ import { Problems } from './problems.ts';
 /** Limits the work of `retry` while a map is full. */
 const MAX_RETRIES = 200;
 const PROTOCOLS = { tcp: 'TCP', udp: 'UDP', sctp: 'SCTP' } as const;
-const IDLE_MS = 10_000;
-const MAX_CONNECTIONS = 64;
 
 export interface ServicesOptions extends Pick<PlanSources, 'hasContainer' | 'isFree'> {
   view: Pick<View, 'watch' | 'event' | 'request'>;
@@ -40,6 +39,8 @@ export class Services {
   readonly onFloating = new Listeners();
   readonly floating: FloatingAddresses;
   readonly health = new HealthPorts();
+  /** Undefined on a host that is no node. */
+  readonly nodeHealth: NodeHealth | undefined;
   readonly #options: ServicesOptions;
   readonly #services: Collection<Service>;
   readonly #slices: Collection<EndpointSlice>;
@@ -59,6 +60,13 @@ export class Services {
     const { view, nodeName, log } = options;
     const services = (this.#services = view.watch(SERVICES));
     this.#slices = view.watch(ENDPOINT_SLICES);
+    if (nodeName !== undefined) {
+      const nodes = view.watch(NODES);
+      this.nodeHealth = new NodeHealth(() => ({
+        healthy: this.isKnown,
+        nodeEligible: nodes.get(nodeName)?.isLeaving !== true,
+      }));
+    }
     this.#writer = new PortWriter(options.balancer);
     const problemsOf = (reason: string): Problems =>
       new Problems({ view: nodeName === undefined ? undefined : view, reason, log });
@@ -106,6 +114,7 @@ export class Services {
   close(): void {
     this.#sources = undefined;
     this.health.close();
+    this.nodeHealth?.close();
   }
 
   get isKnown(): boolean {
@@ -145,6 +154,7 @@ export class Services {
     if (!this.isKnown)
       return { state: 'warning', message: 'waiting for Services and EndpointSlices of the API server' };
     const problems = Object.values(this.#problems).flatMap((each) => each.list());
+    if (this.nodeHealth?.problem !== undefined) problems.push(this.nodeHealth.problem);
     const { size } = this.#writer.written;
     const message = [`${size} ${size === 1 ? 'Service' : 'Services'}`, ...problems].join('; ');
     return { state: problems.length > 0 ? 'warning' : 'ok', message };
@@ -296,77 +306,4 @@ export function listFloatingFrontends(key: string, written: readonly BalancedPor
         : { address, port, protocol, service: floatingService(key), hasBackend };
     }),
   );
-}
-
-interface Entry {
-  health: NonNullable<Plan['health']>;
-  server: Server;
-  problem?: string;
-}
-
-/** Answers on `healthCheckNodePort` as kube-proxy does, so that a load balancer uses only nodes with a backend. */
-export class HealthPorts {
-  /** Called with the key of a Service after `problemOf` has changed. */
-  readonly onChange = new Listeners<[key: string]>();
-  readonly #entries = new Map<string, Entry>();
-
-  /** Opens, changes or closes the port of a Service. Tries again if it could not be opened. */
-  set(key: string, health: Plan['health']): void {
-    const before = this.#entries.get(key);
-    if (before !== undefined && before.health.port === health?.port) {
-      before.health = health;
-      if (before.problem !== undefined) before.server.listen(health.port);
-      return;
-    }
-    before?.server.close().closeAllConnections();
-    if (health === undefined) this.#entries.delete(key);
-    else this.#entries.set(key, this.#open(key, health));
-  }
-
-  problemOf(key: string): string | undefined {
-    return this.#entries.get(key)?.problem;
-  }
-
-  list(): { key: string; port: number }[] {
-    return [...this.#entries].flatMap(([key, { health, server }]) =>
-      server.listening ? { key, port: health.port } : [],
-    );
-  }
-
-  close(): void {
-    for (const key of this.#entries.keys()) this.set(key, undefined);
-  }
-
-  #open(key: string, health: Entry['health']): Entry {
-    const server = http.createServer((_request, response) =>
-      answer(response, key, entry.health.localEndpoints),
-    );
-    const entry: Entry = { health, server };
-    server.maxConnections = MAX_CONNECTIONS;
-    server.setTimeout(IDLE_MS);
-    server.on('listening', () => this.#note(key, entry, undefined));
-    server.on('error', (error) => {
-      if (!server.listening)
-        this.#note(key, entry, `healthCheckNodePort ${health.port}: ${describeError(error)}`);
-    });
-    server.listen(health.port);
-    return entry;
-  }
-
-  #note(key: string, entry: Entry, problem: string | undefined): void {
-    if (entry.problem === problem) return;
-    if (problem === undefined) delete entry.problem;
-    else entry.problem = problem;
-    this.onChange.emit(key);
-  }
-}
-
-function answer(response: ServerResponse, key: string, localEndpoints: number): void {
-  const [namespace, name] = key.split('/');
-  response.writeHead(localEndpoints > 0 ? 200 : 503, {
-    'Content-Type': 'application/json',
-    'X-Content-Type-Options': 'nosniff',
-    'X-Load-Balancing-Endpoint-Weight': localEndpoints,
-  });
-  response.end(JSON.stringify({ service: { namespace, name }, localEndpoints, serviceProxyHealthy: true }));
 }

@@ -59,6 +59,7 @@ export const kubernetesServicesSubsystem = defineSubsystem({
     const stateOf = (): string => JSON.stringify([facts(), floatingRanges.table.ranges]);
     const allFacts = (): AddressFacts => ({ ...facts(), bridges: bridgeSubnets(inputs) });
     const check = (): void => {
+      services.nodeHealth?.listen();
       const state = stateOf();
       if (state === known) return services.retry();
       services.review(allFacts());
