@@ -13,6 +13,7 @@ import {
 } from '../../base/command/index.ts';
 import type { api } from '../../base/core/index.ts';
 import { absolute, fileText } from '../cni/cli.ts';
+import type { PodOptions } from './daemon-set/pod.ts';
 
 const START_MS = 60_000;
 const RETRY_MS = 200;
@@ -94,6 +95,13 @@ function installedText(result: api.KubernetesInstallation): string {
   return files.map(fileText).join('') + lines.map((line) => `${printable(line)}\n`).join('');
 }
 
+/** Resolves to the text for the user after the agent has restarted. */
+async function install(client: Client, body: api.KubernetesInstallRequest): Promise<string> {
+  const result = await client.call('installKubernetes', { body, outcomeHint });
+  await restarted(client);
+  return installedText(result);
+}
+
 function addInstall(group: Command, context: Context): void {
   const { io } = context;
   group
@@ -131,18 +139,33 @@ function addInstall(group: Command, context: Context): void {
       const query = { servicesOnly: options.servicesOnly };
       io.out((await client.call('getKubernetesManifest', { query })).yaml);
       if (body === undefined) return io.err(nextSteps(options));
-      const result = await client.call('installKubernetes', {
-        body,
-        outcomeHint,
-      });
-      await restarted(client);
-      io.err(installedText(result));
+      io.err(await install(client, body));
+    });
+}
+
+function addPod(group: Command, context: Context): void {
+  group
+    .command('pod')
+    .description("be the process of the chart's DaemonSet, which runs an agent on its node")
+    .requiredOption('--node-name <name>', 'name of the node')
+    .requiredOption('--address <ip>', "address of the node in weir's cluster")
+    .requiredOption('--secret <name>', 'Secret through which the nodes form that cluster')
+    .option('--server <url>', 'address of the API server (default: the one that kubelet uses)')
+    .option('--subnet <cidr>', 'as for install', collect)
+    .option('--bin-dir <folder>', 'as for install', absolute)
+    .option('--conf-dir <folder>', 'as for install', absolute)
+    .option('--cleanup', 'remove weir from the node instead')
+    .action(async (options: PodOptions, command: Command) => {
+      const [agent, { runPod }] = [context.client(command), await import('./daemon-set/pod.ts')];
+      const log = (line: string): void => context.io.err(`pod: ${line}\n`);
+      await runPod(options, { agent, log, install: (body) => install(agent, body) });
     });
 }
 
 export function addKubernetes(program: Command, context: Context): void {
   const group = program.command('kubernetes').description('be the network of Kubernetes');
   addInstall(group, context);
+  addPod(group, context);
   group
     .command('uninstall')
     .description('remove the credentials and the CNI configuration; fails while this host has pods')

@@ -1,0 +1,177 @@
+/** The process of the DaemonSet's pod. It keeps an agent on the node, in weir's cluster, and installed for Kubernetes. */
+import type { ChildProcess } from 'node:child_process';
+import { once } from 'node:events';
+import { existsSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { type Client, CommandError, NotRunning, usage } from '../../../base/command/index.ts';
+import { type api, describeError } from '../../../base/core/index.ts';
+import { JOIN_PORT, probePort } from '../../../cluster/index.ts';
+import { ApiClient } from '../client/api.ts';
+import { NODES } from '../install/nodes.ts';
+import { copyTree, hasOwnInstallation, kubeletServer, removeTree, startOnNode } from './host.ts';
+import { Membership, type MembershipOptions } from './membership.ts';
+import { Roster } from './roster.ts';
+
+const ACCOUNT = '/var/run/secrets/kubernetes.io/serviceaccount';
+/** In the node's /run/weir, which the chart mounts at the same path: the token for the agent, and the last installation. */
+const FOLDER = '/run/weir/daemon-set';
+const [TOKEN, INSTALLED] = [`${FOLDER}/token`, `${FOLDER}/installed.json`];
+/** The readiness probe looks for it. */
+const READY = '/tmp/ready';
+const EVERY_MS = { starting: 200, waiting: 2_000, keeper: 5_000, member: 15_000, failing: 10_000 };
+
+export interface PodOptions {
+  nodeName: string;
+  address: string;
+  secret: string;
+  server?: string;
+  subnet?: string[];
+  binDir?: string;
+  confDir?: string;
+  cleanup?: true;
+}
+
+interface Sources {
+  agent: Client;
+  /** Installs weir for Kubernetes, and resolves to the text for the log after the agent's restart. */
+  install: (request: api.KubernetesInstallRequest) => Promise<string>;
+  log: (line: string) => void;
+}
+
+const readAccount = (name: string): string => readFileSync(`${ACCOUNT}/${name}`, 'utf8').trim();
+
+const pause = (ms: number, signal: AbortSignal): Promise<void> => sleep(ms, undefined, { signal }).catch(() => undefined);
+
+function nodeLister(client: ApiClient): MembershipOptions['listNodes'] {
+  return async () => {
+    const list = await client.request('GET', NODES.path);
+    return (list as { items: { metadata: { labels?: object } }[] }).items.map((item) => ({
+      ...NODES.reduce(item),
+      isControlPlane: 'node-role.kubernetes.io/control-plane' in (item.metadata.labels ?? {}),
+    }));
+  };
+}
+
+class Pod {
+  readonly #options: PodOptions;
+  readonly #parts: Sources;
+  readonly #server: string;
+  readonly #membership: Membership;
+  /** Undefined if the node has an agent of its own. */
+  #agent: ChildProcess | undefined;
+  #lastLine = '';
+
+  constructor(options: PodOptions, parts: Sources) {
+    this.#options = options;
+    this.#parts = parts;
+    this.#server = options.server ?? kubeletServer();
+    if (!URL.canParse(this.#server) || !this.#server.startsWith('https://'))
+      throw usage(`the API server ${this.#server} is no https:// URL`, 'write one such as https://192.0.2.1:6443');
+    const client = new ApiClient(() => ({
+      server: new URL(this.#server),
+      tls: { ca: Buffer.from(readAccount('ca.crt')) },
+      token: readAccount('token'),
+    }));
+    this.#membership = new Membership({
+      ...parts,
+      node: options.nodeName,
+      address: options.address,
+      roster: new Roster(client, readAccount('namespace'), options.secret),
+      listNodes: nodeLister(client),
+      admitsHosts: async (address) => (await probePort(address, JOIN_PORT)) === 'open',
+      now: () => performance.now(),
+    });
+  }
+
+  /** Rejects if its agent ends, so that Kubernetes shows and counts that. */
+  async run(stop: AbortSignal): Promise<void> {
+    const failure = new AbortController();
+    const signal = AbortSignal.any([stop, failure.signal]);
+    const ended = once(signal, 'abort');
+    const startAgent = (): void => {
+      copyTree();
+      this.#agent = startOnNode('agent').once('exit', (code, name) => failure.abort(`${name ?? `exit code ${code}`}`));
+    };
+    while (!signal.aborted)
+      await Promise.race([ended, this.#attempt(startAgent).then((ms) => pause(ms, signal))]);
+    if (failure.signal.aborted) throw new CommandError(`the agent has ended with ${failure.signal.reason}`);
+    if (this.#agent?.kill('SIGTERM') === true) await once(this.#agent, 'exit');
+  }
+
+  /** Resolves to the delay of the next attempt. */
+  async #attempt(startAgent: () => void): Promise<number> {
+    try {
+      shareToken();
+      return await this.#step();
+    } catch (error) {
+      if (!(error instanceof NotRunning)) return this.#report(describeError(error), EVERY_MS.failing);
+      rmSync(READY, { force: true });
+      if (this.#agent === undefined && hasOwnInstallation())
+        return this.#report('weir is installed on this node: start its agent, or remove it', EVERY_MS.waiting);
+      if (this.#agent === undefined) startAgent();
+      return EVERY_MS.starting;
+    }
+  }
+
+  async #step(): Promise<number> {
+    const awaited = await this.#membership.enter();
+    if (awaited !== undefined) {
+      rmSync(READY, { force: true });
+      return this.#report(`waiting for ${awaited}`, EVERY_MS.waiting);
+    }
+    await this.#install();
+    writeFileSync(READY, '');
+    const isKeeper = await this.#membership.serve();
+    const ready = this.#agent === undefined ? "ready, with the node's own agent" : 'ready';
+    return this.#report(ready, isKeeper ? EVERY_MS.keeper : EVERY_MS.member);
+  }
+
+  /** An installation restarts the agent, so it is repeated only with other options. One by hand stays as it is. */
+  async #install(): Promise<void> {
+    const { agent, install, log } = this.#parts;
+    const { nodeName, subnet: subnets, binDir, confDir } = this.#options;
+    const wanted = JSON.stringify({ server: this.#server, ca: readAccount('ca.crt'), nodeName, subnets, binDir, confDir });
+    const isCurrent = existsSync(INSTALLED) && readFileSync(INSTALLED, 'utf8') === wanted;
+    if ((await agent.call('getKubernetes')).role === 'node' && (isCurrent || this.#agent === undefined)) return;
+    const request = JSON.parse(wanted) as api.KubernetesInstallRequest;
+    log((await install({ ...request, token: readAccount('token'), tokenFile: TOKEN })).trimEnd());
+    writeFileSync(INSTALLED, wanted);
+  }
+
+  #report(line: string, delayMs: number): number {
+    if (line !== this.#lastLine) this.#parts.log(line);
+    this.#lastLine = line;
+    return delayMs;
+  }
+}
+
+/** kubelet renews the token only inside the pod. */
+function shareToken(): void {
+  mkdirSync(FOLDER, { recursive: true, mode: 0o700 });
+  writeFileSync(`${TOKEN}.new`, readAccount('token'), { mode: 0o600 });
+  renameSync(`${TOKEN}.new`, TOKEN);
+}
+
+async function cleanUp({ log }: Sources, stop: AbortSignal): Promise<void> {
+  if (hasOwnInstallation()) log('weir is installed on this node, and stays');
+  else {
+    copyTree();
+    const [code] = await once(startOnNode('cleanup'), 'exit');
+    if (code !== 0) throw new CommandError('weir cleanup has failed');
+    removeTree();
+    log('removed weir from this node');
+  }
+  writeFileSync(READY, '');
+  // a pod of a DaemonSet that ends is started again
+  while (!stop.aborted) await pause(EVERY_MS.member, stop);
+}
+
+/** Resolves after SIGTERM. Rejects with CommandError. */
+export async function runPod(options: PodOptions, parts: Sources): Promise<void> {
+  if (!existsSync(ACCOUNT) || !existsSync('/host/opt'))
+    throw usage('this command runs only in the pods of the chart', 'on a host, use weir kubernetes install');
+  const stop = new AbortController();
+  process.once('SIGTERM', () => stop.abort());
+  rmSync(READY, { force: true });
+  await (options.cleanup ? cleanUp(parts, stop.signal) : new Pod(options, parts).run(stop.signal));
+}
