@@ -8,15 +8,28 @@ import type { Credentials } from './kubeconfig.ts';
 const REQUEST_MS = 30_000;
 /** Time for which credentials are used before their files are read again. */
 const CREDENTIALS_MS = 5_000;
+const MAX_RETRY_AFTER_MS = 300_000;
 
 /** The server has answered with an error. */
 export class ApiError extends Error {
   readonly status: number;
+  /** The pause that the server asks for; 0 if none. */
+  readonly retryAfterMs: number;
 
-  constructor(status: number, message: string) {
+  /** `retryAfter` is in seconds, or a date of HTTP. */
+  constructor(status: number, message: string, retryAfter: string | number = 0) {
     super(message);
     this.status = status;
+    const ms = /^\d+$/.test(`${retryAfter}`)
+      ? 1000 * Number(retryAfter)
+      : Date.parse(`${retryAfter}`) - Date.now();
+    this.retryAfterMs = ms > 0 ? Math.min(ms, MAX_RETRY_AFTER_MS) : 0;
   }
+}
+
+/** Returns the delay before the next attempt: `usualMs`, unless the server has asked for more. */
+export function retryDelay(error: unknown, usualMs: number): number {
+  return Math.max(usualMs, error instanceof ApiError ? error.retryAfterMs : 0);
 }
 
 export function hasStatus(error: unknown, ...statuses: number[]): boolean {
@@ -44,30 +57,41 @@ export class ApiClient {
 
   /** Returns the JSON of the answer. PATCH sends a merge patch. */
   async request(method: string, path: string, body?: object, signal?: AbortSignal): Promise<unknown> {
-    const stop = new AbortController();
-    const abort = (): void => stop.abort(signal?.reason);
-    const timer = setTimeout(() => stop.abort(new Error('it does not answer')), REQUEST_MS);
-    signal?.addEventListener('abort', abort);
+    const deadline = new Deadline(REQUEST_MS, signal);
     try {
-      signal?.throwIfAborted();
-      return JSON.parse(await text(await this.#send(method, path, body, stop.signal)));
+      return JSON.parse(await text(await this.#send(method, path, body, deadline.signal)));
     } catch (error) {
-      throw stop.signal.aborted ? stop.signal.reason : error;
+      throw deadline.reasonFor(error);
     } finally {
-      clearTimeout(timer);
-      signal?.removeEventListener('abort', abort);
+      deadline.clear();
     }
   }
 
-  /** Yields an empty list when the server has accepted a watch, and then the events that arrive together. */
-  async *watch(path: string, signal: AbortSignal): AsyncGenerator<unknown[]> {
-    const response = await this.#send('GET', path, undefined, signal);
-    yield [];
-    let rest = '';
-    for await (const chunk of response.setEncoding('utf8')) {
-      const lines = `${rest}${chunk}`.split('\n');
-      rest = lines.pop() ?? '';
-      yield lines.filter((line) => line !== '').map((line): unknown => JSON.parse(line));
+  /**
+   * Yields an empty list when the server has accepted a watch, and then the events that arrive together. Rejects if the
+   * server has not ended it soon after `seconds`: a proxy may have lost the watch and kept the connection.
+   */
+  async *watch(path: string, seconds: number, signal: AbortSignal): AsyncGenerator<unknown[]> {
+    const deadline = new Deadline(REQUEST_MS, signal);
+    try {
+      const response = await this.#send(
+        'GET',
+        `${path}&timeoutSeconds=${seconds}`,
+        undefined,
+        deadline.signal,
+      );
+      deadline.set(1000 * seconds + REQUEST_MS);
+      yield [];
+      let rest = '';
+      for await (const chunk of response.setEncoding('utf8')) {
+        const lines = `${rest}${chunk}`.split('\n');
+        rest = lines.pop() ?? '';
+        yield lines.filter((line) => line !== '').map((line): unknown => JSON.parse(line));
+      }
+    } catch (error) {
+      throw deadline.reasonFor(error);
+    } finally {
+      deadline.clear();
     }
   }
 
@@ -102,6 +126,7 @@ export class ApiClient {
     throw new ApiError(
       statusCode,
       messageIn(await text(response).catch(describeError)) || `status ${statusCode}`,
+      response.headers['retry-after'],
     );
   }
 
@@ -110,6 +135,41 @@ export class ApiClient {
     if (this.#known === undefined || at - this.#known.at > CREDENTIALS_MS)
       this.#known = { credentials: this.#read(), at };
     return this.#known.credentials;
+  }
+}
+
+/** A signal that aborts after some time, or together with another one. */
+export class Deadline {
+  readonly #stop = new AbortController();
+  readonly #outer: AbortSignal | undefined;
+  readonly #abort = (): void => this.#stop.abort(this.#outer?.reason);
+  #timer: NodeJS.Timeout | undefined;
+
+  constructor(ms: number, outer: AbortSignal | undefined) {
+    this.#outer = outer;
+    this.set(ms);
+    if (outer?.aborted === true) this.#abort();
+    else outer?.addEventListener('abort', this.#abort);
+  }
+
+  get signal(): AbortSignal {
+    return this.#stop.signal;
+  }
+
+  /** Replaces the time that is left. */
+  set(ms: number): void {
+    clearTimeout(this.#timer);
+    this.#timer = setTimeout(() => this.#stop.abort(new Error('it does not answer')), ms);
+  }
+
+  /** Returns why it has aborted, or else the error. */
+  reasonFor(error: unknown): unknown {
+    return this.signal.aborted ? this.signal.reason : error;
+  }
+
+  clear(): void {
+    clearTimeout(this.#timer);
+    this.#outer?.removeEventListener('abort', this.#abort);
   }
 }
 

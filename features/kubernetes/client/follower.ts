@@ -1,6 +1,6 @@
 /** Lists the objects of one kind, and then watches them. */
 import { describeError } from '../../../base/core/index.ts';
-import { type ApiClient, ApiError, hasStatus } from './api.ts';
+import { type ApiClient, ApiError, hasStatus, retryDelay } from './api.ts';
 import type { Objects } from './collection.ts';
 
 const PAGE = 500;
@@ -9,6 +9,8 @@ const WATCH_SECONDS = 600;
 const [FIRST_RETRY_MS, MAX_RETRY_MS] = [100, 3_000];
 /** Time until a custom resource that is missing is looked for again. */
 const MISSING_MS = 5_000;
+/** Errors within watches from one version after which it is given up. */
+const MAX_FAILURES = 5;
 
 interface Metadata {
   name?: string;
@@ -19,7 +21,7 @@ interface Metadata {
 
 interface WatchEvent {
   type: 'ADDED' | 'MODIFIED' | 'DELETED' | 'BOOKMARK' | 'ERROR';
-  object: { metadata: Metadata; code?: number; message?: string };
+  object: { metadata: Metadata; code?: number; message?: string; details?: { retryAfterSeconds?: number } };
 }
 
 export class Follower<T> {
@@ -31,6 +33,9 @@ export class Follower<T> {
   readonly #api: Pick<ApiClient, 'request' | 'watch'>;
   /** Where the watch continues; undefined if a list is needed. */
   #version: string | undefined;
+  /** Whether the server may have started again since the last watch. */
+  #wasAway = false;
+  #failures = 0;
   #retryMs = FIRST_RETRY_MS;
 
   constructor(objects: Objects<T>, api: Pick<ApiClient, 'request' | 'watch'>, seenAt?: number) {
@@ -42,17 +47,31 @@ export class Follower<T> {
   /** Follows the objects until the watch ends. Resolves to the delay of the next call. Never rejects. */
   async run(signal: AbortSignal): Promise<number> {
     try {
+      if (this.#wasAway && (await this.#isAhead(signal))) this.#version = undefined;
+      this.#wasAway = false;
       this.#version ??= await this.#list(signal);
       await this.#watch(signal);
       return FIRST_RETRY_MS;
     } catch (error) {
-      // the version may be too old, or too new for a server that comes back from a backup and does not say so
-      this.#version = undefined;
+      if (this.#needsList(error)) [this.#version, this.#failures] = [undefined, 0];
+      this.#wasAway ||= !hasStatus(error, 429);
       if (this.objects.kind.isOptional === true && hasStatus(error, 404)) return this.#noteMissing();
       if (!hasStatus(error, 410) || this.#retryMs > FIRST_RETRY_MS) this.problem = describeError(error);
       this.#retryMs = Math.min(2 * this.#retryMs, MAX_RETRY_MS);
-      return this.#retryMs * (0.5 + Math.random() / 2);
+      return retryDelay(error, this.#retryMs * (0.5 + Math.random() / 2));
     }
+  }
+
+  /** After other errors, the watch continues: lists of all nodes would add to the load of a server in trouble. */
+  #needsList(error: unknown): boolean {
+    return hasStatus(error, 404, 410) || error instanceof SyntaxError || this.#failures >= MAX_FAILURES;
+  }
+
+  /** Whether the server has come back from a backup. It would accept the watch, and report nothing. */
+  async #isAhead(signal: AbortSignal): Promise<boolean> {
+    if (this.#version === undefined) return false;
+    const page = await this.#api.request('GET', this.#path({ limit: 1 }), undefined, signal);
+    return Number(this.#version) > Number((page as { metadata: Metadata }).metadata.resourceVersion);
   }
 
   #noteMissing(): number {
@@ -85,32 +104,36 @@ export class Follower<T> {
   }
 
   async #watch(signal: AbortSignal): Promise<void> {
-    const timeoutSeconds = Math.round(WATCH_SECONDS * (0.5 + Math.random() / 2));
-    const path = this.#path({
-      watch: 1,
-      allowWatchBookmarks: 'true',
-      resourceVersion: this.#version,
-      timeoutSeconds,
-    });
-    for await (const events of this.#api.watch(path, signal)) {
-      this.#apply(events as WatchEvent[]);
+    const seconds = Math.round(WATCH_SECONDS * (0.5 + Math.random() / 2));
+    const path = this.#path({ watch: 1, allowWatchBookmarks: 'true', resourceVersion: this.#version });
+    for await (const batch of this.#api.watch(path, seconds, signal)) {
+      const events = batch as WatchEvent[];
+      this.#apply(events.filter(({ type }) => type !== 'ERROR'));
+      const failure = events.find(({ type }) => type === 'ERROR');
+      if (failure !== undefined) this.#fail(failure.object);
       this.#noteCurrent();
       if (events.length > 0) this.#retryMs = FIRST_RETRY_MS;
     }
   }
 
+  #fail({ code = 500, message = 'the watch has failed', details }: WatchEvent['object']): never {
+    if (code !== 429) this.#failures++;
+    throw new ApiError(code, message, details?.retryAfterSeconds);
+  }
+
   #apply(events: readonly WatchEvent[]): void {
+    if (events.length === 0) return;
+    this.#version = undefined; // in case that the update fails halfway
     const changed = new Map<string, T | undefined>();
-    for (const { type, object } of events) {
-      if (type === 'ERROR') throw new ApiError(object.code ?? 500, object.message ?? 'the watch has failed');
-      this.#version = object.metadata.resourceVersion;
+    for (const { type, object } of events)
       if (type !== 'BOOKMARK')
         changed.set(
           objectKey(object.metadata),
           type === 'DELETED' ? undefined : this.objects.kind.reduce(object),
         );
-    }
     this.objects.update(changed);
+    this.#version = events.at(-1)?.object.metadata.resourceVersion;
+    this.#failures = 0;
   }
 
   #path(query: Record<string, string | number | undefined>): string {

@@ -1,3 +1,4 @@
+// own process: it replaces the timers
 /** recorded.json has answers of kube-apiserver 1.34 about namespaces, without `managedFields`. */
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
@@ -9,9 +10,11 @@ import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test, type TestContext } from 'node:test';
-import { setTimeout as sleep } from 'node:timers/promises';
+import { setImmediate, setTimeout as sleep } from 'node:timers/promises';
 import { silentLog, Supervisor } from '../../../base/core/index.ts';
-import type { Change, Kind } from './collection.ts';
+import { ApiClient } from './api.ts';
+import { type Change, type Kind, Objects } from './collection.ts';
+import { Follower } from './follower.ts';
 import { readKubeconfig } from './kubeconfig.ts';
 import { View } from './view.ts';
 
@@ -55,7 +58,9 @@ async function setUp(context: TestContext) {
   const answer = ({ method, url = '', headers }: IncomingMessage, response: ServerResponse): unknown => {
     state.requests.push(`${method} ${url}`);
     if (state.refusal !== 0 || headers.authorization !== 'Bearer t')
-      return response.writeHead(state.refusal || 401).end(JSON.stringify(recorded.forbidden));
+      return response
+        .writeHead(state.refusal || 401, state.refusal === 429 ? { 'Retry-After': 7 } : {})
+        .end(JSON.stringify(recorded.forbidden));
     if (url.includes('watch=1')) return (response.flushHeaders(), state.watches.push(response));
     if (url.endsWith('/shop') || method === 'POST') return response.end(JSON.stringify(recorded.get));
     if (!url.startsWith(`${NAMESPACES.path}?`)) return response.writeHead(404).end('404 page not found\n');
@@ -89,8 +94,70 @@ async function setUp(context: TestContext) {
     view.start();
     return { view, objects, changes, keys: () => Array.from(objects.entries(), ([key]) => key).toSorted() };
   };
-  return { state, open, stopServer, folder };
+  return { state, open, stopServer, folder, kubeconfig };
 }
+
+/** A follower whose runs the test starts. */
+async function setUpFollower(context: TestContext) {
+  const { state, kubeconfig } = await setUp(context);
+  const api = new ApiClient(() => readKubeconfig(kubeconfig));
+  const follower = new Follower(new Objects(NAMESPACES, api), api);
+  const run = (): Promise<number> => follower.run(new AbortController().signal);
+  /** Runs it until `end` has ended its watch. Returns whether it has listed the objects, and the delay. */
+  const watch = async (
+    end: (response: ServerResponse) => void,
+  ): Promise<{ isListed: boolean; ms: number }> => {
+    state.requests.length = state.watches.length = 0;
+    follower.problem = 'not accepted yet';
+    const running = run();
+    while (follower.problem !== undefined) await setImmediate();
+    end(state.watches[0]!);
+    return { ms: await running, isListed: state.requests.some((line) => line.includes('limit=500')) };
+  };
+  return { state, follower, run, watch };
+}
+
+function eventLines(...events: object[]): string {
+  return events.map((event) => `${JSON.stringify(event)}\n`).join('');
+}
+
+function added(resourceVersion: string): object {
+  return { type: 'ADDED', object: { metadata: { name: 'new', resourceVersion, labels: { team: 'b' } } } };
+}
+
+test('a watch continues without a list after errors, and waits as long as the server asks', async (context) => {
+  const { state, follower, run, watch } = await setUpFollower(context);
+  const busy = { type: 'ERROR', object: { code: 429, details: { retryAfterSeconds: 9 } } };
+  const first = await watch((response) => response.end(eventLines(added('5'), busy)));
+  assert.deepEqual([first, follower.objects.get('new')], [{ ms: 9000, isListed: true }, { team: 'b' }]);
+  state.refusal = 429;
+  assert.equal(await run(), 7000);
+  state.refusal = 503;
+  await run();
+  state.refusal = 0;
+  for (let round = 0; round < 2; round++) {
+    assert.equal((await watch((response) => response.destroy())).isListed, false);
+    assert.match(state.requests.at(-1) ?? '', /resourceVersion=5&/);
+  }
+});
+
+test('lists again if the server is behind the watch, or fails in it again and again', async (context) => {
+  const { follower, watch } = await setUpFollower(context);
+  const failure = { type: 'ERROR', object: { code: 500 } };
+  await watch((response) => response.end(eventLines(added('99999'), failure)));
+  const listed: boolean[] = [];
+  for (let round = 0; round < 5; round++)
+    listed.push((await watch((response) => response.end(eventLines(failure)))).isListed);
+  assert.deepEqual([listed, follower.objects.get('new')], [[true, false, false, false, true], undefined]);
+});
+
+test('gives up a watch that the server does not end', async (context) => {
+  const { follower, watch } = await setUpFollower(context);
+  context.mock.timers.enable({ apis: ['setTimeout'] });
+  await watch(() => context.mock.timers.tick(630_000));
+  assert.equal(follower.problem, 'it does not answer');
+  assert.equal((await watch((response) => response.end())).isListed, false);
+});
 
 test(
   'lists all pages, reports what a watch changes, and goes on where it has ended',

@@ -11,7 +11,7 @@ import {
   tryAddress,
   writeDurably,
 } from '../../../base/core/index.ts';
-import { ApiClient, ApiError } from './api.ts';
+import { ApiClient, ApiError, Deadline, retryDelay } from './api.ts';
 import { type Collection, type Kind, Objects } from './collection.ts';
 import { Follower } from './follower.ts';
 import { readKubeconfig } from './kubeconfig.ts';
@@ -86,7 +86,7 @@ export class View {
   start(): void {
     const { supervisor } = this.#options;
     const send = (signal: AbortSignal): Promise<number | void> =>
-      this.#events.send(signal).catch(() => PING_MS);
+      this.#events.send(signal).catch((error: unknown) => retryDelay(error, PING_MS));
     this.#sending = supervisor.start({ name: 'post Events', run: send });
     const ping = { name: 'ask the API server', afterMs: PING_MS, everyMs: PING_MS };
     this.#tasks = [this.#sending, supervisor.start({ ...ping, run: (signal) => this.#ping(signal) })];
@@ -175,16 +175,12 @@ export class View {
    * Asks the server whether it is there. Any answer shows that the path works. Without one, the watches start again.
    */
   async #ping(stop: AbortSignal): Promise<void> {
-    const limit = new AbortController();
-    const abort = (): void => limit.abort(new Error('it does not answer'));
-    const timer = setTimeout(abort, PING_MS);
-    stop.addEventListener('abort', abort);
+    const limit = new Deadline(PING_MS, stop);
     const error = await this.#api.request('GET', '/version', undefined, limit.signal).then(
       () => undefined,
       (reason: unknown) => (reason instanceof ApiError ? undefined : reason),
     );
-    clearTimeout(timer);
-    stop.removeEventListener('abort', abort);
+    limit.clear();
     if (error !== undefined) this.#api.disconnect();
     for (const { follower, copy, isSaved } of this.#watched.values()) {
       if (error !== undefined) follower.problem = describeError(error);
