@@ -2273,7 +2273,7 @@ components:
         networks:
           { type: array, items: { type: string }, x-checks: { maxItems: 256, items: { maxLength: 256 } } }
         default: { type: boolean, description: Makes the first network the default }
-        cniVersion: { type: string, enum: ['0.4.0', '1.0.0', '1.1.0'] }
+        cniVersion: { type: string, enum: ['0.3.0', '0.3.1', '0.4.0', '1.0.0', '1.1.0'] }
         binDir: { type: string, x-checks: { maxLength: 1024 } }
         netavarkDir: { type: string, x-checks: { maxLength: 1024 } }
         confDir: { type: string, x-checks: { maxLength: 1024 } }

@@ -48,7 +48,7 @@ const CASES: Case[] = [
     { name: 'shop', options: { 'weir.mtu': 1400 } },
     { name: 'shop', options: 'weir.mtu' },
   ),
-  ...refused('PUT /v1/cni', { cniVersion: '0.3.1' }),
+  ...refused('PUT /v1/cni', { cniVersion: '0.2.0' }),
   ['GET /v1/kubernetes', { role: 'none' }],
   ...refused(
     'PUT /v1/kubernetes',

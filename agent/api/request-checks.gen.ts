@@ -59,7 +59,7 @@ const NetworkSpec = c.object({
 const CniInstallRequest = c.object({
   networks: c.orNull(c.list(c.text(1, 256), undefined, 256)),
   default: c.orNull(c.boolean),
-  cniVersion: c.oneOf('0.4.0', '1.0.0', '1.1.0'),
+  cniVersion: c.oneOf('0.3.0', '0.3.1', '0.4.0', '1.0.0', '1.1.0'),
   binDir: c.text(1, 1024),
   netavarkDir: c.text(1, 1024),
   confDir: c.text(1, 1024),

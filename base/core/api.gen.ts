@@ -760,7 +760,7 @@ export interface CniInstallRequest {
   networks?: string[];
   /** Makes the first network the default */
   default?: boolean;
-  cniVersion?: '0.4.0' | '1.0.0' | '1.1.0';
+  cniVersion?: '0.3.0' | '0.3.1' | '0.4.0' | '1.0.0' | '1.1.0';
   binDir?: string;
   netavarkDir?: string;
   confDir?: string;

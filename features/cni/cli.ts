@@ -56,6 +56,8 @@ export function addCni(program: Command, context: Context): void {
     )
     .addOption(
       new Option('--cni-version <version>', 'of the configurations (default: 1.0.0)').choices([
+        '0.3.0',
+        '0.3.1',
         '0.4.0',
         '1.0.0',
         '1.1.0',

@@ -20,7 +20,8 @@
 #include <unistd.h>
 
 #define MAX_BYTES (1 << 20)
-#define VERSIONS "\"0.4.0\",\"1.0.0\",\"1.1.0\""
+#define VERSIONS "\"0.3.0\",\"0.3.1\",\"0.4.0\",\"1.0.0\",\"1.1.0\""
+#define ABOUT "CNI weir plugin v" WEIR_VERSION "\nCNI protocol versions supported: 0.3.0, 0.3.1, 0.4.0, 1.0.0, 1.1.0\n"
 
 /* Seconds for which the agent may be away, as during its restart. */
 #define AWAY 15
@@ -174,7 +175,7 @@ int main(int count, char **args)
 		run_dir = getenv("WEIR_RUN_DIR");
 	/* Nomad reads the version from this line */
 	if (!command || !*command)
-		return fprintf(stderr, "CNI weir plugin v" WEIR_VERSION "\nCNI protocol versions supported: 0.4.0, 1.0.0, 1.1.0\n") < 0;
+		return fputs(ABOUT, stderr) < 0;
 	if (!strcmp(command, "VERSION"))
 		return puts("{\"cniVersion\":\"1.1.0\",\"supportedVersions\":[" VERSIONS "]}") < 0;
 	if (!strcmp(command, "info"))

@@ -70,6 +70,8 @@ shared.test('ADD gives addresses, routes and an identity, and DEL takes all away
     old.ips.map(({ version }) => version),
     ['4', '6'],
   );
+  for (const cniVersion of ['0.3.0', '0.3.1'])
+    assert.deepEqual(await other.add({ network, config: { cniVersion } }), { ...old, cniVersion });
   assert.equal(await client.reaches(`http://${web}`), true);
   assert.equal(await other.reaches(`http://${web}`), false);
   await client.succeed('CHECK', { network, config: { prevResult: result } });
@@ -106,7 +108,8 @@ shared.test('bad input gets the code of the specification', async (host) => {
   const box = await container('bad');
   await box.run('ip', 'link', 'add', 'taken', 'type', 'veth');
   const cases: [number, string, Partial<CniCall>][] = [
-    [1, 'ADD', { config: { cniVersion: '0.3.1' } }],
+    [1, 'ADD', { config: { cniVersion: '0.2.0' } }],
+    [1, 'CHECK', { config: { cniVersion: '0.3.1' } }],
     [1, 'STATUS', { config: { cniVersion: '1.0.0' } }],
     [2, 'ADD', { config: { ipam: { type: 'host-local' } } }],
     [4, 'REMOVE', {}],

@@ -1,4 +1,4 @@
-/** The commands of CNI 0.4.0 to 1.1.0. `relay.c` answers VERSION itself. */
+/** The commands of CNI 0.3.0 to 1.1.0. `relay.c` answers VERSION itself. */
 import { describeError, ipFamily, type Log, UserError } from '../../../base/core/index.ts';
 import type { Attachments } from '../attachments/attachments.ts';
 import { type Attached, attachmentKey, type DnsSettings, type Workload } from '../attachments/contract.ts';
@@ -13,6 +13,7 @@ import {
   readNetworkName,
   readVersion,
   type Version,
+  VERSIONS,
 } from './cni-request.ts';
 import { Field } from './fields.ts';
 
@@ -54,7 +55,7 @@ export class CniCalls {
   }
 
   /**
-   * @error CNI_VERSION The plugin has the versions 0.4.0, 1.0.0 and 1.1.0 of CNI. GC and STATUS need the last one.
+   * @error CNI_VERSION The plugin has the versions 0.3.0 to 1.1.0 of CNI. CHECK needs 0.4.0, and GC and STATUS 1.1.0.
    */
   async #run(command: string, call: Call, config: Field): Promise<object | void> {
     if (command === 'ADD') return this.#add(call, config);
@@ -64,10 +65,7 @@ export class CniCalls {
       throw new UserError('CNI_VARIABLE', `CNI_COMMAND is ${JSON.stringify(command.slice(0, 80))}`, {
         hint: 'set it to ADD, DEL, CHECK, GC, STATUS or VERSION',
       });
-    if (readVersion(config) !== '1.1.0')
-      throw new UserError('CNI_VERSION', `cniVersion ${readVersion(config)} has no command ${command}`, {
-        hint: 'write 1.1.0',
-      });
+    requireVersion(config, command, '1.1.0');
     return command === 'GC' ? this.#collect(config) : this.#status(config);
   }
 
@@ -83,6 +81,7 @@ export class CniCalls {
   }
 
   #check(call: Call, config: Field): void {
+    requireVersion(config, 'CHECK', '0.4.0');
     const name = readAttachmentName(call, config);
     const addresses = this.#options.attachments.check(name);
     const previous = config.get('prevResult');
@@ -140,6 +139,14 @@ export class CniCalls {
   }
 }
 
+function requireVersion(config: Field, command: string, first: Version): void {
+  const version = readVersion(config);
+  if (VERSIONS.indexOf(version) < VERSIONS.indexOf(first))
+    throw new UserError('CNI_VERSION', `cniVersion ${version} has no command ${command}`, {
+      hint: `write ${first}`,
+    });
+}
+
 /** Returns the result of ADD: that of the plugins before weir, with this attachment. */
 export function cniResult(
   cniVersion: Version,
@@ -161,7 +168,7 @@ export function cniResult(
   };
   const interfaces = [...before('interfaces'), attached.hostInterface, inside];
   const ips = attached.addresses.map(({ prefix, gateway }) => ({
-    ...(cniVersion === '0.4.0' && { version: String(ipFamily(prefix)) }),
+    ...(cniVersion.startsWith('0.') && { version: String(ipFamily(prefix)) }),
     address: prefix,
     gateway,
     interface: interfaces.length - 1,

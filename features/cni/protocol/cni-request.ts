@@ -7,7 +7,7 @@ import { type Call, splitPair } from './call.ts';
 import { Field } from './fields.ts';
 
 /** relay.c has the same list. */
-export const VERSIONS = ['0.4.0', '1.0.0', '1.1.0'] as const;
+export const VERSIONS = ['0.3.0', '0.3.1', '0.4.0', '1.0.0', '1.1.0'] as const;
 export type Version = (typeof VERSIONS)[number];
 
 const NAME = /^[A-Za-z0-9][A-Za-z0-9_.-]*$/;
