@@ -75,7 +75,7 @@ export {
   sshConnections,
   sshPorts,
 } from './host/ssh-connections.ts';
-export { hasPort, portUser } from './host/port-user.ts';
+export { boundAddresses, hasPort, portUser } from './host/port-user.ts';
 export { createNetworkNamespace, inNetworkNamespace } from './namespace.ts';
 export * from './host/inet-socket.ts';
 export { processFolder } from './host/process-folder.ts';

@@ -4,7 +4,7 @@ import { cidrContains, describeError, Listeners, parseCidr } from '../../base/co
 import { attachSockets, ConfigFlag, DatapathObject } from '../../bpf/index.ts';
 import { CidrIdentities, RESERVED } from '../../base/identity/index.ts';
 import { hasFeature, hasIpv6, Netlink, readChains, readSysctl } from '../../base/kernel/index.ts';
-import { holdPort, portUser } from '../../base/kernel/index.ts';
+import { boundAddresses, holdPort, portUser } from '../../base/kernel/index.ts';
 import { hasLocalSegments } from './endpoint/local-segments.ts';
 import { configure, configureHostDevice } from './config.ts';
 import { ConnectionLimits } from './connection-limits.ts';
@@ -184,6 +184,7 @@ export class Datapath {
       ownerOf: (key) => this.#portOwner(key),
       hold: (port) => holdPort(this.balancer.requireUnused(this.floating.requireOrdinary(port))),
       userOf: portUser,
+      boundAddresses,
       serviceOf: this.#options.serviceOf ?? ((key) => `service ${key}`),
       range: localPorts,
       hasIpv6: hasIpv6(),

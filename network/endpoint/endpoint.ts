@@ -134,7 +134,7 @@ export function endpointView(endpoint: Endpoint, networkName: string): EndpointV
     mac,
     identity: owner?.identity ?? 0,
     labels: [...(owner?.labels ?? [])],
-    ports: ports.map(({ isHeld: _isHeld, ...port }) => port),
+    ports: ports.map(({ isHeld: _isHeld, except: _except, ...port }) => port),
     state: endpointState(endpoint),
     audit: endpoint.audit === true,
     ...problemField(endpoint),

@@ -1,5 +1,6 @@
 /** Finds the process that uses a port of the host, through procfs. */
 import { readdirSync, readFileSync, readlinkSync } from 'node:fs';
+import { addressFromBytes } from '../../core/index.ts';
 
 export interface HostPort {
   address: string;
@@ -27,13 +28,23 @@ function socketsAt(table: string, port: number): Socket[] {
   });
 }
 
-function socketsOn({ port, protocol }: HostPort): Socket[] {
+function socketsOn({ port, protocol }: Omit<HostPort, 'address'>): Socket[] {
   return [...socketsAt(protocol, port), ...socketsAt(`${protocol}6`, port)];
 }
 
 /** Whether a socket uses the port, other than closed connections in TIME_WAIT. */
 export function isPortUsed(port: HostPort): boolean {
   return socketsOn(port).some(({ state }) => state !== TIME_WAIT);
+}
+
+/** Returns the addresses of the sockets that use a port, in both families. */
+export function boundAddresses(port: Omit<HostPort, 'address'>): string[] {
+  const used = socketsOn(port).filter(({ state }) => state !== TIME_WAIT);
+  const addresses = used.map(({ address }) => {
+    const words = Buffer.from(address, 'hex').swap32(); // both supported architectures are little-endian
+    return words.length === 4 ? words.join('.') : addressFromBytes(words);
+  });
+  return [...new Set(addresses)];
 }
 
 /** Returns the process that uses a port, such as "nginx (pid 812)", or undefined if there is none. */

@@ -233,7 +233,9 @@ export class Attachments {
     const prefixes = addresses.map(({ prefix }) => prefix);
     const routes = new SandboxLink(namespace, record.interface).configure(prefixes, routing);
     endpoints.started(container.id);
-    await endpoints.publish({ ...ids, ports });
+    // Kubernetes binds no host ports, so pods start beside a local resolver on port 53
+    const ofPod = container.pod && { sparesLoopback: true as const };
+    await endpoints.publish({ ...ids, ports: ports.map((port) => ({ ...port, ...ofPod })) });
     this.onAttached.emit(record);
     const { hostInterface: name, gatewayMac, mac, mtu } = endpoint;
     return { hostInterface: { name, mac: gatewayMac }, mac, mtu, addresses, routes };

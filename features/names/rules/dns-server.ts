@@ -46,6 +46,7 @@ function serverTargets(
     (each) =>
       each.protocol === protocol &&
       each.hostPort === DNS_PORT &&
+      each.except?.includes(to) !== true &&
       [to, ANY[ipFamily(to)]].includes(each.hostAddress),
   );
   const candidates = balancer

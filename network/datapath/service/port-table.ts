@@ -15,6 +15,8 @@ export interface PublishedPort {
   port: number;
   /** The container's runtime has bound the port of the host. */
   isHeld?: true;
+  /** The loopback addresses on which processes of the host keep the port. No socket holds it then. */
+  except?: string[];
 }
 
 export interface Service extends PublishedPort {
@@ -63,11 +65,6 @@ export class PortTable {
 
   of(key: string): Entry[] {
     return [...(this.#byEndpoint.get(key) ?? [])];
-  }
-
-  /** The entry with exactly this address and port. */
-  find(port: HostPort): Entry | undefined {
-    return this.#at(port).find(({ hostAddress }) => hostAddress === port.address);
   }
 
   /** An entry that has the port on the same address, or on all addresses where either is a wildcard. */

@@ -30,6 +30,7 @@ function name({ address, port, protocol }: HostPort): string {
 function host(taken: string[] = [], hasIpv6 = true) {
   const maps = fakeMaps();
   const held = new Set<string>();
+  const bound: string[] = [];
   /** Ports for which `userOf` was called. */
   const userOfCalls: number[] = [];
   const options = {
@@ -50,12 +51,20 @@ function host(taken: string[] = [], hasIpv6 = true) {
       userOfCalls.push(port);
       return 'nginx (pid 812)';
     },
+    boundAddresses: () => bound,
     serviceOf: (key: string) => `service ${key} on network shop`,
     range: () => ({ first: 40000, last: 40002 }),
     hasIpv6,
     log: silentLog,
   };
-  return { services: new Services(options), maps, held, userOfCalls, again: () => new Services(options) };
+  return {
+    services: new Services(options),
+    maps,
+    held,
+    bound,
+    userOfCalls,
+    again: () => new Services(options),
+  };
 }
 
 function frontends(maps: ReturnType<typeof fakeMaps>): string[] {
@@ -259,4 +268,26 @@ test('publishes, restores and sweeps thousands of ports without a linear search 
   assert.equal(frontends(maps).length, 2 * requests.length);
   later.unpublish('web');
   assert.deepEqual([frontends(maps), held.size, later.count], [[], 0, 0]);
+});
+
+test('a port that spares loopback leaves its addresses to their processes, also after a restart', () => {
+  const { services, maps, held, bound, again } = host(['0.0.0.0:8080/tcp']);
+  const sparing = [request({ sparesLoopback: true })];
+  bound.push('127.0.0.53', '192.0.2.7');
+  assert.throws(() => services.publish('api', sparing), /in use by nginx/);
+  bound.pop();
+  assert.throws(() => services.publish('api', [request()]), /in use by nginx/);
+  const ports = services.publish('api', sparing);
+  assert.throws(() => services.publish('web', sparing), /published for container api/);
+  const restarted = again();
+  restarted.restore('api', ports);
+  restarted.sweep();
+  const wanted = [
+    '127.0.0.53:8080/6 127.0.0.53:8080',
+    '0.0.0.0:8080/6 10.210.0.3:80',
+    ':::8080/6 fd00::3:80',
+  ];
+  assert.deepEqual([frontends(maps), held.size], [wanted, 0]);
+  restarted.unpublish('api');
+  assert.deepEqual(frontends(maps), []);
 });

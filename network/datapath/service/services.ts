@@ -4,7 +4,7 @@
  */
 import { describeError, ipFamily, Listeners, UserError } from '../../../base/core/index.ts';
 import type { Log } from '../../../base/core/index.ts';
-import type { Maps, ServiceKey } from '../../../bpf/index.ts';
+import type { Maps, Service as MapEntry, ServiceKey } from '../../../bpf/index.ts';
 import { KernelError } from '../../../base/kernel/index.ts';
 import type { HostPort } from '../../../base/kernel/index.ts';
 import { isBalanced } from './backend-numbers.ts';
@@ -24,6 +24,8 @@ export interface PortRequest {
   hostPortEnd: number;
   /** The container's runtime binds the port of the host, so weir must not. */
   isHeld?: true;
+  /** Processes that have the port only on loopback addresses keep it there, and are no conflict. */
+  sparesLoopback?: true;
 }
 
 /** The container of an endpoint, and the endpoint's addresses. */
@@ -45,6 +47,8 @@ export interface ServicesOptions {
   hold: (port: HostPort) => Disposable;
   /** Returns the process that uses a port, such as "nginx (pid 812)", or undefined if it cannot be found. */
   userOf: (port: HostPort) => string | undefined;
+  /** Returns the addresses of the sockets that use a port. */
+  boundAddresses: (port: HostPort) => string[];
   /** Returns the name of a service for messages, such as "service web on network shop", from the key of its port. */
   serviceOf: (key: string) => string;
   /** Returns the range of ports for requests without a host port. */
@@ -55,10 +59,31 @@ export interface ServicesOptions {
 }
 
 const PROTOCOL = { tcp: 6, udp: 17 } as const;
+const LOOPBACK = /^(127\.|::1$)/;
 const NOT_BALANCED = { flags: 0, slots: 0, affinity: 0 } as const;
 
 function publishedKey({ hostAddress, hostPort, protocol }: PublishedPort): ServiceKey {
   return { address: hostAddress, port: hostPort, protocol: PROTOCOL[protocol] };
+}
+
+/** Returns the entries of the map. An address that is left to the host leads to itself. */
+function mapEntries(port: PublishedPort): [ServiceKey, MapEntry][] {
+  const key = publishedKey(port);
+  const leadingTo = (address: string, target: number): MapEntry => ({
+    address,
+    port: target,
+    id: port.id,
+    ...NOT_BALANCED,
+  });
+  const spared = (port.except ?? []).map((address): [ServiceKey, MapEntry] => [
+    { ...key, address },
+    leadingTo(address, key.port),
+  ]);
+  return [...spared, [key, leadingTo(port.address, port.port)]];
+}
+
+function mapKeys(ports: readonly PublishedPort[]): ServiceKey[] {
+  return ports.flatMap(mapEntries).map(([key]) => key);
 }
 
 function targetKey({ address, port, protocol }: PublishedPort): ServiceKey {
@@ -68,9 +93,7 @@ function targetKey({ address, port, protocol }: PublishedPort): ServiceKey {
 /** Whether a container's packets to other machines can have the published address as their source. */
 function isFrontend({ address, hostAddress }: PublishedPort): boolean {
   return (
-    address !== hostAddress &&
-    ipFamily(address) === ipFamily(hostAddress) &&
-    !/^(127\.|::1$)/.test(hostAddress)
+    address !== hostAddress && ipFamily(address) === ipFamily(hostAddress) && !LOOPBACK.test(hostAddress)
   );
 }
 
@@ -154,7 +177,8 @@ export class Services {
       const isHeld =
         port.isHeld ?? (isOnOwnAddress(port) || (port.hostAddress === ANY[6] && isPresent(port, ANY[4])));
       const hasBothFamilies = port.hostAddress === ANY[4] && isPresent(port, ANY[6]);
-      const held = isHeld ? undefined : this.#holdAgain({ ...toHostPort(port), hasBothFamilies });
+      const held =
+        isHeld || port.except ? undefined : this.#holdAgain({ ...toHostPort(port), hasBothFamilies });
       return { ...port, key, held };
     });
     for (const entry of entries) this.#table.add(entry);
@@ -191,11 +215,10 @@ export class Services {
   /** Deletes map entries without a published port, which a crash may leave. */
   sweep(): void {
     const { map, frontends } = this.#options;
-    const leaked = [...map.entries()].flatMap(([key, { flags }]) => {
-      if (isBalanced(flags)) return [];
-      const protocol = key.protocol === PROTOCOL.tcp ? 'tcp' : 'udp';
-      return this.#table.find({ address: key.address, port: key.port, protocol }) === undefined ? [key] : [];
-    });
+    const known = new Set(mapKeys(this.#table.all()).map(serviceKeyText));
+    const leaked = [...map.entries()].flatMap(([key, { flags }]) =>
+      isBalanced(flags) || known.has(serviceKeyText(key)) ? [] : [key],
+    );
     map.deleteAll(leaked);
     const targets = new Set(this.#table.all().filter(isFrontend).map(targetKey).map(serviceKeyText));
     frontends.deleteAll(
@@ -217,10 +240,12 @@ export class Services {
   }
 
   #changed(): Entry[] {
-    return this.#table.all().filter((entry) => {
-      const present = this.#options.map.get(publishedKey(entry));
-      return present?.address !== entry.address || present.port !== entry.port;
-    });
+    return this.#table.all().filter((entry) =>
+      mapEntries(entry).some(([key, { address, port }]) => {
+        const present = this.#options.map.get(key);
+        return present?.address !== address || present.port !== port;
+      }),
+    );
   }
 
   /** Closes the sockets that hold the ports; the ports stay published. */
@@ -262,6 +287,8 @@ export class Services {
     for (let port = hostPort; port <= Math.max(hostPort, hostPortEnd); port++) {
       const held = this.#try(key, request, { places, port });
       if (!(held instanceof PortTaken)) return held;
+      const beside = this.#besideLoopback(key, request, places, held);
+      if (beside !== undefined) return beside;
       taken = held;
     }
     const cause = taken && this.#explainTaken(taken);
@@ -289,6 +316,26 @@ export class Services {
     throw new UserError('PORTS_EXHAUSTED', `no ${request.protocol} port from ${first} to ${last} is free`, {
       hint: 'specify one with -p, or increase net.ipv4.ip_local_port_range',
     });
+  }
+
+  /** Takes a port of all addresses without a socket, if only processes on loopback addresses have it. */
+  #besideLoopback(
+    key: string,
+    request: PortRequest,
+    places: Place[],
+    { port }: PortTaken,
+  ): Entry[] | undefined {
+    if (request.sparesLoopback !== true || !isWildcard(port.address)) return undefined;
+    const bound = this.#options.boundAddresses(port);
+    const isOfProcess = (address: string): boolean => !this.#reserved.has(hostPortName({ ...port, address }));
+    if (bound.length === 0 || !bound.every((address) => LOOPBACK.test(address) && isOfProcess(address)))
+      return undefined;
+    const unheld = places.map((place): Place => ({ ...place, socket: 'none' }));
+    const added = this.#try(key, request, { places: unheld, port: port.port });
+    if (added instanceof PortTaken) return undefined;
+    for (const entry of added)
+      entry.except = bound.filter((address) => ipFamily(address) === ipFamily(entry.hostAddress));
+    return added;
   }
 
   /** Holds one port at all places, or returns why it is not free. Throws errors that every other port would have too. */
@@ -369,17 +416,12 @@ export class Services {
   }
 
   #write(entries: readonly Entry[]): void {
-    this.#options.map.setAll(
-      entries.map((entry) => {
-        const { address, port, id } = entry;
-        return [publishedKey(entry), { address, port, id, ...NOT_BALANCED }];
-      }),
-    );
+    this.#options.map.setAll(entries.flatMap(mapEntries));
     this.#noteChange(entries);
   }
 
   #end(entries: readonly Entry[]): void {
-    this.#options.map.deleteAll(entries.map(publishedKey));
+    this.#options.map.deleteAll(mapKeys(entries).toReversed());
     this.#options.frontends.deleteAll(entries.filter(isFrontend).map(targetKey));
     for (const entry of entries) this.#release(entry);
     this.#noteChange(entries);
