@@ -22,6 +22,8 @@ export interface AddressFacts {
   /** The addresses of this host, and those of the other hosts of the cluster. */
   host: readonly string[];
   nodes: readonly string[];
+  /** Those of them by which the hosts reach each other, or the world. */
+  main: readonly string[];
   /** The CIDRs of weir's containers and services, and those within them that the host reaches without weir. */
   cluster: readonly string[];
   external: readonly string[];
@@ -56,9 +58,11 @@ function closest(cidrs: readonly Cidr[], address: Cidr): number {
 
 export class Addresses {
   readonly #machines: ReadonlyMap<string, Place>;
+  readonly #main: readonly string[];
   readonly #cidrs: Record<'cluster' | 'external' | 'otherNetworks' | 'bridges', Cidr[]>;
 
-  constructor({ host, nodes, cluster, external, otherNetworks, bridges }: AddressFacts) {
+  constructor({ host, nodes, main, cluster, external, otherNetworks, bridges }: AddressFacts) {
+    this.#main = main;
     this.#machines = new Map([
       ...nodes.map((address) => [address, 'node'] as const),
       ...host.map((address) => [address, 'host'] as const),
@@ -72,8 +76,10 @@ export class Addresses {
   }
 
   placeOf(address: string): Place {
-    const machine = this.#machines.get(address);
-    if (machine !== undefined) return machine;
+    return this.#machines.get(address) ?? this.#placeOfRange(address);
+  }
+
+  #placeOfRange(address: string): Place {
     const parsed = parseCidr(address);
     const cluster = closest(this.#cidrs.cluster, parsed);
     if (cluster >= 0 && cluster >= closest(this.#cidrs.external, parsed)) return 'container';
@@ -83,6 +89,12 @@ export class Addresses {
   /** Returns what an address is if it cannot be that of a Service. */
   ownerOf(address: string): string | undefined {
     return specialAddressKind(address) ?? OWNERS[this.placeOf(address)];
+  }
+
+  /** The same for a ClusterIP, which hosts may also have on an interface, as with NodeLocal DNSCache. */
+  ownerOfClusterIp(address: string): string | undefined {
+    if (this.#main.includes(address)) return OWNERS.node;
+    return specialAddressKind(address) ?? OWNERS[this.#placeOfRange(address)];
   }
 
   /** Whether it belongs to a container of this host that is not on the network of the pods. */

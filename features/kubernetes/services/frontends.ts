@@ -17,8 +17,10 @@ export interface FrontendSources extends Pick<AddressFacts, 'server' | 'trustedN
   isFloating: (address: string) => boolean;
   /** Returns the floating addresses of a Service; undefined if it wants none. */
   floatingOf: (key: string, service: Service) => string[] | undefined;
-  /** Whether no process or container has a port of an address of this host. */
+  /** Whether a port of an address of this host is unused, or only the `hostPort` of a pod. */
   isFree: (address: string, port: ServicePort) => boolean;
+  /** Whether a process has bound a port of exactly this address of the host. */
+  isBound: (address: string, port: ServicePort) => boolean;
 }
 
 export interface Frontends {
@@ -43,7 +45,10 @@ export function serviceFrontends(
       if (reason !== undefined) problems.push(`${field} ${address} is not served: ${reason}`);
       return reason === undefined;
     });
-  const clusterIps = admit('clusterIP', service.clusterIps);
+  // a cache that listens on a ClusterIP gets the clients of its node
+  const isTakenOver = (address: string): boolean =>
+    addresses.placeOf(address) === 'host' && service.ports.some((each) => sources.isBound(address, each));
+  const clusterIps = admit('clusterIP', service.clusterIps).filter((address) => !isTakenOver(address));
   if (nodeName === undefined) return { clusterIps, external: [], floating: [], problems };
   const floating = sources.floatingOf(key, service);
   const inStatus = floating === undefined ? (service.loadBalancer?.addresses ?? []) : [];
@@ -108,7 +113,10 @@ function findRefusal(
   const { addresses, claims, isFloating } = sources;
   const { key, service, port, address, mayBeOfNode } = wish;
   const isOfNode = mayBeOfNode && ['host', 'node'].includes(addresses.placeOf(address));
-  const refusal = isOfNode ? refusalOnNode(address, port, sources) : addresses.ownerOf(address);
+  const owner = service.clusterIps.includes(address)
+    ? addresses.ownerOfClusterIp(address)
+    : addresses.ownerOf(address);
+  const refusal = isOfNode ? refusalOnNode(address, port, sources) : owner;
   if (refusal !== undefined) return isOfNode ? refusal : `it is ${refusal}`;
   if (isFloating(address))
     return `it is a floating address, which a LoadBalancer gets by the annotation ${FLOATING_ANNOTATION}`;

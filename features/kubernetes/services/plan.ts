@@ -60,7 +60,7 @@ export function planService(subject: Subject, sources: PlanSources): Plan {
     ...(port !== undefined && { health: { port, localEndpoints: readyCount(localCandidates(all.flat())) } }),
     isVolatile:
       all.flat().some(({ place, node }) => place === 'container' && node === undefined) ||
-      (service.loadBalancer?.addresses ?? []).some(
+      [...service.clusterIps, ...(service.loadBalancer?.addresses ?? [])].some(
         (address) => sources.addresses.placeOf(address) === 'host',
       ),
   };

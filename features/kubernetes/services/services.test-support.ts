@@ -10,6 +10,7 @@ export const FACTS: AddressFacts = {
   trustedNamespaces: ['default', 'shop'],
   host: ['192.168.1.1'],
   nodes: ['192.168.1.2'],
+  main: ['192.168.1.1', '192.168.1.2'],
   cluster: ['10.210.0.0/16', 'fd10::/48'],
   external: [],
   otherNetworks: ['10.210.9.0/24'],
@@ -70,6 +71,7 @@ export class TestNode {
       },
       hasContainer: (address) => address.startsWith('10.210.1.'),
       isFree: (_address, { port }) => !this.usedPorts.has(port),
+      isBound: (_address, { port }) => this.usedPorts.has(port),
       log: silentLog,
     });
     this.services.restore(FACTS);

@@ -123,10 +123,23 @@ for (const address of ['192.168.1.1', '192.168.1.2', '10.210.3.3', '172.17.0.2',
     assert.match(node.events.at(-1) ?? '', /is not served: it is/);
   });
 
-test('gives up an address that the host gets later', () => {
+test("gives up an address that the host's uplink gets later", () => {
   const node = nodeWith(service({}));
-  node.services.review({ ...FACTS, host: ['10.96.0.5'] });
+  node.services.review({ ...FACTS, host: ['10.96.0.5'], main: ['10.96.0.5'] });
   assert.deepEqual([node.ports.size, node.services.serviceAt('10.96.0.5')], [0, undefined]);
+});
+
+test('serves a ClusterIP that hosts have on an interface, unless a process of this one listens on it', () => {
+  const node = nodeWith(service({}));
+  const served = (): unknown[] => [node.port('web')?.addresses, node.services.status().state];
+  node.usedPorts.add(80);
+  node.services.review({ ...FACTS, nodes: ['10.96.0.5'] });
+  assert.deepEqual(served(), [['10.96.0.5'], 'ok']);
+  node.services.review({ ...FACTS, host: ['10.96.0.5'] });
+  assert.deepEqual(served(), [undefined, 'ok']);
+  node.usedPorts.clear();
+  node.services.retry();
+  assert.deepEqual(served(), [['10.96.0.5'], 'ok']);
 });
 
 test('does not publish containers of other networks', () => {

@@ -25,7 +25,7 @@ import { Problems } from './problems.ts';
 const MAX_RETRIES = 200;
 const PROTOCOLS = { tcp: 'TCP', udp: 'UDP', sctp: 'SCTP' } as const;
 
-export interface ServicesOptions extends Pick<PlanSources, 'hasContainer' | 'isFree'> {
+export interface ServicesOptions extends Pick<PlanSources, 'hasContainer' | 'isFree' | 'isBound'> {
   view: Pick<View, 'watch' | 'event' | 'request'>;
   /** Undefined on a host that is no node. It serves only ClusterIPs. */
   nodeName: string | undefined;
@@ -161,11 +161,12 @@ export class Services {
   }
 
   #useFacts(facts: AddressFacts): void {
-    const { nodeName, hasContainer, isFree, floating } = this.#options;
+    const { nodeName, hasContainer, isFree, isBound, floating } = this.#options;
     this.#sources = {
       nodeName,
       hasContainer,
       isFree,
+      isBound,
       addresses: new Addresses(facts),
       claims: this.#claims,
       server: facts.server,

@@ -1,8 +1,8 @@
 /** Serves the Services of Kubernetes, in place of kube-proxy. They stay in force when the agent stops. */
-import { prefixAround, type Subsystem, type Task, UserError } from '../../../base/core/index.ts';
+import { ipFamily, prefixAround, type Subsystem, type Task, UserError } from '../../../base/core/index.ts';
 import { defineSubsystem, type InputsOf } from '../../../base/feature/index.ts';
 import { POD_NETWORK } from '../../../base/identity/index.ts';
-import { holdPort, MapFullError } from '../../../base/kernel/index.ts';
+import { boundAddresses, holdPort, MapFullError } from '../../../base/kernel/index.ts';
 import { SIZABLE } from '../../../bpf/index.ts';
 import {
   datapathSubsystem,
@@ -15,7 +15,7 @@ import { floatingSubsystem, floatingTableSubsystem } from '../../floating/featur
 import { spanSubsystem } from '../../span/feature.ts';
 import { type Kubernetes, kubernetesSubsystem } from '../view-subsystem.ts';
 import type { AddressFacts } from './addresses.ts';
-import type { Services } from './services.ts';
+import type { Services, ServicesOptions } from './services.ts';
 
 const CHECK_MS = 2_000;
 const FLOATING_RETRY_MS = 5_000;
@@ -46,7 +46,7 @@ export const kubernetesServicesSubsystem = defineSubsystem({
       balancer: datapath.balancer,
       floating: floatingRanges,
       hasContainer: (address) => datapath.object.maps.endpoint.get(address) !== undefined,
-      isFree: (address, { port, protocol }) => protocol === 'sctp' || canBind({ address, port, protocol }),
+      ...portChecks(inputs),
       log: inputs.log.child('kubernetes'),
     });
     let [known, tasks] = ['', [] as Task[]];
@@ -146,6 +146,10 @@ function addressFacts(
   return {
     host: host.filter((address) => code.specialAddressKind(address) === undefined),
     nodes: nodes.map(({ address }) => address),
+    main: [
+      ...new Set(nodes.map((node) => node.host)),
+      ...datapath.uplinks.current.flatMap(({ ipv4, ipv6 }) => [ipv4 ?? [], ipv6 ?? []].flat()),
+    ],
     cluster,
     external,
     otherNetworks: networks.list().flatMap(({ name, pools }) => (name === POD_NETWORK ? [] : pools)),
@@ -162,6 +166,29 @@ function bridgeSubnets({ datapath, floatingRanges: { netlink } }: Inputs): strin
     .addresses()
     .filter(({ ifindex, scope }) => scope === 'global' && bridges.includes(ifindex))
     .map(({ address, length }) => prefixAround(address, length).text);
+}
+
+/** As with kube-proxy, a load balancer comes before a `hostPort`. k3s gives each one a pod with its ports. */
+function portChecks({ datapath, endpoints }: Inputs): Pick<ServicesOptions, 'isFree' | 'isBound'> {
+  const isOfPod = (address: string, port: number, protocol: string): boolean => {
+    const any = ipFamily(address) === 4 ? '0.0.0.0' : '::';
+    const published = datapath.services
+      .list()
+      .find((each) => each.hostAddress === any && each.hostPort === port && each.protocol === protocol);
+    const id = published && datapath.endpoints.get(published.key)?.owner?.containerId;
+    return (
+      id !== undefined && endpoints.containers().some((each) => each.id === id && each.pod !== undefined)
+    );
+  };
+  return {
+    isFree: (address, { port, protocol }) =>
+      protocol === 'sctp' || canBind({ address, port, protocol }) || isOfPod(address, port, protocol),
+    // the list of sockets may be long
+    isBound: (address, { port, protocol }) =>
+      protocol !== 'sctp' &&
+      !canBind({ address, port, protocol }) &&
+      boundAddresses({ port, protocol }).includes(address),
+  };
 }
 
 function canBind(port: Parameters<typeof holdPort>[0]): boolean {

@@ -226,9 +226,12 @@ export class Ipcache {
     if (removed.length > 0) this.update({});
   }
 
-  /** Removes a service or a container of another host. The address is unassigned afterwards. Idempotent. */
+  /** Removes a service or a container of another host. The address is unassigned afterwards, unless a host has it. Idempotent. */
   remove(address: string): void {
     if (!this.#single.has(address)) return;
+    const { host, nodes } = this.#sources;
+    if (host.includes(address) || nodes.some((node) => node.address === address))
+      return this.removeNamed([address]);
     const { text, key } = this.#host(address);
     this.#map.delete(key);
     this.#single.delete(address);
