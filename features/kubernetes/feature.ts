@@ -48,6 +48,7 @@ export const kubernetesPolicySubsystem = defineSubsystem({
       hostAddresses: () => datapath.ipcache.sources.host,
       requireProxy: (rules) => extensions.requestProxies[0]?.require(rules),
       useLabels: (rules) => policyLabels.follow(rules),
+      declaredBy: (labels) => policyLabels.rulesOf(labels),
     });
     extensions.addressLabels.push((labels, addresses) => policies.addressLabels(labels, addresses));
     extensions.beforeCommit.push(() => policies.review());

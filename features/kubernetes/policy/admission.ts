@@ -21,6 +21,8 @@ export interface AdmissionOptions {
   translations: () => Translation[];
   /** Rules that are of no object. */
   others: () => Rule[];
+  /** Whether rules outside of Kubernetes have DNS names, on any host. */
+  hasOtherNames: () => boolean;
 }
 
 export class Admission {
@@ -80,10 +82,9 @@ export class Admission {
   }
 
   #enforce(): void {
-    const { enforcement, translations, others } = this.#options;
-    const rules = withClusterDns([
-      ...new Set([...others(), ...translations().flatMap((each) => each.rules)]),
-    ]);
+    const { enforcement, translations, others, hasOtherNames } = this.#options;
+    const rules = [...new Set([...others(), ...translations().flatMap((each) => each.rules)])];
+    if (hasOtherNames() || rules.some(hasNames)) rules.push(FROM_AGENTS);
     if (!isSameList(rules, enforcement.ofKubernetes)) enforcement.setKubernetes(rules);
   }
 
@@ -103,27 +104,40 @@ export class Admission {
   }
 }
 
+/**
+ * Lets other hosts reach the cluster's DNS servers, while rules on DNS exist. The agent sends the queries of such pods
+ * from its host, after it has checked the server's ingress rules for the pod.
+ */
 const FROM_AGENTS: Rule = {
   labels: ['weir:kubernetes=dns-rules'],
   endpointSelector: {
     matchLabels: { 'k8s:io.kubernetes.pod.namespace': 'kube-system', 'k8s:k8s-app': 'kube-dns' },
   },
-  ingress: [{ fromEntities: ['remote-node'], toPorts: [{ ports: [{ port: '53', protocol: 'UDP' }] }] }],
+  ingress: [
+    {
+      fromEntities: ['remote-node'],
+      toPorts: [
+        {
+          ports: [
+            { port: '53', protocol: 'UDP' },
+            { port: '53', protocol: 'TCP' },
+          ],
+        },
+      ],
+    },
+  ],
   enableDefaultDeny: { ingress: false, egress: false },
   isOfKubernetes: true,
 };
 
-/**
- * Adds the rule that lets other hosts reach the cluster's DNS servers, while rules on DNS exist. The agent sends the
- * queries of such pods from its host, after it has checked the server's ingress rules for the pod.
- */
-export function withClusterDns(rules: Rule[]): Rule[] {
-  const hasNames = rules.some(({ egress = [] }) =>
+/** Whether the agent forwards the DNS queries of a rule's subjects. */
+export function hasNames({ egress = [], secret }: Rule): boolean {
+  return (
+    secret !== undefined ||
     egress.some(
       ({ toFQDNs, toPorts = [] }) => toFQDNs !== undefined || toPorts.some(({ rules }) => rules?.dns),
-    ),
+    )
   );
-  return hasNames ? [...rules, FROM_AGENTS] : rules;
 }
 
 export interface Size {

@@ -63,17 +63,22 @@ export class TestNode {
         get identities() {
           return { local: peers(), all: new EndpointIndex(peers()) };
         },
+        get rules() {
+          return [...rules()];
+        },
         get ofKubernetes() {
           return rules();
         },
         setKubernetes: (next) => this.#enforce(next, capacity),
         onIdentity: this.#onIdentity,
+        onApplied: new Listeners(),
         onFull: new Listeners(),
       },
       capacity,
       podSubnets: () => ['10.1.0.0/16', 'fd01::/64'],
       hostAddresses: () => ['127.0.0.1', '10.1.0.1', 'fe80::1', HOST],
       requireProxy: () => {},
+      declaredBy: () => [],
       useLabels: async () => {},
       ...options,
     });

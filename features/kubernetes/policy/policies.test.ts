@@ -268,9 +268,28 @@ test("the cluster's DNS server admits the queries of other agents while there ar
   const spec = { podSelector: {}, ingress: [{ from: [{ namespaceSelector: {} }] }] };
   await node.set({ networkpolicies: [{ metadata: { name: 'pods', namespace: 'kube-system' }, spec }] });
   const admitted = (): boolean[] =>
-    ['UDP/53', 'TCP/9153'].map((port) => node.allows(dns, 'ingress', OTHER_HOST, port));
-  assert.deepEqual(admitted(), [false, false]);
+    ['UDP/53', 'TCP/53', 'TCP/9153'].map((port) => node.allows(dns, 'ingress', OTHER_HOST, port));
+  assert.deepEqual(admitted(), [false, false, false]);
   const egress = [{ toFQDNs: [{ matchName: 'api.example' }] }];
   await node.set({ ciliumnetworkpolicies: [inShop('names', { endpointSelector: {}, egress })] });
-  assert.deepEqual(admitted(), [true, false]);
+  assert.deepEqual(admitted(), [true, true, false]);
+});
+
+test("the cluster's DNS server admits other agents while a pod has names in its annotation", async () => {
+  const names = { endpointSelector: {}, egress: [{ toFQDNs: [{ matchName: 'api.example' }] }] };
+  const node = new TestNode({ declaredBy: (labels) => (labels.includes('k8s:app=named') ? [names] : []) });
+  const dns = node.addPod({
+    namespace: 'kube-system',
+    address: '10.1.0.9',
+    labels: { 'k8s-app': 'kube-dns' },
+  });
+  const spec = { podSelector: {}, ingress: [{ from: [{ namespaceSelector: {} }] }] };
+  await node.set({ networkpolicies: [{ metadata: { name: 'pods', namespace: 'kube-system' }, spec }] });
+  const isAdmitted = (): boolean => node.allows(dns, 'ingress', OTHER_HOST, 'UDP/53');
+  assert.equal(isAdmitted(), false);
+  node.addPod({ namespace: 'shop', address: '10.1.0.8', labels: { app: 'named' } });
+  assert.equal(isAdmitted(), true);
+  node.addPod({ namespace: 'shop', address: '10.1.0.8' });
+  node.policies.retry();
+  assert.equal(isAdmitted(), false);
 });

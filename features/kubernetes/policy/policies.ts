@@ -6,7 +6,7 @@ import { ALL_PODS, API_VERSIONS, type ApiObject, type Peer, type Rule } from '..
 import type { Collection, Kind } from '../client/collection.ts';
 import type { View } from '../client/view.ts';
 import { ENDPOINT_SLICES, SERVICES } from '../services/kinds.ts';
-import { Admission } from './admission.ts';
+import { Admission, hasNames } from './admission.ts';
 import { Facts } from './facts.ts';
 import type { IpBlock } from './ip-blocks.ts';
 import { isSameList, Translation } from './translation.ts';
@@ -28,7 +28,7 @@ export interface PoliciesOptions {
   view: Pick<View, 'watch' | 'event'>;
   enforcement: Pick<
     Datapath['enforcement'],
-    'identities' | 'ofKubernetes' | 'setKubernetes' | 'onIdentity' | 'onFull'
+    'identities' | 'rules' | 'ofKubernetes' | 'setKubernetes' | 'onApplied' | 'onIdentity' | 'onFull'
   >;
   /** The size of the policy map. */
   capacity: number;
@@ -36,6 +36,8 @@ export interface PoliciesOptions {
   hostAddresses: () => readonly string[];
   /** Throws if this host lacks the proxy for these rules. */
   requireProxy: (rules: readonly Rule[]) => void;
+  /** Returns the rules that an identity has because of its annotations or labels. */
+  declaredBy: (labels: readonly string[]) => Rule[];
   /** Resolves when identities have the labels that these rules name. */
   useLabels: (rules: readonly Rule[]) => Promise<void>;
 }
@@ -54,6 +56,8 @@ export class Policies {
   #blocks = new Map<string, IpBlock>();
   /** The labels of the blocks that all pods of this host were compared with. */
   #labelled: string[] = [];
+  /** Whether an identity of any host declares rules with DNS names. It may stay set until the next `retry`. */
+  #isNamesDeclared = false;
   #hasObjects = false;
   #isKnown = false;
   #tasks: Task[] = [];
@@ -69,7 +73,10 @@ export class Policies {
       ...options,
       translations: () => [...this.#translations.values()],
       others: () => (this.#hasObjects ? [] : [ALL_CLOSED]),
+      hasOtherNames: () =>
+        this.#isNamesDeclared || enforcement.rules.some((rule) => !rule.isOfKubernetes && hasNames(rule)),
     });
+    enforcement.onApplied.add(() => this.wake());
     for (const { onChange } of [...this.#objects, services, slices]) onChange.add(() => this.wake());
     enforcement.onIdentity.add((labels) => this.#addIdentity(labels));
     enforcement.onFull.add((added) => this.#makeSpace(added));
@@ -131,6 +138,10 @@ export class Policies {
   /** Tries the objects again that lacked space or the proxy. */
   retry(): void {
     this.#facts.prunePorts();
+    const { enforcement, declaredBy } = this.#options;
+    this.#isNamesDeclared = [...enforcement.identities.all].some(({ labels }) =>
+      declaredBy(labels).some(hasNames),
+    );
     for (const each of this.#translations.values()) if (each.retry()) this.#changed.add(each);
     this.#apply();
     this.wake();
@@ -188,7 +199,9 @@ export class Policies {
   #addIdentity(labels: readonly string[]): void {
     this.#facts.addPorts(labels);
     this.#facts.readAddresses();
-    if (this.#facts.changed.size === 0) return;
+    const isFirst = !this.#isNamesDeclared && this.#options.declaredBy(labels).some(hasNames);
+    this.#isNamesDeclared ||= isFirst;
+    if (this.#facts.changed.size === 0 && !isFirst) return;
     this.wake(); // for labels and Events, or to repeat what fails here
     this.#apply();
   }
