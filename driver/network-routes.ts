@@ -13,13 +13,14 @@ import type { Datapath } from '../network/datapath/index.ts';
 import {
   asksForSpan,
   type ConfiguredContainers,
+  type DockerNetworkSpec,
   type Endpoints,
   isOfDocker,
   type Network,
   type Networks,
-  type NetworkSpecs,
   type OwnNetworks,
   requestedSpec,
+  type RuntimeNetworks,
 } from '../network/endpoint/index.ts';
 import { type Extensions, networkView } from '../network/index.ts';
 
@@ -29,7 +30,7 @@ interface Sources {
   datapath: Datapath;
   extensions: Extensions;
   ownNetworks: OwnNetworks;
-  networkSpecs: NetworkSpecs;
+  networkSpecs: RuntimeNetworks;
   networkUsers: ConfiguredContainers;
 }
 
@@ -49,6 +50,24 @@ export class NetworkCommands {
 
   create(spec: api.NetworkSpec): Promise<api.Network> {
     return this.alone(() => create(this.#parts, spec));
+  }
+
+  /** Like `create`, but accepts `weir.span=cluster` on a single host. */
+  createBeforeCluster(request: api.NetworkSpec): Promise<void> {
+    return this.alone(() => createBeforeCluster(this.#parts, requestedSpec(request, driverName())));
+  }
+
+  /** Creates such a network again, if Docker lacks it and it has no containers. Resolves to whether it has. */
+  offerToDocker(id: string): Promise<boolean> {
+    const { networks, networkSpecs, ownNetworks, endpoints } = this.#parts;
+    return this.alone(async () => {
+      const spec = networks.find(id)?.spec;
+      if (spec === undefined || !networkSpecs.isMissingInDocker(id)) return false;
+      if (endpoints.list().some(({ networkId }) => networkId === id)) return false;
+      await ownNetworks.remove(id);
+      await createBeforeCluster(this.#parts, spec);
+      return true;
+    });
   }
 
   routes(): Routes {
@@ -86,6 +105,13 @@ async function create(parts: Sources, request: api.NetworkSpec): Promise<api.Net
   const id = await explained(`create network ${spec.Name}`, networkSpecs.create(spec));
   await endpoints.setNetworkName(id, spec.Name);
   return networkView(parts, networks.get(id));
+}
+
+async function createBeforeCluster(
+  { networkSpecs, endpoints }: Sources,
+  spec: DockerNetworkSpec,
+): Promise<void> {
+  await endpoints.setNetworkName(await networkSpecs.createBeforeCluster(spec), spec.Name);
 }
 
 async function remove(parts: Sources, text: string): Promise<api.Network> {

@@ -112,7 +112,8 @@ async function requirePossible(request: NetworkRequest, options: NetworkDriverOp
     throw new UserError('OPTION_INVALID', 'weir.span=mesh: a network of Swarm cannot be a mesh network', {
       hint: 'leave the option out, or start the agent with --scope local',
     });
-  await requireConditions(request.options, options);
+  const isEarly = request.pools.some((pool) => options.expected?.beforeCluster.has(pool));
+  await requireConditions(request.options, isEarly ? { ...options, isClustered: true } : options);
   if (request.options.isSpanned === true && scope === 'local' && !request.pools.every(hasPool))
     throw new UserError(
       'IPAM_REQUIRED',
@@ -167,8 +168,8 @@ function endpointMethods({ endpoints, log, onStarting }: NetworkDriverOptions): 
 export async function deleteNetwork(networks: Networks, endpoints: Endpoints, id: string): Promise<void> {
   const members = (): EndpointView[] => endpoints.list().filter((endpoint) => endpoint.networkId === id);
   for (const endpoint of members().filter(isOfDocker)) await endpoints.remove(endpoint.key);
-  if (members().length > 0) await networks.takeOver(id);
-  else if (isOfDocker(networks.find(id) ?? {})) await networks.remove(id);
+  await networks.takeOver(id, members().length > 0);
+  if (isOfDocker(networks.find(id) ?? {})) await networks.remove(id);
 }
 
 /** A static route. RouteType 0 has a next hop, 1 is on-link. */

@@ -18,6 +18,7 @@ import {
 } from '../../network/feature.ts';
 import { attachmentsSubsystem, cniFilesSubsystem } from '../cni/feature.ts';
 import type { HostFacts } from './install/status.ts';
+import { podNetworkSubsystem } from './pods/network.ts';
 import type { Policies } from './policy/policies.ts';
 import { kubernetesRoutes } from './routes.ts';
 import { kubernetesServicesSubsystem } from './services/subsystem.ts';
@@ -47,8 +48,8 @@ export const kubernetesPolicySubsystem = defineSubsystem({
       podSubnets: () => networks.list().flatMap(({ name, pools }) => (name === POD_NETWORK ? pools : [])),
       hostAddresses: () => datapath.ipcache.sources.host,
       requireProxy: (rules) => extensions.requestProxies[0]?.require(rules),
-      useLabels: (rules) => policyLabels.follow(rules),
       declaredBy: (labels) => policyLabels.rulesOf(labels),
+      useLabels: (rules) => policyLabels.follow(rules),
     });
     extensions.addressLabels.push((labels, addresses) => policies.addressLabels(labels, addresses));
     extensions.beforeCommit.push(() => policies.review());
@@ -162,6 +163,11 @@ async function updatePods(endpoints: Endpoints): Promise<void> {
 }
 
 export const kubernetesFeature: Feature = {
-  subsystems: [kubernetesServicesSubsystem, kubernetesPodsSubsystem, kubernetesNodeSubsystem],
+  subsystems: [
+    kubernetesServicesSubsystem,
+    kubernetesPodsSubsystem,
+    podNetworkSubsystem,
+    kubernetesNodeSubsystem,
+  ],
   cleanUp: async (config) => rmSync(kubernetesFolder(config), { recursive: true, force: true }),
 };

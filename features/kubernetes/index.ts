@@ -11,7 +11,7 @@ export type { AddressFacts } from './services/addresses.ts';
 export { specialAddressKind } from './services/addresses.ts';
 export { Services } from './services/services.ts';
 export { Pods } from './pods/pods.ts';
-export { install } from './install/install.ts';
+export { install, podNetworkSpec } from './install/install.ts';
 export { findKubeProxy } from './install/kube-proxy.ts';
 export { buildManifest } from './install/access.ts';
 export { NODES } from './install/nodes.ts';

@@ -4,8 +4,8 @@ import { type api, badRequest, KeyedLock, type Routes, UserError } from '../../b
 import { POD_NETWORK } from '../../base/identity/index.ts';
 import { isContained } from '../../base/kernel/index.ts';
 import type { Cluster } from '../../cluster/index.ts';
-import { driverName, type NetworkCommands } from '../../driver/index.ts';
-import { type Endpoints, isOfDocker, type OwnNetworks, requestedSpec } from '../../network/endpoint/index.ts';
+import type { NetworkCommands } from '../../driver/index.ts';
+import { type Endpoints, isOfDocker, type OwnNetworks } from '../../network/endpoint/index.ts';
 import { type Installer, requireAbsolutePaths } from '../cni/index.ts';
 import { RESTART_MS } from '../span/index.ts';
 import type * as Code from './index.ts';
@@ -112,7 +112,7 @@ async function install(
 async function createNetwork(parts: Sources, spec: api.NetworkSpec): Promise<void> {
   try {
     if (parts.cluster !== undefined) await parts.networkCommands.create(spec);
-    else await parts.ownNetworks.createBeforeCluster(requestedSpec(spec, driverName()));
+    else await parts.networkCommands.createBeforeCluster(spec);
   } catch (error) {
     // a host that has just joined may have got the cluster's network meanwhile
     const pools = parts.ownNetworks.named(spec.name)?.pools ?? [];

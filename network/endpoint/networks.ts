@@ -81,6 +81,8 @@ export class Networks {
   readonly onCopyCheck = new Listeners<[NetworkSettings], boolean>();
   /** Called before a network that spans the cluster is created. A listener refuses it by rejecting. */
   readonly onSpanRequest = new Listeners<[NetworkSettings], Promise<void>>();
+  /** Each returns the settings of a network that has to stay when Docker removes it; undefined for others. */
+  readonly lasting: ((network: Network) => DockerNetworkSpec | undefined)[] = [];
   readonly #records: Records;
   readonly #now: () => number;
   readonly #byId = new Map<string, Network>();
@@ -134,12 +136,17 @@ export class Networks {
     });
   }
 
-  /** Keeps a network that Docker removes. Durable when it resolves. Does nothing for other networks. */
-  takeOver(id: string): Promise<void> {
+  /**
+   * Keeps a network that Docker removes, if it is lasting or `isUsed` by other runtimes. Durable when it resolves. Does
+   * nothing for other networks.
+   */
+  takeOver(id: string, isUsed: boolean): Promise<void> {
     return this.#locks.run(id, async () => {
       const network = this.#byId.get(id);
       if (network === undefined || !isOfDocker(network)) return;
-      const change = { runtime: OWN_RUNTIME, isLeft: true } as const;
+      const [spec] = this.lasting.flatMap((specOf) => specOf(network) ?? []);
+      if (spec === undefined && !isUsed) return;
+      const change = { runtime: OWN_RUNTIME, ...(spec === undefined ? { isLeft: true as const } : { spec }) };
       await this.#persist({ ...network, ...change });
       Object.assign(network, change);
       this.onChange.emit();

@@ -125,7 +125,7 @@ export class OwnNetworks {
     const { networks } = this.#options;
     const network = networks.list().find(({ pools }) => pools.includes(subnet));
     if (network === undefined) return false;
-    if (!this.#networkMembers(network.id).every(isOfDocker)) await networks.takeOver(network.id);
+    await networks.takeOver(network.id, !this.#networkMembers(network.id).every(isOfDocker));
     return !isOfDocker(network);
   }
 

@@ -63,7 +63,7 @@ test('a network that Docker has left is read without Docker', async () => {
   const specs = runtimeNetworks(host, { isThere: true, removed: [] });
   await host.network('n', { isSpanned: true });
   await host.endpoints.setNetworkName('n', 'wide');
-  await host.networks.takeOver('n');
+  await host.networks.takeOver('n', true);
   const { Name, Options } = await specs.read('n');
   assert.deepEqual([Name, Options], ['wide', { 'weir.span': 'cluster' }]);
 });

@@ -47,6 +47,20 @@ export class RuntimeNetworks implements NetworkSpecs {
     return docker.create(spec).finally(() => expected?.remove(isMesh));
   }
 
+  /**
+   * Creates a network with `weir.span=cluster` and given subnets on a single host. It spans the host's later cluster.
+   * Other runtimes get it also if Docker is away or refuses it.
+   */
+  async createBeforeCluster(spec: DockerNetworkSpec): Promise<string> {
+    const { docker, own, expected, isDockerRunning } = this.#options;
+    const subnets = spec.IPAM.Config.flatMap(({ Subnet }) => Subnet ?? []);
+    for (const subnet of subnets) expected?.beforeCluster.add(subnet);
+    const isPossible = isDockerRunning() && own.named(spec.Name) === undefined;
+    const id = isPossible ? await docker.create(spec).catch(() => undefined) : undefined;
+    for (const subnet of subnets) expected?.beforeCluster.delete(subnet);
+    return id ?? (await own.createBeforeCluster(spec)).id;
+  }
+
   async overlapping(subnets: readonly string[]): Promise<string[]> {
     const { docker, hasDocker, networks } = this.#options;
     const overlaps = (pool: string): boolean =>
@@ -62,7 +76,8 @@ export class RuntimeNetworks implements NetworkSpecs {
     const { docker, own } = this.#options;
     if (this.#own(id) !== undefined) return own.remove(id);
     own.requireUnused(id, (endpoint) => !isOfDocker(endpoint));
-    return docker.remove(id);
+    await docker.remove(id);
+    if (this.#own(id)?.spec !== undefined) await own.remove(id); // a lasting network
   }
 
   isMissingInDocker(id: string): boolean {
@@ -102,6 +117,8 @@ export interface ConfiguredContainers {
  * nothing in common. So mesh networks and others are not expected at the same time.
  */
 export class ExpectedNetworks {
+  /** The subnets of those that may have `weir.span=cluster` on a single host. */
+  readonly beforeCluster = new Set<string>();
   readonly #clock: Clock;
   readonly #hasMesh: () => boolean;
   #expected: { isMesh: boolean; until: number }[] = [];

@@ -166,7 +166,7 @@ export function planNetwork(
  * Returns the network of pods. As in every Kubernetes, a client that has a route to a pod reaches it unless policy
  * denies that.
  */
-function podNetworkSpec(subnets: readonly string[]): api.NetworkSpec {
+export function podNetworkSpec(subnets: readonly string[]): api.NetworkSpec {
   const options: Record<string, string> = { 'weir.span': 'cluster' };
   for (const subnet of subnets)
     options[`com.docker.network.bridge.gateway_mode_ipv${ipFamily(subnet)}`] = 'nat-unprotected';
