@@ -1,5 +1,5 @@
 /** Finds the files that come with weir, and its version. */
-import { readFileSync } from 'node:fs';
+import { existsSync, readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 
 /** Returns where a path of the checkout or package is. Modules and bundles run at different depths of dist/. */
@@ -18,4 +18,10 @@ export function readBuild(): { version: string; commit: string } {
     commit: readFileSync(installedPath('dist/commit'), 'utf8').trim(),
   };
   return build;
+}
+
+/** Returns the versions of the programs and libraries that scripts/assemble has added, by name. A clone has none. */
+export function readBundled(): Record<string, string> {
+  const file = installedPath('bundled.json');
+  return existsSync(file) ? (JSON.parse(readFileSync(file, 'utf8')) as Record<string, string>) : {};
 }

@@ -59,7 +59,7 @@ printsJson(ANSWERS, [
   {
     line: 'version',
     want: {
-      client: { ...readBuild(), node: process.versions.node },
+      client: { ...readBuild(), node: process.versions.node, bundled: {} },
       daemon,
     },
   },

@@ -1,4 +1,4 @@
-/** weir version: the versions of this command and of the agent. */
+/** weir version: the versions of this command, the agent and the programs that come with them. */
 import type { Command } from 'commander';
 import {
   type Context,
@@ -10,10 +10,10 @@ import {
 } from '../../base/command/index.ts';
 import type { api } from '../../base/core/index.ts';
 // past the index: loading it would delay each command
-import { readBuild } from '../../base/core/installation.ts';
+import { readBuild, readBundled } from '../../base/core/installation.ts';
 
 interface Versions {
-  client: { version: string; commit: string; node: string };
+  client: { version: string; commit: string; node: string; bundled: Record<string, string> };
   /** Null if no agent is running. */
   daemon: api.Version | null;
 }
@@ -23,9 +23,11 @@ function human({ client, daemon }: Versions): string {
     daemon === null
       ? 'not running'
       : `${daemon.version} (API ${daemon.api}, node ${daemon.node}, kernel ${daemon.kernel}, commit ${daemon.commit ?? 'unknown'})`;
+  const bundled = Object.entries(client.bundled).map(([name, version]) => `${name} ${version}`);
   return facts([
     ['Client', `${client.version} (node ${client.node}, commit ${client.commit})`],
     ['Daemon', agent],
+    ...(bundled.length === 0 ? [] : [['Bundled', bundled.join(', ')] as const]),
   ]);
 }
 
@@ -40,10 +42,10 @@ async function daemonVersion(context: Context, command: Command): Promise<api.Ve
 
 export function addVersion(program: Command, context: Context): void {
   withOutput(program.command('version'))
-    .description('show the versions of this command and of the agent')
+    .description('show the versions of this command, the agent and the bundled programs')
     .action(async (options: OutputOptions, command: Command) => {
       const daemon = await daemonVersion(context, command);
-      const client = { ...readBuild(), node: process.versions.node };
+      const client = { ...readBuild(), node: process.versions.node, bundled: readBundled() };
       await show<Versions>(context.io, options, { client, daemon }, human);
     });
 }
