@@ -8,11 +8,14 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
+#include <net/if.h>
+#include <sched.h>
 #include <signal.h>
 #include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/ioctl.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/un.h>
@@ -165,6 +168,20 @@ static int run_hook(void)
 	return 1;
 }
 
+/* Under the name loopback, it stands in for that plugin, without which containerd starts no pod. */
+static int run_loopback(const char *command)
+{
+	struct ifreq device = { .ifr_name = "lo", .ifr_flags = IFF_UP | IFF_LOOPBACK };
+	const char *namespace = getenv("CNI_NETNS");
+
+	if (strcmp(command, "ADD"))
+		return 0;
+	if (!namespace || setns(open(namespace, O_RDONLY), CLONE_NEWNET) ||
+	    ioctl(socket(AF_UNIX, SOCK_DGRAM, 0), SIOCSIFFLAGS, &device))
+		fail(IO_FAILURE, "cannot set lo up in CNI_NETNS");
+	return puts("{\"interfaces\":[{\"name\":\"lo\"}]}") < 0;
+}
+
 int main(int count, char **args)
 {
 	const char *command = count > 1 ? args[1] : getenv("CNI_COMMAND");
@@ -181,6 +198,8 @@ int main(int count, char **args)
 	if (!strcmp(command, "info"))
 		return puts("{\"version\":\"" WEIR_VERSION "\",\"api_version\":\"1.0.0\"}") < 0;
 	read_call(args + 1);
+	if (!strcmp(program_invocation_short_name, "loopback"))
+		return run_loopback(command);
 	if (is_netavark && !strcmp(command, "start-hook"))
 		return run_hook();
 	if (strcmp(command, is_netavark ? "teardown" : "DEL")) {

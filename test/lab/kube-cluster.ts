@@ -1,6 +1,6 @@
 /** Real nodes of Kubernetes without Docker, on which weir is installed as a user does it. */
 import { join } from 'node:path';
-import { LabHost } from './host.ts';
+import { LabHost, WEIR } from './host.ts';
 import { CLUSTER_DNS, LabNode, POD_IMAGE } from './kube-node.ts';
 import { KUBE_BIN, LabKubernetes } from './kube.ts';
 import { Lan } from './lan.ts';
@@ -17,6 +17,10 @@ export interface KubeClusterOptions {
   flags?: string[];
   /** Runs CoreDNS as a Deployment. */
   hasDns?: boolean;
+  /** Leaves the nodes without weir. */
+  isBare?: boolean;
+  /** The `weir` of the agents. Default: this checkout's. */
+  program?: string;
 }
 
 export class KubeCluster implements AsyncDisposable {
@@ -38,8 +42,8 @@ export class KubeCluster implements AsyncDisposable {
     const world = await segment.neighbour(`${options.name}-world`, `${WORLD}/24`, 'fd80::9/64');
     const cluster = new KubeCluster(segment, world);
     try {
-      await cluster.#startNodes(options);
-      await cluster.#install(options.flags ?? []);
+      for (let count = 0; count < options.nodes; count++) await cluster.addNode(options);
+      if (options.isBare !== true) await cluster.#install(options);
       if (options.hasDns === true) await cluster.kubernetes.apply(CORE_DNS);
       return cluster;
     } catch (error) {
@@ -55,13 +59,31 @@ export class KubeCluster implements AsyncDisposable {
   }
 
   /** Adds a host at the next address, with a running agent. */
-  async addHost(name: string, isWithoutDocker: boolean): Promise<LabHost> {
+  async addHost(name: string, isWithoutDocker: boolean, program?: string): Promise<LabHost> {
+    const host = await this.#addMachine(name, isWithoutDocker);
+    await host.spawnAgent(['--node-name', `host${this.hosts.length}`], program).ready();
+    return host;
+  }
+
+  /** Adds a host with kubelet. weir is not installed for Kubernetes. */
+  async addNode({ name, hasDns, isBare, program }: Omit<KubeClusterOptions, 'nodes'>): Promise<LabNode> {
+    const number = this.hosts.length + 1;
+    const { machine } = await (isBare === true
+      ? this.#addMachine(`${name}${number}`, true)
+      : this.addHost(`${name}${number}`, true, program));
+    const [address, binaries] = [`192.168.80.${number}`, hasDns === true ? [join(KUBE_BIN, 'coredns')] : []];
+    this.#kubernetes ??= await LabKubernetes.start(machine, { address, hasControllers: true });
+    const node = await LabNode.start(machine, this.kubernetes, { name: `node${number}`, address, binaries });
+    this.nodes.push(node);
+    return node;
+  }
+
+  async #addMachine(name: string, isWithoutDocker: boolean): Promise<LabHost> {
     const number = this.hosts.length + 1;
     const addresses = { address: `192.168.80.${number}/24`, address6: `fd80::${number}/64` };
     const lan = { segment: this.segment, gateway: WORLD, gateway6: 'fd80::9', ...addresses };
     const host = await LabHost.start({ name, lan, isWithoutDocker, resolvConf: `nameserver ${WORLD}\n` });
     this.hosts.push(host);
-    await host.agent(['--node-name', `host${number}`]);
     return host;
   }
 
@@ -79,19 +101,7 @@ export class KubeCluster implements AsyncDisposable {
     );
   }
 
-  async #startNodes({ name, nodes, hasDns }: KubeClusterOptions): Promise<void> {
-    const binaries = hasDns === true ? [join(KUBE_BIN, 'coredns')] : [];
-    for (let number = 1; number <= nodes; number++) {
-      const { machine } = await this.addHost(`${name}${number}`, true);
-      const address = `192.168.80.${number}`;
-      this.#kubernetes ??= await LabKubernetes.start(machine, { address, hasControllers: true });
-      this.nodes.push(
-        await LabNode.start(machine, this.kubernetes, { name: `node${number}`, address, binaries }),
-      );
-    }
-  }
-
-  async #install(flags: string[]): Promise<void> {
+  async #install({ flags = [], program = WEIR }: KubeClusterOptions): Promise<void> {
     const [first, ...others] = this.hosts as [LabHost, ...LabHost[]];
     const { kubernetes } = this;
     await kubernetes.apply(await first.weir('kubernetes', 'install'));
@@ -99,7 +109,14 @@ export class KubeCluster implements AsyncDisposable {
     for (const host of others) await this.join(host);
     const credentials = await kubernetes.flagsOfAccount('weir');
     for (const [at, node] of this.nodes.entries())
-      await this.hosts[at]?.weir('kubernetes', 'install', ...credentials, ...node.installFlags, ...flags);
+      await this.hosts[at]?.run([
+        program,
+        'kubernetes',
+        'install',
+        ...credentials,
+        ...node.installFlags,
+        ...flags,
+      ]);
     for (const node of this.nodes) await node.ready();
   }
 

@@ -13,7 +13,7 @@ export const CLUSTER_DNS = '10.96.0.10';
 const SOCKET = '/run/node/containerd.sock';
 
 /**
- * The first process of the node's PID namespace. kubelet writes into /var/lib and /var/log, and sets parameters of the
+ * The first process of the node's PID namespace. kubelet writes into /var/lib and /var/log, and the chart's pod into /opt, which has the CNI folders. kubelet sets parameters of the
  * kernel that no namespace isolates: it finds files with the values that it wants in their place.
  */
 const START = `
@@ -23,6 +23,9 @@ const START = `
   mkdir -p var/{lib,log} parameters
   mount --bind var/lib /var/lib
   mount --bind var/log /var/log
+  mkdir -p root-opt/cni
+  mount --bind cni root-opt/cni
+  mount --rbind root-opt /opt
   for pair in vm/{overcommit_memory=1,panic_on_oom=0} kernel/{panic=10,panic_on_oops=1} \\
     kernel/keys/{root_maxkeys=1000000,root_maxbytes=25000000}; do
     file=parameters/$(basename "\${pair%=*}")
@@ -128,6 +131,10 @@ export class LabNode {
       name,
       config,
     );
+    await this.importArchive(archive);
+  }
+
+  async importArchive(archive: string): Promise<void> {
     await this.#machine.run([
       'ctr',
       '--address',

@@ -128,6 +128,19 @@ export class LabKubernetes {
     return this.#machine.run(this.#kubectl(words));
   }
 
+  /** Rejects if the exit code is not 0. */
+  helm(...words: string[]): Promise<string> {
+    const command = [
+      'env',
+      'NO_PROXY=*',
+      `HOME=${this.folder}`,
+      join(KUBE_BIN, 'helm'),
+      '--kubeconfig',
+      this.kubeconfig,
+    ];
+    return this.#machine.run([...command, ...words], { timeoutMs: 900_000 });
+  }
+
   attemptKubectl(...words: string[]): Promise<Result> {
     return this.#machine.attempt(this.#kubectl(words));
   }

@@ -3,7 +3,16 @@
  * namespace and outside the pod's cgroup. So the proxies and the holder of the firewall outlast the pod.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
-import { cpSync, existsSync, lstatSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import {
+  cpSync,
+  existsSync,
+  lstatSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
 
 import { CommandError } from '../../../base/command/index.ts';
 
@@ -47,6 +56,12 @@ export function copyTree(): void {
   if (existsSync(target)) renameSync(target, former);
   renameSync(next, target);
   rmSync(former, { recursive: true, force: true });
+}
+
+/** Gives containerd the plugin loopback if it has none, as with k3s. It stays, because any other network needs it too. */
+export function supplyLoopback(binDir = '/opt/cni/bin'): void {
+  const path = `${binDir.startsWith('/opt/') ? OPT + binDir.slice('/opt'.length) : ROOT + binDir}/loopback`;
+  if (lstatSync(path, { throwIfNoEntry: false }) === undefined) cpSync(`${TREE}/dist/cni/relay`, path);
 }
 
 export function removeTree(): void {

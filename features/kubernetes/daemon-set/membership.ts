@@ -32,7 +32,8 @@ export interface MembershipOptions {
   log: (line: string) => void;
 }
 
-const hasCode = (error: unknown, code: string): boolean => error instanceof CommandError && error.code === code;
+const hasCode = (error: unknown, code: string): boolean =>
+  error instanceof CommandError && error.code === code;
 
 export class Membership {
   readonly #options: MembershipOptions;
@@ -56,7 +57,8 @@ export class Membership {
     if (!nodes.some(({ name }) => name !== node && state.members.has(name))) return this.#found(state, nodes);
     const host = state.members.get(node);
     if (host !== undefined) await roster.change({ members: { [node]: null }, formers: { [node]: host } });
-    if (host !== undefined || state.formers.has(node)) return `node ${state.keeper} to evict this node's former host`;
+    if (host !== undefined || state.formers.has(node))
+      return `node ${state.keeper} to evict this node's former host`;
     return state.token === undefined ? `a token from node ${state.keeper}` : this.#join(state.token);
   }
 
@@ -89,17 +91,27 @@ export class Membership {
     return roster.change({ keeper: node, heartbeat: randomUUID() }, version);
   }
 
-  async #found(state: RosterState, nodes: Awaited<ReturnType<MembershipOptions['listNodes']>>): Promise<string | undefined> {
+  async #found(
+    state: RosterState,
+    nodes: Awaited<ReturnType<MembershipOptions['listNodes']>>,
+  ): Promise<string | undefined> {
     const { node, address, agent, roster, admitsHosts, now, log } = this.#options;
     const others = nodes.filter(({ name }) => name !== node);
     const isWorker = !nodes.some(({ name, isControlPlane }) => name === node && isControlPlane);
-    if (isWorker && others.some(({ isControlPlane }) => isControlPlane) && now() - this.#started < WORKER_WAIT_MS)
+    if (
+      isWorker &&
+      others.some(({ isControlPlane }) => isControlPlane) &&
+      now() - this.#started < WORKER_WAIT_MS
+    )
       return 'a node of the control plane to create the cluster';
-    const answers = await Promise.all(others.map(({ addresses: [first] }) => first !== undefined && admitsHosts(first)));
+    const answers = await Promise.all(
+      others.map(({ addresses: [first] }) => first !== undefined && admitsHosts(first)),
+    );
     const member = others[answers.indexOf(true)];
     if (member !== undefined) return `the pod on node ${member.name}, which is in a cluster of weir already`;
     const isKeeperGone = !nodes.some(({ name }) => name === state.keeper);
-    if (!(await this.#keep(state, isKeeperGone ? 0 : TAKEOVER_MS.founder))) return 'another node to create the cluster';
+    if (!(await this.#keep(state, isKeeperGone ? 0 : TAKEOVER_MS.founder)))
+      return 'another node to create the cluster';
     await roster.change({ token: null });
     await agent.call('createCluster', { query: { address } });
     log('created the cluster');
@@ -141,7 +153,9 @@ export class Membership {
     const present = new Set((await listNodes()).map(({ name }) => name));
     const missing = [...members.keys()].filter((node) => !present.has(node));
     this.#missing = new Map(missing.map((node) => [node, this.#missing.get(node) ?? now()]));
-    const deleted = [...members].filter(([node]) => now() - (this.#missing.get(node) ?? Infinity) >= DELETED_MS);
+    const deleted = [...members].filter(
+      ([node]) => now() - (this.#missing.get(node) ?? Infinity) >= DELETED_MS,
+    );
     // a machine may have come back as a node with another name
     const inUse = new Set([...members].flatMap(([node, host]) => (present.has(node) ? host : [])));
     for (const [node, host] of [...deleted, ...formers]) {

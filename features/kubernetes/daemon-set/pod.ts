@@ -8,7 +8,14 @@ import { type api, describeError } from '../../../base/core/index.ts';
 import { JOIN_PORT, probePort } from '../../../cluster/index.ts';
 import { ApiClient } from '../client/api.ts';
 import { NODES } from '../install/nodes.ts';
-import { copyTree, hasOwnInstallation, kubeletServer, removeTree, startOnNode } from './host.ts';
+import {
+  copyTree,
+  hasOwnInstallation,
+  kubeletServer,
+  removeTree,
+  startOnNode,
+  supplyLoopback,
+} from './host.ts';
 import { Membership, type MembershipOptions } from './membership.ts';
 import { Roster } from './roster.ts';
 
@@ -40,7 +47,8 @@ interface Sources {
 
 const readAccount = (name: string): string => readFileSync(`${ACCOUNT}/${name}`, 'utf8').trim();
 
-const pause = (ms: number, signal: AbortSignal): Promise<void> => sleep(ms, undefined, { signal }).catch(() => undefined);
+const pause = (ms: number, signal: AbortSignal): Promise<void> =>
+  sleep(ms, undefined, { signal }).catch(() => undefined);
 
 function nodeLister(client: ApiClient): MembershipOptions['listNodes'] {
   return async () => {
@@ -66,7 +74,10 @@ class Pod {
     this.#parts = parts;
     this.#server = options.server ?? kubeletServer();
     if (!URL.canParse(this.#server) || !this.#server.startsWith('https://'))
-      throw usage(`the API server ${this.#server} is no https:// URL`, 'write one such as https://192.0.2.1:6443');
+      throw usage(
+        `the API server ${this.#server} is no https:// URL`,
+        'write one such as https://192.0.2.1:6443',
+      );
     const client = new ApiClient(() => ({
       server: new URL(this.#server),
       tls: { ca: Buffer.from(readAccount('ca.crt')) },
@@ -90,7 +101,9 @@ class Pod {
     const ended = once(signal, 'abort');
     const startAgent = (): void => {
       copyTree();
-      this.#agent = startOnNode('agent').once('exit', (code, name) => failure.abort(`${name ?? `exit code ${code}`}`));
+      this.#agent = startOnNode('agent').once('exit', (code, name) =>
+        failure.abort(`${name ?? `exit code ${code}`}`),
+      );
     };
     while (!signal.aborted)
       await Promise.race([ended, this.#attempt(startAgent).then((ms) => pause(ms, signal))]);
@@ -107,7 +120,10 @@ class Pod {
       if (!(error instanceof NotRunning)) return this.#report(describeError(error), EVERY_MS.failing);
       rmSync(READY, { force: true });
       if (this.#agent === undefined && hasOwnInstallation())
-        return this.#report('weir is installed on this node: start its agent, or remove it', EVERY_MS.waiting);
+        return this.#report(
+          'weir is installed on this node: start its agent, or remove it',
+          EVERY_MS.waiting,
+        );
       if (this.#agent === undefined) startAgent();
       return EVERY_MS.starting;
     }
@@ -130,9 +146,18 @@ class Pod {
   async #install(): Promise<void> {
     const { agent, install, log } = this.#parts;
     const { nodeName, subnet: subnets, binDir, confDir } = this.#options;
-    const wanted = JSON.stringify({ server: this.#server, ca: readAccount('ca.crt'), nodeName, subnets, binDir, confDir });
+    const wanted = JSON.stringify({
+      server: this.#server,
+      ca: readAccount('ca.crt'),
+      nodeName,
+      subnets,
+      binDir,
+      confDir,
+    });
     const isCurrent = existsSync(INSTALLED) && readFileSync(INSTALLED, 'utf8') === wanted;
-    if ((await agent.call('getKubernetes')).role === 'node' && (isCurrent || this.#agent === undefined)) return;
+    if ((await agent.call('getKubernetes')).role === 'node' && (isCurrent || this.#agent === undefined))
+      return;
+    supplyLoopback(binDir);
     const request = JSON.parse(wanted) as api.KubernetesInstallRequest;
     log((await install({ ...request, token: readAccount('token'), tokenFile: TOKEN })).trimEnd());
     writeFileSync(INSTALLED, wanted);

@@ -39,7 +39,9 @@ export class Roster {
     const { metadata, data = {} } = (await this.#client.request('GET', this.#path)) as Secret;
     const all = new Map(Object.entries(data).map(([key, value]) => [key, atob(value)]));
     const below = (prefix: string): Map<string, string> =>
-      new Map([...all].flatMap(([key, host]) => (key.startsWith(prefix) ? [[key.slice(prefix.length), host]] : [])));
+      new Map(
+        [...all].flatMap(([key, host]) => (key.startsWith(prefix) ? [[key.slice(prefix.length), host]] : [])),
+      );
     return {
       keeper: all.get('keeper'),
       heartbeat: all.get('heartbeat'),
