@@ -5,7 +5,7 @@
 // shared process: formats
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
-import { cpSync, readFileSync } from 'node:fs';
+import { cpSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import test from 'node:test';
 import type { api } from '../../base/core/index.ts';
@@ -79,4 +79,33 @@ test("the agent keeps a network without Docker, and removes the endpoint of anot
     pools.map(({ cidr, resting }) => `${cidr} ${resting}`),
     ['10.9.0.0/24 1', 'fd09::/64 1'],
   );
+});
+
+/** Of 88c22c47, with a Service and a policy of each format. Its API server is gone, so its token opens nothing. */
+test('the agent of a node that was installed by hand keeps its network, Services and policy', async () => {
+  await using place = new Place();
+  const [stored, state] = [join(CHECKOUT, 'test/formats/kubernetes-1'), join(place.folder, 'state')];
+  cpSync(join(stored, 'kubernetes'), join(state, 'kubernetes'), { recursive: true });
+  cpSync(join(stored, 'store'), join(state, 'store.json'));
+  cpSync(join(stored, 'store.journal'), join(state, 'store.json.journal'));
+  const settings = join(state, 'kubernetes/settings.json');
+  writeFileSync(settings, readFileSync(settings, 'utf8').replace('/var/lib/weir', state));
+  assert.equal((await place.start()).isReady, true);
+  assert.deepEqual(await call(place.api, '/v1/kubernetes'), {
+    role: 'node',
+    nodeName: 'node1',
+    isRestarting: false,
+  });
+  const networks = await call<api.Network[]>(place.api, '/v1/networks');
+  assert.deepEqual(
+    networks.map(({ name, gateways }) => [name, gateways]),
+    [['kubernetes', ['10.244.0.1']]],
+  );
+  const text = async (path: string): Promise<string> => JSON.stringify(await call(place.api, path));
+  await until('the Service is served', async () =>
+    /default\/web.*10\.96\.1\.1/.test(await text('/v1/services')),
+  );
+  const { components } = await call<api.Status>(place.api, '/v1/status');
+  assert.match(components['kubernetes-policy']?.message ?? '', /^2 /);
+  assert.match(components['kubernetes']?.message ?? '', /192\.168\.80\.1:6443/);
 });

@@ -24,10 +24,12 @@ const inPod = (name: string, script: string): Promise<string> =>
   kubectl('exec', name, '--', 'sh', '-c', script);
 
 function helm(...values: string[]): Promise<string> {
-  const sets = ['cni.confDir=/opt/cni/net.d', 'subnets={fd44::/64}', ...values].flatMap((each) => [
-    '--set',
-    each,
-  ]);
+  const sets = [
+    'cni.binDir=/opt/cni/bin',
+    'cni.confDir=/opt/cni/net.d',
+    'subnets={fd44::/64}',
+    ...values,
+  ].flatMap((each) => ['--set', each]);
   const release = ['weir', join(CHECKOUT, 'chart'), '--namespace', 'kube-system'];
   return cluster.kubernetes.helm('upgrade', '--install', ...release, ...sets, '--wait', '--timeout', '14m');
 }

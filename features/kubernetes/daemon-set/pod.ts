@@ -27,6 +27,9 @@ const [TOKEN, INSTALLED] = [`${FOLDER}/token`, `${FOLDER}/installed.json`];
 const READY = '/tmp/ready';
 const EVERY_MS = { starting: 200, waiting: 2_000, keeper: 5_000, member: 15_000, failing: 10_000 };
 
+/** An agent that something else than systemd runs may be away for this time before the pod starts one. */
+const RESTART_MS = 60_000;
+
 export interface PodOptions {
   nodeName: string;
   address: string;
@@ -68,6 +71,8 @@ class Pod {
   /** Undefined if the node has an agent of its own. */
   #agent: ChildProcess | undefined;
   #lastLine = '';
+  /** When an agent has last answered. */
+  #answered = -Infinity;
 
   constructor(options: PodOptions, parts: Sources) {
     this.#options = options;
@@ -119,7 +124,10 @@ class Pod {
     } catch (error) {
       if (!(error instanceof NotRunning)) return this.#report(describeError(error), EVERY_MS.failing);
       rmSync(READY, { force: true });
-      if (this.#agent === undefined && hasOwnInstallation())
+      if (
+        this.#agent === undefined &&
+        (hasOwnInstallation() || performance.now() < this.#answered + RESTART_MS)
+      )
         return this.#report(
           'weir is installed on this node: start its agent, or remove it',
           EVERY_MS.waiting,
@@ -130,6 +138,8 @@ class Pod {
   }
 
   async #step(): Promise<number> {
+    await this.#parts.agent.call('getKubernetes');
+    this.#answered = performance.now();
     const awaited = await this.#membership.enter();
     if (awaited !== undefined) {
       rmSync(READY, { force: true });
