@@ -98,7 +98,7 @@ function parts(change: Record<string, unknown> = {}): Sources {
     files: { unprotected: () => healthy.unprotected, proxyVariables: () => new Map() },
     docker: { networks: healthy.docker, swarmSpecs: async () => [] },
     datapath: {
-      uplinks: { current: healthy.uplinks },
+      uplinks: { current: healthy.uplinks, taken: () => [] },
       hostRouting: {
         update: () => ({ skipsStack: false, chains: [] }),
         unforwarded: () => [],

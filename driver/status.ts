@@ -15,7 +15,6 @@ export async function dockerStatus(docker: DockerClient, socket: string): Promis
       message: `cannot connect to ${socket}: existing containers keep working, new ones wait for their labels`,
     };
   }
-  // only a manager of a swarm has an answer
   const ignored = await withinMs(PING_MS, (signal) => docker.swarmSpecs(signal)).then(
     ignoredSwarmLabels,
     () => [],

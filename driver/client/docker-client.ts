@@ -234,8 +234,13 @@ export class DockerClient {
     }));
   }
 
-  /** Returns the services of a swarm. Rejects unless this host is one of its managers. */
+  /** Returns the services of a swarm. None unless this host is a manager: others log the request as an error. */
   async swarmSpecs(signal: AbortSignal): Promise<SwarmSpec[]> {
+    // /info starts several programs, so the networks come first
+    const networks = (await this.#get('/networks', {}, signal)) as { Scope?: string }[];
+    if (!networks.some(({ Scope }) => Scope === 'swarm')) return [];
+    const { Swarm } = (await this.#get('/info', {}, signal)) as { Swarm?: { ControlAvailable?: boolean } };
+    if (Swarm?.ControlAvailable !== true) return [];
     return ((await this.#get('/services', {}, signal)) as { Spec: SwarmSpec }[]).map(({ Spec }) => Spec);
   }
 

@@ -20,7 +20,14 @@ import {
 } from '../../policy/index.ts';
 import type { HostFirewall } from './host-firewall.ts';
 import type { Lockout } from './lockout-checks.ts';
-import { isLoopback, publishedOn, type PublishedSources, type UsedPort, usedPorts } from './used-ports.ts';
+import {
+  isDhcpClient,
+  isLoopback,
+  publishedOn,
+  type PublishedSources,
+  type UsedPort,
+  usedPorts,
+} from './used-ports.ts';
 
 export const PORT_QUESTION = 'firewall of a port';
 const ANSWER_MS = 3_000;
@@ -170,7 +177,9 @@ async function describeEffect(
   const { notes, ...sources } = await publishedOn(parts);
   const ports = await usedPorts(sources);
   const [before, after] = [exposureCheck(former), exposureCheck(policy)];
-  const changed = ports.filter((port) => !isDeepStrictEqual(before(port), after(port)));
+  const changed = ports.filter(
+    (port) => !isDhcpClient(port) && !isDeepStrictEqual(before(port), after(port)),
+  );
   const own = firewallLabel(allHosts ? undefined : host.name);
   const others = policy.rules.filter(({ rule }) => rule.labels?.includes(own) !== true);
   const names = others.map(({ number, rule }) => rule.labels?.join(' ') || `number ${number}`);
@@ -207,15 +216,17 @@ function sshPortsAmong(ports: readonly UsedPort[]): number[] {
 /** Returns a function that tells to whom a port is open if this policy is enforced. */
 export function exposureCheck(policy: HostPolicy): (port: Omit<UsedPort, 'owner'>) => Openness {
   const openness = opennessCheck(policy);
-  return ({ port, protocol, addresses, kind }) =>
-    addresses.every(isLoopback)
-      ? { openTo: ['host'], except: [] }
-      : openness({
-          protocol: PROTOCOLS[protocol],
-          port,
-          families: addresses.map(ipFamily),
-          hasContainers: kind !== 'published' && kind !== 'service',
-        });
+  return (used) => {
+    const { port, protocol, addresses, kind } = used;
+    if (addresses.every(isLoopback)) return { openTo: ['host'], except: [] };
+    const { openTo, except } = openness({
+      protocol: PROTOCOLS[protocol],
+      port,
+      families: addresses.map(ipFamily),
+      hasContainers: kind !== 'published' && kind !== 'service',
+    });
+    return { openTo: isDhcpClient(used) && !openTo.includes('all') ? [...openTo, 'dhcp'] : openTo, except };
+  };
 }
 
 /** Returns a note for each other firewall that may close what weir leaves open. */

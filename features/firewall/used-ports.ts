@@ -100,6 +100,13 @@ export function isLoopback(address: string): boolean {
   return address === '::1' || address.startsWith('127.');
 }
 
+/** Whether a port is that of the host's DHCP client, to which the firewall always lets the replies pass. */
+export function isDhcpClient({ port, protocol, addresses, kind }: Omit<UsedPort, 'owner'>): boolean {
+  if (protocol !== 'UDP' || ['published', 'service', 'docker'].includes(kind)) return false;
+  if (port === 68) return addresses.some((address) => !address.includes(':'));
+  return port === 546 && addresses.some((address) => address === '::' || address.startsWith('fe80:'));
+}
+
 /** Returns one item for each port and owner, sorted by port. Loopback addresses have items of their own. */
 export async function usedPorts({ published, containers }: PortSources): Promise<UsedPort[]> {
   const sockets = (['TCP', 'UDP'] as const).flatMap((protocol) =>

@@ -70,6 +70,13 @@ function uplink(datapath: Datapath): api.Component {
     const addresses = [ipv4, ipv6].filter(Boolean).join(', ');
     return `${name} (${addresses || 'no address'}, MTU ${mtu})`;
   });
+  const taken = datapath.uplinks.taken();
+  if (taken.length > 0) {
+    const fix =
+      'add weir to NetworkInterfaceBlacklist of ConnMan, or `denyinterfaces weir*` to dhcpcd.conf, and restart it';
+    const message = `${names.join(', ')}; a network manager has taken ${taken.join(', ')}: ${fix}`;
+    return { state: 'warning', message };
+  }
   return {
     state: found.some(({ ipv4, ipv6 }) => (ipv4 ?? ipv6) !== undefined) ? 'ok' : 'warning',
     message: names.join(', '),

@@ -301,6 +301,35 @@ test('multicast passes between containers and the sockets of the host, under pol
   assert.equal(await replies([], '224.0.0.251', gateway), '');
 });
 
+test('the ports of a DHCP client are not listed as closed', async (host, context) => {
+  await begin('kernel');
+  const listen = `for (const [type, port] of [['udp4', 68], ['udp6', 546], ['udp4', 69]])
+    require('dgram').createSocket(type).bind(port)`;
+  const client = host.machine.background([process.execPath, '-e', listen]);
+  context.after(() => client.kill());
+  await until('the ports are bound', async () => /69\/udp/.test(await host.weir('firewall', 'status')));
+  const change = await host.weir('firewall', 'set', 'all:22');
+  assert.match(change, /Closed now:[^]*69\/udp/);
+  assert.doesNotMatch(change, /\b(68|546)\/udp/);
+  assert.match(await host.weir('firewall', 'status'), /68\/udp .* dhcp\n[^]*546\/udp .* dhcp\n/);
+});
+
+test('the guide’s rule lets the LAN reach one port of a container’s own address', async (host, context) => {
+  await begin('kernel');
+  const guide = codeBlocksOf(readFileSync(join(CHECKOUT, 'docs/guides/firewalls.md'), 'utf8'));
+  const command = ['probe', 'mirror', '80'];
+  const address = await start(host, 'lan', { network: 'box', labels: ['weir.ingress=world:80'], command });
+  context.after(() => host.docker('rm', '-f', 'lan'));
+  await sh(edge.router, `ip route replace ${address} via ${HOST[4]}`);
+  await edge.sees('', edge.router, address, 80);
+  const { text } = guide.find((block) => block.text.includes('-s 192.168.1.0/24'))!;
+  await edge.configure(context, text.replace('192.168.1.', '192.168.77.').replace('10.210.1.2', address));
+  await edge.sees(ROUTER[4], edge.router, address, 80);
+  await edge.sees('', edge.router, address, 80, 'udp');
+  assert.doesNotMatch(await host.weir('status'), /Warning|Failure/);
+  await edge.sees(ROUTER[4], edge.router, address, 80); // the status has repaired weir's rules
+});
+
 test('the guide’s ban and kill switch need no chain of Docker', async (host, context) => {
   await begin('kernel');
   const guide = codeBlocksOf(readFileSync(join(CHECKOUT, 'docs/guides/firewalls.md'), 'utf8'));

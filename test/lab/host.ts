@@ -46,6 +46,8 @@ export const WEIR = join(CHECKOUT, 'bin/weir');
 
 /** Whether all hosts use containerd's image store, the default of Docker 29 (`scripts/test --containerd`). */
 const CONTAINERD_STORE = process.env['WEIR_TEST_CONTAINERD'] !== undefined;
+/** Whether all hosts use the nftables backend of Docker 29. */
+export const NFTABLES_BACKEND = process.env['WEIR_TEST_NFTABLES'] !== undefined;
 /** Unpacked by scripts/setup if this machine's dockerd is older. */
 const DOCKERD_28 = '/var/cache/weir/dockerd-28';
 
@@ -273,8 +275,20 @@ export class LabHost implements AsyncDisposable {
     ];
     const sockets = ['-H', `unix://${this.dockerSocket}`, '-H', 'unix:///run/docker.sock'];
     const store = this.#hasContainerdStore ? ['--feature', 'containerd-snapshotter=true'] : [];
+    const backend = NFTABLES_BACKEND ? ['--firewall-backend=nftables'] : [];
+    // with that backend, dockerd leaves forwarding to the administrator
+    if (NFTABLES_BACKEND)
+      await this.run(['sysctl', 'net.ipv4.ip_forward=1', 'net.ipv6.conf.all.forwarding=1']);
     countStart('dockerd');
-    const child = this.machine.background(['dockerd', ...files, ...groups, ...sockets, ...store, ...flags]);
+    const child = this.machine.background([
+      'dockerd',
+      ...files,
+      ...groups,
+      ...sockets,
+      ...store,
+      ...backend,
+      ...flags,
+    ]);
     const log = createWriteStream(join(folder, 'dockerd.log'), { flags: 'a' });
     child.stderr?.pipe(log);
     child.stdout?.resume();

@@ -227,7 +227,7 @@ test('apt purge after apt remove removes everything', LONG, async () => {
 });
 
 test('a host that has used many features is after apt purge as before the installation', LONG, async () => {
-  await sh('docker rm -f $(docker ps -aq)');
+  await sh('docker rm -f $(docker ps -aq); systemctl disable etcd haproxy'); // services of dependencies
   await machine.powerOff();
   await machine.boot();
   await sh(UPLINK);

@@ -41,6 +41,11 @@ function proxyOf(host: LabHost): number {
   return pidsOfProxy(host, 'haproxy')[0]!;
 }
 
+status.test('weir status causes no error in the log of dockerd', async (host) => {
+  await statusOf(host);
+  assert.doesNotMatch(host.dockerdLog(10_000), /not a swarm manager/);
+});
+
 status.test('a proxy that does not answer is replaced, and the status says so', async (host) => {
   const pid = proxyOf(host);
   process.kill(pid, 'SIGSTOP');

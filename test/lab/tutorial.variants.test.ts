@@ -11,7 +11,7 @@ import { lab } from './lab-test.ts';
 const tutorial = lab(
   () => LabHost.start({ name: 'tutorial' }),
   async (host) => {
-    await host.run([join(CHECKOUT, 'scripts/demo-image')]);
+    await host.image('busybox'); // the lab has no registry
     await host.agent();
   },
 );

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import type { InterfaceAddress, Link, Route } from '../../../base/kernel/index.ts';
-import { chooseBridges, chooseLoopback, chooseUplinks } from './choice.ts';
+import { chooseBridges, chooseLoopback, chooseUplinks, takenDevices } from './choice.ts';
 import type { HostView } from './choice.ts';
 
 function link(index: number, name: string, change: Partial<Link> = {}): Link {
@@ -90,6 +90,22 @@ test('adds all other devices with an address, also tunnels, but no bridges, brid
   assert.deepEqual(found(all, defaultRoute(2)), [eth0, eth1, wg0]);
   assert.deepEqual(found(all, defaultRoute(7)), [wg0, eth0, eth1]);
   assert.deepEqual(found([LO, { ...ETH0, up: false }, ETH1, DOCKER0, PORT, OWN]), [eth1]);
+});
+
+test('a device of weir is no uplink, also with the best default route or by name', () => {
+  const host = { links, addresses, routes: [defaultRoute(6), defaultRoute(3, { metric: 100 })] };
+  assert.deepEqual(
+    chooseUplinks(host, []).map(({ name }) => name),
+    ['eth1', 'eth0'],
+  );
+  assert.deepEqual(chooseUplinks(host, ['weir7', 'eth0']), [eth0]);
+});
+
+test('a device of weir counts as taken if it has the fallback address of a DHCP client', () => {
+  const fallback = (ifindex: number): InterfaceAddress => address(ifindex, '169.254.8.9', { length: 16 });
+  const gateway = address(6, '169.254.1.1', { length: 32 });
+  assert.deepEqual(takenDevices({ links, addresses: [fallback(2), gateway] }), []);
+  assert.deepEqual(takenDevices({ links, addresses: [fallback(6)] }), ['weir7']);
 });
 
 test('bridges with an address accept connections to published ports, except weir’s own', () => {

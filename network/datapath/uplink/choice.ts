@@ -28,12 +28,17 @@ const UNIQUE_LOCAL = parseCidr('fc00::/7');
 /** Addresses that other machines may have, too: loopback, and the link-local address of most gateways. */
 const SHARED = ['127.0.0.0/8', '::1/128', 'fe80::1/128'].map(parseCidr);
 
+/** Whether weir has created a device. */
+export function isOwnDevice(name: string): boolean {
+  return name.startsWith('weir');
+}
+
 /**
  * Whether a device can be an uplink or a bridge: it is up, and not a loopback device, a port of another device or
  * created by weir.
  */
 function isCandidate(link: Link): boolean {
-  const isExcluded = link.loopback || link.master !== undefined || link.name.startsWith('weir');
+  const isExcluded = link.loopback || link.master !== undefined || isOwnDevice(link.name);
   return link.up && !isExcluded;
 }
 
@@ -104,13 +109,16 @@ function hasNetworkCard({ index }: Link, links: readonly Link[]): boolean {
  * the default for containers.
  */
 function choose(host: HostView, names: string[]): Link[] {
-  const { links, routes } = host;
+  const links = host.links.filter(({ name }) => !isOwnDevice(name));
+  const routes = host.routes.filter(({ ifindex }) => links.some(({ index }) => index === ifindex));
   if (names.length > 0) return links.filter((link) => names.includes(link.name));
   const devices = FAMILIES.map((family) => defaultDevice(family, routes));
   const byRoute = devices.flatMap((index) => links.filter((link) => link.index === index));
   const further = links.filter(
     (link) =>
-      isCandidate(link) && (link.kind !== 'bridge' || hasNetworkCard(link, links)) && hasAddress(link, host),
+      isCandidate(link) &&
+      (link.kind !== 'bridge' || hasNetworkCard(link, host.links)) &&
+      hasAddress(link, host),
   );
   return [...new Set([...byRoute, ...further])];
 }
@@ -138,6 +146,16 @@ export function chooseBridges(host: HostView): Uplink[] {
       hasAddress(link, host),
   );
   return bridges.map(toDevice);
+}
+
+/** Returns weir's devices that a network manager has configured: it finds no DHCP server, and falls back to 169.254/16. */
+export function takenDevices({ links, addresses }: Omit<HostView, 'routes'>): string[] {
+  const fallbacks = addresses.filter(
+    ({ address, length }) => address.startsWith('169.254.') && length === 16,
+  );
+  return links
+    .filter(({ index, name }) => isOwnDevice(name) && fallbacks.some(({ ifindex }) => ifindex === index))
+    .map(({ name }) => name);
 }
 
 /** Returns the loopback device, by which some clients reach published ports (input.h, loopback.h). */

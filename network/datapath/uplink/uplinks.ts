@@ -25,8 +25,10 @@ import {
   chooseLoopback,
   chooseUplinks,
   type HostView,
+  isOwnDevice,
   MAIN_TABLE,
   sourceCandidates,
+  takenDevices,
   type Uplink,
 } from './choice.ts';
 import { HOST_DEVICE } from './host-device.ts';
@@ -50,8 +52,6 @@ export interface UplinkOptions {
 }
 
 const NONE = { ip4: '0.0.0.0', ip6: '::' };
-/** Devices that weir has created. */
-const OWN_DEVICE = /^weir/;
 
 /** Docker's own rules decide what reaches the containers on its bridges. */
 const DOCKER_BRIDGE = /^(?:docker0|docker_gwbridge|br-[\da-f]{12})$/;
@@ -100,6 +100,12 @@ export class Uplinks {
       .map(({ name }) => `device ${name}: the programs are not attached`);
   }
 
+  /** Names weir's devices that a network manager has configured. */
+  taken(): string[] {
+    const { netlink } = this.#options;
+    return takenDevices({ links: netlink.links(), addresses: netlink.addresses() });
+  }
+
   /** Returns all addresses that other machines may use. Other hosts have bridges with the same addresses as this one. */
   addresses(): string[] {
     const { netlink } = this.#options;
@@ -123,7 +129,7 @@ export class Uplinks {
   }
 
   #isInside({ index, name, kind }: Link): boolean {
-    return OWN_DEVICE.test(name) || (kind === 'bridge' && !has(this.#current, { ifindex: index }));
+    return isOwnDevice(name) || (kind === 'bridge' && !has(this.#current, { ifindex: index }));
   }
 
   /**
@@ -226,7 +232,7 @@ export class Uplinks {
     const { object } = this.#options;
     for (const [ifindex] of [...object.maps.uplink.entries()])
       if (!has(found, { ifindex })) this.#forget(ifindex);
-    const names = object.attached().filter((name) => !OWN_DEVICE.test(name));
+    const names = object.attached().filter((name) => !isOwnDevice(name));
     for (const name of names) if (!found.some((item) => item.name === name)) await object.detach(name);
     this.#isFirst = false;
   }
