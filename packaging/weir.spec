@@ -54,6 +54,7 @@ if [ "$1" = 0 ] && [ -d /run/systemd/system ]; then systemctl daemon-reload || :
 /opt/weir
 /usr/bin/weir
 /usr/lib/systemd/system/weir*
+/usr/lib/systemd/system-generators/weir
 %dir /etc/weir
 %config(noreplace) /etc/weir/weir.yaml
 %doc /usr/share/doc/weir

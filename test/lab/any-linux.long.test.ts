@@ -153,6 +153,7 @@ function testUse({ name, install }: Form): void {
     );
     await sh(install);
     assert.equal(await sh('systemctl is-enabled weir weir-firewall'), 'enabled\nenabled');
+    await sh('test -x /etc/systemd/system-generators/weir || test -x /usr/lib/systemd/system-generators/weir');
     assert.match(await sh('weir version'), /^Bundled: .*etcd 3\.\d+.*haproxy \d/m);
     await startSite();
     await sh('mknod /dev/net/tun c 10 200'); // for wireguard-go, if the kernel has no WireGuard
