@@ -153,7 +153,9 @@ function testUse({ name, install }: Form): void {
     );
     await sh(install);
     assert.equal(await sh('systemctl is-enabled weir weir-firewall'), 'enabled\nenabled');
-    await sh('test -x /etc/systemd/system-generators/weir || test -x /usr/lib/systemd/system-generators/weir');
+    await sh(
+      'test -x /etc/systemd/system-generators/weir || test -x /usr/lib/systemd/system-generators/weir',
+    );
     assert.match(await sh('weir version'), /^Bundled: .*etcd 3\.\d+.*haproxy \d/m);
     await startSite();
     await sh('mknod /dev/net/tun c 10 200'); // for wireguard-go, if the kernel has no WireGuard
@@ -231,9 +233,7 @@ describe('the archive', () => {
 
   test('an upgrade leaves unchanged programs running, and deletes the files of the former version', async () => {
     const programs = await sh('pidof haproxy etcd');
-    await sh(
-      'cd /opt/weir; mkdir old; touch old/file; sha256sum ./old/file >>SHA256SUMS; rm LICENSE',
-    );
+    await sh('cd /opt/weir; mkdir old; touch old/file; sha256sum ./old/file >>SHA256SUMS; rm LICENSE');
     await expectSeamless(form.install);
     assert.equal(await sh('test ! -e /opt/weir/old -a -e /opt/weir/LICENSE; pidof haproxy etcd'), programs);
   });
