@@ -110,7 +110,7 @@ async function* removeDatapath(config: NetworkConfig): AsyncGenerator<string> {
       yield `device ${name} removed`;
     }
     yield* await tearDownHost(netlink);
-    yield* releasePorts(config.masqueradePorts);
+    yield* releasePorts(config.masqueradePorts, config.runDir);
     yield* restoreTcpTracking(config.runDir);
     const pins = join(config.bpffs, 'weir');
     if (!existsSync(pins)) return;

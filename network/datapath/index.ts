@@ -24,7 +24,7 @@ export { ConnectorDevice } from './proxy/connector-device.ts';
 export { DnsRedirect } from './proxy/dns-redirect.ts';
 export * from './proxy/docker-dns.ts';
 export { Names, type ServiceName } from './service/names.ts';
-export { releasePorts } from './service/reserved-ports.ts';
+export { noteReservedPorts, releasePorts } from './service/reserved-ports.ts';
 export type { PortRange } from './service/reserved-ports.ts';
 export { SandboxRoutes, type SandboxRoutesBy } from './endpoint/sandbox-routes.ts';
 export { LOCAL_GSO, LOCAL_MTU } from './endpoint/local-segments.ts';

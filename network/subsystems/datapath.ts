@@ -4,7 +4,13 @@ import { afterPredecessor, defineSubsystem, storeSubsystem } from '../../base/fe
 import { type IdentityAllocator, isCidrIdentity } from '../../base/identity/index.ts';
 import type { EarlyLoad, SizableMap } from '../../bpf/index.ts';
 import { clusterSubsystem, meshSettingsSubsystem } from '../../cluster/feature.ts';
-import { Datapath, datapathChecks, hostRulesComparison, type NetworkOwners } from '../datapath/index.ts';
+import {
+  Datapath,
+  datapathChecks,
+  hostRulesComparison,
+  type NetworkOwners,
+  noteReservedPorts,
+} from '../datapath/index.ts';
 import { isOfDocker } from '../endpoint/index.ts';
 import { extensionsSubsystem } from '../extensions.ts';
 import { addressOfNode } from '../node-address.ts';
@@ -84,6 +90,7 @@ export const datapathSubsystem = defineSubsystem({
         denyIcmp: config.policyDenyResponse === 'icmp',
       });
     const datapath: Datapath = await afterPredecessor(open);
+    noteReservedPorts(config.masqueradePorts, config.runDir);
     networks.onChange.add(() => datapath.updateNetworks());
     followMesh(datapath, inputs);
 

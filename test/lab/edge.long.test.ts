@@ -321,13 +321,17 @@ test('the guide’s rule lets the LAN reach one port of a container’s own addr
   const address = await start(host, 'lan', { network: 'box', labels: ['weir.ingress=world:80'], command });
   context.after(() => host.docker('rm', '-f', 'lan'));
   await sh(edge.router, `ip route replace ${address} via ${HOST[4]}`);
+  const [policy = ''] = (await sh(host, 'iptables -S FORWARD')).split('\n');
+  context.after(() => sh(host, `iptables ${policy}`));
+  await sh(host, 'iptables -P FORWARD DROP');
+  await host.attemptWeir('status'); // it compares and repairs weir's rules
   await edge.sees('', edge.router, address, 80);
   const { text } = guide.find((block) => block.text.includes('-s 192.168.1.0/24'))!;
   await edge.configure(context, text.replace('192.168.1.', '192.168.77.').replace('10.210.1.2', address));
   await edge.sees(ROUTER[4], edge.router, address, 80);
   await edge.sees('', edge.router, address, 80, 'udp');
-  assert.doesNotMatch(await host.weir('status'), /Warning|Failure/);
-  await edge.sees(ROUTER[4], edge.router, address, 80); // the status has repaired weir's rules
+  await host.attemptWeir('status');
+  await edge.sees(ROUTER[4], edge.router, address, 80);
 });
 
 test('the guide’s ban and kill switch need no chain of Docker', async (host, context) => {

@@ -7,7 +7,7 @@ import type { TestContext } from 'node:test';
 import type { api } from '../../base/core/index.ts';
 import { CURL_RETRY, importLabImage, reaches, start } from './containers.ts';
 import { DRIVERS } from './driver.ts';
-import { LabHost } from './host.ts';
+import { LabHost, NFTABLES_BACKEND, USER_CHAIN } from './host.ts';
 import { lab } from './lab-test.ts';
 import { Lan } from './lan.ts';
 import type { LabNamespace } from './namespace.ts';
@@ -99,19 +99,23 @@ after(async () => {
   for (const segment of segments) await segment[Symbol.asyncDispose]();
 });
 
-network.test('the host does not become a router if the agent starts before dockerd', async (host) => {
-  assert.match(await host.run(['iptables', '-S', 'FORWARD']), /^-P FORWARD DROP/);
-  assert.equal(await sh(host, 'sysctl -n net.ipv6.conf.all.forwarding'), '2', 'only for weir');
-  assert.equal(await ask(host, 'box', '192.168.78.2'), 'behind 192.168.78.1');
-  await usual.run(['ip', 'route', 'add', '192.168.78.0/24', 'via', '192.168.77.1']);
-  assert.equal((await usual.attempt(['curl', '-s', '--connect-timeout', '1', '192.168.78.2'])).code, 28);
-});
+network.test(
+  'the host does not become a router if the agent starts before dockerd',
+  async (host, context) => {
+    if (NFTABLES_BACKEND) return context.skip('with that backend, the administrator enables forwarding');
+    assert.match(await host.run(['iptables', '-S', 'FORWARD']), /^-P FORWARD DROP/);
+    assert.equal(await sh(host, 'sysctl -n net.ipv6.conf.all.forwarding'), '2', 'only for weir');
+    assert.equal(await ask(host, 'box', '192.168.78.2'), 'behind 192.168.78.1');
+    await usual.run(['ip', 'route', 'add', '192.168.78.0/24', 'via', '192.168.77.1']);
+    assert.equal((await usual.attempt(['curl', '-s', '--connect-timeout', '1', '192.168.78.2'])).code, 28);
+  },
+);
 
 network.test(
   'a kill switch applies to the next packet, for containers of both drivers',
   async (host, context) => {
-    await sh(host, 'iptables -I DOCKER-USER -o eth1 -j REJECT');
-    context.after(() => sh(host, 'iptables -D DOCKER-USER 1'));
+    await sh(host, `iptables -I ${USER_CHAIN} -o eth1 -j REJECT`);
+    context.after(() => sh(host, `iptables -D ${USER_CHAIN} -o eth1 -j REJECT`));
     for (const [name] of CONTAINERS) assert.ok(!(await reaches(host, name, '192.168.78.2')), name);
     assert.equal((await host.weirJson<api.Status>('status')).components['firewall']?.state, 'ok');
   },
@@ -180,7 +184,7 @@ s.sendto(bytes([134, 0, 0, 0, 64, 0, 7, 8] + [0] * 8), ('ff02::1', 0, 0, socket.
     assert.ok(await hasRoute());
     await sh(
       host,
-      'iptables -I DOCKER-USER -s 203.0.113.9 -j DROP',
+      `iptables -I ${USER_CHAIN} -s 203.0.113.9 -j DROP`,
       'sysctl -w net.ipv6.conf.all.forwarding=0',
     );
     await until('forwarding', async () => (await sh(host, 'sysctl -n net.ipv6.conf.all.forwarding')) === '2');

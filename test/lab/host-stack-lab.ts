@@ -6,7 +6,7 @@ import type { TestContext } from 'node:test';
 import { compile } from './compile.ts';
 import { importLabImage, start } from './containers.ts';
 import { DRIVERS } from './driver.ts';
-import { CHECKOUT, LabHost } from './host.ts';
+import { CHECKOUT, LabHost, NFTABLES_BACKEND } from './host.ts';
 import { lab } from './lab-test.ts';
 import type { Lab } from './lab-test.ts';
 import { Lan } from './lan.ts';
@@ -66,7 +66,9 @@ export class StackLab {
   async #prepare(host: LabHost): Promise<void> {
     this.probe = await compile(host, 'probe');
     await importLabImage(host);
-    await sh(host, `ip -6 route replace default via ${ROUTER[6]}`, 'iptables -P FORWARD DROP');
+    await sh(host, `ip -6 route replace default via ${ROUTER[6]}`);
+    // with the nftables backend, this would close Docker's bridges too
+    if (!NFTABLES_BACKEND) await sh(host, 'iptables -P FORWARD DROP');
     await this.serve(this.router);
     await host.agent();
     for (const { name, subnets, port } of SIDES) {

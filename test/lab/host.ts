@@ -48,6 +48,8 @@ export const WEIR = join(CHECKOUT, 'bin/weir');
 const CONTAINERD_STORE = process.env['WEIR_TEST_CONTAINERD'] !== undefined;
 /** Whether all hosts use the nftables backend of Docker 29. */
 export const NFTABLES_BACKEND = process.env['WEIR_TEST_NFTABLES'] !== undefined;
+/** The chain of iptables for rules on the traffic of containers. */
+export const USER_CHAIN = NFTABLES_BACKEND ? 'FORWARD' : 'DOCKER-USER';
 /** Unpacked by scripts/setup if this machine's dockerd is older. */
 const DOCKERD_28 = '/var/cache/weir/dockerd-28';
 
@@ -277,8 +279,9 @@ export class LabHost implements AsyncDisposable {
     const store = this.#hasContainerdStore ? ['--feature', 'containerd-snapshotter=true'] : [];
     const backend = NFTABLES_BACKEND ? ['--firewall-backend=nftables'] : [];
     // with that backend, dockerd leaves forwarding to the administrator
-    if (NFTABLES_BACKEND)
-      await this.run(['sysctl', 'net.ipv4.ip_forward=1', 'net.ipv6.conf.all.forwarding=1']);
+    if (NFTABLES_BACKEND) await this.run(['sysctl', 'net.ipv4.ip_forward=1']);
+    if (NFTABLES_BACKEND && flags.includes('--ip6tables'))
+      await this.run(['sysctl', 'net.ipv6.conf.all.forwarding=1']);
     countStart('dockerd');
     const child = this.machine.background([
       'dockerd',

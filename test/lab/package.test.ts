@@ -230,12 +230,12 @@ test('a host that has used many features is after apt purge as before the instal
   await sh('docker rm -f $(docker ps -aq); systemctl disable etcd haproxy'); // services of dependencies
   await machine.powerOff();
   await machine.boot();
-  await sh(UPLINK);
+  await sh(`${UPLINK}; echo 30000-32767 >/proc/sys/net/ipv4/ip_local_reserved_ports`);
   const fresh = await hostSnapshot(machine);
   await machine.run(INSTALL, { timeoutMs: 480_000 });
   const create = 'docker network create --driver weir --ipam-driver weir';
-  await sh(`echo 'masquerade-ports: 2000-40000' >>/etc/weir/weir.yaml; systemctl stop weir; weir cleanup
-    systemctl start weir; weir cluster init
+  await sh(`systemctl stop weir; weir cleanup
+    echo 'masquerade-ports: 2000-40000' >>/etc/weir/weir.yaml; systemctl start weir; weir cluster init
     ${create} --ipv6 one; ${create} two; weir network create three; weir cni install three
     docker run -d --restart always --name web --network one -p 8080:80 -l 'weir.ingress=world:80 GET /' lab sleep 3600
     docker run -d --name out --network two -l weir.egress=example.com:443 lab sleep 3600
@@ -245,10 +245,12 @@ test('a host that has used many features is after apt purge as before the instal
   const used = differences(fresh, await hostSnapshot(machine)).join('\n');
   for (const name of ['weir-vxlan', 'weirsum', 'weir-clients', 'etcd', 'haproxy', '/opt/cni', '2000-40000'])
     assert.ok(used.includes(name), name);
-  const output = await sh('apt-get purge -y weir');
+  const output = await sh('apt-get purge -y weir 2>&1');
+  assert.doesNotMatch(output, /weir cleanup:/);
   for (const line of [
     'container idle disconnected from two',
     'Docker network one removed',
+    'ip6 weir-clients',
     'device weir-vxlan removed',
     'table ip weir removed',
   ])

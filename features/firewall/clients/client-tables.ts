@@ -144,5 +144,6 @@ export class ClientTables {
 
 /** Idempotent. Throws KernelError. */
 export function removeClientTables(): void {
-  for (const { family, table } of readChains()) if (table === TABLE) removeNftTable({ family, table });
+  const families = readChains().flatMap(({ family, table }) => (table === TABLE ? family : []));
+  for (const family of new Set(families)) removeNftTable({ family, table: TABLE });
 }

@@ -1,9 +1,14 @@
 /**
  * Reserves the masquerade ports, so that the host's own sockets do not use them. Other reserved ports stay reserved.
  */
+import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { makeSocketFolder } from '../../../base/core/index.ts';
 import { readSysctl, writeSysctl } from '../../../base/kernel/index.ts';
 
 const RESERVED_PORTS = 'net.ipv4.ip_local_reserved_ports';
+/** In the run folder: the list from before weir. The kernel merges it with weir's range. */
+const FORMER_FILE = 'reserved-ports';
 
 /** First and last port, both included. */
 export interface PortRange {
@@ -48,11 +53,26 @@ export function reservePorts(range: PortRange, before?: PortRange): void {
   if (wanted !== present) writeSysctl(RESERVED_PORTS, wanted);
 }
 
-/** Releases the range that `reservePorts` reserved. */
-export function releasePorts(range: PortRange): string[] {
-  const present = readSysctl(RESERVED_PORTS) ?? '';
-  const left = withoutRange(present, range).join(',');
-  if (left === present) return [];
-  writeSysctl(RESERVED_PORTS, `${left}\n`); // an empty value would be ignored, an empty line clears the list
-  return [`${RESERVED_PORTS} set to "${left}"`];
+/** Notes the ports that others have reserved, once for each boot. */
+export function noteReservedPorts(range: PortRange, runDir: string): void {
+  const [file, present] = [join(runDir, FORMER_FILE), readSysctl(RESERVED_PORTS) ?? ''];
+  if (existsSync(file)) return;
+  // version 0.2.0 has reserved the range without a note
+  const hasRange = present.split(',').some((text) => {
+    const [first = 0, last = first] = text.split('-').map(Number);
+    return first <= range.first && last >= range.last;
+  });
+  makeSocketFolder(file);
+  writeFileSync(file, hasRange ? withoutRange(present, range).join(',') : present);
+}
+
+/** Releases the range that `reservePorts` reserved, except for the noted ports. Returns a line if that is a change. */
+export function releasePorts(range: PortRange, runDir: string): string[] {
+  const [file, present] = [join(runDir, FORMER_FILE), readSysctl(RESERVED_PORTS) ?? ''];
+  const former = existsSync(file) ? readFileSync(file, 'utf8') : '';
+  const left = [...withoutRange(present, range), former].filter(Boolean).join(',');
+  if (left !== present) writeSysctl(RESERVED_PORTS, `${left}\n`); // only an empty line clears the list
+  rmSync(file, { force: true });
+  const now = readSysctl(RESERVED_PORTS) ?? '';
+  return now === present ? [] : [`${RESERVED_PORTS} set to "${now}"`];
 }
