@@ -211,7 +211,7 @@ describe('the archive', () => {
   before(() => startMachine(form));
   after(() => machine[Symbol.asyncDispose]());
 
-  test('install refuses a damaged archive, a package and a foreign folder, and changes nothing', async () => {
+  test('install refuses a damaged archive, a package and an unusable /opt, and changes nothing', async () => {
     const cases = [
       ['mv /form/*/weir/bin/node /node', 'mv /node /form/*/weir/bin', /missing or damaged/],
       [
@@ -221,6 +221,7 @@ describe('the archive', () => {
       ],
       ['mkdir /opt/weir', 'rmdir /opt/weir', /is not from this archive/],
       ['mount -t tmpfs -o size=1m full /opt', 'test -z "$(ls /opt)"; umount /opt', /No space left/],
+      ['mount -t tmpfs -o noexec data /opt', 'test -z "$(ls /opt)"; umount /opt', /without noexec/],
     ] as const;
     for (const [prepare, undo, message] of cases) {
       await sh(prepare);
