@@ -25,12 +25,24 @@ export interface CleanUpOptions {
  * Throws HostError AGENT_RUNNING if an agent listens on the API socket or uses the datapath.
  */
 export async function cleanUp(config: AgentConfig, options: CleanUpOptions): Promise<unknown[]> {
-  const { firewallOnly, print } = options;
-  const api = apiSocket(config);
-  const pins = join(config.bpffs, 'weir');
+  const lock = await excludeAgents(config);
+  try {
+    return await removeAll(config, options);
+  } finally {
+    lock?.[Symbol.dispose]();
+  }
+}
+
+/** Resolves to the lock of the datapath, if there is one. */
+async function excludeAgents(config: AgentConfig): Promise<Disposable | undefined> {
+  const [api, pins] = [apiSocket(config), join(config.bpffs, 'weir')];
   if (await isListening(api)) throw agentRunning(`listens on ${api}`);
-  using lock = existsSync(pins) ? lockFolder(pins) : undefined;
+  const lock = existsSync(pins) ? lockFolder(pins) : undefined;
   if (lock === undefined && existsSync(pins)) throw agentRunning(`uses the datapath in ${pins}`);
+  return lock;
+}
+
+async function removeAll(config: AgentConfig, { firewallOnly, print }: CleanUpOptions): Promise<unknown[]> {
   const errors: unknown[] = [];
   for (const feature of firewallOnly ? [firewallFeature, blockFeature] : FEATURES.toReversed()) {
     try {
@@ -39,12 +51,18 @@ export async function cleanUp(config: AgentConfig, options: CleanUpOptions): Pro
       errors.push(error);
     }
   }
-  if (firewallOnly || errors.length > 0) return errors;
-  const runFiles = [basename(api), USER_SOCKET, ...FEATURES.flatMap((each) => each.runFiles ?? [])];
+  if (!firewallOnly && errors.length === 0) for (const line of removeOwnFiles(config)) print(line);
+  return errors;
+}
+
+function removeOwnFiles(config: AgentConfig): string[] {
+  const runFiles = [
+    basename(apiSocket(config)),
+    USER_SOCKET,
+    ...FEATURES.flatMap((each) => each.runFiles ?? []),
+  ];
   const stateFiles = FEATURES.flatMap((each) => each.stateFiles ?? []);
-  for (const line of [...removeFiles(config.runDir, runFiles), ...removeFiles(config.stateDir, stateFiles)])
-    print(line);
-  return [];
+  return [...removeFiles(config.runDir, runFiles), ...removeFiles(config.stateDir, stateFiles)];
 }
 
 /**

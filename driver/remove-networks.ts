@@ -36,7 +36,7 @@ const RELEASES = [
  */
 export async function* removeDockerNetworks(config: DockerConfig): AsyncGenerator<string> {
   const log = createLog({ level: 'error', format: config.logFormat });
-  await using _driver = await serveReleases(config, log);
+  const stopServing = await serveReleases(config, log);
   const docker = new Dockerode({ socketPath: config.dockerSocket, timeout: ANSWER_MS });
   const driver = basename(config.pluginSocket, '.sock');
   try {
@@ -52,6 +52,8 @@ export async function* removeDockerNetworks(config: DockerConfig): AsyncGenerato
     const names = (await storedNetworks(config, log)).join(' ');
     if (names !== '')
       yield `Docker does not run, so it keeps weir's networks, which delay its start. Then run: docker network rm ${names}`;
+  } finally {
+    await stopServing();
   }
 }
 
@@ -71,7 +73,11 @@ async function storedNetworks({ stateDir }: DockerConfig, log: Log): Promise<str
   const store = existsSync(file) ? await openEmbeddedStore({ file, log }).catch(() => undefined) : undefined;
   if (store === undefined) return [];
   const networks = new Networks({ records: store, now: () => 0 });
-  await networks.load().finally(() => store.close());
+  try {
+    await networks.load();
+  } finally {
+    await store.close();
+  }
   return networks
     .list()
     .filter(isOfDocker)
@@ -94,7 +100,7 @@ function releasingDriver({ scope }: DockerConfig, log: Log): Express {
 }
 
 /** A socket that systemd keeps open is moved aside meanwhile, because a call would start the agent. */
-async function serveReleases(config: DockerConfig, log: Log): Promise<AsyncDisposable> {
+async function serveReleases(config: DockerConfig, log: Log): Promise<() => Promise<void>> {
   const path = config.pluginSocket;
   const aside = `${path}.kept`;
   const isKept = existsSync(path) && readFileSync('/proc/net/unix', 'utf8').includes(` ${path}\n`);
@@ -102,11 +108,9 @@ async function serveReleases(config: DockerConfig, log: Log): Promise<AsyncDispo
   if (isKept) renameSync(path, aside);
   else rmSync(path, { recursive: true, force: true });
   const listener = await listenForDocker(releasingDriver(config, log), path);
-  return {
-    async [Symbol.asyncDispose]() {
-      await listener.close();
-      if (isKept) renameSync(aside, path);
-      for (const folder of created) if (readdirSync(folder).length === 0) rmdirSync(folder);
-    },
+  return async () => {
+    await listener.close();
+    if (isKept) renameSync(aside, path);
+    for (const folder of created) if (readdirSync(folder).length === 0) rmdirSync(folder);
   };
 }

@@ -78,6 +78,7 @@ const network = lab(
     await sh(host, 'sysctl -w net.ipv4.ip_forward=0');
     await host.agent();
     await host.startDockerd();
+    if (NFTABLES_BACKEND) await sh(host, 'sysctl -w net.ipv6.conf.all.forwarding=0'); // no bridge needs it
     await host.docker(
       'network',
       'create',

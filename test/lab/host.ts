@@ -279,9 +279,8 @@ export class LabHost implements AsyncDisposable {
     const store = this.#hasContainerdStore ? ['--feature', 'containerd-snapshotter=true'] : [];
     const backend = NFTABLES_BACKEND ? ['--firewall-backend=nftables'] : [];
     // with that backend, dockerd leaves forwarding to the administrator
-    if (NFTABLES_BACKEND) await this.run(['sysctl', 'net.ipv4.ip_forward=1']);
-    if (NFTABLES_BACKEND && flags.includes('--ip6tables'))
-      await this.run(['sysctl', 'net.ipv6.conf.all.forwarding=1']);
+    if (NFTABLES_BACKEND)
+      await this.run(['sysctl', 'net.ipv4.ip_forward=1', 'net.ipv6.conf.all.forwarding=1']);
     countStart('dockerd');
     const child = this.machine.background([
       'dockerd',

@@ -6,7 +6,7 @@ import { variants } from '../support/long.ts';
 import { callApi, setPolicy } from './api.ts';
 import { IMAGE, remove, start } from './containers.ts';
 import { DRIVERS } from './driver.ts';
-import type { LabHost } from './host.ts';
+import { type LabHost, NFTABLES_BACKEND } from './host.ts';
 import { Lan } from './lan.ts';
 import type { LabNamespace } from './namespace.ts';
 import { until } from './run.ts';
@@ -48,7 +48,7 @@ const published = scene('dual stack', async (host) => {
     gateway6: OUTSIDE6,
   });
   await side?.attach(host.machine, 'eth1', `${ASIDE}/24`);
-  await host.run(['iptables', '-P', 'FORWARD', 'DROP']);
+  if (!NFTABLES_BACKEND) await host.run(['iptables', '-P', 'FORWARD', 'DROP']);
   for (const name of ['front', 'back']) await host.docker('network', 'create', ...DRIVERS, '--ipv6', name);
   await host.docker('network', 'create', '--ipv6', '--subnet', '172.30.0.0/24', '--subnet', YARD6, 'yard');
   await mirror(host, 'web', ['-p', `${PORT}:7`, '-p', '5353:7/udp']);
