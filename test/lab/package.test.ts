@@ -203,7 +203,10 @@ test(
 
 test('apt purge after apt remove removes everything', LONG, async () => {
   const proxy = await proxyPid();
-  assert.match(await sh('apt-get purge -y weir'), new RegExp(`Docker network ${NETWORK} removed`));
+  // as after apt autoremove
+  const libraries = await sh('ls -d /usr/lib/*-linux-gnu/* | grep -E "lib(atomic|bpf|elf)[.-]" | xargs');
+  const purge = `tar -cf /libraries.tar ${libraries}; rm ${libraries}; apt-get purge -y weir; tar -C / -xf /libraries.tar`;
+  assert.match(await sh(purge), new RegExp(`Docker network ${NETWORK} removed`));
   await until(
     'the proxy has ended',
     async () => (await machine.attempt(['test', '-e', `/proc/${proxy}`])).code !== 0,
