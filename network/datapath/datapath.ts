@@ -177,7 +177,6 @@ export class Datapath {
 
   #openServices(): Services {
     const { maps } = this.object;
-    const { log } = this.#options;
     return new Services({
       map: maps.service,
       frontends: maps.frontend,
@@ -188,7 +187,7 @@ export class Datapath {
       serviceOf: this.#options.serviceOf ?? ((key) => `service ${key}`),
       range: localPorts,
       hasIpv6: hasIpv6(),
-      log,
+      log: this.#options.log,
     });
   }
 
