@@ -127,10 +127,18 @@ async function expectOwnFiles(): Promise<void> {
   );
 }
 
+async function addressesByName(): Promise<Map<string, string>> {
+  const endpoints = JSON.parse(await sh('weir endpoint list -o json')) as {
+    containerName: string;
+    ipv4: string;
+  }[];
+  return new Map(endpoints.map(({ containerName, ipv4 }) => [containerName, ipv4]));
+}
+
 async function expectSeamless(upgrade: string): Promise<void> {
   const agent = await sh('systemctl show -P MainPID weir');
-  const endpoints = "weir endpoint list -o jsonpath='$[*].ipv4'";
-  const addresses = await sh(endpoints);
+  const addresses = await addressesByName();
+  await sh('docker exec client rm -f /tmp/got');
   const pinging = sh('docker exec client ping -q -i 0.02 peer');
   const download = sh(
     'docker exec client sh -c "curl -sSN http://site/cgi-bin/slow >/tmp/got; cat /tmp/got"',
@@ -143,7 +151,7 @@ async function expectSeamless(upgrade: string): Promise<void> {
   assert.ok(Number(sent) > 0 && Number(sent) - Number(received) <= 1, `${received} of ${sent}`); // one may be on its way
   assert.equal(await download, 'first\nlast');
   assert.notEqual(await sh('systemctl show -P MainPID weir'), agent);
-  assert.equal(await sh(endpoints), addresses);
+  assert.deepEqual(await addressesByName(), addresses);
 }
 
 function testUse({ name, install }: Form): void {
