@@ -105,7 +105,7 @@ export class Membership {
     )
       return 'a node of the control plane to create the cluster';
     const answers = await Promise.all(
-      others.map(({ addresses: [first] }) => first !== undefined && admitsHosts(first)),
+      others.map(async ({ addresses: [first] }) => first !== undefined && admitsHosts(first)),
     );
     const member = others[answers.indexOf(true)];
     if (member !== undefined) return `the pod on node ${member.name}, which is in a cluster of weir already`;

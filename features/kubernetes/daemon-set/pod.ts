@@ -107,7 +107,7 @@ class Pod {
     const startAgent = (): void => {
       copyTree();
       this.#agent = startOnNode('agent').once('exit', (code, name) =>
-        failure.abort(`${name ?? `exit code ${code}`}`),
+        failure.abort(name ?? `exit code ${code}`),
       );
     };
     while (!signal.aborted)
