@@ -16,7 +16,7 @@ cni:
   binDir: ''
   confDir: ''
 
-# Settings of the agents, as in weir.yaml, such as { policy-mode: always }.
+# Settings of the agents, as in weir.yaml, such as { policy-mode: always }. With a wrong one, the pod fails and names it.
 settings: {}
 
 nodeSelector:

@@ -17,7 +17,6 @@ spec:
       serviceAccountName: weir-node
       hostNetwork: true
       hostPID: true
-      enableServiceLinks: false # a Service called weir-NAME would look like a setting
       priorityClassName: system-node-critical
       tolerations: [{ operator: Exists }]
       nodeSelector: {{ toJson .Values.nodeSelector }}
@@ -43,13 +42,17 @@ spec:
             {{- if .Values.cleanup }}
             - --cleanup
             {{- end }}
+            - --
+            {{- range $name, $value := .Values.settings }}
+            {{- if kindIs "slice" $value }}{{ $value = join "," $value }}{{ end }}
+            {{- /* Helm reads on and off as booleans */}}
+            {{- if and (kindIs "bool" $value) (ne $name "no-mdns") }}{{ $value = ternary "on" "off" $value }}{{ end }}
+            {{- if not (kindIs "string" $value) }}{{ $value = toJson $value }}{{ end }}
+            - {{ printf "--%s=%s" $name $value | replace "$" "$$" | quote }}
+            {{- end }}
           env:
             - { name: NODE_NAME, valueFrom: { fieldRef: { fieldPath: spec.nodeName } } }
             - { name: NODE_ADDRESS, valueFrom: { fieldRef: { fieldPath: status.hostIP } } }
-            {{- range $name, $value := .Values.settings }}
-            - name: WEIR_{{ $name | upper | replace "-" "_" }}
-              value: {{ kindIs "slice" $value | ternary (join "," $value) (toString $value) | replace "$" "$$" | quote }}
-            {{- end }}
           securityContext: { privileged: true }
           terminationMessagePolicy: FallbackToLogsOnError
           readinessProbe:

@@ -155,10 +155,11 @@ function addPod(group: Command, context: Context): void {
     .option('--bin-dir <folder>', 'as for install', absolute)
     .option('--conf-dir <folder>', 'as for install', absolute)
     .option('--cleanup', 'remove weir from the node instead')
-    .action(async (options: PodOptions, command: Command) => {
+    .argument('[flags...]', 'for the agent, after --')
+    .action(async (settings: string[], options: Omit<PodOptions, 'settings'>, command: Command) => {
       const [agent, { runPod }] = [context.client(command), await import('./daemon-set/pod.ts')];
       const log = (line: string): void => context.io.err(`pod: ${line}\n`);
-      await runPod(options, { agent, log, install: (body) => install(agent, body) });
+      await runPod({ ...options, settings }, { agent, log, install: (body) => install(agent, body) });
     });
 }
 

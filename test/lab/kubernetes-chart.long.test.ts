@@ -15,6 +15,7 @@ import { run, until } from './run.ts';
 const SLOW_MS = 600_000;
 const CURL = 'curl -gs --noproxy "*" -m 5 -o /dev/null -w "%{http_code}\\n"';
 const WEB = 'http://10.96.1.1';
+const RELEASE = ['weir', join(CHECKOUT, 'chart'), '--namespace', 'kube-system'];
 const folder = mkdtempSync(join(tmpdir(), 'weir-chart-'));
 const image = join(folder, 'image.tar');
 let cluster: KubeCluster;
@@ -30,8 +31,8 @@ function helm(...values: string[]): Promise<string> {
     'subnets={fd44::/64}',
     ...values,
   ].flatMap((each) => ['--set', each]);
-  const release = ['weir', join(CHECKOUT, 'chart'), '--namespace', 'kube-system'];
-  return cluster.kubernetes.helm('upgrade', '--install', ...release, ...sets, '--wait', '--timeout', '14m');
+
+  return cluster.kubernetes.helm('upgrade', '--install', ...RELEASE, ...sets, '--wait', '--timeout', '14m');
 }
 
 async function startPods(nodes: Record<string, string>): Promise<void> {
@@ -54,7 +55,7 @@ async function startPods(nodes: Record<string, string>): Promise<void> {
 function answers(pod: string, url: string, code: string): Promise<boolean> {
   return until(
     `${pod} gets ${code} from ${url}`,
-    async () => (await inPod(pod, `${CURL} ${url}; true`)) === code,
+    async () => (await inPod(pod, `${CURL} ${url}; true`).catch(() => '')) === code,
     SLOW_MS,
   );
 }
@@ -145,7 +146,8 @@ describe('the chart', { skip: NO_KUBERNETES }, () => {
           `(while [ ! -e /stop ]; do ${CURL} ${WEB}${path}; sleep 0.2; done) >/${code} 2>&1 </dev/null &`,
         );
       const former = (await pods()).split('\n');
-      await helm('settings.history-days=7');
+      await helm('settings.history-days=7', 'settings.local-segments=false');
+      assert.match(await cluster.hosts[0]!.weir('config'), /local-segments +off/);
       assert.deepEqual(
         (await pods()).split('\n').filter((name) => former.includes(name)),
         [],
@@ -198,7 +200,35 @@ describe('the chart', { skip: NO_KUBERNETES }, () => {
       await isHealthy(cluster.hosts[0]!);
     });
 
-    test('the value cleanup removes weir from the nodes', async () => {
+    test('a node that has lost its state joins again, and starts pods', async () => {
+      const [host, node] = [cluster.hosts[1]!, cluster.nodes[1]!];
+      await host.reboot();
+      rmSync(join(node.folder, 'var/lib/weir'), { recursive: true });
+      await node.boot();
+      await answers('client', WEB, '200');
+    });
+
+    test('a misspelt setting fails the pod, which names it', async () => {
+      await cluster.kubernetes.helm(
+        'upgrade',
+        ...RELEASE,
+        '--reuse-values',
+        '--set',
+        'settings.policy-mod=always',
+      );
+      const messages = (): Promise<string> =>
+        kubectl('-n', 'kube-system', 'get', 'pods', '-o', 'jsonpath={..terminated.message}');
+      await until(
+        'a pod has failed',
+        async () => /unknown option.*policy-mod/.test(await messages()),
+        SLOW_MS,
+      );
+    });
+
+    test('the value cleanup removes weir from the nodes, also after a new start', async () => {
+      await helm('cleanup=true');
+      await helm();
+      await hasHosts(cluster.hosts[0]!, ['node1', 'node2', 'node5']);
       await helm('cleanup=true');
       await cluster.kubernetes.helm('uninstall', 'weir', '--namespace', 'kube-system');
       for (const node of cluster.nodes.filter(({ name }) => name !== 'node3')) {

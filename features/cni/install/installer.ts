@@ -52,6 +52,7 @@ export class Installer {
       this.#requirePossible(networks);
       const programs = this.#programPaths(request, hasNetavark);
       for (const path of programs) requireRelay(path);
+      await adoptConfigurations(folder, networks, files);
       const placements = placeConfigurations({ folder, networks, isDefault }, files);
       const result: api.CniFile[] = [];
       for (const path of programs) result.push(await this.#copy(path, files));
@@ -179,6 +180,22 @@ async function addHook(files: InstalledFiles): Promise<api.CniFile> {
   const hook = { path: join(NETAVARK_DIR, NAME), args: [NAME, START_HOOK] };
   const text = JSON.stringify({ version: '1.0.0', hook, when: { always: true }, stages: ['createRuntime'] });
   return configure({ path: HOOK_FILE }, `${text}\n`, files);
+}
+
+/** Records the unchanged files of an installation whose state is lost. */
+async function adoptConfigurations(
+  folder: string,
+  networks: readonly string[],
+  files: InstalledFiles,
+): Promise<void> {
+  for (const path of configurationsIn(folder)) {
+    const network = networkOfName(path);
+    if (files.has(path) || !networks.includes(network) || !path.endsWith(`weir-${network}.conflist`))
+      continue;
+    const text = readFileSync(path, 'utf8');
+    const [, version = ''] = /"cniVersion": "([^"]*)"/.exec(text) ?? [];
+    if (text === cniConfiguration(network, version)) await files.write(path, text, 0o644);
+  }
 }
 
 function isRelay(path: string): boolean {

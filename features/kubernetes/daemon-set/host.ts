@@ -68,12 +68,11 @@ export function removeTree(): void {
   rmSync(`${OPT}/weir`, { recursive: true, force: true });
 }
 
-/** Starts a command of weir on the node. It ends with this process. Settings pass as variables. */
-export function startOnNode(command: 'agent' | 'cleanup'): ChildProcess {
-  const settings = Object.entries(process.env).filter(([name]) => name.startsWith('WEIR_'));
-  const words = [`${TREE}/libexec/setpriv`, '--pdeathsig', 'TERM', `${TREE}/bin/weir`, command];
+/** Starts a command of weir on the node. It ends with this process. */
+export function startOnNode(command: readonly string[]): ChildProcess {
+  const words = [`${TREE}/libexec/setpriv`, '--pdeathsig', 'TERM', `${TREE}/bin/weir`, ...command];
   const child = spawn(`${TREE}/libexec/busybox`, ['nsenter', '-t', '1', '-m', '--', ...words], {
-    env: { ...Object.fromEntries(settings), PATH },
+    env: { PATH },
     stdio: ['ignore', 'inherit', 'inherit'],
   });
   if (child.pid !== undefined) leavePod(child.pid);

@@ -23,7 +23,12 @@ class World {
   }
 
   pod(node: string): () => Promise<string | undefined> {
-    const membership = new Membership({
+    const membership = this.membership(node);
+    return async () => (await membership.enter()) ?? void (await membership.serve());
+  }
+
+  membership(node: string): Membership {
+    return new Membership({
       node,
       address: node,
       agent: { call: async (name, request) => this.#call(node, name, request) } as MembershipOptions['agent'],
@@ -39,7 +44,6 @@ class World {
       now: () => this.now,
       log: () => {},
     });
-    return async () => (await membership.enter()) ?? void (await membership.serve());
   }
 
   /** Lets all pods take turns for a time. */
@@ -131,6 +135,14 @@ test('a node that has lost its state is evicted before it joins again', async ()
   world.hosts.delete('b');
   await world.run([world.pod('b'), a!], 30);
   assert.deepEqual(world.changes.slice(2), ['evictMember b', 'joinCluster b']);
+});
+
+test('after the removal from all nodes, the first pod that returns creates a cluster at once', async () => {
+  const [world] = await formed('a', 'b');
+  world.hosts.clear();
+  for (const node of world.nodes) await world.membership(node).resign();
+  await world.run([world.pod('b')], 5);
+  assert.deepEqual([...world.hosts], ['b']);
 });
 
 test('the chart has the version, the permissions and the definitions of weir kubernetes install', () => {

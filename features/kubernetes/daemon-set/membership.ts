@@ -51,15 +51,14 @@ export class Membership {
   /** Creates or joins the cluster if that is due. Resolves to what the node waits for, or to undefined for a member. */
   async enter(): Promise<string | undefined> {
     if ((await this.#cluster()) !== undefined) return undefined;
-    const { node, roster, listNodes } = this.#options;
+    const { node, listNodes } = this.#options;
     const [state, nodes] = [await this.#read(), await listNodes()];
     if (!nodes.some(({ name }) => name === node)) return `Kubernetes has no node ${node}`;
     if (!nodes.some(({ name }) => name !== node && state.members.has(name))) return this.#found(state, nodes);
-    const host = state.members.get(node);
-    if (host !== undefined) await roster.change({ members: { [node]: null }, formers: { [node]: host } });
-    if (host !== undefined || state.formers.has(node))
-      return `node ${state.keeper} to evict this node's former host`;
-    return state.token === undefined ? `a token from node ${state.keeper}` : this.#join(state.token);
+    if (state.members.has(node)) await this.resign();
+    if (state.members.has(node) || state.formers.has(node))
+      return "another node to evict this node's former host";
+    return state.token === undefined ? 'a token from another node' : this.#join(state.token);
   }
 
   /** Does a member's part. Call it after the pods' network exists, which joining nodes copy. Resolves to whether it is the keeper. */
@@ -73,6 +72,15 @@ export class Membership {
     if ((hasEvicted || state.token === undefined) && (await this.#cluster())?.managed === true)
       await roster.change({ token: (await this.#options.agent.call('createToken')).token });
     return true;
+  }
+
+  /** Call it when this node has lost its state, so that no other one waits for it. */
+  async resign(): Promise<void> {
+    const { node, roster } = this.#options;
+    const { members, keeper } = await roster.read();
+    const host = members.get(node);
+    if (host !== undefined) await roster.change({ members: { [node]: null }, formers: { [node]: host } });
+    if (keeper === node) await roster.change({ keeper: null });
   }
 
   async #read(): Promise<RosterState> {

@@ -39,6 +39,8 @@ export interface PodOptions {
   binDir?: string;
   confDir?: string;
   cleanup?: true;
+  /** Flags of the agent. */
+  settings: string[];
 }
 
 interface Sources {
@@ -106,7 +108,7 @@ class Pod {
     const ended = once(signal, 'abort');
     const startAgent = (): void => {
       copyTree();
-      this.#agent = startOnNode('agent').once('exit', (code, name) =>
+      this.#agent = startOnNode(['agent', ...this.#options.settings]).once('exit', (code, name) =>
         failure.abort(name ?? `exit code ${code}`),
       );
     };
@@ -114,6 +116,22 @@ class Pod {
       await Promise.race([ended, this.#attempt(startAgent).then((ms) => pause(ms, signal))]);
     if (failure.signal.aborted) throw new CommandError(`the agent has ended with ${failure.signal.reason}`);
     if (this.#agent?.kill('SIGTERM') === true) await once(this.#agent, 'exit');
+  }
+
+  /** Removes weir from the node, and waits: the pod of a DaemonSet that ends is started again. */
+  async cleanUp(stop: AbortSignal): Promise<void> {
+    const { log } = this.#parts;
+    if (hasOwnInstallation()) log('weir is installed on this node, and stays');
+    else {
+      copyTree();
+      const [code] = await once(startOnNode(['cleanup', ...this.#options.settings]), 'exit');
+      if (code !== 0) throw new CommandError('weir cleanup has failed');
+      removeTree();
+      await this.#membership.resign();
+      log('removed weir from this node');
+    }
+    writeFileSync(READY, '');
+    while (!stop.aborted) await pause(EVERY_MS.member, stop);
   }
 
   /** Resolves to the delay of the next attempt. */
@@ -187,20 +205,6 @@ function shareToken(): void {
   renameSync(`${TOKEN}.new`, TOKEN);
 }
 
-async function cleanUp({ log }: Sources, stop: AbortSignal): Promise<void> {
-  if (hasOwnInstallation()) log('weir is installed on this node, and stays');
-  else {
-    copyTree();
-    const [code] = await once(startOnNode('cleanup'), 'exit');
-    if (code !== 0) throw new CommandError('weir cleanup has failed');
-    removeTree();
-    log('removed weir from this node');
-  }
-  writeFileSync(READY, '');
-  // a pod of a DaemonSet that ends is started again
-  while (!stop.aborted) await pause(EVERY_MS.member, stop);
-}
-
 /** Resolves after SIGTERM. Rejects with CommandError. */
 export async function runPod(options: PodOptions, parts: Sources): Promise<void> {
   if (!existsSync(ACCOUNT) || !existsSync('/host/opt'))
@@ -208,5 +212,6 @@ export async function runPod(options: PodOptions, parts: Sources): Promise<void>
   const stop = new AbortController();
   process.once('SIGTERM', () => stop.abort());
   rmSync(READY, { force: true });
-  await (options.cleanup ? cleanUp(parts, stop.signal) : new Pod(options, parts).run(stop.signal));
+  const pod = new Pod(options, parts);
+  await (options.cleanup ? pod.cleanUp(stop.signal) : pod.run(stop.signal));
 }
