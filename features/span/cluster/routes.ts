@@ -85,16 +85,17 @@ async function nodeViews(parts: Sources): Promise<api.Node[]> {
   const ways = datapath.hosts.list();
   const nodes = cluster?.nodes.list() ?? [{ name: config.nodeName, isLocal: true, ...nodeFacts(parts) }];
   const applied = await cluster?.confirmations.read();
-  const present = nodes.map(
-    ({ isLocal: local, subnets: prefixes, canStore: _canStore, ...node }): api.Node => ({
-      ...node,
-      prefixes,
-      local,
-      state: local ? 'ready' : stateOf(node.name),
-      revision: local ? policy.revision : (applied?.get(node.name)?.policy ?? 0),
-      routing: local ? config.routing : (ways.get(node.name)?.routing ?? 'vxlan'),
-    }),
-  );
+  const present = nodes.map(({ name, address, version, labels, subnets, isLocal: local }): api.Node => ({
+    name,
+    address,
+    version,
+    ...(labels && { labels }),
+    prefixes: subnets,
+    local,
+    state: local ? 'ready' : stateOf(name),
+    revision: local ? policy.revision : (applied?.get(name)?.policy ?? 0),
+    routing: local ? config.routing : (ways.get(name)?.routing ?? 'vxlan'),
+  }));
   const absent = [...ways]
     .filter(([name]) => cluster?.nodes.isPresent(name) === false)
     .map(([name, { address, routing }]): api.Node => ({
