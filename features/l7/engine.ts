@@ -125,6 +125,8 @@ export interface EngineOptions {
   folder: string;
   /** Whether records contain the values of headers and queries. */
   recordsValues: boolean;
+  /** Number of HAProxy's threads. */
+  threads: number;
   /** Returns the PEM of the authorities that servers' certificates must come from. Asked in each `apply`. */
   roots?: () => string;
   /** Returns the headers that secrets may set, also for names that have not resolved yet. Asked in each `apply`. */

@@ -91,6 +91,7 @@ export const requestsSubsystem = defineSubsystem({
       bundle: join(trustFolderPath(config), 'bundle.crt'),
       http: proxyCheck.engine,
       recordsValues: config.requestValues === 'show',
+      threads: config.proxyThreads,
       expectsSites: () => expectsSites(inputs),
       ignoresItems: config.policyLabels !== 'on',
     });

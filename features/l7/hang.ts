@@ -8,7 +8,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 export interface Sample {
   /** The states of all threads, as in proc(5): `R` runs or waits for a CPU, `D` waits for a disk or is frozen. */
   states: string;
-  /** CPU time, in hundredths of a second. */
+  /** CPU time of the busiest thread, in hundredths of a second. */
   ticks: number;
 }
 
@@ -48,9 +48,9 @@ export async function hangs(
   signal?.addEventListener('abort', end);
   try {
     request(done.signal).then(end, end);
-    const isHung = hangDetector();
+    const [isHung, sample] = [hangDetector(), processSampler(pid)];
     do await sleep(SAMPLE_MS, undefined, { signal: done.signal });
-    while (!isHung(sampleProcess(pid)));
+    while (!isHung(sample()));
     return true;
   } catch {
     return false; // the request or the process has ended
@@ -60,10 +60,20 @@ export async function hangs(
   }
 }
 
-function sampleProcess(pid: number): Sample {
-  const states = readdirSync(`/proc/${pid}/task`).map((task) => readStat(`/proc/${pid}/task/${task}`)[0]);
-  const [user, system] = readStat(`/proc/${pid}`).slice(11, 13);
-  return { states: states.join(''), ticks: Number(user) + Number(system) };
+/** Returns a function that samples a process. It counts CPU time from its first call. */
+function processSampler(pid: number): () => Sample {
+  const starts = new Map<string, number>();
+  return () => {
+    const sample = { states: '', ticks: 0 };
+    for (const task of readdirSync(`/proc/${pid}/task`)) {
+      const fields = readStat(`/proc/${pid}/task/${task}`);
+      const ticks = Number(fields[11]) + Number(fields[12]);
+      if (!starts.has(task)) starts.set(task, ticks);
+      sample.states += fields[0];
+      sample.ticks = Math.max(sample.ticks, ticks - starts.get(task)!);
+    }
+    return sample;
+  };
 }
 
 /** Returns the fields of `stat` after the name. */

@@ -61,6 +61,7 @@ export interface RequestsOptions extends SiteSources {
   folder: string;
   /** Whether records contain the values of headers and queries. */
   recordsValues: boolean;
+  threads: number;
   /** Whether `weir.egress` cannot allow anything, because of the setting `policy-labels`. */
   ignoresItems?: boolean;
   /** Whether a container may resolve an intercepted name. The proxy runs then, so that no answer waits for its start. */
@@ -274,7 +275,7 @@ export class Requests {
   }
 
   #proxy(name: string, open: HttpEngine['open']): Proxy {
-    const { recordsValues, authority, secrets, supervisor, log } = this.#options;
+    const { recordsValues, threads, authority, secrets, supervisor, log } = this.#options;
     const secretHeaders = (): string[] =>
       secrets.list().flatMap((secret) => secretBindings(secret).map(({ header }) => header.name));
     const roots = (): string => authority.roots();
@@ -284,6 +285,7 @@ export class Requests {
         namespace,
         folder,
         recordsValues,
+        threads,
         roots,
         secretHeaders,
         supervisor,

@@ -1,9 +1,11 @@
 /** The settings of the proxies for requests, and of an upstream proxy. No error quotes a text that may contain its credentials. */
+import { availableParallelism } from 'node:os';
 import { cidrsOverlap, parseCidr, tryAddress } from '../../base/core/index.ts';
 import {
   cidr4,
   defineSettings,
   directory,
+  integerIn,
   invalid,
   oneOf,
   optional,
@@ -18,6 +20,8 @@ import type { ProxyAccess } from './upstream/control.ts';
 const FORM = 'write http://HOST:PORT';
 const URL_PARTS = /^(?:([a-z][a-z\d+.-]*):\/\/)?(?:(.*)@)?([-\w.]+|\[[\da-f:.]+\])(?::(\d{1,5}))?\/?$/is;
 const DOMAIN = /^([-\w]+\.)*[-\w]*[a-z][-\w]*$/;
+/** HAProxy 2.6 can have 64. Each costs memory, also at rest. */
+const THREADS = { usual: 16, most: 64 };
 const RANGE_LENGTHS = { least: 12, most: 24 };
 
 export const proxyUrl: Reader<ProxyAccess> = (text) => {
@@ -90,12 +94,21 @@ export const syntheticRange: Reader<string> = (text) => {
   throw invalid(`"${text}" has the wrong size`, `write a length from /${least} to /${most}`);
 };
 
+const threadCount: Reader<number> = (text) =>
+  text === 'auto' ? Math.min(availableParallelism(), THREADS.usual) : integerIn(1, THREADS.most)(text);
+
 const PROXY = {
   proxyEngine: setting(
     '<haproxy|envoy>',
     'proxy for HTTP, gRPC and SNI rules; Envoy has no TLS interception and no secrets',
     'haproxy',
     oneOf('haproxy', 'envoy'),
+  ),
+  proxyThreads: setting(
+    '<auto|number>',
+    `threads of HAProxy; auto: one for each core, up to ${THREADS.usual}`,
+    'auto',
+    threadCount,
   ),
   envoyPath: setting(
     '<path>',

@@ -64,6 +64,7 @@ export class KafkaRig implements AsyncDisposable {
       namespace,
       folder,
       recordsValues: false,
+      threads: 1,
       supervisor: this.#supervisor,
       log: silentLog,
     });

@@ -2,14 +2,23 @@
 // shared process: requests
 import assert from 'node:assert/strict';
 import { spawn, spawnSync } from 'node:child_process';
-import { chmodSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import {
+  chmodSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
 import { createServer, type ServerResponse } from 'node:http';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { after, test } from 'node:test';
 import { findHaproxy, stopProxyProcess } from '../../features/l7/index.ts';
 import { enterOwnNamespace } from '../packets/own-namespace.ts';
-import { longTest } from '../support/long.ts';
+import { isLong, longTest } from '../support/long.ts';
 import {
   CLIENT,
   httpSide,
@@ -86,6 +95,27 @@ test('loads the largest patterns, and reports an entry that is too large without
     assert.equal((await rig.record((record) => pathOf(record) === path)).rule, rule);
   }
   assert.match(rig.engine.problem ?? '', /rule 6 allows nothing/);
+});
+
+test('gives a request the old rules or the new ones in all its steps, with several threads', async () => {
+  // Each version denies /b, in another layer. The slow pattern leaves time for a change between two steps.
+  const both = [{ path: '(.*x.*x.*y)?/[ab]' }, { path: '/.*' }];
+  const layers = [both, both, [{ path: '/a.*' }]];
+  const change = (round: number): Promise<void> => {
+    const ingress = httpSide(...(round % 2 === 0 ? layers : layers.toReversed()));
+    return rig.engine.apply([{ number: SLOT, kind: 'http', ingress }]);
+  };
+  await change(0);
+  assert.ok(readdirSync(`/proc/${rig.pids[0]}/task`).length >= 4);
+  const [seen, done] = [new Set<string>(), new AbortController()];
+  const clients = ['/a', '/b', '/b', '/b'].map(async (path) => {
+    const talk = rig.connect(SLOT);
+    while (!done.signal.aborted) seen.add(`${path} ${await talk.status(`GET ${path}${'x'.repeat(60)}`)}`);
+  });
+  for (let round = 1; round < (isLong ? 500 : 20); round++) await change(round);
+  done.abort();
+  await Promise.all(clients);
+  assert.deepEqual([...seen].toSorted(), ['/a 200', '/b 403']);
 });
 
 test('denies everything and reports it if a side has five layers', async () => {

@@ -161,7 +161,7 @@ export class ProxyRig implements AsyncDisposable {
 
   #open(options: Options): Engine {
     const engine = openEngine({
-      ...{ namespace: this.proxy.namespace, folder: this.folder, recordsValues: false },
+      ...{ namespace: this.proxy.namespace, folder: this.folder, recordsValues: false, threads: 4 },
       ...{ supervisor: this.#supervisor, log: SILENT },
       ...options,
     });

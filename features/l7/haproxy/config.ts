@@ -10,7 +10,7 @@ import { note } from './causes.ts';
 import { CHANGE_ROOM, changeRules } from './changes-config.ts';
 import { RULER } from './combine.ts';
 import { isAtLeast } from './find.ts';
-import { ACTION, type HaproxyKind, MAP_COUNTS, mapName, OTHER_PROTOCOL } from './maps.ts';
+import { ACTION, type HaproxyKind, MAP_COUNTS, mapName, OTHER_PROTOCOL, SLOTS_MAP } from './maps.ts';
 import { logFormat, RING } from './records.ts';
 import { decisionRules, HTTP_BACKEND, HTTP_FRONTEND, IS_ALLOWED, keyRules } from './rules-config.ts';
 import { resultIs, section, steps } from './rules-config.ts';
@@ -21,6 +21,8 @@ export const SOCKET = 'control.sock';
 /** Time that a replaced process has for its requests, WebSockets and TLS connections. */
 export const FINISH_MS = 86_400_000;
 
+const RULES_ID = `so_name,map_str(${SHARED}/${SLOTS_MAP})`;
+
 export interface ConfigOptions {
   /** HAProxy's version, such as 2.6.12. */
   version: string;
@@ -28,6 +30,7 @@ export interface ConfigOptions {
   recordsValues: boolean;
   /** The limit of open files. */
   maxFiles: number;
+  threads: number;
   /** The headers that requests can have changed. */
   changedNames: readonly string[];
   tls: TlsSetup;
@@ -41,14 +44,13 @@ export function haproxyConfig(options: ConfigOptions): string {
   return [common(options), ...frontends, ...sites, ''].join('\n');
 }
 
-/**
- * Returns the global section and the defaults. With one thread, no commit of a map comes between the steps of a
- * request. 24 days is the longest timeout.
- */
+/** Returns the global section and the defaults. 24 days is the longest timeout. */
 function common(options: ConfigOptions): string {
   const lax = isAtLeast(options.version, '3.1') ? 'accept-unsafe-violations-in-http' : 'accept-invalid-http';
+  // Otherwise these versions pause between two rules, where `awaitThreads` takes the request for finished.
+  const unpaused = isAtLeast(options.version, '3.2') ? '\n  tune.max-rules-at-once 1000000' : '';
   return `global
-  nbthread 1
+  nbthread ${options.threads}${unpaused}
   noreuseport
   maxconn ${connectionLimits(options.maxFiles).all}
   hard-stop-after ${FINISH_MS}
@@ -132,8 +134,8 @@ function httpRules(map: string): string[] {
   return [
     ...HTTP_FRONTEND,
     'option http-ignore-probes',
-    ...keyRules('so_name'),
-    ...decisionRules(map),
+    ...keyRules(RULES_ID),
+    ...decisionRules(map, { id: RULES_ID }),
     `use_backend ${DRAIN} if ${IS_DRAINED}`,
     USE_ORIGIN,
     'use_backend h2 if { fc_http_major eq 2 }',
@@ -161,7 +163,7 @@ function tlsRules(map: string): string[] {
     // Neither a type of TLS record (0x14 to 0x18), nor a hello of SSLv2 (first bit set, third byte 1).
     `${noteOther} if { ${bytes(0, 1)},hex2i 0:19 25:127 }`,
     `${noteOther} if { ${bytes(0, 1)},hex2i ge 128 } { ${bytes(2, 1)},hex2i 0 2:255 }`,
-    String.raw`${rule} set-var(txn.result) so_name,regsub(^,${OTHER_PROTOCOL}s),concat(\n),map_regm(${SHARED}/${map}) if ${isOther}`,
+    String.raw`${rule} set-var(txn.result) ${RULES_ID},regsub(^,${OTHER_PROTOCOL}s),concat(\n),map_regm(${SHARED}/${map}) if ${isOther}`,
     `${rule} reject if ${resultIs(ACTION.deny)}`,
     ...addressRules(isOther),
     `${rule} accept if ${isOther}`,
@@ -169,7 +171,7 @@ function tlsRules(map: string): string[] {
     `${rule} set-var(txn.whole) bool(1) if { var(txn.length) -m found } ${isOneRecord} { req.len,sub(txn.length) ge 5 }`,
     `${rule} set-var(txn.name) req.ssl_sni,lower,url_enc if { var(txn.whole) -m found }`,
     ...openingRules(),
-    String.raw`${rule} set-var-fmt(txn.key) "s%[so_name]\n%[var(txn.name)]\n${RULER}"`,
+    String.raw`${rule} set-var-fmt(txn.key) "s%[${RULES_ID}]\n%[var(txn.name)]\n${RULER}"`,
     ...steps(rule, map),
     `${rule} reject unless ${IS_ALLOWED}`,
     USE_SITE,

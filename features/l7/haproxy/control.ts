@@ -50,6 +50,14 @@ export async function replaceMap(socket: string, map: string, lines: readonly st
   await expect(socket, `commit map @${version} ${map}`);
 }
 
+/**
+ * Resolves when each thread has finished the rules that it is running now, and so needs no line that it has found
+ * earlier. HAProxy has no command for that, but stops all threads between their tasks to show a descriptor.
+ */
+export async function awaitThreads(socket: string): Promise<void> {
+  await ask(socket, 'show fd 0');
+}
+
 export async function extendMap(socket: string, map: string, lines: readonly string[]): Promise<void> {
   for (const payload of splitIntoPayloads(lines)) await expect(socket, `add map ${map} <<\n${payload}`);
 }

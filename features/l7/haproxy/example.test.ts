@@ -19,7 +19,7 @@ const HEADING = `# Generated from ../example.test-support.ts by: ${REGENERATE}
 # Of the frontends for slots, only http1.map and tls1.map are shown. The others differ in their map and their slots.
 `;
 /** What the agent reads from its host. */
-const HOST = { version: '2.6.12', hasIpv6: true, maxFiles: 65_536, recordsValues: false };
+const HOST = { version: '2.6.12', hasIpv6: true, maxFiles: 65_536, threads: 2, recordsValues: false };
 const SLOT_FRONTEND = /^frontend (http|tls)(\d+)\.map\n(?: .*\n)+/gm;
 
 /** Takes the steps of `Haproxy.apply`, without a process. */

@@ -31,14 +31,18 @@ const IS_PLAIN_JSON = [
   '!{ query -m found }',
 ].join(' ');
 
-/** Returns the rules that mark the key of a query. They come before the steps. `map` is the path of the rules' map. */
-export function queryRules(map: string): string[] {
+/**
+ * Returns the rules that mark the key of a query. They come before the steps. `map` is the path of the rules' map.
+ * `renewals` build the key again, because the rules may have changed before the body has arrived.
+ */
+export function queryRules(map: string, renewals: readonly string[]): string[] {
   const isWanted = '{ var(txn.query) -m found }';
   // as text, a body ends at its first zero byte
   const isWhole = '{ internal.htx.has_eom -m bool } { req.body_len,sub(txn.query) eq 0 }';
   return [
     `http-request set-var(txn.query) str(${WANTS_QUERY}),concat(,txn.key),map_regm(${map}) if METH_POST`,
     `http-request wait-for-body time 30s if ${isWanted}`,
+    ...renewals.map((rule) => `${rule} if ${isWanted}`),
     `http-request set-var(txn.query) req.body,concat(),length if ${isWanted}`,
     String.raw`http-request set-var-fmt(txn.key) "%[var(txn.key)](query)\r\n" if ${isWanted} ${IS_PLAIN_JSON} ${isWhole} { req.body -m reg '${QUERY_BODY}' }`,
   ];

@@ -155,7 +155,7 @@ class Haproxy implements Engine {
   }
 
   #createProcess(reason: string | undefined): ProxyProcess {
-    const { find = findHaproxy, maxFiles = fileLimit(), recordsValues } = this.#options;
+    const { find = findHaproxy, maxFiles = fileLimit(), recordsValues, threads } = this.#options;
     const program = find();
     if ('problem' in program) throw new HostError('PROXY_FAILED', program.problem);
     const [hasIpv6, changedNames] = [existsSync('/proc/net/if_inet6'), this.#changedNames.all];
@@ -164,6 +164,7 @@ class Haproxy implements Engine {
       hasIpv6,
       recordsValues,
       maxFiles,
+      threads,
       changedNames,
       tls: this.#setup.current,
     });
@@ -180,7 +181,6 @@ class Haproxy implements Engine {
       socketOf: () => SOCKET,
       beforeReplace: (pid) => this.#followReplaced(process.path(SOCKET), pid),
       handOver: { flags: ['-x', `${SHARED}/${SOCKET}`], lingerMs: YOUNG_MS },
-      // its only thread also serves the requests
       probe: (_, signal) => ask(process.path(SOCKET), 'show info', signal),
       isReady: async (pid) => (await processId(process.path(SOCKET))) === pid,
     });

@@ -2,11 +2,12 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { type ProxyProcess, SHARED } from '../process.ts';
 import { SOCKET } from './config.ts';
-import { extendMap, replaceMap } from './control.ts';
-import { NAMES_MAP, ORIGINS_MAP, RULE_MAPS } from './site-maps.ts';
+import { awaitThreads, extendMap, replaceMap } from './control.ts';
+import { SLOTS_MAP } from './maps.ts';
+import { NAMES_MAP, PATTERNS_MAP } from './site-maps.ts';
 
-/** Other maps depend on their lines. So they have both the old and the new ones while the others change. */
-const FOUNDATIONS = new Set([...RULE_MAPS, ORIGINS_MAP]);
+/** The maps that lead to lines of the others. Those have both their old and their new lines while these change. */
+const INDEXES = new Set([SLOTS_MAP, NAMES_MAP, PATTERNS_MAP]);
 
 interface Change {
   name: string;
@@ -45,17 +46,18 @@ export class LoadedMaps {
 
 async function load(socket: string, changes: readonly Change[]): Promise<void> {
   const cleanUps: Change[] = [];
-  for (const change of changes.filter(({ name }) => FOUNDATIONS.has(name))) {
+  for (const change of changes.filter(({ name }) => !INDEXES.has(name))) {
     const gone = without(change.old, change.lines);
     await replaceMap(socket, `${SHARED}/${change.name}`, [...change.lines, ...gone]);
     if (gone.length > 0) cleanUps.push(change);
   }
-  const others = changes.filter(({ name }) => !FOUNDATIONS.has(name));
-  for (const { name, lines, old, isKnown } of [...others, ...cleanUps]) {
+  const indexes = changes.filter(({ name }) => INDEXES.has(name));
+  for (const { name, lines, old, isKnown } of [...indexes, ...cleanUps]) {
     // the order of names does not matter
     const onlyGrows = name === NAMES_MAP && isKnown && without(old, lines).length === 0;
     if (onlyGrows) await extendMap(socket, `${SHARED}/${name}`, without(lines, old));
     else await replaceMap(socket, `${SHARED}/${name}`, lines);
+    if (INDEXES.has(name)) await awaitThreads(socket);
   }
 }
 

@@ -2,7 +2,8 @@
  * Writes the rules of slots as HAProxy's maps of patterns.
  *
  * A request takes one step for each layer, first those of egress. A step looks up the request's key, which starts with
- * the numbers of step and slot. All steps of a slot are in one map, so one commit changes them together.
+ * the number of the step and the ID of the slot's rules. Other rules have another ID, and a request looks it up once, so
+ * all its steps belong to the same rules while the maps change.
  */
 import {
   allowsEveryRequest,
@@ -21,11 +22,14 @@ import { changeLines } from './changes.ts';
 import { type Branch, combine } from './combine.ts';
 import { denialPatterns } from './denials.ts';
 import { WANTS_QUERY } from './graphql.ts';
+import { pemDigest } from './pem.ts';
 
 export const MAX_LAYERS = 4;
 /** Slots share maps, because each map needs a frontend, which needs memory. */
 export const MAP_COUNTS = { http: 16, tls: 16 };
 export type HaproxyKind = keyof typeof MAP_COUNTS;
+/** The ID of each slot's rules. */
+export const SLOTS_MAP = 'slots.map';
 
 /**
  * The first letter of a step's result. `open` also allows the request, and says that no enforced rule restricts more
@@ -42,6 +46,8 @@ const MATCH_LIMIT = 100_000;
 const MAX_HOSTS = 8000;
 
 export interface SlotLines {
+  /** Follows from the rules. A key starts with `s` and this ID. */
+  id: string;
   /** Lines with clauses. */
   matches: string[];
   /** Lines for the requests that match no clause. They come last in the map, where they slow no other request. */
@@ -68,14 +74,14 @@ export function mapName(kind: HaproxyKind, slot: number): string {
 }
 
 export function slotLines(slot: Slot): SlotLines {
-  const lines = linesOfSides(`s${slot.number}`, slot, slot.kind === 'http');
-  if (slot.kind === 'tls') lines.defaults.push(...otherProtocolLines(slot));
+  const id = `${slot.number}-${pemDigest(JSON.stringify([slot.egress, slot.ingress]))}`;
+  const lines = linesOfSides(id, slot, slot.kind === 'http');
+  if (slot.kind === 'tls') lines.defaults.push(...otherProtocolLines(id, slot));
   return lines;
 }
 
-/** `id` is the first line of the key. */
 export function linesOfSides(id: string, sides: Sides & Partial<Site>, isHttp = true): SlotLines {
-  const lines: SlotLines = { matches: [], defaults: [], problems: [] };
+  const lines: SlotLines = { id, matches: [], defaults: [], problems: [] };
   const steps = DIRECTIONS.flatMap((direction) => {
     const side = sides[direction];
     return side === undefined ? [] : [...denyingSteps(side), ...sideSteps(side, direction, lines.problems)];
@@ -83,11 +89,11 @@ export function linesOfSides(id: string, sides: Sides & Partial<Site>, isHttp = 
   if (steps.length === 0 && sides.names !== undefined)
     steps.push({ direction: 'egress', isAudited: false, branches: [], otherwise: 0 });
   const isOpen = steps.every((step) => step.isAudited || step.otherwise !== undefined || step.isOfHosts);
-  const changes = changeLines(id, sides, sides.headers);
+  const changes = changeLines(`s${id}`, sides, sides.headers);
   for (const [at, step] of steps.entries()) {
     const last = changes.mark + (isOpen ? ACTION.open : ACTION.allow);
     (step.denied ? addDenyingStep : addStep)(lines, step, {
-      tag: String.raw`\A${at === 0 ? '' : at + 1}${id}\n`,
+      tag: String.raw`\A${at === 0 ? '' : at + 1}s${id}\n`,
       isHttp,
       action: at === steps.length - 1 ? last : ACTION.next,
     });
@@ -102,12 +108,12 @@ function queryLines(id: string, sides: Sides): string[] {
   const clauses = secretClauses(sides).filter(({ match }) => match.body === 'query');
   const branches = clauses.map(({ match: { body: _, ...match } }) => httpBranch({ rule: 0, match }));
   return combine(branches).patterns.map(
-    ({ pattern }) => String.raw`\A${WANTS_QUERY}${id}\n${httpPattern(pattern)} 1`,
+    ({ pattern }) => String.raw`\A${WANTS_QUERY}s${id}\n${httpPattern(pattern)} 1`,
   );
 }
 
 /** Without a line, other protocols than TLS pass and get no record. */
-function otherProtocolLines(slot: Slot): string[] {
+function otherProtocolLines(id: string, slot: Slot): string[] {
   const closed = DIRECTIONS.filter((each) => {
     const filter = slot[each]?.filter;
     return filter?.kind === 'tls' && !passesOtherProtocols(filter);
@@ -118,7 +124,7 @@ function otherProtocolLines(slot: Slot): string[] {
   const rule = (side && slot[side]?.filter.layers[0]?.[0]?.rule) ?? 0;
   return side === undefined
     ? []
-    : [String.raw`\A${OTHER_PROTOCOL}s${slot.number}\n ${result}${side.slice(0, 1)}${rule}`];
+    : [String.raw`\A${OTHER_PROTOCOL}s${id}\n ${result}${side.slice(0, 1)}${rule}`];
 }
 
 function denyingSteps({ filter: { denied }, isAudited }: SlotSide): Step[] {
@@ -220,5 +226,8 @@ export function joinMaps(slots: ReadonlyMap<Slot, SlotLines>): Map<string, strin
   for (const part of ['matches', 'defaults'] as const)
     for (const [{ kind, number }, lines] of slots)
       if (kind !== 'kafka') maps.get(mapName(kind, number))?.push(...lines[part]);
-  return maps;
+  return maps.set(
+    SLOTS_MAP,
+    Array.from(slots, ([{ number }, { id }]) => `${number} ${id}`),
+  );
 }

@@ -94,29 +94,33 @@ export function steps(directive: string, map: string): [first: string, ...later:
   return [`${set} var(txn.key),${lookUp}`, ...later];
 }
 
-/**
- * Returns the rules that build a request's key. `id` is an expression for the number of the slot, or for the ID of a
- * site's rules.
- */
+function setKey(id: string): string {
+  return String.raw`http-request set-var-fmt(txn.key) "s%[${id}]\n%[url]\n%[method]\n%[req.fhdr(host)]\n${RULER}\n%[req.hdrs]"`;
+}
+
+/** Returns the rules that build a request's key. `id` is an expression for the ID of the rules of a slot or site. */
 export function keyRules(id: string): string[] {
   return [
-    String.raw`http-request set-var-fmt(txn.key) "s%[${id}]\n%[url]\n%[method]\n%[req.fhdr(host)]\n${RULER}\n%[req.hdrs]"`,
+    setKey(id),
     `http-request deny status 400 unless { var(txn.key) -m reg '${IS_VALID}' } { req.ver 1.1 2.0 1.0 } ${IS_WHOLE}`,
   ];
 }
 
 /**
  * Answers the requests that the map denies, except uploads: the section must send those to `DRAIN`. A
- * site's backend passes the names of the headers that it can change.
+ * slot's frontend passes its `id`, a site's backend the names of the headers that it can change.
  */
-export function decisionRules(map: string, changedNames?: readonly string[]): string[] {
+export function decisionRules(
+  map: string,
+  { id, changedNames }: { id?: string; changedNames?: readonly string[] },
+): string[] {
   const [first, ...later] = steps('http-request', map);
   const isWebSocket = '{ req.fhdr(upgrade) -m str -i websocket } { req.fhdr_cnt(upgrade) eq 1 }';
   // in these protocols, a client could ask for another host
   const isFree = `${resultIs(ACTION.open)} !{ req.fhdr(upgrade) -m sub -i h2 http tls }`;
   const allowPlain = `http-request allow if ${IS_ALLOWED} !{ req.fhdr(upgrade) -m found }`;
   return [
-    ...queryRules(`${SHARED}/${map}`),
+    ...queryRules(`${SHARED}/${map}`, id === undefined ? [] : [setKey(id)]),
     first,
     allowPlain,
     ...later,

@@ -17,6 +17,11 @@ export const FIELD = { map: 1, rules: 2, origin: 3, listener: 4 };
 export const REFUSED = 'refused';
 /** The value for a name of `weir.egress-deny`. The steps refuse it, so that its record has the rule. */
 export const DENIED = 'denied';
+/**
+ * The value of the last line in `PATTERNS_MAP`, which matches everything. A lookup that went past the old lines during a
+ * commit would continue among the new ones, and could skip the first that fits.
+ */
+export const NO_SITE = '-';
 /** The origin without TLS. */
 export const PLAIN = 'plain';
 

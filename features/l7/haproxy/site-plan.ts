@@ -13,6 +13,7 @@ import {
   drainingLines,
   nameLines,
   NAMES_MAP,
+  NO_SITE,
   ORIGINS_MAP,
   patternLine,
   PATTERNS_MAP,
@@ -34,7 +35,6 @@ export interface SitePlan extends TlsNeeds {
 
 interface Rules {
   map: string;
-  id: string;
   lines: SlotLines;
 }
 
@@ -105,12 +105,15 @@ class Round {
 
   finish(): SitePlan {
     const maps = new Map(RULE_MAPS.map((name): [string, string[]] => [name, []]));
-    const rules = [...this.#rules].toSorted((a, b) => (a.id < b.id ? -1 : 1));
+    const rules = [...this.#rules].toSorted((a, b) => (a.lines.id < b.lines.id ? -1 : 1));
     for (const part of ['matches', 'defaults'] as const)
       for (const { map, lines } of rules) maps.get(map)?.push(...lines[part]);
     const { names, patterns, origins } = this.#lines;
     return {
-      maps: maps.set(NAMES_MAP, names).set(PATTERNS_MAP, patterns).set(ORIGINS_MAP, origins),
+      maps: maps
+        .set(NAMES_MAP, names)
+        .set(PATTERNS_MAP, [...patterns, `^ ${NO_SITE}`])
+        .set(ORIGINS_MAP, origins),
       lists: this.#lists,
       certificates: [...this.#certificates.values()],
       origins: [...this.#origins.values()],
@@ -130,7 +133,7 @@ class Round {
     const json = JSON.stringify([site.egress, site.ingress, site.headers]);
     const rules = this.#memos.rules.get(json, () => siteRules(site, pemDigest(json)));
     this.#rules.add(rules);
-    return `${rules.map}/${rules.id}/${origin}`;
+    return `${rules.map}/${rules.lines.id}/${origin}`;
   }
 
   #addName(slot: number, siteName: SiteName, target: string | undefined, { patterns, names }: Earlier): void {
@@ -206,7 +209,7 @@ class Round {
 
 function siteRules(site: Site, id: string): Rules {
   const map = RULE_MAPS[Number.parseInt(id.slice(0, 4), 16) % RULE_MAPS.length] ?? '';
-  return { map, id, lines: linesOfSides(`s${id}`, site) };
+  return { map, lines: linesOfSides(id, site) };
 }
 
 function originFiles(authority: PemFile, client?: PemFile): OriginFiles {

@@ -17,6 +17,7 @@ import {
   DRAINING,
   FIELD,
   NAMES_MAP,
+  NO_SITE,
   ORIGINS_MAP,
   PATTERNS_MAP,
   PLAIN,
@@ -35,6 +36,8 @@ interface Options {
 
 type Origin = TlsSetup['origins'][number];
 
+const CONTENT = 'tcp-request content';
+const IS_UNLISTED = '{ var(txn.unlisted) -m found }';
 const HAS_SITE = '{ var(txn.site) -m found }';
 const IS_REFUSED = `{ var(txn.site) -m str ${REFUSED} ${DENIED} }`;
 const IS_DENIED = '{ var(txn.denied) -m found }';
@@ -65,40 +68,55 @@ function siteKeys(directive: string, scope: string, slot: string): string[] {
   ];
 }
 
-function siteLookups(directive: string, scope: string): string[] {
+/** Returns the rule that looks up the exact name, and then that for patterns. */
+function siteLookups(directive: string, scope: string): [exact: string, pattern: string] {
   return [
     `${directive} set-var(txn.site) var(${scope}.exact),map_str(${SHARED}/${NAMES_MAP})`,
-    `${directive} set-var(txn.site) var(${scope}.pattern),map_reg(${SHARED}/${PATTERNS_MAP}) unless ${HAS_SITE}`,
+    `${directive} set-var(txn.site,ifnotempty) var(${scope}.pattern),map_reg(${SHARED}/${PATTERNS_MAP}),ltrim(${NO_SITE}) unless ${HAS_SITE}`,
   ];
+}
+
+/**
+ * Returns the rule that marks a connection which fits `condition`, unless its address is one of `unopenedAt`. The map
+ * can change between two lookups, so the slot must be restricted both before and after that of the address.
+ */
+function markUnlisted(condition: string): string {
+  const isListed = (key: string): string => `{ ${key},map_str(${SHARED}/${NAMES_MAP}) -m found }`;
+  const isUnlisted = `${isListed('so_name')} !${isListed('so_name,concat(/,txn.address)')} ${isListed('so_name')}`;
+  return `${CONTENT} set-var(txn.unlisted) bool(1) if ${condition} ${isUnlisted}`;
 }
 
 /** For the frontend of TLS slots: refuses a connection that fits `condition`, unless its address is one of `unopenedAt`. */
 export function addressRules(condition: string): string[] {
-  const rule = 'tcp-request content';
-  const isListed = (key: string): string => `{ ${key},map_str(${SHARED}/${NAMES_MAP}) -m found }`;
-  const isRefused = `${condition} ${isListed('so_name')} !${isListed('var(txn.place)')}`;
   return [
-    `${rule} set-var-fmt(txn.place) %[so_name]/%[dst]`,
-    `${rule} ${note('address')} if ${isRefused}`,
-    `${rule} reject if ${isRefused}`,
+    `${CONTENT} set-var-fmt(txn.address) %[dst]`,
+    markUnlisted(condition),
+    ...rejection('address', IS_UNLISTED),
   ];
 }
 
-/** For the frontend of TLS slots, when it has the server name. */
+function rejection(cause: Parameters<typeof note>[0], condition: string): string[] {
+  return [`${CONTENT} ${note(cause)} if ${condition}`, `${CONTENT} reject if ${condition}`];
+}
+
+/** For the frontend of TLS slots, after `addressRules`, when it has the server name. */
 export function openingRules(): string[] {
-  const rule = 'tcp-request content';
+  const [exact, pattern] = siteLookups(CONTENT, 'txn');
   return [
     'unique-id-format %[so_name]',
-    `${rule} set-var(txn.bare) 'var(txn.name),${WITHOUT_DOT}'`,
-    ...siteKeys(rule, 'txn', 'so_name'),
-    ...siteLookups(rule, 'txn'),
-    `${rule} set-var(txn.denied) bool(1) if { var(txn.site) -m str ${DENIED} }`,
-    `${rule} unset-var(txn.site) if ${IS_DENIED}`,
-    `${rule} ${note('site')} if ${IS_REFUSED}`,
-    `${rule} reject if ${IS_REFUSED}`,
-    ...addressRules(`!${IS_DENIED} !{ var(txn.exact),map_str(${SHARED}/${NAMES_MAP}) -m found }`),
-    `${rule} set-log-level silent if ${HAS_SITE}`,
-    `${rule} accept if ${HAS_SITE}`,
+    `${CONTENT} set-var(txn.bare) 'var(txn.name),${WITHOUT_DOT}'`,
+    ...siteKeys(CONTENT, 'txn', 'so_name'),
+    exact,
+    markUnlisted(`!${HAS_SITE}`),
+    // the change that has listed the address may also have given the name a site
+    `${exact} unless ${HAS_SITE}`,
+    pattern,
+    `${CONTENT} set-var(txn.denied) bool(1) if { var(txn.site) -m str ${DENIED} }`,
+    `${CONTENT} unset-var(txn.site) if ${IS_DENIED}`,
+    ...rejection('site', IS_REFUSED),
+    ...rejection('address', `${IS_UNLISTED} !${IS_DENIED}`),
+    `${CONTENT} set-log-level silent if ${HAS_SITE}`,
+    `${CONTENT} accept if ${HAS_SITE}`,
   ];
 }
 
@@ -147,7 +165,7 @@ function backends({ tls, changedNames, version }: Options): string[] {
     SET_HOST,
   ];
   return [
-    ...RULE_MAPS.map((map) => backend(map, decisionRules(map, changedNames), DRAIN_SERVER)),
+    ...RULE_MAPS.map((map) => backend(map, decisionRules(map, { changedNames }), DRAIN_SERVER)),
     backend('origins', ofOrigins),
   ];
 }
