@@ -25,7 +25,7 @@ import { flows } from './flows.ts';
 import { clusterFootprint, footprint } from './footprint.ts';
 import { history } from './history.ts';
 import { hostStack } from './host-stack.ts';
-import { https } from './https.ts';
+
 import { clusterIp } from './kubernetes/cluster-ip.ts';
 import { kubernetesMemory } from './kubernetes/memory.ts';
 import { policyChange } from './kubernetes/policy-change.ts';
@@ -39,7 +39,10 @@ import { policyImport } from './policy-import.ts';
 import { policySize } from './policy-size.ts';
 import { formatReport, missed } from './report.ts';
 import { publishedPort } from './published-port.ts';
-import { requests } from './requests.ts';
+import { handshakes } from './proxy/handshakes.ts';
+import { https } from './proxy/https.ts';
+import { requests } from './proxy/requests.ts';
+import { serverName } from './proxy/server-name.ts';
 import { roundTrip } from './round-trip.ts';
 import { sandbox } from './sandbox/sandbox.ts';
 import { service } from './service.ts';
@@ -80,6 +83,8 @@ const BENCHES: Record<string, { run: Bench; rounds: number }> = {
   'dns-rules': { run: dnsRules, rounds: 9 },
   requests: { run: requests, rounds: 15 },
   https: { run: https, rounds: 15 },
+  'server-name': { run: serverName, rounds: 15 },
+  handshakes: { run: handshakes, rounds: 7 },
   sandbox: { run: sandbox, rounds: 7 },
   ui: { run: ui, rounds: 5 },
   'block-import': { run: blockImport, rounds: 7 },
@@ -112,6 +117,9 @@ const IPV4_ONLY = new Set([
   ...['cluster-footprint', 'convergence', 'dns-denial', 'dns-rules', 'outside-stream', 'docker-api'],
   'requests',
   'https',
+  'server-name',
+  'handshakes',
+
   'sandbox',
   'encrypted',
   ...Object.keys(BENCHES).filter((name) => name.startsWith('mesh-')),

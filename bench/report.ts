@@ -39,11 +39,10 @@ export function isMet(median: number, bar: Bar | undefined): boolean {
   return 'atMost' in bar ? median <= bar.atMost : median >= bar.atLeast;
 }
 
-/** Returns whether a ratio meets its target, or misses it by less than the null run varies. */
-function verdict({ ratio, again, bar }: RatioRow): 'yes' | 'within noise' | 'NO' {
-  if (bar === undefined || isMet(ratio.median, bar)) return 'yes';
-  const error = 'atMost' in bar ? again.max : again.min;
-  return isMet(ratio.median / error, bar) ? 'within noise' : 'NO';
+/** Returns whether the whole confidence interval of a ratio meets its target, or none of it. */
+function verdict({ ratio: { low, high }, bar }: RatioRow): 'yes' | 'undecided' | 'NO' {
+  if (isMet(low, bar) !== isMet(high, bar)) return 'undecided';
+  return isMet(low, bar) ? 'yes' : 'NO';
 }
 
 export function missed({ ratios = [], figures = [] }: Report): string[] {
@@ -92,9 +91,9 @@ function barCells(bar: Bar | undefined, met: string, unit: string): [string, str
   return [text, met];
 }
 
-/** Formats minimum, median and maximum. */
-function spreadText({ min, median, max }: Spread): string {
-  return [min, median, max].map((ratio) => `${ratio.toFixed(3)}×`).join(' / ');
+/** Formats the median and its confidence interval. */
+function spreadText({ low, median, high }: Spread): string {
+  return `${median.toFixed(3)}× (${low.toFixed(3)} to ${high.toFixed(3)})`;
 }
 
 /** Formats with three significant digits. */

@@ -3,6 +3,9 @@ export interface Spread {
   min: number;
   median: number;
   max: number;
+  /** The interval that contains the true median with a confidence of 95 %, whatever the distribution. */
+  low: number;
+  high: number;
 }
 
 export function spread(values: number[]): Spread {
@@ -10,7 +13,10 @@ export function spread(values: number[]): Spread {
   const middle = sorted.length >> 1;
   const upper = sorted[middle] ?? NaN;
   const median = sorted.length % 2 === 1 ? upper : ((sorted[middle - 1] ?? NaN) + upper) / 2;
-  return { min: sorted[0] ?? NaN, median, max: sorted.at(-1) ?? NaN };
+  // the number of values below the true median is binomial
+  const outside = Math.max(0, Math.floor((sorted.length - 1 - 1.96 * Math.sqrt(sorted.length)) / 2));
+  const at = (position: number): number => sorted.at(position) ?? NaN;
+  return { min: at(0), low: at(outside), median, high: at(-1 - outside), max: at(-1) };
 }
 
 export function median(values: number[]): number {

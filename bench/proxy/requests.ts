@@ -4,12 +4,12 @@
  */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { until } from '../test/index.ts';
+import { until } from '../../test/index.ts';
 import { haproxyCommand, inNetworkOf, rateOf } from './http-load.ts';
-import { compare, type Comparison, pairedClosely } from './paired.ts';
-import type { Bar, Report } from './report.ts';
-import { spread } from './spread.ts';
-import { NETWORKS, type Testbed } from './testbed.ts';
+import { compare, type Comparison, pairedClosely } from '../paired.ts';
+import type { Bar, Report } from '../report.ts';
+import { spread } from '../spread.ts';
+import { NETWORKS, type Testbed } from '../testbed.ts';
 
 const PORTS = { direct: 80, few: 81, many: 82 } as const;
 const ENVOY = process.env['WEIR_TEST_ENVOY'];
@@ -78,7 +78,7 @@ async function measure(
   });
   return {
     ratios: [
-      compare(row('10 rules; base: a plain HAProxy', '/s', { atLeast: 0.8 }), few, noisy(plain)),
+      compare(row('10 rules; base: a plain HAProxy', '/s', { atLeast: 0.85 }), few, noisy(plain)),
       compare(row('10 rules; base: no proxy', '/s'), few, noisy(direct)),
       compare(row('1,000 rules; base: 10', '/s', { atLeast: 0.8 }), many, noisy(few)),
     ],
