@@ -18,16 +18,23 @@ await enterEmptyNamespace();
 const SAMPLE = join(CHECKOUT, 'test/formats/a5d2c4af');
 const sample = (name: string): string => readFileSync(join(SAMPLE, name), 'utf8');
 
-test('the agent keeps the secrets, the authority and the audit log of a5d2c4af, and a block list of format 1', async () => {
+test('the agent keeps the secrets, the authority and the audit log of a5d2c4af, and block lists of formats 1 and 2', async () => {
   await using place = new Place();
   const state = join(place.folder, 'state');
   cpSync(SAMPLE, state, { recursive: true });
-  cpSync(join(CHECKOUT, 'test/formats/block-1'), join(state, 'block'), { recursive: true });
+  for (const format of ['block-1', 'block-2'])
+    cpSync(join(CHECKOUT, 'test/formats', format), join(state, 'block'), { recursive: true });
   assert.equal((await place.start()).isReady, true);
   // the sample has one more entry, which has expired since
   assert.deepEqual(await call<api.BlockEntry[]>(place.api, '/v1/block/lists/manual'), [
     { list: 'manual', entry: '192.0.2.7' },
     { list: 'manual', entry: '2001:db8::/32' },
+  ]);
+  const sizes = { entries: 2, addresses: 1, prefixes: 1 };
+  assert.deepEqual(await call<api.BlockList[]>(place.api, '/v1/block/lists'), [
+    { name: 'manual', ...sizes },
+    { name: 'office', ...sizes, set: true },
+    { name: 'ssh', ...sizes, inbound: true, ports: '22' },
   ]);
   const secrets = await call<api.Secret[]>(place.api, '/v1/secrets');
   assert.deepEqual(
