@@ -2,9 +2,18 @@ import assert from 'node:assert/strict';
 import test from 'node:test';
 import { alignedDelay } from './aligned-delay.ts';
 
-test('multiples of 100 ms end together, whenever they start', () => {
-  const ends = [1_002, 1_040, 1_099].map((now) => now + alignedDelay(1_000, now));
-  assert.deepEqual(ends, [2_002, 2_002, 2_002]);
+const end = (delayMs: number, now: number): number => now + alignedDelay(delayMs, now);
+
+test('whole seconds end together, whenever they start', () => {
+  assert.deepEqual([end(5_000, 1_002), end(3_000, 3_999), end(1_000, 5_340)], [6_002, 6_002, 6_002]);
+});
+
+test('multiples of 100 ms end together, and with the seconds', () => {
+  assert.deepEqual([end(500, 1_690), end(400, 1_790), end(300, 1_740)], [2_002, 2_002, 2_002]);
+});
+
+test('a delay keeps at least half of its time, and the next one is in step', () => {
+  assert.deepEqual([end(1_000, 1_990), end(1_000, 2_490)], [2_490, 3_002]);
 });
 
 test('a delay never grows, and other delays stay as they are', () => {

@@ -16,7 +16,10 @@ export interface TaskOptions {
   run(signal: AbortSignal, works: () => void): void | number | Promise<void | number>;
   /** Delay of the first run. Default: 0. */
   afterMs?: number;
-  /** Time between the end of a run and the next one; see `alignedDelay`. Default: the task ends after the first successful run. */
+  /**
+   * Time between the end of a run and the next one. A delay that repeats is shortened by `alignedDelay`, unless the task was
+   * woken. Default: the task ends after the first successful run.
+   */
   everyMs?: number;
   /** Longest delay between retries, which start at 100 ms and double each time. Default: one minute. */
   maxRetryMs?: number;
@@ -86,12 +89,15 @@ class SupervisedTask implements Task {
   #timer: NodeJS.Timeout | undefined;
   #running: Promise<void> | undefined;
   #isWoken = false;
+  /** The delay that has led to the current run, as the task wanted it. */
+  #period: number | undefined;
   #failure: FailingTask | undefined;
 
   constructor(options: TaskOptions, log: Log, active: Set<SupervisedTask>) {
     this.#options = options;
     this.#log = log;
     this.#active = active;
+    this.#period = options.afterMs ?? options.everyMs;
     this.#schedule(options.afterMs ?? 0);
   }
 
@@ -100,7 +106,7 @@ class SupervisedTask implements Task {
   }
 
   wake(): void {
-    this.#isWoken = true;
+    [this.#isWoken, this.#period] = [true, undefined];
     if (this.#running === undefined) this.#schedule(0);
   }
 
@@ -136,7 +142,9 @@ class SupervisedTask implements Task {
     try {
       const next = (await run(signal, () => this.#recover())) ?? everyMs;
       this.#recover();
-      return next === undefined ? undefined : alignedDelay(next);
+      const isRepeated = next === this.#period;
+      this.#period = this.#isWoken ? undefined : next;
+      return next !== undefined && isRepeated ? alignedDelay(next) : next;
     } catch (error) {
       return signal.aborted ? undefined : this.#retry(describeError(error));
     }
