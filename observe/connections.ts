@@ -64,6 +64,8 @@ const subjectKey = ({ project, subject, isService }: SeenConnection): string =>
 export class ConnectionLog {
   /** Called about once a second while events are lost or skipped. */
   readonly onMissed = new Listeners();
+  /** Called when a connection begins to wait for its answer, and no other one does. */
+  readonly onWaiting = new Listeners();
   readonly requests: RequestLog;
   readonly resolved: ResolvedNames;
   readonly hostClients = new HostClients();
@@ -103,9 +105,13 @@ export class ConnectionLog {
     return this.#changes + this.requests.changes + this.hostClients.changes;
   }
 
-  /** Records the connections that their server has accepted in the meantime. Call it several times a second. */
-  checkAnswers(): void {
+  /**
+   * Records the connections that their server has accepted in the meantime, and returns whether others still wait. Call
+   * it several times a second after `onWaiting`.
+   */
+  checkAnswers(): boolean {
     this.#awaited.check(this.#options.now());
+    return this.#awaited.size > 0;
   }
 
   /** Does the same for all of them, before some are deleted. */
@@ -140,6 +146,7 @@ export class ConnectionLog {
       if (isUdp && !isAccepted) this.#noteRefusal(kind);
       if (isAccepted && !this.#isRefused(kind)) this.store(seen);
     });
+    if (this.#awaited.size === 1) this.onWaiting.emit();
   }
 
   #noteRefusal(kind: string): void {
@@ -272,6 +279,10 @@ export class AwaitedAnswers {
 
   constructor(answerOf: (sockets: Sockets) => Answer) {
     this.#answerOf = answerOf;
+  }
+
+  get size(): number {
+    return this.#waiting.size;
   }
 
   add(sockets: Sockets, now: number, onEnd: Waiting['onEnd']): void {

@@ -134,8 +134,8 @@ __noinline int event_send(__u32 word)
 		event->pid = process->pid;
 		__builtin_memcpy(event->command, process->command, sizeof(event->command));
 	}
-	/* the reader polls; a wake-up for every event would cost the sender an interrupt */
-	bpf_ringbuf_submit(event, BPF_RB_NO_WAKEUP);
+	/* only the first event in an empty ring costs an interrupt, and the reader empties it in batches */
+	bpf_ringbuf_submit(event, 0);
 	return 0;
 }
 

@@ -1,7 +1,4 @@
-/**
- * Reads the datapath's flow events by polling the ring buffer: often while events arrive, rarely while there are
- * none.
- */
+/** Reads the datapath's flow events from the ring buffer. */
 import { addressFromBytes, type Supervisor, type Task } from '../../base/core/index.ts';
 import { type BpfMap, RingBuffer } from '../../base/kernel/index.ts';
 import { type Event, eventOffset, eventOffset as at } from '../layout.gen.ts';
@@ -11,7 +8,6 @@ import { type Event, eventOffset, eventOffset as at } from '../layout.gen.ts';
  * 30,000.
  */
 const BUSY_MS = 30;
-const IDLE_MS = 200;
 /** The events after which other tasks get their turn. */
 const LIMIT = 4_000;
 const CELL_BITS = 12;
@@ -27,22 +23,22 @@ export interface RawEvent {
 /** Calls `onEvent` for each event until it is stopped. Use one stream per ring buffer. */
 export class EventStream {
   readonly #ring: RingBuffer;
-  readonly #task: Task;
-  /** Reads the waiting events now. Returns the time until the next read. */
-  readonly read: () => number;
+  readonly #task: Pick<Task, 'stop'>;
+  /** Reads the waiting events now. Returns the time until the next read, or undefined if there were none. */
+  readonly read: () => number | undefined;
 
   constructor(events: BpfMap, onEvent: (event: RawEvent) => void, supervisor: Supervisor) {
     this.#ring = new RingBuffer(events);
     const decode = eventDecoder();
-    this.read = (): number => {
+    this.read = (): number | undefined => {
       const count = this.#ring.consume(
         (record) => onEvent({ type: record[eventOffset.type]!, decode: () => decode(record) }),
         LIMIT,
       );
       if (count === LIMIT) return 0;
-      return count > 0 ? BUSY_MS : IDLE_MS;
+      return count > 0 ? BUSY_MS : undefined;
     };
-    this.#task = supervisor.start({ name: 'read flow events', afterMs: IDLE_MS, run: this.read });
+    this.#task = this.#ring.follow(supervisor, { name: 'read flow events', read: this.read });
   }
 
   async stop(): Promise<void> {

@@ -1,5 +1,5 @@
 /** Reads the datapath's events: for the log of flows, for suggested rules, and for `weir monitor`. */
-import { backgroundTasks, type Checks } from '../../base/core/index.ts';
+import { backgroundTasks, type Checks, type Task } from '../../base/core/index.ts';
 import { defineSubsystem, type InputsOf } from '../../base/feature/index.ts';
 import { RESERVED } from '../../base/identity/index.ts';
 import { Netlink } from '../../base/kernel/index.ts';
@@ -102,10 +102,8 @@ export const monitorSubsystem = defineSubsystem({
       recorder.tick();
       containers.tick();
     };
-    const tasks = backgroundTasks(supervisor, [
-      { name: 'count lost events', everyMs: TICK_MS, run: tick },
-      { name: 'follow new connections', everyMs: ANSWERS_MS, run: () => connections.checkAnswers() },
-    ]);
+    const tasks = backgroundTasks(supervisor, [{ name: 'count lost events', everyMs: TICK_MS, run: tick }]);
+    const answers = followAnswers(inputs, connections);
     let stream: EventStream | undefined;
     const readNow = readBeforeRemovals(datapath, connections, () => (stream?.read(), countLost()));
     // from then on, the events that have waited for the agent get names
@@ -116,7 +114,7 @@ export const monitorSubsystem = defineSubsystem({
       await tasks.serve?.();
     };
     const close = async (): Promise<void> => {
-      await tasks.close();
+      await Promise.all([tasks.close(), answers.stop()]);
       readNow();
       const stopped = stream?.stop();
       stream = undefined;
@@ -129,6 +127,14 @@ export const monitorSubsystem = defineSubsystem({
     return { monitor, connections, namers, flowContainers: containers, flowLog, status, serve, close };
   },
 });
+
+/** The task runs only while connections wait for their answer. */
+function followAnswers({ supervisor }: Inputs, connections: ConnectionLog): Task {
+  const run = (): number | undefined => (connections.checkAnswers() ? ANSWERS_MS : undefined);
+  const task = supervisor.start({ name: 'follow new connections', run });
+  connections.onWaiting.add(() => task.wake());
+  return task;
+}
 
 /** The last connections of a short job would be read after it has gone. Returns the function that reads them. */
 function readBeforeRemovals(

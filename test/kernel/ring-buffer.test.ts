@@ -1,5 +1,7 @@
 // shared process: kernel interfaces
 import assert from 'node:assert/strict';
+import { EventEmitter, once } from 'node:events';
+import { silentLog, Supervisor } from '../../base/core/index.ts';
 import { test } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
 import { Worker } from 'node:worker_threads';
@@ -109,6 +111,23 @@ test('reads records in order and once, up to the limit', () => {
   assert.deepEqual(at.read(), [4, 5, 6, 7, 8, 9]);
   assert.deepEqual(at.read(), []);
   assert.equal(at.ring.backlog(), 0);
+});
+
+test('a record wakes the task of a reader that has found the ring empty', async () => {
+  using at = bench();
+  const reads = new EventEmitter();
+  const supervisor = new Supervisor(silentLog);
+  const start = supervisor.start.bind(supervisor);
+  // no run follows by time
+  supervisor.start = (task) => start({ ...task, run: async (...args) => (await task.run(...args), 600_000) });
+  const task = at.ring.follow(supervisor, {
+    name: 'read',
+    read: () => void reads.emit('read', at.read()),
+  });
+  assert.deepEqual(await once(reads, 'read'), [[]]);
+  assert.ok(at.write(16));
+  assert.deepEqual(await once(reads, 'read'), [[0]]);
+  await task.stop();
 });
 
 test('skips discarded records and frees their space', () => {

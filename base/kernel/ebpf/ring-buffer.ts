@@ -3,16 +3,16 @@
  *
  *   page 0   consumer position, written by the reader
  *   page 1   producer position, read-only
- *   page 2…  the data, mapped twice in a row, so that a record that wraps around is contiguous
+ *   page 2…  the data; the kernel offers it twice in a row, which would count twice in the resident memory
  *
  * A record is {u32 length with two flag bits, u32 page offset, data, padding to 8 bytes}. The kernel publishes it by
  * clearing BUSY with a store-release; Atomics.load is the matching acquire.
  */
-import { BugError } from '../../core/index.ts';
+import { BugError, type Supervisor, type Task } from '../../core/index.ts';
 import { MAP_TYPE } from './map.ts';
 import type { BpfMap } from './map.ts';
 import { KernelError } from '../failure.ts';
-import { lastErrno, libc, viewMemory } from './libbpf.ts';
+import { lastErrno, libc, onReadable, viewMemory } from './libbpf.ts';
 import type { Pointer } from './libbpf.ts';
 
 const PROT_READ = 1;
@@ -26,6 +26,8 @@ const LENGTH = 0x3fff_ffff;
 const HEADER = 8;
 /** Number of records after which `consume` frees their space in the ring. */
 const FREE_AFTER = 64;
+/** Time between reads of an empty ring. Programs of an earlier version do not wake the reader. */
+const IDLE_MS = 1_000;
 
 interface Mapping {
   at: Pointer;
@@ -38,9 +40,17 @@ function map(ring: BpfMap, protection: number, offset: number, size: number): Ma
   return { at, size };
 }
 
+export interface ReadingOptions {
+  /** Of the task. */
+  name: string;
+  /** Consumes records. Returns the delay of the next call in ms, or undefined if there were none. */
+  read: () => number | undefined;
+}
+
 /** A ring buffer reader. Use only one reader per ring buffer, because each record is delivered once. */
 export class RingBuffer {
   readonly #mappings: Mapping[] = [];
+  readonly #fd: number;
   readonly #mask: number;
   readonly #consumer: BigUint64Array;
   readonly #producer: BigUint64Array;
@@ -50,17 +60,18 @@ export class RingBuffer {
   #state: 'idle' | 'consuming' | 'closing' | 'closed' = 'idle';
 
   /**
-   * Maps the ring buffer. The BpfMap can be closed afterwards. Unread records of an earlier reader are still
-   * available.
+   * Maps the ring buffer. The BpfMap can be closed afterwards, except for `follow`. Unread records of an earlier
+   * reader are still available.
    */
   constructor(ring: BpfMap) {
     if (ring.type !== MAP_TYPE.ringbuf) throw new BugError(`map ${ring.name} is not a ring buffer`);
     const page = libc().getpagesize();
     const own = map(ring, PROT_READ | PROT_WRITE, 0, page);
     this.#mappings.push(own);
-    const shared = map(ring, PROT_READ, page, page + 2 * ring.maxEntries);
+    const shared = map(ring, PROT_READ, page, page + ring.maxEntries);
     this.#mappings.push(shared);
     const memory = viewMemory(shared.at, shared.size);
+    this.#fd = ring.fd;
     this.#mask = ring.maxEntries - 1;
     this.#consumer = new BigUint64Array(viewMemory(own.at, page), 0, 1);
     this.#producer = new BigUint64Array(memory, 0, 1);
@@ -91,6 +102,22 @@ export class RingBuffer {
     }
   }
 
+  /** Starts a task that reads in batches while records arrive, and else waits for the next one. Stop it before `close`. */
+  follow(supervisor: Supervisor, { name, read }: ReadingOptions): Pick<Task, 'stop'> {
+    let waiting: Disposable | undefined;
+    const endWaiting = (): void => {
+      waiting?.[Symbol.dispose]();
+      waiting = undefined;
+    };
+    const run = (): number => {
+      const delayMs = read();
+      if (delayMs === undefined) waiting ??= onReadable(this.#fd, () => (endWaiting(), task.wake()));
+      return delayMs ?? IDLE_MS;
+    };
+    const task = supervisor.start({ name, run });
+    return { stop: () => (endWaiting(), task.stop()) };
+  }
+
   /**
    * Unmaps the ring buffer. If called from `onRecord`, it does so at the end of `consume`. `consume` returns 0
    * afterwards.
@@ -111,10 +138,17 @@ export class RingBuffer {
       this.#position += (HEADER + length + 7) & ~7;
       if ((header & DISCARD) !== 0) continue;
       count += 1;
-      onRecord(this.#bytes.subarray(at + HEADER, at + HEADER + length));
+      onRecord(this.#record((at + HEADER) & this.#mask, length));
       if (count % FREE_AFTER === 0) this.#freeSpace();
     }
     return count;
+  }
+
+  /** Copies a record only if it wraps around. */
+  #record(start: number, length: number): Buffer {
+    const first = this.#bytes.subarray(start, start + length);
+    if (first.length === length) return first;
+    return Buffer.concat([first, this.#bytes.subarray(0, length - first.length)]);
   }
 
   #isClosing(): boolean {

@@ -68,7 +68,6 @@ static __always_inline __u64 message_load(struct __sk_buff *skb, __u32 start, __
 static __always_inline void answer_emit(struct answer_record *record, __u64 length)
 {
 	asm volatile("" : "+r"(length));
-	if (length <= ANSWER_MAX &&
-	    bpf_ringbuf_output(&weir_answers, record, sizeof(record->answer) + length, BPF_RB_NO_WAKEUP))
+	if (length <= ANSWER_MAX && bpf_ringbuf_output(&weir_answers, record, sizeof(record->answer) + length, 0))
 		metric_count(METRIC_LOST, 0, 0);
 }
