@@ -28,6 +28,7 @@ function follow(details: Record<string, ContainerDetails | 'no answer'>, first: 
       },
     },
     containers: () => [...states.keys()],
+    isChanging: () => [...states.values()].some((state) => state === 'starting' || state === 'stopping'),
     stateOf: (id) => states.get(id),
     onState: (id, state) => void states.set(id, state),
   });

@@ -18,6 +18,8 @@ export interface ContainerStatesOptions {
   hasEnded: (id: string) => boolean;
   /** Returns the containers whose state matters. */
   containers: () => string[];
+  /** Returns false if none of them starts or stops. */
+  isChanging: () => boolean;
   /** Returns the last known state of such a container; undefined for others. */
   stateOf: (id: string) => ContainerState | undefined;
   onState: (id: string, state: ContainerState) => void;
@@ -52,8 +54,9 @@ export class ContainerStates {
    * while they ran, that survived a stop signal, and after Docker did not answer.
    */
   task(): TaskOptions {
-    const { containers, stateOf, isUsable } = this.#options;
+    const { containers, isChanging, stateOf, isUsable } = this.#options;
     const run = async (): Promise<void> => {
+      if (this.#stale.size === 0 && !isChanging()) return;
       const open = containers().filter(
         (id) => stateOf(id) === 'starting' || this.#stale.has(id) || this.#hasSurvived(id, 0),
       );

@@ -5,10 +5,9 @@
  * (RequestAddress, CreateEndpoint, Join and Leave) and responds to such a request only afterwards. `isLocked` uses
  * this.
  */
-import { existsSync } from 'node:fs';
 import { isIP } from 'node:net';
 import type { Readable } from 'node:stream';
-import { alignedDelay, describeError, HostError } from '../../base/core/index.ts';
+import { describeError, HostError } from '../../base/core/index.ts';
 import { type AddressesInUse, addressesInUse, type NetworkAddresses } from './addresses-in-use.ts';
 import type { Container, EndpointFacts } from '../../network/endpoint/index.ts';
 import { type Docker, Dockerode } from './dockerode.ts';
@@ -18,6 +17,7 @@ import { NetworkSpecs } from './network-specs.ts';
 import type { SwarmSpec } from './swarm-labels.ts';
 import { LIST_MS, nameAmong, type RunningContainer, toRunningContainers } from './running-containers.ts';
 import { withinMs } from './time-limit.ts';
+import { watchRemoval } from './watch-removal.ts';
 
 export type { DockerEvent };
 
@@ -95,9 +95,6 @@ export interface DockerImage {
 }
 
 type Query = Record<string, string>;
-
-/** Interval at which `watch` checks whether Docker's socket still exists. */
-const SOCKET_MS = 100;
 
 /** Docker's default time between the stop signal and SIGKILL. */
 const STOP_SECONDS = 10;
@@ -274,24 +271,19 @@ export class DockerClient {
 
   /**
    * Calls `onEvent` for each event. Resolves when the stream ends; rejects on failure or abort. Closes the stream when
-   * Docker's socket is removed, because dockerd 26 and 28 otherwise wait 5 s for it at shutdown. The socket is polled
-   * because a host can run out of inotify watches.
+   * Docker's socket is removed, because dockerd 26 and 28 otherwise wait 5 s for it at shutdown.
    */
   async watch(onOpen: () => void, onEvent: (event: DockerEvent) => void, signal: AbortSignal): Promise<void> {
     const query = { filters: JSON.stringify(EVENT_FILTERS) };
     const stream = (await this.#dial('/events', query, signal, true)) as Readable;
-    const check = (): void => {
-      if (existsSync(this.#socketPath)) timer = setTimeout(check, alignedDelay(SOCKET_MS));
-      else stream.destroy();
-    };
-    let timer = setTimeout(check, SOCKET_MS);
+    const stopWatching = watchRemoval(this.#socketPath, () => stream.destroy());
     try {
       this.#isWatching = true;
       onOpen();
       for await (const event of readEvents(stream)) onEvent(event);
     } finally {
       this.#isWatching = false;
-      clearTimeout(timer);
+      stopWatching();
       stream.destroy();
     }
   }

@@ -39,6 +39,7 @@ export const dockerServicesSubsystem = defineSubsystem({
       isUsable: (id) => files.isUsable(id),
       hasEnded: (id) => files.hasEnded(id),
       containers: () => ofDocker(services.containers()),
+      isChanging: () => services.isChanging,
       stateOf: (id) => services.containerState(id),
       onState: (id, state) => services.setContainerState(id, state),
     });

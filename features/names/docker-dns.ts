@@ -7,7 +7,7 @@
  * containers keep Docker's server, and weir gets copies of its answers.
  */
 import { statSync } from 'node:fs';
-import type { Subsystem, Task } from '../../base/core/index.ts';
+import { monotonicClock, type Subsystem, type Task } from '../../base/core/index.ts';
 import { DockerResolvers } from '../../network/datapath/index.ts';
 import type { Owner } from '../../network/datapath/index.ts';
 import { RESERVED } from '../../base/identity/index.ts';
@@ -16,8 +16,13 @@ import type { NamesOptions } from './options.ts';
 import { Replicas } from './replicas.ts';
 import { type Client, ServedContainer, type ServingParts } from './served-container.ts';
 
-/** The agent is notified of most changes earlier. An error in one container must not delay others for longer. */
+/**
+ * Time between updates after a change, parts of which Docker reports later. An error in one container must not delay others
+ * for longer.
+ */
 const UPDATE_MS = 1000;
+/** How long that lasts, and the time between updates from then on. */
+const QUIET_MS = 10_000;
 /** Time between attempts while a container starts, and their number. */
 const STARTING_MS = 50;
 const MAX_ATTEMPTS = 100;
@@ -31,9 +36,19 @@ class DockerDns {
   #attempts = new Map<string, number>();
   /** Network namespaces that may have filters. */
   #sandboxes: ReadonlySet<string> = new Set();
+  #changedAt = monotonicClock.now();
 
   constructor(options: DockerDnsOptions) {
     this.#options = options;
+  }
+
+  /** Whether nothing has changed for some time, and no container waits for anything. */
+  get isQuiet(): boolean {
+    return monotonicClock.now() > this.#changedAt + QUIET_MS;
+  }
+
+  noteChange(): void {
+    this.#changedAt = monotonicClock.now();
   }
 
   /**
@@ -157,6 +172,7 @@ class DockerDns {
   #isLate(key: string): boolean {
     const attempts = (this.#attempts.get(key) ?? 0) + 1;
     this.#attempts.set(key, attempts);
+    this.noteChange();
     return attempts > MAX_ATTEMPTS;
   }
 }
@@ -190,16 +206,28 @@ function clientKey({ sandbox, endpointId }: Pick<Client, 'sandbox' | 'endpointId
 export function openDockerDns(
   options: Omit<DockerDnsOptions, 'replicas' | 'resolvers'>,
 ): Subsystem & { prepare: () => void } {
-  const { datapath, supervisor } = options;
+  const { datapath, networks, supervisor } = options;
   const resolvers = new DockerResolvers(datapath.object.maps);
   const dockerDns = new DockerDns({ ...options, resolvers, replicas: new Replicas(options) });
   let task: Task | undefined;
-  const wake = (): void => task?.wake();
+  const wake = (): void => {
+    dockerDns.noteChange();
+    task?.wake();
+  };
   datapath.onLinkChange.add(wake);
   datapath.enforcement.onApplied.add(wake);
   datapath.names.onChange.add(wake);
-  const run = (): number => (dockerDns.update() ? STARTING_MS : UPDATE_MS);
+  // `docker run` causes these too, so they start no further update
+  const wakeIfQuiet = (): void => (dockerDns.isQuiet ? wake() : dockerDns.noteChange());
+  datapath.onActivated.add(async () => wakeIfQuiet());
+  datapath.enforcement.onDeclared.add(wakeIfQuiet);
+  networks.onChange.add(wakeIfQuiet);
+  const run = (): number => {
+    if (dockerDns.update()) return STARTING_MS;
+    return dockerDns.isQuiet ? QUIET_MS : UPDATE_MS;
+  };
   const prepare = (): void => {
+    wakeIfQuiet();
     try {
       dockerDns.update();
     } catch {
@@ -209,6 +237,7 @@ export function openDockerDns(
   return {
     prepare,
     serve: () => {
+      dockerDns.noteChange();
       task = supervisor.start({
         name: "replace Docker's DNS server",
         run,

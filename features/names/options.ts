@@ -25,7 +25,7 @@ export interface NamesOptions {
   datapath: Datapath;
   endpoints: Pick<Endpoints, 'isMixed' | 'sandboxOf'>;
   files: Resolvers;
-  networks: Pick<Networks, 'find' | 'list'>;
+  networks: Pick<Networks, 'find' | 'list' | 'onChange'>;
   runtime: Runtime;
   supervisor: Supervisor;
 }

@@ -17,6 +17,7 @@ export class EndpointTable {
   readonly #records: Records;
   readonly #now: () => number;
   readonly #byKey = new Map<string, Endpoint>();
+  readonly #byAddress = new Map<string, Endpoint>();
 
   constructor(options: { records: Records; now: () => number }) {
     this.#records = options.records;
@@ -27,11 +28,7 @@ export class EndpointTable {
     for (const { value } of await this.#records.list(PREFIX)) {
       const record = value as EndpointRecord;
       // Records of older versions have no ports.
-      this.#byKey.set(record.key, {
-        ...record,
-        ports: record.ports ?? [],
-        touchedAt: this.#now(),
-      });
+      this.#insert({ ...record, ports: record.ports ?? [], touchedAt: this.#now() });
     }
   }
 
@@ -58,7 +55,7 @@ export class EndpointTable {
   }
 
   withAddress(address: string): Endpoint | undefined {
-    return this.all().find((endpoint) => endpointAddresses(endpoint).includes(address));
+    return this.#byAddress.get(address);
   }
 
   /** Returns the endpoints that the container in this sandbox uses. */
@@ -89,7 +86,7 @@ export class EndpointTable {
       touchedAt: this.#now(),
       ports: [],
     };
-    this.#byKey.set(endpointId, endpoint);
+    this.#insert(endpoint);
     return endpoint;
   }
 
@@ -109,7 +106,21 @@ export class EndpointTable {
 
   async forget(endpoint: Endpoint): Promise<void> {
     await this.#records.delete(PREFIX + endpoint.key);
-    this.#byKey.delete(endpoint.key);
+    this.#remove(endpoint.key);
+  }
+
+  #insert(endpoint: Endpoint): void {
+    this.#remove(endpoint.key);
+    this.#byKey.set(endpoint.key, endpoint);
+    for (const address of endpointAddresses(endpoint)) this.#byAddress.set(address, endpoint);
+  }
+
+  #remove(key: string): void {
+    const endpoint = this.#byKey.get(key);
+    if (endpoint === undefined) return;
+    this.#byKey.delete(key);
+    for (const address of endpointAddresses(endpoint))
+      if (this.#byAddress.get(address) === endpoint) this.#byAddress.delete(address);
   }
 
   #requireUnused(address: string): void {

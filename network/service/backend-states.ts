@@ -33,6 +33,11 @@ export class BackendStates {
     return this.#unusable.get(key) ?? 'healthy';
   }
 
+  /** Whether a backend starts or stops. */
+  get isChanging(): boolean {
+    return [...this.#unusable.values()].some((state) => state === 'starting' || state === 'stopping');
+  }
+
   /** Returns whether the state has changed. Does not wait until it is stored. */
   set(key: string, state: BackendState): boolean {
     if (this.get(key) === state) return false;

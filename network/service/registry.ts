@@ -191,6 +191,11 @@ export class ServiceRegistry {
     if (!isRemote) this.onChange.emit();
   }
 
+  /** Whether a backend starts or stops. */
+  get isChanging(): boolean {
+    return this.#states.isChanging;
+  }
+
   /** Returns the containers of this host that are backends. */
   containers(): string[] {
     const isHere = (id: string): boolean =>

@@ -1,0 +1,32 @@
+/** Notices that a file is removed. */
+import { existsSync, type FSWatcher, realpathSync, watch } from 'node:fs';
+import { dirname } from 'node:path';
+import { alignedDelay } from '../../base/core/index.ts';
+
+/** Time between checks beside inotify, and without it: a host with many containers can run out of watches. */
+const [WATCHED_MS, UNWATCHED_MS] = [1_000, 100];
+
+/** Calls `onRemoved` when the file is missing, until the caller calls the returned function. */
+export function watchRemoval(path: string, onRemoved: () => void): () => void {
+  const check = (): void => {
+    if (!existsSync(path)) onRemoved();
+  };
+  const watcher = watchFolder(path, check);
+  const poll = (): void => {
+    timer = setTimeout(poll, alignedDelay(watcher === undefined ? UNWATCHED_MS : WATCHED_MS));
+    check();
+  };
+  let timer = setTimeout(poll, 0);
+  return () => {
+    clearTimeout(timer);
+    watcher?.close();
+  };
+}
+
+function watchFolder(path: string, onChange: () => void): FSWatcher | undefined {
+  try {
+    return watch(dirname(realpathSync(path)), onChange).on('error', () => {});
+  } catch {
+    return undefined;
+  }
+}
