@@ -11,6 +11,7 @@ import {
   collectStatus,
   type SubsystemDefinition,
 } from '../base/feature/index.ts';
+import { releaseFreePages } from '../base/kernel/index.ts';
 import { clusterFeature } from '../cluster/feature.ts';
 import { dockerFeature } from '../driver/feature.ts';
 import { dockerSettings } from '../driver/settings.ts';
@@ -57,6 +58,7 @@ export const FEATURES: readonly Feature<AgentConfig>[] = [
 ];
 
 const COMPARE_MS = 30_000;
+const RELEASE_MS = 30_000;
 
 const build = readBuild();
 const ofFeatures = FEATURES.flatMap(({ subsystems }) => subsystems);
@@ -116,9 +118,20 @@ const driftSubsystem = defineSubsystem({
   },
 });
 
+/** Returns the memory that the start, or a burst of work, has left free. */
+const memorySubsystem = defineSubsystem({
+  name: 'memory',
+  needs: [readySubsystem],
+  open: ({ supervisor }) =>
+    backgroundTasks(supervisor, [
+      { name: 'release free memory', everyMs: RELEASE_MS, run: releaseFreePages },
+    ]),
+});
+
 /** In the order in which the agent opens them, as far as their needs allow. */
 export const SUBSYSTEMS: readonly SubsystemDefinition[] = [
   apiSubsystem,
   ...ofFeatures,
+  memorySubsystem,
   driftSubsystem, // last, so that no repair runs while the others close
 ];

@@ -1,7 +1,7 @@
 /** Entry point of `weir agent`: runs the daemon in the foreground until SIGTERM or SIGINT. */
 import { setFlagsFromString } from 'node:v8';
 import { createLog, describeError, type Log, readBuild, Supervisor, UserError } from '../base/core/index.ts';
-import { requireHost } from '../base/kernel/index.ts';
+import { mapLargeBlocks, requireHost } from '../base/kernel/index.ts';
 import { type EarlyLoad, loadEarly } from '../bpf/index.ts';
 import { parseMapSizes } from '../network/settings.ts';
 import { loadConfig } from './config/config.ts';
@@ -13,6 +13,8 @@ const USAGE = 2;
 setFlagsFromString('--heap-growing-percent=25');
 // After some flows have stayed in memory, V8 would create all further ones in the old generation, although most end at once.
 setFlagsFromString('--no-allocation-site-pretenuring');
+// These jobs are so small that waking four threads takes longer than the work.
+setFlagsFromString('--no-parallel-scavenge --no-concurrent-array-buffer-sweeping --no-concurrent-sparkplug');
 
 /**
  * Handles errors that no other code caught. After an unhandled rejection the agent continues, because only one
@@ -49,6 +51,7 @@ async function run(argv: string[]): Promise<void> {
   const supervisor = new Supervisor(log);
   superviseProcess(log, supervisor);
   const options = { config, settings, log, supervisor, restart };
+  mapLargeBlocks();
   const loading = loadDatapath(config);
   const { Agent } = await import('./agent.ts');
   let agent = Agent.start(options, loading);

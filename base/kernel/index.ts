@@ -93,6 +93,8 @@ export { ensureSysctl, hasIpv6, listSysctls, readSysctl, writeSysctl } from './h
 export * from './ebpf/test-run.ts';
 export { VerifierError } from './ebpf/object.ts';
 export { isPeerInContainer } from './host/peer-container.ts';
+export { mapLargeBlocks, releaseFreePages } from './host/allocator.ts';
+export { keepAlive } from './host/keep-alive.ts';
 export { peerCredentials } from './host/peer-credentials.ts';
 
 export { processBirth } from './host/process-birth.ts';

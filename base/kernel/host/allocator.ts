@@ -1,0 +1,26 @@
+/** Makes glibc's allocator return free memory to the kernel. Other C libraries lack these functions, and need none. */
+import koffi from 'koffi';
+
+const M_MMAP_THRESHOLD = -3;
+/** The default of glibc, which it raises to the size of the largest freed block unless it is set. */
+const MMAP_BYTES = 128 * 1024;
+
+function findFunction(prototype: string): ((...args: number[]) => unknown) | undefined {
+  try {
+    return koffi.load(null).func(prototype);
+  } catch {
+    return undefined;
+  }
+}
+
+let trim: ReturnType<typeof findFunction>;
+
+/** Gives each large block its own mapping: only its used pages are resident, and only until it is freed. */
+export function mapLargeBlocks(): void {
+  findFunction('int mallopt(int option, int value)')?.(M_MMAP_THRESHOLD, MMAP_BYTES);
+}
+
+/** Returns the free pages between the blocks that are in use. */
+export function releaseFreePages(): void {
+  (trim ??= findFunction('int malloc_trim(size_t pad)'))?.(0);
+}
