@@ -1,7 +1,8 @@
 /**
- * Measures the idle cost of the agent with 100 endpoints: its memory, the memory of its BPF maps, and its CPU usage.
+ * Measures the idle cost of the agent with 10 and 100 endpoints: its memory, that of its BPF maps, its CPU usage and
+ * its wake-ups.
  */
-import { readFileSync } from 'node:fs';
+import { readdirSync, readFileSync } from 'node:fs';
 import { totalmem } from 'node:os';
 import { callApi, ClusterLab, createOnAll, sleep } from '../test/index.ts';
 import type { LabHost } from '../test/index.ts';
@@ -10,16 +11,18 @@ import { spread } from './spread.ts';
 import { NETWORKS } from './testbed.ts';
 import type { Testbed } from './testbed.ts';
 
-const ENDPOINTS = 100;
+const [FEW, ENDPOINTS] = [10, 100];
 /** Includes the tasks that run twice a minute. */
 const IDLE_MS = 60_000;
 const SETTLE_MS = 5000;
+/** V8 shrinks its heap once within this time after work. */
+const REST_MS = 70_000;
 const DRIFT = { runs: 100, everySeconds: 30 };
 const KIB_PER_MB = 1024;
 const BYTES_PER_MB = 1024 * 1024;
 const TICKS_PER_SECOND = 100;
 
-export function memory(pid: number, field: 'VmRSS' | 'VmHWM'): number {
+export function memory(pid: number, field: 'VmRSS' | 'VmHWM' | 'RssAnon'): number {
   const status = readFileSync(`/proc/${pid}/status`, 'utf8');
   return Number(new RegExp(`^${field}:\\s+(\\d+) kB$`, 'm').exec(status)?.[1]) / KIB_PER_MB;
 }
@@ -39,10 +42,25 @@ async function driftPercent({ agentPid, host }: Testbed): Promise<number> {
   return ((cpuSeconds(agentPid, true) - before) / DRIFT.runs / DRIFT.everySeconds) * 100;
 }
 
-async function idlePercent(pid: number): Promise<number> {
-  const before = cpuSeconds(pid);
+/** Returns how often a thread has gone to sleep. Other load on the machine does not change that. */
+function sleeps(pid: number, thread: number | string): number {
+  const status = readFileSync(`/proc/${pid}/task/${thread}/status`, 'utf8');
+  return Number(/^voluntary_ctxt_switches:\s+(\d+)$/m.exec(status)?.[1]);
+}
+
+/** Waits until a process has come to rest. Returns its CPU usage from then on, and its wake-ups per second. */
+export async function atRest(pid: number): Promise<Record<'percent' | 'wakeUps' | 'ofAllThreads', number>> {
+  const read = () => ({
+    cpu: cpuSeconds(pid),
+    main: sleeps(pid, pid),
+    all: readdirSync(`/proc/${pid}/task`).reduce((sum, thread) => sum + sleeps(pid, thread), 0),
+  });
+  await sleep(REST_MS);
+  const before = read();
   await sleep(IDLE_MS);
-  return ((cpuSeconds(pid) - before) / (IDLE_MS / 1000)) * 100;
+  const after = read();
+  const rate = (key: keyof typeof after): number => (after[key] - before[key]) / (IDLE_MS / 1000);
+  return { percent: rate('cpu') * 100, wakeUps: rate('main'), ofAllThreads: rate('all') };
 }
 
 /** Returns the memory of the pinned maps in MB, as reported by the kernel. */
@@ -64,12 +82,17 @@ export function row(what: string, unit: string, value: number, bar?: Bar): Figur
 
 export async function footprint(testbed: Testbed): Promise<Report> {
   await testbed.restartAgent(); // removes garbage of earlier benchmarks from its memory
-  for (let index = 0; index < ENDPOINTS; index++)
-    await testbed.start(`idle-${index}`, NETWORKS.weir, ['sleep', '1d'], [`number=${index}`]);
-  await sleep(SETTLE_MS);
-  const grown = memory(testbed.agentPid, 'VmRSS');
+  const start = async (from: number, to: number): Promise<void> => {
+    for (let index = from; index < to; index++)
+      await testbed.start(`idle-${index}`, NETWORKS.weir, ['sleep', '1d'], [`number=${index}`]);
+  };
+  await start(0, FEW);
+  await sleep(REST_MS);
+  const withFew = memory(testbed.agentPid, 'VmRSS');
+  await start(FEW, ENDPOINTS);
+  const idle = await atRest(testbed.agentPid);
+  const [grown, own] = [memory(testbed.agentPid, 'VmRSS'), memory(testbed.agentPid, 'RssAnon')];
   const peak = memory(testbed.agentPid, 'VmHWM');
-  const idle = await idlePercent(testbed.agentPid);
   const drift = await driftPercent(testbed);
   await testbed.restartAgent();
   await sleep(SETTLE_MS);
@@ -79,10 +102,14 @@ export async function footprint(testbed: Testbed): Promise<Report> {
   return {
     title: testbed.titled(`Footprint with ${ENDPOINTS} endpoints`),
     figures: [
-      row('agent: resident memory', 'MB', grown, { atMost: 160 }),
-      row('agent: resident memory after a restart', 'MB', memory(testbed.agentPid, 'VmRSS'), { atMost: 160 }),
+      row(`agent: resident memory with ${FEW} endpoints`, 'MB', withFew, { atMost: 100 }),
+      row('agent: resident memory', 'MB', grown, { atMost: 120 }),
+      row('agent: resident memory without mapped files', 'MB', own),
+      row('agent: resident memory after a restart', 'MB', memory(testbed.agentPid, 'VmRSS'), { atMost: 120 }),
       row('agent: most resident memory so far', 'MB', peak),
-      row('agent: CPU while idle', '%', idle, { atMost: 1 }),
+      row('agent: CPU while idle', '%', idle.percent, { atMost: 0.3 }),
+      row('agent: wake-ups while idle', '/s', idle.wakeUps, { atMost: 2 }),
+      row("agent: wake-ups while idle, with Node's other threads", '/s', idle.ofAllThreads),
       row('agent: CPU for a whole status with drift every 30 s', '%', drift),
       row('pinned maps', 'MB', total, { atMost: Math.max(32, Math.round(totalmem() / BYTES_PER_MB / 100)) }),
       ...largest.map(([name, size]) => row(`pinned maps: ${name}`, 'MB', size)),
@@ -102,12 +129,13 @@ export async function clusterFootprint(): Promise<Report> {
   await createOnAll(cluster.hosts, 'wide');
   for (let index = 0; index < ENDPOINTS; index++)
     await host.docker('run', '-d', '--network', 'wide', '--label', `number=${index}`, 'lab', 'sleep', '1d');
-  await sleep(SETTLE_MS);
+  const idle = await atRest(host.agentPid);
   return {
     title: `Footprint in a cluster with ${ENDPOINTS} endpoints`,
     figures: [
       row('weir cluster join', 's', seconds, { atMost: 10 }),
-      row('agent: CPU while idle', '%', await idlePercent(host.agentPid)),
+      row('agent: CPU while idle', '%', idle.percent),
+      row('agent: wake-ups while idle', '/s', idle.wakeUps),
       row('agent: resident memory', 'MB', memory(host.agentPid, 'VmRSS'), { atMost: 160 }),
     ],
   };

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
 import { type LabHost, MeshLab, sleep, until } from '../test/index.ts';
-import { cpuSeconds, memory } from './footprint.ts';
+import { atRest, cpuSeconds, memory } from './footprint.ts';
 import type { FigureRow, Report } from './report.ts';
 import { spread } from './spread.ts';
 import { IMAGE, type Testbed } from './testbed.ts';
@@ -14,8 +14,6 @@ export const [PER_HOST, PER_IDENTITY] = [20, 10];
 export const CHANGES_PER_SECOND = 10;
 const SIZES = [0, 1_000, 10_000];
 const PEER = fileURLToPath(new URL('mesh-peer.js', import.meta.url));
-/** The agent repeats the handshakes with new hosts for 10 s. */
-const SETTLE_MS = 12_000;
 /** Until the agent has written its local copy. */
 const COPY_MS = 1_500;
 const PERIOD_MS = 30_000;
@@ -24,6 +22,7 @@ const FIGURES = [
   ['memory', 'resident memory', 'MB'],
   ['first', 'CPU for the first import', 's'],
   ['idle', 'CPU while idle', '%'],
+  ['wakeUps', 'wake-ups while idle', '/s'],
   ['changing', `CPU while ${CHANGES_PER_SECOND} containers a second are replaced`, '%'],
 ] as const;
 
@@ -68,13 +67,12 @@ async function measure(traffic: string, containers: number): Promise<Figures> {
     await until('the host has all containers', () => hasImported(host, containers), IMPORT_MS);
     await sleep(COPY_MS);
   });
-  await sleep(SETTLE_MS);
-  const idle = await percent();
+  const { percent: idle, wakeUps } = await atRest(pid);
   const resident = memory(pid, 'VmRSS');
   await advance('changing');
   const changing = await percent();
   assert.ok(await hasImported(host, containers));
-  return { memory: resident, first, idle, changing };
+  return { memory: resident, first, idle, wakeUps, changing };
 }
 
 export async function meshScale({ traffic }: Testbed, rounds: number): Promise<Report> {
@@ -89,6 +87,7 @@ export async function meshScale({ traffic }: Testbed, rounds: number): Promise<R
         unit,
         rounds,
         value: spread(all.map((figures) => figures[key])),
+        ...(key === 'idle' && { bar: { atMost: 1 } }),
       })),
     ),
   };
