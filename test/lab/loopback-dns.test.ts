@@ -291,19 +291,20 @@ names.test.long('rules for a DNS server in a container apply also if it starts l
   await until('the name resolves', async () => (await host.attemptDocker(...lookup)).stdout.includes(SERVER));
 });
 
-names.test.long('containers keep the servers of the host after its resolv.conf has changed', async (host) => {
+names.test.long('containers with rules follow a change of the servers of the host', async (host) => {
   const server = outside.background([process.execPath, DNS_SERVER, `new.example=${SERVER}`]);
   await once(server.stdout!, 'data');
+  await host.setResolvConf(`nameserver ${LOCAL}\n`);
+  await start(host, 'new', { network: 'shop', labels: ['weir.egress=new.example, api.example'] });
+  assert.equal(await get(host, 'new', 'http://new.example'), 'exit 6');
   await host.setResolvConf(`nameserver ${SERVER}\n`);
   await host.killAgent();
   await host.agent();
-  assert.equal(await get(host, 'bot', 'http://api.example'), '404');
-  await start(host, 'new', { network: 'shop', labels: ['weir.egress=new.example'] });
   assert.equal(await get(host, 'new', 'http://new.example'), '404');
-  await host.setResolvConf(`nameserver ${HOST}\n`);
+  await host.setResolvConf(`nameserver ${LOCAL}\n`);
   await host.killAgent();
   await host.agent();
-  assert.equal(await get(host, 'new', 'http://new.example'), '404');
+  assert.equal(await get(host, 'new', 'http://api.example'), '404');
   server.kill();
 });
 
