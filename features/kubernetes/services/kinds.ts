@@ -6,7 +6,8 @@ export type Protocol = 'tcp' | 'udp' | 'sctp';
 
 /** Names the range or the address of `weir floating` that a LoadBalancer gets. */
 export const FLOATING_ANNOTATION = 'weir.floating';
-const OTHER_PROXY = 'service.kubernetes.io/service-proxy-name';
+/** kube-proxy ignores a Service with one of these labels. */
+const OTHER_PROXY = ['service.kubernetes.io/service-proxy-name', 'service.kubernetes.io/headless'];
 const SERVICE_NAME = 'kubernetes.io/service-name';
 const SOURCE_RANGES = 'service.beta.kubernetes.io/load-balancer-source-ranges';
 const DEFAULT_AFFINITY_SECONDS = 10_800;
@@ -155,7 +156,7 @@ function readService(object: ApiService): Service {
     ports: ports.map(readServicePort),
     ...readSettings(spec),
     ...(type === 'LoadBalancer' && { loadBalancer: readLoadBalancer(object) }),
-    ...(OTHER_PROXY in labels && { hasOtherProxy: true }),
+    ...(OTHER_PROXY.some((label) => label in labels) && { hasOtherProxy: true }),
   };
 }
 

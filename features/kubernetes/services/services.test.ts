@@ -60,6 +60,7 @@ test('ignores headless Services, ExternalName, and Services of another proxy', (
     headless: service({ clusterIPs: ['None'] }),
     name: service({ type: 'ExternalName', clusterIPs: undefined }),
     other: service({}, { labels: { 'service.kubernetes.io/service-proxy-name': 'other' } }),
+    labelled: service({}, { labels: { 'service.kubernetes.io/headless': '' } }),
   });
   assert.deepEqual([node.calls, node.services.status().state], [[], 'ok']);
 });
