@@ -59,6 +59,7 @@ test('has the documented defaults', () => {
     scope: 'local',
     policyMode: 'default',
     proxyEngine: 'haproxy',
+    proxyThreads: 'auto',
     envoyPath: undefined,
     requestValues: 'hide',
     metricsListen: undefined,

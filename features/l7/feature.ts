@@ -19,7 +19,7 @@ import { ProxyCheck } from './proxy-check.ts';
 import { requestPublisher } from './request-events.ts';
 import { Requests, stopProxies } from './requests.ts';
 import { auditSecretUses } from './secret-uses.ts';
-import { CONNECTOR_FOLDER, PROXY_FOLDER, proxySettings } from './settings.ts';
+import { CONNECTOR_FOLDER, PROXY_FOLDER, proxySettings, proxyThreadCount } from './settings.ts';
 import { upstreamProxySubsystem } from './upstream/subsystem.ts';
 import { removeConnector } from './upstream/upstream-proxy.ts';
 
@@ -91,7 +91,7 @@ export const requestsSubsystem = defineSubsystem({
       bundle: join(trustFolderPath(config), 'bundle.crt'),
       http: proxyCheck.engine,
       recordsValues: config.requestValues === 'show',
-      threads: config.proxyThreads,
+      threads: proxyThreadCount(config),
       expectsSites: () => expectsSites(inputs),
       ignoresItems: config.policyLabels !== 'on',
     });

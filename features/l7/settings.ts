@@ -94,8 +94,12 @@ export const syntheticRange: Reader<string> = (text) => {
   throw invalid(`"${text}" has the wrong size`, `write a length from /${least} to /${most}`);
 };
 
-const threadCount: Reader<number> = (text) =>
-  text === 'auto' ? Math.min(availableParallelism(), THREADS.usual) : integerIn(1, THREADS.most)(text);
+const threadCount: Reader<number | 'auto'> = (text) =>
+  text === 'auto' ? text : integerIn(1, THREADS.most)(text);
+
+export function proxyThreadCount({ proxyThreads }: ProxyConfig): number {
+  return proxyThreads === 'auto' ? Math.min(availableParallelism(), THREADS.usual) : proxyThreads;
+}
 
 const PROXY = {
   proxyEngine: setting(
