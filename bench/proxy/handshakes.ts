@@ -30,24 +30,26 @@ export function handshakes(testbed: Testbed, rounds: number): Promise<Report> {
     writeFileSync(hello, await clientHello());
     await site.start('flood', `weir.egress=${NAME}:443 ${RULE}`);
     await site.start('other', `weir.egress=${NAME}:443 GET`);
-    const flood = async (ms: string): Promise<number> => {
+    const flood = async (count: string, ms: string): Promise<number> => {
       await host.run([...site.as('flood'), 'getent', 'ahostsv4', NAME]);
-      return Number(await host.run([...site.as('flood'), program, hello, OUTSIDE, FLOOD, ms]));
+      return Number(await host.run([...site.as('flood'), program, hello, OUTSIDE, count, ms]));
     };
-    const slowMs = async (): Promise<number> => {
+    const latencyMs = async (percentile: number): Promise<number> => {
       const wrk = ['wrk', '-t1', '-c1', '-d1s', '--latency', `https://${NAME}${PATH}`];
       const [, time, unit = ''] =
-        /99%\s+([\d.]+)(\w+)/.exec(await host.run([...site.as('other'), ...wrk])) ?? [];
+        new RegExp(String.raw` ${percentile}%\s+([\d.]+)(\w+)`).exec(
+          await host.run([...site.as('other'), ...wrk]),
+        ) ?? [];
       return Number(time) * (MS_PER_UNIT[unit] ?? NaN);
     };
     const { alone, flooded } = await paired(rounds, {
-      alone: slowMs,
-      flooded: async () => (await Promise.all([slowMs(), flood('1500')]))[0],
+      alone: () => latencyMs(50),
+      flooded: async () => (await Promise.all([latencyMs(99), flood(FLOOD, '2000')]))[0],
     });
     const withThreads = (threads: string) => async (): Promise<number> => {
       await site.restartAgent('--proxy-threads', threads);
-      await flood('200');
-      return flood('1000');
+      await flood('1', '500');
+      return flood('16', '1000');
     };
     const { all, ...against } = await paired(rounds, {
       base: withThreads('1'),
@@ -55,7 +57,7 @@ export function handshakes(testbed: Testbed, rounds: number): Promise<Report> {
       again: withThreads('1'),
     });
     const value = spread(flooded.map((time, at) => time - alone[at]!));
-    const what = `delay of another container's requests by ${FLOOD} handshakes at a time, 99th percentile`;
+    const what = `delay of another container's requests by ${FLOOD} handshakes at a time: 99th percentile minus the usual median`;
     return {
       title: 'Intercepted handshakes',
       sides: ['one thread', 'all'],

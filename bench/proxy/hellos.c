@@ -41,7 +41,7 @@ int main(int argc, char **argv)
 {
 	struct sockaddr_in server = { .sin_family = AF_INET, .sin_port = htons(443) };
 	struct pollfd waiting[MAX_CONNECTIONS];
-	long answered = 0, start = now_ms();
+	long answered = 0, start;
 	int count = argc == 5 ? atoi(argv[3]) : 0;
 
 	if (count < 1 || count > MAX_CONNECTIONS || !inet_aton(argv[2], &server.sin_addr))
@@ -49,6 +49,7 @@ int main(int argc, char **argv)
 	length = read(open(argv[1], O_RDONLY), hello, sizeof(hello));
 	for (int at = 0; at < count; at++)
 		waiting[at] = (struct pollfd){ .fd = send_hello(&server), .events = POLLIN };
+	start = now_ms();
 	while (now_ms() - start < atol(argv[4])) {
 		poll(waiting, count, 100);
 		for (int at = 0; at < count; at++) {
@@ -63,6 +64,8 @@ int main(int argc, char **argv)
 			waiting[at].fd = send_hello(&server);
 		}
 	}
+	if (!answered)
+		errx(1, "the server has answered no hello");
 	printf("%ld\n", answered * 1000 / (now_ms() - start));
 	return 0;
 }
