@@ -8,6 +8,7 @@ import { proxyComparisons } from '../../features/l7/index.ts';
 import { enterOwnNamespace } from '../packets/own-namespace.ts';
 import { isLong } from '../support/long.ts';
 import { httpSlot, pathOf, ProxyRig, requestText, SILENT, type Talk, until } from '../api/requests-rig.ts';
+import { stopProcess } from '../support/stop.ts';
 
 enterOwnNamespace();
 const SLOT = 1;
@@ -84,7 +85,7 @@ test('a comparison replaces a process that hangs, and leaves no trace in one tha
   await rig.connect(SLOT).status('GET /last');
   await rig.record((record) => pathOf(record) === '/last');
   assert.deepEqual(rig.records, []);
-  process.kill(pids[0]!, 'SIGSTOP');
+  await stopProcess(pids[0]!);
   assert.equal(await compare(), 'ok {"differences":0,"repaired":1}');
   assert.deepEqual(await statuses(rig.connect(SLOT)), [200, 403]);
   assert.match(rig.engine.problem ?? '', /stopped answering/);
@@ -94,7 +95,7 @@ if (isLong)
   test('a new engine replaces a process that hangs', async () => {
     await allow('/a');
     await rig.reopen();
-    process.kill(rig.pids[0]!, 'SIGSTOP');
+    await stopProcess(rig.pids[0]!);
     await allow('/b');
     assert.deepEqual(await statuses(rig.connect(SLOT)), [403, 200]);
   });

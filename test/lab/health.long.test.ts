@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { after, type TestContext } from 'node:test';
 import type { api } from '../../base/core/index.ts';
+import { stopProcess } from '../support/stop.ts';
 import { ClusterLab } from './cluster-lab.ts';
 import { healthLine, otherHost, startSite, stateOfBackend, timed } from './health-lab.ts';
 import type { LabHost } from './host.ts';
@@ -107,7 +108,7 @@ health.test(
   'a host keeps its traffic while its agent is away, or that of this host is stalled',
   async (host) => {
     await other.killAgent();
-    process.kill(host.agentPid, 'SIGSTOP');
+    await stopProcess(host.agentPid);
     await sleep(QUIET_MS);
     const before = host.agentLog();
     process.kill(host.agentPid, 'SIGCONT');

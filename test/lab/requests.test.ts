@@ -5,6 +5,7 @@ import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { after } from 'node:test';
 import type { api } from '../../base/core/index.ts';
 import { eventually } from '../../base/core/wait.test-support.ts';
+import { stopProcess } from '../support/stop.ts';
 import { callApi, setPolicy } from './api.ts';
 import type { ClusterLab } from './cluster-lab.ts';
 import { type Dual, reaches, remove, startDual } from './containers.ts';
@@ -220,7 +221,7 @@ requests.test.long(
     await cluster.startAgent(0);
     assert.deepEqual([await client.get('/public/a'), proxyPids(host)], [allowed, pids]);
 
-    process.kill(host.agentPid, 'SIGSTOP');
+    await stopProcess(host.agentPid);
     process.kill(pids[0]!, 'SIGKILL');
     await once(client.socket, 'close');
     const curl = await host.attemptIn('app', 'curl', '-sm1', `${web.ipv4}:${PORT}/public/a`);

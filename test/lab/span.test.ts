@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import type { api } from '../../base/core/index.ts';
 import { eventually } from '../../base/core/wait.test-support.ts';
+import { stopProcess } from '../support/stop.ts';
 import { setPolicy } from './api.ts';
 import { type ClusterLab, expectForgedPingsDropped } from './cluster-lab.ts';
 import { compile } from './compile.ts';
@@ -206,7 +207,7 @@ span.test.long(
   async (host) => {
     const problem = /host node2 does not confirm new containers/;
     const status = async (): Promise<string> => (await host.attemptWeir('status')).stdout;
-    process.kill(other.agentPid, 'SIGSTOP');
+    await stopProcess(other.agentPid);
     try {
       await start(host, 'early', { network: 'shop', labels: ['app=web', 'new=1'] });
       await eventually(async () => assert.match(await status(), problem));

@@ -1,6 +1,7 @@
 /** Breaks the way through the proxies from outside. The status has to name the cause until the agent has repaired it. */
 import assert from 'node:assert/strict';
 import { variants } from '../support/long.ts';
+import { stopProcess } from '../support/stop.ts';
 import { callApi, statusOf } from './api.ts';
 import { start } from './containers.ts';
 import { PLUGIN_FOLDER } from './driver.ts';
@@ -48,7 +49,7 @@ status.test('weir status causes no error in the log of dockerd', async (host) =>
 
 status.test('a proxy that does not answer is replaced, and the status says so', async (host) => {
   const pid = proxyOf(host);
-  process.kill(pid, 'SIGSTOP');
+  await stopProcess(pid);
   // the agent may be before, in or after its repair
   const reports = /^requests: +(Failure|Warning) .*(the HTTP proxy is stopped|stopped answering)/m;
   assert.match((await host.attemptWeir('status')).stdout, reports);
