@@ -183,7 +183,7 @@ export { bothElsewhere, resolveTracePeers } from './verdict/trace-peers.ts';
 export type { TraceQuery, TracePort, TraceResult } from './verdict/query.ts';
 export { isBareName, labelValues, serviceSelector } from './advice/peers.ts';
 
-export { LABEL_METHODS } from './advice/allowance.ts';
+export { LABEL_METHODS, MAX_DNS_NAMES } from './advice/allowance.ts';
 export { checkDenials, DENY_KEY, denyLabels } from './declared/egress-deny.ts';
 export { ENDED_LABEL } from './declared/sandbox-labels.ts';
 export { type Denials, deniedMethods, deniedPaths, hasRequest, SPELLED } from './requests/denials.ts';

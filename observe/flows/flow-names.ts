@@ -4,12 +4,11 @@ import { dropReason } from '../../bpf/index.ts';
 import type { Ipam } from '../../ipam/index.ts';
 import type { PolicyRevisions } from '../../network/index.ts';
 import type { ServiceRegistry } from '../../network/service/index.ts';
+import { MAX_DNS_NAMES } from '../../policy/index.ts';
 import type { FlowNames } from '../flow.ts';
 import { WallClock } from '../wall-clock.ts';
 import type { FlowContainers } from './flow-containers.ts';
 import type { ResolvedNames } from './resolved-names.ts';
-
-const MAX_DNS_NAMES = 10;
 
 export interface FlowNameSources {
   containers: FlowContainers;

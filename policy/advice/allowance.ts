@@ -38,6 +38,9 @@ interface Part {
 export const LABEL_METHODS = `GET HEAD POST PUT PATCH DELETE OPTIONS CONNECT TRACE QUERY
   PROPFIND PROPPATCH MKCOL COPY MOVE LOCK UNLOCK REPORT`.split(/\s+/);
 
+/** The most names that a flow has for an address. */
+export const MAX_DNS_NAMES = 10;
+
 const HTTPS = 443;
 const SITE = /^(?=.{1,253}$)([a-z\d_][-a-z\d_]{0,62}\.)+[a-z][-a-z\d]{0,62}$/;
 const PATH = /^\/[!-~]{0,199}$/;
@@ -107,10 +110,18 @@ function serverPart(flow: api.Flow, select: typeof serviceSelector): Part {
   if (isKnownContainer(destination) || hostEntity(destination))
     return addressedPart(flow, destination, 'to', select);
   const asked = askedName(flow);
-  if (asked !== undefined && asked !== addressText(destination.ip))
-    return sitePart(asked, 'the host is not the name of a site');
+  if (asked !== undefined && asked !== addressText(destination.ip)) return askedPart(asked, destination);
+
   const resolved = asked === undefined ? destination.dnsNames?.find(isSite) : undefined;
   return resolved === undefined ? addressedPart(flow, destination, 'to', select) : sitePart(resolved, '');
+}
+
+/** A rule on a name applies only at the addresses of that name, so it does not help a client that asks another server. */
+function askedPart(name: string, { dnsNames = [] }: api.FlowPeer): Part {
+  const areAllKnown = dnsNames.length > 0 && dnsNames.length < MAX_DNS_NAMES;
+  if (isSite(name) && areAllKnown && !dnsNames.includes(name))
+    return { reason: 'the host has not resolved to the address at which the client asks for it' };
+  return sitePart(name, 'the host is not the name of a site');
 }
 
 function sitePart(name: string, reason: string): Part {
@@ -153,7 +164,10 @@ function containerPart(
   return text === undefined ? { reason: 'a label cannot name this container', fields } : { text, fields };
 }
 
-/** `network` is set for a container that shares none with the subject. After its prefix, a name needs its key. */
+/**
+ * `network` is set for a container that shares none with the subject. After its prefix, a name needs its key. A bare name
+ * selects the same containers as in Docker's DNS: the one with this name, and those of such a service.
+ */
 function containerText(
   peer: api.FlowPeer,
   selector: Record<string, string>,

@@ -14,7 +14,7 @@ import {
 } from '../../policy/index.ts';
 import { adviceFor } from './advice.ts';
 // past the index: the page does not load it
-import { findAllowance } from '../../policy/advice/allowance.ts';
+import { type Allowance, findAllowance } from '../../policy/advice/allowance.ts';
 import { detailText } from './flow-text.ts';
 import { forCompose, forShell, rulesText } from './quote.ts';
 import { container, denied, service, site } from './sample.test-support.ts';
@@ -150,10 +150,15 @@ test('a request that the proxy refuses whatever the rules say has its reason, an
   assert.deepEqual(adviceFor(flow), { notes: ['Policy did not cause this drop, so no rule changes it.'] });
 });
 
-test('advises the host of a denied request, not another name of its address', () => {
+test('advises the host of a denied request, not another name of its address, and none that has other addresses', () => {
   const request = { kind: 'http', method: 'GET', path: '/', host: 'B.test:80' } as const;
-  const flow = denied(job, { ...site('192.0.2.1'), dnsNames: ['a.test'] }, { ...EGRESS, request });
-  assert.equal(findAllowance(flow, 'egress').item, 'b.test:80 GET /');
+  const at = (...dnsNames: string[]): Allowance =>
+    findAllowance(denied(job, { ...site('192.0.2.1'), dnsNames }, { ...EGRESS, request }), 'egress');
+  assert.equal(at('a.test', 'b.test').item, 'b.test:80 GET /');
+  assert.deepEqual(at('a.test'), {
+    reason: 'the host has not resolved to the address at which the client asks for it',
+    ruleItems: [],
+  });
 });
 
 test('the rules for two clients, or for two similar paths, do not replace each other when they are imported', () => {
