@@ -1849,7 +1849,7 @@ components:
         openTo:
           type: array
           items: { type: string }
-          description: Empty if the port is closed; only host on loopback; dhcp for the replies to a DHCP client
+          description: Empty if the port is closed; only host on loopback; dhcp for the replies to a DHCP client; mdns for mDNS's multicasts
         except: { type: array, items: { type: string }, description: Peers that a deny rule excludes }
         node:
           {

@@ -491,7 +491,7 @@ export interface FirewallPort {
   /** Name of the process, container or service */
   owner: string;
   pid?: number;
-  /** Empty if the port is closed; only host on loopback; dhcp for the replies to a DHCP client */
+  /** Empty if the port is closed; only host on loopback; dhcp for the replies to a DHCP client; mdns for mDNS's multicasts */
   openTo: string[];
   /** Peers that a deny rule excludes */
   except: string[];

@@ -21,7 +21,8 @@ import {
 import type { HostFirewall } from './host-firewall.ts';
 import type { Lockout } from './lockout-checks.ts';
 import {
-  isDhcpClient,
+  exemptTraffic,
+  needsNoRule,
   isLoopback,
   publishedOn,
   type PublishedSources,
@@ -177,9 +178,7 @@ async function describeEffect(
   const { notes, ...sources } = await publishedOn(parts);
   const ports = await usedPorts(sources);
   const [before, after] = [exposureCheck(former), exposureCheck(policy)];
-  const changed = ports.filter(
-    (port) => !isDhcpClient(port) && !isDeepStrictEqual(before(port), after(port)),
-  );
+  const changed = ports.filter((port) => !needsNoRule(port) && !isDeepStrictEqual(before(port), after(port)));
   const own = firewallLabel(allHosts ? undefined : host.name);
   const others = policy.rules.filter(({ rule }) => rule.labels?.includes(own) !== true);
   const names = others.map(({ number, rule }) => rule.labels?.join(' ') || `number ${number}`);
@@ -225,7 +224,8 @@ export function exposureCheck(policy: HostPolicy): (port: Omit<UsedPort, 'owner'
       families: addresses.map(ipFamily),
       hasContainers: kind !== 'published' && kind !== 'service',
     });
-    return { openTo: isDhcpClient(used) && !openTo.includes('all') ? [...openTo, 'dhcp'] : openTo, except };
+    const exempt = openTo.includes('all') ? undefined : exemptTraffic(used);
+    return { openTo: exempt === undefined ? openTo : [...openTo, exempt], except };
   };
 }
 

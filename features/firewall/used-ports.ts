@@ -10,6 +10,8 @@ import type { ServiceRegistry } from '../../network/service/index.ts';
 /** Docker's programs, whose sockets only reserve or relay a published port. */
 const DOCKER_PROGRAMS: ReadonlySet<string> = new Set(['dockerd', 'docker-proxy']);
 
+const HEARS_MDNS: ReadonlySet<string> = new Set(['0.0.0.0', '::', '224.0.0.251', 'ff02::fb']);
+
 export interface PublishedSources {
   datapath: Datapath;
   endpoints: Endpoints;
@@ -100,11 +102,20 @@ export function isLoopback(address: string): boolean {
   return address === '::1' || address.startsWith('127.');
 }
 
-/** Whether a port is that of the host's DHCP client, to which the firewall always lets the replies pass. */
-export function isDhcpClient({ port, protocol, addresses, kind }: Omit<UsedPort, 'owner'>): boolean {
-  if (protocol !== 'UDP' || ['published', 'service', 'docker'].includes(kind)) return false;
-  if (port === 68) return addresses.some((address) => !address.includes(':'));
-  return port === 546 && addresses.some((address) => address === '::' || address.startsWith('fe80:'));
+/** Returns what the firewall always lets pass to a port: the replies to the host's DHCP client, or mDNS's multicasts. */
+export function exemptTraffic(used: Omit<UsedPort, 'owner'>): 'dhcp' | 'mdns' | undefined {
+  const { port, protocol, addresses, kind } = used;
+  if (protocol !== 'UDP' || ['published', 'service', 'docker'].includes(kind)) return undefined;
+  if (port === 5353) return addresses.some((address) => HEARS_MDNS.has(address)) ? 'mdns' : undefined;
+  const isDhcpClient = (address: string): boolean =>
+    port === 68 ? !address.includes(':') : port === 546 && (address === '::' || address.startsWith('fe80:'));
+  return addresses.some(isDhcpClient) ? 'dhcp' : undefined;
+}
+
+/** Whether a port gets only exempt traffic. Another program on mDNS's port may be a DNS server, which needs a rule. */
+export function needsNoRule(used: UsedPort): boolean {
+  const exempt = exemptTraffic(used);
+  return exempt === 'dhcp' || (exempt === 'mdns' && used.pid === process.pid);
 }
 
 /** Returns one item for each port and owner, sorted by port. Loopback addresses have items of their own. */
