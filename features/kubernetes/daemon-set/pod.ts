@@ -55,6 +55,12 @@ const readAccount = (name: string): string => readFileSync(`${ACCOUNT}/${name}`,
 const pause = (ms: number, signal: AbortSignal): Promise<void> =>
   sleep(ms, undefined, { signal }).catch(() => undefined);
 
+/** The agent's errors name the options of `weir kubernetes install`. */
+function describeForChart(error: unknown): string {
+  const line = describeError(error);
+  return line.includes('--subnet') ? `${line} (--subnet is the chart's value "subnets")` : line;
+}
+
 function nodeLister(client: ApiClient): MembershipOptions['listNodes'] {
   return async () => {
     const list = await client.request('GET', NODES.path);
@@ -140,7 +146,7 @@ class Pod {
       shareToken();
       return await this.#step();
     } catch (error) {
-      if (!(error instanceof NotRunning)) return this.#report(describeError(error), EVERY_MS.failing);
+      if (!(error instanceof NotRunning)) return this.#report(describeForChart(error), EVERY_MS.failing);
       rmSync(READY, { force: true });
       if (
         this.#agent === undefined &&
