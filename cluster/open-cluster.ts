@@ -33,8 +33,7 @@ const FORMAT_MS = 1_000;
 
 /**
  * Throws HostError ETCD_CERTIFICATES if a file cannot be read.
- * @error ETCD_CERTIFICATES A file in the folder of the setting `etcd-certificates` cannot be read. The folder needs
- * `ca.crt` (etcd's CA), `client.crt` and `client.key`.
+ * @error ETCD_CERTIFICATES The folder `etcd-certificates` needs readable files `ca.crt`, `client.crt` and `client.key`.
  */
 function certificatesIn(folder: string): Certificates {
   const read = (name: string): Buffer => {

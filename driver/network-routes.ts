@@ -146,8 +146,7 @@ function requireNoStopped({ networkUsers }: Sources, { id, name }: api.Network):
 
 /**
  * Turns the errors of Docker's client into those of the API.
- * @error DOCKER_REFUSED `weir network create` or `delete` has passed the change to Docker, which refused it. The
- * message has Docker's reason.
+ * @error DOCKER_REFUSED Docker has refused the change of `weir network create` or `delete`.
  */
 async function explained<T>(action: string, call: Promise<T>): Promise<T> {
   try {

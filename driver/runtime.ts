@@ -34,8 +34,8 @@ export class DockerRuntime implements Runtime {
   }
 
   /**
-   * @error CONTAINER_UNKNOWN weir could not find out which container was started. The container has the identity
-   * `init`, for which everything is denied by default, until Docker's API provides its labels.
+   * @error CONTAINER_UNKNOWN weir does not know which container has started. It has the identity `init`, denied by
+   * default, until Docker's API provides its labels.
    */
   async identify(networkId: string, endpointId: string): Promise<EndpointFacts> {
     const { docker, lookupMs = LOOKUP_MS } = this.#options;

@@ -9,10 +9,8 @@ import type { Pool } from './pool-id.ts';
 const MAX_OWNERS = 8;
 
 /**
- * @error POOL_EXHAUSTED All addresses of the network, or of its `--ip-range`, are in use. The message says how to get
- * more. (A network without `--subnet` gets further subnets by itself, until the cluster CIDR has none.) On a
- * cluster-wide network, the message names the hosts that have the other address blocks. Remove containers there, also
- * stopped ones, or run `weir cluster evict` for a host that is lost or has left.
+ * @error POOL_EXHAUSTED All addresses of the network or its `--ip-range` are in use. On a cluster-wide network, stopped
+ * containers and lost hosts hold addresses too: remove or evict them.
  */
 export async function exhausted(
   { cidr, range }: Pool,
@@ -38,8 +36,8 @@ export async function exhausted(
 }
 
 /**
- * @error POOL_UNKNOWN Docker requests an address from a network that this agent does not know, for example because the
- * state folder was removed. Remove the network and create it again.
+ * @error POOL_UNKNOWN The agent does not know the network's addresses, as after a lost state folder. Create the network
+ * again.
  */
 export function unknownPool(poolId: string): UserError {
   return new UserError('POOL_UNKNOWN', `pool ${JSON.stringify(poolId.slice(0, 100))} is unknown`, {

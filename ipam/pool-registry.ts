@@ -161,9 +161,7 @@ export class PoolRegistry {
   /**
    * Returns a free subnet, with this prefix length if one is given. Throws UserError POOL_OVERLAP or POOLS_EXHAUSTED, or
    * HostError IPV6_UNAVAILABLE.
-   * @error POOLS_EXHAUSTED The cluster CIDR has no free subnet for another network. Remove networks, create this one
-   * with a `--subnet` outside of the cluster CIDR, or set a larger `cluster-cidr`. Existing networks keep their
-   * subnets.
+   * @error POOLS_EXHAUSTED `cluster-cidr` has no free subnet. If you enlarge it, existing networks keep theirs.
    */
   freeSubnet(wish: SubnetWish): Cidr {
     const { family, length } = wish;
@@ -246,8 +244,7 @@ export class PoolRegistry {
   }
 
   /**
-   * @error IPV6_UNAVAILABLE IPv6 is disabled in the host's kernel (`ipv6.disable=1`). Create the network without
-   * `--ipv6`, or boot without this setting.
+   * @error IPV6_UNAVAILABLE `--ipv6` is not possible on a host that has booted with `ipv6.disable=1`.
    */
   #clusterRange(family: Family): { cidr: Cidr; subnetLength: number } {
     const found = this.#clusters.find(({ cidr }) => cidr.family === family);

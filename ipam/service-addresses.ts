@@ -13,8 +13,7 @@ export function isOfService(book: AddressBook, address: string): boolean {
 
 /**
  * Returns the address that a service has in a subnet, or allocates one.
- * @error SERVICE_ADDRESS weir does not manage the addresses of this network, so it has none for a service. Create the
- * network with `--ipam-driver weir`, or in a Compose file with `ipam: { driver: weir }`.
+ * @error SERVICE_ADDRESS A service needs a network with `--ipam-driver weir`; in Compose, `ipam: { driver: weir }`.
  */
 export async function reserveForService(
   { book, pools, allocator }: { book: AddressBook; pools: PoolRegistry; allocator: Allocator },

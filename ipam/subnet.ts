@@ -61,10 +61,9 @@ export function parseRange(text: string, subnet: Cidr): Cidr | undefined {
 
 /**
  * Throws UserError POOL_OVERLAP if a new subnet overlaps one of the prefixes.
- * @error POOL_OVERLAP The subnet overlaps with another weir network, with a route of the host or with the host's own
- * address. The message names it. Choose another `--subnet`. A subnet inside a wider route, such as that of a VPN, is
- * accepted with a warning. If you did not set a `--subnet`, such a wider route covers the whole cluster CIDR. Create
- * the network with a `--subnet`, or set another `cluster-cidr`. Existing networks keep working.
+ * @error POOL_OVERLAP The subnet overlaps another weir network, or a route or address of the host. Without `--subnet`,
+ * a wider route, as of a VPN, covers the whole `cluster-cidr`: set another one, or give a `--subnet`, which may be
+ * inside such a route.
  */
 export function requireNoOverlap(
   subnet: Cidr,

@@ -127,8 +127,8 @@ function httpStatus(error: unknown): number {
 }
 
 /**
- * @error REQUEST_INVALID A request to the API has an unknown parameter, a body that does not match
- * `agent/openapi.yaml`, or is too large. Nothing was changed.
+ * @error REQUEST_INVALID A request to the API does not match `agent/openapi.yaml`, or is too large. Nothing was
+ * changed.
  * @error INTERNAL The agent failed unexpectedly. Its log contains the stack trace; please report it.
  */
 function errorBody(error: unknown): api.Error {
@@ -169,7 +169,7 @@ function respondWithError(log: Log): ErrorRequestHandler {
 
 /**
  * Rejects requests whose path has no route.
- * @error PATH_NOT_FOUND The API does not have this path or method. `agent/openapi.yaml` lists them.
+ * @error PATH_NOT_FOUND `agent/openapi.yaml` does not have this path or method.
  */
 const rejectUnknownPath: RequestHandler = (request) => {
   throw new UserError('PATH_NOT_FOUND', `${request.method} ${request.path} is not part of the API`, {

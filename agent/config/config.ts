@@ -73,8 +73,7 @@ function command(): Command {
 }
 
 /**
- * @error USAGE The command line has an unknown option, a missing value or too many arguments. Add `--help` to see what
- * is possible.
+ * @error USAGE The command line is wrong. See `--help`.
  */
 function parseFlags(argv: string[]): Map<string, string> | { help: string } {
   const parser = command();

@@ -77,8 +77,7 @@ function formatBytes(bytes: Buffer): string {
 
 /**
  * Parses a CIDR. An address without a length is a CIDR with one address. Throws BAD_CIDR, also if host bits are set.
- * @error BAD_CIDR The text is not an address prefix, or it has host bits set. In that case the message contains the
- * correct prefix.
+ * @error BAD_CIDR The text is not an address prefix, or it has host bits set.
  */
 export function parseCidr(text: string): Cidr {
   const bad = (why: string): UserError => new UserError('BAD_CIDR', `"${text}" is not a CIDR: ${why}`);

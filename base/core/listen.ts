@@ -58,7 +58,7 @@ export async function requireUnusedSocket(path: string): Promise<void> {
 
 /**
  * Creates the folder of a socket. Throws HostError SOCKET_FAILED.
- * @error SOCKET_FAILED The socket cannot be created. The message contains the reason.
+ * @error SOCKET_FAILED The socket cannot be created.
  */
 export function makeSocketFolder(path: string): void {
   try {

@@ -93,8 +93,8 @@ function errorStack(error: unknown): string {
 }
 
 /**
- * @error BAD_REQUEST A call to the plugin socket is empty, not a JSON object, or has a field of the wrong type. Docker
- * sends an empty call when it repeats one that the end of the agent interrupted. Run the Docker command again.
+ * @error BAD_REQUEST A call to the plugin socket is malformed, or empty because Docker repeats an interrupted one. Run
+ * the Docker command again.
  */
 function parseBody(text: string): PluginBody {
   if (text === '') {

@@ -52,8 +52,7 @@ export function defineSettings<Config>(
 
 /**
  * Calls `read`. If it fails, rethrows the error with the place in front of its message.
- * @error CONFIG_INVALID A setting has an invalid value, or the configuration file contains an unknown key. The message
- * starts with the place: the option, the variable, or file and line.
+ * @error CONFIG_INVALID A [setting](settings.md) has an invalid value or an unknown key.
  */
 export function readAt<T>(place: string, read: () => T): T {
   try {

@@ -249,8 +249,8 @@ export class IdentityAllocator {
   }
 
   /**
-   * @error IDENTITY_EXHAUSTED All identity numbers are in use. This happens when labels differ for each container, such
-   * as a build number. Exclude such labels with a label filter. Unused numbers become available after an hour.
+   * @error IDENTITY_EXHAUSTED All identity numbers are in use. Exclude labels that differ for each container with the
+   * setting `labels`. Unused numbers are freed after an hour.
    */
   #create(labels: string[]): Assignment {
     const id = this.#freeNumber();

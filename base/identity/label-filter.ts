@@ -89,8 +89,7 @@ function parseItem(text: string): Item {
 }
 
 /**
- * @error LABEL_FILTER_INVALID An entry of the label filter (the setting `labels`) is not a regular expression.
- * [Policy](policy.md) describes the format.
+ * @error LABEL_FILTER_INVALID An entry of the setting `labels` is not a regular expression.
  */
 function invalid(item: string, why: string): UserError {
   return new UserError('LABEL_FILTER_INVALID', `label filter item ${JSON.stringify(item)}: ${why}`, {

@@ -39,9 +39,8 @@ const FORBIDDEN_IN_KEY = /[=\s\p{Cc}]/u;
 /**
  * Parses `source:key=value`. A prefix that is not a known source is part of the key: `team:web=1` has the key `team:web`.
  * Without a source the label gets `defaultSource`. Throws LABEL_INVALID.
- * @error LABEL_INVALID The text is not a label. Write `key=value` or `source:key=value`. A key contains no spaces and
- * no `=`. If Quadlet has cut a rule at a space, put quotes around the whole `Label="KEY=VALUE"`, and run `systemctl
- * daemon-reload`.
+ * @error LABEL_INVALID The text is neither `key=value` nor `source:key=value`. If Quadlet has cut a rule at a space,
+ * put quotes around the whole `Label="KEY=VALUE"`, and run `systemctl daemon-reload`.
  */
 export function parseLabel(text: string, defaultSource = 'unspec'): Label {
   const equals = text.indexOf('=');

@@ -23,7 +23,7 @@ export class KernelError extends HostError {
   readonly errno: string;
 
   /**
-   * @error KERNEL_REFUSED A system call failed. The message names the operation, the object and the kernel's error.
+   * @error KERNEL_REFUSED A system call failed.
    */
   constructor(
     operation: string,
@@ -44,11 +44,9 @@ export class MapFullError extends KernelError {
   readonly size: number;
 
   /**
-   * @error MAP_FULL A BPF map has no space for another entry: there are too many endpoints, published ports or CIDRs in
-   * policies. The request is refused and changes nothing. `weir status` shows map usage and warns from 90 % on. To
-   * enlarge a map, set `bpf-map-size`, as in `bpf-map-size: ipcache=131072`, and restart the agent. Connections stay
-   * open. A size that is too small for the stored state does not stop the agent from starting. It uses a larger map,
-   * and `weir status` shows which size to set.
+   * @error MAP_FULL A BPF map is [full](limits.md), so the request changes nothing. Enlarge the map, as with
+   * `bpf-map-size: ipcache=131072`, and restart the agent; connections stay open. If a size is too small for the stored
+   * state, the agent uses a larger one, which `weir status` shows.
    */
   constructor(map: string, size: number, code: number) {
     super(`update map ${map}`, code, `all ${size} entries are in use`, {

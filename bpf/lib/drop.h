@@ -16,71 +16,63 @@ enum drop_reason {
 	/*
 	 * POLICY_DENIED: Policy denied
 	 *
-	 * No rule allows the connection. Either rules select the container for this direction and none of them matches,
-	 * or no rule selects it and the [default isolation](isolation.md) denies it, for example between two networks.
-	 * Trace the connection, then [add a rule](../guides/rules.md) or put both containers on one network: `weir
-	 * policy trace -s container-name:tool -d container-name:shop-db-1 --dport 5432/tcp -v`.
+	 * No rule allows the connection, or no rule selects the container and the [default isolation](isolation.md)
+	 * denies it. Run `weir policy trace`, then [add a rule](../guides/rules.md) or put both containers on one
+	 * network.
 	 *
-	 * Denied connections time out, except the egress of a container with the label `weir.deny-response=icmp`. With
-	 * the setting `policy-deny-response: icmp`, every container gets an ICMP error for packets that its own host
-	 * denies. Connections then fail at once, and TCP over IPv6 after a second. Clients outside never get one.
+	 * Denied connections time out. With `policy-deny-response: icmp`, containers get an ICMP error for what their
+	 * own host denies; with the label `weir.deny-response=icmp`, for their egress. Connections then fail at once,
+	 * and TCP over IPv6 after a second. Clients outside never get one.
 	 */
 	DROP_POLICY = 133,
 	/*
 	 * POLICY_DENY: Policy denied by denylist
 	 *
-	 * A deny rule (`ingressDeny` or `egressDeny`) matches. Deny rules take precedence over all allow rules. `weir
-	 * policy trace` names the rule.
+	 * A rule in `ingressDeny` or `egressDeny` matches, which takes precedence over all allows. `weir policy trace`
+	 * names it.
 	 */
 	DROP_POLICY_DENY = 181,
 	/*
 	 * AUTH_REQUIRED: Authentication required: needs cluster encryption
 	 *
-	 * A rule allows the connection, but [requires authentication](policy.md), and the peer is neither on this host
-	 * nor on an encrypted path. The flow and `weir policy trace` name the rule. For a container of another host,
-	 * run `weir cluster encryption on`; `weir cluster encryption status` shows hosts that are not encrypted yet.
-	 * Peers outside the cluster are never authenticated: narrow the rule, or add an entry with the mode `disabled`.
-	 * The mode `test-always-fail` denies every peer.
+	 * The rule [requires authentication](policy.md), and the peer is neither on this host nor on an encrypted path:
+	 * run `weir cluster encryption on`. Peers outside the cluster are never authenticated: narrow the rule, or add
+	 * an entry with the mode `disabled`.
 	 */
 	DROP_AUTHENTICATION_REQUIRED = 189,
 	/*
 	 * NO_DNS_PROXY: DNS rules need the agent
 	 *
-	 * The rules for the container contain DNS names, so the agent has to handle its queries, and it is not running.
-	 * Addresses that names have resolved to before stay reachable. The next agent answers the queries; see
-	 * `systemctl status weir`. Fragmented queries are dropped for the same reason.
+	 * The container has DNS rules, and the agent is not running, or the query is fragmented. Addresses that were
+	 * resolved before stay reachable.
 	 */
 	DROP_NO_DNS_PROXY = 221,
 	/*
 	 * DNS_NAME: DNS query denied
 	 *
-	 * The agent has refused a DNS query of a container with DNS rules. The end of the line is the name. Either no
-	 * rule allows the container to resolve it, or the destination is not a DNS server that Docker has configured
-	 * for the container. See [Limit egress to domains](../guides/egress.md).
+	 * No [rule](../guides/egress.md) lets the container resolve the name, or the destination is not a DNS server
+	 * that Docker has configured for it.
 	 */
 	DROP_DNS_NAME = 222,
 	/*
 	 * NAME_LIMIT: Too many addresses of DNS names
 	 *
-	 * An allowed name has resolved to a new address, but a [limit](dns.md) is reached and no address has expired.
-	 * Connections to that address are denied. `weir status` shows which limit it is. Only the agent reports this
-	 * reason.
+	 * An allowed name has resolved to a new address beyond a [limit](dns.md), which `weir status` names.
+	 * Connections to that address are denied.
 	 */
 	DROP_NAME_LIMIT = 223,
 	/*
 	 * NO_REQUEST_PROXY: Rules on requests need the proxy
 	 *
-	 * The connection has [L7 rules](l7.md) (HTTP, gRPC, Kafka or SNI), and the proxy does not run or does not have
-	 * them yet. That takes a moment after a change, and the client repeats its packet. If it continues, `weir
-	 * status` says why.
+	 * The proxy for the connection's [L7 rules](l7.md) does not run, or does not have them yet. If this continues,
+	 * `weir status` says why.
 	 */
 	DROP_NO_REQUEST_PROXY = 224,
 	/*
 	 * LEFT_PROXY: Connection no longer passes the proxy
 	 *
-	 * The connection was opened through the proxy, because of an [L7 rule](l7.md) or a [secret](secrets.md) that no
-	 * longer applies to its server. It cannot continue without the proxy, so the client gets a reset. A new
-	 * connection works.
+	 * The connection was opened through the proxy, for an [L7 rule](l7.md) or a [secret](secrets.md) that no longer
+	 * applies. The client gets a reset, and can connect again.
 	 */
 	DROP_LEFT_PROXY = 241,
 	/*
@@ -94,27 +86,22 @@ enum drop_reason {
 	/*
 	 * INTERNAL_NETWORK: World denied on internal network
 	 *
-	 * All networks of the container were created with `--internal`, so it cannot reach anything outside. Connect
-	 * the container to another network if it needs access. With the gateway mode `isolated`, connections with the
-	 * host get this reason too.
+	 * All networks of the container are `--internal`. With the gateway mode `isolated`, connections with the host
+	 * get this reason too.
 	 */
 	DROP_INTERNAL_NETWORK = 211,
 	/*
 	 * HOST_MASQUERADED: Masqueraded as the host
 	 *
-	 * The packet has the host's source address, but comes from somewhere else, and the host masqueraded it:
-	 * typically a container on a Docker bridge network. The real sender is unknown, so no rule can allow it. Use a
-	 * published port, or connect the sender to a weir network.
+	 * The host has masqueraded the packet, typically for a container on a Docker bridge. Its sender is unknown, so
+	 * no rule can allow it. Use a published port, or connect the sender to a weir network.
 	 */
 	DROP_HOST_MASQUERADED = 214,
 	/*
 	 * INVALID_IDENTITY: Invalid identity
 	 *
-	 * The source or the destination has no identity yet. This happens for a moment while a container starts. If it
-	 * continues, check `weir endpoint list` and restart the container.
-	 *
-	 * Between clusters, it also means that the host of one end has an outdated record of the other end: check `weir
-	 * mesh status` in both.
+	 * One end has no identity yet, as for a moment while a container starts. If it continues, restart the
+	 * container. Between clusters, a host may have an outdated record: check `weir mesh status` in both.
 	 */
 	DROP_INVALID_IDENTITY = 171,
 
@@ -123,31 +110,28 @@ enum drop_reason {
 	/*
 	 * INVALID_SOURCE_MAC: Invalid source mac
 	 *
-	 * The source MAC address is not the container's own. Usual causes are a bridge, a macvlan device or a virtual
-	 * machine inside the container. Let them use the container's address, with NAT inside the container.
+	 * The source MAC address is not the container's own. A bridge, macvlan device or virtual machine inside the
+	 * container needs NAT.
 	 */
 	DROP_INVALID_SOURCE_MAC = 130,
 	/*
 	 * INVALID_DESTINATION_MAC: Invalid destination mac
 	 *
-	 * The frame is not addressed to a MAC address that weir gives in its answers to ARP and neighbour discovery.
-	 * Remove static neighbour entries in the container.
+	 * The frame is not for a MAC address that weir has announced. Remove static neighbour entries in the container.
 	 */
 	DROP_INVALID_DESTINATION_MAC = 131,
 	/*
 	 * INVALID_SOURCE_IP: Invalid source ip
 	 *
-	 * The source address belongs to another container, a host, a gateway or a subnet of weir. Usual causes are a
-	 * container that forwards packets of other containers, and a packet from outside with such an address. For a
-	 * forwarding container, masquerade inside it: `iptables -t nat -A POSTROUTING -o eth0 -j MASQUERADE`.
+	 * The source address belongs to another container, a host, a gateway or a subnet of weir. A container that
+	 * forwards packets of others must masquerade them: `iptables -t nat -A POSTROUTING -o eth0 -j MASQUERADE`.
 	 */
 	DROP_INVALID_SOURCE_IP = 132,
 	/*
 	 * SOURCE_NOT_NAMED: Source address is not in the label weir.sources
 	 *
-	 * A container has sent with an address that Docker did not give it: it forwards packets of others, or has a
-	 * virtual address. If that is intended, name the addresses in its label [`weir.sources`](../guides/routers.md),
-	 * or masquerade inside it.
+	 * A container has sent from an address that Docker did not give it. Name it in
+	 * [`weir.sources`](../guides/routers.md), or masquerade inside the container.
 	 */
 	DROP_SOURCE_NOT_NAMED = 237,
 	/*
@@ -176,46 +160,42 @@ enum drop_reason {
 	/*
 	 * STALE_OR_UNROUTABLE_IP: no container has this address
 	 *
-	 * The address is in a weir subnet, but no container has it now. The container is stopped, or was created again
-	 * with another address. `weir monitor` names the container that had the address last. Resolve the name again,
-	 * or give the container a fixed address with `--ip`.
+	 * The container is stopped, or has another address now. `weir monitor` names it. Resolve its name again, or
+	 * give it a fixed `--ip`.
 	 */
 	DROP_STALE_OR_UNROUTABLE = 151,
 	/*
 	 * NO_UPLINK: No uplink towards destination
 	 *
-	 * The host has no route to the destination, or the route uses a device that is not an uplink, such as a Docker
-	 * bridge. Check `ip route get ADDRESS` on the host and the uplinks in `weir status`.
+	 * The host has no route to the destination, or it leads through a device that is no uplink, such as a Docker
+	 * bridge. Compare `ip route get ADDRESS` with `weir status`.
 	 */
 	DROP_NO_UPLINK = 210,
 	/*
 	 * FIB_LOOKUP_FAILED: FIB lookup failed
 	 *
-	 * The host's routing table forbids the destination (a `blackhole` or `prohibit` route). Check `ip route get
-	 * ADDRESS` on the host.
+	 * A `blackhole` or `prohibit` route of the host forbids the destination.
 	 */
 	DROP_FIB_FAILED = 169,
 	/*
 	 * CT_MISSING_TCP_ACK_FLAG: Fragmentation needed
 	 *
-	 * The packet is larger than the MTU of its route. The sender gets the right size in an ICMP error and sends
-	 * smaller packets (on Linux 5.12 and later). If connections stall, create the network with a smaller MTU, for
-	 * example `-o weir.mtu=1400`. The name is the one that Hubble has for this number.
+	 * The packet exceeds the MTU of its route. From Linux 5.12 on, the sender gets the right size in an ICMP error.
+	 * If connections stall, create the network with a smaller `weir.mtu`. The name is Hubble's for this number.
 	 */
 	DROP_FRAGMENTATION_NEEDED = 136,
 	/*
 	 * TTL_EXCEEDED: TTL exceeded
 	 *
-	 * The packet has no hops left. `traceroute` causes this on purpose; otherwise look for a routing loop, or for a
-	 * program that sends with TTL 1 to another network. Within a network packets keep their TTL.
+	 * The cause is `traceroute`, a routing loop, or a program that sends with TTL 1 to another network. Within a
+	 * network, packets keep their TTL.
 	 */
 	DROP_TTL_EXCEEDED = 196,
 	/*
 	 * MULTICAST_HANDLED: Multicast handled
 	 *
-	 * A broadcast or multicast frame that no container receives, such as every interface sends when it comes up.
-	 * weir forwards UDP datagrams and VRRP to the other containers of the network, and no other broadcast or
-	 * multicast. This reason is only counted: `weir monitor` does not print it.
+	 * No container receives this broadcast or multicast: weir forwards only UDP and VRRP, within the network. Every
+	 * new interface causes some. These drops are only counted.
 	 */
 	DROP_MULTICAST = 201,
 
@@ -229,23 +209,22 @@ enum drop_reason {
 	/*
 	 * NO_MAPPING_FOR_NAT_MASQUERADE: No mapping for NAT masquerade
 	 *
-	 * The uplink has no address of the packet's IP family to send from. Usually a container with IPv6 connects to
-	 * the internet, and the uplink has no global IPv6 address. Add one to the uplink.
+	 * The uplink has no address of the packet's family, usually no global IPv6 address.
 	 */
 	DROP_NAT_NO_MAPPING = 167,
 	/*
 	 * UNSUPPORTED_PROTOCOL_FOR_NAT_MASQUERADE: Unsupported protocol for NAT masquerade
 	 *
-	 * SCTP, OSPF, VRRP and ICMP messages other than echo cannot be masqueraded. If the network outside has a route
-	 * back to the containers, name the destination in the setting `native-cidr`, or create the Docker network with
-	 * `-o com.docker.network.bridge.enable_ip_masquerade=false`.
+	 * SCTP, OSPF, VRRP and ICMP other than echo cannot be masqueraded. If the destination has a route back to the
+	 * containers, name it in `native-cidr`, or create the network with `-o
+	 * com.docker.network.bridge.enable_ip_masquerade=false`.
 	 */
 	DROP_NAT_UNSUPPORTED = 168,
 	/*
 	 * NO_MASQUERADE_PORT: No free masquerade port
 	 *
-	 * weir found no free source port for a connection to this remote address and port: too many connections to it
-	 * are open. Keep connections open and use them again, or enlarge the range with the setting `masquerade-ports`.
+	 * Too many connections to one remote address and port are open. Reuse connections, or enlarge
+	 * `masquerade-ports`.
 	 */
 	DROP_NO_MASQUERADE_PORT = 212,
 	/*
@@ -257,38 +236,33 @@ enum drop_reason {
 	/*
 	 * NOT_PUBLISHED: Relayed to a port that is not published
 	 *
-	 * Another host has forwarded a client of its [published port](services.md) to a container of this host, but no
-	 * published service has this container and port as a backend here. That happens for a moment after a service
-	 * has changed. If it continues, compare `weir service list` and `weir status` on both hosts.
+	 * Another host has forwarded a client of its [published port](services.md) to a container that is no backend
+	 * here, as for a moment after a change. If it continues, compare `weir service list` on both hosts.
 	 */
 	DROP_NOT_PUBLISHED = 227,
 	/*
 	 * FOREIGN_SENDER: Source address does not belong to the sending host
 	 *
-	 * A packet from another host has the source address of a container that the sending host does not have. Either
-	 * an attacker forges packets, or the container has just started and its address has not reached this host yet.
-	 * With `routing: native`, the sender is recognized by its MAC address, which must not be changed on the way.
+	 * The packet is forged, or its container has just started and is not known here yet. With `routing: native`,
+	 * the sender's MAC address must not change on the way.
 	 *
-	 * Only the hosts themselves may send to the port of the tunnel (UDP 8472) of a host. Containers, also those of
-	 * other drivers, and machines behind a host get this reason if they try; for processes of a host, `sendto`
-	 * fails with EPERM. While [encryption](../guides/encryption.md) is on, containers also get it for WireGuard's
-	 * ports (UDP 8473 and 8474) of other hosts.
+	 * Only hosts may send to the tunnel's port (UDP 8472). Containers of any driver and machines behind a host get
+	 * this reason; processes of a host get EPERM. With [encryption](../guides/encryption.md), containers also get
+	 * it for UDP 8473 and 8474 of other hosts.
 	 */
 	DROP_FOREIGN_SENDER = 218,
 	/*
 	 * UNENCRYPTED: Packet of another host is not encrypted
 	 *
-	 * [Encryption](../guides/encryption.md) is on, and a packet of a container has arrived without WireGuard.
-	 * Either an attacker forges packets, or the sending host's version of weir cannot encrypt. `weir cluster
-	 * encryption status` shows such a host.
+	 * [Encryption](../guides/encryption.md) is on, so the packet is forged, or its host's version of weir cannot
+	 * encrypt. See `weir cluster encryption status`.
 	 */
 	DROP_UNENCRYPTED = 228,
 	/*
 	 * NO_KEY: No WireGuard device or key for the other host
 	 *
-	 * [Encryption](../guides/encryption.md) is on, but this host has no working WireGuard device, or the
-	 * destination's host has published no key. weir does not send the packet in the clear. `weir cluster encryption
-	 * status` shows the cause.
+	 * [Encryption](../guides/encryption.md) is on, but this host has no working device, or the other one has
+	 * published no key. weir never sends in the clear then. See `weir cluster encryption status`.
 	 */
 	DROP_NO_KEY = 229,
 	/*
@@ -303,9 +277,7 @@ enum drop_reason {
 	/*
 	 * SERVICE_BACKEND_NOT_FOUND: Service backend not found
 	 *
-	 * The address is the virtual IP of a weir service (a load balancer), but the service does not have this port,
-	 * or none of its containers is running and healthy. `weir service list` shows the ports and the state of their
-	 * backends.
+	 * The service does not have this port, or none of its backends is running and healthy. See `weir service list`.
 	 */
 	DROP_NO_BACKEND = 158,
 	/*
@@ -322,8 +294,8 @@ enum drop_reason {
 	/*
 	 * UNKNOWN_CONNECTION_TRACKING_STATE: Unknown connection tracking state
 	 *
-	 * The packet is a reply or an ICMP error, and its connection is unknown or has expired. Single packets after
-	 * the end of a connection are harmless. If long idle connections break, enable TCP keep-alive.
+	 * The connection of a reply or an ICMP error is unknown or has expired. Single packets are harmless. If idle
+	 * connections break, enable TCP keep-alive.
 	 */
 	DROP_NO_CONNECTION = 163,
 	/*
@@ -336,15 +308,14 @@ enum drop_reason {
 	/*
 	 * CT_MAP_INSERTION_FAILED: CT: Map insertion failed
 	 *
-	 * The connection could not be recorded, because the table is full or the kernel has no memory for the entry.
-	 * Check the host's memory, and `weir status` for the state of the maps.
+	 * The connection table is full, or the kernel has no memory for the entry. See `weir status`.
 	 */
 	DROP_CT_INSERT_FAILED = 155,
 	/*
 	 * FIRST_LOGICAL_DATAGRAM_FRAGMENT_NOT_FOUND: First logical datagram fragment not found
 	 *
-	 * Only the first fragment of a datagram contains the ports. It was dropped, or it arrived after this one. Look
-	 * for another drop of the same source, or send datagrams that fit into the MTU.
+	 * The first fragment, which has the ports, was dropped or came later. Look for another drop of the same source,
+	 * or send smaller datagrams.
 	 */
 	DROP_FRAGMENT_NOT_FOUND = 175,
 
@@ -353,9 +324,8 @@ enum drop_reason {
 	/*
 	 * INVALID_PACKET_DROPPED: Invalid packet
 	 *
-	 * Header fields contradict each other: for example a wrong length, TCP with SYN and FIN, or IPv4 addresses in
-	 * an IPv6 header. Usual causes are port scanners and faulty software. Capture it with `tcpdump` in the
-	 * container.
+	 * Header fields contradict each other, as with a wrong length, SYN with FIN, or IPv4 addresses in an IPv6
+	 * header. Port scanners send such packets.
 	 */
 	DROP_INVALID = 134,
 	/*
@@ -374,17 +344,15 @@ enum drop_reason {
 	/*
 	 * UNKNOWN_L4_PROTOCOL: Unknown L4 protocol
 	 *
-	 * weir does not forward this protocol. It forwards TCP, UDP, SCTP, ICMP, IP in IP, GRE, ESP (IPsec), L2TP, OSPF
-	 * and VRRP. Use a tunnel over UDP, such as WireGuard or IPsec with NAT traversal.
+	 * weir forwards only TCP, UDP, SCTP, ICMP, IP in IP, GRE, ESP (IPsec), L2TP, OSPF and VRRP. Use a tunnel over
+	 * UDP.
 	 */
 	DROP_UNKNOWN_L4 = 142,
 	/*
 	 * TUNNEL_IN_USE: Tunnel protocol is in use
 	 *
-	 * A container has sent GRE, ESP, IP in IP or L2TP to a machine outside. These have no ports, so replies can
-	 * only be told apart by the remote address. Either another container has such a tunnel to this address, or the
-	 * host itself uses the protocol: see [tunnels](docker.md). Use a tunnel over UDP, or a network without
-	 * masquerading.
+	 * GRE, ESP, IP in IP and L2TP have no ports, and another container has such a [tunnel](docker.md) to this
+	 * address, or the host uses the protocol. Use a tunnel over UDP, or a network without masquerading.
 	 */
 	DROP_TUNNEL_IN_USE = 236,
 	/*
@@ -402,36 +370,33 @@ enum drop_reason {
 	/*
 	 * FORBIDDEN_ICMPV6_MESSAGE: Forbidden ICMPv6 message
 	 *
-	 * A router advertisement, a redirect or another message that only the gateway may send. Usually a router daemon
-	 * runs in the container. No rule allows it.
+	 * A router advertisement, a redirect or another message that only the gateway may send. No rule allows it.
 	 */
 	DROP_FORBIDDEN_ICMP6 = 176,
 	/*
 	 * FOREIGN_PROBE: Probe of an unknown host
 	 *
-	 * A machine that is not a host of the cluster has sent a [probe](cluster.md#health-probes). That happens for a
-	 * moment while a host joins, and until an evicted host has left. These drops are counted, but cause no flow.
+	 * A machine outside the cluster has sent a [probe](cluster.md#health-probes), as while it joins or after its
+	 * eviction. These drops are only counted.
 	 */
 	DROP_FOREIGN_PROBE = 225,
 	/*
 	 * INVALID_IPV6_EXTENSION_HEADER: Invalid IPv6 extension header
 	 *
-	 * weir forwards packets with a fragment header or a jumbo payload, and no other extension header. Packets with
-	 * a routing header, destination options or IPsec headers are dropped.
+	 * Only a fragment header and a jumbo payload pass; routing headers, destination options and IPsec headers do
+	 * not.
 	 */
 	DROP_INVALID_EXTENSION_HEADER = 156,
 	/*
 	 * IP_OPTIONS: IP options not supported
 	 *
-	 * The IPv4 header contains options, such as a source route. IGMP also uses one: programs that join a multicast
-	 * group cause this drop, and it is harmless.
+	 * The IPv4 header has options, such as a source route. Joining a multicast group (IGMP) causes harmless ones.
 	 */
 	DROP_IP_OPTIONS = 213,
 	/*
 	 * VLAN_FILTERED: VLAN traffic disallowed by VLAN filter
 	 *
-	 * The frame has a VLAN tag. Do not use VLAN interfaces inside the container; connect it to several networks
-	 * instead.
+	 * The frame has a VLAN tag. Connect the container to several networks instead.
 	 */
 	DROP_VLAN = 182,
 
@@ -440,8 +405,8 @@ enum drop_reason {
 	/*
 	 * REDIRECTED: Redirected to a container by the host
 	 *
-	 * A `DNAT` rule of the host has changed the destination of a packet to another container. Policy has not
-	 * allowed this connection. Connect to the container's address or to a service instead.
+	 * A `DNAT` rule of the host has led the packet to another container, which policy has not allowed. Use that
+	 * container's address or a service.
 	 */
 	DROP_REDIRECTED = 233,
 	/*
@@ -454,9 +419,8 @@ enum drop_reason {
 	/*
 	 * STRAY_RESET: The host would reset a connection of a container
 	 *
-	 * [weir's nftables tables](host.md) were missing, so the host has treated a packet of a container's connection
-	 * as its own, and has answered with a reset. weir drops that reset, and the connection continues when the agent
-	 * has restored them. These drops are only counted.
+	 * [weir's nftables tables](host.md) were missing. The connection continues when the agent has restored them.
+	 * These drops are only counted.
 	 */
 	DROP_STRAY_RESET = 240,
 
@@ -465,14 +429,13 @@ enum drop_reason {
 	/*
 	 * HOST_POLICY_DENIED: Denied by the host firewall
 	 *
-	 * A rule selects this host, and none allows this client on this port of the host. See [Host
-	 * firewall](host-firewall.md).
+	 * A [rule](host-firewall.md) selects this host, and none allows this client on this port.
 	 */
 	DROP_HOST_POLICY = 242,
 	/*
 	 * HOST_POLICY_DENY: Denied by a deny rule of the host firewall
 	 *
-	 * An item of `ingressDeny` in a rule for this host matches. It takes precedence over all items that allow.
+	 * An `ingressDeny` for this host matches, which takes precedence over all allows.
 	 */
 	DROP_HOST_POLICY_DENY = 243,
 
@@ -490,8 +453,8 @@ enum drop_reason {
 	/*
 	 * NOT_IN_MESH: Other clusters reach only mesh networks
 	 *
-	 * One end is a container of [another cluster](mesh.md), and the other one is a host, or a container's address
-	 * on a network without `weir.span=mesh`. Connect the container to a mesh network.
+	 * A container of [another cluster](mesh.md) has a connection with a host, or with an address on a network
+	 * without `weir.span=mesh`.
 	 */
 	DROP_NOT_IN_MESH = 246,
 

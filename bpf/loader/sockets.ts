@@ -122,8 +122,8 @@ function attach(
 
 /**
  * Returns the cookie of this process's network namespace, which the program for `connect` finds out.
- * @error SOCKETS_UNSEEN The BPF programs for the host's own connections are attached, but do not process the agent's
- * sockets, because the agent runs in another cgroup hierarchy. The effect is the same as for CGROUP_NOT_ROOT.
+ * @error SOCKETS_UNSEEN The agent runs in another cgroup hierarchy than its programs for sockets. The effect is that of
+ * CGROUP_NOT_ROOT.
  */
 function netnsCookie(object: BpfObject): bigint {
   const map = object.map('weir_socket_probe');

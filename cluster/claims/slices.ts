@@ -100,8 +100,7 @@ export class Slices {
   /**
    * Claims the slice that contains an address, if no host has it. Rejects with UserError ADDRESS_ELSEWHERE if another host
    * has it.
-   * @error ADDRESS_ELSEWHERE On a cluster-wide network, each host assigns addresses from its own address blocks. The
-   * address of `--ip` belongs to another host. The message says which addresses this host has.
+   * @error ADDRESS_ELSEWHERE The address of `--ip` is in another host's address block of a cluster-wide network.
    */
   async extendTo(subnet: string, address: string): Promise<void> {
     if (this.has(subnet, address)) return;

@@ -52,9 +52,8 @@ export async function revokeTokens(store: Store): Promise<void> {
 
 /**
  * Rejects with UserError JOIN_REFUSED unless a secret is that of a valid token.
- * @error JOIN_REFUSED The cluster does not admit this host. The message says why: the token is older than 24 hours, a
- * host was evicted since it was created, or another host has the same name. A host that is switched off keeps its name
- * until it is evicted.
+ * @error JOIN_REFUSED The token is older than 24 hours or than the last eviction, or another host has this name. A host
+ * that is switched off keeps its name until it is evicted.
  */
 export async function requireToken(store: Store, secret: string): Promise<void> {
   const found = await store.get(SECRETS + certificateFingerprint(secret));

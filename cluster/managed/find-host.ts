@@ -28,11 +28,8 @@ export interface Found {
 
 /**
  * Returns the first host that answers. Rejects with HostError CLUSTER_UNREACHABLE.
- * @error CLUSTER_UNREACHABLE No host of the cluster answers, or its etcd does not. A new host connects to TCP port 2481
- * of the hosts in its token, and then to etcd, on port 2479 of the etcd members. Check their firewalls. If their
- * addresses have changed, use a new token: `weir cluster token`. `weir policy suggest` reads the connections of every
- * running host on its TCP port 2482, and fails if one does not answer. `weir policy trace` asks the hosts of both
- * containers there, and gives no verdict without them.
+ * @error CLUSTER_UNREACHABLE A host or etcd does not answer. Joining needs the TCP ports 2481 and 2479; `weir policy
+ * suggest` and `trace` need 2482. If the hosts' addresses have changed, use a new token.
  */
 export async function findHost(token: Token, hints: Hints, log: Log): Promise<Found> {
   const { preferred, seeds, addresses } = hints;

@@ -97,9 +97,8 @@ export async function answerCheck(
 /**
  * Checks the paths to the host that has admitted this one, and to the members of etcd. Skips hosts that do not run.
  * Rejects with HostError CLUSTER_PATH.
- * @error CLUSTER_PATH `weir cluster join` has found that a port is blocked between this host and one of the cluster,
- * that packets of full size are lost, or that the hosts use different networks. The message names the host and what to
- * change ([ports](../guides/cluster.md#prepare-the-hosts)). `--skip-check` joins anyway.
+ * @error CLUSTER_PATH `weir cluster join` has found a blocked [port](../guides/cluster.md#prepare-the-hosts), lost
+ * packets of full size, or hosts that use different networks.
  */
 export async function checkPaths(contact: Contact, own: Applicant): Promise<void> {
   const members = own.urls.map(addressIn);

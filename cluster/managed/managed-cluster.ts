@@ -181,8 +181,7 @@ export class ManagedCluster {
   /**
    * Creates a cluster with this host as the only member. Returns its authority, which must be stored with
    * `keepAuthority`.
-   * @error ETCD_FAILED etcd has ended right after its start. The message has the reason from its log. Usually another
-   * process uses one of its ports: `ss -ltnp`.
+   * @error ETCD_FAILED etcd has ended right after its start, usually because TCP port 2479 or 2480 is in use.
    */
   async init(cluster: string, { address, card }: Place, node = this.#options.node): Promise<KeyPair> {
     this.#requireNone();
@@ -342,9 +341,8 @@ export class ManagedCluster {
   }
 
   /**
-   * @error CLUSTER_EXISTS This host belongs to a cluster already. `weir cluster leave` ends that; its containers keep
-   * running. To [restore only the policy](../guides/operate-cluster.md#back-up-and-restore) from a backup, use `weir
-   * policy import --replace-all`.
+   * @error CLUSTER_EXISTS This host belongs to a cluster already. To [restore only the
+   * policy](../guides/operate-cluster.md#back-up-and-restore) from a backup, use `weir policy import --replace-all`.
    */
   #requireNone(): void {
     const { membership } = this;

@@ -26,10 +26,8 @@ export function encodeToken({ cluster, hosts, authority, secret }: Token): strin
 
 /**
  * Throws UserError TOKEN_INVALID.
- * @error TOKEN_INVALID The text is no token for this command, or it is incomplete. Copy the whole command that `weir
- * cluster token` or `weir mesh token` prints. A token of a mesh is for another cluster than the one that has printed
- * it. It is valid for 24 hours, or until that cluster evicts a host, changes its name or range, or runs `weir mesh
- * token --rotate`.
+ * @error TOKEN_INVALID The token is incomplete, or for another command or cluster. That of a mesh ends after 24 hours,
+ * or when its cluster evicts a host, changes its name or range, or runs `weir mesh token --rotate`.
  */
 export function decodeToken(text: string): Token {
   const invalid = new UserError('TOKEN_INVALID', 'this is not a join token', {

@@ -87,10 +87,8 @@ export class Nodes {
   /**
    * Rejects with UserError NODE_IS_COPY if a host runs at another address with the id of this one. Then one disk is a
    * copy of the other, and both hosts would use the same addresses and identities.
-   * @error NODE_IS_COPY Another running host has the ID of this one, so both would use the same addresses. If this
-   * machine is a [clone](cluster.md#cloned-machines) of that host, stop its agent, run `weir cleanup`, and let it join
-   * with a name of its own. If this host has crashed and now has another address, its former entry expires within 30
-   * seconds.
+   * @error NODE_IS_COPY Another running host has the ID of this one, as a [clone](cluster.md#cloned-machines) does. If
+   * this host has crashed and changed its address, wait 30 seconds.
    */
   async requireUnique(address = ''): Promise<void> {
     const { store, id } = this.#options;

@@ -196,10 +196,9 @@ export class DockerFiles {
 }
 
 /**
- * @error DOCKER_FILES_UNREADABLE weir cannot read Docker's data folder (`/var/lib/docker` or dockerd's `--data-root`).
- * Before Docker 29, it needs these files to find out which container is being started. Without them, a container may
- * get another address when it restarts, and it has the identity `init` while dockerd starts. Run the agent as root with
- * `CAP_SYS_PTRACE`, in the network and process namespaces of dockerd. It tries again every 10 seconds.
+ * @error DOCKER_FILES_UNREADABLE weir cannot read Docker's data folder, which it needs before Docker 29 to recognize a
+ * starting container. Containers may change their address at a restart, and have the identity `init` while dockerd
+ * starts. The agent retries every 10 seconds.
  */
 function unreadable(cause: unknown, hint: string): HostError {
   const effect =

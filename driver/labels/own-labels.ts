@@ -183,9 +183,8 @@ export class OwnLabels {
 }
 
 /**
- * @error IMAGE_UNKNOWN With the setting `image-labels: ignore`, weir asks Docker for the labels of the container's
- * image, and this image was removed before the agent first saw the container. The container has the identity `init`,
- * for which everything is denied by default. Create the container again from an existing image.
+ * @error IMAGE_UNKNOWN `image-labels: ignore` needs the container's image, which was removed. The container has the
+ * identity `init`, denied by default. Create it again.
  */
 function unknown(image: string): HostError {
   return new HostError('IMAGE_UNKNOWN', `Docker no longer has image ${image.slice(0, 19)}`, {

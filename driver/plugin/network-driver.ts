@@ -107,8 +107,7 @@ async function createNetwork(options: NetworkDriverOptions, body: PluginBody): P
 
 /**
  * Rejects with UserError if a network cannot have its options with this scope, host or IPAM driver.
- * @error IPAM_REQUIRED A network with `-o weir.span=cluster` needs `--ipam-driver weir`, which divides its subnet among
- * the hosts. In Compose, add `ipam: { driver: weir }` to the network.
+ * @error IPAM_REQUIRED A cluster-wide network needs `--ipam-driver weir`; in Compose, `ipam: { driver: weir }`.
  */
 async function requirePossible(request: NetworkRequest, options: NetworkDriverOptions): Promise<void> {
   const { scope = 'local', hasPool = () => true } = options;

@@ -260,8 +260,7 @@ export class EntryCollector {
 
 /**
  * `what` is a clause without its number, such as "the file has".
- * @error BLOCK_LIST_FULL The lists of this host would exceed a [limit](limits.md). Nothing was changed. Use fewer or
- * smaller lists.
+ * @error BLOCK_LIST_FULL The lists of this host would exceed a [limit](limits.md#block-lists). Nothing was changed.
  */
 export function tooMany(what: string, kind: 'addresses' | 'prefixes'): UserError {
   return new UserError('BLOCK_LIST_FULL', `${what} more than ${MAX_ENTRIES} ${kind}, the limit of a host`, {

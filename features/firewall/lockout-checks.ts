@@ -100,9 +100,8 @@ export class Lockout {
   }
 
   /**
-   * @error FIREWALL_LOST The host has a [firewall](host-firewall.md), but no rule of the cluster that it would join
-   * selects it. Run `weir firewall set --all-hosts` in the cluster first. Or join with `--force`, and run `weir
-   * firewall set` again at once.
+   * @error FIREWALL_LOST The host would lose its [firewall](host-firewall.md), because no rule of the cluster that it
+   * joins selects it.
    */
   #requireFirewall(rules: readonly Rule[]): void {
     const { hostFirewall } = this.#parts;

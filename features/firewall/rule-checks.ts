@@ -6,8 +6,7 @@ import type { SetLookup } from './address-sets.ts';
 
 /**
  * Throws UserError HOST_OUTDATED if a running host could not read the rules. It would follow no further revision.
- * @error HOST_OUTDATED A running host of the cluster has a version of weir that would misread the change, so nothing
- * was changed. Upgrade the hosts that the message names.
+ * @error HOST_OUTDATED A running host has a version of weir that would misread the change. Upgrade it first.
  */
 export function requireHostFirewalls(rules: readonly Rule[], nodes: readonly Node[]): void {
   const hasSets = namedSets(rules).length > 0;

@@ -120,9 +120,8 @@ export class FloatingCommands {
 
   /**
    * Returns the range with the same name, if there is one.
-   * @error FLOATING_EXISTS The range overlaps another one, or its name has other addresses. At `weir cluster join`, a
-   * range or an address of this host has another meaning in the cluster. Delete it with `weir floating delete`, or
-   * choose other addresses.
+   * @error FLOATING_EXISTS The range overlaps another one, or its name has other addresses, here or in the cluster that
+   * this host joins.
    */
   #requireNoOther(range: Range): Range | undefined {
     const { table } = this.#options;
@@ -148,8 +147,7 @@ export class FloatingCommands {
   }
 
   /**
-   * @error FLOATING_IN_USE A service publishes a port on the range or address. Stop its containers, or end its
-   * `--publish`.
+   * @error FLOATING_IN_USE A service publishes a port on the range or address.
    */
   #requireUnused(span: Span, what: string, name?: string): void {
     const uses = this.#options

@@ -34,8 +34,7 @@ const SPECIAL = Object.entries({
 });
 
 /**
- * @error FLOATING_INVALID The range is not well-formed, or would [disturb the network](floating.md#ranges). The message
- * says what would be right.
+ * @error FLOATING_INVALID The range is not well-formed, or would [disturb the network](floating.md#ranges).
  */
 export function invalid(message: string, hint: string): UserError {
   return new UserError('FLOATING_INVALID', message, { hint });

@@ -147,8 +147,7 @@ export class ServiceAddresses implements FloatingAddresses {
 
   /**
    * Returns the lowest address that no service has or uses.
-   * @error FLOATING_FULL Each address of the range is reserved, also for stopped services. `weir floating list` shows
-   * them, and `weir floating delete ADDRESS` releases one.
+   * @error FLOATING_FULL Each address of the range is reserved, also for stopped services: see `weir floating list`.
    */
   #freeIn(range: Range): string {
     const { table, reports } = this.#options;

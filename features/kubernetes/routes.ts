@@ -25,9 +25,9 @@ interface Sources {
 
 /**
  * The agent restarts after a change. The audit log gets no credentials.
- * @error KUBERNETES_IN_USE `weir kubernetes uninstall` would leave pods without their policy. Drain the node. The pods
- * of DaemonSets stay then: remove them with `kubeadm reset`, or stop kubelet and run `crictl rmp --all --force`. The
- * code also answers a command that arrives while the agent restarts after another one.
+ * @error KUBERNETES_IN_USE `weir kubernetes uninstall` would leave pods without their policy, or the agent restarts
+ * after another command. Drain the node; for the pods of DaemonSets, run `kubeadm reset`, or stop kubelet and run
+ * `crictl rmp --all --force`.
  */
 export function kubernetesRoutes(parts: Sources): Routes {
   const changes = new KeyedLock();

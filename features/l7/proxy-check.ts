@@ -56,11 +56,10 @@ export class ProxyCheck {
 
   /**
    * Throws UserError PROXY_UNSUPPORTED if the engine cannot enforce the rules, or PROXY_MISSING if they need it.
-   * @error PROXY_MISSING An HTTP or SNI rule needs HAProxy 2.6 or newer except 3.3, or Envoy 1.40 or newer with
-   * `proxy-engine: envoy`, and this host has none. Install it as the message says, and repeat the import or start the
-   * container again.
+   * @error PROXY_MISSING HTTP and SNI rules need HAProxy 2.6 or newer except 3.3, or Envoy 1.40 or newer with
+   * `proxy-engine: envoy`. Install it, and repeat the command.
    * @error PROXY_UNSUPPORTED The host has `proxy-engine: envoy`, and a rule or label needs something that [only HAProxy
-   * does](envoy.md). Remove that part, or set `proxy-engine: haproxy` and restart the agent.
+   * does](envoy.md).
    */
   require(rules: readonly Rule[]): void {
     const refusal = this.#choice.refusalOf(rules);

@@ -50,8 +50,7 @@ export function proxyUserId({ isOnHost }: SpawnOptions): number {
 }
 
 /**
- * @error PROXY_FAILED A proxy for L7 rules did not start. Connections with such rules fail until it runs; the agent
- * tries again. The message ends with the proxy's own output.
+ * @error PROXY_FAILED A proxy for L7 rules did not start. Connections with such rules fail while the agent retries.
  */
 export function startError(name: string, reason: string): HostError {
   return new HostError('PROXY_FAILED', `start ${name}: ${reason}`);

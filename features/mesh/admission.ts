@@ -30,9 +30,9 @@ export interface OwnHosts {
 }
 
 /**
- * @error MESH_OVERLAP A mesh range overlaps that of another cluster, or a `cluster-cidr`, subnet, route or address of a
- * host. The message names both. Nothing has changed. Choose a range that is free at all sites, with `weir mesh init
- * NAME --cidr RANGE`. The IPv6 range is derived from the name, so if that one overlaps, choose another name.
+ * @error MESH_OVERLAP A mesh range overlaps another one, or a `cluster-cidr`, subnet, route or address of a host.
+ * Choose one that is free at all sites, with `weir mesh init NAME --cidr RANGE`. For another IPv6 range, choose another
+ * name.
  */
 function overlapError(message: string, cluster: string): UserError {
   return new UserError('MESH_OVERLAP', message, {
@@ -42,9 +42,8 @@ function overlapError(message: string, cluster: string): UserError {
 
 /**
  * Throws UserError MESH_NAME or MESH_OVERLAP if `peer` conflicts with this cluster or one that it is connected with.
- * @error MESH_NAME The name is not one DNS label, both clusters have the same name, or one of them is connected with a
- * cluster of that name already. `weir mesh init` changes a name. If the connection is a former one, for example from
- * before a restore, run `weir mesh disconnect NAME` in the cluster that the message names.
+ * @error MESH_NAME The name is not one DNS label, or two clusters have it. If a connection remains from before a
+ * restore, end it with `weir mesh disconnect NAME`.
  */
 export function requireDistinct(peer: MeshMember, self: MeshMember, peers: Registered['peers']): void {
   if (peer.name === self.name)

@@ -29,7 +29,7 @@ export interface CommandsOptions extends ConnectOptions {
 }
 
 /**
- * @error MESH_NOT_FOUND This cluster has no name in a mesh. Run `weir mesh init NAME --cidr RANGE` first.
+ * @error MESH_NOT_FOUND This cluster has not run `weir mesh init`.
  */
 function requireSelf({ self }: Registered): MeshMember {
   if (self !== undefined) return { name: self.name, cidr: self.cidr };
@@ -61,9 +61,8 @@ export class MeshCommands {
 
   /**
    * Returns a token. With `rotate`, all earlier ones become invalid.
-   * @error MESH_UNREACHABLE No host in the token answers on TCP port 2483. Open that port and UDP port 8475 there. A
-   * host behind 1:1 NAT or port forwarding needs the setting `mesh-address`, and then a new token. One direction is
-   * enough: if this cluster is reachable, run `weir mesh token` here and `weir mesh connect` there.
+   * @error MESH_UNREACHABLE No host in the token answers on TCP port 2483. Open it and UDP port 8475 there, or connect
+   * in the other direction. A host behind NAT needs `mesh-address`, and then a new token.
    */
   async token({ rotate }: { rotate: boolean }): Promise<api.MeshToken> {
     const { registry } = this.#options;
@@ -99,7 +98,7 @@ export class MeshCommands {
 
   /**
    * Removes a peer, also one that does not answer.
-   * @error MESH_PEER_NOT_FOUND This cluster is not connected with one of that name. `weir mesh status` lists them.
+   * @error MESH_PEER_NOT_FOUND This cluster is not connected with one of that name.
    */
   async disconnect(text: string): Promise<api.MeshDisconnection> {
     const { registry, started } = this.#options;
@@ -118,8 +117,7 @@ export class MeshCommands {
   }
 
   /**
-   * @error MESH_IN_USE `weir mesh init` changes the name or the range only of a cluster that has no connections and no
-   * mesh networks. The message lists the commands that remove them.
+   * @error MESH_IN_USE The name and the range cannot change while the cluster has connections or mesh networks.
    */
   async #requireUnused({ name, cidr }: MeshMember, peers: Registered['peers']): Promise<void> {
     const steps = [

@@ -150,8 +150,8 @@ function unreached(
 
 /**
  * Throws the other cluster's refusal, if the answer is one.
- * @error MESH_REFUSED A host of the other cluster has accepted the token, and has then failed, usually because its etcd
- * does not answer. See `weir status` and the agent's log there.
+ * @error MESH_REFUSED The other cluster has accepted the token and then failed, usually because its etcd does not
+ * answer.
  */
 function readPeer(answer: unknown, token: Token, link: Link): Omit<MeshPeer, 'index'> {
   const { name, cidr } = token;

@@ -11,7 +11,7 @@ interface Indexed {
 
 /**
  * Returns the first free index after the last one: packets and flows may still carry that of a former peer.
- * @error MESH_FULL A cluster can be connected with 126 others. Remove one with `weir mesh disconnect`.
+ * @error MESH_FULL A cluster can be connected with at most 126 others.
  */
 export function nextIndex({ self, peers }: Indexed): number {
   const last = self?.lastIndex ?? 0;

@@ -36,8 +36,7 @@ export function newSecret(): string {
 }
 
 /**
- * @error MESH_BUSY Another `weir mesh` command runs in this cluster or in the other one. Nothing has changed: try
- * again.
+ * @error MESH_BUSY Another `weir mesh` command runs in one of the clusters. Try again.
  */
 function busy(): HostError {
   return new HostError('MESH_BUSY', 'another `weir mesh` command is running', { hint: 'try again' });

@@ -109,9 +109,8 @@ function planHosts({ egress, localhost }: Egress): Pick<api.SandboxPlan, 'hosts'
 }
 
 /**
- * @error SANDBOX_OPEN `weir run` starts no container, because this host would not enforce its rules. The message names
- * the setting. With `scope: global` (Swarm), add `--network` with an attachable network that has a container on this
- * node.
+ * @error SANDBOX_OPEN `weir run` starts no container, because a setting of this host would leave its rules unenforced.
+ * In a swarm, it needs `--network`.
  */
 function requireEnforcement({ config, datapath }: Sources): void {
   const refusal = (state: string, hint: string): UserError =>

@@ -30,8 +30,8 @@ export function checkSecretsLabel(labels: Labels): void {
 
 /**
  * Returns the secrets of a label. Throws UserError if one is missing, has no header, or conflicts with another.
- * @error SECRET_UNUSABLE The container cannot get a secret of its label `weir.secrets`: the secret has no `--for` and
- * `--header`, or another one sets the same header for the same name.
+ * @error SECRET_UNUSABLE A secret of `weir.secrets` has no `--for` and `--header`, or another one sets the same header
+ * for the same name.
  */
 export function usableSecrets(names: readonly string[], secrets: Pick<Secrets, 'require'>): Secret[] {
   const found = names.map((name) => secrets.require(name));

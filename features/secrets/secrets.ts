@@ -125,8 +125,7 @@ export class Secrets {
   }
 
   /**
-   * @error SECRET_DAMAGED The file of a secret cannot be read, and weir does not overwrite it. Repair it and restart
-   * the agent, or delete the secret and set it again.
+   * @error SECRET_DAMAGED The file of a secret cannot be read, and weir does not overwrite it.
    */
   #damage(name: string): UserError {
     if (this.#folderProblem !== undefined)
@@ -146,8 +145,7 @@ function checkedName(name: string): string {
 }
 
 /**
- * @error SECRET_NOT_FOUND This host has no such secret. `weir secret list` shows its secrets; each host needs its own
- * `weir secret set`.
+ * @error SECRET_NOT_FOUND This host has no such secret. Each host needs its own `weir secret set`.
  */
 function notFound(name: string, hint: string): UserError {
   return new UserError('SECRET_NOT_FOUND', `no secret ${name} on this host`, { hint });

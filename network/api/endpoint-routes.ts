@@ -24,7 +24,7 @@ interface Sources extends EndpointSources {
 }
 
 /**
- * @error IDENTITY_NOT_FOUND This host has no identity with this number. `weir identity list` shows all identities.
+ * @error IDENTITY_NOT_FOUND This host has no identity with this number.
  */
 export function endpointRoutes(parts: Sources): Routes {
   const { endpoints } = parts;

@@ -19,8 +19,7 @@ interface Sources {
 }
 
 /**
- * @error SERVICE_NOT_FOUND No service has this name, or no service or published port has this number. `weir service
- * list` shows all.
+ * @error SERVICE_NOT_FOUND No service or published port has this name or number.
  */
 export function serviceRoutes(parts: Sources, audited: AuditedServiceChange): Routes {
   const { serviceCommands: commands, extensions } = parts;

@@ -5,8 +5,8 @@ import { lockFolder } from '../../base/kernel/index.ts';
 
 /**
  * Throws HostError DATAPATH_IN_USE if another process has the lock.
- * @error DATAPATH_IN_USE Another agent uses the datapath in this BPF file system (the setting `bpffs`). Run one agent
- * per host. Agents in separate network namespaces each need their own BPF file system.
+ * @error DATAPATH_IN_USE Another agent uses this BPF file system. Agents in separate network namespaces each need their
+ * own `bpffs`.
  */
 export function lockDatapath(folder: string): Disposable {
   mkdirSync(folder, { recursive: true });

@@ -403,9 +403,8 @@ export class Endpoints {
 
   /**
    * Returns the container; undefined if it is not found in time. Asking the runtime also names the network.
-   * @error LABELS_UNKNOWN weir cannot read the container's labels, so the container does not start: it would lack its
-   * rules. The message says what failed. [Other runtimes](cni.md) lists where weir looks. A `pre_start` hook of Compose
-   * needs the container of its service: run it with `docker compose up`.
+   * @error LABELS_UNKNOWN weir cannot [read the container's labels](cni.md), so it does not start. A `pre_start` hook
+   * of Compose works only with `docker compose up`.
    */
   async #find(endpoint: Endpoint, sandbox: string, isNamed: boolean): Promise<Container | undefined> {
     const { runtime, log } = this.#options;

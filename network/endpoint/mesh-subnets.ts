@@ -10,10 +10,9 @@ export interface MeshSubnetSources {
 
 /**
  * Throws UserError MESH_REQUIRED, MESH_SUBNET or POOL_OVERLAP.
- * @error MESH_REQUIRED A network with `-o weir.span=mesh` gets its subnets from the cluster's mesh range. Run `weir
- * mesh init NAME --cidr RANGE` first.
- * @error MESH_SUBNET A subnet of a mesh network is outside the cluster's mesh range. Leave out `--subnet`, or choose
- * one inside the range. If you gave none, another network was created at the same moment: repeat the command.
+ * @error MESH_REQUIRED `weir.span=mesh` needs the range that `weir mesh init` sets.
+ * @error MESH_SUBNET The subnet of a mesh network is outside the mesh range. Without `--subnet`, another network was
+ * created at the same moment: repeat the command.
  */
 export function requireMeshSubnets(
   { pools, isMesh }: { pools: readonly string[]; isMesh: boolean },

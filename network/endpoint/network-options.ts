@@ -26,7 +26,7 @@ const MAX_TRUSTED = 8;
 const DEVICE_NAME = /^[^\s/]{1,15}$/;
 
 /**
- * @error OPTION_INVALID The `-o` option has an invalid value. The message says which values are possible.
+ * @error OPTION_INVALID A [network option](labels.md#network-options) has an invalid value.
  */
 function invalidOption(name: string, value: unknown, right: string): UserError {
   return new UserError('OPTION_INVALID', `option ${name}: ${JSON.stringify(value)} is not possible`, {
@@ -144,8 +144,8 @@ export function isOwnOption(name: string): boolean {
 }
 
 /**
- * @error OPTION_UNKNOWN The `weir.…` option does not exist. The message lists the known ones. Options of other drivers
- * are accepted; `weir network list` shows those without effect.
+ * @error OPTION_UNKNOWN The `weir.…` option does not exist. Those of other drivers are accepted; `weir network list`
+ * shows which have no effect.
  */
 export function unknownOption(kind: 'network' | 'endpoint', name: string, hint: string): UserError {
   return new UserError('OPTION_UNKNOWN', `unknown ${kind} option ${JSON.stringify(name)}`, { hint });
@@ -203,8 +203,7 @@ export interface NetworkConditions {
 
 /**
  * Rejects with UserError if this host cannot have a network with these options.
- * @error NO_CLUSTER `-o weir.span=cluster` creates a network on all hosts of a cluster, but this host belongs to none.
- * Run `weir cluster init`, or join an existing one: see [Create a cluster](../guides/cluster.md).
+ * @error NO_CLUSTER `weir.span=cluster` needs a host that belongs to a [cluster](../guides/cluster.md).
  */
 export async function requireConditions(options: NetworkOptions, host: NetworkConditions): Promise<void> {
   if (options.policy !== undefined) checkPolicyTexts(options.policy, 'option', await host.presets?.());

@@ -165,8 +165,8 @@ export class Networks {
 
   /**
    * Returns a network. Throws UserError NETWORK_UNKNOWN.
-   * @error NETWORK_UNKNOWN Docker uses a network that weir does not know, because weir's state was lost. Remove the
-   * network and create it again. With CNI, `name` in the configuration must be that of a weir network.
+   * @error NETWORK_UNKNOWN weir's state was lost: remove the network and create it again. With CNI, `name` must be that
+   * of a weir network.
    */
   get(id: string): Network {
     const network = this.#byId.get(id);
@@ -296,9 +296,8 @@ export class Networks {
 
   /**
    * Returns why containers cannot join networks of Docker, or this one: another runtime's network has the name.
-   * @error NETWORK_EXISTS weir has a network with this name already, and containers of every runtime can join it. Use
-   * it, or choose another name. Docker does not ask weir about the name of a new network, so its containers get this
-   * error.
+   * @error NETWORK_EXISTS weir has a network with this name already. If Docker has created the second one, its
+   * containers get this error.
    */
   nameConflicts(id?: string): UserError[] {
     return [...this.#taken]

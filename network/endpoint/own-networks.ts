@@ -101,12 +101,11 @@ export class OwnNetworks {
 
   /**
    * Throws UserError NETWORK_IN_USE if a network of any runtime has endpoints that count.
-   * @error NETWORK_IN_USE `weir network delete` refuses a network that has containers, also stopped ones of Docker and
-   * those of other hosts. Or a cluster-wide network was removed on this host and created with other settings, as
-   * Compose does after a change of `driver_opts`, but other hosts have containers on it. weir has restored it with its
-   * former settings. Compose has stopped and disconnected the containers of this host: undo the change and run `docker
-   * compose up -d --force-recreate`. To apply the change, run `docker compose down` on all hosts first. An unrelated
-   * new cluster-wide network is refused too at that moment: repeat the command.
+   * @error NETWORK_IN_USE The network has containers, also stopped ones or those of other hosts, so it cannot be
+   * deleted or changed. If Compose has tried to change a cluster-wide network, weir has restored it, but this host's
+   * containers are stopped: undo the change and run `docker compose up -d --force-recreate`. To apply it, run `docker
+   * compose down` on all hosts first. An unrelated new cluster-wide network is refused too at that moment: repeat the
+   * command.
    */
   requireUnused(id: string, counts: (endpoint: EndpointView) => boolean = () => true): void {
     const members = this.#networkMembers(id).filter(counts);

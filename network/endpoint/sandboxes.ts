@@ -157,7 +157,7 @@ export function listSandboxes(endpoints: Endpoint[]): Set<string> {
 
 /**
  * Throws UserError TOO_MANY_NETWORKS if a container with these endpoints cannot join another network.
- * @error TOO_MANY_NETWORKS A container can join at most eight weir networks. Disconnect it from one first.
+ * @error TOO_MANY_NETWORKS A container can join at most eight weir networks.
  */
 export function requireSpace(endpoints: readonly Endpoint[]): void {
   if (endpoints.length < MAX_NETWORKS) return;

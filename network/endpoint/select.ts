@@ -25,8 +25,7 @@ function endpointMatchers(id: string): ((endpoint: api.Endpoint) => boolean)[] {
 /**
  * Returns all endpoints of one container, or a single endpoint. Throws UserError ENDPOINT_NOT_FOUND, or
  * ENDPOINT_AMBIGUOUS if `id` is the start of several container IDs.
- * @error ENDPOINT_NOT_FOUND No endpoint on this host has this number, container name or `prefix:value`. `weir endpoint
- * list` shows all endpoints. `weir policy trace` also looks on the other hosts: see `weir endpoint list --all-hosts`.
+ * @error ENDPOINT_NOT_FOUND No endpoint has this number or name. See `weir endpoint list --all-hosts`.
  */
 export function selectEndpoints(endpoints: api.Endpoint[], id: string): api.Endpoint[] {
   for (const matches of endpointMatchers(id)) {
@@ -62,8 +61,7 @@ export function selectIdentity(endpoints: api.Endpoint[], id: string): api.Ident
 }
 
 /**
- * @error ENDPOINT_AMBIGUOUS Several containers have an ID that starts like this, or the container has several endpoints
- * and the command needs one. Use one of the numbers in the message.
+ * @error ENDPOINT_AMBIGUOUS The text matches several containers or endpoints, and the command needs one.
  */
 function ambiguous(found: api.Endpoint[], id: string): UserError {
   const each = found.map((endpoint) => `${endpoint.id} (${endpoint.containerName} on ${endpoint.network})`);

@@ -11,8 +11,7 @@ const MAX_ITEMS = 64;
 const FORM = 'write addresses and CIDRs with commas between them, as in 10.0.0.100,10.244.1.0/24';
 
 /**
- * @error SOURCES_INVALID The label `weir.sources` of a container has a mistake. It contains addresses and CIDRs with
- * commas between them: see [containers that route](../guides/routers.md).
+ * @error SOURCES_INVALID The label [`weir.sources`](../guides/routers.md) has a mistake.
  */
 function invalid(problem: string, hint = FORM): UserError {
   return new UserError('SOURCES_INVALID', `label ${LABEL}: ${problem}`, { hint });

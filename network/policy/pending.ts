@@ -80,8 +80,8 @@ export class PendingChange {
 
   /**
    * Throws UserError POLICY_PENDING: a change without a rollback would either confirm the pending one, or be lost with it.
-   * @error POLICY_PENDING A change with `--rollback` waits for its confirmation. End it with `weir policy confirm` or
-   * `weir policy rollback`, or add `--rollback` to the new change too.
+   * @error POLICY_PENDING A change with `--rollback` waits for `weir policy confirm` or `weir policy rollback`. Until
+   * then, further changes need `--rollback` too.
    */
   async requireNone(current: PolicyState): Promise<void> {
     await this.follow(current);

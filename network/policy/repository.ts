@@ -191,7 +191,7 @@ export class PolicyRepository {
 
   /**
    * Deletes the rules that have all the labels. Throws UserError POLICY_NOT_FOUND if there is none.
-   * @error POLICY_NOT_FOUND No rule has all of these labels. `weir policy get` shows the rules with their labels.
+   * @error POLICY_NOT_FOUND No rule has all of these labels.
    */
   delete(which: { labels: string[] } | 'all', options: ChangeOptions = {}): Promise<Changed> {
     return this.#change((current) => {
@@ -295,8 +295,8 @@ export class PolicyRepository {
   /**
    * Writes the shared entry. Returns false if it has another revision. If the response is lost, reads the entry to find
    * out whether the write succeeded.
-   * @error OUTCOME_UNKNOWN etcd did not confirm a change of the policy, so it may take effect on all hosts or not. Look
-   * at `weir policy get` when etcd answers again, and repeat the change if it is not there.
+   * @error OUTCOME_UNKNOWN etcd did not confirm a change of the policy. When it answers again, repeat the change unless
+   * `weir policy get` shows it.
    */
   async #replace(shared: Store, next: PolicyState, revision: number): Promise<boolean> {
     try {

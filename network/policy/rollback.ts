@@ -121,8 +121,7 @@ function restored(current: PolicyState, { previous }: Kept): PolicyState {
 }
 
 /**
- * @error POLICY_NOT_PENDING No change waits for `weir policy confirm`: it is confirmed already, or its time was over
- * and it has been [rolled back](host-firewall.md#rollback). `weir policy get` shows the rules in force.
+ * @error POLICY_NOT_PENDING The change is confirmed already, or has been [rolled back](host-firewall.md#rollback).
  */
 function notPending(message: string): UserError {
   return new UserError('POLICY_NOT_PENDING', message, { hint: '`weir policy get` shows the rules in force' });

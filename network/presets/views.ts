@@ -44,8 +44,7 @@ function presetView({ presets }: Sources, preset: Preset, users: Users): api.Pre
 }
 
 /**
- * @error PRESET_NOT_FOUND This host has no such [preset](presets.md). `weir preset list` shows its presets; each host
- * needs its own copy of your files.
+ * @error PRESET_NOT_FOUND This host has no such [preset](presets.md). Each host needs its own copy of your files.
  */
 export function presetRoutes(parts: Sources): Routes {
   const { presets } = parts;

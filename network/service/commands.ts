@@ -34,8 +34,7 @@ export class ServiceCommands {
   }
 
   /**
-   * @error SERVICE_EXISTS A service with this name and port exists on the network with other settings. Change it with
-   * `weir service update`.
+   * @error SERVICE_EXISTS The service has this port with other settings. Use `weir service update`.
    */
   async #create(spec: api.ServiceSpec): Promise<ServiceView[]> {
     if (spec.network === undefined)
@@ -95,9 +94,8 @@ export class ServiceCommands {
   }
 
   /**
-   * @error SERVICE_IN_USE Labels of running containers declare the service, so it cannot be deleted. Stop these
-   * containers first. Change a service of Docker Swarm with `docker service`, and one of Kubernetes with `kubectl`.
-   * Remove a service that only [another cluster](mesh.md#services) declares in that cluster.
+   * @error SERVICE_IN_USE Labels of running containers, Swarm, Kubernetes or [another cluster](mesh.md#services)
+   * declare the service. Change or remove it there.
    */
   async #delete(name: string, where: { network?: string; port?: number }): Promise<api.Deletion> {
     const ports = this.#find(name, where);

@@ -23,8 +23,7 @@ export class Source {
 
   /**
    * Creates a one-line error with the position and path.
-   * @error POLICY_INVALID The policy file is invalid. The message says `file:line:column: path: what is wrong; what
-   * would be right`. Nothing was imported.
+   * @error POLICY_INVALID A [policy file](policy.md) is invalid. Nothing was imported.
    */
   error(offset: number, path: string, text: string): UserError {
     const { line, col } = this.lines.linePos(offset);

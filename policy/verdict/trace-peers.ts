@@ -130,8 +130,7 @@ export function bothElsewhere(): UserError {
 }
 
 /**
- * @error TRACE_INVALID The source, destination or request of `weir policy trace` is invalid. The message says why.
- * Labels with the source `reserved:` or `cidr:` cannot be combined with others.
+ * @error TRACE_INVALID The source, destination or request of `weir policy trace` is invalid.
  */
 function invalid(problem: string, hint: string): UserError {
   return new UserError('TRACE_INVALID', `trace: ${problem}`, { hint });

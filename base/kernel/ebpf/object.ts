@@ -72,9 +72,8 @@ function differences(wanted: Omit<MapShape, 'name'>, pinned: MapShape): string[]
 /**
  * Checks that a pinned map has the same shape and layout. libbpf only returns EINVAL for other sizes, and ignores a
  * different order of fields.
- * @error MAP_INCOMPATIBLE A pinned BPF map has another layout than this version needs. The message lists the
- * differences. The agent normally migrates such maps by itself, so please [report](../troubleshooting.md#report-a-bug)
- * this error.
+ * @error MAP_INCOMPATIBLE A pinned BPF map has a layout that the agent has not migrated. Please
+ * [report](../troubleshooting.md#report-a-bug) it.
  */
 function checkPinned(object: Pointer, map: Pointer, [name, path]: [string, string]): void {
   const fd = openPinned(path, 'map');

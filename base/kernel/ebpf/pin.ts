@@ -29,8 +29,7 @@ export function pinObject(fd: number, path: string): void {
 
 /**
  * Opens a pinned object. Returns undefined if there is no pin. Throws HostError if it is of another kind.
- * @error PIN_OF_ANOTHER_KIND A file in weir's folder of the BPF file system has an unexpected type, for example a
- * program instead of a map. Remove this file.
+ * @error PIN_OF_ANOTHER_KIND A file in weir's folder of the BPF file system has an unexpected type. Remove it.
  */
 export function openPinned(path: string, kind: PinnedKind): number | undefined {
   const fd = libbpf().bpf_obj_get(path);

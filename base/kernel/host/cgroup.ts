@@ -51,8 +51,8 @@ function mounts(): string[] {
 
 /**
  * Opens the root cgroup through a temporary mount.
- * @error CGROUP_NOT_ROOT The host cannot reach published ports by its own addresses, because the agent cannot see the
- * host's control groups. Run the agent in the host's cgroup namespace. Other machines and containers reach the ports.
+ * @error CGROUP_NOT_ROOT The agent does not run in the host's cgroup namespace, so the host cannot reach its own
+ * published ports. Other machines and containers reach them.
  */
 function openByMount(): number {
   const at = mkdtempSync(join(tmpdir(), 'weir-cgroup-'));

@@ -28,7 +28,7 @@ function running(): HostFacts {
 }
 
 /**
- * @error NOT_ROOT Run the agent as root. It loads BPF programs and configures network interfaces.
+ * @error NOT_ROOT Run the agent as root.
  */
 function requireRoot({ userId }: HostFacts): void {
   if (userId === 0) return;
@@ -48,8 +48,7 @@ function requireKernel({ kernel }: HostFacts): void {
 }
 
 /**
- * @error NO_BPF BPF is not available on this host, or this process may not use it. If the agent runs in a container,
- * start the container with `--privileged`.
+ * @error NO_BPF BPF is not available to this process. An agent in a container needs `--privileged`.
  */
 function requireBpf(): void {
   libbpf();
@@ -74,8 +73,7 @@ function requireBpf(): void {
 /**
  * Throws if the kernel lacks a BPF feature. It ignores inconclusive tests: if such a feature is missing, loading the
  * programs fails.
- * @error BPF_FEATURE_MISSING The kernel lacks a BPF feature that weir needs. The message names the feature and the
- * Linux release that introduced it.
+ * @error BPF_FEATURE_MISSING The kernel lacks a BPF feature that weir needs.
  */
 function requireFeatures(): void {
   const lacking = probeHost().filter((probe) => probe.required && probe.conclusive && !probe.present);
@@ -94,8 +92,8 @@ function isBpffs(path: string): boolean {
 /**
  * Mounts a bpffs if `path` is not in one. Not in a container, where the new mount and the pins in it would be deleted
  * with the container: there the host must have a bpffs.
- * @error BPFFS_MISSING No BPF file system is mounted, and the agent could not mount one. Run `mount -t bpf bpf
- * /sys/fs/bpf` on the host. The managed plugin cannot mount it by itself.
+ * @error BPFFS_MISSING The agent cannot mount a BPF file system. Run `mount -t bpf bpf /sys/fs/bpf` on the host; the
+ * managed plugin never does.
  */
 export function requireBpffs(path: string, contained = isContained()): void {
   if (isBpffs(path)) return;

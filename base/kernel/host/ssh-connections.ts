@@ -73,10 +73,9 @@ export function isToItself({ client, server }: SshConnection): boolean {
 /**
  * Returns the error HOST_LOCKOUT. `change` is the subject of its message, such as "the block of 192.0.2.0/24". A
  * connection with `host` leads to that other host.
- * @error HOST_LOCKOUT The change would cut the open SSH connection that the message names, so nothing was changed.
- * Allow that client, or add `--force` if it should lose its access. See [Protection against
- * lock-out](host-firewall.md#protection-against-lock-out). `weir block add` also refuses [what is never
- * blocked](block.md#what-is-never-blocked).
+ * @error HOST_LOCKOUT The change would [cut an open SSH connection](host-firewall.md#protection-against-lock-out), or
+ * block [what is never blocked](block.md#what-is-never-blocked). Nothing was changed. Add `--force` if that SSH client
+ * should lose its access.
  */
 export function lockoutError(
   change: string,

@@ -68,8 +68,8 @@ async function create(file: string, database: Low<State>): Promise<void> {
 }
 
 /**
- * @error STORE_WRITE The store could not be written, usually because the disk is full. Nothing was changed. Free some
- * space and try again. In a cluster, the cause can also be [a full database of etcd](cluster.md#a-full-database).
+ * @error STORE_WRITE The store cannot be written, usually because the disk or [etcd's
+ * database](cluster.md#a-full-database) is full. Nothing was changed.
  */
 function writeError(file: string, cause: unknown): HostError {
   return new HostError('STORE_WRITE', `write store ${file}`, {

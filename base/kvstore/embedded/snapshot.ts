@@ -21,9 +21,8 @@ const VERSION = 1;
 
 /**
  * Returns the error for a damaged or missing file.
- * @error STORE_CORRUPT The store's file or its journal is damaged or missing, and weir does not start with incomplete
- * data. Restore a backup of both files. Or move both away to start with an empty store, and create the Docker networks
- * again.
+ * @error STORE_CORRUPT The store's file or journal is damaged or missing, so the agent does not start. Restore both
+ * from a backup, or move both away and create the networks again.
  */
 export function corrupt(file: string, why: string, cause?: unknown): HostError {
   return new HostError('STORE_CORRUPT', `read store ${file}: ${why}`, {
@@ -48,7 +47,7 @@ export class SnapshotAdapter implements Adapter<State> {
 
   /**
    * Returns null if there is no file. Rejects with STORE_CORRUPT, STORE_VERSION or STORE_UNREADABLE.
-   * @error STORE_UNREADABLE The store's file cannot be read. The message contains the reason.
+   * @error STORE_UNREADABLE The store's file cannot be read.
    */
   async read(): Promise<State | null> {
     await removeStaleTemporaries(this.#file);

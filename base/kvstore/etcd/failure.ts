@@ -30,11 +30,9 @@ export function isUnanswered(error: unknown): boolean {
 
 /**
  * Returns UserError ENTRY_TOO_LARGE, or HostError STORE_WRITE or STORE_UNREACHABLE.
- * @error ENTRY_TOO_LARGE The policy is larger than etcd accepts, 1.5 MB by default. Nothing has changed. Shorten the
- * policy or, with your own etcd, start its members with a larger `--max-request-bytes`.
- * @error STORE_UNREACHABLE etcd does not answer, so the policy of the cluster cannot be changed. The current policy
- * stays in force. `weir cluster status` shows whether etcd has its quorum, and which members this host does not reach.
- * See [Operate a cluster](../guides/operate-cluster.md).
+ * @error ENTRY_TOO_LARGE The policy is larger than etcd accepts, 1.5 MB by default. Nothing was changed.
+ * @error STORE_UNREACHABLE etcd does not answer, so the policy stays in force but cannot change. See `weir cluster
+ * status` and [Operate a cluster](../guides/operate-cluster.md).
  */
 export function storeError(what: string, urls: readonly string[], error: unknown): Error {
   const cause = new Error(describeError(error));

@@ -287,8 +287,8 @@ function taken(request: AttachRequest): UserError {
 
 /**
  * Identifies the network namespace of a container. Throws UserError NAMESPACE_INVALID.
- * @error NAMESPACE_INVALID The path is no network namespace of a container, or the agent does not see it. The runtime
- * must run as root, and share its mounts and processes with the agent. Rootless runtimes are not supported.
+ * @error NAMESPACE_INVALID The agent does not see a container's network namespace at this path. The runtime must run as
+ * root, and share its mounts and processes with the agent.
  */
 export function containerNamespace(path: string): AttachmentRecord['namespace'] {
   let inode: number;

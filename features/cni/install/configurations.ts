@@ -88,8 +88,8 @@ export function networkOfName(path: string): string {
 }
 
 /**
- * @error CNI_FILE_CONFLICT `weir cni install` would replace a file that is not weir's, define a network twice, or
- * change the default network without `--default`. It has changed nothing. The message names the file.
+ * @error CNI_FILE_CONFLICT `weir cni install` would replace a foreign file, define a network twice, or change the
+ * default network without `--default`. Nothing was changed.
  */
 function requireFree({ network, path }: Placement, foreign: readonly string[]): void {
   const other = foreign.find((each) => each === path || networkIn(each) === network);

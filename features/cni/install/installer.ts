@@ -103,8 +103,8 @@ export class Installer {
   }
 
   /**
-   * @error CNI_FILE_UNWRITABLE The agent cannot write a file of `weir cni install`, for example on a read-only `/usr`.
-   * Choose other folders with `--bin-dir`, `--netavark-dir` and `--conf-dir`, and configure the runtime to read them.
+   * @error CNI_FILE_UNWRITABLE `weir cni install` cannot write a file, as on a read-only `/usr`. If you choose other
+   * folders, configure the runtime to read them.
    */
   #change<T>(work: (files: InstalledFiles) => Promise<T>): Promise<T> {
     return this.#changes.run('', async () => {
@@ -120,8 +120,8 @@ export class Installer {
   }
 
   /**
-   * @error CNI_NOT_INSTALLABLE The plugin for CNI and Podman needs an agent on the host with the default `run-dir`.
-   * Docker's managed plugin cannot serve it.
+   * @error CNI_NOT_INSTALLABLE The plugin for CNI and Podman needs an agent with the default `run-dir`, and not the
+   * managed plugin.
    */
   #requirePossible(networks: readonly string[]): void {
     const { isManagedPlugin, runDir, hasNetwork } = this.#options;

@@ -39,10 +39,8 @@ export async function findWorkload(
 
 /**
  * Throws for Podman 4, which sends the container's name as that of a pod.
- * @error CNI_UNSUPPORTED weir allocates addresses itself and limits no rates. Remove `ipam` or the capability
- * `bandwidth` from the configuration. With Podman, leave out the [setting of the network](cni.md#podman) that the
- * message names. Pods on a host that is no [node of Kubernetes](kubernetes.md), and Podman with CNI (version 4), get
- * this error too: weir cannot read their labels.
+ * @error CNI_UNSUPPORTED weir does not support `ipam` or `bandwidth` in the configuration, some [settings of Podman's
+ * networks](cni.md#podman), Podman with CNI (version 4), or pods on a host that is no [node](kubernetes.md).
  */
 function refuseUnsupported({ args }: CniRequest): void {
   if (args.has('K8S_POD_NAME'))

@@ -7,9 +7,8 @@ import type { PodmanStore, StoredContainer } from './store.ts';
 
 /**
  * Rejects with UserError LABELS_UNKNOWN, LABELS_CONFLICT or LABELS_OF_MEMBER.
- * @error LABELS_OF_MEMBER A container in a pod has one of weir's labels that the pod lacks. All of them share one
- * interface, so a label cannot apply to one container alone. Create the pod with the label, or the container outside of
- * it.
+ * @error LABELS_OF_MEMBER A container has one of weir's labels that its pod lacks. They share one interface, so give
+ * the label to the pod.
  */
 export async function readWorkload(
   store: PodmanStore,

@@ -72,7 +72,7 @@ export class Field {
   }
 
   /**
-   * @error CNI_CONFIG A value in the call's JSON is missing or has the wrong type. The message has its path.
+   * @error CNI_CONFIG A value in the call's JSON is missing or has the wrong type.
    */
   invalid(right: string): UserError {
     const given = this.value === undefined ? 'is missing' : `is ${JSON.stringify(this.value).slice(0, 80)}`;

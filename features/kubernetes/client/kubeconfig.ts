@@ -17,8 +17,8 @@ type Section = Partial<Record<string, unknown>>;
 
 /**
  * Reads the files that it names too, so call it again for a renewed token. Throws UserError KUBECONFIG_INVALID.
- * @error KUBECONFIG_INVALID weir cannot use the address of the API server or the credentials for it. It needs
- * `https://`, an authority that it can verify, and a token or a client certificate.
+ * @error KUBECONFIG_INVALID weir needs the API server's `https://` address, an authority that it can verify, and a
+ * token or a client certificate.
  */
 export function readKubeconfig(path: string): Credentials {
   try {

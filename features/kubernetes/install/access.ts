@@ -57,9 +57,8 @@ async function ask<T>(credentials: Credentials, path: string, body?: object): Pr
 }
 
 /**
- * @error KUBERNETES_FORBIDDEN The credentials of `weir kubernetes install` are not accepted, or lack a permission.
- * Apply the objects that the command prints, and use the token of their service account: see
- * [Installation](kubernetes.md#installation).
+ * @error KUBERNETES_FORBIDDEN The credentials of [`weir kubernetes install`](kubernetes.md#installation) are not
+ * accepted, or lack a permission.
  */
 async function leastCredentials(given: Credentials, role: Role): Promise<Credentials> {
   const name = `${ACCOUNT_NAMESPACE}/${ACCOUNTS[role]}`;
@@ -101,7 +100,7 @@ async function requirePermissions(credentials: Credentials, role: Role): Promise
 
 /**
  * @error KUBERNETES_UNREACHABLE The API server does not answer, its certificate does not fit, or its address is a
- * ClusterIP. weir itself serves ClusterIPs, so it needs the address that `kubectl cluster-info` shows.
+ * ClusterIP.
  */
 function isClusterIp({ origin }: URL): UserError {
   return new UserError(

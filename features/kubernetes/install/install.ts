@@ -74,9 +74,7 @@ export async function install(
 
 /**
  * Throws if the host would become another node, because its pods would lose their policy.
- * @error KUBERNETES_NODE_NAME The name of `weir kubernetes install` is not that of this host's node, so the agent would
- * see other pods than kubelet starts. Start kubelet first, and give the name that `kubectl get nodes` shows with
- * `--node-name`.
+ * @error KUBERNETES_NODE_NAME The name of `weir kubernetes install` is not that of this host in `kubectl get nodes`.
  */
 function requireSameNode(before: string | undefined, now: string | undefined): void {
   if (before !== undefined && before !== now)

@@ -244,7 +244,7 @@ function tooMany({ containerName }: RunningContainer): UserError {
 }
 
 /**
- * @error ALLOW_NOT_FOUND The container has no such allow. `weir allow --list CONTAINER` shows how each one is written.
+ * @error ALLOW_NOT_FOUND The container has no such [allow](allow.md).
  */
 function notFound({ containerName }: RunningContainer, item: string): UserError {
   return new UserError('ALLOW_NOT_FOUND', `${containerName} has no allow ${JSON.stringify(item)}`, {

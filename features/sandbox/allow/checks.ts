@@ -43,8 +43,7 @@ interface Sources extends EdgeSources {
 
 /**
  * @error ALLOW_REFUSED [`weir allow`](allow.md) has changed nothing: the rule has a likely mistake, the container has
- * no egress rules or too many allows, `policy-labels` is off, or the command ran in a container. The message says
- * which.
+ * no egress rules or too many allows, `policy-labels` is off, or the command ran in a container.
  */
 function refused(message: string, hint: string): UserError {
   return new UserError('ALLOW_REFUSED', message, { hint });

@@ -150,9 +150,8 @@ export class Authority {
   }
 
   /**
-   * @error AUTHORITY_FAILED The CA (certificate authority) for TLS interception cannot be read or stored, or its bundle
-   * cannot be written. If the disk is full, free some space: the agent tries again every ten seconds. If the file is
-   * damaged, `weir ca rotate` creates a new CA; then restart the containers that use it.
+   * @error AUTHORITY_FAILED The CA for TLS interception cannot be read or stored; the agent retries every ten seconds.
+   * If its file is damaged, run `weir ca rotate`, and restart the containers that use it.
    */
   #required(): { root: Root; sites: SiteCertificates } {
     if (this.#current !== undefined) return this.#current;

@@ -15,8 +15,7 @@ interface Sources {
 
 /**
  * Throws UserError CLUSTER_NOT_FOUND.
- * @error CLUSTER_NOT_FOUND This host belongs to no cluster. `weir cluster init` creates one, and `weir cluster join`
- * joins one: see [Create a cluster](../guides/cluster.md).
+ * @error CLUSTER_NOT_FOUND This host belongs to no [cluster](../guides/cluster.md).
  */
 export function requireCluster({ cluster }: Pick<Sources, 'cluster'>): Cluster {
   if (cluster !== undefined) return cluster;

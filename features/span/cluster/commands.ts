@@ -267,9 +267,8 @@ export class ClusterCommands {
   /**
    * Evicts another host that cannot leave itself. If it starts again, it leaves the cluster. Can be repeated after a
    * failure.
-   * @error NODE_IS_LOCAL `weir cluster evict` removes other hosts. To remove this one, use `weir cluster leave`.
-   * @error NODE_NOT_FOUND The cluster has no host of this name. `weir node list` shows those that run. Their names come
-   * from the setting `node-name`.
+   * @error NODE_IS_LOCAL A host cannot evict itself. Use `weir cluster leave`.
+   * @error NODE_NOT_FOUND The cluster has no host with this `node-name`.
    */
   async evict(name: string): Promise<api.Eviction> {
     const { config, managed } = this.#parts;
@@ -376,8 +375,7 @@ export class ClusterCommands {
 
   /**
    * Removes a member of etcd. Rejects with UserError CLUSTER_NEEDS_HOST if no other one has the data.
-   * @error CLUSTER_NEEDS_HOST This host cannot leave, because it runs the only etcd member. Let the other hosts leave
-   * first, or add hosts until there are three members.
+   * @error CLUSTER_NEEDS_HOST This host cannot leave while it runs the only etcd member for other hosts.
    */
   async #removeMember(etcd: EtcdMembership, { id, name }: EtcdMember): Promise<void> {
     const others = (await etcd.list()).filter((other) => other.id !== id && !other.isLearner);
@@ -416,8 +414,7 @@ export class ClusterCommands {
   }
 
   /**
-   * @error CLUSTER_NOT_MANAGED This command is for clusters that `weir cluster init` has created. This host belongs to
-   * none, or uses [your own etcd](cluster.md#with-your-own-etcd).
+   * @error CLUSTER_NOT_MANAGED This host belongs to no cluster, or uses [your own etcd](cluster.md#with-your-own-etcd).
    */
   #membership(): Membership {
     const { membership } = this.#parts.managed;

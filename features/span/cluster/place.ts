@@ -19,8 +19,8 @@ interface Wishes {
 
 /**
  * Throws NO_ADDRESS if this host has none, or not the given one.
- * @error NO_ADDRESS This host has no address that other hosts could reach, or not the one given with `--address`. `ip
- * address` lists its addresses. If the setting `node-address` has one, `--address` must be the same.
+ * @error NO_ADDRESS This host has no address that others could reach, or `--address` is not its own or differs from
+ * `node-address`.
  */
 export function choosePlace(parts: Sources, { address: given, source }: Wishes): Place {
   const leading = source !== undefined && hasAddress(parts, source) ? source : undefined;

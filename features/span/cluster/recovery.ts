@@ -37,8 +37,7 @@ const ASKED = 3;
 
 /**
  * Rejects with UserError CLUSTER_WORKS if this or another host can use etcd, or if another host has recovered the cluster.
- * @error CLUSTER_WORKS `weir cluster recover` is for a cluster whose etcd has lost its quorum. This one still works. If
- * only this host cannot reach etcd, `weir status` names the port. To remove a lost host, use `weir cluster evict`.
+ * @error CLUSTER_WORKS `weir cluster recover` is only for a cluster whose etcd has lost its quorum.
  */
 export async function requireLost({ cluster, hosts, managed }: Sources): Promise<void> {
   const pair = managed.ownPair();

@@ -55,8 +55,7 @@ export function advanced({ phase, step, generations }: Setting): Setting | undef
 
 /**
  * Returns the setting after a command, or undefined if it changes nothing. Throws UserError ENCRYPTION_NOT_ON.
- * @error ENCRYPTION_NOT_ON Keys can only be rotated while encryption is on. `weir cluster encryption status` shows
- * which hosts a change waits for.
+ * @error ENCRYPTION_NOT_ON Keys can be rotated only while encryption is on for all hosts.
  */
 export function commanded({ phase, step, generations }: Setting, command: Command): Setting | undefined {
   const isWanted = ['starting', 'on', 'rotating'].includes(phase);

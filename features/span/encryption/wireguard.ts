@@ -41,10 +41,9 @@ function searchPath(): string {
 
 /**
  * Resolves to the output of a program. Errors never contain it, because that of `wg` has the private key.
- * @error NO_WIREGUARD A host cannot [encrypt](../guides/encryption.md); the message names it and the reason. Each host
- * needs a version of weir that can encrypt, the package `wireguard-tools`, and `wireguard-go` if its kernel has no
- * WireGuard. `weir cluster encryption on` asks all hosts on TCP port 2482: start those that do not answer, or remove
- * them with `weir cluster evict`.
+ * @error NO_WIREGUARD To [encrypt](../guides/encryption.md), each host needs a version of weir that can,
+ * `wireguard-tools`, and `wireguard-go` if its kernel has no WireGuard. Start or evict hosts that do not answer on TCP
+ * port 2482.
  */
 function run(program: keyof typeof PACKAGES, args: readonly string[], input?: number): Promise<string> {
   // wireguard-go continues in the background, and must not get the signals of the agent's terminal

@@ -441,8 +441,7 @@ export class EndpointTable {
   /**
    * Returns a small number that was not used recently, so that late events of a removed endpoint are not attributed
    * to a new one.
-   * @error TOO_MANY_ENDPOINTS This host has reached the limit of 4,000 endpoints. A container has one on each of its
-   * weir networks. Stop some containers.
+   * @error TOO_MANY_ENDPOINTS This host has 4,000 endpoints. A container has one on each of its weir networks.
    */
   #nextId(): number {
     if (this.#ids.size >= MAX_ENDPOINTS) {

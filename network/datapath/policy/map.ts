@@ -39,9 +39,9 @@ export class PolicyTooLargeError extends UserError {
   readonly mapSize: number;
 
   /**
-   * @error POLICY_TOO_LARGE The policy needs more entries than the BPF map has space for. The previous policy stays in
-   * force. Use ranges of ports or addresses instead of single ones. [Other clusters](mesh.md#policy) get at most half
-   * of the map; beyond that, their further containers are not reachable.
+   * @error POLICY_TOO_LARGE The policy does not fit into its BPF map, so the previous one stays in force. Use ranges of
+   * ports and addresses. [Other clusters](mesh.md#policy) get half of the map; their further containers are not
+   * reachable.
    */
   constructor(size: number, capacity: number) {
     super(

@@ -112,8 +112,8 @@ export class BackendNumbers {
 
   /**
    * The numbers of removed backends are used again as late as possible, because old connections still have them.
-   * @error BACKENDS_EXHAUSTED The ports of all services have 65,535 backends together. A backend counts for each port
-   * that leads to it. The changed port keeps its former backends. Remove services, ports or backends.
+   * @error BACKENDS_EXHAUSTED The ports of all services have 65,535 backends together. The changed port keeps its
+   * former ones.
    */
   #free(): number {
     while (this.#used.size < LAST_NUMBER) {

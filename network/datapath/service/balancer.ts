@@ -290,8 +290,8 @@ export class Balancer {
   }
 
   /**
-   * @error SERVICE_ROUTING Node ports and external addresses of Kubernetes need netfilter, which `host-routing: direct`
-   * bypasses. The Service's ClusterIP works. Start the agent with `host-routing: auto`.
+   * @error SERVICE_ROUTING Node ports and external addresses of Kubernetes do not work with `host-routing: direct`. The
+   * ClusterIP does.
    */
   #requireAccepted(port: BalancedPort, places: readonly Place[]): void {
     if (this.#options.skipsStack && port.isKubernetes && places.some(({ kind }) => kind !== 'own'))

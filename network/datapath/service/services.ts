@@ -266,9 +266,8 @@ export class Services {
   }
 
   /**
-   * @error PORT_IN_USE The port of `-p`, of the label `weir.publish` or of `weir service --publish` is already
-   * published for another container or service, or a process on the host uses it. The message names it. Choose another
-   * port, or omit the host's port and let weir choose one.
+   * @error PORT_IN_USE Another container, a service or a process of the host has the port. Choose another one, or omit
+   * the host's port.
    */
   #choose(key: string, request: PortRequest): Entry[] {
     const { hostAddress: address, port: own } = request;
@@ -299,9 +298,8 @@ export class Services {
 
   /**
    * Chooses one port number for both families.
-   * @error PORTS_EXHAUSTED No free port is left in `net.ipv4.ip_local_port_range` for a `-p` without a host port. Or
-   * the agent has reached its limit of open files, because each published port needs two: raise `LimitNOFILE=` in its
-   * systemd unit.
+   * @error PORTS_EXHAUSTED `net.ipv4.ip_local_port_range` has no free port, or the agent has reached `LimitNOFILE=`:
+   * each published port needs two files.
    */
   #chooseAny(key: string, request: PortRequest, places: Place[]): Entry[] {
     const { first, last } = this.#options.range();
@@ -461,9 +459,7 @@ interface Place {
 
 /**
  * An IPv6 address of the host leads to the endpoint's IPv4 address where it has no other.
- * @error PORT_FAMILY `-p` names an IPv4 address of the host, but the container has only IPv6. Use an IPv6 address, or
- * none to publish on all IPv6 addresses of the host. With `weir.publish`, the network lacks the family of the range or
- * address.
+ * @error PORT_FAMILY The container has no address of the family that `-p` or `weir.publish` names.
  */
 function ownerPlaces({ addresses }: PortOwner, request: PortRequest, hasIpv6: boolean): Place[] {
   const { hostAddress, port, isHeld } = request;
