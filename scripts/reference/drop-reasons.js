@@ -19,7 +19,7 @@ const entries = [...source.matchAll(ENTRY)].map(([, comment, number]) => {
     number: Number(number),
     name,
     text,
-    blocks: [`### ${text} (${number})`, `Name: \`${name}\``, ...others],
+    blocks: [`### ${text} (${number})`, `\`${name}\`: ${others[0]}`, ...others.slice(1)],
   };
 });
 

@@ -52,7 +52,8 @@ function rowsOf(path) {
       /(?<=\()[A-Z_]+(?=\))/g,
       (code) => `[${code}](errors.md#${code.toLowerCase()})`,
     );
-    return [topic, what, format(valueOf(line, source), what), linked, setting ? `\`${setting}\`` : ''];
+    const value = format(valueOf(line, source), what);
+    return [topic, what, setting ? `${value} (\`${setting}\`)` : value, linked];
   });
 }
 
@@ -71,10 +72,13 @@ const rows = files.filter((path) => /\.(ts|h)$/.test(path)).flatMap(rowsOf);
 const pages = files.filter((path) => path.endsWith('.md') && path !== 'docs/reference/limits.md');
 
 export const blocks = [
-  table(
-    ['topic', 'what', 'limit', 'at the limit', 'setting'],
-    rows.toSorted(([a], [b]) => TOPICS.indexOf(a) - TOPICS.indexOf(b)),
-  ),
+  ...TOPICS.flatMap((topic) => [
+    `## ${topic[0].toUpperCase()}${topic.slice(1)}`,
+    table(
+      ['what', 'limit', 'at the limit'],
+      rows.filter(([each]) => each === topic).map(([, ...cells]) => cells),
+    ),
+  ]),
   '## What features cannot do',
   pages.flatMap(linksOf).join('\n'),
 ];

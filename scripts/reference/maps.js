@@ -11,10 +11,16 @@ function listMaps(path) {
     const [purpose, writer, lifetime] = unwrap(tag).split(' | ');
     if (lifetime === undefined)
       throw new Error(`${path}: ${name} needs a @map: see scripts/reference/maps.js`);
-    return [`\`${name}\``, purpose, writer, fields.includes('_LRU_') ? `${lifetime}, LRU` : lifetime];
+    return [writer, `\`${name}\``, purpose, fields.includes('_LRU_') ? `${lifetime}, LRU` : lifetime];
   });
 }
 
 const rows = files.filter((path) => /^bpf\/.*\.[ch]$/.test(path)).flatMap(listMaps);
 
-export const blocks = [table(['map', 'purpose', 'writer', 'lifetime'], rows)];
+export const blocks = [...new Set(rows.map(([writer]) => writer))].flatMap((writer) => [
+  `## Writer: ${writer}`,
+  table(
+    ['map', 'purpose', 'lifetime'],
+    rows.filter(([each]) => each === writer).map(([, ...cells]) => cells),
+  ),
+]);

@@ -1,6 +1,6 @@
 // docs/reference/settings.md, from the tables that agent/config/settings.ts lists.
 /* oxlint-disable no-restricted-imports -- reads the compiled files, which no index exports */
-import { settingFlag, SETTINGS, TOPICS, settingVariable } from '../../dist/agent/config/settings.js';
+import { settingFlag, SETTINGS, TOPICS } from '../../dist/agent/config/settings.js';
 import { sentence } from '../help-pages.js';
 import { plain, table } from './markdown.js';
 
@@ -28,15 +28,10 @@ function meaningOf({ help }) {
 function row([name, setting]) {
   const key = settingFlag(name);
   const value = setting.placeholder.replace(/^\[(.*)\]$/, '<$1>');
-  return [
-    `\`${key}: ${value}\``,
-    defaultOf(name, setting),
-    meaningOf(setting),
-    `\`--${key}\`, \`${settingVariable(key)}\``,
-  ];
+  return [`\`${key}: ${value}\``, defaultOf(name, setting), meaningOf(setting)];
 }
 
 export const blocks = Object.entries(TOPICS).flatMap(([topic, settings]) => [
   `## ${topic}`,
-  table(['key in weir.yaml', 'default', 'meaning', 'flag, variable'], Object.entries(settings).map(row)),
+  table(['key', 'default', 'meaning'], Object.entries(settings).map(row)),
 ]);
