@@ -1,6 +1,6 @@
 /**
  * Compares how fast weir's XDP program and a set of nftables drop packets of 100,000 blocked addresses. Each has a veth that
- * gets frames as a network card does, in a thread whose CPU time is measured.
+ * gets frames as a network card does, in a thread whose CPU time is measured. Bursts begin with cold caches.
  */
 import { join } from 'node:path';
 import type { api } from '../base/core/index.ts';

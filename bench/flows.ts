@@ -1,6 +1,7 @@
 /**
  * Measures what the agent needs to record the flows of a client that opens connections at a fixed rate. The ports are
  * allowed but closed: with a server, one CPU would not reach the rate. The agent needs a CPU of its own.
+ * Similar flows share their names and cost less, so the client connects to few ports and then to many.
  */
 import { readFileSync } from 'node:fs';
 import type { api } from '../base/core/index.ts';
