@@ -17,6 +17,7 @@ import type { HostProblems } from './host-problems.ts';
 import { containerRoutes, isOwnRoute, removeFormerRoutes, RESERVING_METRIC } from './own-routes.ts';
 
 export const HOST_DEVICE = 'weir0';
+/** Replies of a container on several networks, and replies to redirected clients, enter the host's stack here. */
 const FORWARDING = { forwarding: '1', accept_local: '1', rp_filter: '2' };
 const NO_IPV6 = `net.ipv6.conf.${HOST_DEVICE}.disable_ipv6`;
 
