@@ -1,4 +1,5 @@
 // Compiles the operations of openapi.yaml: their types, their paths, and the checks of their requests.
+// The checks do not use Ajv: its errors would need as much code again to become one line that says what is right.
 
 const JSON_TYPE = 'application/json';
 const nameOf = (reference) => reference.split('/').at(-1);

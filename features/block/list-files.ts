@@ -1,4 +1,7 @@
-/** Stores each list in a file: a line of JSON, and then the words of its entries, little-endian. */
+/**
+ * Stores each list in a file: a line of JSON, and then the words of its entries, little-endian. So large lists need no
+ * parsing at the start.
+ */
 import { createHash } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { mkdir, readdir, readFile, rm } from 'node:fs/promises';

@@ -5,6 +5,10 @@ import type { ConnectionLimits } from './connection-limits.ts';
 import type { Conntrack, Removed } from './conntrack.ts';
 
 const EVERY_MS = 30_000;
+/**
+ * Delay after a deletion, so that one walk serves several and `docker stop` does not wait. A successor that gets the
+ * address in this time, and may connect to the same server, can receive a late reply.
+ */
 const SETTLE_MS = 200;
 
 export interface ConnectionSweepsOptions {

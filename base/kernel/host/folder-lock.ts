@@ -1,6 +1,6 @@
 /**
  * Locks folders. The kernel releases the lock when the process ends, also after a crash. Nothing is written to the
- * folder.
+ * folder, so this also works on a full disk.
  */
 import { closeSync, openSync } from 'node:fs';
 import { ERRNO, KernelError } from '../failure.ts';

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
 /*
  * Source addresses for masquerading that depend on the destination: a network card may have addresses on several
- * subnets, and a route may have a preferred source. Other destinations get the uplink's address.
+ * subnets, and a route may have a preferred source. Other destinations get the uplink's address. The agent copies
+ * them from the routing table, because BPF_FIB_LOOKUP_SRC needs Linux 6.7.
  */
 #pragma once
 #include "../packet/addr.h"

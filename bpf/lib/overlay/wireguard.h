@@ -60,7 +60,8 @@ struct wireguard_header6 {
 /*
  * Returns the tag of an identity. Its low byte is sent as the TTL, and its high byte as the TOS without the ECN bits, or
  * as the end of the flow label: version 0.2.0 ignores these fields, and segmentation copies them. The high byte is never
- * 0, which stands for no tag.
+ * 0, which stands for no tag. A further field would lower the MTU of running containers. The cost: one in 16,128
+ * changes of labels keeps its tag.
  */
 static __always_inline __u32 tag_of(__u32 identity)
 {

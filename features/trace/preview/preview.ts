@@ -1,4 +1,7 @@
-/** Calculates what an import would change for this host, its containers and their live connections. */
+/**
+ * Calculates what an import would change for this host, its containers and their live connections. It compares map
+ * entries, not rules, so another order or wording shows no change.
+ */
 import { setImmediate } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
 import { type api, labelWithoutCredentials } from '../../../base/core/index.ts';

@@ -2,6 +2,7 @@
  * Larger TCP segments between containers of one host. Their addresses have routes with a larger MTU, so that TCP passes
  * up to 512 KB to the kernel in one piece. Towards other destinations, the limit of 44 packets of 1,448 bytes stays
  * below 64 KB, which every uplink can send without segmentation in software. Each piece passes the datapath's programs.
+ * Joining the sockets (sockmap) is no alternative: it breaks `splice`, `FIONREAD` and urgent data.
  */
 import { isKernelAtLeast } from '../../../base/kernel/index.ts';
 import type { GsoLimits } from '../../../base/kernel/index.ts';

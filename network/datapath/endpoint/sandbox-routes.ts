@@ -1,6 +1,7 @@
 /**
  * Manages routes inside running containers. Docker only sets static routes when a container joins a network, and
- * cannot change them later.
+ * cannot change them later. A container that is also on a bridge gets a routing table for each weir network, or replies
+ * would leave by the bridge.
  */
 import { addressBits, cidrContains, ipFamily, parseCidr } from '../../../base/core/index.ts';
 import { type Link, Netlink, type NewRoute, type Route, TABLE } from '../../../base/kernel/index.ts';
