@@ -1,6 +1,6 @@
 /**
  * Runs `docker run` in a loop while the agent is restarted or killed in a loop, under a service manager that keeps its
- * socket and connections open. The full test with WEIR_RUNS=1000 takes half an hour; docs/reference/benchmarks.md has the results.
+ * socket and connections open. The full test with WEIR_RUNS=1000 takes half an hour.
  */
 import assert from 'node:assert/strict';
 import { variants } from '../support/long.ts';
