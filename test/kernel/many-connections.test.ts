@@ -87,20 +87,23 @@ test('status and log name a container whose share is nearly full, until its conn
   assert.equal((await status())?.state, 'ok');
 });
 
+/** User-mode Linux takes milliseconds for each switch between client and server. */
+const PER_PORT = process.env['WEIR_TEST_KERNEL'] === undefined ? 10_000 : 500;
+
 longTest(
-  '200,000 idle connections of one container all continue, also after a sweep and a migration',
+  `${(20 * PER_PORT).toLocaleString('en')} idle connections of one container all continue, also after a sweep and a migration`,
   needsBursts(),
   async () => {
     await using host = await openHost({ mapSizes: mapSizesFor({}, { memory: 2 ** 33, conntrackMax: 0 }) });
     using idle = new IdleConnections();
     for (let port = 7000; port < 7010; port++) {
-      await idle.open({ from: host.web, to: host.db, address: DB_ADDRESS, port }, 10_000);
-      await idle.open({ from: host.web, to: host.world, address: WORLD, port }, 10_000);
+      await idle.open({ from: host.web, to: host.db, address: DB_ADDRESS, port }, PER_PORT);
+      await idle.open({ from: host.web, to: host.world, address: WORLD, port }, PER_PORT);
     }
     await host.datapath().conntrack.sweep();
     await host.datapath().connectionLimits.review();
     await host.restart({ weir_ct: 500_000 });
     assert.equal(host.datapath().object.maps.ct.map.maxEntries, 500_000);
-    assert.equal(await idle.continuing(), 200_000);
+    assert.equal(await idle.continuing(), 20 * PER_PORT);
   },
 );
