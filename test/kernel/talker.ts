@@ -25,6 +25,8 @@ export interface Result {
   error?: string;
 }
 
+/** In user-mode Linux, a datagram each millisecond would leave the test no CPU. */
+const EVERY_MS = process.env['WEIR_TEST_KERNEL'] === undefined ? 1 : 40;
 const LAST_ANSWERS_MS = 30_000;
 /** A talker continues until it has sent and received more datagrams than this. */
 const LEAST = 500;
@@ -48,7 +50,7 @@ function serve(port: number): void {
   const stops = new Map<string, () => void>();
   const push = ({ address, port }: RemoteInfo): void => {
     let sent = 0;
-    const timer = setInterval(() => socket.send(numbered(sent++), port, address), 1);
+    const timer = setInterval(() => socket.send(numbered(sent++), port, address), EVERY_MS);
     stops.set(`${address} ${port}`, () => {
       clearInterval(timer);
       socket.send(`sent ${sent}`, port, address);
@@ -108,7 +110,7 @@ async function talk(address: string, port: number): Promise<void> {
     socket.send(number, port, address);
     stream.write(number);
     result.written += number.length;
-  }, 1);
+  }, EVERY_MS);
   await new Promise<void>((resolve) => process.stdin.once('end', resolve).resume());
   for (
     const end = Date.now() + LAST_ANSWERS_MS;

@@ -33,8 +33,12 @@ const PORT = 7000;
 const FORMER_CONNECTIONS = 4096;
 const TALKER = fileURLToPath(new URL('./talker.js', import.meta.url));
 const ADOPTER = fileURLToPath(new URL('./adopting-process.js', import.meta.url));
-/** Times at which the agent is killed, in milliseconds after the start of the commit, which takes about 10 to 30. */
-const KILLS = [0, 2, 4, 6, 8, 10, 13, 16, 20, 25, 30, 35];
+/**
+ * Times at which the agent is killed, in milliseconds after the start of the commit, which takes about 10 to 30. Each
+ * needs minutes in user-mode Linux.
+ */
+const KILLS =
+  process.env['WEIR_TEST_KERNEL'] === undefined ? [0, 2, 4, 6, 8, 10, 13, 16, 20, 25, 30, 35] : [35];
 /** The default run migrates from maps of other sizes, because compiling another layout takes longer than the test. */
 const FORMER: Former = isLong
   ? { elf: formerObject() }
