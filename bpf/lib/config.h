@@ -68,7 +68,7 @@ static __always_inline bool is_masquerade_port(__be16 port)
 }
 
 /*
- * Counter of changes to endpoints and devices. The fast path only uses connection entries of the current epoch.
+ * Counter of changes to endpoints, devices and services. The fast path only uses connection entries of the current epoch.
  * @map counter of changes that end the fast path | agent | pinned
  */
 struct {

@@ -157,7 +157,7 @@ static __always_inline int container_decide(struct context *context, const struc
 		destination->identity = IDENTITY_UNKNOWN;
 		return DROP_STALE_OR_UNROUTABLE;
 	}
-	context->delivery.on_link = endpoint && !found && is_on_link(context, device);
+	context->delivery.on_link = endpoint && (!found || context->service.backend) && is_on_link(context, device);
 	reason = flow_verdict(mapping != 0);
 	if (is_policy_drop(reason) && context->outcome.direction == DIRECTION_EGRESS && !context->ct.reply &&
 	    (context->source.flags & ENDPOINT_REJECTS)) {

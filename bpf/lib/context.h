@@ -187,7 +187,7 @@ struct context_l7 {
  */
 struct context_delivery {
 	__u32 link;	/* device of a client with a link-local address, which is valid only there; else 0 */
-	__u8 on_link;	/* from a container to another one on the same network, not through a published port */
+	__u8 on_link;	/* from a container to another one on the same network, directly or as its backend */
 	__u8 by_router; /* routed via a neighbour, or from or to a secondary address (router.h) */
 	__u8 is_copy;	/* of a broadcast or multicast: has no connection */
 	/*

@@ -8,14 +8,21 @@
 #include "overlay/tunnel.h"
 #include "stack/handover.h"
 
+/* Whether the packet is from a client to a backend of a service. */
+static __always_inline bool is_balanced_request(const struct context *context)
+{
+	return context->service.backend && !context->ct.reply;
+}
+
 /*
  * Delivers a packet to a container of this host. Within a network the packet keeps its TTL, as on a bridge: some
- * protocols send with TTL 1 to their neighbours, for example BGP. Returns 0 or a drop reason.
+ * protocols send with TTL 1 to their neighbours, for example BGP. A service counts as a hop. Returns 0 or a drop reason.
  */
 static __always_inline int deliver_local(struct __sk_buff *skb, struct context *context)
 {
 	const struct ct_end *end = &context->destination.end;
-	int reason = context->delivery.on_link ? 0 : ttl_decrement(skb, context->packet.is6);
+	const bool keeps_ttl = context->delivery.on_link && !is_balanced_request(context);
+	int reason = keeps_ttl ? 0 : ttl_decrement(skb, context->packet.is6);
 	struct ethhdr *eth;
 
 	if (reason)
@@ -54,12 +61,6 @@ static __always_inline __u16 packet_length(struct __sk_buff *skb, const struct p
 		length = packet->l4 + packet->l4_length + skb->gso_size;
 	length += growth - L3_OFFSET;
 	return length <= 0xffff ? length : 0;
-}
-
-/* Whether the packet is from a client to a backend of a service. */
-static __always_inline bool is_balanced_request(const struct context *context)
-{
-	return context->service.backend && !context->ct.reply;
 }
 
 /* The way to a destination outside the host. */

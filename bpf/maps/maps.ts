@@ -124,7 +124,7 @@ export function openMaps(object: Pick<BpfObject, 'map'>) {
   ): TypedMap<K, V> => new TypedMap(object.map(name), ...rest);
   const l = layout;
   const epoch = typed('weir_epoch', number32, number32);
-  // a new epoch makes the datapath ignore cached data about endpoints
+  // a new epoch makes the datapath ignore cached data about endpoints and services
   const startEpoch = (): void => epoch.set(0, ((epoch.get(0) ?? 0) + 1) >>> 0);
   return {
     config: typed('weir_config', number32, codec(l.configSize, l.encodeConfig, l.decodeConfig)),
@@ -148,7 +148,7 @@ export function openMaps(object: Pick<BpfObject, 'map'>) {
       codec(l.fragmentKeySize, l.encodeFragmentKey, l.decodeFragmentKey),
       codec(l.fragmentEntrySize, l.encodeFragmentEntry, l.decodeFragmentEntry),
     ),
-    service: typed('weir_service', serviceKey, service),
+    service: typed('weir_service', serviceKey, service, startEpoch),
     source: typed('weir_source', codec(l.sourceKeySize, l.encodeSourceKey, l.decodeSourceKey), address),
     frontend: typed('weir_frontend', serviceKey, service),
     backend: typed('weir_backend', backendKey, backend),

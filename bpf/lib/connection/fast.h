@@ -3,8 +3,8 @@
  * Fast path for packets of established connections between two containers or with the world, which are most packets. A
  * recent packet of the connection has passed all checks, and the connection entry shows that nothing has changed
  * since: neither policy (generation) nor endpoints (epoch), and only a short time has passed (stamp). So one map
- * lookup is enough. The code is short because it often runs with cold caches. Every packet that needs more takes the
- * slow path.
+ * lookup is enough, or three for a packet to a service with a backend on this host. The code is short because it often
+ * runs with cold caches. Every packet that needs more takes the slow path.
  */
 #pragma once
 #include "../deliver.h"
@@ -121,19 +121,46 @@ static __always_inline __u32 proxy_device(void)
 	return config ? config->proxy : 0;
 }
 
+/* Whether the packet is from a client to the backend of a service. */
+static __always_inline bool fast_is_request(const struct fast *fast)
+{
+	return fast->entry->backend && !fast->reply;
+}
+
+/* Finds the connection of a packet to a service, and replaces the destination in `fast` by the backend. */
+static __noinline bool fast_find_balanced(struct fast *fast)
+{
+	const struct nat_key key = nat_key_of(&fast->tuple);
+	const struct nat_entry *chosen = bpf_map_lookup_elem(&weir_balance, &key);
+
+	if (!chosen)
+		return false;
+	fast->tuple.destination = chosen->address;
+	fast->tuple.destination_port = chosen->port;
+	return fast_find(fast, false) && fast_is_request(fast) && fast->entry->frontend_port == key.local_port &&
+	       addr_equal(&fast->entry->frontend, &key.local);
+}
+
 /* Finds the connection of a packet that a container of this host or the proxy has sent, on either leg. */
 static __always_inline bool fast_find_local(struct __sk_buff *skb, struct fast *fast)
 {
+	/* a packet to the backend's own address belongs to another connection with the same ports */
 	if (fast_find(fast, false) && fast->from->ifindex == skb->ifindex)
+		return !fast_is_request(fast);
+	if (!fast->tcp_flags)
+		return false;
+	if (proxy_device() && fast_find(fast, true) && fast->from->ifindex == skb->ifindex)
 		return true;
-	return fast->tcp_flags && proxy_device() && fast_find(fast, true) && fast->from->ifindex == skb->ifindex;
+	return fast_find_balanced(fast) && fast->from->ifindex == skb->ifindex;
 }
 
 /* Whether the frame is from the end of the connection to its gateway or its peer. The proxy has one gateway for all slots. */
 static __always_inline bool fast_is_local(struct __sk_buff *skb, const struct ethhdr *eth, const struct fast *fast)
 {
+	const struct addr *destination = fast_is_request(fast) ? &fast->entry->frontend : &fast->tuple.destination;
+
 	return mac_equal(eth->h_source, fast->from->mac) &&
-	       (hop_accept(skb, eth, &fast->tuple.destination) || mac_equal(eth->h_dest, fast->from->gateway_mac) ||
+	       (hop_accept(skb, eth, destination) || mac_equal(eth->h_dest, fast->from->gateway_mac) ||
 		skb->ifindex == proxy_device());
 }
 
@@ -294,8 +321,18 @@ static __noinline bool fast_advance(struct __sk_buff *skb, const struct fast *fa
 	initiator_of(context)->endpoint = entry->source_endpoint;
 	responder_of(context)->identity = entry->destination_identity;
 	responder_of(context)->endpoint = entry->destination_endpoint;
-	if (ct_transition(entry, context, true))
-		entry->expires = context_tick(context) + ct_lifetime(IPPROTO_TCP, entry);
+	if (entry->backend) {
+		context->service.frontend = entry->frontend;
+		context->service.frontend_port = entry->frontend_port;
+		context->service.backend = entry->backend;
+		context->service.is_virtual = true;
+	}
+	if (ct_transition(entry, context, true)) {
+		context->ct.expires = entry->expires = context_tick(context) + ct_lifetime(IPPROTO_TCP, entry);
+		context->ct.replied = entry->flags & CT_REPLIED;
+		context->ct.stamped = true;
+		balance_track(context);
+	}
 	trace_send(context, TRACE_TO_ENDPOINT);
 	return true;
 }
@@ -307,9 +344,29 @@ static __always_inline int fast_send(struct __sk_buff *skb, struct ethhdr *eth, 
 		return fast_hand_over(skb, fast);
 	if (!fast->to->ifindex)
 		return fast->entry->path & CT_AWAY ? fast_leave(skb, fast) : FAST_MISS;
-	if (!(fast->entry->path & CT_ON_LINK))
+	if (!(fast->entry->path & CT_ON_LINK) || fast_is_request(fast))
 		ttl_decrement(skb, skb->protocol == bpf_htons(ETH_P_IPV6));
 	return fast_deliver(skb, eth, fast->to, DIRECTION_EGRESS);
+}
+
+/* Replaces the service by its backend in a request, and the reverse in a reply. Returns 0 or a drop reason. */
+static __noinline int fast_translate(struct __sk_buff *skb, const struct fast *fast)
+{
+	const bool is6 = skb->protocol == bpf_htons(ETH_P_IPV6), reply = fast->reply;
+	const struct ct_entry *entry = fast->entry;
+	struct rewrite rewrite = {
+		.old_address = reply ? fast->tuple.source : entry->frontend,
+		.new_address = reply ? entry->frontend : fast->tuple.destination,
+		.old_port = reply ? fast->tuple.source_port : entry->frontend_port,
+		.new_port = reply ? entry->frontend_port : fast->tuple.destination_port,
+		.is_source = reply,
+	};
+	const int reason = is6 ? rewrite_address6(skb, &rewrite, L3_OFFSET, reply)
+			       : rewrite_address4(skb, &rewrite, L3_OFFSET, reply);
+	struct l4_fields fields;
+
+	l4_fields_of(IPPROTO_TCP, is6 ? L4_OFFSET6 : L4_OFFSET4, &fields);
+	return reason ? reason : rewrite_transport(skb, &fields, &rewrite);
 }
 
 /* Returns the tc action, or FAST_MISS if the packet needs the slow path. The packet is unchanged then. */
@@ -329,9 +386,10 @@ static __noinline int fast_forward(struct __sk_buff *skb)
 		return FAST_MISS;
 	length = skb->len;
 	action = fast_send(skb, eth, &fast);
-	if (action != FAST_MISS)
-		fast_count(&fast, length);
-	return action;
+	if (action == FAST_MISS)
+		return action;
+	fast_count(&fast, length);
+	return fast.entry->backend && fast_translate(skb, &fast) ? TC_ACT_SHOT : action;
 }
 
 /* Returns the identity that the source's packets have in a tunnel. Another cluster has its own numbers. */

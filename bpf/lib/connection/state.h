@@ -118,6 +118,17 @@ static __always_inline bool ct_is_stacked(const struct ct_entry *entry, const st
 		 context->l7.upstream);
 }
 
+/* Whether a TCP connection leads from a container of this host to another one, and only a service's address is translated. */
+static __always_inline bool ct_is_balanced_here(const struct ct_entry *entry, const struct context *context)
+{
+	const struct tuple *tuple = &context->packet.tuple;
+
+	return entry->is_virtual && entry->backend && entry->source_endpoint && entry->destination_endpoint &&
+	       !(entry->egress_set | entry->ingress_set) && tuple->protocol == IPPROTO_TCP &&
+	       context->source.container != context->destination.container &&
+	       addr_is4(&tuple->source) == addr_is4(&tuple->destination);
+}
+
 /*
  * Updates location and time of a validated connection. The location is written first, because other CPUs read the
  * entry in the fast path.
@@ -130,11 +141,11 @@ static __always_inline void ct_stamp_entry(struct ct_entry *entry, struct contex
 			  (context->delivery.on_link ? CT_ON_LINK : 0) | (is_stacked ? CT_STACK : 0);
 	const bool high = context->ct.high;
 
-	/* without ends the fast path skips the entry: it translates no address, and asks neither policy nor claims */
+	/* without ends the fast path skips the entry: it asks neither policy nor claims, and knows one kind of translation */
 	if (context->delivery.by_router) {
 		entry->low.ifindex = entry->high.ifindex = 0;
-	} else if ((is_stacked || !(entry->flags & CT_SERVICE)) && !(entry->flags & CT_AUDITED) &&
-		   !ct_is_one_way(entry) && !entry->client_port) {
+	} else if ((is_stacked || !(entry->flags & CT_SERVICE) || ct_is_balanced_here(entry, context)) &&
+		   !(entry->flags & CT_AUDITED) && !ct_is_one_way(entry) && !entry->client_port) {
 		entry->low = high ? context->destination.end : context->source.end;
 		entry->high = high ? context->source.end : context->destination.end;
 		/* another CPU may be setting a flag */
