@@ -39,13 +39,13 @@ export function monitorRoutes(monitor: Pick<Monitor, 'subscribe'>): Routes {
   return {
     monitor: ({ query: { type, ...endpoints }, response }) => {
       const filter = { ...endpoints, ...(type && { types: parseTypes(type) }) };
-      beginStream(response);
       const subscription = monitor.subscribe(filter, {
         write: (record) => {
           batchWrites(response);
           return response.write(`${JSON.stringify(record)}\n`);
         },
       });
+      beginStream(response);
       response.on('drain', () => subscription.resume());
       response.on('close', () => subscription.close());
     },

@@ -57,3 +57,10 @@ export function configureExternal(config: Maps['config'], isUsed: boolean): void
   const others = current.flags & ~ConfigFlag.CONFIG_EXTERNAL;
   config.set(0, { ...current, flags: isUsed ? others | ConfigFlag.CONFIG_EXTERNAL : others });
 }
+
+/** Tells the programs whether to emit traces, which are most events of a connection. */
+export function configureTraces(config: Maps['config'], isRead: boolean): void {
+  const current = config.get(0);
+  if (current !== undefined)
+    config.set(0, { ...current, traceLevel: isRead ? TraceLevel.TRACE_MEDIUM : TraceLevel.TRACE_LOW });
+}

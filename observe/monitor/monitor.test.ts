@@ -69,6 +69,15 @@ test('a closed subscription gets no more events and is not counted', () => {
   assert.equal(monitor.readers, 0);
 });
 
+test('each reader that comes or goes is announced once', () => {
+  const monitor = new Monitor(sampleNames);
+  const counts: number[] = [];
+  monitor.onReaders.add(() => void counts.push(monitor.readers));
+  const subscriptions = [monitor.subscribe({}, slowClient(1)), monitor.subscribe({}, slowClient(1))];
+  for (const subscription of [...subscriptions, ...subscriptions]) subscription.close();
+  assert.deepEqual(counts, [1, 2, 1, 0]);
+});
+
 test('events lost in the ring buffer are reported to every subscriber', () => {
   const monitor = new Monitor(sampleNames);
   const seen = [collect(monitor, {}), collect(monitor, { types: ['trace'] })];

@@ -44,6 +44,8 @@ export class Monitor {
   readonly onBatch = new Listeners();
   /** Called with a DNS query that the datapath has dropped. A listener returns the name in it, if it knows it. */
   readonly onDroppedQuery = new Listeners<[event: FlowEvent], string | undefined>();
+  /** Called after a reader of the stream has come or gone. */
+  readonly onReaders = new Listeners();
   readonly names: FlowNames;
   readonly #recorder: FlowRecorder | undefined;
   readonly #clients = new Set<Client>();
@@ -104,11 +106,14 @@ export class Monitor {
   subscribe(filter: FlowFilter, sink: FlowSink, limit = QUEUE_LIMIT): FlowSubscription {
     const client: Client = { matches: compileFilter(filter), queue: new FlowQueue(sink, limit) };
     this.#clients.add(client);
+    this.onReaders.emit();
     return {
       resume: () => {
         if (this.#clients.has(client)) client.queue.resume();
       },
-      close: () => void this.#clients.delete(client),
+      close: () => {
+        if (this.#clients.delete(client)) this.onReaders.emit();
+      },
     };
   }
 }

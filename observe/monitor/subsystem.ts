@@ -5,7 +5,7 @@ import { RESERVED } from '../../base/identity/index.ts';
 import { Netlink } from '../../base/kernel/index.ts';
 import { type Event, EventStream, EventType, type RawEvent } from '../../bpf/index.ts';
 import { clusterSubsystem, meshSettingsSubsystem } from '../../cluster/feature.ts';
-import { isEncryptedPath } from '../../network/datapath/index.ts';
+import { configureTraces, isEncryptedPath } from '../../network/datapath/index.ts';
 import {
   datapathSubsystem,
   enforcementSubsystem,
@@ -70,6 +70,7 @@ export const monitorSubsystem = defineSubsystem({
   needs: NEEDS,
   open: (inputs) => {
     const { config, supervisor, datapath, revisions } = inputs;
+    const { maps } = datapath.object;
     const netlink = Netlink.open();
     const containers = containerLookups(inputs, config.nodeName);
     const resolved = new ResolvedNames();
@@ -106,11 +107,12 @@ export const monitorSubsystem = defineSubsystem({
     const answers = followAnswers(inputs, connections);
     let stream: EventStream | undefined;
     const readNow = readBeforeRemovals(datapath, connections, () => (stream?.read(), countLost()));
+    monitor.onReaders.add(() => stream && configureTraces(maps.config, monitor.readers > 0));
     // from then on, the events that have waited for the agent get names
     const serve = async (): Promise<void> => {
       containers.update();
-      const publish = publisher(inputs, monitor, connections);
-      stream = new EventStream(datapath.object.maps.events, publish, supervisor);
+      stream = new EventStream(maps.events, publisher(inputs, monitor, connections), supervisor);
+      configureTraces(maps.config, monitor.readers > 0);
       await tasks.serve?.();
     };
     const close = async (): Promise<void> => {
