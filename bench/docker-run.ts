@@ -47,7 +47,7 @@ export async function dockerRun(testbed: Testbed, rounds: number): Promise<Repor
     weirAgain: () => once('weirAgain'),
   });
   for (const times of Object.values(until)) times.shift(); // removes the warm-up round
-  const runs = { what: 'until the command runs', unit: 'ms', bar: { atMost: 1.05 } };
+  const runs = { what: 'until the command runs', unit: 'ms', bar: { atMost: 1 } };
   const ruled = { what: 'with rules in labels / without', unit: 'ms', bar: { atMost: 1.02 } };
   return {
     title: testbed.titled('docker run'),
