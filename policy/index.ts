@@ -186,7 +186,14 @@ export { isBareName, labelValues, serviceSelector } from './advice/peers.ts';
 export { LABEL_METHODS, MAX_DNS_NAMES } from './advice/allowance.ts';
 export { checkDenials, DENY_KEY, denyLabels } from './declared/egress-deny.ts';
 export { ENDED_LABEL } from './declared/sandbox-labels.ts';
-export { type Denials, deniedMethods, deniedPaths, hasRequest, SPELLED } from './requests/denials.ts';
+export {
+  type Denials,
+  denialsOfName,
+  deniedMethods,
+  deniedPaths,
+  hasRequest,
+  SPELLED,
+} from './requests/denials.ts';
 export { BODY_HEADER } from './requests/http.ts';
 export { nameDenials } from './resolve/decide-name.ts';
 export { PUBLIC_NAMES } from './resolve/dns-name.ts';

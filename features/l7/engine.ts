@@ -16,6 +16,16 @@ export const SLOTS: Record<RequestKind, { first: number; count: number }> = {
   kafka: { first: 897, count: 127 },
 };
 
+/**
+ * The slots for TLS that can have a second listener, which ends TLS itself. Its number is the slot's plus `offset`. Each
+ * needs memory for its certificates, so there are few.
+ */
+export const TERMINATING = { first: 865, count: 32, offset: 1024 };
+
+export function isTerminatingSlot(number: number): boolean {
+  return number >= TERMINATING.first && number < TERMINATING.first + TERMINATING.count;
+}
+
 /** The reason in the record of a handshake whose client has rejected the certificate. */
 export const UNTRUSTED = "the client does not trust the proxy's certificate";
 
@@ -149,6 +159,8 @@ export interface Engine {
    * proxy if necessary, and keeps it running. Calls do not overlap.
    */
   apply(slots: readonly Slot[]): Promise<void>;
+  /** Returns the listener for new connections of a slot. That of the slot's own number always works too. */
+  listenerOf?(slot: number): number;
   /** Ends the proxy after the requests that are in progress, and resolves when it is gone. Idempotent. */
   stop(): Promise<void>;
   /** Leaves the proxy running. */

@@ -4,6 +4,7 @@ import type { Datapath } from '../../network/datapath/index.ts';
 import { inNetworkNamespace, listeningPorts } from '../../base/kernel/index.ts';
 import { FIRST_PORT } from './engine.ts';
 import { isServing, type ProcessRecord, readRecords } from './process-record.ts';
+import { lacksSlot } from './slot-map.ts';
 import type { Assigned } from './slots.ts';
 
 export interface UsedProxy {
@@ -14,11 +15,6 @@ export interface UsedProxy {
   problem: string | undefined;
   /** The slots that it has to serve. */
   assigned: readonly Assigned[];
-}
-
-/** Returns whether the datapath lacks one of these slots. */
-export function lacksSlot({ object }: Datapath, assigned: readonly Assigned[]): boolean {
-  return assigned.some(({ key, slot }) => object.maps.slot.get(key) !== slot.number);
 }
 
 /** Returns a line for the device, or for each proxy with slots, that does not work. */

@@ -5,7 +5,7 @@
  */
 export type { RequestRecord } from './engine.ts';
 export type { Engine, Slot, SlotSide } from './engine.ts';
-export { FIRST_PORT, UNTRUSTED } from './engine.ts';
+export { FIRST_PORT, TERMINATING, UNTRUSTED } from './engine.ts';
 export { openEnvoy } from './envoy/index.ts';
 export { findHaproxy, openHaproxy } from './haproxy/index.ts';
 export { proxyComparisons } from './comparisons.ts';

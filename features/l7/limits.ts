@@ -1,6 +1,6 @@
 /** Limits of both HTTP engines. */
 import { readFileSync } from 'node:fs';
-import { SLOTS } from './engine.ts';
+import { SLOTS, TERMINATING } from './engine.ts';
 
 /** How long a client of a TLS slot may take for its first message. */
 export const HELLO_MS = 10_000;
@@ -13,7 +13,7 @@ export const MAX_HEADERS = 2_048;
 
 /** Returns how many connections the proxy accepts: in all, in one slot, and from one address. */
 export function connectionLimits(maxFiles: number): Record<'all' | 'slot' | 'client', number> {
-  const listeners = 2 * (SLOTS.http.count + SLOTS.tls.count);
+  const listeners = 2 * (SLOTS.http.count + SLOTS.tls.count + TERMINATING.count);
   const all = Math.floor((Math.min(maxFiles, 65_536) - listeners - 200) / 2);
   return { all, slot: Math.floor(all / 2), client: Math.floor(all / 8) };
 }

@@ -40,6 +40,10 @@ export class Proxy {
     return this.#failure ?? this.#engine?.problem;
   }
 
+  listenerOf(slot: number): number {
+    return this.#engine?.listenerOf?.(slot) ?? slot;
+  }
+
   /** Resolves to whether the proxy has the rules. */
   async apply(namespace: string, slots: readonly Slot[]): Promise<boolean> {
     try {

@@ -16,7 +16,7 @@ import type { Datapath } from '../../network/datapath/index.ts';
 import { type ProxyLimits, type RequestKind, secretBindings } from '../../policy/index.ts';
 import { proxyComparisons } from './comparisons.ts';
 import { type Engine, type EngineOptions, type RequestRecord, type Slot, SLOTS } from './engine.ts';
-import { findDatapathFaults, lacksSlot, type UsedProxy, withoutListeners } from './faults.ts';
+import { findDatapathFaults, type UsedProxy, withoutListeners } from './faults.ts';
 import type { Program } from './find-program.ts';
 import { openHaproxy } from './haproxy/index.ts';
 import { openKafka } from './kafka/engine.ts';
@@ -26,7 +26,7 @@ import { Proxy } from './proxy.ts';
 import { asLimited } from './sites/limited.ts';
 import { Sites } from './sites/sites.ts';
 import type { SiteSources } from './sites/sources.ts';
-import { deleteLeakedSlots, listSlotKeys } from './slot-keys.ts';
+import { deleteLeakedSlots, keepSlots, lacksSlot, listSlotKeys, readSlots, writeSlots } from './slot-map.ts';
 import { type Assigned, type Plan, slotKeyText, Slots } from './slots.ts';
 
 const NAMES = ['http', 'kafka'] as const;
@@ -301,24 +301,24 @@ export class Requests {
   /** A slot is in the datapath only while its proxy has its rules. */
   async #update(): Promise<void> {
     if (this.#task === undefined) return;
-    const { enforcement, object } = this.#options.datapath;
-    const keys = listSlotKeys(this.#options.datapath);
+    const { datapath } = this.#options;
+    const keys = listSlotKeys(datapath);
     const text = keys.map(slotKeyText).join();
     if (!this.#isDue() && text === this.#keys) return;
     if (text !== this.#keys) this.#sites.review();
     this.#isStale = false;
     this.#loadingSince = monotonicClock.now();
     try {
-      const { sets, released } = enforcement.requests;
-      this.#plan = this.#slots.plan([...object.maps.slot.entries()], { keys, sets, released });
-      this.#keep(this.#plan.assigned);
+      const { sets, released } = datapath.enforcement.requests;
+      this.#plan = this.#slots.plan(readSlots(datapath), { keys, sets, released });
+      keepSlots(datapath, this.#plan.assigned);
       const planned = this.#plan.assigned.map(({ slot }) => slot);
       const { slots, onLoaded } = await this.#sites.complete(
         this.#options.ignoresItems === true ? planned.map(asLimited) : planned,
       );
       const results = await allOf(NAMES.map((name) => this.#apply(name, slots)));
       onLoaded();
-      this.#keep(results.flat());
+      keepSlots(datapath, results.flat());
       this.#keys = text;
       this.#failure = undefined;
     } catch (error) {
@@ -337,27 +337,18 @@ export class Requests {
 
   /** Returns the slots of a proxy that are in force afterwards. */
   async #apply(name: EngineName, completed: readonly Slot[]): Promise<Assigned[]> {
-    const { redirect, object } = this.#options.datapath;
+    const { datapath } = this.#options;
     const proxy = this.#proxies[name];
     if (!this.#isNeeded(name) && !proxy.isOpen && proxy.pid === undefined) return [];
     this.#usedAt[name] = monotonicClock.now();
     const slots = completed.filter(({ kind }) => ENGINE_OF[kind] === name);
-    if (!(await proxy.apply(await redirect.open(), slots))) {
+    if (!(await proxy.apply(await datapath.redirect.open(), slots))) {
       if (!this.#isNeeded(name)) this.#stop(name);
       return [];
     }
     const own = this.#assignedTo(name);
-    const missing = own.filter(({ key }) => object.maps.slot.get(key) === undefined);
-    object.maps.slot.setAll(missing.map(({ key, slot }) => [key, slot.number]));
+    writeSlots(datapath, own, (slot) => proxy.listenerOf(slot));
     return own;
-  }
-
-  /** Deletes all other slots from the datapath. */
-  #keep(assigned: readonly Assigned[]): void {
-    const { slot: map } = this.#options.datapath.object.maps;
-    const kept = new Map(assigned.map(({ key, slot }) => [slotKeyText(key), slot.number]));
-    const others = [...map.entries()].filter(([key, number]) => kept.get(slotKeyText(key)) !== number);
-    if (others.length > 0) map.deleteAll(others.map(([key]) => key));
   }
 
   #stop(name: EngineName): void {

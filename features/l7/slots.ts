@@ -1,7 +1,7 @@
 /** Gives each pair of sets a slot: the listener of a proxy that enforces the rules of client and server. */
 import type { SlotKey } from '../../bpf/index.ts';
-import { type RequestFilter, type RequestKind, unopenedFilter } from '../../policy/index.ts';
-import { type Slot, SLOTS, type SlotSide } from './engine.ts';
+import { openedPatterns, type RequestFilter, type RequestKind, unopenedFilter } from '../../policy/index.ts';
+import { type Slot, SLOTS, type SlotSide, TERMINATING } from './engine.ts';
 
 /** A slot with the connections that get it. Its filters are those of the sets, and can be of another kind. */
 export interface Assigned {
@@ -42,6 +42,22 @@ function kindFor({ egress, ingress }: SlotKey, sets: Demand['sets']): RequestKin
   return kinds.find((kind) => kind !== 'tls') ?? 'tls';
 }
 
+interface Range {
+  first: number;
+  count: number;
+}
+
+const WITH_HOP: Range = { first: SLOTS.tls.first, count: SLOTS.tls.count - TERMINATING.count };
+
+/** Returns the numbers for a new slot, the best first. */
+function rangesFor(kind: RequestKind, client: RequestFilter | undefined): Range[] {
+  if (kind !== 'tls') return [SLOTS[kind]];
+  const intercepts =
+    client?.kind === 'tls' &&
+    (client.secrets !== undefined || openedPatterns(client).some(({ isResolved }) => isResolved));
+  return intercepts ? [TERMINATING, WITH_HOP] : [WITH_HOP, TERMINATING];
+}
+
 /** Without a filter, the set is released and allows everything. */
 function buildSide(kind: RequestKind, filter: RequestFilter | undefined, audited: number): SlotSide {
   return { filter: filter ?? { kind, layers: [] }, isAudited: audited !== 0 };
@@ -64,7 +80,7 @@ function isDraining({ egress, ingress }: SlotKey, { sets, released }: Demand): b
 
 export class Slots {
   /** The last number that was given out. Numbers are used in turn, so that old connections have time to end. */
-  readonly #last: Record<RequestKind, number> = { http: -1, tls: -1, kafka: -1 };
+  readonly #last = new Map<Range, number>();
 
   /** `present` are the slots in force. A key keeps its number, also if only its audit mode changes. */
   plan(present: readonly (readonly [SlotKey, number])[], demand: Demand): Plan {
@@ -82,10 +98,11 @@ export class Slots {
           egress === key.egress && ingress === key.ingress && !taken.has(number),
       );
       const kept = numbers.get(slotKeyText(key)) ?? former?.[1];
+      const ranges = rangesFor(kind, demand.sets.get(key.egress));
       const number =
         kept !== undefined && setKind(kept) === kind
           ? kept
-          : (this.#free(kind, taken, avoided) ?? this.#free(kind, taken));
+          : (this.#free(ranges, taken, avoided) ?? this.#free(ranges, taken));
       if (number === undefined) plan.exhausted.add(kind);
       else {
         taken.add(number);
@@ -97,13 +114,15 @@ export class Slots {
     return plan;
   }
 
-  #free(kind: RequestKind, taken: ReadonlySet<number>, avoided = taken): number | undefined {
-    const { first, count } = SLOTS[kind];
-    for (let step = 1; step <= count; step++) {
-      const at = (this.#last[kind] + step) % count;
-      if (taken.has(first + at) || avoided.has(first + at)) continue;
-      this.#last[kind] = at;
-      return first + at;
+  #free(ranges: readonly Range[], taken: ReadonlySet<number>, avoided = taken): number | undefined {
+    for (const range of ranges) {
+      const { first, count } = range;
+      for (let step = 1; step <= count; step++) {
+        const at = ((this.#last.get(range) ?? -1) + step) % count;
+        if (taken.has(first + at) || avoided.has(first + at)) continue;
+        this.#last.set(range, at);
+        return first + at;
+      }
     }
     return undefined;
   }

@@ -141,7 +141,7 @@ test('counts the records that a blocked agent has missed, and serves meanwhile',
 test('replaces a process with another configuration, which finishes its requests', async () => {
   await allow('/held|/a');
   const [{ talk, response }, [old]] = [await hold(), rig.pids];
-  await rig.reopen({ maxFiles: 2100 });
+  await rig.reopen({ maxFiles: 2164 });
   await allow('/b');
   assert.deepEqual([await statuses(rig.connect(SLOT)), rig.pids.length], [[403, 200], 2]);
   response.end();
@@ -163,7 +163,7 @@ longTest('replaces a process whose control socket was deleted', async () => {
 });
 
 test('limits the connections of one address and of one slot, and serves the others', async () => {
-  await rig.reopen({ maxFiles: 2100 });
+  await rig.reopen({ maxFiles: 2164 });
   const talks: Talk[] = [];
   const fill = async (slot: number, from: string): Promise<number> => {
     for (let count = 0; ; count++) {

@@ -228,7 +228,7 @@ longTest('is restarted with its sites when it dies', async () => {
 });
 
 test('counts an opened connection twice for the limit of its address, and limits the requests of HTTP/2', async () => {
-  await rig.reopen({ ...options, maxFiles: 2100 });
+  await rig.reopen({ ...options, maxFiles: 2164 });
   await open(a);
   const fill = async (from: string): Promise<number> => {
     for (let count = 0; ; count++) {

@@ -8,7 +8,9 @@
 #include "../packet/parse.h"
 #include "probe.h"
 
-#define FIRST_LISTENER_PORT 10000 /* same as in features/l7/engine.ts */
+/* Same as in features/l7/engine.ts. A slot's second listener has a higher bit set, and the same mark. */
+#define FIRST_LISTENER_PORT 10000
+#define SLOT_MASK 1023
 
 /* Returns the slot in a frame, or 0 if it has none. */
 static __always_inline __u32 frame_slot(struct __sk_buff *skb)
@@ -48,7 +50,8 @@ static __always_inline bool socket_takes(struct __sk_buff *skb, const struct pac
 	if (!socket)
 		return false;
 	full = bpf_sk_fullsock(socket);
-	takes = !full || full->mark == slot || (packet->tcp_flags & (TCP_FLAG_SYN_BIT | TCP_FLAG_RST_BIT));
+	takes = !full || full->mark == (slot & SLOT_MASK) ||
+		(packet->tcp_flags & (TCP_FLAG_SYN_BIT | TCP_FLAG_RST_BIT));
 	bpf_sk_release(socket);
 	return takes;
 }
@@ -76,7 +79,7 @@ static __always_inline int listener_assign(struct __sk_buff *skb, struct context
 		context->frame.ifindex = context->config.proxy;
 		return drop(skb, DIRECTION_INGRESS, DROP_NO_REQUEST_PROXY);
 	}
-	skb->mark = slot;
+	skb->mark = slot & SLOT_MASK;
 	if (!ct_is_resumed(&context->packet) && probe_begin(skb, slot))
 		action = frame_return(skb);
 	else if (!bpf_sk_assign(skb, listener, 0))

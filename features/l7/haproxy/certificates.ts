@@ -5,6 +5,7 @@ import { SOCKET } from './config.ts';
 import { ask, expect } from './control.ts';
 import type { PemFile } from './pem.ts';
 import type { SitePlan } from './site-plan.ts';
+import { slotListName, TERMINATING_SLOTS } from './terminating.ts';
 import { filesIn, listName, type TlsSetup } from './tls-setup.ts';
 
 /** HAProxy cannot delete the first certificate of a list. So that is a copy, for a name that no client sends. */
@@ -15,22 +16,27 @@ interface Entry {
   file: PemFile;
 }
 
+/** The entries of a list, by the name of their file. */
+type Entries = Map<string, Entry>;
+/** The names of the files in each list. */
+type Loaded = Map<string, Set<string>>;
+
 export class Certificates {
-  /** The entries of each list, by the name of their file. */
-  #wanted: Map<string, Entry>[] = [];
+  /** By the name of their list. */
+  #wanted = new Map<string, Entries>();
   /** The files that must stay, beside those of lists. */
   #kept = new Set<string>();
   #files: Set<string> | undefined;
   /** The text of the copy, which must not keep a key that is gone. */
   #first: string | undefined;
   /** The text of each list's file. */
-  #written: string[] = [];
-  /** The files in each list of a process, if they are known. */
-  #loaded: { pid: number | undefined; lists: Set<string>[] } | undefined;
+  readonly #written = new Map<string, string>();
+  /** What a process has, if that is known. */
+  #loaded: { pid: number | undefined; lists: Loaded } | undefined;
 
   forget(): void {
     this.#files = this.#loaded = undefined;
-    this.#written = [];
+    this.#written.clear();
   }
 
   write(process: ProxyProcess, plan: SitePlan, setup: TlsSetup): void {
@@ -42,47 +48,60 @@ export class Certificates {
     ]);
     for (const file of [...plan.certificates, ...origins])
       if (file !== undefined && this.#kept.has(file.name)) this.#save(process, file);
-    this.#wanted = Array.from({ length: setup.lists }, (_, at) => certificateEntries(plan.lists[at]));
+    this.#wanted = new Map();
+    for (let at = 0; at < setup.lists; at++)
+      this.#wanted.set(listName(at), certificateEntries(plan.lists[at]));
+    for (const slot of TERMINATING_SLOTS)
+      this.#wanted.set(slotListName(slot), certificateEntries(plan.slotLists.get(slot)));
     this.#writeLists(process);
   }
 
   async add(process: ProxyProcess): Promise<void> {
-    await this.#change(process, async (socket, list, loaded, wanted) => {
-      for (const [name, entry] of wanted) {
-        if (loaded.has(name)) continue;
-        await load(socket, entry.file);
-        await expect(socket, `add ssl crt-list ${list} <<\n${certificateLine(entry)}\n`, /Success/);
-        loaded.add(name);
+    await this.#change(process, async (socket, lists) => {
+      for (const [list, loaded] of lists) {
+        for (const [name, entry] of this.#wanted.get(list) ?? []) {
+          if (loaded.has(name)) continue;
+          if (![...lists.values()].some((other) => other.has(name))) await load(socket, entry.file);
+          await expect(
+            socket,
+            `add ssl crt-list ${SHARED}/${list} <<\n${certificateLine(entry)}\n`,
+            /Success/,
+          );
+          loaded.add(name);
+        }
       }
     });
   }
 
   /** Deletes the certificates that are no longer needed, and their files. */
   async removeOthers(process: ProxyProcess): Promise<void> {
-    await this.#change(process, async (socket, list, loaded, wanted) => {
-      for (const name of loaded) {
-        if (wanted.has(name) || name === FIRST.file) continue;
-        await expect(socket, `del ssl crt-list ${list} ${SHARED}/${name}`, /deleted/);
-        await ask(socket, `del ssl cert ${SHARED}/${name}`); // fails while another list has it
-        loaded.delete(name);
+    await this.#change(process, async (socket, lists) => {
+      for (const [list, loaded] of lists) {
+        for (const name of loaded) {
+          if (this.#wanted.get(list)?.has(name) === true || name === FIRST.file) continue;
+          await expect(socket, `del ssl crt-list ${SHARED}/${list} ${SHARED}/${name}`, /deleted/);
+          await ask(socket, `del ssl cert ${SHARED}/${name}`); // fails while another list has it
+          loaded.delete(name);
+        }
       }
     });
+    const wanted = [...this.#wanted.values()];
     for (const name of this.#files ?? []) {
-      if (this.#kept.has(name) || this.#wanted.some((entries) => entries.has(name))) continue;
+      if (this.#kept.has(name) || wanted.some((entries) => entries.has(name))) continue;
       rmSync(process.path(name), { force: true });
       this.#files?.delete(name);
     }
   }
 
   #writeLists(process: ProxyProcess): void {
-    const first = this.#wanted[0]?.get(FIRST.file)?.file.text;
+    const first = this.#wanted.get(listName(0))?.get(FIRST.file)?.file.text;
     if (first !== undefined && first !== this.#first) this.#files?.delete(FIRST.file);
     this.#first = first;
-    for (const [at, entries] of this.#wanted.entries()) {
+    for (const [list, entries] of this.#wanted) {
       for (const { file } of entries.values()) this.#save(process, file);
       const text = Array.from(entries.values(), (entry) => `${certificateLine(entry)}\n`).join('');
-      if (this.#written[at] !== text) process.write(listName(at), text);
-      this.#written[at] = text;
+      if (this.#written.get(list) !== text) process.write(list, text);
+      this.#written.set(list, text);
     }
   }
 
@@ -91,26 +110,20 @@ export class Certificates {
     this.#files?.add(name);
   }
 
-  async #change(
-    process: ProxyProcess,
-    run: (socket: string, list: string, loaded: Set<string>, wanted: Map<string, Entry>) => Promise<void>,
-  ): Promise<void> {
+  async #change(process: ProxyProcess, run: (socket: string, lists: Loaded) => Promise<void>): Promise<void> {
     const [socket, { pid }] = [process.path(SOCKET), process];
     const known = this.#loaded?.pid === pid ? this.#loaded?.lists : undefined;
-    const lists: Set<string>[] = [];
+    const lists: Loaded = new Map();
     this.#loaded = undefined; // after an error, the process is asked again
-    for (const [at, wanted] of this.#wanted.entries()) {
-      const list = `${SHARED}/${listName(at)}`;
-      const loaded = known?.[at] ?? (await listFiles(socket, list));
-      await run(socket, list, loaded, wanted);
-      lists.push(loaded);
-    }
+    for (const list of this.#wanted.keys())
+      lists.set(list, known?.get(list) ?? (await listFiles(socket, `${SHARED}/${list}`)));
+    await run(socket, lists);
     this.#loaded = { pid, lists };
   }
 }
 
-function certificateEntries(list: ReadonlyMap<string, PemFile> = new Map()): Map<string, Entry> {
-  const entries = new Map<string, Entry>();
+function certificateEntries(list: ReadonlyMap<string, PemFile> = new Map()): Entries {
+  const entries: Entries = new Map();
   for (const [name, file] of list) {
     if (entries.size === 0)
       entries.set(FIRST.file, { name: FIRST.name, file: { ...file, name: FIRST.file } });

@@ -2,7 +2,7 @@
  * HAProxy's configuration; see docs/design/haproxy.md and example/haproxy.cfg. Another text needs a new process, which
  * closes idle connections. So rules are lines of maps, and reach this text only as `changedNames` and `tls`.
  */
-import { FIRST_PORT, SLOTS } from '../engine.ts';
+import { SLOTS } from '../engine.ts';
 import { connectionLimits, HELLO_MS, MAX_HEADERS } from '../limits.ts';
 import { SHARED } from '../process.ts';
 import { DRAIN, DRAIN_RULES, IS_DRAINED, unansweredRules } from './answers-config.ts';
@@ -13,7 +13,7 @@ import { isAtLeast } from './find.ts';
 import { ACTION, type HaproxyKind, MAP_COUNTS, mapName, OTHER_PROTOCOL, SLOTS_MAP } from './maps.ts';
 import { logFormat, RING } from './records.ts';
 import { decisionRules, HTTP_BACKEND, HTTP_FRONTEND, IS_ALLOWED, keyRules } from './rules-config.ts';
-import { resultIs, section, steps } from './rules-config.ts';
+import { resultIs, section, slotAddresses, slotLimits, steps } from './rules-config.ts';
 import { addressRules, openingRules, siteSections, USE_ORIGIN, USE_SITE } from './sites-config.ts';
 import type { TlsSetup } from './tls-setup.ts';
 
@@ -108,23 +108,12 @@ function httpBackend(name: string, { version, changedNames }: ConfigOptions, own
 function frontend(kind: HaproxyKind, map: string, options: ConfigOptions): string {
   const { first, count } = SLOTS[kind];
   const slots = Array.from({ length: count }, (_, at) => first + at).filter((n) => mapName(kind, n) === map);
-  // Linux sets v6only for ::1 anyway. Without the word, a new process would not recognize the socket of the old one.
-  const binds = (port: number): string[] => [
-    `127.0.0.1:${port}`,
-    ...(options.hasIpv6 ? [`[::1]:${port} v6only`] : []),
-  ];
-  const limits = connectionLimits(options.maxFiles);
   const lines = [
-    ...slots.flatMap((slot) =>
-      binds(FIRST_PORT + slot).map((address) => `bind ${address} transparent name ${slot}`),
-    ),
+    ...slots.map((slot) => `bind ${slotAddresses(slot, options.hasIpv6)} name ${slot}`),
     `log ring@${RING} len 16384 format raw local0`,
     `log-format "${logFormat(kind, options.recordsValues)}"`,
     'option logasap',
-    'tcp-request connection track-sc0 src table clients',
-    `tcp-request connection reject if { sc0_conn_cur gt ${limits.client} }`,
-    'tcp-request connection track-sc1 so_name table slots',
-    `tcp-request connection reject if { sc1_conn_cur gt ${limits.slot} }`,
+    ...slotLimits(connectionLimits(options.maxFiles)),
     ...(kind === 'http' ? httpRules(map) : tlsRules(map)),
   ];
   return section(`frontend ${map}`, lines);

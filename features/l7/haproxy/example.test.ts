@@ -80,7 +80,7 @@ test('the frontends that the example leaves out differ from those in it only in 
   const shapes = frontends.map(([section, kind, number]) =>
     section
       .replaceAll(`${kind}${number}.map`, 'MAP')
-      .replaceAll(/:\d+( v6only)? transparent name \d+$/gm, ''),
+      .replaceAll(/^ {2}bind .*$/gm, ''),
   );
   assert.equal(frontends.length, MAP_COUNTS.http + MAP_COUNTS.tls);
   assert.equal(new Set(shapes).size, 2);

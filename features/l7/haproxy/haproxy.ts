@@ -5,7 +5,14 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { HostError, Listeners, replaceFile, type Task } from '../../../base/core/index.ts';
 import { type Direction, fieldKey, selectsName } from '../../../policy/index.ts';
-import type { Engine, EngineOptions, RequestRecord, SiteName, Slot } from '../engine.ts';
+import {
+  type Engine,
+  type EngineOptions,
+  type RequestRecord,
+  type SiteName,
+  type Slot,
+  TERMINATING,
+} from '../engine.ts';
 import { connectionLimits, fileLimit } from '../limits.ts';
 import { STOP_MS } from '../process-record.ts';
 import { ProxyProcess, SHARED, stopProxyProcess, workFolder } from '../process.ts';
@@ -22,6 +29,7 @@ import { loggedAt, parseRecord, RING } from './records.ts';
 import { ReplacedLogs } from './replaced.ts';
 import { YOUNG_MS } from './rules-config.ts';
 import { SitePlanner } from './site-plan.ts';
+import { canTerminate } from './terminating.ts';
 import { SavedTlsSetup } from './tls-setup.ts';
 
 const LIMIT_CHECK_MS = 2_000;
@@ -111,6 +119,11 @@ class Haproxy implements Engine {
       await maps.load();
       await this.#certificates.removeOthers(process);
     });
+  }
+
+  listenerOf(number: number): number {
+    const slot = this.#find(number);
+    return slot !== undefined && canTerminate(slot) ? number + TERMINATING.offset : number;
   }
 
   async stop(): Promise<void> {
@@ -228,21 +241,20 @@ class Haproxy implements Engine {
   }
 
   #report(line: string, since: number): void {
-    const record = (line.startsWith(HANDSHAKE) ? parseHandshake : parseRecord)(
-      line,
-      since,
-      this.#directionOf,
-    );
+    const record = line.startsWith(HANDSHAKE)
+      ? parseHandshake(line, since, { directionOf: this.#directionOf, find: this.#find })
+      : parseRecord(line, since, this.#directionOf);
     const lost = record === undefined ? /^(\d+) events? dropped/.exec(line)?.[1] : undefined;
     if (record !== undefined) this.onRequest.emit(this.#secretHeaders.hide(record));
     if (lost !== undefined) this.onLost.emit(Number(lost));
   }
 
+  readonly #find = (number: number): Slot | undefined => this.#slots.find((each) => each.number === number);
+
   readonly #directionOf = (number: number, serverName = ''): Direction => {
     const fits = ({ name }: SiteName): boolean => name === '' || selectsName(name, serverName);
     const slot =
-      this.#slots.find((each) => each.number === number) ??
-      this.#slots.find(({ sites = [] }) => sites.some(({ names }) => names.some(fits)));
+      this.#find(number) ?? this.#slots.find(({ sites = [] }) => sites.some(({ names }) => names.some(fits)));
     return slot?.egress === undefined ? 'ingress' : 'egress';
   };
 }

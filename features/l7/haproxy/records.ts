@@ -9,6 +9,7 @@ import { REFUSALS, TOKEN } from './changes.ts';
 import type { HaproxyKind } from './maps.ts';
 
 export const RING = 'requests';
+export const SENT_NOTHING = 'the client sent nothing';
 export const ENDS = ['%ci', '%cp', '%fi', '%fp'];
 /**
  * The rule that keeps the addresses of a connection with requests as text. Formatting them for each request would take
@@ -132,7 +133,7 @@ function withTlsDetails(
   // Without a decision, the connection has another protocol, or has ended before its first byte.
   if (!isDecided)
     return state.startsWith('P') && elapsedMs >= HELLO_MS / 2
-      ? { ...record, reason: 'the client sent nothing' }
+      ? { ...record, reason: SENT_NOTHING }
       : undefined;
   if (record.verdict !== 'allowed' && whole === '-')
     record.reason = 'the handshake does not start with a complete hello in one TLS record';

@@ -1,5 +1,6 @@
 /** The parts of HAProxy's configuration that slots and sites have in common. */
 import { ENTITIES, LABEL_METHODS, SPELLINGS } from '../../../policy/index.ts';
+import { FIRST_PORT } from '../engine.ts';
 import { SHARED } from '../process.ts';
 import { bodyRules, IS_DRAINED } from './answers-config.ts';
 import { changeLookups } from './changes-config.ts';
@@ -77,6 +78,22 @@ export const HTTP_BACKEND = [
 
 export function section(head: string, lines: readonly string[]): string {
   return [head, ...lines].join('\n  ');
+}
+
+/** Linux sets v6only for ::1 anyway. Without the word, a new process would not recognize the socket of the old one. */
+export function slotAddresses(listener: number, hasIpv6: boolean): string {
+  const port = FIRST_PORT + listener;
+  return `127.0.0.1:${port}${hasIpv6 ? `,[::1]:${port} v6only` : ''} transparent`;
+}
+
+/** For a frontend whose listeners are named after their slots. */
+export function slotLimits({ client, slot }: Record<'slot' | 'client', number>): string[] {
+  return [
+    'tcp-request connection track-sc0 src table clients',
+    `tcp-request connection reject if { sc0_conn_cur gt ${client} }`,
+    'tcp-request connection track-sc1 so_name table slots',
+    `tcp-request connection reject if { sc1_conn_cur gt ${slot} }`,
+  ];
 }
 
 export function resultIs(...actions: string[]): string {

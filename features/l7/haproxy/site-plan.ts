@@ -5,7 +5,7 @@
  * rules or secrets of another site while the maps change one after the other.
  */
 import { type Denials, hasRequest, selectsName } from '../../../policy/index.ts';
-import type { Origin, Site, SiteName, Slot } from '../engine.ts';
+import { isTerminatingSlot, type Origin, type Site, type SiteName, type Slot } from '../engine.ts';
 import { linesOfSides, type SlotLines } from './maps.ts';
 import { authorityFile, keyPairFile, pemDigest, type PemFile } from './pem.ts';
 import {
@@ -30,6 +30,8 @@ export interface SitePlan extends TlsNeeds {
   maps: Map<string, string[]>;
   /** Lists of certificates by server name. A name with several certificates is in several lists. */
   lists: Map<string, PemFile>[];
+  /** The same for the second listeners, by slot. They stay while it uses the hop, for the handshakes under way. */
+  slotLists: Map<number, Map<string, PemFile>>;
   problems: string[];
 }
 
@@ -74,6 +76,7 @@ class Round {
   readonly #rules = new Set<Rules>();
   readonly #lines = { names: [] as string[], patterns: [] as string[], origins: [] as string[] };
   readonly #lists: SitePlan['lists'] = [];
+  readonly #slotLists: SitePlan['slotLists'] = new Map();
   readonly #certificates = new Map<string, PemFile>();
   readonly #origins = new Map<string, OriginFiles>();
   readonly #problems = new Set<string>();
@@ -115,6 +118,7 @@ class Round {
         .set(PATTERNS_MAP, [...patterns, `^ ${NO_SITE}`])
         .set(ORIGINS_MAP, origins),
       lists: this.#lists,
+      slotLists: this.#slotLists,
       certificates: [...this.#certificates.values()],
       origins: [...this.#origins.values()],
       spareOrigins: this.#roots === undefined ? [] : [originFiles(this.#roots)],
@@ -140,7 +144,7 @@ class Round {
     const { name, addresses } = siteName;
     const isHidden = (): boolean => patterns.some((each) => each === '' || selectsName(each, name));
     if (addresses !== undefined && (!SERVER_NAME.test(name) || isHidden())) return;
-    const listener = target && this.#listener(siteName);
+    const listener = target && this.#listener(slot, siteName);
     const value = listener === undefined ? REFUSED : `${target}/${listener}`;
     if (addresses === undefined) {
       patterns.push(name);
@@ -171,10 +175,12 @@ class Round {
    * Returns the listener for a name. A list finds a certificate by the exact name, so that of a pattern has a listener
    * for itself.
    */
-  #listener({ name, addresses, certificate }: SiteName): string | undefined {
+  #listener(slot: number, { name, addresses, certificate }: SiteName): string | undefined {
     const file = this.#keyPair(certificate, addresses === undefined ? '' : name);
     if (file === undefined) return this.#refuse(name, 'its certificate or key is not valid, or too weak');
     if (addresses === undefined) return this.#certificates.set(file.name, file) && file.name;
+    if (isTerminatingSlot(slot))
+      this.#slotLists.set(slot, (this.#slotLists.get(slot) ?? new Map<string, PemFile>()).set(name, file));
     const found = this.#lists.findIndex((list) => (list.get(name) ?? file).name === file.name);
     const at = found < 0 ? this.#lists.push(new Map()) - 1 : found;
     this.#lists[at]?.set(name, file);

@@ -2,16 +2,18 @@
  * The part of HAProxy's configuration that ends and opens TLS.
  *
  * The frontend of a TLS slot looks up the site of a handshake, and hands the connection to a listener of the frontend
- * `sites`. That looks up the site again for each request; the site's backend has its rules. Neither leg resumes TLS
- * sessions, so each connection has a server name of its own, and a certificate that was checked for it.
+ * `sites`. That looks up the site again for each request; the site's backend has its rules. The frontend `terminating`
+ * does the same without the hop; see terminating.ts.
  */
+import { TERMINATING } from '../engine.ts';
 import { SHARED } from '../process.ts';
 import { DRAIN_SERVER, listenerSocket, unansweredRules } from './answers-config.ts';
 import { failureAnswers, note, refuse } from './causes.ts';
 import { changeRules, echoRules } from './changes-config.ts';
 import { HANDSHAKE_FORMAT } from './handshake-record.ts';
 import { logFormat, RING } from './records.ts';
-import { decisionRules, HTTP_BACKEND, HTTP_FRONTEND, IS_GRPC, keyRules, section } from './rules-config.ts';
+import { decisionRules, HTTP_BACKEND, HTTP_FRONTEND, IS_GRPC, keyRules } from './rules-config.ts';
+import { section, slotAddresses, slotLimits } from './rules-config.ts';
 import {
   DENIED,
   DRAINING,
@@ -24,10 +26,12 @@ import {
   REFUSED,
   RULE_MAPS,
 } from './site-maps.ts';
+import { slotListName, TERMINATING_SLOTS } from './terminating.ts';
 import { listName, type TlsSetup } from './tls-setup.ts';
 
 interface Options {
   version: string;
+  hasIpv6: boolean;
   recordsValues: boolean;
   changedNames: readonly string[];
   tls: TlsSetup;
@@ -37,6 +41,12 @@ interface Options {
 type Origin = TlsSetup['origins'][number];
 
 const CONTENT = 'tcp-request content';
+const SESSION = 'tcp-request session';
+/**
+ * Only a client that offers nothing else gets HTTP/2. With it, HAProxy moves 64 KiB for each round trip, fails requests
+ * when a server sends GOAWAY, and in version 2 ends a broken answer as if it were complete.
+ */
+const TLS = 'alpn http/1.1,h2 ssl-min-ver TLSv1.2';
 const IS_UNLISTED = '{ var(txn.unlisted) -m found }';
 const HAS_SITE = '{ var(txn.site) -m found }';
 const IS_REFUSED = `{ var(txn.site) -m str ${REFUSED} ${DENIED} }`;
@@ -139,10 +149,14 @@ export function siteSections(options: Options): string[] {
       ),
     ]),
     section('frontend sites', [
-      ...listeners.map(bind),
-      ...connectionRules(options),
+      ...listeners.map(
+        ([name, certificates]) =>
+          `bind ${listenerSocket(name)} mode 600 accept-proxy ssl ${certificates} ${TLS}`,
+      ),
+      ...hopRules(options),
       ...requestRules(options),
     ]),
+    section('frontend terminating', [...terminatingRules(options), ...requestRules(options)]),
     ...backends(options),
   ];
 }
@@ -170,17 +184,8 @@ function backends({ tls, changedNames, version }: Options): string[] {
   ];
 }
 
-/**
- * Only a client that offers nothing else gets HTTP/2. With it, HAProxy moves 64 KiB for each round trip, fails requests
- * when a server sends GOAWAY, and in version 2 ends a broken answer as if it were complete.
- */
-function bind([name, certificates]: [string, string]): string {
-  return `bind ${listenerSocket(name)} mode 600 accept-proxy ssl ${certificates} alpn http/1.1,h2 ssl-min-ver TLSv1.2 no-tls-tickets`;
-}
-
-/** An opened connection has twice as many sockets as another one, so it counts once more. */
-function connectionRules({ recordsValues, limits }: Options): string[] {
-  const rule = 'tcp-request session';
+/** `slot` is an expression. */
+function connectionRules({ recordsValues }: Options, slot: string): string[] {
   return [
     ...HTTP_FRONTEND,
     `log ring@${RING} len 16384 format raw local0`,
@@ -188,12 +193,32 @@ function connectionRules({ recordsValues, limits }: Options): string[] {
     `error-log-format "${HANDSHAKE_FORMAT}"`,
     'option logasap',
     'max-session-srv-conns 16',
-    `${rule} track-sc0 src table clients`,
-    `${rule} track-sc1 fc_pp_unique_id table slots`,
-    `${rule} reject if { sc0_conn_cur gt ${limits.client} } || { sc1_conn_cur gt ${limits.slot} }`,
-    `${rule} set-var(sess.slot) fc_pp_unique_id`,
-    `${rule} set-var(sess.bare) 'ssl_fc_sni,lower,url_enc,${WITHOUT_DOT}'`,
-    ...siteKeys(rule, 'sess', 'var(sess.slot)'),
+    `${SESSION} set-var(sess.bare) 'ssl_fc_sni,lower,url_enc,${WITHOUT_DOT}'`,
+    ...siteKeys(SESSION, 'sess', slot),
+  ];
+}
+
+/** The hop doubles the sockets of a connection, so it counts once more. */
+function hopRules(options: Options): string[] {
+  const { client, slot } = options.limits;
+  return [
+    ...connectionRules(options, 'fc_pp_unique_id'),
+    `${SESSION} track-sc0 src table clients`,
+    `${SESSION} track-sc1 fc_pp_unique_id table slots`,
+    `${SESSION} reject if { sc0_conn_cur gt ${client} } || { sc1_conn_cur gt ${slot} }`,
+    `${SESSION} set-var(sess.slot) fc_pp_unique_id`,
+  ];
+}
+
+function terminatingRules(options: Options): string[] {
+  const bind = (slot: number): string =>
+    `bind ${slotAddresses(slot + TERMINATING.offset, options.hasIpv6)} name ${slot} ssl strict-sni crt-list ${SHARED}/${slotListName(slot)} ${TLS}`;
+  return [
+    ...TERMINATING_SLOTS.map(bind),
+    ...slotLimits(options.limits),
+    ...connectionRules(options, 'so_name'),
+    `${SESSION} reject unless { var(sess.exact),map_str(${SHARED}/${NAMES_MAP}) -m found }`,
+    `${SESSION} set-var(sess.slot) so_name`,
   ];
 }
 
@@ -215,7 +240,10 @@ function requestRules({ limits }: Options): string[] {
   ];
 }
 
-/** Without `verifyhost`, no name would mean any. */
+/**
+ * Without `verifyhost`, no name would mean any. HAProxy keeps one session for each server line, which all clients would
+ * share, so none is resumed.
+ */
 function secured({ authority, client }: Origin): string {
   const files = `ca-file ${SHARED}/${authority}${client === undefined ? '' : ` crt ${SHARED}/${client}`}`;
   return `0.0.0.0 ssl verify required ${files} sni var(txn.host) verifyhost none.invalid ssl-min-ver TLSv1.2 no-ssl-reuse`;

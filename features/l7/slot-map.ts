@@ -1,6 +1,36 @@
-/** The keys of the datapath's slots. */
+/** The datapath's map of slots. Its values are their listeners. */
 import type { SlotKey } from '../../bpf/index.ts';
 import type { Datapath } from '../../network/datapath/index.ts';
+import { TERMINATING } from './engine.ts';
+import { type Assigned, slotKeyText } from './slots.ts';
+
+/** Returns the keys with the numbers of their slots. */
+export function readSlots({ object }: Datapath): [SlotKey, number][] {
+  return Array.from(object.maps.slot.entries(), ([key, listener]) => [key, listener % TERMINATING.offset]);
+}
+
+/** Returns whether the datapath lacks one of these slots. */
+export function lacksSlot({ object }: Datapath, assigned: readonly Assigned[]): boolean {
+  return assigned.some(
+    ({ key, slot }) => (object.maps.slot.get(key) ?? 0) % TERMINATING.offset !== slot.number,
+  );
+}
+
+export function writeSlots(
+  { object: { maps } }: Datapath,
+  assigned: readonly Assigned[],
+  listenerOf: (slot: number) => number,
+): void {
+  const entries = assigned.map(({ key, slot }): [SlotKey, number] => [key, listenerOf(slot.number)]);
+  maps.slot.setAll(entries.filter(([key, listener]) => maps.slot.get(key) !== listener));
+}
+
+/** Deletes all other slots. */
+export function keepSlots(datapath: Datapath, assigned: readonly Assigned[]): void {
+  const kept = new Map(assigned.map(({ key, slot }) => [slotKeyText(key), slot.number]));
+  const others = readSlots(datapath).filter(([key, number]) => kept.get(slotKeyText(key)) !== number);
+  if (others.length > 0) datapath.object.maps.slot.deleteAll(others.map(([key]) => key));
+}
 
 /** Returns the pairs of sets in force, in the audit modes of the containers that have them. */
 export function listSlotKeys(datapath: Datapath): SlotKey[] {
