@@ -29,8 +29,9 @@ export {
   revokeCertificates,
   watchRevoked,
 } from './certificates/revocations.ts';
-export { loadServerIssuer, loadSigning } from './certificates/load.ts';
-export type { ServerIssuer } from './certificates/server-issuer.ts';
+export type { KeyPair } from './certificates/keys.ts';
+export { loadSigning } from './certificates/load.ts';
+export type { Validity } from './certificates/root-issuer.ts';
 export { JOIN_PORT, serveJoins } from './managed/join-protocol.ts';
 export { answerCheck, checkPaths } from './managed/join-check.ts';
 export { hostInOtherCluster, hostWithData, readReservations, takeReserved } from './managed/recovery.ts';

@@ -1,11 +1,6 @@
 /** Loads the code that signs certificates on demand: its library takes 50 ms and 10 MB. */
-import type { ServerIssuer } from './server-issuer.ts';
 import type * as Signing from './signing.ts';
 
 export function loadSigning(): Promise<typeof Signing> {
   return import('./signing.ts');
-}
-
-export async function loadServerIssuer(): Promise<typeof ServerIssuer> {
-  return (await loadSigning()).ServerIssuer;
 }

@@ -3,4 +3,4 @@
  * the library into a chunk of its own, which runs before the polyfill that it needs.
  */
 export * from './authority.ts';
-export * from './server-issuer.ts';
+export * from './root-issuer.ts';

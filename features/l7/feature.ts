@@ -59,20 +59,6 @@ function expectsSites({ datapath: { enforcement, endpoints } }: Inputs): boolean
   return endpoints.list().some(({ owner }) => owner && enforcement.hasNames(owner.identity));
 }
 
-/**
- * The first signature loads a library. So whatever brings the first intercepted name waits for one: the start of a
- * container or of the agent, or a command. No DNS answer has to then. Returns the function for that.
- */
-function prepareSigning({ datapath, policy, secrets, authority }: Inputs): () => Promise<void> {
-  const isNeeded = (): boolean =>
-    datapath.enforcement.rules.some(opensTls) || secrets.list().some(({ names }) => names);
-  let prepared: Promise<void> | undefined;
-  const prepare = async (): Promise<void> => (prepared ??= isNeeded() ? authority.prepare() : undefined);
-  datapath.enforcement.onDeclared.add(() => void prepare());
-  for (const listeners of [datapath.onActivated, policy.onApplied, secrets.onChanged]) listeners.add(prepare);
-  return prepare;
-}
-
 export const requestsSubsystem = defineSubsystem({
   name: 'requests',
   needs: NEEDS,
@@ -98,7 +84,7 @@ export const requestsSubsystem = defineSubsystem({
     requests.onRequest.add(requestPublisher(inputs, config.requestValues === 'show'));
     requests.onLost.add((count) => monitor.lost(count));
     for (const listeners of [policy.onApplied, inputs.onSettle]) listeners.add(() => requests.settled());
-    const prepare = prepareSigning(inputs);
+
     const status = async (): Promise<api.Component> => {
       const own = await requests.status();
       const warning =
@@ -109,7 +95,7 @@ export const requestsSubsystem = defineSubsystem({
       requests,
       status: { requests: status },
       comparisons: requests.comparisons(),
-      restore: async () => void (await Promise.all([requests.start(), prepare()])),
+      restore: () => requests.start(),
       close: () => requests.close(),
     };
   },

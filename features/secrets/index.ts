@@ -6,6 +6,7 @@
  */
 export { Authority, trustFolderPath } from './authority/authority.ts';
 export { certificatesAmong } from './authority/image-roots.ts';
+export { ServerIssuer } from './authority/server-issuer.ts';
 export { TRUST_TARGET, trustVariables } from './authority/trust.ts';
 export { type CommandRunner } from './command.ts';
 export { usableSecrets } from './label.ts';

@@ -3,8 +3,9 @@ import { once } from 'node:events';
 import * as http2 from 'node:http2';
 import * as https from 'node:https';
 import { connect, type ConnectionOptions, type TLSSocket } from 'node:tls';
-import { loadServerIssuer } from '../../cluster/index.ts';
+import { loadSigning } from '../../cluster/index.ts';
 import type { Slot } from '../../features/l7/index.ts';
+import { ServerIssuer } from '../../features/secrets/index.ts';
 import { CLIENT, CLIENT6, portOf, type ProxyRig, SERVER, SERVER6, Talk } from './requests-rig.ts';
 
 export type Site = NonNullable<Slot['sites']>[number];
@@ -23,13 +24,12 @@ export interface TestAuthority {
 }
 
 export async function createAuthority(name: string): Promise<TestAuthority> {
-  const issuers = await loadServerIssuer();
-  const root = await issuers.createRoot(name, lasting(9));
-  const issuer = await issuers.of(root);
+  const root = await (await loadSigning()).RootIssuer.createRoot(name, lasting(9));
+  const issuer = new ServerIssuer(root);
   return {
     root: root.certificate,
     sign: async (subject, days = 1) => {
-      const { certificate, key } = await issuer.createServerPair(subject, lasting(days));
+      const { certificate, key } = issuer.createPair(subject, lasting(days));
       return `${certificate}\n${key}`;
     },
   };

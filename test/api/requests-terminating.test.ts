@@ -62,17 +62,17 @@ test('gives a slot its second listener only while nothing may pass it unopened',
 
 test('the second listener gives the same answers and records as the hop', async () => {
   const request =
-    (name: string, line: string, options: ConnectionOptions = {}, host = name, from = CLIENT) =>
+    (name: string, line: string, options: ConnectionOptions = {}, { host = name, from = CLIENT } = {}) =>
     async (listener: number): Promise<number> => {
       const talk = await clients.talk(listener, name, options, from).catch(() => undefined);
       return (await talk?.status(line, `Host: ${host}`)) ?? 0;
     };
   const attempts: Record<string, (listener: number) => Promise<unknown>> = {
     allowed: request(a.name, 'GET /'),
-    'over IPv6': request('A.api.test.', 'GET /', {}, a.name, CLIENT6),
+    'over IPv6': request('A.api.test.', 'GET /', {}, { host: a.name, from: CLIENT6 }),
     'with HTTP/2': async (listener) => statusOf(await clients.session(listener, a.name)),
     denied: request(a.name, 'PUT /'),
-    'another host': request(a.name, 'GET /', {}, b.name),
+    'another host': request(a.name, 'GET /', {}, { host: b.name }),
     'not HTTP': request(a.name, 'GET'),
     'another address': request(moved.name, 'GET /'),
     'another address, without trust': request(moved.name, 'GET /', { ca: world.root }),
@@ -130,7 +130,8 @@ test("a client resumes its session, and one of another slot brings neither that 
     for (const maxVersion of ['TLSv1.2', 'TLSv1.3'] as const) {
       const first = await clients.socket(own, a.name, { maxVersion });
       // with TLS 1.3, tickets follow the handshake
-      const [session] = maxVersion === 'TLSv1.2' ? [first.getSession()] : await once(first.resume(), 'session');
+      const [session] =
+        maxVersion === 'TLSv1.2' ? [first.getSession()] : await once(first.resume(), 'session');
       const again = await clients.talk(own, a.name, { maxVersion, session });
       assert.deepEqual(
         [await again.status('GET /', HOST), (again.socket as TLSSocket).isSessionReused(), lastKey(own)],

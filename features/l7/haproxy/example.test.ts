@@ -78,9 +78,7 @@ test("the checked-in example equals HAProxy's generated configuration and maps",
 test('the frontends that the example leaves out differ from those in it only in their map and their slots', () => {
   const frontends = [...generate().config.matchAll(SLOT_FRONTEND)];
   const shapes = frontends.map(([section, kind, number]) =>
-    section
-      .replaceAll(`${kind}${number}.map`, 'MAP')
-      .replaceAll(/^ {2}bind .*$/gm, ''),
+    section.replaceAll(`${kind}${number}.map`, 'MAP').replaceAll(/^ {2}bind .*$/gm, ''),
   );
   assert.equal(frontends.length, MAP_COUNTS.http + MAP_COUNTS.tls);
   assert.equal(new Set(shapes).size, 2);

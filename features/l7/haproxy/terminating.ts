@@ -8,6 +8,7 @@ import {
   hasRequest,
   passesOtherProtocols,
   selectsName,
+  type TlsFilter,
 } from '../../../policy/index.ts';
 import { isTerminatingSlot, type RequestRecord, type SiteName, type Slot, TERMINATING } from '../engine.ts';
 import { withCause } from './causes.ts';
@@ -48,14 +49,16 @@ export function withRefusal(
 ): RequestRecord | undefined {
   const filter = slot.egress?.filter;
   if (filter?.kind !== 'tls') return record;
-  if (serverName === undefined) {
-    if (passesOtherProtocols(filter)) return withCause(record, 'address', false);
-    return withCause({ ...record, rule: filter.layers[0]?.[0]?.rule ?? 0 }, 'protocol', true);
-  }
+  if (serverName === undefined) return withOtherProtocol(record, filter);
   const isDenied = denialsOfName(filter.denied, serverName).some(({ match }) => !hasRequest(match));
   const opened = [...(slot.opened ?? []), ...namesOf(slot).map(({ name }) => name)];
   if (!isDenied && opened.some((pattern) => selectsName(pattern, serverName)))
     return withCause(record, 'site', false);
   if (!isDenied && slot.unopenedAt !== undefined) return withCause(record, 'address', false);
   return { ...record, rule: decideRequest(filter, { kind: 'tls', serverName }).rule };
+}
+
+function withOtherProtocol(record: RequestRecord, filter: TlsFilter): RequestRecord | undefined {
+  if (passesOtherProtocols(filter)) return withCause(record, 'address', false);
+  return withCause({ ...record, rule: filter.layers[0]?.[0]?.rule ?? 0 }, 'protocol', true);
 }

@@ -8,9 +8,10 @@ import { test } from 'node:test';
 import type { TestContext } from 'node:test';
 import { createSecureContext, rootCertificates } from 'node:tls';
 import { createLog, describeError } from '../../../base/core/index.ts';
-import { loadServerIssuer } from '../../../cluster/index.ts';
+import { loadSigning } from '../../../cluster/index.ts';
 import { Authority } from './authority.ts';
 import type { AuthorityOptions } from './authority.ts';
+import { ServerIssuer } from './server-issuer.ts';
 
 const DAY_MS = 86_400_000;
 const [FIRST = '', SECOND = '', THIRD = ''] = rootCertificates.map((text) =>
@@ -59,6 +60,20 @@ test('signs certificates that pass a strict check, also for long names', async (
     assert.equal(await authority.certificateFor(name), chain);
   }
   await assert.rejects(authority.certificateFor('a,O=b'), /is no name/);
+});
+
+test('signs for an address, and for a time after 2049', async () => {
+  const period = { notBefore: new Date('2049-12-31T23:59:59Z'), notAfter: new Date('2050-01-01T00:00:00Z') };
+  const root = await (await loadSigning()).RootIssuer.createRoot('root', period);
+  for (const address of ['192.0.2.1', '2001:db8::1']) {
+    const made = new X509Certificate(new ServerIssuer(root).createPair(address, period).certificate);
+    const issuer = new X509Certificate(root.certificate);
+    assert.deepEqual(
+      [made.checkIP(address), made.checkIssued(issuer), made.verify(issuer.publicKey), made.ca],
+      [address, true, true, false],
+    );
+    assert.deepEqual({ notBefore: new Date(made.validFrom), notAfter: new Date(made.validTo) }, period);
+  }
 });
 
 test('keeps its key private and the bundle public, and changes neither at a restart', async (t) => {
@@ -209,10 +224,10 @@ test('refuses a bad upstream-ca at the start, and stops trusting one that become
 test('warns about an upstream-ca without a root, unless a root of the host has issued it', async (t) => {
   const { path, open } = hostOf(t);
   const upstreamCa = path('upstream');
-  const issuers = await loadServerIssuer();
+  const { RootIssuer } = await loadSigning();
   const period = { notBefore: new Date(), notAfter: new Date(Date.now() + DAY_MS) };
-  const root = await issuers.createRoot('company', period);
-  writeFileSync(upstreamCa, (await (await issuers.of(root)).createServerPair('a.test', period)).certificate);
+  const root = await RootIssuer.createRoot('company', period);
+  writeFileSync(upstreamCa, new ServerIssuer(root).createPair('a.test', period).certificate);
   const authority = await open({ upstreamCa });
   assert.equal(authority.status().state, 'warning');
   assert.match(authority.status().message, /upstream contains no root certificate.*CN=company/);

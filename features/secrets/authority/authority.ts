@@ -30,10 +30,10 @@ import {
   UserError,
   writeDurably,
 } from '../../../base/core/index.ts';
-import { loadServerIssuer, type ServerIssuer } from '../../../cluster/index.ts';
 import { IMAGE_ROOTS_FOLDER, readImageRoots, storedIds, storeImageRoots } from './image-roots.ts';
 import { certificateBytes, certificatesIn } from './pem.ts';
 import { createRoot, formatRoot, readRoot, type Root, ROOT_NAME } from './root.ts';
+import { ServerIssuer } from './server-issuer.ts';
 import { buildTrustFiles, TRUST_TARGET } from './trust.ts';
 
 /** In the state folder: the key and the certificates of the authority. */
@@ -106,11 +106,6 @@ export class Authority {
    */
   async certificateFor(name: string): Promise<string> {
     return this.#required().sites.get(name.toLowerCase());
-  }
-
-  /** Makes the next `certificateFor` fast: the first one of an agent loads a library. Never rejects. */
-  async prepare(): Promise<void> {
-    await this.certificateFor('weir.invalid').catch(() => undefined);
   }
 
   /** Returns the PEM of the host's roots and of `upstreamCa`, without this authority. */
@@ -288,7 +283,7 @@ export function writeMountedFile(file: string, text: string | Buffer): void {
 
 interface Issued {
   time: number;
-  text: Promise<string>;
+  text: string;
 }
 
 /** The certificates that one root has signed for names. */
@@ -297,15 +292,15 @@ export class SiteCertificates {
   readonly #clock: Clock;
   /** The certificates by name; the one that was asked for last is at the end. */
   readonly #issued = new Map<string, Issued>();
-  #issuer: Promise<ServerIssuer> | undefined;
+  #issuer: ServerIssuer | undefined;
 
   constructor(root: Root, clock: Clock) {
     this.#root = root;
     this.#clock = clock;
   }
 
-  /** Resolves to the same text for a name until `dropOld` drops it. */
-  get(name: string): Promise<string> {
+  /** Returns the same text for a name until `dropOld` drops it. */
+  get(name: string): string {
     const time = this.#clock.now();
     const issued = this.#issued.get(name) ?? { time, text: this.#issue(name, time) };
     this.#issued.delete(name);
@@ -323,11 +318,11 @@ export class SiteCertificates {
     return old.length > 0;
   }
 
-  async #issue(name: string, time: number): Promise<string> {
+  #issue(name: string, time: number): string {
     if (!NAME.test(name)) throw new BugError(`${JSON.stringify(name)} is no name for a certificate`);
-    this.#issuer ??= loadServerIssuer().then((issuers) => issuers.of(this.#root));
+    this.#issuer ??= new ServerIssuer(this.#root);
     const validity = { notBefore: new Date(time - SLACK_MS), notAfter: new Date(time + VALID_MS) };
-    const { certificate, key } = await (await this.#issuer).createServerPair(name, validity);
+    const { certificate, key } = this.#issuer.createPair(name, validity);
     return certificate + this.#root.link + key;
   }
 }

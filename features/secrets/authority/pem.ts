@@ -8,10 +8,12 @@ const BLOCK = /-----BEGIN (?:TRUSTED |X509 )?CERTIFICATE-----([^-]*)/g;
  */
 export function certificatesIn(content: Buffer): string[] {
   const text = content.toString('latin1').replaceAll('\0', '');
-  return [...text.matchAll(BLOCK)].map(([, body = '']) => {
-    const lines = body.replace(/\\[rn]|\s/g, '').match(/.{1,64}/g) ?? [];
-    return `-----BEGIN CERTIFICATE-----\n${lines.join('\n')}\n-----END CERTIFICATE-----\n`;
-  });
+  return [...text.matchAll(BLOCK)].map(([, body = '']) => pemOf(body.replace(/\\[rn]|\s/g, '')));
+}
+
+export function pemOf(base64: string): string {
+  const lines = base64.match(/.{1,64}/g) ?? [];
+  return `-----BEGIN CERTIFICATE-----\n${lines.join('\n')}\n-----END CERTIFICATE-----\n`;
 }
 
 export function certificateBytes(certificate: string): Buffer {

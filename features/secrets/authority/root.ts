@@ -2,7 +2,7 @@
 import { createPrivateKey, randomBytes, X509Certificate } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { HostError } from '../../../base/core/index.ts';
-import { loadServerIssuer } from '../../../cluster/index.ts';
+import { loadSigning } from '../../../cluster/index.ts';
 import { certificatesIn } from './pem.ts';
 
 export interface Root {
@@ -21,11 +21,11 @@ export const ROOT_NAME = 'weir authority';
 const VALIDITY = { notBefore: new Date('2020-01-01T00:00:00Z'), notAfter: new Date('9999-12-31T23:59:59Z') };
 
 export async function createRoot(former?: Root): Promise<Root> {
-  const issuers = await loadServerIssuer();
+  const { RootIssuer } = await loadSigning();
   // Clients find an issuer by its name, so each root has another one.
-  const root = await issuers.createRoot(`${ROOT_NAME} ${randomBytes(6).toString('hex')}`, VALIDITY);
+  const root = await RootIssuer.createRoot(`${ROOT_NAME} ${randomBytes(6).toString('hex')}`, VALIDITY);
   if (former === undefined) return { ...root, link: '' };
-  return { ...root, link: await (await issuers.of(former)).crossSign(root.certificate) };
+  return { ...root, link: await (await RootIssuer.of(former)).crossSign(root.certificate) };
 }
 
 export function formatRoot({ key, certificate, link }: Root): string {

@@ -2,6 +2,7 @@
  * How a container trusts the CA: a folder that it mounts, and variables that point its programs there. No file of the
  * image is hidden, so that its package manager can still write them.
  */
+import { der, id, TAG } from './der.ts';
 import { certificateBytes, certificatesIn } from './pem.ts';
 
 /** Where containers mount the folder. */
@@ -42,7 +43,6 @@ export function buildTrustFiles(
   };
 }
 
-const TAG = { integer: 0x02, octets: 0x04, id: 0x06, sequence: 0x30, set: 0x31, explicit: 0xa0 };
 const VERSION = der(TAG.integer, Buffer.of(3));
 const DATA = id('2a864886f70d010701'); // 1.2.840.113549.1.7.1
 const CERTIFICATE_BAG = id('2a864886f70d010c0a0103'); // 1.2.840.113549.1.12.10.1.3
@@ -68,16 +68,4 @@ export function buildJavaStore(pem: string): Buffer {
 
 function typed(type: Buffer, content: Buffer): Buffer {
   return der(TAG.sequence, type, der(TAG.explicit, der(TAG.octets, content)));
-}
-
-function id(hex: string): Buffer {
-  return der(TAG.id, Buffer.from(hex, 'hex'));
-}
-
-function der(tag: number, ...parts: Buffer[]): Buffer {
-  const content = Buffer.concat(parts);
-  const digits: number[] = [];
-  for (let rest = content.length; rest > 0; rest >>= 8) digits.unshift(rest & 0xff);
-  const length = content.length < 0x80 ? [content.length] : [0x80 | digits.length, ...digits];
-  return Buffer.concat([Buffer.of(tag, ...length), content]);
 }

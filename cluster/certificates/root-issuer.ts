@@ -1,10 +1,9 @@
 /**
- * An authority for TLS servers with any clients. Its certificates have all extensions that strict clients require:
+ * The roots of an authority for TLS servers with any clients. They have all extensions that strict clients require:
  * key identifiers, key usages and critical constraints.
  */
 import 'reflect-metadata';
 import type { webcrypto } from 'node:crypto';
-import { isIP } from 'node:net';
 import * as x509 from '@peculiar/x509';
 import { ALGORITHM, importKey, keyText, newKeys, serialNumber } from './keys.ts';
 import type { KeyPair } from './keys.ts';
@@ -20,8 +19,6 @@ interface Template extends Validity {
   extensions: x509.Extension[];
 }
 
-const MAX_COMMON_NAME = 64;
-
 async function authorityExtensions(key: Template['publicKey']): Promise<x509.Extension[]> {
   return [
     new x509.BasicConstraintsExtension(true, undefined, true),
@@ -30,7 +27,7 @@ async function authorityExtensions(key: Template['publicKey']): Promise<x509.Ext
   ];
 }
 
-export class ServerIssuer {
+export class RootIssuer {
   readonly #name: x509.Name;
   readonly #key: webcrypto.CryptoKey;
   readonly #keyIdentifier: x509.Extension;
@@ -55,10 +52,10 @@ export class ServerIssuer {
     return { certificate: `${certificate.toString('pem')}\n`, key: `${await keyText(keys.privateKey)}\n` };
   }
 
-  static async of(root: KeyPair): Promise<ServerIssuer> {
+  static async of(root: KeyPair): Promise<RootIssuer> {
     const { subjectName, publicKey } = new x509.X509Certificate(root.certificate);
     const keyIdentifier = await x509.AuthorityKeyIdentifierExtension.create(publicKey);
-    return new ServerIssuer(subjectName, await importKey(root.key), keyIdentifier);
+    return new RootIssuer(subjectName, await importKey(root.key), keyIdentifier);
   }
 
   /** Returns a certificate with which clients that trust this authority also accept those of another root. */
@@ -66,23 +63,6 @@ export class ServerIssuer {
     const { subjectName: subject, publicKey, notBefore, notAfter } = new x509.X509Certificate(root);
     const extensions = await authorityExtensions(publicKey);
     return this.#sign({ subject, publicKey, notBefore, notAfter, extensions });
-  }
-
-  /** Creates a key and a certificate for a DNS name or an address. */
-  async createServerPair(name: string, validity: Validity): Promise<KeyPair> {
-    const { publicKey, privateKey } = await newKeys();
-    const subject = new x509.Name([
-      { O: ['weir'] },
-      ...(name.length > MAX_COMMON_NAME ? [] : [{ CN: [name] }]),
-    ]);
-    const extensions = [
-      new x509.BasicConstraintsExtension(false, undefined, true),
-      new x509.KeyUsagesExtension(x509.KeyUsageFlags.digitalSignature, true),
-      new x509.ExtendedKeyUsageExtension([x509.ExtendedKeyUsage.serverAuth]),
-      new x509.SubjectAlternativeNameExtension([{ type: isIP(name) === 0 ? 'dns' : 'ip', value: name }]),
-    ];
-    const certificate = await this.#sign({ subject, publicKey, extensions, ...validity });
-    return { certificate, key: `${await keyText(privateKey)}\n` };
   }
 
   async #sign(template: Template): Promise<string> {
