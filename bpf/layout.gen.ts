@@ -1476,6 +1476,7 @@ export const ConfigFlag = {
   CONFIG_HOST_POLICY: 64,
   CONFIG_HOST_AUDIT: 128,
   CONFIG_EXTERNAL: 256,
+  CONFIG_REPLACING: 512,
 } as const;
 
 /** enum trace_level */

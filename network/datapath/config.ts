@@ -25,6 +25,7 @@ export function configure(config: Maps['config'], options: DatapathOptions): Por
     natHigh: last,
     flags:
       ((before?.flags ?? 0) & KEPT_FLAGS) |
+      ConfigFlag.CONFIG_REPLACING |
       (options.uplinks.length > 0 ? ConfigFlag.CONFIG_NAMED_UPLINKS : 0) |
       (options.audit === true ? ConfigFlag.CONFIG_AUDIT : 0) |
       (options.denyIcmp === true ? ConfigFlag.CONFIG_DENY_ICMP : 0),
@@ -50,12 +51,16 @@ export function configureHostDevice(
     });
 }
 
+/** Sets or clears one `ConfigFlag`. */
+export function configureFlag(config: Maps['config'], flag: number, isOn: boolean): void {
+  const current = config.get(0);
+  if (current !== undefined)
+    config.set(0, { ...current, flags: isOn ? current.flags | flag : current.flags & ~flag });
+}
+
 /** Tells the programs whether services have external addresses. */
 export function configureExternal(config: Maps['config'], isUsed: boolean): void {
-  const current = config.get(0);
-  if (current === undefined) return;
-  const others = current.flags & ~ConfigFlag.CONFIG_EXTERNAL;
-  config.set(0, { ...current, flags: isUsed ? others | ConfigFlag.CONFIG_EXTERNAL : others });
+  configureFlag(config, ConfigFlag.CONFIG_EXTERNAL, isUsed);
 }
 
 /** Tells the programs whether to emit traces, which are most events of a connection. */

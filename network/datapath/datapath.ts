@@ -6,7 +6,7 @@ import { CidrIdentities, RESERVED } from '../../base/identity/index.ts';
 import { hasFeature, hasIpv6, Netlink, readChains, readSysctl } from '../../base/kernel/index.ts';
 import { boundAddresses, holdPort, portUser } from '../../base/kernel/index.ts';
 import { hasLocalSegments } from './endpoint/local-segments.ts';
-import { configure, configureHostDevice } from './config.ts';
+import { configure, configureFlag, configureHostDevice } from './config.ts';
 import { ConnectionLimits } from './connection-limits.ts';
 import { ConnectionSweeps } from './connection-sweeps.ts';
 import { Conntrack } from './conntrack.ts';
@@ -226,6 +226,7 @@ export class Datapath {
     await this.hostRouting.takeOver();
     this.#attachSockets();
     await this.endpoints.sweep();
+    configureFlag(this.object.maps.config, ConfigFlag.CONFIG_REPLACING, false);
     this.problems.attempt('remove routing table 210', () => {
       this.#isUpgraded = removeFormerRoutes(this.#netlink);
     });
@@ -249,11 +250,7 @@ export class Datapath {
   }
 
   set audit(audit: boolean) {
-    const { config } = this.object.maps;
-    const current = config.get(0);
-    if (current === undefined) return;
-    const others = current.flags & ~ConfigFlag.CONFIG_AUDIT;
-    config.set(0, { ...current, flags: audit ? others | ConfigFlag.CONFIG_AUDIT : others });
+    configureFlag(this.object.maps.config, ConfigFlag.CONFIG_AUDIT, audit);
     void Promise.allSettled(this.onActivated.emit());
   }
 

@@ -118,7 +118,10 @@ static __always_inline bool ct_is_stacked(const struct ct_entry *entry, const st
 		 context->l7.upstream);
 }
 
-/* Whether a TCP connection leads from a container of this host to another one, and only a service's address is translated. */
+/*
+ * Whether a TCP connection leads from a container of this host to another one, and only a service's address is translated.
+ * The fast path of 0.3.0 would forward its replies unchanged.
+ */
 static __always_inline bool ct_is_balanced_here(const struct ct_entry *entry, const struct context *context)
 {
 	const struct tuple *tuple = &context->packet.tuple;
@@ -126,7 +129,7 @@ static __always_inline bool ct_is_balanced_here(const struct ct_entry *entry, co
 	return entry->is_virtual && entry->backend && entry->source_endpoint && entry->destination_endpoint &&
 	       !(entry->egress_set | entry->ingress_set) && tuple->protocol == IPPROTO_TCP &&
 	       context->source.container != context->destination.container &&
-	       addr_is4(&tuple->source) == addr_is4(&tuple->destination);
+	       addr_is4(&tuple->source) == addr_is4(&tuple->destination) && !(context->config.flags & CONFIG_REPLACING);
 }
 
 /*
