@@ -4,6 +4,9 @@ import { getSystemErrorMap } from 'node:util';
 import { HostError } from '../core/index.ts';
 import type { WeirErrorOptions } from '../core/index.ts';
 
+/** Node builds this map anew at each call. */
+let errorTexts: ReturnType<typeof getSystemErrorMap> | undefined;
+
 /** Internal errno of the kernel for "not supported". libc does not define it, but bpf(2) returns it. */
 export const ENOTSUPP = 524;
 
@@ -32,7 +35,7 @@ export class KernelError extends HostError {
     { kind = 'KERNEL_REFUSED', ...options }: WeirErrorOptions & { kind?: string } = {},
   ) {
     const name = errnoName(code);
-    const text = detail || (getSystemErrorMap().get(-Math.abs(code))?.[1] ?? '');
+    const text = detail || ((errorTexts ??= getSystemErrorMap()).get(-Math.abs(code))?.[1] ?? '');
     super(kind, `${operation}: ${name}${text && ` (${text})`}`, options);
     this.errno = name;
   }

@@ -31,6 +31,7 @@ export interface MapBatch {
 }
 
 const BATCH = 1024;
+const MAX_SPARE = 1 << 20;
 
 /** Maps without batch support. Stored by object, because descriptors are reused. */
 const single = new WeakSet<Target>();
@@ -97,14 +98,22 @@ export function deleteInBatches(map: Target, keys: Buffer, count: number): void 
   });
 }
 
-function buffersFor({ keySize, valueSpan }: Target, size: number): [keys: Buffer, values: Buffer] {
-  return [Buffer.allocUnsafeSlow(size * keySize), Buffer.allocUnsafeSlow(size * valueSpan)];
+/** The memory of the last read. New memory would cost more than the read of a small map. */
+let spare: Buffer | undefined;
+
+/** Returns buffers for keys and values, and the memory that has both. */
+function buffersFor({ keySize, valueSpan }: Target, size: number): [Buffer, Buffer, Buffer] {
+  const start = Math.ceil((size * keySize) / 8) * 8;
+  const end = start + size * valueSpan;
+  const memory = spare !== undefined && spare.length >= end ? spare : Buffer.alloc(end);
+  spare = undefined; // another read may begin before this one ends
+  return [memory.subarray(0, size * keySize), memory.subarray(start, end), memory];
 }
 
 /** Reads all entries. Each batch overwrites the buffers of the previous one. */
 export function* readInBatches(map: Target): Generator<MapBatch> {
   let size = Math.min(BATCH, Math.max(1, map.maxEntries));
-  let [keys, values] = buffersFor(map, size);
+  let [keys, values, memory] = buffersFor(map, size);
   let cursor: Buffer | null = null;
   while (!single.has(map)) {
     const next: Buffer = Buffer.alloc(Math.max(map.keySize, 8)); // a bucket number, or the last key
@@ -117,13 +126,16 @@ export function* readInBatches(map: Target): Generator<MapBatch> {
     }
     if (result === -ERRNO.ENOSPC) {
       size *= 2; // one hash bucket has more entries than the batch
-      [keys, values] = buffersFor(map, size);
+      [keys, values, memory] = buffersFor(map, size);
       continue;
     }
     // EINTR: an entry was deleted meanwhile, but the entries read so far are valid
     if (result !== -ERRNO.ENOENT && result !== -ERRNO.EINTR) expect(result, `read map ${map.name}`);
     yield { keys, values, count: count.readUInt32LE() };
-    if (result === -ERRNO.ENOENT) return;
+    if (result === -ERRNO.ENOENT) {
+      if (memory.length <= MAX_SPARE) spare = memory;
+      return;
+    }
     if (count.readUInt32LE() > 0) cursor = next;
   }
   yield* readOneByOne(map);
