@@ -98,3 +98,4 @@ export { keepAlive } from './host/keep-alive.ts';
 export { peerCredentials } from './host/peer-credentials.ts';
 
 export { processBirth } from './host/process-birth.ts';
+export { watchProcessEnd } from './host/process-end.ts';

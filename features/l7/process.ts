@@ -9,12 +9,14 @@ import { dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { describeError, Listeners, monotonicClock, findReplacedFiles } from '../../base/core/index.ts';
 import type { Supervisor, Task } from '../../base/core/index.ts';
+import { watchProcessEnd } from '../../base/kernel/index.ts';
 import { hangs } from './hang.ts';
 import { isRunning, isServing, readRecords, retire, signal, STOP_MS, untilEnded } from './process-record.ts';
 import type { ProcessRecord } from './process-record.ts';
 import { proxyUserId, outputIn, type SpawnOptions, spawnProxy, startError } from './spawn-proxy.ts';
 
-const CHECK_MS = 300;
+/** The end of the process that serves wakes the task at once. */
+const CHECK_MS = 1_000;
 const POLL_MS = 10;
 const START_MS = 30_000;
 /** A process that waits for a disk does not end at once. */
@@ -79,6 +81,7 @@ export class ProxyProcess {
   readonly onReady = new Listeners();
   readonly #options: ProxyProcessOptions;
   #current: ProcessRecord | undefined;
+  #endWatch: Disposable | undefined;
   #starting: Promise<void> | undefined;
   #task: Task | undefined;
   #failure: string | undefined;
@@ -168,6 +171,7 @@ export class ProxyProcess {
     this.#closing.abort();
     await this.#task?.stop();
     await this.#starting?.catch(() => undefined); // the caller of `start` gets the error
+    this.#endWatch?.[Symbol.dispose]();
     this.#task = this.#current = undefined;
     this.#closing = new AbortController();
   }
@@ -199,6 +203,8 @@ export class ProxyProcess {
     if (former !== undefined) await untilEnded(former, this.#options.handOver?.lingerMs);
     await this.#untilReady(record);
     this.#current = record;
+    this.#endWatch?.[Symbol.dispose]();
+    this.#endWatch = watchProcessEnd(record.pid, () => this.#task?.wake());
     this.#failure = undefined;
     this.onReady.emit();
   }
@@ -289,7 +295,7 @@ export class ProxyProcess {
     const { name, command, log } = this.#options;
     this.#createFolders();
     const options = { ...this.#options, command: [...command, ...flags], cwd: this.path(''), signature };
-    const record = await spawnProxy(options, (pid) => pid === this.pid && this.#task?.wake());
+    const record = await spawnProxy(options);
     log.info(`started ${name}`, { pid: record.pid });
     return record;
   }

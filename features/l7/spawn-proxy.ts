@@ -59,7 +59,6 @@ export function startError(name: string, reason: string): HostError {
 /** Writes the record of the new process to its folder. Rejects with HostError PROXY_FAILED if there is none. */
 export async function spawnProxy(
   options: SpawnOptions & { cwd: string; signature: string },
-  onExit: (pid: number) => unknown,
 ): Promise<ProcessRecord> {
   const { name, folder, namespace, command, shared, inherit, cwd, signature, stopSignal, log } = options;
   openPluginRoot();
@@ -79,7 +78,7 @@ export async function spawnProxy(
     const { pid } = child;
     if (pid === undefined)
       throw startError(name, describeError(await new Promise((resolve) => child.once('error', resolve))));
-    child.once('exit', () => onExit(pid)).unref();
+    child.unref();
     const record = { pid, birth: processBirth(pid) ?? '', signature, stopSignal };
     try {
       writeRecord(folder, record);

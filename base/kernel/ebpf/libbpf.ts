@@ -144,6 +144,7 @@ const LIBC = {
   sendmsg: 'long sendmsg(int fd, const void *message, int flags)',
   accept4: 'int accept4(int fd, void *address, void *size, int flags)',
   poll: 'int poll(void *descriptors, unsigned long count, int timeout)',
+  syscall: 'long syscall(long number, long first, long second)',
 } as const;
 
 /** Functions of libc that Node does not provide. They return -1 on error; see `lastErrno`. */
@@ -170,6 +171,7 @@ export interface Libc {
   sendmsg(fd: number, message: Buffer, flags: number): number;
   accept4(fd: number, address: null, size: null, flags: number): number;
   poll(descriptors: Buffer, count: number, timeout: number): number;
+  syscall(number: number, first: number, second: number): number;
 }
 
 /** C functions. Each can also run on a worker thread. */

@@ -1,0 +1,19 @@
+/** Reports the end of a process that need not be a child of this one. */
+import { closeSync } from 'node:fs';
+import { libc, onReadable } from '../ebpf/libbpf.ts';
+
+/** The same on all architectures. glibc has a function for it only since 2.36. */
+const PIDFD_OPEN = 434;
+
+/** Calls `onEnd` once, unless it is disposed before. Never calls it if the process has ended, or the kernel refuses. */
+export function watchProcessEnd(pid: number, onEnd: () => void): Disposable {
+  const fd = libc().syscall(PIDFD_OPEN, pid, 0);
+  let poll = fd < 0 ? undefined : onReadable(fd, () => (close(), onEnd()));
+  function close(): void {
+    if (poll === undefined) return;
+    poll[Symbol.dispose]();
+    poll = undefined;
+    closeSync(fd);
+  }
+  return { [Symbol.dispose]: close };
+}
