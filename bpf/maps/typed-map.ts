@@ -57,12 +57,13 @@ export class TypedMap<K, V> {
     this.#onChange();
   }
 
-  /** Makes the map contain exactly these entries. Writes only differences. */
-  replace(entries: readonly (readonly [K, V])[], isOwn: (key: K) => boolean = () => true): void {
+  /** Makes the map contain exactly these entries, and those whose encoded keys are not its own. Writes only differences. */
+  replace(entries: readonly (readonly [K, V])[], isOwn: (key: Buffer) => boolean = () => true): void {
     const wanted = new Map(entries.map((entry) => [this.#key.encode(entry[0]).toString('hex'), entry]));
     const stale: K[] = [];
-    for (const [key, value] of [...this.entries()]) {
-      if (!isOwn(key)) continue;
+    for (const entry of this.map.entries()) {
+      if (!isOwn(entry.key)) continue;
+      const [key, value] = [this.#key.decode(entry.key), this.#value.decode(entry.value)];
       const text = this.#key.encode(key).toString('hex');
       const next = wanted.get(text);
       if (next === undefined) stale.push(key);

@@ -132,7 +132,13 @@ export class CommonIdentities {
   }
 }
 
+/** The labels of each container are looked up each second. */
+const digests = new WeakMap<readonly string[], string>();
+
 /** Returns the digest of a label set. It must not change: hosts of all versions compare it. */
 function labelDigest(labels: readonly string[]): string {
-  return createHash('sha256').update(JSON.stringify(labels)).digest('hex').slice(0, 32);
+  const digest =
+    digests.get(labels) ?? createHash('sha256').update(JSON.stringify(labels)).digest('hex').slice(0, 32);
+  digests.set(labels, digest);
+  return digest;
 }

@@ -62,9 +62,20 @@ function etcdArguments(folder: string, { node, address, etcd }: Membership): str
   ];
 }
 
+/** Where etcd was found last. A host publishes each second whether it has it. */
+let installed: { path: string; file: string | undefined } | undefined;
+
 /** Whether etcd is installed on this host. */
 export function hasEtcd(path = process.env['PATH'] ?? ''): boolean {
-  return path.split(':').some((folder) => existsSync(join(folder, 'etcd')));
+  if (installed?.path === path && existsSync(installed.file ?? '')) return true;
+  installed = {
+    path,
+    file: path
+      .split(':')
+      .map((folder) => join(folder, 'etcd'))
+      .find(existsSync),
+  };
+  return installed.file !== undefined;
 }
 
 /** Returns the running process with this data folder. */

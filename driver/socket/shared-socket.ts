@@ -44,7 +44,7 @@ export interface SocketService {
 
 /** Follows symbolic links, also those whose target does not exist yet. */
 function resolved(path: string): string {
-  if (statSync(path, { throwIfNoEntry: false }) !== undefined) return realpathSync(path);
+  if (statSync(path, { throwIfNoEntry: false }) !== undefined) return realpathSync.native(path);
   if (lstatSync(path, { throwIfNoEntry: false }) !== undefined)
     return resolved(resolve(resolved(dirname(path)), readlinkSync(path)));
   return join(resolved(dirname(path)), basename(path));
@@ -121,7 +121,7 @@ export class SharedSocket {
 /** Returns the bits of the socket's mode that have an effect: a folder above it may keep users out. */
 function effectiveMode(path: string, { mode, gid }: Stats): number {
   let effective = mode & EVERYONE;
-  for (let folder = dirname(realpathSync(path)); folder !== '/'; folder = dirname(folder)) {
+  for (let folder = dirname(realpathSync.native(path)); folder !== '/'; folder = dirname(folder)) {
     const above = statSync(folder);
     if ((above.mode & OTHERS_SEARCH) !== 0) continue;
     effective &= above.gid === gid && (above.mode & GROUP_SEARCH) !== 0 ? OWNER | GROUP : OWNER;

@@ -1,4 +1,5 @@
 /** Writes the tunnel addresses of the cluster's other hosts to the datapath, and publishes those of this host. */
+import { monotonicClock } from '../../base/core/index.ts';
 import { HOSTS as PREFIX, type Peer, type PeerChannel, SharedRecords } from '../../cluster/index.ts';
 import type { Datapath, HostFacts, HostMesh } from '../../network/datapath/index.ts';
 import type { Store } from '../../base/kvstore/index.ts';
@@ -9,6 +10,7 @@ export interface ClusterHostsOptions {
   local: Store;
   node: string;
   datapath: Pick<Datapath, 'ownAddresses'> & {
+    uplinks: Pick<Datapath['uplinks'], 'refreshes'>;
     hosts: Pick<Datapath['hosts'], 'set' | 'links' | 'ownEncryption'>;
   };
   /** Returns the address of this host. */
@@ -25,6 +27,8 @@ interface ProbedPeer extends Peer {
 
 /** Name of the record of each host. */
 const RECORD = 'links';
+/** The kernel does not report each change, for example not that IPv6 was turned on. */
+const READ_MS = 30_000;
 
 export class ClusterHosts {
   /** Direct messages to the other hosts; undefined until the agent has started. */
@@ -36,6 +40,7 @@ export class ClusterHosts {
   readonly health: HostHealth;
   readonly #options: ClusterHostsOptions;
   readonly #records: SharedRecords<HostFacts & ProbedPeer>;
+  #read: { changes: number; at: number; facts: Pick<HostFacts, 'links' | 'addresses'> } | undefined;
 
   constructor(options: ClusterHostsOptions) {
     this.#options = options;
@@ -64,10 +69,7 @@ export class ClusterHosts {
     const { datapath, address: ofHost, routing } = this.#options;
     const address = ofHost();
     const encryption = datapath.hosts.ownEncryption && { encryption: datapath.hosts.ownEncryption };
-    const facts =
-      address === undefined
-        ? []
-        : [{ address, routing, links: datapath.hosts.links(), addresses: datapath.ownAddresses() }];
+    const facts = address === undefined ? [] : [{ address, routing, ...this.#readLinks() }];
     const own = {
       publicKey: this.channel?.publicKey ?? '',
       answersProbes: this.health.boot !== undefined,
@@ -84,6 +86,19 @@ export class ClusterHosts {
 
   resume(): void {
     this.#records.resume();
+  }
+
+  /** Asks the kernel only after a change: its answer has a link for each container. */
+  #readLinks(): Pick<HostFacts, 'links' | 'addresses'> {
+    const { datapath } = this.#options;
+    const [changes, at] = [datapath.uplinks.refreshes, monotonicClock.now()];
+    if (this.#read?.changes !== changes || at >= this.#read.at + READ_MS)
+      this.#read = {
+        changes,
+        at,
+        facts: { links: datapath.hosts.links(), addresses: datapath.ownAddresses() },
+      };
+    return this.#read.facts;
   }
 
   #set(others: ReadonlyMap<string, HostFacts>): void {

@@ -361,6 +361,11 @@ export class ServiceRegistry {
     this.#writer.release(hostPort, protocol);
   }
 
+  /** Returns the addresses of all services. */
+  addresses(): string[] {
+    return this.#known.all().flatMap(({ addresses }) => addresses);
+  }
+
   /** Returns one item for each port of each service. */
   list(): ServiceView[] {
     return this.#writer.list();

@@ -5,7 +5,7 @@ import { IdentityAllocator } from '../../base/identity/index.ts';
 import { clusterSubsystem } from '../../cluster/feature.ts';
 
 const COLLECT_MS = 60_000;
-const REVIEW_MS = 500;
+const REVIEW_MS = 1_000;
 
 export const identitiesSubsystem = defineSubsystem({
   name: 'identities',

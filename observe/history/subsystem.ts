@@ -107,11 +107,30 @@ async function clusterHistory(parts: Sources, seconds: number): Promise<api.Hist
 }
 
 /** Returns the names of the containers on all hosts, and those of other clusters as NAME@CLUSTER. */
-export function containerNames({ datapath }: Pick<Sources, 'datapath'>): Set<string> {
-  return new Set([
-    ...datapath.endpoints.list().flatMap(({ owner }) => owner?.containerName ?? []),
-    ...Array.from(datapath.overlay.list().values(), ({ name, labels }) =>
-      inCluster(name, labelledCluster(labels)),
-    ),
-  ]);
+function containerNames({ datapath }: Pick<Sources, 'datapath'>): Set<string> {
+  return new Set([...localNames(datapath), ...remoteNames(datapath)]);
+}
+
+function localNames({ endpoints }: Sources['datapath']): string[] {
+  return endpoints.list().flatMap(({ owner }) => owner?.containerName ?? []);
+}
+
+function remoteNames({ overlay }: Sources['datapath']): string[] {
+  return Array.from(overlay.list().values(), ({ name, labels }) => inCluster(name, labelledCluster(labels)));
+}
+
+/** Returns a function for the same names. It reads those of other hosts only on demand, and after a change. */
+export function followContainerNames({
+  datapath,
+}: Pick<Sources, 'datapath'>): () => Pick<ReadonlySet<string>, 'has'> {
+  let remote: { changes: number; names: Set<string> } | undefined;
+  const isRemote = (name: string): boolean => {
+    const { changes } = datapath.overlay;
+    if (remote?.changes !== changes) remote = { changes, names: new Set(remoteNames(datapath)) };
+    return remote.names.has(name);
+  };
+  return () => {
+    let local: Set<string> | undefined;
+    return { has: (name) => (local ??= new Set(localNames(datapath))).has(name) || isRemote(name) };
+  };
 }

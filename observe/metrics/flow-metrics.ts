@@ -73,7 +73,7 @@ export class FlowMetrics {
   }
 
   /** Deletes the series of containers that are gone. Call it every few seconds, with the names of all containers. */
-  expire(running: ReadonlySet<string>, now: number): void {
+  expire(running: Pick<ReadonlySet<string>, 'has'>, now: number): void {
     this.#tally.flush();
     const ended = this.#peers.expire(running, now);
     if (ended.size > 0) for (const item of [...this.#ofEvents(), this.#traffic.bytes]) item.forget(ended);

@@ -51,7 +51,7 @@ export class Peers {
   }
 
   /** Forgets and returns the values that have ended. `running` has the names of all containers. */
-  expire(running: ReadonlySet<string>, now: number): Set<string> {
+  expire(running: Pick<ReadonlySet<string>, 'has'>, now: number): Set<string> {
     for (const use of this.#services.values()) {
       for (const name of use.containers) if (!running.has(name)) use.containers.delete(name);
       use.isUsed ||= use.containers.size > 0;

@@ -10,7 +10,7 @@ import {
 import { defineSubsystem, type InputsOf, collectStatus } from '../../base/feature/index.ts';
 import { datapathSubsystem } from '../../network/feature.ts';
 import { lostEvents } from '../../network/index.ts';
-import { containerNames } from '../history/subsystem.ts';
+import { followContainerNames } from '../history/subsystem.ts';
 import { monitorSubsystem } from '../monitor/subsystem.ts';
 import { FlowMetrics } from './flow-metrics.ts';
 import { listSamples } from './formats.ts';
@@ -38,11 +38,12 @@ export const metricsSubsystem = defineSubsystem({
       ...flows.read(),
     ];
     const provided = { lostSources, routes: { metrics: async () => listSamples(await read()) } };
+    const containerNames = followContainerNames(inputs);
     const expiry = {
       name: 'delete the metrics of former containers',
       afterMs: EXPIRE_MS,
       everyMs: EXPIRE_MS,
-      run: () => flows.expire(containerNames(inputs), monotonicClock.now()),
+      run: () => flows.expire(containerNames(), monotonicClock.now()),
     };
     if (!config.metricsListen) return { ...provided, ...backgroundTasks(supervisor, [expiry]) };
 

@@ -31,7 +31,7 @@ const QUESTION = 'wireguard';
 const ANSWER_MS = 10_000;
 const POLL_MS = 100;
 const MAX_REASONS = 3;
-const CHECK_MS = 500;
+const [CHECK_MS, IDLE_MS] = [500, 1_000];
 
 interface Sources {
   config: NetworkConfig;
@@ -210,8 +210,8 @@ export function containerMtuTask({ datapath, networks, endpoints, runtime }: Mtu
   const sandboxes = new SandboxRoutes((sandbox) => runtime.namespaceOf(sandbox));
   /** The limit that each endpoint has got from this process. */
   const limits = new WeakMap<object, number>();
-  const run = (): void => {
-    if (!datapath.hosts.isEncrypting) return;
+  const run = (): number => {
+    if (!datapath.hosts.isEncrypting) return IDLE_MS;
     const tunnelMtu = datapath.hosts.tunnelMtu();
     for (const endpoint of datapath.endpoints.list()) {
       const {
@@ -229,6 +229,7 @@ export function containerMtuTask({ datapath, networks, endpoints, runtime }: Mtu
       const sandbox = endpoints.sandboxOf(address);
       if (sandbox !== undefined && sandboxes.limitMtu(sandbox, address, mtu)) limits.set(endpoint, mtu);
     }
+    return CHECK_MS;
   };
-  return { name: 'lower the MTU of containers', everyMs: CHECK_MS, run };
+  return { name: 'lower the MTU of containers', run };
 }

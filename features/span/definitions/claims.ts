@@ -49,9 +49,10 @@ export async function claimAddresses({
     );
   const subnets = networks
     .list()
-    .flatMap(({ isSpanned, isOfSwarm, pools }) => (isSpanned === true && isOfSwarm !== true ? pools : []));
-  for (const address of new Set(services.list().flatMap(({ addresses }) => addresses))) {
-    const subnet = subnets.find((each) => cidrContains(parseCidr(each), address));
+    .flatMap(({ isSpanned, isOfSwarm, pools }) => (isSpanned === true && isOfSwarm !== true ? pools : []))
+    .map((text) => ({ text, cidr: parseCidr(text) }));
+  for (const address of services.addresses()) {
+    const subnet = subnets.find(({ cidr }) => cidrContains(cidr, address))?.text;
     if (subnet !== undefined) await claim(subnet, address, () => services.replaceAddress(address));
   }
   return conflicts;

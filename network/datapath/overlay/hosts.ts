@@ -1,6 +1,6 @@
 /** Keeps the datapath's data about the other hosts of the cluster up to date. */
 import { isDeepStrictEqual } from 'node:util';
-import { Listeners, type Log } from '../../../base/core/index.ts';
+import { Listeners, type Log, monotonicClock } from '../../../base/core/index.ts';
 import type { Netlink } from '../../../base/kernel/index.ts';
 import { ConfigFlag, type Maps, NodeFlag } from '../../../bpf/index.ts';
 import type { Ipcache } from '../policy/ipcache.ts';
@@ -32,6 +32,9 @@ import {
   wayTo,
 } from './way.ts';
 
+/** Time after which the same ways are written again. That reads the maps, which also have the hosts of other clusters. */
+const REWRITE_MS = 60_000;
+
 export interface HostsOptions {
   netlink: Pick<Netlink, 'links' | 'addresses' | 'routeTo' | 'neighbours' | 'resolveNeighbour'>;
   maps: Pick<Maps, 'config' | 'node' | 'nodeMac' | 'nodeKey' | 'wireguard'>;
@@ -57,6 +60,7 @@ export class Hosts {
   #ways: ReadonlyMap<string, Way> = new Map();
   #keys: readonly PeerKey[] = [];
   #encryption: EncryptionState = { mode: 'off', devices: [] };
+  #written: { ways: Ways; at: number } | undefined;
 
   constructor(options: HostsOptions) {
     this.#options = options;
@@ -91,7 +95,12 @@ export class Hosts {
       links.map(({ mac }) => [{ mac }, address] as const),
     );
     maps.nodeMac.replace(macs);
-    writeWays(maps, { ways: this.#ways, encrypted, keys: this.#keys, mode: this.#encryption.mode });
+    const ways = { ways: this.#ways, encrypted, keys: this.#keys, mode: this.#encryption.mode };
+    const [before, at] = [this.#written, monotonicClock.now()];
+    if (before !== undefined && at < before.at + REWRITE_MS && isDeepStrictEqual(ways, before.ways)) return;
+    this.#written = undefined; // the write may fail halfway
+    writeWays(maps, ways);
+    this.#written = { ways, at };
   }
 
   /** The other hosts by name; undefined until they are restored. */
@@ -240,7 +249,7 @@ export function writeWays(
   maps.wireguard.replace(wireguard, isOwn);
 }
 
-function isOwn(host: string): boolean {
+function isOwn(host: Buffer): boolean {
   return !isMeshHost(host);
 }
 

@@ -6,7 +6,7 @@ import { NO_ADDRESS, NO_MAC } from './way.ts';
 
 export const MESH_DEVICE = 'weir-wgmesh';
 /** As in bpf/lib/overlay/node.h. */
-const PREFIX = 'fd77:6569:6d65:7368:';
+const PREFIX = Buffer.from('fd7765696d657368', 'hex');
 
 export interface MeshWay {
   /** The numbers of its key and of this host's key, which differ for each pair of clusters. */
@@ -18,13 +18,13 @@ export interface MeshWay {
 
 /** Returns the address that stands for a host of another cluster. */
 export function meshHostKey(number: number): string {
-  const bytes = Buffer.from(PREFIX.replaceAll(':', '').padEnd(32, '0'), 'hex');
+  const bytes = Buffer.concat([PREFIX], 16);
   bytes.writeUInt32BE(number, 12);
   return addressFromBytes(bytes);
 }
 
-export function isMeshHost(address: string): boolean {
-  return address.startsWith(PREFIX);
+export function isMeshHost(address: Buffer): boolean {
+  return PREFIX.every((byte, at) => address[at] === byte);
 }
 
 /** Call it before the device has peers, or else their packets would count as those of this cluster's hosts. */

@@ -32,6 +32,8 @@ export interface Remote extends RemoteContainer {
 export class Overlay {
   /** Called before a container is removed. A listener must not throw. */
   readonly onRemoving = new Listeners();
+  /** Counts the changes of `list`. */
+  changes = 0;
   readonly #options: OverlayOptions;
   /** Containers by address. */
   readonly #remotes = new Map<string, Remote>();
@@ -104,6 +106,7 @@ export class Overlay {
     this.#options.enforcement.addPeer(remote.identity, remote.labels, () => this.#removeAll(remote.identity));
     this.#options.ipcache.addRemote(address, remote);
     this.#remotes.set(address, remote);
+    this.changes++;
     const { labels, identity } = remote;
     this.#identities.set(identity, { labels, count: (this.#identities.get(identity)?.count ?? 0) + 1 });
     if (before !== undefined) this.#release(before.identity);
@@ -116,6 +119,7 @@ export class Overlay {
     if (remote !== undefined) this.#options.onRemove?.(address);
     this.#options.ipcache.remove(address);
     this.#remotes.delete(address);
+    this.changes++;
     if (remote !== undefined) this.#release(remote.identity);
   }
 

@@ -68,6 +68,8 @@ function isExit(kind: Kind | undefined, { name }: Uplink): boolean {
 }
 
 export class Uplinks {
+  /** Counts the calls of `refresh`, which follows each change of this host's links, addresses and routes. */
+  refreshes = 0;
   readonly #options: UplinkOptions;
   #current: Uplink[] = [];
   /** All devices with a program: uplinks, bridges and the loopback device. */
@@ -162,6 +164,7 @@ export class Uplinks {
       ]);
       writeSources(this.#options.object.maps.source, sources);
     });
+    this.refreshes++;
     tasks.throwFirstError();
   }
 
