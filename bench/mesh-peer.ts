@@ -82,7 +82,7 @@ let oldest = 0;
 /** Not before all links are open, or else the host would dial the hosts that have none yet. */
 let isServing = false;
 const sessions: Session[] = [];
-setInterval(() => sessions.forEach((session) => session.beat()), BEAT_MS);
+
 for (const node of hosts) {
   const session = new Session(await open({ kind: 'peer', name: SELF.name }, secret), {
     beat: () => ({ node }),
@@ -95,6 +95,9 @@ for (const node of hosts) {
     onFarewell: async () => {},
   });
   sessions.push(session);
+  let second = 0;
+  // real hosts do not share a tick
+  setTimeout(() => setInterval(() => session.beat(++second), BEAT_MS), Math.random() * BEAT_MS);
 }
 await reach('linked');
 

@@ -176,3 +176,29 @@ test('no host is lost while this one cannot send', () => {
   for (let round = 0; round < 10; round++) assert.throws(() => prober.round({ send, receive: () => false }));
   assert.equal(prober.hosts.get('host2')?.state, 'unknown');
 });
+
+test('without alerts, a round at rest has at most 12 probes for 100 or 1,000 hosts, whether they answer or not', () => {
+  const countProbes = (count: number, doAnswer: boolean): number => {
+    const prober = new Prober('');
+    const names = Array.from({ length: count }, (_, index) => `host${index}`);
+    prober.set(new Map(names.map((address) => [address, { address, mtu: MTU }])));
+    const replies: ProbeReply[] = [];
+    let sent = 0;
+    const transport: ProbeTransport = {
+      send: (request) => {
+        sent++;
+        if (doAnswer) replies.push({ ...request, latencyMs: 0, boot: 1, idleSeconds: 0 });
+      },
+      receive: (onReply) => {
+        for (const reply of replies.splice(0)) onReply(reply);
+        return false;
+      },
+    };
+    for (let round = 0; round < 20; round++) prober.round(transport);
+    sent = 0;
+    prober.round(transport);
+    return sent;
+  };
+  for (const doAnswer of [true, false])
+    assert.ok(countProbes(1_000, doAnswer) <= 12 && countProbes(100, doAnswer) <= 12);
+});

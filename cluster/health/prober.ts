@@ -69,6 +69,11 @@ export class Prober {
     return this.#hosts;
   }
 
+  /** The hosts of the last round. The next one adds those that have answered late, and then uses another set. */
+  get probed(): ReadonlySet<ProbedHost> {
+    return this.#probed;
+  }
+
   /** Replaces the hosts to probe, by name. New ones among `unreachable` start in that state. */
   set(targets: ReadonlyMap<string, ProbeTarget>, unreachable: readonly string[] = []): void {
     const before = this.#hosts;
@@ -87,15 +92,16 @@ export class Prober {
     this.#arrange();
   }
 
-  /** Evaluates the last round and sends the next one. Returns the time until the next call, in ms. */
-  round(transport: ProbeTransport): number {
+  /** Evaluates the last round and sends the next one, if wanted to all hosts. Returns the time until the next call, in ms. */
+  round(transport: ProbeTransport, wantsAll = false): number {
     this.#round++;
     const isAlerted = this.#evaluate(transport);
     const isAlert = this.#mustAlert;
-    this.#hasProbedAll = isAlert || isAlerted;
+    let isUrgent = isAlert || isAlerted;
+    this.#hasProbedAll = isUrgent || wantsAll;
     const hosts = this.#choose();
     this.#probed = new Set();
-    let isUrgent = this.#hasProbedAll;
+
     for (const host of hosts) {
       const { address, token, mtu } = host;
       if (this.#needsSmallProbe(host)) transport.send({ address, token, size: 0, isAlert });

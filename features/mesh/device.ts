@@ -13,6 +13,8 @@ import type { WireguardConfiguration, WireguardPeer } from '../span/index.ts';
  * An answer does not end the quick phase: the other side may be about to add this host again, which ends the session there.
  */
 const [RENEW_MS, QUICK_MS, SLOW_MS] = [1_000, 15_000, 30_000];
+/** Peers that are added again after each `SLOW_MS`. More take turns, with twice that pause. */
+const RENEWALS = 32;
 /** Time in which probes get an answer after a handshake, in whole seconds as WireGuard reports it. */
 const PROOF_SECONDS = 2;
 
@@ -31,6 +33,7 @@ interface Known {
   /** When these were new, by the monotonic clock. */
   newAt: number;
   canDial: boolean;
+  isAnswering: boolean;
   /** When it was last added, or has answered. */
   freshAt: number;
 }
@@ -42,6 +45,8 @@ function peerFacts({ endpoint, allowedIps, session }: DevicePeer): string {
 export class Device {
   /** Changes when the device has lost its sessions, and with each process. */
   session = '';
+  /** When `setPeers` has work even if the peers are the same, by the monotonic clock. */
+  dueAt = 0;
   readonly #netlink: Netlink;
   readonly #object: Datapath['object'];
   readonly #key: { file: string; publicKey: string };
@@ -63,6 +68,7 @@ export class Device {
     )
       return;
     [this.#ifindex, this.#known] = [undefined, new Map<string, Known>()];
+    this.dueAt = 0;
     setMeshDevice(this.#object.maps, link?.index ?? 0);
     const ifindex = await openDevice(this.#netlink, this.#object, name);
     setMeshDevice(this.#object.maps, ifindex);
@@ -84,26 +90,35 @@ export class Device {
     const known = new Map([...wanted].map(([key, peer]) => [key, this.#note(before.get(key), peer)]));
     const isChanged =
       known.size !== before.size || [...known].some(([key, each]) => before.get(key) !== each);
-    if (!isChanged && ![...known.values()].some(isDue)) return;
+    const due = chooseDue([...known.values()]);
+    if (isChanged || due.size > 0) await this.#write(wanted, known, due);
+    this.#known = known;
+    this.dueAt = nextDue([...known.values()]);
+  }
+
+  async #write(
+    wanted: ReadonlyMap<string, DevicePeer>,
+    known: ReadonlyMap<string, Known>,
+    due: ReadonlySet<Known>,
+  ): Promise<void> {
     const { peers: present } = await readDevice(MESH_DEVICE);
     const kept = new Map<string, WireguardPeer>();
     for (const [key, peer] of wanted) {
       const [found, state] = [present.get(key), known.get(key)!];
-      if (found !== undefined && isUsable(found, peer, state))
+      if (found !== undefined && hasAddresses(found, peer) && (!due.has(state) || isProven(found, state)))
         kept.set(key, { ...peer, endpoint: found.endpoint });
-      if (isDue(state)) state.freshAt = monotonicClock.now();
+      if (due.has(state)) state.freshAt = monotonicClock.now();
     }
     await setPeers(MESH_DEVICE, kept, present);
     await setPeers(MESH_DEVICE, new Map([...wanted, ...kept]), kept);
-    this.#known = known;
   }
 
   #note(known: Known | undefined, peer: DevicePeer): Known {
     const [facts, now] = [peerFacts(peer), monotonicClock.now()];
-    if (known?.facts !== facts) return { facts, newAt: now, freshAt: now, canDial: peer.canDial };
-    known.canDial = peer.canDial;
-    if (peer.isAnswering) known.freshAt = now;
-    return known;
+    const { canDial, isAnswering } = peer;
+    if (known?.facts !== facts) return { facts, newAt: now, freshAt: now, canDial, isAnswering };
+    if (known.isAnswering || isAnswering) known.freshAt = now;
+    return Object.assign(known, { canDial, isAnswering });
   }
 }
 
@@ -111,19 +126,31 @@ function isQuick({ newAt, canDial }: Known): boolean {
   return canDial && monotonicClock.now() < newAt + QUICK_MS;
 }
 
-function isDue(known: Known): boolean {
-  return monotonicClock.now() >= known.freshAt + (isQuick(known) ? RENEW_MS : SLOW_MS);
+function chooseDue(all: readonly Known[]): Set<Known> {
+  const now = monotonicClock.now();
+  const due = all.filter((known) => now >= known.freshAt + (isQuick(known) ? RENEW_MS : SLOW_MS));
+  const slow = due.filter((known) => !isQuick(known)).toSorted((a, b) => a.freshAt - b.freshAt);
+  return new Set([...due.filter(isQuick), ...slow.slice(0, RENEWALS)]);
+}
+
+function nextDue(all: readonly Known[]): number {
+  const [silent, now] = [all.filter(({ isAnswering }) => !isAnswering), monotonicClock.now()];
+  // also without `canDial`, which can change at any time
+  if (silent.some(({ newAt }) => now < newAt + QUICK_MS)) return now;
+  if (silent.length > RENEWALS) return now + 2 * SLOW_MS;
+  return Math.min(...silent.map(({ freshAt }) => freshAt)) + SLOW_MS;
+}
+
+type Found = NonNullable<ReturnType<WireguardConfiguration['peers']['get']>>;
+
+function hasAddresses(found: Found, peer: DevicePeer): boolean {
+  return found.allowedIps.toSorted().join() === peer.allowedIps.toSorted().join();
 }
 
 /** A peer with a recent handshake stays: if only the other side can reach this one, it would not notice the removal. */
-function isUsable(
-  found: NonNullable<ReturnType<WireguardConfiguration['peers']['get']>>,
-  peer: DevicePeer,
-  known: Known,
-): boolean {
-  if (found.allowedIps.toSorted().join() !== peer.allowedIps.toSorted().join()) return false;
+function isProven(found: Found, known: Known): boolean {
   const since = isQuick(known)
     ? Math.floor(Date.now() / 1000) - PROOF_SECONDS
     : (Date.now() - SLOW_MS) / 1000;
-  return !isDue(known) || found.handshakeAt >= since;
+  return found.handshakeAt >= since;
 }

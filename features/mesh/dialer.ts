@@ -4,6 +4,7 @@
  */
 import { createHash } from 'node:crypto';
 import { monotonicClock } from '../../base/core/index.ts';
+import { Rotation } from '../../cluster/index.ts';
 import type { Feed } from './feed.ts';
 import type { DialFailure, Link } from './link.ts';
 import type { HostRecord } from './records.ts';
@@ -11,6 +12,10 @@ import type { HostRecord } from './records.ts';
 const DIALERS = 2;
 /** Addresses in each second, while there is no link. */
 const ATTEMPTS = 3;
+/** Hosts without a link that each second looks at. */
+const MISSING = 64;
+/** Of these, those that it dials although they have failed for long. */
+const RETRIES = 4;
 /** A host that has failed is dialled again each second for `QUICK_MS`, and then after each `SLOW_MS`. */
 const [QUICK_MS, SLOW_MS] = [30_000, 5_000];
 
@@ -52,8 +57,11 @@ export class Dialer {
   readonly #options: DialerOptions;
   /** By address. */
   readonly #attempts = new Map<string, Attempts>();
-  /** The names of the hosts that this one dials, and the names of all hosts for which they were chosen. */
-  #assigned = { among: '', names: new Set<string>() };
+  /** The names of the hosts that this one dials, and the hosts of this cluster among which it was chosen for them. */
+  #assigned: { among: string; names: string[] } | undefined;
+  /** All addresses, and those of assigned hosts without a link. `linked` and `given` are what they were computed from. */
+  #targets: { linked: unknown; given: string; all: string[]; missing: string[] } | undefined;
+  readonly #turns = { all: new Rotation(), missing: new Rotation() };
 
   constructor(options: DialerOptions) {
     this.#options = options;
@@ -68,41 +76,52 @@ export class Dialer {
     );
   }
 
+  /** Call it after the hosts of the other cluster have changed. */
+  noteHosts(): void {
+    this.#assigned = undefined;
+  }
+
   /** Call it each second. */
   run(): void {
+    const { all, missing } = this.#findTargets();
+    const isUsable = (address: string): boolean => !this.#options.isOwnAddress(address);
+    const any = this.#options.feed.hasLinks ? [] : this.#turns.all.take(all, ATTEMPTS);
+    for (const address of [...any, ...this.#due(missing)].filter(isUsable)) void this.#dial(address);
+  }
+
+  #due(missing: readonly string[]): string[] {
+    const [due, now]: [string[], number] = [[], monotonicClock.now()];
+    for (let seen = 0, retries = 0; seen < Math.min(missing.length, MISSING) && retries < RETRIES; seen++) {
+      const [address = ''] = this.#turns.missing.take(missing, 1);
+      const { lastAt = 0, failure } = this.#attempts.get(address) ?? {};
+      const isSlow = failure !== undefined && now > failure.since + QUICK_MS;
+      if (isSlow && now < lastAt + SLOW_MS) continue;
+      due.push(address);
+      retries += Number(isSlow);
+    }
+    return due;
+  }
+
+  #findTargets(): { all: string[]; missing: string[] } {
     const { feed, hosts } = this.#options;
     const known = hosts.size > 0 && feed.hasLinks ? [] : this.#options.addresses();
+    const [assigned, linked, given] = [this.#assign(), feed.linked(), known.join()];
+    if (this.#targets?.linked === linked && this.#targets.given === given) return this.#targets;
     const all = new Set([...Array.from(hosts.values(), ({ address }) => address), ...known]);
     for (const address of this.#attempts.keys()) if (!all.has(address)) this.#attempts.delete(address);
-    const usable = [...all].filter((address) => !this.#options.isOwnAddress(address));
-    const lastAt = (address: string): number => this.#attempts.get(address)?.lastAt ?? -1;
-    const any = feed.hasLinks ? [] : usable.toSorted((a, b) => lastAt(a) - lastAt(b)).slice(0, ATTEMPTS);
-    for (const address of [...any, ...this.#due()]) void this.#dial(address);
+    for (const [name, { address }] of hosts) if (linked.has(name)) this.#attempts.delete(address);
+    const missing = assigned.flatMap((name) => (linked.has(name) ? [] : (hosts.get(name)?.address ?? [])));
+    this.#targets = { linked, given, all: [...all], missing };
+    return this.#targets;
   }
 
-  /** Returns the addresses of the assigned hosts that have no link. */
-  #due(): string[] {
-    const { feed, hosts } = this.#options;
-    const [linked, assigned, now] = [feed.linked(), this.#assign(), monotonicClock.now()];
-    return [...hosts].flatMap(([name, { address }]) => {
-      if (linked.has(name)) this.#attempts.delete(address);
-      const { lastAt = 0, failure } = this.#attempts.get(address) ?? {};
-      const isWaiting = failure !== undefined && now > failure.since + QUICK_MS && now < lastAt + SLOW_MS;
-      return linked.has(name) || !assigned.has(name) || isWaiting || this.#options.isOwnAddress(address)
-        ? []
-        : address;
-    });
-  }
-
-  #assign(): ReadonlySet<string> {
+  #assign(): readonly string[] {
     const { node, hosts } = this.#options;
     const own = this.#options.ownHosts();
-    const among = JSON.stringify([own, ...hosts.keys()]);
-    if (among !== this.#assigned.among)
-      this.#assigned = {
-        among,
-        names: new Set([...hosts.keys()].filter((name) => chooseDialers(name, own).includes(node))),
-      };
+    if (own.join() !== this.#assigned?.among) {
+      const names = [...hosts.keys()].filter((name) => chooseDialers(name, own).includes(node));
+      [this.#assigned, this.#targets] = [{ among: own.join(), names }, undefined];
+    }
     return this.#assigned.names;
   }
 

@@ -66,6 +66,7 @@ async function start(context: TestContext, own: Change[] = []) {
   const records = new PeerRecords(US);
   const feed = new Feed({
     records,
+    isSilent: () => false,
     beat: () => ({ node: 'own' }),
     snapshot: () => own,
     onFarewell: async () => {},

@@ -7,6 +7,8 @@ import { type Beat, type Delivery, Session, type SessionOptions } from './sessio
 
 /** Two for each host, at the limit of hosts. */
 const MAX_LINKS = 2_048;
+/** With more links than this, their beats get rarer. */
+const BEATS_PER_SECOND = 8;
 const FAREWELL_MS = 2_000;
 /** Records after which further snapshots wait for the next beat. All links may ask at once. */
 const SERVED_PER_BEAT = 50_000;
@@ -16,6 +18,8 @@ const MAX_BUFFERED = 128 << 20;
 export interface FeedOptions extends Pick<SessionOptions, 'beat' | 'onFarewell'> {
   snapshot(): Change[];
   records: PeerRecords;
+  /** Whether probes show that a host or its agent is gone. A link with rare beats would show that much later. */
+  isSilent(node: string): boolean;
 }
 
 export class Feed {
@@ -31,6 +35,15 @@ export class Feed {
   };
   /** Records in the snapshots since the last beat. */
   #served = 0;
+  #linked: Set<string> | undefined;
+  /** Counts the calls of `beat`. */
+  #second = 0;
+  /** The sessions that a later call of `beat` has to look at, by its second. */
+  readonly #due = new Map<number, Set<Session>>();
+  /** The last beat of this host as JSON, and the interval that it has wanted. */
+  #last = { beat: '', seconds: 1 };
+  /** The hosts whose links get the next beat in any case. */
+  readonly #greeted = new Set<string | undefined>();
   #isClosed = false;
 
   constructor(options: FeedOptions) {
@@ -47,9 +60,14 @@ export class Feed {
     return this.#sessions.size > 0;
   }
 
-  /** Returns the names of the hosts with which there is a link. */
-  linked(): Set<string> {
-    return new Set([...this.#sessions].flatMap(({ other }) => other?.node ?? []));
+  /** Returns the names of the hosts with which there is a link. It is the same object while no link changes. */
+  linked(): ReadonlySet<string> {
+    return (this.#linked ??= new Set([...this.#sessions].flatMap(({ other }) => other?.node ?? [])));
+  }
+
+  /** Makes the links with a host send a beat soon. If it has rebooted, that ends them. */
+  greet(node: string): void {
+    this.#greeted.add(node);
   }
 
   add(link: Link): void {
@@ -57,12 +75,17 @@ export class Feed {
     const session: Session = new Session(link, {
       ...this.#options,
       snapshot: () => this.#snapshot(),
-      onBeat: () => this.#choose(),
+      onBeat: () => {
+        this.#linked = undefined;
+        this.#choose();
+      },
       onDelivery: (delivery) => {
         if (session === this.#source && !this.#isClosed) this.#take(delivery);
       },
     });
     this.#sessions.add(session);
+    this.#plan(session);
+    link.onTraffic.add(() => this.#plan(session));
     void session.ended.then(() => this.#remove(session));
   }
 
@@ -73,10 +96,22 @@ export class Feed {
   /** Call it each second. */
   beat(): void {
     this.#served = 0;
+    const beat = JSON.stringify(this.#options.beat());
+    const seconds = Math.ceil(this.#sessions.size / BEATS_PER_SECOND);
+    const isNew = beat !== this.#last.beat;
+    const needsAll = isNew || seconds < this.#last.seconds || this.#greeted.size > 0;
+    const due = this.#due.get(++this.#second) ?? [];
+    this.#due.delete(this.#second);
     let buffered = 0;
-    for (const session of [...this.#sessions].toSorted((a, b) => a.buffered - b.buffered))
-      if ((buffered += session.buffered) > MAX_BUFFERED) session.close();
-    for (const session of this.#sessions) session.beat();
+    for (const session of needsAll ? this.#sessions : due) {
+      if (!this.#sessions.has(session)) continue;
+      const isUrgent = isNew || this.#greeted.has(session.other?.node);
+      this.#plan(session, session.beat(this.#second, session === this.#source ? 1 : seconds, isUrgent));
+      buffered += session.buffered;
+    }
+    this.#last = { beat, seconds };
+    this.#greeted.clear();
+    if (buffered > MAX_BUFFERED) this.#closeFullest();
     this.#choose();
   }
 
@@ -92,6 +127,16 @@ export class Feed {
     for (const session of this.#sessions) session.close();
   }
 
+  #plan(session: Session, second = this.#second + 1): void {
+    this.#due.set(second, (this.#due.get(second) ?? new Set<Session>()).add(session));
+  }
+
+  #closeFullest(): void {
+    let buffered = 0;
+    for (const session of [...this.#sessions].toSorted((a, b) => a.buffered - b.buffered))
+      if ((buffered += session.buffered) > MAX_BUFFERED) session.close();
+  }
+
   #snapshot(): Change[] | undefined {
     if (this.#served >= SERVED_PER_BEAT) return undefined;
     const records = this.#options.snapshot();
@@ -101,20 +146,27 @@ export class Feed {
 
   #remove(session: Session): void {
     this.#sessions.delete(session);
+    this.#linked = undefined;
     if (session === this.#source) this.#source = undefined;
     this.#choose();
   }
 
-  /** Prefers a host whose etcd answers. */
+  /** Returns how well a host serves as the source: 0 if it is there and its etcd answers, 3 if it cannot at all. */
+  #rank(session: Session | undefined): number {
+    if (session?.other === undefined) return 3;
+    if (session.other.silentStore !== undefined) return 2;
+    return session.interval > 1 && this.#options.isSilent(session.other.node) ? 1 : 0;
+  }
+
   #choose(): void {
-    const candidates = [this.#source ?? [], ...this.#sessions]
-      .flat()
-      .filter(({ other }) => other !== undefined);
-    const current = candidates.find(({ other }) => other?.silentStore === undefined);
-    const next = current ?? candidates[0];
+    let [next, rank] = [this.#source, this.#rank(this.#source)];
+    for (const session of this.#sessions) {
+      if (rank === 0) break;
+      if (this.#rank(session) < rank) [next, rank] = [session, this.#rank(session)];
+    }
     const { step } = this.#reading;
     const isLacking = step === 'partial' || (step === 'complete' && this.#options.records.hasRoomAgain);
-    if (next === this.#source && !(isLacking && current !== undefined)) return;
+    if (next === this.#source && !(isLacking && rank < 2)) return;
     this.#source?.unsubscribe();
     [this.#source, this.#reading] = [next, { step: 'asked' }];
     next?.subscribe();

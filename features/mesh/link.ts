@@ -4,6 +4,7 @@ import { once } from 'node:events';
 import type { Socket } from 'node:net';
 import { connect, createServer } from 'node:tls';
 import type { Server, TLSSocket } from 'node:tls';
+import { Listeners } from '../../base/core/index.ts';
 
 /** TLS 1.3 would also accept a server that has a certificate in place of the key. */
 const TLS = { ciphers: 'ECDHE-PSK-CHACHA20-POLY1305', maxVersion: 'TLSv1.2' } as const;
@@ -24,9 +25,13 @@ export interface Caller {
 export class Link {
   /** Address of the other end. */
   readonly address: string;
+  /** Called when bytes are sent, or arrive. */
+  readonly onTraffic = new Listeners();
   readonly #socket: TLSSocket;
   /** The start of a message that has not arrived whole. */
   #rest = '';
+  #silence: NodeJS.Timeout | undefined;
+  #check: NodeJS.Immediate | undefined;
 
   constructor(socket: TLSSocket) {
     this.#socket = socket.setNoDelay().setEncoding('utf8');
@@ -40,6 +45,7 @@ export class Link {
   }
 
   send(message: object): void {
+    this.onTraffic.emit();
     if (this.#socket.writableLength > MAX_UNSENT) this.close();
     else if (this.#socket.writable) this.#socket.write(`${JSON.stringify(message)}\n`);
   }
@@ -50,14 +56,12 @@ export class Link {
    */
   async *messages(silenceMs: number): AsyncGenerator {
     const socket = this.#socket;
-    // the timers of a stalled process run before it reads what has arrived
-    let check: NodeJS.Immediate | undefined;
-    const end = (): void => void socket.destroy(new Error('no answer'));
-    const timer = setTimeout(() => (check = setImmediate(() => (check = setImmediate(end)))), silenceMs);
+    this.limitSilence(silenceMs);
     try {
       for await (const chunk of socket) {
-        clearImmediate(check);
-        timer.refresh();
+        clearImmediate(this.#check);
+        this.#silence?.refresh();
+        this.onTraffic.emit();
         const lines = String(chunk).split('\n');
         lines[0] = this.#rest + lines[0];
         this.#rest = lines.pop() ?? '';
@@ -65,9 +69,19 @@ export class Link {
         for (const line of lines) yield JSON.parse(line);
       }
     } finally {
-      clearTimeout(timer);
-      clearImmediate(check);
+      clearTimeout(this.#silence);
+      clearImmediate(this.#check);
     }
+  }
+
+  /** Replaces the `silenceMs` of `messages`, from now on. */
+  limitSilence(silenceMs: number): void {
+    clearTimeout(this.#silence);
+    clearImmediate(this.#check);
+    const end = (): void => void this.#socket.destroy(new Error('no answer'));
+    // the timers of a stalled process run before it reads what has arrived
+    const check = (): void => void (this.#check = setImmediate(() => (this.#check = setImmediate(end))));
+    this.#silence = setTimeout(check, silenceMs).unref();
   }
 
   /** Closes the connection after the messages are sent. */

@@ -6,7 +6,7 @@ import { isMeshIdentity } from '../../base/identity/index.ts';
 import { MESH_PORTS, type MeshPeer } from '../../cluster/index.ts';
 import { keyIn } from '../span/index.ts';
 import { Dialer } from './dialer.ts';
-import { Feed } from './feed.ts';
+import { Feed, type FeedOptions } from './feed.ts';
 import { Importer, type ImporterOptions } from './importer.ts';
 import { repairIndexes, withDistinctIndexes } from './indexes.ts';
 import type { Joining } from './joining.ts';
@@ -50,8 +50,9 @@ export class Mesh {
   > = {};
   #server: Server | undefined;
   #listenerProblem: string | undefined;
-  /** Runs of the task for the paths until it reads the hosts and their routes again. */
+  /** Runs of the task for the paths until it reads routes again. */
   #runsLeft = 0;
+  #hasOtherPaths = true;
 
   /** Creates the key of this host, and connects the containers that were known before a restart. */
   static async restore(options: MeshOptions): Promise<Mesh> {
@@ -182,7 +183,7 @@ export class Mesh {
       }
       const added = [...wanted.values()].filter(({ name }) => !this.#peers.has(name));
       for (const peer of added.toSorted((a, b) => a.index - b.index)) await this.#add(peer);
-      this.#runsLeft = 0;
+      this.#hasOtherPaths = true;
       for (const name of ['store', 'links', 'paths', 'probes', 'retry', 'indexes'] as const)
         this.#tasks[name]?.wake();
       await keepCopies(store, [...settings.peers.values()]);
@@ -203,8 +204,9 @@ export class Mesh {
       admit: admitting(this.#options, this.#imported),
       onChange: async (addresses) =>
         void (await Promise.all(this.view.onChange.emit(addresses).map(async (result) => result))),
+      isSilent: (node) => this.#paths.isSilent(settings.name, node),
       onHosts: () => {
-        this.#runsLeft = 0;
+        this.#hasOtherPaths = true;
         this.#tasks.paths?.wake();
       },
     });
@@ -216,6 +218,9 @@ export class Mesh {
     const paths = this.#paths;
     if (this.#runsLeft-- <= 0) {
       this.#runsLeft = ROUTE_RUNS;
+      this.#hasOtherPaths ||= paths.hasOtherRoutes();
+    }
+    if (this.#hasOtherPaths) {
       paths.set(
         Array.from(this.#peers.values(), ({ settings: peer, records: { hosts }, dialer }) => ({
           peer,
@@ -223,6 +228,7 @@ export class Mesh {
           dialer,
         })),
       );
+      this.#hasOtherPaths = false;
       paths.onHealth.emit();
     }
     await paths.apply(this.#peers.size > 0);
@@ -291,6 +297,7 @@ export function admitting(
 
 export interface PeerOptions extends MeshOptions, Pick<ImporterOptions, 'imported' | 'onChange' | 'admit'> {
   site: OwnSite;
+  isSilent: FeedOptions['isSilent'];
   /** Called after its hosts have changed. */
   onHosts(): void;
 }
@@ -320,6 +327,7 @@ export class Peer {
     });
     const feed = (this.feed = new Feed({
       records,
+      isSilent: options.isSilent,
       beat: () => site.beat(),
       snapshot: () => site.catalog.snapshot(),
       onFarewell: () => new Registry(cluster.store, settings).removePeer(peer),
@@ -357,6 +365,8 @@ export class Peer {
   #follow(hosts: readonly string[], addresses: readonly string[]): void {
     const moved = new Set<string>();
     for (const name of hosts) {
+      this.feed.greet(name);
+      this.dialer.noteHosts();
       const address = meshHostAddress(this.settings, this.records.hosts.get(name));
       if (address !== this.#hosts.get(name)) moved.add(name);
       if (address === undefined) this.#hosts.delete(name);

@@ -9,6 +9,8 @@ import type { Beat } from './session.ts';
 const STORE_MS = 1_500;
 /** Checks in a row. Rounds count, not time: this process may be stalled. */
 const MISSES = 2;
+/** Calls of `check` for each request while etcd answers: one costs more than all other work of that second. */
+const CALLS = 3;
 const OUTDATED = 'its agent has not started the mesh: start or upgrade it';
 
 export class OwnSite {
@@ -17,6 +19,7 @@ export class OwnSite {
   /** Until the first answer, the records are only those of the local copy. */
   #misses = MISSES;
   #isUnpublished = false;
+  #calls = 0;
 
   constructor(options: MeshOptions) {
     const { cluster, containers, datapath } = options;
@@ -42,6 +45,7 @@ export class OwnSite {
 
   /** Checks etcd, and publishes a change of this host sooner than the cluster's own task would. */
   async check(): Promise<void> {
+    if (++this.#calls % CALLS !== 0 && this.#misses === 0 && !this.#isUnpublished) return;
     const { cluster, hosts } = this.#options;
     const answer = cluster.store.probe().then(
       () => true,

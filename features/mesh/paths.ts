@@ -1,13 +1,14 @@
 /** The encrypted paths from this host to the hosts of all other clusters, and what probes show about them. */
 import { createHmac } from 'node:crypto';
 import { isDeepStrictEqual } from 'node:util';
-import { describeError, Listeners } from '../../base/core/index.ts';
+import { describeError, Listeners, monotonicClock } from '../../base/core/index.ts';
 import {
   MESH_PORTS,
   type MeshPeer,
   type ProbedHost,
   Prober,
   type ProbeTransport,
+  Rotation,
 } from '../../cluster/index.ts';
 import {
   encryptedMtu,
@@ -22,9 +23,15 @@ import { wireguardEndpoint, IPV6_EXTRA } from '../span/index.ts';
 import { Device, type DevicePeer } from './device.ts';
 import type { Dialer } from './dialer.ts';
 import type { HostRecord } from './records.ts';
+import { IDLE_SECONDS } from './state.ts';
 
-/** Between two rounds of probes, and the same while a host is in doubt. */
-const [ROUND_MS, FAST_ROUND_MS] = [400, 200];
+/**
+ * No other host alerts this one, so each round probes all hosts, up to this number. More hosts take turns, and are all
+ * probed only after a change. It is also the number of routes that one check reads.
+ */
+const FEW_HOSTS = 32;
+/** Linux reports changes of the device, but not that its program was detached. */
+const CHECK_MS = 5_000;
 /** IPv4 needs this much. */
 const MIN_MTU = 576;
 /** Time without an agent after which the states of a host's backends are too old. */
@@ -34,6 +41,7 @@ interface Path extends MeshWay {
   address: string;
   publicKey: string;
   session: string;
+  allowedIps: string[];
   dialer: Cluster['dialer'];
 }
 
@@ -69,7 +77,16 @@ export class Paths {
   /** By "CLUSTER/HOST". */
   #paths = new Map<string, Path>();
   #written: unknown;
-  #stopped = '';
+  /** The device for which the ways were computed, and whether it has the peers. A change resets them. */
+  #waysFor: number | undefined;
+  #hasPeers = false;
+  /** What was last used of each host's probes. */
+  readonly #seen = new WeakMap<ProbedHost, { isStopped: boolean; mtu: number | undefined }>();
+  #wantsAll = false;
+  /** The last check of the device. */
+  #checked = { at: -Infinity, hostChanges: 0 };
+  #routes: Path[] = [];
+  readonly #routeTurns = new Rotation();
 
   constructor(datapath: Datapath, key: { file: string; publicKey: string }) {
     const { object } = datapath;
@@ -78,6 +95,7 @@ export class Paths {
     this.#probes = new Probes({ ...object.maps, probes: object.maps.meshProbes });
     this.#prober.onChange.add((hosts) => {
       for (const { name, state } of hosts) this.onReachability.emit(name, state === 'reachable');
+      this.#hasPeers = false;
       this.onHealth.emit();
     });
   }
@@ -96,28 +114,42 @@ export class Paths {
     return isStopped(this.probed(cluster, node));
   }
 
-  /** Replaces the hosts. Also call it from time to time: routes may have changed. */
+  /** Whether a host does not answer, or has no agent. */
+  isSilent(cluster: string, node: string): boolean {
+    const host = this.probed(cluster, node);
+    return host?.state === 'unreachable' || (host?.reply?.idleSeconds ?? 0) >= IDLE_SECONDS;
+  }
+
+  /** Reads the routes to the next hosts. Returns whether one has another MTU now, so that `set` is due. */
+  hasOtherRoutes(): boolean {
+    const paths = this.#routeTurns.take(this.#routes, FEW_HOSTS);
+    if (paths.length === 0) return false;
+    const mtuTo = this.#readMtus();
+    return paths.some(({ address, mtu }) => mtuTo(address) !== mtu);
+  }
+
+  /** Replaces the hosts. */
   set(clusters: readonly Cluster[]): void {
-    const mtus = new Map(this.#netlink.links().map(({ index, mtu }) => [index, mtu]));
-    const own = this.#datapath.hosts.tunnelMtu(true);
+    const mtuTo = this.#readMtus();
     this.#paths = new Map();
     for (const { peer, hosts, dialer } of clusters) {
       const ownNumber = keyNumber(peer, this.#publicKey);
       for (const [name, host] of hosts) {
         if (host.publicKey === undefined) continue;
-        const route = this.#netlink.routeTo(host.address);
-        const link = route?.mtu ?? mtus.get(route?.ifindex ?? 0);
-        // the route to a host behind NAT says nothing
-        const mtu = Math.min(own, link === undefined ? own : encryptedMtu(link, host.address));
+
+        const number = keyNumber(peer, host.publicKey);
         this.#paths.set(`${peer.name}/${name}`, {
           ...host,
-          number: keyNumber(peer, host.publicKey),
+          number,
+          allowedIps: innerAddresses(number),
           ownNumber,
-          mtu,
+          mtu: mtuTo(host.address),
           dialer,
         });
       }
     }
+    this.#routes = [...this.#paths.values()];
+    [this.#waysFor, this.#hasPeers, this.#wantsAll] = [undefined, false, true];
     this.#prober.set(
       new Map(
         [...this.#paths].map(([name, { number, mtu }]) => [
@@ -130,30 +162,26 @@ export class Paths {
 
   /** Brings the device and the maps up to date. Sets `problem` if that fails. */
   async apply(hasClusters: boolean): Promise<void> {
-    try {
-      await (hasClusters ? this.device.open() : this.device.remove()).finally(() => this.#writeWays());
-      if (hasClusters) await this.device.setPeers(this.#peers());
-      this.problem = undefined;
-    } catch (error) {
-      this.problem = describeError(error);
-    }
+    const [at, hostChanges] = [monotonicClock.now(), this.#datapath.uplinks.refreshes];
+    const isCurrent = this.#hasPeers && this.#waysFor !== undefined && at < this.device.dueAt;
+    if (isCurrent && hostChanges === this.#checked.hostChanges && at < this.#checked.at + CHECK_MS) return;
+    this.#checked = { at, hostChanges };
+    await this.#apply(hasClusters);
   }
 
   /** Sends a round of probes. Returns the time until the next one, in ms. */
   probe(): number {
-    // no other host would alert this one, so each round has all hosts
     const transport: ProbeTransport = {
       send: (request) => this.#probes.send({ ...request, isAlert: false }),
-      receive: (onReply) => this.#probes.receive(onReply) || true,
+      receive: (onReply) => this.#probes.receive(onReply),
     };
-    this.#prober.round(transport);
-    const hosts = [...this.#prober.hosts.values()];
-    const stopped = hosts.flatMap((host) => (isStopped(host) ? host.name : [])).join();
-    if (stopped !== this.#stopped) {
-      this.#stopped = stopped;
-      this.onHealth.emit();
+    const { probed, hosts } = this.#prober;
+    try {
+      return this.#prober.round(transport, this.#wantsAll || hosts.size <= FEW_HOSTS);
+    } finally {
+      this.#wantsAll = false;
+      this.#follow(probed);
     }
-    return hosts.some(({ isInDoubt, mtu }) => isInDoubt || mtu.isSearching) ? FAST_ROUND_MS : ROUND_MS;
   }
 
   close(): void {
@@ -161,23 +189,61 @@ export class Paths {
     this.#netlink.close();
   }
 
+  async #apply(hasClusters: boolean): Promise<void> {
+    try {
+      await (hasClusters ? this.device.open() : this.device.remove()).finally(() => this.#writeWays());
+      if (hasClusters && (!this.#hasPeers || monotonicClock.now() >= this.device.dueAt)) {
+        this.#hasPeers = true;
+        await this.device.setPeers(this.#peers());
+      }
+      this.problem = undefined;
+    } catch (error) {
+      this.#hasPeers = false;
+      this.problem = describeError(error);
+    }
+  }
+
+  #follow(probed: Iterable<ProbedHost>): void {
+    let hasOtherHealth = false;
+    for (const host of probed) {
+      const [before, now] = [this.#seen.get(host), { isStopped: isStopped(host), mtu: host.mtu.size }];
+      if (now.mtu !== before?.mtu) this.#waysFor = undefined;
+      hasOtherHealth ||= now.isStopped !== (before?.isStopped ?? false);
+      this.#seen.set(host, now);
+    }
+    if (hasOtherHealth) this.onHealth.emit();
+  }
+
+  /** Returns a function for the MTU of the path to an address. */
+  #readMtus(): (address: string) => number {
+    const mtus = new Map(this.#netlink.links().map(({ index, mtu }) => [index, mtu]));
+    const own = this.#datapath.hosts.tunnelMtu(true);
+    return (address) => {
+      const route = this.#netlink.routeTo(address);
+      const link = route?.mtu ?? mtus.get(route?.ifindex ?? 0);
+      // the route to a host behind NAT says nothing
+      return Math.min(own, link === undefined ? own : encryptedMtu(link, address));
+    };
+  }
+
   /** Networks between sites often drop large packets silently, so the MTU is what the probes have found. */
   #writeWays(): void {
     const { maps } = this.#datapath.object;
+    const device = maps.config.get(0)?.mesh ?? 0;
+    if (device === this.#waysFor) return;
     const ways = Array.from(this.#paths, ([name, { number, ownNumber, mtu }]) => {
       const found = (this.#prober.hosts.get(name)?.mtu.size ?? Infinity) - IPV6_EXTRA;
       return { number, ownNumber, mtu: Math.min(mtu, Math.max(found, MIN_MTU)) };
     });
-    const state = [maps.config.get(0)?.mesh, ways];
-    if (isDeepStrictEqual(state, this.#written)) return;
-    writeMeshWays(maps, ways);
-    this.#written = state;
+    const state = [device, ways];
+    if (!isDeepStrictEqual(state, this.#written)) writeMeshWays(maps, ways);
+    [this.#written, this.#waysFor] = [state, device];
   }
 
   /** A cluster can name the key of a host of another one. That must not take the addresses of this host away. */
   #peers(): Map<string, DevicePeer> {
     const peers = new Map<string, DevicePeer>();
-    for (const [name, { publicKey, address, session, number, dialer }] of this.#paths) {
+    for (const [name, { publicKey, address, session, allowedIps, dialer }] of this.#paths) {
       if (publicKey === this.#publicKey) continue;
       const first = peers.get(publicKey) ?? {
         endpoint: wireguardEndpoint(address, MESH_PORTS.udp),
@@ -189,7 +255,7 @@ export class Paths {
       const probed = this.#prober.hosts.get(name);
       peers.set(publicKey, {
         ...first,
-        allowedIps: [...new Set([...first.allowedIps, ...innerAddresses(number)])],
+        allowedIps: [...new Set([...first.allowedIps, ...allowedIps])],
         isAnswering: first.isAnswering || probed?.state === 'reachable',
       });
     }

@@ -17,6 +17,8 @@ import type { PeerContainer, PeerView } from './peer-view.ts';
 const RETRY_MS = 10_000;
 /** The pause at the limit of services. */
 const LIMIT_MS = 500;
+/** Services that `retry` looks at in each second, on average. A change does not wait for that. */
+const REVIEWED = 32;
 
 export interface PeerServices {
   /** Writes the services. Call it after the stored containers are imported, and before the enforcement commits. */
@@ -57,6 +59,8 @@ class MeshServices implements PeerServices {
   /** The mesh networks, by name. */
   #networks = new Map<string, { id: string; group: number }>();
   #isCreationDue = false;
+  /** The services that the last review has had, less those that `retry` was entitled to since. */
+  #reviewed = 0;
 
   constructor(options: PeerServicesOptions, view: PeerView) {
     this.#options = options;
@@ -81,7 +85,9 @@ class MeshServices implements PeerServices {
   /** Tries the services again that have failed. It does not wait for new ones, which may need the shared store. */
   async retry(): Promise<void> {
     this.#review();
+    this.#reviewed -= REVIEWED;
     this.#flush();
+    if (this.#reviewed <= 0) this.#createSoon();
     const { settings, datapath } = this.#options;
     for (const [cluster, { backends, names }] of this.#peers)
       if (!settings.peers.has(cluster) && backends.services.length === 0 && names.isEmpty)
@@ -147,6 +153,7 @@ class MeshServices implements PeerServices {
   #update(addresses: readonly string[]): void {
     for (const address of addresses) this.#set(address, this.#view.containers.get(address));
     this.#flush();
+    this.#createSoon();
   }
 
   #set(address: string, container: PeerContainer | undefined): void {
@@ -193,6 +200,9 @@ class MeshServices implements PeerServices {
       backends.flush();
       names.flush();
     }
+  }
+
+  #createSoon(): void {
     if (this.#isCreationDue) return;
     this.#isCreationDue = true;
     void this.#creations.run('', () => this.#createServices());
@@ -203,8 +213,11 @@ class MeshServices implements PeerServices {
     const { services, settings } = this.#options;
     // the next call repeats a removal that the store has refused
     await services.peers.removeFormer((cluster) => settings.peers.has(cluster)).catch(() => {});
+    this.#reviewed = 0;
     for (const [cluster, peer] of this.#peers) {
-      const due = peer.backends.services.filter((service) => services.peers.isDue(service));
+      const all = peer.backends.services;
+      this.#reviewed += all.length;
+      const due = all.filter((service) => services.peers.isDue(service));
       if (due.length === 0 || monotonicClock.now() >= (peer.failure?.retryAt ?? 0))
         peer.failure = await this.#create(cluster, due);
     }

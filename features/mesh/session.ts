@@ -1,7 +1,9 @@
 /**
  * What two agents of different clusters send on a link. It is the same in both directions, so either can have dialled.
  *
- * Each second, a `beat` has the sender's name and state. After `subscribe`, the other side sends `begin`, all its records in
+ * A `beat` has the sender's name and state, and in `everySeconds` the interval of beats that it wants. Both sides use the
+ * longer one, or one second with a version that sends none. The side that wants the shorter one answers each beat of the
+ * other, which so is woken for many links at once. After `subscribe`, the other side sends `begin`, all its records in
  * messages `changes`, `end`, and then each change until `unsubscribe`. `farewell` ends the connection of the clusters, and
  * is answered by `gone`.
  */
@@ -12,7 +14,8 @@ import { messageFields } from './member.ts';
 import { type Change, isName } from './records.ts';
 
 export const BEAT_MS = 1_000;
-const SILENCE_MS = 4_000;
+/** Of the interval that the other side wants. */
+const MAX_SECONDS = 256;
 /** Records in one message. With the largest ones, it stays below the limit of a link. */
 const BATCH = 100;
 /** Work on the messages of a link, after which the rest of the agent runs. */
@@ -49,6 +52,10 @@ function readBeat({ node, silentStore }: Partial<Record<string, unknown>>): Beat
   };
 }
 
+function readSeconds(value: unknown): number | undefined {
+  return typeof value === 'number' ? Math.min(Math.max(1, Math.ceil(value)), MAX_SECONDS) : undefined;
+}
+
 function readChanges(value: unknown): Change[] {
   const items: unknown[] = Array.isArray(value) ? value : [];
   return items.flatMap((item) =>
@@ -68,13 +75,17 @@ export class Session {
   #servedAt = -Infinity;
   /** Snapshots that this side has asked for, and that have not begun. */
   #asked = 0;
+  /** The intervals of beats that both sides have asked for, in seconds. */
+  #wanted: { own: number; other: number | undefined } = { own: 1, other: undefined };
+  /** The second of the last beat, as the caller of `beat` counts. Undefined until the next call after an answer. */
+  #beatAt: number | undefined;
   #isLeaving = false;
   #isGone = false;
 
   constructor(link: Link, options: SessionOptions) {
     this.#link = link;
     this.#options = options;
-    this.beat();
+    this.#sendBeat(1);
     this.ended = this.#read().catch(() => {}); // the dialer reports a cluster without links
   }
 
@@ -82,10 +93,24 @@ export class Session {
     return this.#link.buffered;
   }
 
-  /** Call it each second. */
-  beat(): void {
-    this.#link.send({ type: 'beat', ...this.#options.beat() });
+  /** Seconds between two beats. */
+  get interval(): number {
+    const { own, other } = this.#wanted;
+    return other === undefined ? 1 : Math.max(own, other);
+  }
+
+  /**
+   * Sends a beat if it is due or urgent. `everySeconds` is the interval that this side wants. Returns the second of the next
+   * call. That is due at the next second in any case after traffic on the link, or if less is wanted.
+   */
+  beat(second: number, everySeconds = 1, isUrgent = false): number {
+    const pause = (): number => this.interval + (this.#isAnswering ? 2 : 0);
+    if (second >= (this.#beatAt ??= second - 1) + pause() || everySeconds < this.#wanted.own || isUrgent) {
+      this.#sendBeat(everySeconds);
+      this.#beatAt = second;
+    }
     this.#serve();
+    return this.#subscription === 'waiting' || this.buffered > 0 ? second + 1 : this.#beatAt + pause();
   }
 
   subscribe(): void {
@@ -114,9 +139,29 @@ export class Session {
     if (!this.#isLeaving) this.#link.close();
   }
 
+  get #isAnswering(): boolean {
+    return this.interval > this.#wanted.own;
+  }
+
+  #sendBeat(everySeconds: number): void {
+    this.#beatAt = undefined;
+    this.#link.send({ type: 'beat', ...this.#options.beat(), everySeconds });
+    this.#want(everySeconds, this.#wanted.other);
+  }
+
+  get #silenceMs(): number {
+    return 2 * (this.interval + 1) * BEAT_MS;
+  }
+
+  #want(own: number, other: number | undefined): void {
+    const before = this.interval;
+    this.#wanted = { own, other };
+    if (this.interval !== before) this.#link.limitSilence(this.#silenceMs);
+  }
+
   async #read(): Promise<void> {
     let busyMs = 0;
-    for await (const message of this.#link.messages(SILENCE_MS)) {
+    for await (const message of this.#link.messages(this.#silenceMs)) {
       const [fields, start] = [messageFields(message), monotonicClock.now()];
       if (fields['type'] === 'farewell') await this.#leave();
       else this.#take(fields);
@@ -128,7 +173,7 @@ export class Session {
   #take(fields: Partial<Record<string, unknown>>): void {
     const { type, changes, isComplete } = fields;
     if (type === 'begin' && this.#asked-- <= 0) throw new Error('nobody has asked for the records');
-    if (type === 'beat') this.#takeBeat(readBeat(fields));
+    if (type === 'beat') this.#takeBeat(fields);
     else if (type === 'begin') this.#options.onDelivery({ type });
     else if (type === 'changes') this.#options.onDelivery({ type, changes: readChanges(changes) });
     else if (type === 'end') this.#options.onDelivery({ type, isComplete: isComplete === true });
@@ -138,7 +183,10 @@ export class Session {
     this.#serve();
   }
 
-  #takeBeat(beat: Beat): void {
+  #takeBeat(fields: Partial<Record<string, unknown>>): void {
+    const beat = readBeat(fields);
+    this.#want(this.#wanted.own, readSeconds(fields['everySeconds']));
+    if (this.#isAnswering) this.#sendBeat(this.#wanted.own);
     const isSame = JSON.stringify(beat) === JSON.stringify(this.other);
     this.other = beat;
     if (!isSame) this.#options.onBeat();

@@ -9,7 +9,7 @@ import type { Beat } from './session.ts';
 const TCP = { number: MESH_PORTS.tcp, protocol: 'TCP' } as const;
 const UDP = { number: MESH_PORTS.udp, protocol: 'UDP' } as const;
 /** An agent that runs sends probes more often, and a restart takes less. */
-const IDLE_SECONDS = 5;
+export const IDLE_SECONDS = 5;
 
 export interface Findings {
   peer: MeshMember;
