@@ -8,8 +8,7 @@ import { callApi, ClusterLab, createOnAll, sleep } from '../test/index.ts';
 import type { LabHost } from '../test/index.ts';
 import type { Bar, FigureRow, Report } from './report.ts';
 import { spread } from './spread.ts';
-import { NETWORKS } from './testbed.ts';
-import type { Testbed } from './testbed.ts';
+import { NETWORKS, Testbed } from './testbed.ts';
 
 const [FEW, ENDPOINTS] = [10, 100];
 /** Includes the tasks that run twice a minute. */
@@ -27,19 +26,30 @@ export function memory(pid: number, field: 'VmRSS' | 'VmHWM' | 'RssAnon'): numbe
   return Number(new RegExp(`^${field}:\\s+(\\d+) kB$`, 'm').exec(status)?.[1]) / KIB_PER_MB;
 }
 
-/** Returns the CPU time of a process in seconds, if wanted with that of its children that have ended. */
-export function cpuSeconds(pid: number, withChildren = false): number {
+/** Returns the CPU time of a process in seconds, with that of its children that have ended. */
+export function cpuSeconds(pid: number): number {
   const stat = readFileSync(`/proc/${pid}/stat`, 'utf8');
-  const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
-  const ticks = fields.slice(11, withChildren ? 15 : 13);
-  return ticks.reduce((sum, each) => sum + Number(each), 0) / TICKS_PER_SECOND;
+  const [user = 0, system = 0] = stat
+    .slice(stat.lastIndexOf(')') + 2)
+    .split(' ')
+    .slice(13, 15)
+    .map(Number);
+  // in nanoseconds: ticks are too coarse for an agent at rest
+  const own = sumOfThreads(pid, (thread) =>
+    Number.parseInt(readFileSync(`/proc/${pid}/task/${thread}/schedstat`, 'utf8'), 10),
+  );
+  return own / 1e9 + (user + system) / TICKS_PER_SECOND;
+}
+
+function sumOfThreads(pid: number, value: (thread: string) => number): number {
+  return readdirSync(`/proc/${pid}/task`).reduce((sum, thread) => sum + value(thread), 0);
 }
 
 /** Returns the share of a core that the periodic comparisons take at most: each request for the status runs them. */
 async function driftPercent({ agentPid, host }: Testbed): Promise<number> {
-  const before = cpuSeconds(agentPid, true);
+  const before = cpuSeconds(agentPid);
   for (let run = 0; run < DRIFT.runs; run++) await callApi(host, '/v1/status');
-  return ((cpuSeconds(agentPid, true) - before) / DRIFT.runs / DRIFT.everySeconds) * 100;
+  return ((cpuSeconds(agentPid) - before) / DRIFT.runs / DRIFT.everySeconds) * 100;
 }
 
 /** Returns how often a thread has gone to sleep. Other load on the machine does not change that. */
@@ -53,7 +63,7 @@ export async function atRest(pid: number): Promise<Record<'percent' | 'wakeUps' 
   const read = () => ({
     cpu: cpuSeconds(pid),
     main: sleeps(pid, pid),
-    all: readdirSync(`/proc/${pid}/task`).reduce((sum, thread) => sum + sleeps(pid, thread), 0),
+    all: sumOfThreads(pid, (thread) => sleeps(pid, thread)),
   });
   await sleep(REST_MS);
   const before = read();
@@ -80,17 +90,19 @@ export function row(what: string, unit: string, value: number, bar?: Bar): Figur
   return { what, unit, value: spread([value]), rounds: 1, ...(bar === undefined ? {} : { bar }) };
 }
 
+async function startIdle(testbed: Testbed, count: number): Promise<void> {
+  for (let index = 0; index < count; index++)
+    await testbed.start(`idle-${index}`, NETWORKS.weir, ['sleep', '1d'], [`number=${index}`]);
+}
+
 export async function footprint(testbed: Testbed): Promise<Report> {
   await testbed.restartAgent(); // removes garbage of earlier benchmarks from its memory
-  const start = async (from: number, to: number): Promise<void> => {
-    for (let index = from; index < to; index++)
-      await testbed.start(`idle-${index}`, NETWORKS.weir, ['sleep', '1d'], [`number=${index}`]);
-  };
-  await start(0, FEW);
-  await sleep(REST_MS);
-  const withFew = memory(testbed.agentPid, 'VmRSS');
-  await start(FEW, ENDPOINTS);
+  // a second host, so that both rest at the same time
+  await using few = await Testbed.start(testbed.family, 'few');
+  await startIdle(few, FEW);
+  await startIdle(testbed, ENDPOINTS);
   const idle = await atRest(testbed.agentPid);
+  const withFew = memory(few.agentPid, 'VmRSS');
   const [grown, own] = [memory(testbed.agentPid, 'VmRSS'), memory(testbed.agentPid, 'RssAnon')];
   const peak = memory(testbed.agentPid, 'VmHWM');
   const drift = await driftPercent(testbed);

@@ -75,7 +75,7 @@ const BENCHES: Record<string, { run: Bench; rounds: number }> = {
   'mesh-stream': { run: meshStream, rounds: 15 },
   'mesh-round-trip': { run: meshRoundTrip, rounds: 21 },
   'mesh-new-container': { run: meshNewContainer, rounds: 21 },
-  'mesh-scale': { run: meshScale, rounds: 3 },
+  'mesh-scale': { run: meshScale, rounds: 1 },
   convergence: { run: convergence, rounds: 100 },
   'floating-failover': { run: floatingFailover, rounds: 5 },
   'dns-denial': { run: dnsDenial, rounds: 9 },

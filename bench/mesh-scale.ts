@@ -16,7 +16,7 @@ const SIZES = [0, 1_000, 10_000];
 const PEER = fileURLToPath(new URL('mesh-peer.js', import.meta.url));
 /** Until the agent has written its local copy. */
 const COPY_MS = 1_500;
-const PERIOD_MS = 30_000;
+const PERIOD_MS = 10_000;
 const IMPORT_MS = 120_000;
 const FIGURES = [
   ['memory', 'resident memory', 'MB'],
@@ -77,8 +77,12 @@ async function measure(traffic: string, containers: number): Promise<Figures> {
 
 export async function meshScale({ traffic }: Testbed, rounds: number): Promise<Report> {
   const results = new Map(SIZES.map((size): [number, Figures[]] => [size, []]));
-  for (let round = 0; round < rounds; round++)
-    for (const [size, all] of results) all.push(await measure(traffic, size));
+  // all sizes at the same time: most of the time is waiting, and the figures are those of each process
+  for (let round = 0; round < rounds; round++) {
+    const runs = Array.from(results, async ([size, all]) => all.push(await measure(traffic, size)));
+    await Promise.allSettled(runs);
+    await Promise.all(runs);
+  }
   return {
     title: `An agent and a simulated cluster with ${PER_HOST} containers on each host, whose hosts answer no probes`,
     figures: FIGURES.flatMap(([key, what, unit]) =>
