@@ -164,19 +164,27 @@ function readArguments(): { names: string[]; rounds: number | undefined; family:
   return { names, rounds, family: values.ipv6 === true ? 6 : 4 };
 }
 
+/** Returns what has missed its target. A benchmark that fails may leave the host in any state, so the next gets a new one. */
 async function runAll({ names, rounds, family }: ReturnType<typeof readArguments>): Promise<string[]> {
   const all: string[] = [];
-  await using testbed = await Testbed.start(family);
+  let testbed = await Testbed.start(family);
   for (const signal of ['SIGINT', 'SIGTERM'] as const)
     process.once(signal, () => void testbed[Symbol.asyncDispose]().then(() => process.exit(1)));
   for (const name of names) {
-    const bench = BENCHES[name];
-    if (bench === undefined) continue;
-    const report = await bench.run(testbed, rounds ?? bench.rounds);
-    await testbed.clear();
-    console.log(formatReport(report));
-    all.push(...missed(report).map((what) => `${report.title}: ${what}`));
+    const bench = BENCHES[name]!;
+    try {
+      const report = await bench.run(testbed, rounds ?? bench.rounds);
+      console.log(formatReport(report));
+      all.push(...missed(report).map((what) => `${report.title}: ${what}`));
+      await testbed.clear();
+    } catch (error) {
+      console.error(error);
+      all.push(`${name} has failed: ${describeError(error)}`);
+      await testbed[Symbol.asyncDispose]();
+      testbed = await Testbed.start(family);
+    }
   }
+  await testbed[Symbol.asyncDispose]();
   return all;
 }
 

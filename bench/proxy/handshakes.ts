@@ -6,20 +6,51 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Duplex } from 'node:stream';
 import { connect } from 'node:tls';
-import { run } from '../../test/index.ts';
+import { run, sleep } from '../../test/index.ts';
 import { compare, paired } from '../paired.ts';
-import type { Report } from '../report.ts';
-import { spread } from '../spread.ts';
+import { quiet } from '../quiet.ts';
+import type { FigureRow, Report } from '../report.ts';
+import { median, spread } from '../spread.ts';
 import { source, type Testbed } from '../testbed.ts';
-import { NAME, OUTSIDE, PATH, RULE, withSite } from './site.ts';
+import { NAME, OUTSIDE, PATH, RULE, type Site, withSite } from './site.ts';
 
 const FLOOD = '256';
-const MS_PER_UNIT: Record<string, number> = { us: 0.001, ms: 1, s: 1000 };
+/** Time for the flood to open its connections. */
+const RAMP_MS = 700;
 
 function clientHello(): Promise<Buffer> {
   return new Promise((resolve) => {
     connect({ servername: NAME, socket: new Duplex({ read: () => undefined, write: resolve }) });
   });
+}
+
+type Flood = (connections: string, ms: string) => Promise<number>;
+
+async function delays({ host }: Testbed, site: Site, flood: Flood, rounds: number): Promise<FigureRow[]> {
+  const times = async (): Promise<{ first: number; later: number }> => {
+    const flags = ['-4fsSk', '--rate', '30/s', '-w', String.raw`%{time_total}\n`];
+    const output = await host.run([...site.as('other'), 'curl', ...flags, `https://${NAME}${PATH}?[0-20]`]);
+    const [first = NaN, ...later] = output
+      .split('\n')
+      .filter(Boolean)
+      .map((seconds) => 1000 * Number(seconds));
+    return { first, later: median(later) };
+  };
+  const added = { first: [] as number[], later: [] as number[] };
+  for (let round = 0; round < rounds; round++) {
+    await quiet();
+    const alone = await times();
+    const [flooded] = await Promise.all([sleep(RAMP_MS).then(times), flood(FLOOD, '5000')]);
+    for (const kind of ['first', 'later'] as const) added[kind].push(flooded[kind] - alone[kind]);
+  }
+  const row = (where: string, values: number[]): FigureRow => ({
+    what: `delay of another container's request by ${FLOOD} handshakes at a time, ${where}`,
+    unit: 'ms',
+    rounds,
+    value: spread(values),
+    bar: { atMost: 10 },
+  });
+  return [row('on an open connection', added.later), row('on a new one', added.first)];
 }
 
 export function handshakes(testbed: Testbed, rounds: number): Promise<Report> {
@@ -30,22 +61,11 @@ export function handshakes(testbed: Testbed, rounds: number): Promise<Report> {
     writeFileSync(hello, await clientHello());
     await site.start('flood', `weir.egress=${NAME}:443 ${RULE}`);
     await site.start('other', `weir.egress=${NAME}:443 GET`);
-    const flood = async (count: string, ms: string): Promise<number> => {
+    const flood: Flood = async (count, ms) => {
       await host.run([...site.as('flood'), 'getent', 'ahostsv4', NAME]);
       return Number(await host.run([...site.as('flood'), program, hello, OUTSIDE, count, ms]));
     };
-    const latencyMs = async (percentile: number): Promise<number> => {
-      const wrk = ['wrk', '-t1', '-c1', '-d1s', '--latency', `https://${NAME}${PATH}`];
-      const [, time, unit = ''] =
-        new RegExp(String.raw` ${percentile}%\s+([\d.]+)(\w+)`).exec(
-          await host.run([...site.as('other'), ...wrk]),
-        ) ?? [];
-      return Number(time) * (MS_PER_UNIT[unit] ?? NaN);
-    };
-    const { alone, flooded } = await paired(rounds, {
-      alone: () => latencyMs(50),
-      flooded: async () => (await Promise.all([latencyMs(99), flood(FLOOD, '2000')]))[0],
-    });
+    const figures = await delays(testbed, site, flood, rounds);
     const withThreads = (threads: string) => async (): Promise<number> => {
       await site.restartAgent('--proxy-threads', threads);
       await flood('1', '500');
@@ -56,13 +76,12 @@ export function handshakes(testbed: Testbed, rounds: number): Promise<Report> {
       all: withThreads('auto'),
       again: withThreads('1'),
     });
-    const value = spread(flooded.map((time, at) => time - alone[at]!));
-    const what = `delay of another container's requests by ${FLOOD} handshakes at a time: 99th percentile minus the usual median`;
+
     return {
       title: 'Intercepted handshakes',
       sides: ['one thread', 'all'],
       ratios: [compare({ what: 'handshakes', unit: '/s', bar: { atLeast: 1.5 } }, all, against)],
-      figures: [{ what, unit: 'ms', rounds, value, bar: { atMost: 10 } }],
+      figures,
     };
   });
 }

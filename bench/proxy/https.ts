@@ -1,8 +1,6 @@
 /**
  * Compares requests inside TLS with the same HAProxy as a reverse proxy that ends and opens TLS without rules, and the
  * first connection to a name with one that is not opened. Client, proxy, agent and a trivial server share the CPUs.
- * Only weir's requests take a hop from the listener that reads the SNI to the one that ends TLS: without it, other
- * names on the same address would be intercepted too.
  */
 import { until, WEIR } from '../../test/index.ts';
 import { compare, paired, pairedClosely } from '../paired.ts';
