@@ -135,7 +135,7 @@ export interface EngineOptions {
   folder: string;
   /** Whether records contain the values of headers and queries. */
   recordsValues: boolean;
-  /** Number of HAProxy's threads. */
+  /** Number of HAProxy's threads, without those for busy clients. */
   threads: number;
   /** Returns the PEM of the authorities that servers' certificates must come from. Asked in each `apply`. */
   roots?: () => string;

@@ -5,7 +5,7 @@ import { after, beforeEach, test } from 'node:test';
 import type { ConnectionOptions, TLSSocket } from 'node:tls';
 import { type RequestRecord, type Slot, TERMINATING } from '../../features/l7/index.ts';
 import { enterOwnNamespace } from '../packets/own-namespace.ts';
-import { CLIENT, CLIENT6, httpSide, pathOf, ProxyRig, SERVER } from './requests-rig.ts';
+import { CLIENT, CLIENT6, httpSide, OTHER_CLIENT, pathOf, ProxyRig, SERVER, until } from './requests-rig.ts';
 import { Clients, resolved, serveTls, siteSlot, statusOf, world } from './requests-sites-rig.ts';
 
 enterOwnNamespace();
@@ -128,20 +128,42 @@ test("a client resumes its session, and one of another slot brings neither that 
     [DIRECT, OTHER_DIRECT],
   ] as const) {
     for (const maxVersion of ['TLSv1.2', 'TLSv1.3'] as const) {
-      const first = await clients.socket(own, a.name, { maxVersion });
+      // the other address is busy by now, and could change its listener
+      const first = await clients.socket(own, a.name, { maxVersion }, OTHER_CLIENT);
       // with TLS 1.3, tickets follow the handshake
       const [session] =
         maxVersion === 'TLSv1.2' ? [first.getSession()] : await once(first.resume(), 'session');
-      const again = await clients.talk(own, a.name, { maxVersion, session });
+      const again = await clients.talk(own, a.name, { maxVersion, session }, OTHER_CLIENT);
       assert.deepEqual(
         [await again.status('GET /', HOST), (again.socket as TLSSocket).isSessionReused(), lastKey(own)],
         [200, true, 'x-api-key: sk-1'],
       );
-      const stranger = await clients.talk(other, a.name, { maxVersion, session });
+      const stranger = await clients.talk(other, a.name, { maxVersion, session }, OTHER_CLIENT);
       assert.deepEqual(
         [await stranger.status('GET /', HOST), await stranger.status('PUT /', HOST), lastKey(other)],
         [403, 200, undefined],
       );
     }
   }
+});
+
+test('serves a client that opens many connections in other threads than the rest, by the same rules', async () => {
+  await apply(siteSlot(SLOT, SITE));
+  const hops = (listener: string): number =>
+    rig.proxy.run(['ss', '-Hx']).stdout.split(`/${listener}.sock`).length - 1;
+  const busy = await until('a connection counts as busy', async () => {
+    clients.close();
+    await until('no hops', () => hops('list0') + hops('list0-busy') === 0);
+    const flood = Array.from({ length: 40 }, () => rig.connect(SLOT).socket);
+    await Promise.all(flood.map((socket) => once(socket, 'connect')));
+    const talk = await clients.talk(SLOT, a.name);
+    for (const socket of flood) socket.destroy();
+    return hops('list0-busy') === 1 ? talk : undefined;
+  });
+  await clients.talk(SLOT, a.name, {}, OTHER_CLIENT);
+  assert.deepEqual([hops('list0'), hops('list0-busy')], [1, 1]);
+  assert.deepEqual(
+    [await busy.status('PUT /', HOST), await busy.status('GET /', HOST), lastKey(SLOT)],
+    [403, 200, 'x-api-key: sk-1'],
+  );
 });

@@ -74,7 +74,7 @@ export function tableOf(size: number): Record<string, number> {
 const SMALL = [
   ...['endpoint', 'device', 'uplink', 'source', 'subnet', 'service', 'frontend', 'backend', 'relayed'],
   ...['name', 'direct', 'query', 'unanswered', 'handshake', 'node', 'node_mac', 'node_key', 'wireguard'],
-  ...['request', 'slot', 'kept_syn', 'reached', 'claim', 'holder', 'multihome'],
+  ...['request', 'slot', 'kept_syn', 'reached', 'openings', 'claim', 'holder', 'multihome'],
 ];
 const SMALL_MAPS = Object.fromEntries(SMALL.map((name) => [`weir_${name}`, 128]));
 /** The maps that `reset` restores, apart from those of `forgetFlows`. */

@@ -12,6 +12,39 @@
 #define FIRST_LISTENER_PORT 10000
 #define SLOT_MASK 1023
 
+/* Connections in a tick above which a client is busy. Same as in features/l7/haproxy/threads.ts. */
+#define BUSY_RATE 32
+
+struct openings {
+	__u32 tick;
+	__u32 count;
+	__u32 count_before;
+};
+
+/* @map client → its recent connections with intercepted TLS | programs | with the programs */
+struct {
+	__uint(type, BPF_MAP_TYPE_LRU_HASH);
+	__uint(max_entries, 1024);
+	__type(key, struct addr);
+	__type(value, struct openings);
+} weir_openings SEC(".maps");
+
+/* Counts a connection. Returns whether its client has opened many in this tick or the one before. */
+static __always_inline bool client_is_busy(struct context *context)
+{
+	const struct openings *known = bpf_map_lookup_elem(&weir_openings, &context->packet.source);
+	struct openings now = { .tick = context_tick(context), .count = 1 };
+
+	if (known && known->tick == now.tick) {
+		now.count += known->count;
+		now.count_before = known->count_before;
+	} else if (known && known->tick + 1 == now.tick) {
+		now.count_before = known->count;
+	}
+	bpf_map_update_elem(&weir_openings, &context->packet.source, &now, BPF_ANY);
+	return now.count > BUSY_RATE || now.count_before > BUSY_RATE;
+}
+
 /* Returns the slot in a frame, or 0 if it has none. */
 static __always_inline __u32 frame_slot(struct __sk_buff *skb)
 {
@@ -67,12 +100,18 @@ static __always_inline struct bpf_sock *listener_find(struct __sk_buff *skb, con
 	return socket_find(skb, &flow);
 }
 
-/* Gives a packet without a socket to a listener, or sends it to the server as a probe. Returns the tc action. */
+/*
+ * Gives a packet without a socket to a listener, or sends it to the server as a probe. Returns the tc action. A busy client
+ * gets the first listener, which leads it to threads of their own.
+ */
 static __always_inline int listener_assign(struct __sk_buff *skb, struct context *context, __u32 slot)
 {
-	struct bpf_sock *listener = listener_find(skb, &context->packet, slot);
+	struct bpf_sock *listener;
 	int action = TC_ACT_SHOT;
 
+	if (slot > SLOT_MASK && client_is_busy(context))
+		slot &= SLOT_MASK;
+	listener = listener_find(skb, &context->packet, slot);
 	if (!listener) {
 		side_resolve(&context->packet.source, &context->source);
 		side_resolve(&context->packet.destination, &context->destination);

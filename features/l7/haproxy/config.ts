@@ -15,6 +15,7 @@ import { logFormat, RING } from './records.ts';
 import { decisionRules, HTTP_BACKEND, HTTP_FRONTEND, IS_ALLOWED, keyRules } from './rules-config.ts';
 import { resultIs, section, slotAddresses, slotLimits, steps } from './rules-config.ts';
 import { addressRules, openingRules, siteSections, USE_ORIGIN, USE_SITE } from './sites-config.ts';
+import { threadSets } from './threads.ts';
 import type { TlsSetup } from './tls-setup.ts';
 
 export const SOCKET = 'control.sock';
@@ -49,12 +50,13 @@ function common(options: ConfigOptions): string {
   const lax = isAtLeast(options.version, '3.1') ? 'accept-unsafe-violations-in-http' : 'accept-invalid-http';
   // Otherwise these versions pause between two rules, where `awaitThreads` takes the request for finished.
   const unpaused = isAtLeast(options.version, '3.2') ? '\n  tune.max-rules-at-once 1000000' : '';
+  const threads = threadSets(options.threads);
   return `global
-  nbthread ${options.threads}${unpaused}
+  nbthread ${threads.total}${unpaused}
   noreuseport
   maxconn ${connectionLimits(options.maxFiles).all}
   hard-stop-after ${FINISH_MS}
-  stats socket ${SHARED}/${SOCKET} mode 600 level admin expose-fd listeners
+  stats socket ${SHARED}/${SOCKET} mode 600 level admin expose-fd listeners ${threads.usual}
   stats timeout 24d
   tune.bufsize ${63 * 1024 + CHANGE_ROOM}
   tune.maxrewrite ${CHANGE_ROOM}
@@ -82,7 +84,7 @@ defaults
   option tcpka
 ${['cli', 'srv'].map((end) => `  ${end}tcpka-idle 60s\n  ${end}tcpka-intvl 10s\n  ${end}tcpka-cnt 6`).join('\n')}
 backend clients
-  stick-table type ipv6 size 100k expire 1s store conn_cur
+  stick-table type ipv6 size 100k expire 2s store conn_cur,conn_rate(1s)
 backend slots
   stick-table type integer size 2k expire 1s store conn_cur
 backend tcp
@@ -108,8 +110,9 @@ function httpBackend(name: string, { version, changedNames }: ConfigOptions, own
 function frontend(kind: HaproxyKind, map: string, options: ConfigOptions): string {
   const { first, count } = SLOTS[kind];
   const slots = Array.from({ length: count }, (_, at) => first + at).filter((n) => mapName(kind, n) === map);
+  const { usual } = threadSets(options.threads);
   const lines = [
-    ...slots.map((slot) => `bind ${slotAddresses(slot, options.hasIpv6)} name ${slot}`),
+    ...slots.map((slot) => `bind ${slotAddresses(slot, options.hasIpv6)} name ${slot} ${usual}`),
     `log ring@${RING} len 16384 format raw local0`,
     `log-format "${logFormat(kind, options.recordsValues)}"`,
     'option logasap',

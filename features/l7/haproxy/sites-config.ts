@@ -27,11 +27,13 @@ import {
   RULE_MAPS,
 } from './site-maps.ts';
 import { slotListName, TERMINATING_SLOTS } from './terminating.ts';
+import { IS_BUSY, threadSets } from './threads.ts';
 import { listName, type TlsSetup } from './tls-setup.ts';
 
 interface Options {
   version: string;
   hasIpv6: boolean;
+  threads: number;
   recordsValues: boolean;
   changedNames: readonly string[];
   tls: TlsSetup;
@@ -133,25 +135,29 @@ export function openingRules(): string[] {
 export function siteSections(options: Options): string[] {
   const { tls } = options;
   const lists = Array.from({ length: tls.lists }, (_, at) => listName(at));
+  const { usual, busy } = threadSets(options.threads);
   const listeners = [
-    ...lists.map((name): [string, string] => [name, `strict-sni crt-list ${SHARED}/${name}`]),
-    ...tls.certificates.map((name): [string, string] => [name, `crt ${SHARED}/${name}`]),
-  ];
+    ...lists.map((name) => ({ name, certificates: `strict-sni crt-list ${SHARED}/${name}` })),
+    ...tls.certificates.map((name) => ({ name, certificates: `crt ${SHARED}/${name}` })),
+  ].flatMap(({ name, certificates }) => [
+    { name, options: `${usual} ssl ${certificates}` },
+    { name: `${name}-busy`, options: `${busy} ssl ${certificates}` },
+  ]);
   return [
     section('backend streams', ['stick-table type ipv6 size 100k expire 1s store conn_cur']),
     section('backend open', [
       'mode tcp',
       'no option abortonclose',
+      `use-server %[${site('listener')}]-busy if ${IS_BUSY}`,
       `use-server %[${site('listener')}] if TRUE`,
       ...listeners.map(
-        ([name]) =>
+        ({ name }) =>
           `server ${name} ${listenerSocket(name)} weight 0 send-proxy-v2 proxy-v2-options unique-id`,
       ),
     ]),
     section('frontend sites', [
       ...listeners.map(
-        ([name, certificates]) =>
-          `bind ${listenerSocket(name)} mode 600 accept-proxy ssl ${certificates} ${TLS}`,
+        (each) => `bind ${listenerSocket(each.name)} mode 600 accept-proxy ${each.options} ${TLS}`,
       ),
       ...hopRules(options),
       ...requestRules(options),
@@ -211,8 +217,9 @@ function hopRules(options: Options): string[] {
 }
 
 function terminatingRules(options: Options): string[] {
+  const { usual } = threadSets(options.threads);
   const bind = (slot: number): string =>
-    `bind ${slotAddresses(slot + TERMINATING.offset, options.hasIpv6)} name ${slot} ssl strict-sni crt-list ${SHARED}/${slotListName(slot)} ${TLS}`;
+    `bind ${slotAddresses(slot + TERMINATING.offset, options.hasIpv6)} name ${slot} ${usual} ssl strict-sni crt-list ${SHARED}/${slotListName(slot)} ${TLS}`;
   return [
     ...TERMINATING_SLOTS.map(bind),
     ...slotLimits(options.limits),
