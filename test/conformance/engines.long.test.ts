@@ -33,7 +33,10 @@ for (const file of SUITE.filter((each) => !each.endsWith('/headers.test.js')))
 const debian13 = (): string =>
   execFileSync(join(CHECKOUT, 'scripts/fetch-haproxy'), ['trixie'], { encoding: 'utf8' }).trim();
 
-for (const file of [...SUITE, ...filesIn('api', /^requests-(process|answers|sites[\w-]*)\.test\.js$/)]) {
+for (const file of [
+  ...SUITE,
+  ...filesIn('api', /^requests-(process|answers|terminating|sites[\w-]*)\.test\.js$/),
+]) {
   test(`${file} passes with HAProxy 3.0`, () => {
     assert.match(JSON.stringify(findHaproxy([debian13()])), /"version":"3\.0\./);
     passes(file, { WEIR_TEST_HAPROXY: debian13() });
