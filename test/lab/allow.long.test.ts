@@ -73,6 +73,22 @@ for (const [issuer, labels] of [
       },
     );
 
+https.test(
+  'after an allow of a known name, a further name on its address ends no connection',
+  async (host) => {
+    await startClient(host, 'earlier', 'weir.egress=other.example:443');
+    assert.equal(await curl(host, 'earlier', 'https://other.example/'), '200 real');
+    const box = await startClient(host, 'box', 'weir.egress=api.example:443 GET /a, late.wild.example:443');
+    assert.equal(await curl(host, 'box', `${BASE}a`), '200 weir');
+    using client = new HttpsClient(box, 'api.example');
+    assert.equal(await client.get('/a'), 200);
+    await host.weir('allow', 'box', 'other.example:443');
+    assert.equal(await curl(host, 'box', 'https://late.wild.example/'), '200 real');
+    assert.equal(await client.get('/a'), 200);
+    await remove(host, 'box', 'earlier');
+  },
+);
+
 https.test('a request that was denied passes on the same connection after its allow', async (host) => {
   const box = await startClient(host, 'box', 'weir.egress=api.example:443 GET /a');
   await curl(host, 'box', BASE);

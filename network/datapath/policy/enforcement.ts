@@ -197,7 +197,7 @@ export class Enforcement {
         this.#declare(this.#undeclared(this.#declaredBy(labels)));
         this.#subjects.addPeers(this.#compiled, [added]);
         this.#subjects.add(added);
-        this.#subjects.addPeers(this.#compiled, this.#peers(), [added]);
+        this.#subjects.addPeers(this.#compiled, this.#peers(), { subjects: [added] });
       } catch (error) {
         this.#remove(identity);
         throw error;
@@ -354,7 +354,9 @@ export class Enforcement {
     const added = new Map([...planned.values()].map((peer) => [peer.id, peer]));
     for (const id of this.#named.peers.keys()) added.delete(id);
     if (added.size === 0) return;
-    this.#subjects.addPeers(this.#compiled, [...added.values()]);
+    this.#subjects.addPeers(this.#compiled, [...added.values()], {
+      formerPeers: this.#named.formerPeers(planned),
+    });
   }
 
   /**

@@ -22,7 +22,7 @@ import { byPeer, CONNECTIONS, type PolicyEntry, type RequestEntry } from '../../
 import { HOST_FLAGS } from './host-subject.ts';
 import { countMeshEntries, type PeerTable } from './mesh-room.ts';
 import { GENERATIONS, toMapKey } from './policy-key.ts';
-import type { NextPolicy } from './renumber.ts';
+import type { FormerPeers, NextPolicy } from './renumber.ts';
 import { RequestMap } from './request-map.ts';
 
 type PolicyMaps = Pick<Maps, 'policy' | 'config' | 'request' | 'released'>;
@@ -179,12 +179,19 @@ export class PolicyMap implements PeerTable {
   }
 
   /** Adds entries of a subject for new peers. Entries for peers that it already has are ignored. */
-  add(subject: number, entries: readonly PolicyEntry[], requests: readonly RequestEntry[] = []): void {
+  add(
+    subject: number,
+    entries: readonly PolicyEntry[],
+    requests: readonly RequestEntry[] = [],
+    formerPeers?: FormerPeers,
+  ): void {
     const present = this.#bySubject.get(subject) ?? new Map<number, PolicyEntry[]>();
     const fresh = entries.filter((entry) => !present.has(entry.peer));
     this.requireSpace(this.#size + fresh.length);
     const owned = fresh.map((entry) => [subject, entry] as const);
-    this.requests.add(this.#generation, subject, requests, () => this.#write(this.#generation, owned));
+    this.requests.add(this.#generation, { subject, requests, formerPeers }, () =>
+      this.#write(this.#generation, owned),
+    );
     for (const [peer, group] of byPeer(fresh)) present.set(peer, group);
     this.#bySubject.set(subject, present);
     this.#size += fresh.length;

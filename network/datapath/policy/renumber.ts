@@ -29,12 +29,14 @@ export interface Numbering {
   sets: Map<number, RequestFilter>;
 }
 
+/** For new peers that stand for addresses of DNS names: the peers to which these addresses belong so far. */
+export type FormerPeers = ReadonlyMap<number, ReadonlySet<number>>;
+
 export interface NextPolicy {
   subjects: ReadonlyMap<number, Pick<Resolution, 'entries' | 'requests'>>;
   /** Whether a peer or peer class still exists. */
   hasPeer(peer: number): boolean;
-  /** For new peers that stand for addresses of DNS names: the peers to which these addresses belong so far. */
-  formerPeers?: ReadonlyMap<number, ReadonlySet<number>>;
+  formerPeers?: FormerPeers;
 }
 
 /** One distance of a new entry. */

@@ -6,6 +6,7 @@ import { Listeners, UserError } from '../../../base/core/index.ts';
 import type { Maps, PolicyKey } from '../../../bpf/index.ts';
 import {
   type Direction,
+  type Distance,
   DISTANCES,
   filterText,
   lookupOrder,
@@ -18,7 +19,7 @@ import {
 } from '../../../policy/index.ts';
 import { countMeshEntries, type PeerTable } from './mesh-room.ts';
 import { fromMapKey, GENERATIONS, toMapKey } from './policy-key.ts';
-import { type NextPolicy, type Numbering, renumber } from './renumber.ts';
+import { type FormerPeers, type NextPolicy, type Numbering, renumber } from './renumber.ts';
 import {
   allEntries,
   insert,
@@ -45,6 +46,13 @@ export interface RequestSets {
   setsOf(subject: number): number[];
   /** Drops a released set, so that its connections are reset. Ignores other numbers. */
   forget(set: number): void;
+}
+
+/** The entries of a subject for new peers. */
+export interface Added {
+  subject: number;
+  requests: readonly RequestEntry[];
+  formerPeers?: FormerPeers | undefined;
 }
 
 type Owned = readonly [subject: number, entry: SetEntry];
@@ -146,12 +154,16 @@ export class RequestMap implements RequestSets, PeerTable {
   }
 
   /** Writes the entries of a subject for new peers, then calls `allow`. If either fails, nothing has changed. */
-  add(generation: number, subject: number, requests: readonly RequestEntry[], allow: () => void): void {
+  add(generation: number, added: Added, allow: () => void): void {
+    const { subject, requests } = added;
     const fresh = requests.filter(({ peer }) => !this.hasPeer(subject, peer));
     if (fresh.length === 0) return allow();
     this.requireSpace(this.#size + fresh.length);
     const sets = new Map(this.#sets);
-    const entries = this.#numbered(fresh, sets).map((entry): Owned => [subject, entry]);
+    const entries = this.#numbered({ ...added, requests: fresh }, sets).map((entry): Owned => [
+      subject,
+      entry,
+    ]);
     try {
       this.#write(generation, entries);
       allow();
@@ -208,18 +220,27 @@ export class RequestMap implements RequestSets, PeerTable {
     return { table, sets: new Map() };
   }
 
-  /** Returns the entries with the numbers of equal sets. Adds the other filters to `sets`. */
-  #numbered(requests: readonly RequestEntry[], sets: Map<number, RequestFilter>): SetEntry[] {
+  /**
+   * Returns the entries with the numbers of equal sets. Adds the other filters to `sets`. Of two equal sets, an address keeps
+   * the one that its connections have.
+   */
+  #numbered({ subject, requests, formerPeers }: Added, sets: Map<number, RequestFilter>): SetEntry[] {
     const known = new Map([...sets].map(([set, filter]) => [filterText(filter), set]));
     const taken = new Set([...sets.keys(), ...this.#released]);
-    const setOf = (filter: RequestFilter | undefined): number => {
+    const setOf = (entry: RequestEntry, distance: Distance): number => {
+      const filter = entry[distance];
       if (filter === undefined) return 0;
-      const set = known.get(filterText(filter)) ?? this.#newSet(taken);
-      known.set(filterText(filter), set);
+      const text = filterText(filter);
+      const own = [...(formerPeers?.get(entry.peer) ?? [])]
+        .map((peer) => valueAt(this.#table, { subject, key: { ...entry, peer }, distance }) ?? 0)
+        .find((set) => sets.has(set) && filterText(sets.get(set)!) === text);
+      if (own !== undefined) return own;
+      const set = known.get(text) ?? this.#newSet(taken);
+      known.set(text, set);
       sets.set(set, filter);
       return set;
     };
-    return requests.map((entry) => ({ ...entry, far: setOf(entry.far), near: setOf(entry.near) }));
+    return requests.map((entry) => ({ ...entry, far: setOf(entry, 'far'), near: setOf(entry, 'near') }));
   }
 
   #newSet(taken: Set<number>): number {

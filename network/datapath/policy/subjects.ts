@@ -13,7 +13,7 @@ import type { CompiledPolicy, Peer, PolicyContext, PolicyEntry, Resolution } fro
 import { hostSubjectFlags, type HostSubject } from './host-subject.ts';
 import type { PolicyMap } from './map.ts';
 import { displacedBy, countMeshEntries, type PeerTable, requireMeshRoom } from './mesh-room.ts';
-import type { NextPolicy } from './renumber.ts';
+import type { FormerPeers } from './renumber.ts';
 
 const SHARED = { sharesFilters: true };
 
@@ -114,11 +114,7 @@ export class Subjects {
   }
 
   /** Replaces the entries of all subjects. */
-  replace(
-    policy: CompiledPolicy,
-    peers: PeerIndex,
-    formerPeers: NonNullable<NextPolicy['formerPeers']>,
-  ): void {
+  replace(policy: CompiledPolicy, peers: PeerIndex, formerPeers: FormerPeers): void {
     const resolveOne = resolver(policy, peers, this.#snapshot(), SHARED);
     const planned = new Map(this.list().map((subject) => [subject.id, resolveOne(subject)]));
     const ofHost = this.#hostEntries(policy, peers);
@@ -139,12 +135,19 @@ export class Subjects {
   }
 
   /** Adds the entries of subjects for new peers. Default: of all subjects and the host. */
-  addPeers(policy: CompiledPolicy, peers: readonly Peer[] | PeerIndex, subjects?: readonly Peer[]): void {
+  addPeers(
+    policy: CompiledPolicy,
+    peers: readonly Peer[] | PeerIndex,
+    { subjects, formerPeers }: { subjects?: readonly Peer[]; formerPeers?: FormerPeers } = {},
+  ): void {
     const hasHost = subjects === undefined && this.#policyMap.hasSubject(RESERVED.host);
     const ofHost = (hasHost ? (this.#hostEntries(policy, peers) ?? []) : []).filter(
       ({ peer }) => !this.#policyMap.hasPeer(RESERVED.host, peer),
     );
-    this.#add(this.#withRoom(this.#missing(policy, peers, subjects), ofHost, { areAdded: true }));
+    this.#add(
+      this.#withRoom(this.#missing(policy, peers, subjects), ofHost, { areAdded: true }),
+      formerPeers,
+    );
     if (hasHost) this.#policyMap.add(RESERVED.host, ofHost);
   }
 
@@ -177,9 +180,9 @@ export class Subjects {
     return new Map(subjects.map((subject) => [subject.id, missingOf(subject)]));
   }
 
-  #add(resolutions: ReadonlyMap<number, Resolution>): void {
+  #add(resolutions: ReadonlyMap<number, Resolution>, formerPeers?: FormerPeers): void {
     for (const [subject, resolution] of resolutions) {
-      this.#policyMap.add(subject, resolution.entries, resolution.requests);
+      this.#policyMap.add(subject, resolution.entries, resolution.requests, formerPeers);
       this.#note(subject, resolution);
     }
   }
