@@ -37,13 +37,18 @@ export class ContainerInterfaces {
   forgetFormerNeighbours(endpoint: Endpoint): void {
     const path = this.#namespaceOf(endpoint);
     if (path === undefined) return;
-    inside(path, (netlink) => {
-      for (const neighbour of netlink.neighbours()) {
-        const isFormer =
-          neighbour.mac === endpoint.gatewayMac && !endpoint.gateways.includes(neighbour.address);
-        if (isFormer && !neighbour.permanent) netlink.deleteNeighbour(neighbour);
-      }
-    });
+    try {
+      inside(path, (netlink) => {
+        for (const neighbour of netlink.neighbours()) {
+          const isFormer =
+            neighbour.mac === endpoint.gatewayMac && !endpoint.gateways.includes(neighbour.address);
+          if (isFormer && !neighbour.permanent) netlink.deleteNeighbour(neighbour);
+        }
+      });
+    } catch (error) {
+      // while a container ends, its namespace is a plain file, and then gone
+      if (!(error instanceof KernelError && ['EINVAL', 'ENOENT'].includes(error.errno))) throw error;
+    }
   }
 
   /** Calls `change` in the namespace that has the interface. Does nothing if the pair was deleted. */
