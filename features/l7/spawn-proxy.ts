@@ -24,6 +24,8 @@ const HOST_CGROUP = '/host/cgroup/cgroup.procs';
 const OUTPUT_FILE = 'output.log';
 /** HAProxy's errors. Many warnings can follow them. */
 const ALERT = /(?<=^\[ALERT\][^:]*: ).*/gm;
+/** HAProxy writes these at each start, for example about listeners that have no certificate yet. */
+const ROUTINE = /^\[(?:NOTICE|WARNING)\].*/gm;
 
 export interface SpawnOptions {
   /** For messages: "the HTTP proxy". */
@@ -98,7 +100,7 @@ export function outputIn(folder: string): string {
   try {
     const text = readFileSync(join(folder, OUTPUT_FILE), 'utf8');
     const alerts = text.match(ALERT)?.join('; ').slice(0, 1000);
-    return (alerts ?? text.slice(-500)).replaceAll(/\s+/g, ' ').trim();
+    return (alerts ?? text.replaceAll(ROUTINE, '').slice(-500)).replaceAll(/\s+/g, ' ').trim();
   } catch {
     return '';
   }
