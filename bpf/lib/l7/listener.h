@@ -74,6 +74,21 @@ static __always_inline struct bpf_sock *socket_find(struct __sk_buff *skb, const
 	return bpf_skc_lookup_tcp(skb, &tuple, sizeof(tuple.ipv6), BPF_F_CURRENT_NETNS, 0);
 }
 
+/*
+ * Whether the packet answers a keep-alive probe on a connection to which the proxy has sent no data. On a slot's second
+ * listener, the client has then not begun TLS in time. HAProxy before 2.9 has no timeout for that.
+ */
+static __always_inline bool is_overdue(struct __sk_buff *skb, const struct packet *packet, struct bpf_sock *socket)
+{
+	const struct bpf_tcp_sock *tcp;
+
+	if (packet->tcp_flags != TCP_FLAG_ACK_BIT || skb->len > packet->l4 + packet->l4_length ||
+	    socket->state != BPF_TCP_ESTABLISHED)
+		return false;
+	tcp = bpf_tcp_sock(socket);
+	return tcp && tcp->segs_out && !tcp->data_segs_out;
+}
+
 /* Whether the packet's connection has a socket that may receive it. */
 static __always_inline bool socket_takes(struct __sk_buff *skb, const struct packet *packet, __u32 slot)
 {
@@ -83,8 +98,8 @@ static __always_inline bool socket_takes(struct __sk_buff *skb, const struct pac
 	if (!socket)
 		return false;
 	full = bpf_sk_fullsock(socket);
-	takes = !full || full->mark == (slot & SLOT_MASK) ||
-		(packet->tcp_flags & (TCP_FLAG_SYN_BIT | TCP_FLAG_RST_BIT));
+	takes = !full || (packet->tcp_flags & (TCP_FLAG_SYN_BIT | TCP_FLAG_RST_BIT)) ||
+		(full->mark == (slot & SLOT_MASK) && !(slot > SLOT_MASK && is_overdue(skb, packet, full)));
 	bpf_sk_release(socket);
 	return takes;
 }

@@ -6,6 +6,7 @@
  * does the same without the hop; see terminating.ts.
  */
 import { TERMINATING } from '../engine.ts';
+import { HELLO_MS } from '../limits.ts';
 import { SHARED } from '../process.ts';
 import { DRAIN_SERVER, listenerSocket, unansweredRules } from './answers-config.ts';
 import { failureAnswers, note, refuse } from './causes.ts';
@@ -222,6 +223,10 @@ function terminatingRules(options: Options): string[] {
     `bind ${slotAddresses(slot + TERMINATING.offset, options.hasIpv6)} name ${slot} ${usual} ssl strict-sni crt-list ${SHARED}/${slotListName(slot)} ${TLS}`;
   return [
     ...TERMINATING_SLOTS.map(bind),
+    // the first probe makes the datapath reset a client without a hello, and the second ends its socket here
+    `clitcpka-idle ${HELLO_MS}ms`,
+    'clitcpka-intvl 2s',
+    'clitcpka-cnt 55',
     ...slotLimits(options.limits),
     ...connectionRules(options, 'so_name'),
     `${SESSION} reject unless { var(sess.exact),map_str(${SHARED}/${NAMES_MAP}) -m found }`,
