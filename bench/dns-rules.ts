@@ -10,6 +10,7 @@ import type { Testbed } from './testbed.ts';
 
 const CPU = '1';
 const PORT = '53';
+const START_MS = '5000';
 const US_PER_NS = 0.001;
 const LABEL = 'weir.egress=*.example:443';
 
@@ -24,6 +25,8 @@ export async function dnsRules(testbed: Testbed, rounds: number): Promise<Report
     testbed.measure(from, 'resolve', CPU, from === 'bridge' ? onBridge : server, PORT, MS, open);
   const medianOf = (from: string) => async (): Promise<number> => (await resolve(from, '1')).p50 * US_PER_NS;
   const rateOf = (from: string) => async (): Promise<number> => (await resolve(from, '64')).perSecond;
+  // the first answer waits for the start of the proxy
+  await testbed.enter('ruled', 'traffic', 'resolve', CPU, server, PORT, START_MS, '1');
   const times = await paired(rounds, {
     free: medianOf('free'),
     ruled: medianOf('ruled'),

@@ -173,8 +173,10 @@ async function runAll({ names, rounds, family }: ReturnType<typeof readArguments
   for (const name of names) {
     const bench = BENCHES[name]!;
     try {
+      const start = performance.now();
       const report = await bench.run(testbed, rounds ?? bench.rounds);
       console.log(formatReport(report));
+      console.error(`${name} took ${Math.round((performance.now() - start) / 1000)} s\n`);
       all.push(...missed(report).map((what) => `${report.title}: ${what}`));
       await testbed.clear();
     } catch (error) {

@@ -5,8 +5,6 @@ import { Balancer, Ipcache } from '../network/datapath/index.ts';
 import { BpfMap } from '../base/kernel/index.ts';
 import type { LabHost } from '../test/index.ts';
 
-const BACKENDS = [1, 2, 3];
-
 function addressOf(network: number, index: number): string {
   return `10.${network}.${index >> 8}.${index & 255}`;
 }
@@ -33,15 +31,10 @@ export class ServiceFiller implements Disposable {
     });
   }
 
-  /** Adds or removes services with three backends each until there are `count`. */
+  /** Adds or removes services with one backend each until there are `count`. */
   fill(count: number): void {
     for (; this.#count < count; this.#count++) {
       const index = this.#count;
-      const backends = BACKENDS.map((number) => ({
-        address: addressOf(240 + number, index),
-        port: 80,
-        weight: 1,
-      }));
       this.#balancer.set({
         key: String(index),
         protocol: 'tcp',
@@ -49,7 +42,7 @@ export class ServiceFiller implements Disposable {
         port: 80,
         hostPorts: [],
         affinitySeconds: 0,
-        backends,
+        backends: [{ address: addressOf(241, index), port: 80, weight: 1 }],
       });
     }
     while (this.#count > count) this.#balancer.remove(String(--this.#count));

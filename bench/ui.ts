@@ -12,6 +12,8 @@ import type { FigureRow, Report } from './report.ts';
 import { spread } from './spread.ts';
 
 const SERVICES = 200;
+/** The page would fold them, and then draw no edges. */
+const PROJECTS = Array.from({ length: SERVICES / 10 }, (_, at) => `project${at}`);
 const RECORDED = 1000;
 const PER_SECOND = 500;
 const LOAD_MS = 5000;
@@ -52,7 +54,7 @@ function peer(project: string, name: string): api.FlowPeer {
 }
 
 function flowLine(number: number, client = `service${(number % 10) >> 2}`): string {
-  const project = `project${Math.floor((number % SERVICES) / 10)}`;
+  const project = PROJECTS[Math.floor((number % SERVICES) / 10)]!;
   const outcome =
     number % 50 === 7
       ? ({ type: 'drop', verdict: 'dropped', reason: 'Policy denied', reasonCode: 133 } as const)
@@ -81,7 +83,7 @@ const flowLines = (first: number, count: number): string =>
 /** Returns the milliseconds until the map is drawn, until a denial shows, and the longest frames of map and table. */
 async function round({ page, url }: Visit, send: (lines: string) => void): Promise<number[]> {
   await page.goto('about:blank');
-  await page.goto(url, { waitUntil: 'commit' });
+  await page.goto(`${url}#unfold=${PROJECTS.join('%0A')}`, { waitUntil: 'commit' });
   const drawnMs = await page.evaluate<number>(shown('.edge', SERVICES));
   let sent = 0;
   const load = setInterval(() => send(flowLines((sent += PER_SECOND / 50), PER_SECOND / 50)), 20);
