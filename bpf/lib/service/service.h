@@ -95,7 +95,8 @@ struct {
 	__uint(type, BPF_MAP_TYPE_HASH);
 	__uint(map_flags, BPF_F_NO_PREALLOC);
 	/*
-	 * @limit services | backends of these ports | The change is refused (MAP_FULL). | bpf-map-size: backend=N
+	 * @limit services | entries for their backends: one each, and one for each address family and unit of weight |
+	 * The change is refused (MAP_FULL). | bpf-map-size: backend=N
 	 */
 	__uint(max_entries, 32768);
 	__type(key, struct backend_key);
