@@ -47,7 +47,8 @@ export class ContainerInterfaces {
       });
     } catch (error) {
       // while a container ends, its namespace is a plain file, and then gone
-      if (!(error instanceof KernelError && ['EINVAL', 'ENOENT'].includes(error.errno))) throw error;
+      const code = error instanceof KernelError ? error.errno : (error as NodeJS.ErrnoException).code;
+      if (code !== 'EINVAL' && code !== 'ENOENT') throw error;
     }
   }
 
