@@ -141,6 +141,8 @@ export interface EngineOptions {
   roots?: () => string;
   /** Returns the headers that secrets may set, also for names that have not resolved yet. Asked in each `apply`. */
   secretHeaders?: () => string[];
+  /** Returns a text for the identity of the container that has an address now; undefined unless it is on this host. */
+  identityAt?: (address: string) => string | undefined;
   supervisor: Supervisor;
   log: Log;
 }
@@ -154,6 +156,8 @@ export interface Engine {
   readonly problem: string | undefined;
   /** Undefined before the first `apply`, and after `close`. */
   readonly process: ProxyProcess | undefined;
+  /** Whether the engine needs an `apply` though no rule has changed. An address must wait for that to be used again. */
+  readonly isDue?: boolean;
   /**
    * Resolves when the next request in each slot obeys these rules, and all other slots deny everything. Starts the
    * proxy if necessary, and keeps it running. Calls do not overlap.

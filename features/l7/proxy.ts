@@ -27,6 +27,10 @@ export class Proxy {
     return this.#engine !== undefined;
   }
 
+  get isDue(): boolean {
+    return this.#engine?.isDue === true;
+  }
+
   /** Why the last rules are not in force. */
   get failure(): string | undefined {
     return this.#failure;

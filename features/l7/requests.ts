@@ -288,6 +288,7 @@ export class Requests {
         threads,
         roots,
         secretHeaders,
+        identityAt: (address) => labelsAt(this.#options.datapath, address),
         supervisor,
         log,
       };
@@ -333,7 +334,8 @@ export class Requests {
   }
 
   #isDue(): boolean {
-    return this.#isStale || this.#sites.isDue || (!this.#proxies.http.isOpen && this.#isNeeded('http'));
+    const { isOpen, isDue } = this.#proxies.http;
+    return this.#isStale || this.#sites.isDue || isDue || (!isOpen && this.#isNeeded('http'));
   }
 
   /** Returns the slots of a proxy that are in force afterwards. A DNS answer does not wait for a check of the device. */
@@ -384,6 +386,12 @@ export class Requests {
 async function allOf<T>(tasks: Promise<T>[]): Promise<T[]> {
   await Promise.allSettled(tasks);
   return Promise.all(tasks);
+}
+
+/** Unlike its number, the labels of an identity never pass to another one. */
+function labelsAt({ endpoints }: Datapath, address: string): string | undefined {
+  const owner = endpoints.list().find(({ addresses }) => addresses.includes(address))?.owner;
+  return owner && JSON.stringify(owner.labels);
 }
 
 function foldersIn(folder: string): string[] {

@@ -85,6 +85,7 @@ export interface SeenRequest {
   headers: Record<string, string | string[] | undefined>;
   /** Common name of the client's certificate. */
   client: string | undefined;
+  isResumed: boolean;
 }
 
 /** Answers each request in HTTP/1.1 or HTTP/2 with `ok`. */
@@ -103,7 +104,8 @@ export class HttpsServer implements Disposable {
     for (const address of ['0.0.0.0', '::']) {
       const server = createSecureServer(all, ({ method, headers, url, socket }, answer) => {
         const client = (socket as TLSSocket).getPeerCertificate().subject?.CN as string | undefined;
-        this.seen.push({ line: `${method} ${headers.host ?? headers[':authority']}${url}`, headers, client });
+        const line = `${method} ${headers.host ?? headers[':authority']}${url}`;
+        this.seen.push({ line, headers, client, isResumed: (socket as TLSSocket).isSessionReused() });
         answer.end('ok');
       });
       server.on('connection', (socket: Socket) => this.#open.add(socket));

@@ -28,6 +28,8 @@ import { joinMaps, slotLines, type SlotLines } from './maps.ts';
 import { loggedAt, parseRecord, RING } from './records.ts';
 import { ReplacedLogs } from './replaced.ts';
 import { YOUNG_MS } from './rules-config.ts';
+import { ServerSessions } from './server-sessions.ts';
+import { CLIENTS_MAP } from './site-maps.ts';
 import { SitePlanner } from './site-plan.ts';
 import { canTerminate } from './terminating.ts';
 import { SavedTlsSetup } from './tls-setup.ts';
@@ -79,6 +81,7 @@ class Haproxy implements Engine {
   #siteProblems: readonly string[] = [];
   readonly #setup: SavedTlsSetup;
   readonly #certificates = new Certificates();
+  readonly #sessions: ServerSessions;
 
   constructor(options: HaproxyOptions) {
     this.#options = options;
@@ -86,6 +89,8 @@ class Haproxy implements Engine {
     this.#position = new ReadPosition(options.folder);
     this.#setup = new SavedTlsSetup(options.folder);
     this.#changedNames = new ChangedNames(options.folder);
+    this.#sessions = new ServerSessions(options);
+    this.onRequest.add((record) => this.#sessions.count(record));
   }
 
   get process(): ProxyProcess | undefined {
@@ -99,6 +104,10 @@ class Haproxy implements Engine {
       this.#siteProblems[0] ??
       [...this.#lines.values()].flatMap(({ problems }) => problems)[0]
     );
+  }
+
+  get isDue(): boolean {
+    return this.#sessions.isDue;
   }
 
   async apply(slots: readonly Slot[]): Promise<void> {
@@ -118,6 +127,7 @@ class Haproxy implements Engine {
       await this.#certificates.add(process);
       await maps.load();
       await this.#certificates.removeOthers(process);
+      await this.#sessions.load(process, this.#setup.current);
     });
   }
 
@@ -199,7 +209,9 @@ class Haproxy implements Engine {
     });
     process.write(CONFIG_FILE, config);
     process.write(FAILURES_MAP, FAILURES_TEXT);
+    process.write(CLIENTS_MAP, '');
     process.onReady.add(() => this.#follow(process.path(SOCKET)));
+    process.onReady.add(() => this.#sessions.forget());
     this.#limitCheck = this.#options.supervisor.start({
       name: 'check the limits of the HTTP proxy',
       afterMs: LIMIT_CHECK_MS,

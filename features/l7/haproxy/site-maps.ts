@@ -8,6 +8,8 @@ export const NAMES_MAP = 'names.map';
 export const PATTERNS_MAP = 'patterns.map';
 /** The origins of HTTP slots. */
 export const ORIGINS_MAP = 'origins.map';
+/** The clients whose identities have `server` lines for themselves. */
+export const CLIENTS_MAP = 'clients.map';
 /** The rules of sites. HAProxy tries the lines of a map in turn, so there are several. */
 export const RULE_MAPS = Array.from({ length: 4 }, (_, at) => `site${at}.map`);
 

@@ -16,6 +16,7 @@ import { logFormat, RING } from './records.ts';
 import { decisionRules, HTTP_BACKEND, HTTP_FRONTEND, IS_GRPC, keyRules } from './rules-config.ts';
 import { section, slotAddresses, slotLimits } from './rules-config.ts';
 import {
+  CLIENTS_MAP,
   DENIED,
   DRAINING,
   FIELD,
@@ -54,6 +55,7 @@ const IS_UNLISTED = '{ var(txn.unlisted) -m found }';
 const HAS_SITE = '{ var(txn.site) -m found }';
 const IS_REFUSED = `{ var(txn.site) -m str ${REFUSED} ${DENIED} }`;
 const IS_DENIED = '{ var(txn.denied) -m found }';
+const HAS_OWN_LINE = `{ var(sess.own) -m found } { fc_http_major eq 1 } !{ var(txn.origin) -m str ${PLAIN} }`;
 const ORIGIN_OF_SLOT = `so_name,map_str(${SHARED}/${ORIGINS_MAP})`;
 const WITHOUT_DOT = 'regsub("[.]$",)';
 /** Host as a name for TLS. */
@@ -202,6 +204,7 @@ function connectionRules({ recordsValues }: Options, slot: string): string[] {
     'max-session-srv-conns 16',
     `${SESSION} set-var(sess.bare) 'ssl_fc_sni,lower,url_enc,${WITHOUT_DOT}'`,
     ...siteKeys(SESSION, 'sess', slot),
+    `${SESSION} set-var(sess.own) src,map_ip(${SHARED}/${CLIENTS_MAP})`,
   ];
 }
 
@@ -248,24 +251,27 @@ function requestRules({ limits }: Options): string[] {
     'http-request track-sc2 src table streams if { fc_http_major eq 2 }',
     ...refuse('busy', 429, `if { sc2_conn_cur gt ${limits.client} }`),
     `http-request set-var(txn.origin) ${site('origin')}`,
+    `http-request set-var(txn.origin) var(txn.origin),concat(,sess.own) if ${HAS_OWN_LINE}`,
     `use_backend %[${site('map')}]`,
   ];
 }
 
-/**
- * Without `verifyhost`, no name would mean any. HAProxy keeps one session for each server line, which all clients would
- * share, so none is resumed.
- */
+/** Without `verifyhost`, no name would mean any. */
 function secured({ authority, client }: Origin): string {
   const files = `ca-file ${SHARED}/${authority}${client === undefined ? '' : ` crt ${SHARED}/${client}`}`;
-  return `0.0.0.0 ssl verify required ${files} sni var(txn.host) verifyhost none.invalid ssl-min-ver TLSv1.2 no-ssl-reuse`;
+  return `0.0.0.0 ssl verify required ${files} sni var(txn.host) verifyhost none.invalid ssl-min-ver TLSv1.2`;
+}
+
+/** Returns the line for HTTP/1 that keeps its session, and so must serve only one identity; see server-sessions.ts. */
+export function resumingServer(origin: Origin, suffix: string): { name: string; options: string } {
+  return { name: `${origin.name}${suffix}-h1`, options: `${secured(origin)} alpn http/1.1 weight 0` };
 }
 
 /** With a weight of 0, a server gets only the requests that name it. */
 function servers({ origins }: TlsSetup): string[] {
   const withTls = origins.flatMap((origin) => [
-    `${origin.name} ${secured(origin)} alpn h2,http/1.1`,
-    `${origin.name}-h1 ${secured(origin)} alpn http/1.1`,
+    `${origin.name} ${secured(origin)} no-ssl-reuse alpn h2,http/1.1`,
+    `${origin.name}-h1 ${secured(origin)} no-ssl-reuse alpn http/1.1`,
   ]);
   const plain = [`${PLAIN} 0.0.0.0`, `${PLAIN}-h1 0.0.0.0`, `${PLAIN}-h2 0.0.0.0 proto h2`];
   return [

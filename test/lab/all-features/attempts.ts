@@ -1,7 +1,7 @@
 /** The clients with which features try their allows and denies. */
 import assert from 'node:assert/strict';
 import { servicesOf } from '../api.ts';
-import { type Result, run } from '../run.ts';
+import { type Result, run, until } from '../run.ts';
 import { sharingPorts } from '../shared-ports.ts';
 import type { Attempt } from './site.ts';
 import type { Site } from './site.ts';
@@ -50,6 +50,25 @@ export function passes(from: string, url: string, ...flags: string[]): Attempt {
       site.arrived().some((path) => path.endsWith(mark)),
       'the server has not seen the request',
     );
+  };
+}
+
+/** Opens 40 connections at once until the HTTPS server sees a resumed session. Each gets its answer. */
+export function reconnects(from: string, url: string): Attempt {
+  const flags = [
+    '--http1.1',
+    '--parallel',
+    '--parallel-immediate',
+    '--no-progress-meter',
+    '-H',
+    'Connection: close',
+  ];
+  return async (site, mark) => {
+    await until('a session is resumed', async () => {
+      const { stdout, stderr } = await curlAllowed(site, from, `${url}[1-40]/${mark}`, flags);
+      assert.equal(stdout, '200'.repeat(40), stderr);
+      return site.https.seen.some(({ line, isResumed }) => isResumed && line.endsWith(mark));
+    });
   };
 }
 

@@ -9,7 +9,7 @@ import { MOCK_BROKER } from '../kafka-mock.ts';
 import { writePreset } from '../preset-lab.ts';
 import { until } from '../run.ts';
 import { runSandbox } from '../sandbox-lab.ts';
-import { fails, getsForbidden, kcatIn, passes, sharesPorts, TIMEOUT } from './attempts.ts';
+import { fails, getsForbidden, kcatIn, passes, reconnects, sharesPorts, TIMEOUT } from './attempts.ts';
 import { MESH } from './mesh.ts';
 import type { Feature } from './site.ts';
 import { PATIENT_RESOLVER } from './workload.ts';
@@ -48,7 +48,7 @@ export const FEATURES: readonly Feature[] = [
     name: 'labels',
     containers: {
       near: { host: 0 },
-      far: { host: 1 },
+      far: { host: 1, labels: ['weir.service=nearby:8000:80'] },
       db: { host: 1, labels: ['weir.ingress=near:80', 'weir.service=store:8000:80'] },
     },
     allows: { 'a peer on the other host, by name': passes('near', 'http://db/') },
@@ -173,7 +173,13 @@ export const FEATURES: readonly Feature[] = [
       },
     },
     rules: [{ endpointSelector: { matchLabels: { app: 'box' } }, egress: [{ toCIDR: [`${OTHER}/32`] }] }],
-    allows: { 'HTTPS to a name': passes('box', 'https://docs.example/') },
+    allows: {
+      'HTTPS to a name': passes('box', 'https://docs.example/'),
+      'so many connections at once that the client is busy, and the proxy resumes a session': reconnects(
+        'box',
+        'https://docs.example/',
+      ),
+    },
     denies: {
       'what only an imported rule allows': fails('box', `http://${OTHER}/`),
       'another host inside TLS': fails('box', 'https://docs.example/', '-f', '-H', 'Host: other.example'),
@@ -255,6 +261,7 @@ export const FEATURES: readonly Feature[] = [
     name: 'service',
     allows: {
       'a backend on the other host': passes('near', 'http://store:8000/'),
+      'a backend on the same host': passes('db', 'http://nearby:8000/'),
       'with the same client ports as its own address': sharesPorts('near', 'db', 'store'),
     },
     denies: { 'a client that the backend does not allow': fails('far', 'http://store:8000/') },
