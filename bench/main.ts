@@ -25,7 +25,6 @@ import { flows } from './flows.ts';
 import { clusterFootprint, footprint } from './footprint.ts';
 import { history } from './history.ts';
 import { hostStack } from './host-stack.ts';
-
 import { clusterIp } from './kubernetes/cluster-ip.ts';
 import { kubernetesMemory } from './kubernetes/memory.ts';
 import { policyChange } from './kubernetes/policy-change.ts';
@@ -119,7 +118,6 @@ const IPV4_ONLY = new Set([
   'https',
   'server-name',
   'handshakes',
-
   'sandbox',
   'encrypted',
   ...Object.keys(BENCHES).filter((name) => name.startsWith('mesh-')),

@@ -57,13 +57,13 @@ export async function createObjects(
 }
 
 /** Starts the API server and the agent. */
-export async function makeNode(host: LabHost): Promise<LabKubernetes> {
+export async function makeNode(host: LabHost, flags: string[] = []): Promise<LabKubernetes> {
   const card =
     'ip link add eth0 up type veth peer name far && ip link set far up && ip addr add 192.168.80.1/24 dev eth0';
   await host.run(['sh', '-c', `${card} && ip route add default via 192.168.80.9`]);
   const kubernetes = await LabKubernetes.start(host.machine, { address: '192.168.80.1' });
   kubernetes.connect(host, 'node1');
-  await host.agent();
+  await host.agent(flags);
   await host.weir('network', 'create', '--subnet', '10.244.0.0/16', 'kubernetes');
   return kubernetes;
 }
@@ -97,16 +97,17 @@ export function kubernetesMemory(scale: number): Bench {
     services: COUNTS.services * scale,
     policies: COUNTS.policies * scale,
   };
+  const flags = scale === 1 ? [] : ['--bpf-map-size', 'backend=65536'];
   const bar = scale === 1 ? { atMost: 160 } : undefined;
   return async () => {
     await using host = await LabHost.start({ name: 'kube-memory', isWithoutDocker: true });
-    const kubernetes = await makeNode(host);
+    const kubernetes = await makeNode(host, flags);
     const empty = await settled(host);
     await createObjects(kubernetes, counts);
     await startPods(host, kubernetes);
     const [grown, peak] = [await settled(host), memory(host.agentPid, 'VmHWM')];
     await host.killAgent();
-    await host.agent();
+    await host.agent(flags);
     return {
       title: `A node with ${counts.pods} pods, ${counts.services} Services and ${counts.policies} policies`,
       figures: [
