@@ -15,7 +15,6 @@ enum config_flag {
 	CONFIG_HOST_AUDIT = 128,   /* their denials are only logged */
 	CONFIG_EXTERNAL = 256,	   /* services have external addresses (service/external.h) */
 	CONFIG_REPLACING = 512,	   /* some devices may still have the programs of another version */
-
 };
 
 enum trace_level { TRACE_NONE = 0, TRACE_LOW = 1, TRACE_MEDIUM = 2, TRACE_MAX = 3 };

@@ -136,7 +136,6 @@ export class Paths {
       const ownNumber = keyNumber(peer, this.#publicKey);
       for (const [name, host] of hosts) {
         if (host.publicKey === undefined) continue;
-
         const number = keyNumber(peer, host.publicKey);
         this.#paths.set(`${peer.name}/${name}`, {
           ...host,

@@ -81,7 +81,6 @@ export class Datapath {
   socketsRefused: string | undefined;
   /** Called after a link of this host was added, changed or removed. */
   readonly onLinkChange = new Listeners();
-
   /** Called after an endpoint was activated or the audit mode has changed. Activation waits for the listeners. */
   readonly onActivated = new Listeners<[], Promise<void>>();
   readonly #options: DatapathOptions;

@@ -120,7 +120,7 @@ static __always_inline bool ct_is_stacked(const struct ct_entry *entry, const st
 
 /*
  * Whether a TCP connection leads from a container of this host to another one, and only a service's address is translated.
- * The fast path of 0.3.0 would forward its replies unchanged.
+ * The fast path of an earlier version would forward its replies unchanged.
  */
 static __always_inline bool ct_is_balanced_here(const struct ct_entry *entry, const struct context *context)
 {
