@@ -25,7 +25,8 @@ async function firstConnections({ host }: Testbed, network: string): Promise<num
     const second = async (): Promise<string | undefined> => (await host.docker('logs', id)).split('\n')[1];
     times.push(Number(await until('the container is connected again', second, START_MS)));
   }
-  await host.docker('rm', '-f', ...ids);
+  // dockerd 20.10 can hang if it removes all at once, also on its bridge
+  for (const id of ids) await host.docker('rm', '-f', id);
   return times;
 }
 
