@@ -35,7 +35,7 @@ const debian13 = (): string =>
 
 for (const file of [
   ...SUITE,
-  ...filesIn('api', /^requests-(process|answers|terminating|sites[\w-]*)\.test\.js$/),
+  ...filesIn('api', /^requests-(process|answers|sessions|terminating|sites[\w-]*)\.test\.js$/),
 ]) {
   test(`${file} passes with HAProxy 3.0`, () => {
     assert.match(JSON.stringify(findHaproxy([debian13()])), /"version":"3\.0\./);
