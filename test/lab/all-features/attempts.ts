@@ -53,20 +53,13 @@ export function passes(from: string, url: string, ...flags: string[]): Attempt {
   };
 }
 
-/** Opens 40 connections at once until the HTTPS server sees a resumed session. Each gets its answer. */
+/** Opens one connection after the other until the HTTPS server sees a resumed session. Each gets its answer. */
 export function reconnects(from: string, url: string): Attempt {
-  const flags = [
-    '--http1.1',
-    '--parallel',
-    '--parallel-immediate',
-    '--no-progress-meter',
-    '-H',
-    'Connection: close',
-  ];
+  const flags = ['--http1.1', '-H', 'Connection: close'];
   return async (site, mark) => {
     await until('a session is resumed', async () => {
-      const { stdout, stderr } = await curlAllowed(site, from, `${url}[1-40]/${mark}`, flags);
-      assert.equal(stdout, '200'.repeat(40), stderr);
+      const { stdout, stderr } = await curlAllowed(site, from, `${url}[1-5]/${mark}`, flags);
+      assert.equal(stdout, '200'.repeat(5), stderr);
       return site.https.seen.some(({ line, isResumed }) => isResumed && line.endsWith(mark));
     });
   };

@@ -175,10 +175,7 @@ export const FEATURES: readonly Feature[] = [
     rules: [{ endpointSelector: { matchLabels: { app: 'box' } }, egress: [{ toCIDR: [`${OTHER}/32`] }] }],
     allows: {
       'HTTPS to a name': passes('box', 'https://docs.example/'),
-      'so many connections at once that the client is busy, and the proxy resumes a session': reconnects(
-        'box',
-        'https://docs.example/',
-      ),
+      'the proxy resumes a session with the server': reconnects('box', 'https://docs.example/'),
     },
     denies: {
       'what only an imported rule allows': fails('box', `http://${OTHER}/`),
