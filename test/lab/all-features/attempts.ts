@@ -57,11 +57,12 @@ export function passes(from: string, url: string, ...flags: string[]): Attempt {
 export function reconnects(from: string, url: string): Attempt {
   const flags = ['--http1.1', '-H', 'Connection: close'];
   return async (site, mark) => {
-    await until('a session is resumed', async () => {
+    const isResumed = async (): Promise<boolean> => {
       const { stdout, stderr } = await curlAllowed(site, from, `${url}[1-5]/${mark}`, flags);
       assert.equal(stdout, '200'.repeat(5), stderr);
-      return site.https.seen.some(({ line, isResumed }) => isResumed && line.endsWith(mark));
-    });
+      return site.https.seen.some((each) => each.isResumed && each.line.endsWith(mark));
+    };
+    await until('a session is resumed', isResumed, 8 * TIMEOUT.allowed * 1000);
   };
 }
 
