@@ -1,7 +1,8 @@
 /**
  * The journal has the writes since the last snapshot: one line per group commit, `<crc32> <JSON>`. An append needs one
- * fdatasync, independent of the size of the store.
+ * sync, independent of the size of the store.
  */
+import { constants } from 'node:fs';
 import { open } from 'node:fs/promises';
 import type { FileHandle } from 'node:fs/promises';
 import path from 'node:path';
@@ -9,6 +10,12 @@ import { crc32 } from 'node:zlib';
 import { syncFolder } from '../../core/index.ts';
 import type { Stored } from './snapshot.ts';
 import { corrupt } from './snapshot.ts';
+
+/**
+ * A write returns when it is durable. A separate sync could only start when the main thread is free, which prepares a
+ * container's device or policy meanwhile.
+ */
+const SYNCED = constants.O_RDWR | constants.O_DSYNC;
 
 /** The writes of one revision; undefined deletes the key. */
 export interface Transaction {
@@ -60,7 +67,6 @@ export class Journal {
     const line = encodeLine(transactions);
     try {
       await this.#writeAll(line);
-      await this.#handle.datasync();
     } catch (error) {
       this.#dirty = true;
       await this.#rewind().catch(() => undefined); // retried before the next append
@@ -96,12 +102,12 @@ export class Journal {
 
 async function openFile(file: string, isNew: boolean): Promise<FileHandle> {
   try {
-    return await open(file, 'r+');
+    return await open(file, SYNCED);
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw error;
     if (!isNew) throw corrupt(file, 'its journal is missing', error);
   }
-  const handle = await open(file, 'wx+', 0o600);
+  const handle = await open(file, SYNCED | constants.O_CREAT | constants.O_EXCL, 0o600);
   await syncFolder(path.dirname(file));
   return handle;
 }
