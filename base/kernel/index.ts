@@ -58,7 +58,7 @@ export {
   setBranch,
   watchPacketFilters,
 } from './firewall/packet-filters.ts';
-export type { Change } from './netlink/socket.ts';
+export type { Change } from './netlink/changes.ts';
 export { closeFd, openPinnedLink, openPinnedProgram, pinObject, unpin } from './ebpf/pin.ts';
 export { rawSocketProtocols } from './host/raw-sockets.ts';
 export { hasChecksumOffload, setChecksumOffload } from './host/offload.ts';

@@ -11,6 +11,7 @@ import { ConnectionLimits } from './connection-limits.ts';
 import { ConnectionSweeps } from './connection-sweeps.ts';
 import { Conntrack } from './conntrack.ts';
 import type { DatapathOptions } from './options.ts';
+import { HostChanges } from './host-changes.ts';
 import { lockDatapath } from './lock.ts';
 import { EndpointDevices } from './endpoint/device.ts';
 import { EndpointTable } from './endpoint/table.ts';
@@ -45,8 +46,6 @@ import { Traffic } from './traffic.ts';
 import { uniqueAddresses } from './uplink/choice.ts';
 import { removeFormerRoutes } from './uplink/own-routes.ts';
 import { Uplinks } from './uplink/uplinks.ts';
-
-const SETTLE_MS = 200;
 
 /** The datapath. Owns the loaded programs and a netlink socket. Traffic continues after `close` and after a crash. */
 export class Datapath {
@@ -94,8 +93,7 @@ export class Datapath {
   /** Masquerade ports of the previous process. */
   readonly #formerPorts: PortRange | undefined;
   #hostTunnels: HostTunnels | undefined;
-  #watch: Disposable | undefined;
-  #settling: NodeJS.Timeout | undefined;
+  #changes: HostChanges | undefined;
   /** Whether this process has replaced a version that enables `ip_forward`. */
   #isUpgraded = false;
   #isClosed = false;
@@ -200,16 +198,18 @@ export class Datapath {
     this.#setUpHost();
     this.#hostTunnels = new HostTunnels(this.object.maps.hostTunnel, this.#netlink, this.#options.supervisor);
     await this.#startRepairs();
-    this.hostRouting.onRedirects.add(() => this.#updateSoon());
+    const changes = (this.#changes = new HostChanges({
+      netlink: this.#netlink,
+      checkAll: () => this.repairs.noteChange(),
+      repairEndpoints: () => this.endpoints.repairDevices(),
+      onLink: () => this.onLinkChange.emit(),
+    }));
+    this.hostRouting.onRedirects.add(() => changes.note());
     this.services.onChange.add(() => this.hostRouting.notePorts());
     this.balancer.onPublished.add(() => this.hostRouting.notePorts());
     this.floating.onChange.add(() => {
       this.hostRouting.noteDevices();
-      this.#updateSoon();
-    });
-    this.#watch = this.#netlink.watch((change) => {
-      this.#updateSoon();
-      if (change === 'link') this.onLinkChange.emit();
+      changes.note();
     });
     this.#sweeps.start();
   }
@@ -323,9 +323,8 @@ export class Datapath {
   async close(): Promise<void> {
     if (this.#isClosed) return;
     this.#isClosed = true;
-    this.#watch?.[Symbol.dispose]();
+    this.#changes?.close();
     this.hosts.close();
-    clearTimeout(this.#settling);
     this.conntrack.close();
     this.policyMap.close();
     this.services.close();
@@ -395,13 +394,6 @@ export class Datapath {
     if (identity === RESERVED.init || this.endpoints.countOf(identity) > 0) return;
     this.object.maps.former.delete(identity);
     this.enforcement.removeIdentity(identity);
-  }
-
-  #updateSoon(): void {
-    this.#settling ??= setTimeout(() => {
-      this.#settling = undefined;
-      this.repairs.noteChange();
-    }, SETTLE_MS).unref();
   }
 
   /** Sets up the uplinks. From then on, repairs what other programs change. */

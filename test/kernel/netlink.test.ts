@@ -279,6 +279,24 @@ test('reports changes by kind until disposed', async () => {
   assert.equal(seen.size, 0);
 });
 
+test('reports the link of a change only if that link has changed too', async () => {
+  await using veth = scratchVeth();
+  const { netlink, index, name } = veth;
+  const seen = new Map<Change, readonly string[] | undefined>();
+  using watch = netlink.watch((what, links) => seen.set(what, links));
+  assert.ok(watch);
+  const forward = (value: number): void => writeSysctl(`net.ipv4.conf.${name}.forwarding`, value);
+  netlink.setLinkUp(index);
+  forward(0);
+  forward(1);
+  await eventually(() => assert.deepEqual(new Set(seen.get('setting')), new Set([name])));
+  await eventually(() => {
+    forward(0);
+    forward(1);
+    assert.equal(seen.get('setting'), undefined);
+  });
+});
+
 test('changes are reported after a burst that overflows the socket', async () => {
   await using veth = scratchVeth();
   const { netlink, index } = veth;

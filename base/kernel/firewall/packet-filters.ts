@@ -1,5 +1,5 @@
 /** Detects firewall rules (nf_tables, iptables) and IPsec policies (xfrm). */
-import { watchGroups } from '../netlink/socket.ts';
+import { watchGroups } from '../netlink/changes.ts';
 import type { Branch, Chain } from './chain.ts';
 import { dump, isUnsupported } from './dump.ts';
 import { legacyChains, legacyTables } from './legacy.ts';

@@ -6,9 +6,11 @@ import { existsSync } from 'node:fs';
 
 const HOST_PROC = '/host/proc';
 
+let hasHostProc: boolean | undefined;
+
 /** Whether this process runs in a container with the host's files below /host. */
 export function isContained(): boolean {
-  return existsSync(`${HOST_PROC}/sys`);
+  return (hasHostProc ??= existsSync(`${HOST_PROC}/sys`));
 }
 
 /** Returns the path of the procfs with writable settings. */

@@ -16,8 +16,9 @@ import {
 } from './neighbour.ts';
 import type { Neighbour } from './neighbour.ts';
 import { FLAG } from './message.ts';
-import { NetlinkSocket, watchChanges } from './socket.ts';
-import type { Change, Request } from './socket.ts';
+import { type OnChange, watchChanges } from './changes.ts';
+import { NetlinkSocket } from './socket.ts';
+import type { Request } from './socket.ts';
 import {
   decodeResolvedRoute,
   decodeRoute,
@@ -293,7 +294,7 @@ export class Netlink {
    * Calls `onChange` after links, addresses, routes, rules or settings have changed, once for several changes in a row.
    * Does not keep Node alive.
    */
-  watch(onChange: (what: Change) => void): Disposable {
+  watch(onChange: OnChange): Disposable {
     return watchChanges(onChange);
   }
 

@@ -21,9 +21,9 @@ const SO_SNDBUFFORCE = 32;
 const SOL_NETLINK = 270;
 /** NETLINK_CAP_ACK, NETLINK_EXT_ACK, NETLINK_GET_STRICT_CHK (filters of dumps are honoured) */
 const OPTIONS = [10, 11, 12] as const;
-const MSG_DONTWAIT = 0x40;
+export const MSG_DONTWAIT = 0x40;
 /** Buffer size. The kernel sends at most 32 KiB per datagram of a dump. */
-const DATAGRAM = 1 << 16;
+export const DATAGRAM = 1 << 16;
 /** Responses are available when `send` returns. The timeout only prevents a kernel bug from blocking the agent. */
 const RESPONSE_TIMEOUT_S = 10n;
 const DUMP_ATTEMPTS = 5;
@@ -43,7 +43,7 @@ function integer(value: number): Buffer {
   return word;
 }
 
-interface SocketOptions {
+export interface SocketOptions {
   /** NETLINK_ROUTE (0) and others. */
   protocol: number;
   /** The notifications that the socket receives, as bits. */
@@ -51,7 +51,7 @@ interface SocketOptions {
 }
 
 /** Opens and binds a socket. */
-function openSocket({ protocol, groups }: SocketOptions): number {
+export function openSocket({ protocol, groups }: SocketOptions): number {
   const fd = libc().socket(AF_NETLINK, SOCK_RAW_CLOEXEC, protocol);
   if (fd < 0) throw new KernelError('open a netlink socket', lastErrno());
   const at = Buffer.alloc(12); // struct sockaddr_nl: family, port (0: the kernel chooses), groups
@@ -195,77 +195,4 @@ export class NetlinkSocket {
       }
     }
   }
-}
-
-/** RTMGRP_* of each kind of notification. */
-const GROUPS = {
-  link: 0x1,
-  address: 0x10 | 0x100,
-  route: 0x40 | 0x400,
-  rule: 0x80 | 0x4_0000,
-  /** Settings such as forwarding in net.ipv4.conf and net.ipv6.conf. */
-  setting: 0x80_0000 | 0x100_0000,
-} as const;
-export type Change = keyof typeof GROUPS;
-/** RTM_NEW… and RTM_DEL… of each kind. */
-const NOTIFICATIONS = new Map<number, Change>([
-  [16, 'link'],
-  [17, 'link'],
-  [20, 'address'],
-  [21, 'address'],
-  [24, 'route'],
-  [25, 'route'],
-  [32, 'rule'],
-  [33, 'rule'],
-  [80, 'setting'],
-  [81, 'setting'],
-]);
-
-/**
- * Reads all pending notifications and returns their kinds. Returns all kinds if the kernel has dropped notifications.
- */
-function drain(fd: number, datagram: Buffer): Set<Change> {
-  const seen = new Set<Change>();
-  for (;;) {
-    const size = libc().recv(fd, datagram, datagram.length, MSG_DONTWAIT);
-    if (size < 0) {
-      if (lastErrno() !== -ERRNO.ENOBUFS) return seen;
-      for (const kind of NOTIFICATIONS.values()) seen.add(kind);
-      continue;
-    }
-    for (const { type } of decodeMessages(datagram.subarray(0, size))) {
-      const kind = NOTIFICATIONS.get(type);
-      if (kind !== undefined) seen.add(kind);
-    }
-  }
-}
-
-/**
- * Calls `onChange` from the event loop after changes, once per kind for several changes in a row. Does not keep Node
- * alive.
- */
-export function watchChanges(onChange: (what: Change) => void): Disposable {
-  const groups = Object.values(GROUPS).reduce((all, group) => all | group);
-  return watchGroups({ protocol: 0, groups }, (kinds) => {
-    for (const kind of kinds) onChange(kind);
-  });
-}
-
-/** Calls `onChange` from the event loop after notifications, with their kinds if the protocol is NETLINK_ROUTE. */
-export function watchGroups(
-  options: SocketOptions,
-  onChange: (kinds: ReadonlySet<Change>) => void,
-): Disposable {
-  const fd = openSocket(options);
-  const datagram = Buffer.allocUnsafeSlow(DATAGRAM);
-  const poll = onReadable(fd, () => onChange(drain(fd, datagram)));
-  let open = true;
-  return {
-    [Symbol.dispose]() {
-      if (!open) return;
-      open = false;
-      poll[Symbol.dispose]();
-      closeFd(fd);
-    },
-  };
 }

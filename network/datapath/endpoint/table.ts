@@ -249,7 +249,12 @@ export class EndpointTable {
     for (const endpoint of this.#unprotected())
       if (this.#byKey.get(endpoint.key) === endpoint)
         await devices.attach(endpointDevice(endpoint), endpoint.addresses);
-    devices.repair(this.list().filter((endpoint) => endpoint.owner !== undefined));
+    this.repairDevices();
+  }
+
+  /** The same without the programs. */
+  repairDevices(): void {
+    this.#options.devices.repair(this.list().filter((endpoint) => endpoint.owner !== undefined));
   }
 
   /** Returns the active endpoints to which the maps give another identity than their owner's, or none. */
