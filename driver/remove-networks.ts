@@ -1,8 +1,8 @@
 /** Removes weir's networks from Docker, for `weir cleanup`. dockerd waits minutes for a driver that no longer exists. */
 import { existsSync, readdirSync, readFileSync, renameSync, rmdirSync, rmSync } from 'node:fs';
+import type { RequestListener } from 'node:http';
 import { basename, dirname, join } from 'node:path';
-import express, { type Express } from 'express';
-import { createLog, describeError, HostError, type Log, pluginHandler } from '../base/core/index.ts';
+import { createLog, describeError, HostError, type Log, pluginDriver } from '../base/core/index.ts';
 import { STORE_FILE } from '../base/feature/index.ts';
 import { openEmbeddedStore } from '../base/kvstore/index.ts';
 import { ADDRESS_SPACES, IPAM_CAPABILITIES } from '../ipam/index.ts';
@@ -85,7 +85,7 @@ async function storedNetworks({ stateDir }: DockerConfig, log: Log): Promise<str
 }
 
 /** Returns a driver that agrees to each removal, and creates nothing. */
-function releasingDriver({ scope }: DockerConfig, log: Log): Express {
+function releasingDriver({ scope }: DockerConfig, log: Log): RequestListener {
   const answers: Record<string, object> = {
     ...Object.fromEntries(RELEASES.map((name) => [name, {}])),
     // dockerd keeps these answers, also for an agent that starts later
@@ -93,10 +93,12 @@ function releasingDriver({ scope }: DockerConfig, log: Log): Express {
     'IpamDriver.GetCapabilities': IPAM_CAPABILITIES,
     'IpamDriver.GetDefaultAddressSpaces': ADDRESS_SPACES,
   };
-  const router = express.Router();
-  for (const [name, answer] of Object.entries(answers))
-    router.post(`/${name}`, pluginHandler({ name, bodyless: true, run: () => answer }, { log }));
-  return createPluginApp({ networkDriver: router, ipamDriver: express.Router(), log });
+  const methods = Object.entries(answers).map(([name, answer]) => ({
+    name,
+    bodyless: true,
+    run: () => answer,
+  }));
+  return createPluginApp({ networkDriver: pluginDriver(methods, { log }), ipamDriver: new Map(), log });
 }
 
 /** A socket that systemd keeps open is moved aside meanwhile, because a call would start the agent. */

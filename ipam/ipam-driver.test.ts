@@ -2,9 +2,8 @@ import { test } from 'node:test';
 import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync } from 'node:fs';
 import path from 'node:path';
-import express from 'express';
 import request from 'supertest';
-import { PLUGIN_CONTENT_TYPE, silentLog } from '../base/core/index.ts';
+import { PLUGIN_CONTENT_TYPE, pluginListener, silentLog } from '../base/core/index.ts';
 import { openEmbeddedStore } from '../base/kvstore/index.ts';
 import { MEMORY } from './ipam.test-support.ts';
 import { createIpamDriver } from './ipam-driver.ts';
@@ -28,7 +27,7 @@ async function driver(): Promise<TestIpam> {
     log: silentLog,
   });
   const ipam = await Ipam.open({ store, clusters: [{ cidr: '10.210.0.0/16', subnetLength: 24 }] });
-  const app = express().use(createIpamDriver(ipam, { log: silentLog }));
+  const app = pluginListener(createIpamDriver(ipam, { log: silentLog }));
   const call: Call = async (method, body) => {
     const sent = request(app)
       .post(`/IpamDriver.${method}`)

@@ -1,15 +1,13 @@
 /** The IpamDriver calls of Docker's plugin protocol. */
-import express from 'express';
-import type { Router } from 'express';
 import {
   UserError,
   bodyBoolean,
   bodyObject,
   bodyString,
-  pluginHandler,
+  pluginDriver,
   requiredString,
 } from '../base/core/index.ts';
-import type { PluginBody, PluginContext, PluginMethod } from '../base/core/index.ts';
+import type { PluginBody, PluginContext, PluginDriver, PluginMethod } from '../base/core/index.ts';
 import type { Ipam } from './ipam.ts';
 
 const GATEWAY = 'com.docker.network.gateway';
@@ -19,14 +17,12 @@ const ENDPOINT_NAME = 'com.docker.network.endpoint.name';
 export const IPAM_CAPABILITIES = { RequiresMACAddress: false, RequiresRequestReplay: false };
 export const ADDRESS_SPACES = { LocalDefaultAddressSpace: 'local', GlobalDefaultAddressSpace: 'global' };
 
-/** Returns the router for all IpamDriver calls. `pluginHandler` in base describes error responses. */
-export function createIpamDriver(ipam: Ipam, context: PluginContext): Router {
-  const router = express.Router();
-  for (const method of ipamMethods(ipam)) {
-    const name = `IpamDriver.${method.name}`;
-    router.post(`/${name}`, pluginHandler({ ...method, name }, context));
-  }
-  return router;
+/** Returns all IpamDriver calls. `pluginHandler` in base describes error responses. */
+export function createIpamDriver(ipam: Ipam, context: PluginContext): PluginDriver {
+  return pluginDriver(
+    ipamMethods(ipam).map((method) => ({ ...method, name: `IpamDriver.${method.name}` })),
+    context,
+  );
 }
 
 function ipamMethods(ipam: Ipam): PluginMethod[] {

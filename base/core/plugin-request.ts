@@ -2,7 +2,7 @@
  * Docker's plugin protocol over HTTP. Request and response are JSON objects; requests have no Content-Type. Error
  * responses have the text in both `Err` (read by the network driver client) and `Error` (read by the IPAM driver client).
  */
-import type { IncomingMessage, ServerResponse } from 'node:http';
+import type { IncomingMessage, RequestListener, ServerResponse } from 'node:http';
 import { UserError, WeirError, describeError } from './errors.ts';
 import type { Log } from './log.ts';
 import type { UnfinishedCalls } from './unfinished-calls.ts';
@@ -32,8 +32,29 @@ export type PluginHandler = (request: IncomingMessage, response: ServerResponse)
 /** Enough for a container that publishes every TCP and UDP port of the host, with about 110 bytes for each. */
 const BODY_LIMIT = 16 << 20;
 
+/** Handlers by the full name of their method. */
+export type PluginDriver = ReadonlyMap<string, PluginHandler>;
+
+export function pluginDriver(methods: readonly PluginMethod[], context: PluginContext): PluginDriver {
+  return new Map(methods.map((method) => [method.name, pluginHandler(method, context)]));
+}
+
+/** Serves the methods of drivers, and answers other requests with 404. It has no router: a container waits for six calls. */
+export function pluginListener(...drivers: PluginDriver[]): RequestListener {
+  const handlers = new Map(drivers.flatMap((driver) => [...driver]));
+  return (request, response) => {
+    const [path = ''] = (request.url ?? '').split('?', 1);
+    const handler = request.method === 'POST' ? handlers.get(path.slice(1)) : undefined;
+    if (handler !== undefined) void handler(request, response);
+    else {
+      const text = `${request.method} ${path.slice(0, 100)} is not a call of the plugin protocol [NOT_FOUND]`;
+      respond(response, 404, { Err: text, Error: text });
+    }
+  };
+}
+
 /**
- * Returns the request handler of a method, for `router.post('/' + method.name, …)`. It reads the raw request body.
+ * Returns the request handler of a method. It reads the raw request body.
  * The status is 200 for a WeirError (Docker then shows its text), 400 or 413 for an invalid body, and 500 for a bug.
  */
 export function pluginHandler(method: PluginMethod, { log, calls }: PluginContext): PluginHandler {
@@ -74,10 +95,13 @@ async function run(method: PluginMethod, text: string, calls?: UnfinishedCalls):
 async function readBody(request: IncomingMessage): Promise<string> {
   const chunks: Buffer[] = [];
   let size = 0;
-  for await (const chunk of request as AsyncIterable<Buffer>) {
+  request.on('data', (chunk: Buffer) => {
     size += chunk.length;
     if (size <= BODY_LIMIT) chunks.push(chunk);
-  }
+  });
+  await new Promise((resolve, reject) => {
+    request.on('end', resolve).on('error', reject);
+  });
   if (size > BODY_LIMIT)
     throw new UserError('REQUEST_TOO_LARGE', `the request has ${size} bytes, the limit is ${BODY_LIMIT}`);
   return Buffer.concat(chunks).toString('utf8');
@@ -119,7 +143,10 @@ function respondError(response: ServerResponse, status: number, error: unknown):
 
 function respond(response: ServerResponse, status: number, body: object): void {
   if (response.headersSent || response.destroyed) return;
-  response.writeHead(status, { 'Content-Type': PLUGIN_CONTENT_TYPE }).end(JSON.stringify(body));
+  const text = JSON.stringify(body);
+  response
+    .writeHead(status, { 'Content-Type': PLUGIN_CONTENT_TYPE, 'Content-Length': Buffer.byteLength(text) })
+    .end(text);
 }
 
 /** Whether a value of JSON is an object, and no list. */

@@ -3,7 +3,7 @@
  * its body. The next agent process takes the body from the record.
  */
 import { randomUUID } from 'node:crypto';
-import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readdirSync, readFileSync, unlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { monotonicClock } from './clock.ts';
@@ -73,7 +73,7 @@ export class UnfinishedCalls {
     const place = this.#accepted.findIndex((call) => call.method === method && call.body === body);
     const file = this.#accepted.splice(place, place < 0 ? 0 : 1)[0]?.file ?? this.#write(method, body);
     return () => {
-      if (!this.#isClosed) rmSync(file, { force: true });
+      if (!this.#isClosed) removeRecord(file);
     };
   }
 
@@ -136,7 +136,7 @@ export class UnfinishedCalls {
 
   #forget(calls: Interrupted[]): void {
     this.#interrupted = this.#interrupted.filter((call) => !calls.includes(call));
-    for (const { file } of calls) rmSync(file, { force: true });
+    for (const { file } of calls) removeRecord(file);
   }
 
   /** Reads a record and adds the time of the interruption, in case this process ends early too. */
@@ -154,5 +154,14 @@ export class UnfinishedCalls {
       // truncated: it may be any call
       return { file, method: '', body: '', since: now };
     }
+  }
+}
+
+/** The record is missing if it could not be written. */
+function removeRecord(file: string): void {
+  try {
+    unlinkSync(file);
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw error;
   }
 }

@@ -1,8 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import express from 'express';
 import request from 'supertest';
-import { Listeners, silentLog } from '../../base/core/index.ts';
+import { Listeners, pluginListener, silentLog } from '../../base/core/index.ts';
 import type { Endpoints, Networks } from '../../network/endpoint/index.ts';
 import { createNetworkDriver } from './network-driver.ts';
 
@@ -10,7 +9,7 @@ test('reports that a container starts before Docker gets the response and starts
   const order: string[] = [];
   const [networks, endpoints] = [{} as Networks, {} as Endpoints]; // the call uses neither
   const onStarting = (): void => void order.push('starting');
-  const app = express().use(createNetworkDriver({ networks, endpoints, log: silentLog, onStarting }));
+  const app = pluginListener(createNetworkDriver({ networks, endpoints, log: silentLog, onStarting }));
   const body = JSON.stringify({ NetworkID: 'a'.repeat(64), EndpointID: 'b'.repeat(64) });
   const { text } = await request(app).post('/NetworkDriver.EndpointOperInfo').send(body);
   order.push(text);
@@ -25,7 +24,7 @@ test('refuses a network of the cluster whose addresses come from another IPAM dr
   } as unknown as Networks;
   const hasPool = (subnet: string): boolean => subnet === '10.210.1.0/24';
   const driver = { networks, endpoints: {} as Endpoints, log: silentLog, isClustered: true, hasPool };
-  const app = express().use(createNetworkDriver(driver));
+  const app = pluginListener(createNetworkDriver(driver));
   const create = async (Pool: string): Promise<string> => {
     const Options = { 'com.docker.network.generic': { 'weir.span': 'cluster' } };
     const body = JSON.stringify({ NetworkID: 'a'.repeat(64), Options, IPv4Data: [{ Pool }], IPv6Data: [] });

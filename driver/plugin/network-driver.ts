@@ -1,10 +1,10 @@
 /** The NetworkDriver calls of Docker's plugin protocol. */
-import { Router } from 'express';
 import {
   bodyObject,
   type PluginBody,
   type PluginContext,
-  pluginHandler,
+  type PluginDriver,
+  pluginDriver,
   UserError,
 } from '../../base/core/index.ts';
 import { asksForMesh, isOfDocker, requireConditions, networkSpan } from '../../network/endpoint/index.ts';
@@ -46,14 +46,17 @@ export interface NetworkDriverOptions extends PluginContext, NetworkConditions {
   onStarting?: () => void;
 }
 
-/** Returns the router for all NetworkDriver calls. `pluginHandler` in base describes error responses. */
-export function createNetworkDriver(options: NetworkDriverOptions): Router {
-  const router = Router();
-  for (const [method, run] of Object.entries({ ...networkMethods(options), ...endpointMethods(options) })) {
-    const name = `NetworkDriver.${method}`;
-    router.post(`/${name}`, pluginHandler({ name, run, bodyless: method === 'GetCapabilities' }, options));
-  }
-  return router;
+/** Returns all NetworkDriver calls. `pluginHandler` in base describes error responses. */
+export function createNetworkDriver(options: NetworkDriverOptions): PluginDriver {
+  const methods = Object.entries({ ...networkMethods(options), ...endpointMethods(options) });
+  return pluginDriver(
+    methods.map(([name, run]) => ({
+      name: `NetworkDriver.${name}`,
+      run,
+      bodyless: name === 'GetCapabilities',
+    })),
+    options,
+  );
 }
 
 export function driverCapabilities(scope: 'local' | 'global'): object {

@@ -1,5 +1,4 @@
 /** A network driver with everything in memory, for use with supertest. Docker knows the container of every endpoint. */
-import { Router } from 'express';
 import { silentLog } from '../../base/core/index.ts';
 import { IdentityAllocator, LabelFilter } from '../../base/identity/index.ts';
 import { createNetworkDriver, createPluginApp } from '../../driver/index.ts';
@@ -106,7 +105,7 @@ export function driverRig() {
     },
   });
   const networkDriver = createNetworkDriver({ networks, endpoints, log: silentLog });
-  const app = createPluginApp({ networkDriver, ipamDriver: Router(), log: silentLog });
+  const app = createPluginApp({ networkDriver, ipamDriver: new Map(), log: silentLog });
   return { app, records, datapath, identities, networks, endpoints };
 }
 

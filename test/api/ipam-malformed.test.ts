@@ -10,9 +10,8 @@ import { connect } from 'node:net';
 import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
-import express from 'express';
 import * as fc from 'fast-check';
-import { silentLog } from '../../base/core/index.ts';
+import { pluginListener, silentLog } from '../../base/core/index.ts';
 import { Ipam, createIpamDriver } from '../../ipam/index.ts';
 import { openEmbeddedStore } from '../../base/kvstore/index.ts';
 import type { Entry } from '../../base/kvstore/index.ts';
@@ -43,7 +42,7 @@ async function startDriver(): Promise<TestDriver> {
     log: silentLog,
   });
   const ipam = await Ipam.open({ store, clusters: [{ cidr: '10.210.0.0/16', subnetLength: 24 }] });
-  const server = createServer(express().use(createIpamDriver(ipam, { log: silentLog })));
+  const server = createServer(pluginListener(createIpamDriver(ipam, { log: silentLog })));
   server.listen(0, '127.0.0.1');
   await once(server, 'listening');
   const agent = new Agent({ keepAlive: true, maxSockets: 4 });

@@ -4,10 +4,9 @@ import { test } from 'node:test';
 import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync } from 'node:fs';
 import path from 'node:path';
-import express from 'express';
-import type { Express } from 'express';
+import type { RequestListener } from 'node:http';
 import request from 'supertest';
-import { PLUGIN_CONTENT_TYPE, silentLog } from '../../base/core/index.ts';
+import { PLUGIN_CONTENT_TYPE, pluginListener, silentLog } from '../../base/core/index.ts';
 import { Ipam, createIpamDriver } from '../../ipam/index.ts';
 import { openEmbeddedStore } from '../../base/kvstore/index.ts';
 import type { Store } from '../../base/kvstore/index.ts';
@@ -46,7 +45,7 @@ class Replay {
   /** Recorded pools that were requested and not released. */
   readonly openPools = new Set<string>();
   #store: Store | undefined;
-  #app: Express | undefined;
+  #app: RequestListener | undefined;
   ipam!: Ipam;
 
   async restart(): Promise<void> {
@@ -59,7 +58,7 @@ class Replay {
         { cidr: 'fd00:210::/48', subnetLength: 64 },
       ],
     });
-    this.#app = express().use(createIpamDriver(this.ipam, { log: silentLog }));
+    this.#app = pluginListener(createIpamDriver(this.ipam, { log: silentLog }));
   }
 
   async close(): Promise<void> {
