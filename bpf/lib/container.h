@@ -62,7 +62,9 @@ static __always_inline const struct endpoint *host_port_find(struct context *con
 {
 	struct packet *packet = &context->packet;
 	const bool is_virtual = context->destination.ipcache_flags & IPCACHE_SERVICE;
-	struct nat_entry *nat = nat_find(&packet->tuple);
+	/* a SYN is no reply, and most services are used with TCP */
+	const bool is_opening = is_virtual && packet->protocol == IPPROTO_TCP && !ct_is_resumed(packet);
+	struct nat_entry *nat = is_opening ? 0 : nat_find(&packet->tuple);
 	const struct endpoint *endpoint;
 
 	*mapping = nat;

@@ -361,8 +361,7 @@ static __noinline int fast_translate(struct __sk_buff *skb, const struct fast *f
 		.new_port = reply ? entry->frontend_port : fast->tuple.destination_port,
 		.is_source = reply,
 	};
-	const int reason = is6 ? rewrite_address6(skb, &rewrite, L3_OFFSET, reply)
-			       : rewrite_address4(skb, &rewrite, L3_OFFSET, reply);
+	const int reason = is6 ? rewrite_address6(skb, &rewrite, L3_OFFSET, reply) : rewrite_own4(skb, &rewrite);
 	struct l4_fields fields;
 
 	l4_fields_of(IPPROTO_TCP, is6 ? L4_OFFSET6 : L4_OFFSET4, &fields);

@@ -74,11 +74,16 @@ static __always_inline int l4_fields_of(__u8 protocol, __u32 l4, struct l4_field
 	}
 }
 
-/* Returns the checksum difference between the new and the old address. */
-static __always_inline __s64 rewrite_difference(struct rewrite *rewrite)
+/* Returns the checksum difference between the new and the old address. A call of bpf_csum_diff takes longer. */
+static __always_inline __u32 rewrite_difference(const struct rewrite *rewrite)
 {
-	return bpf_csum_diff(rewrite->old_address.word, sizeof(struct addr), rewrite->new_address.word,
-			     sizeof(struct addr), 0);
+	__u64 sum = 0;
+
+#pragma unroll
+	for (int word = 0; word < 4; word++)
+		sum += (__u64)(__u32)~rewrite->old_address.word[word] + rewrite->new_address.word[word];
+	sum = (__u32)sum + (sum >> 32);
+	return sum + (sum >> 32);
 }
 
 /* Writes the new address into an IPv4 header, which may be a quoted one. */
@@ -92,6 +97,26 @@ static __always_inline int rewrite_address4(struct __sk_buff *skb, const struct 
 	if (bpf_l3_csum_replace(skb, check, rewrite->old_address.word[3], rewrite->new_address.word[3], 4) < 0 ||
 	    bpf_skb_store_bytes(skb, field, &rewrite->new_address.word[3], 4, 0) < 0)
 		return DROP_WRITE_ERROR;
+	return 0;
+}
+
+/* The same for the packet's own header, without helpers. The caller has checked that header. */
+static __always_inline int rewrite_own4(struct __sk_buff *skb, const struct rewrite *rewrite)
+{
+	struct iphdr *ip = HEADER_AT(skb, L3_OFFSET, struct iphdr);
+	const __u32 old = ~rewrite->old_address.word[3], new = rewrite->new_address.word[3];
+	__u32 sum;
+
+	if (!ip)
+		return DROP_WRITE_ERROR;
+	/* RFC 1624, equation 3 */
+	sum = (__u16)~ip->check + (old & 0xffff) + (old >> 16) + (new & 0xffff) + (new >> 16);
+	sum = (sum & 0xffff) + (sum >> 16);
+	ip->check = ~(sum + (sum >> 16));
+	if (rewrite->is_source)
+		ip->saddr = new;
+	else
+		ip->daddr = new;
 	return 0;
 }
 
@@ -179,7 +204,7 @@ static __always_inline int rewrite_quoted(struct __sk_buff *skb, const struct pa
 {
 	__u32 check = packet->l4 + __builtin_offsetof(struct icmphdr, checksum);
 	__u32 inner = packet->l4 + sizeof(struct icmphdr);
-	__s64 difference;
+	__u32 difference;
 
 	/* the source of an error is the destination of the quoted packet */
 	if (!packet->is6)
