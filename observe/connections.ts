@@ -61,6 +61,18 @@ function connectionKey(seen: SeenConnection): string {
 const subjectKey = ({ project, subject, isService }: SeenConnection): string =>
   `${project} ${subject} ${isService}`;
 
+function peerAddress({ direction, source, sourceIdentity, destination }: FlowEvent): string {
+  if (direction === PolicyDirection.DIRECTION_EGRESS) return destination;
+  return isOutside(sourceIdentity) ? 'world' : source;
+}
+
+/** Returns endpoint, direction, protocol and port in one number, which costs less than a text for each event. */
+function kindNumber(event: FlowEvent): number {
+  const isEgress = event.direction === PolicyDirection.DIRECTION_EGRESS;
+  const side = isEgress ? 2 * event.sourceEndpoint + 1 : 2 * event.destinationEndpoint;
+  return (side * 0x100 + event.protocol) * 0x1_0000 + event.destinationPort;
+}
+
 export class ConnectionLog {
   /** Called about once a second while events are lost or skipped. */
   readonly onMissed = new Listeners();
@@ -72,8 +84,8 @@ export class ConnectionLog {
   readonly #options: ConnectionLogOptions;
   /** By container or service, sorted by the last connection, oldest first. */
   readonly #seen = new Map<string, Map<string, SeenConnection>>();
-  /** Kinds of connections, by address, that were added in the current interval. */
-  readonly #recent = new Set<string>();
+  /** Connections that were added in the current interval: their `kindNumber` by `peerAddress`. */
+  readonly #recent = new Map<string, Set<number>>();
   /** Kinds of UDP, with the time of their last refusal. */
   readonly #refused = new Map<string, number>();
   readonly #awaited: AwaitedAnswers;
@@ -123,21 +135,20 @@ export class ConnectionLog {
     if (event.type !== EventType.EVENT_POLICY_VERDICT || event.ctState === CtState.CT_REPLY) return;
     const isDenied = event.reason !== 0 && event.audit === 0;
     if (isDenied || !PORTS.has(event.protocol)) return;
-    const isEgress = event.direction === PolicyDirection.DIRECTION_EGRESS;
-    const [subject, peer] = isEgress
-      ? [event.sourceEndpoint, event.destination]
-      : [event.destinationEndpoint, isOutside(event.sourceIdentity) ? 'world' : event.source];
-    const kind = `${subject} ${peer} ${isEgress} ${event.protocol} ${event.destinationPort}`;
-    if (this.#isRepeated(kind)) return;
-    if (this.#countEvent()) this.#follow(event, kind);
+    const now = this.#options.now();
+    if (this.#isRepeated(event, now)) return;
+    if (this.#countEvent(now)) this.#follow(event);
     else if (this.#events === MAX_EVENTS + 1) this.onMissed.emit();
   }
 
   /** Stores a connection if its server has accepted it, or as soon as it does. */
-  #follow(event: FlowEvent, kind: string): void {
+  #follow(event: FlowEvent): void {
+    const [peer, number] = [peerAddress(event), kindNumber(event)];
+    const kind = `${peer} ${number}`;
     const answer = this.#options.answerOf(event);
     const isUdp = event.protocol === UDP;
-    if (answer === 'accepted' || isUdp) this.#recent.add(kind);
+    if (answer === 'accepted' || isUdp)
+      this.#recent.set(peer, (this.#recent.get(peer) ?? new Set<number>()).add(number));
     if (answer === 'failed') return isUdp ? this.#noteRefusal(kind) : undefined;
     const seen = this.#describe(event, event.direction === PolicyDirection.DIRECTION_EGRESS);
     if (seen === undefined) return;
@@ -218,16 +229,16 @@ export class ConnectionLog {
     return [...this.#seen.values()].flatMap((own) => [...own.values()]);
   }
 
-  #isRepeated(kind: string): boolean {
-    const interval = Math.floor(this.#options.now() / INTERVAL_MS);
+  #isRepeated(event: FlowEvent, now: number): boolean {
+    const interval = Math.floor(now / INTERVAL_MS);
     if (interval !== this.#interval) this.#recent.clear();
     this.#interval = interval;
-    return this.#recent.has(kind);
+    return this.#recent.get(peerAddress(event))?.has(kindNumber(event)) === true;
   }
 
   /** Returns whether the event is within the limit per second. */
-  #countEvent(): boolean {
-    const second = Math.floor(this.#options.now() / SECOND);
+  #countEvent(now: number): boolean {
+    const second = Math.floor(now / SECOND);
     if (second !== this.#second) [this.#second, this.#events] = [second, 0];
     return ++this.#events <= MAX_EVENTS;
   }

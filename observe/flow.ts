@@ -172,7 +172,7 @@ function addDetails(flow: FlowKind, event: FlowEvent, names: FlowNames): void {
     flow.destination = unusedAddress(flow.destination, names);
 }
 
-/** A field of the event that it reads must be compared in `isSamePacketKind`. */
+/** A field of the event that it reads must be compared in `isSamePacketKind`. Only the two ends may depend on the ports. */
 export function packetKind(event: FlowEvent, names: FlowNames): FlowKind {
   const { type, verdict, reason, reasonCode } = eventOutcome(event, names);
   const flow: FlowKind = {

@@ -1,7 +1,7 @@
 /** Reads the datapath's flow events from the ring buffer. */
 import { addressFromBytes, type Supervisor, type Task } from '../../base/core/index.ts';
 import { type BpfMap, RingBuffer } from '../../base/kernel/index.ts';
-import { type Event, eventOffset, eventOffset as at } from '../layout.gen.ts';
+import { type Event, eventOffset, eventOffset as at, eventSize } from '../layout.gen.ts';
 
 /**
  * The interval while events arrive. A larger batch needs less time for each event, and the ring buffer holds about
@@ -47,17 +47,17 @@ export class EventStream {
   }
 }
 
-type TextReader = (bytes: Buffer, offset: number) => string;
+type TextReader = (offset: number) => string;
 
 /** Keeps the texts of fields of 16 bytes. A field replaces an earlier one with the same hash. */
-function cached(read: TextReader): TextReader {
+function cached(view: DataView, read: TextReader): TextReader {
   const keys = new Int32Array(4 << CELL_BITS);
   const texts = Array.from<string | undefined>({ length: 1 << CELL_BITS });
-  return (bytes, offset) => {
-    const a = bytes.readInt32LE(offset);
-    const b = bytes.readInt32LE(offset + 4);
-    const c = bytes.readInt32LE(offset + 8);
-    const d = bytes.readInt32BE(offset + 12); // addresses differ in their last byte
+  return (offset) => {
+    const a = view.getInt32(offset, true);
+    const b = view.getInt32(offset + 4, true);
+    const c = view.getInt32(offset + 8, true);
+    const d = view.getInt32(offset + 12); // addresses differ in their last byte
     const cell = Math.imul(a ^ b ^ c ^ d, 0x9e37_79b1) >>> (32 - CELL_BITS);
     const key = cell * 4;
     const known = texts[cell];
@@ -70,36 +70,39 @@ function cached(read: TextReader): TextReader {
     )
       return known;
     keys.set([a, b, c, d], key);
-    return (texts[cell] = read(bytes, offset));
+    return (texts[cell] = read(offset));
   };
 }
 
-function readCommand(bytes: Buffer, offset: number): string {
-  return bytes.toString('utf8', offset, offset + TEXT_SIZE).split('\0')[0]!;
-}
-
 /** Decodes events like `decodeEvent`, but converts a frequent address or command to text only once. */
-export function eventDecoder(): (bytes: Buffer) => Event {
-  const [address, command] = [cached(addressFromBytes), cached(readCommand)];
-  return (bytes) => ({
-    time: bytes.readBigUInt64LE(at.time),
+export function eventDecoder(): (record: Buffer) => Event {
+  // V8 compiles the methods of a DataView to single instructions, but not those of a Buffer
+  const bytes = Buffer.alloc(eventSize);
+  const view = new DataView(bytes.buffer, bytes.byteOffset, eventSize);
+  const address = cached(view, (offset) => addressFromBytes(bytes, offset));
+  const command = cached(
+    view,
+    (offset) => bytes.toString('utf8', offset, offset + TEXT_SIZE).split('\0')[0]!,
+  );
+  const decode = (): Event => ({
+    time: view.getBigUint64(at.time, true),
     type: bytes[at.type]!,
     reason: bytes[at.reason]!,
     direction: bytes[at.direction]!,
     match: bytes[at.match]!,
-    ifindex: bytes.readUInt32LE(at.ifindex),
-    length: bytes.readUInt32LE(at.length),
-    sourceIdentity: bytes.readUInt32LE(at.sourceIdentity),
-    destinationIdentity: bytes.readUInt32LE(at.destinationIdentity),
-    sourceEndpoint: bytes.readUInt16LE(at.sourceEndpoint),
-    destinationEndpoint: bytes.readUInt16LE(at.destinationEndpoint),
-    generation: bytes.readUInt32LE(at.generation),
-    rule: bytes.readUInt32LE(at.rule),
-    source: address(bytes, at.source),
-    destination: address(bytes, at.destination),
-    service: address(bytes, at.service),
-    sourcePort: bytes.readUInt16BE(at.sourcePort),
-    destinationPort: bytes.readUInt16BE(at.destinationPort),
+    ifindex: view.getUint32(at.ifindex, true),
+    length: view.getUint32(at.length, true),
+    sourceIdentity: view.getUint32(at.sourceIdentity, true),
+    destinationIdentity: view.getUint32(at.destinationIdentity, true),
+    sourceEndpoint: view.getUint16(at.sourceEndpoint, true),
+    destinationEndpoint: view.getUint16(at.destinationEndpoint, true),
+    generation: view.getUint32(at.generation, true),
+    rule: view.getUint32(at.rule, true),
+    source: address(at.source),
+    destination: address(at.destination),
+    service: address(at.service),
+    sourcePort: view.getUint16(at.sourcePort),
+    destinationPort: view.getUint16(at.destinationPort),
     protocol: bytes[at.protocol]!,
     tcpFlags: bytes[at.tcpFlags]!,
     ctState: bytes[at.ctState]!,
@@ -107,7 +110,8 @@ export function eventDecoder(): (bytes: Buffer) => Event {
     icmpCode: bytes[at.icmpCode]!,
     audit: bytes[at.audit]!,
     encrypted: bytes[at.encrypted]!,
-    pid: bytes.readUInt32LE(at.pid),
-    command: command(bytes, at.command),
+    pid: view.getUint32(at.pid, true),
+    command: command(at.command),
   });
+  return (record) => (bytes.set(record), decode());
 }

@@ -9,6 +9,7 @@ import {
   CtFlag,
   ctEntryOffset,
   ctEntrySize,
+  ctKeyOffset,
   ctKeySize,
   decodeCtEntry,
   decodeCtKey,
@@ -123,9 +124,15 @@ function isExpired(values: Buffer, at: number, now: number): boolean {
   return values.readUInt32LE(at + ctEntryOffset.expires) < now;
 }
 
-function answerOfDatagram(entry: CtEntry | undefined): 'accepted' | 'waiting' | 'failed' {
-  if (entry === undefined || (entry.flags & CtFlag.CT_REPLIED) !== 0) return 'accepted';
-  return entry.attempt === CtAttempt.ATTEMPT_UNREACHABLE ? 'failed' : 'waiting';
+/** `entry` is not decoded, which would take most of the time of a check. */
+function answerIn(entry: Buffer, protocol: number): 'accepted' | 'waiting' | 'failed' {
+  const flags = entry.readUInt8(ctEntryOffset.flags);
+  if (protocol === UDP) {
+    if ((flags & CtFlag.CT_REPLIED) !== 0) return 'accepted';
+    return entry[ctEntryOffset.attempt] === CtAttempt.ATTEMPT_UNREACHABLE ? 'failed' : 'waiting';
+  }
+  if (entry[ctEntryOffset.answered] !== 0) return 'accepted';
+  return (flags & CtFlag.CT_RESET) !== 0 || isExpired(entry, 0, tickNow()) ? 'failed' : 'waiting';
 }
 
 export class Conntrack {
@@ -181,24 +188,19 @@ export class Conntrack {
   answerOf(
     ends: Pick<Connection, `${'source' | 'destination'}${'' | 'Port'}` | 'protocol'>,
   ): 'accepted' | 'waiting' | 'failed' {
-    const find = (low: string, lowPort: number, high: string, highPort: number): CtEntry | undefined =>
-      this.#ct.get({
-        low,
-        lowPort,
-        high,
-        highPort,
-        protocol: ends.protocol,
-        initiatorHigh: 0,
-        message: 0,
-        upstream: 0,
-      });
+    const [source, destination] = [addressBytes(ends.source), addressBytes(ends.destination)];
+    const find = (low: Buffer, lowPort: number, high: Buffer, highPort: number): Buffer | undefined => {
+      const key = Buffer.concat([low, high], ctKeySize);
+      key.writeUInt16BE(lowPort, ctKeyOffset.lowPort);
+      key.writeUInt16BE(highPort, ctKeyOffset.highPort);
+      key[ctKeyOffset.protocol] = ends.protocol;
+      return this.#ct.map.lookup(key);
+    };
     const entry =
-      find(ends.source, ends.sourcePort, ends.destination, ends.destinationPort) ??
-      find(ends.destination, ends.destinationPort, ends.source, ends.sourcePort);
-    if (ends.protocol === UDP) return answerOfDatagram(entry);
-    if (entry === undefined) return 'failed';
-    if (entry.answered !== 0) return 'accepted';
-    return (entry.flags & CtFlag.CT_RESET) !== 0 || entry.expires < tickNow() ? 'failed' : 'waiting';
+      find(source, ends.sourcePort, destination, ends.destinationPort) ??
+      find(destination, ends.destinationPort, source, ends.sourcePort);
+    if (entry !== undefined) return answerIn(entry, ends.protocol);
+    return ends.protocol === UDP ? 'accepted' : 'failed';
   }
 
   /** Returns the destinations of all connections that have not expired. Much faster than `list`. */

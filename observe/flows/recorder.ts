@@ -1,6 +1,6 @@
 /** Records one flow for each new connection, dropped packet, DNS query and request. */
 import { CtState, DropReason, EventType, PolicyDirection } from '../../bpf/index.ts';
-import type { DnsEvent, EventEnds, FlowEvent, RequestEvent } from '../event.ts';
+import type { DnsEvent, FlowEvent, RequestEvent } from '../event.ts';
 import {
   encryptionField,
   endsAt,
@@ -14,6 +14,7 @@ import { type FlowKind, occurrenceAt } from '../occurrence.ts';
 import { protocolName } from '../protocol.ts';
 import { requestKind, requestOccurrence } from '../request-flow.ts';
 import type { FlowLog } from './flow-log.ts';
+import { RecentKinds } from './recent-kinds.ts';
 import { isSamePacketKind, isSameRequestKind, packetHash, requestHash } from './same-kind.ts';
 
 const TCP = 6;
@@ -22,7 +23,6 @@ const ACK = 0x10;
 /** The limit of verdicts that wait for the second one. Each CPU can be between the two verdicts of a packet. */
 const MAX_WAITING = 256;
 const MAX_REFUSED = 4_096;
-const CELL_BITS = 13;
 
 export interface FlowRecorderOptions {
   log: FlowLog;
@@ -177,94 +177,4 @@ export function dnsKind(event: DnsEvent, revision: number, names: FlowNames): Fl
     length: 0,
     interface: '',
   };
-}
-
-export interface KindOptions<E> {
-  /** Returns a number that is the same for events of one kind, and rarely for others with the same ends. */
-  hash: (event: E) => number;
-  isSame: (a: E, b: E) => boolean;
-  /** Looks up the names of an event. `egress` is the verdict of the client's side, if `event` is that of the server. */
-  describe: (event: E, egress: E | undefined) => FlowKind;
-}
-
-interface Known<E> {
-  event: E;
-  egress: E | undefined;
-  kind: FlowKind;
-  /** When its names were looked up last. */
-  batch: number;
-}
-
-/**
- * Finds the kind of an earlier flow that fits an event, so that names are looked up and stored once for many flows.
- * Events are read in batches, within which no container or rule changes. Each batch looks up the names again.
- */
-export class RecentKinds<E extends EventEnds> {
-  readonly #options: KindOptions<E>;
-  /** The kinds by their hash. A kind replaces an earlier one with the same hash. */
-  readonly #cells = new Map<number, Known<E>>();
-  #batch = 0;
-  #isInBatch = false;
-
-  constructor(options: KindOptions<E>) {
-    this.#options = options;
-  }
-
-  kindOf(event: E, egress?: E): FlowKind {
-    if (!this.#isInBatch) this.#beginBatch();
-    const cell = cacheIndex(event, this.#options.hash(event));
-    const known = this.#cells.get(cell);
-    const fits =
-      known !== undefined && this.#isSame(known.event, event) && this.#isSame(known.egress, egress);
-    if (fits && known.batch === this.#batch) return known.kind;
-    const kind = this.#options.describe(fits ? known.event : event, egress);
-    if (fits && isEqual(kind, known.kind)) {
-      known.batch = this.#batch;
-      return known.kind;
-    }
-    this.#cells.set(cell, { event: fits ? known.event : event, egress, kind, batch: this.#batch });
-    return kind;
-  }
-
-  /** Makes the next flows look their names up again. Call it if names change before the running task ends. */
-  endBatch(): void {
-    this.#batch++;
-  }
-
-  #beginBatch(): void {
-    this.#isInBatch = true;
-    queueMicrotask(() => {
-      this.#isInBatch = false;
-      this.endBatch();
-    });
-  }
-
-  #isSame(a: E | undefined, b: E | undefined): boolean {
-    return a === undefined || b === undefined ? a === b : this.#options.isSame(a, b);
-  }
-}
-
-function cacheIndex({ source, destination, destinationPort }: EventEnds, hash: number): number {
-  const mixed = withText(withText(Math.imul(hash, 65_537) + destinationPort, source), destination);
-  return Math.imul(mixed, 0x9e37_79b1) >>> (32 - CELL_BITS);
-}
-
-function withText(hash: number, text: string): number {
-  let mixed = hash;
-  for (let at = 0; at < text.length; at++) mixed = Math.imul(mixed, 0x0100_0193) ^ text.charCodeAt(at);
-  return mixed;
-}
-
-/** Compares plain data, several times as fast as `isDeepStrictEqual`. */
-function isEqual(a: unknown, b: unknown): boolean {
-  if (a === b) return true;
-  if (!isObject(a) || !isObject(b)) return false;
-  if (Array.isArray(a)) return a.length === b['length'] && a.every((item, at) => isEqual(item, b[at]));
-  for (const key in a) if (!isEqual(a[key], b[key])) return false;
-  for (const key in b) if (!(key in a)) return false;
-  return true;
-}
-
-function isObject(value: unknown): value is Record<string, unknown> {
-  return typeof value === 'object' && value !== null;
 }

@@ -1,4 +1,4 @@
-/** Whether two events differ only in their `Occurrence`. */
+/** Whether two events differ only in their `Occurrence` and their destination port. */
 import type { Request } from '../../policy/index.ts';
 import type { EventEnds, FlowEvent, RequestEvent } from '../event.ts';
 
@@ -16,8 +16,8 @@ export function isSameRequestKind(a: RequestEvent, b: RequestEvent): boolean {
   );
 }
 
-export function packetHash({ pid, protocol, reason, direction }: FlowEvent): number {
-  return ((pid ?? 0) << 16) ^ (protocol << 10) ^ (reason << 2) ^ direction;
+export function packetHash({ pid, protocol, reason, direction, rule }: FlowEvent): number {
+  return ((pid ?? 0) << 16) ^ Math.imul(rule, 0x85eb_ca6b) ^ (protocol << 10) ^ (reason << 2) ^ direction;
 }
 
 export function requestHash({ request, status = 0, rule }: RequestEvent): number {
@@ -31,7 +31,6 @@ function requestAction(request: Request): number {
 
 function hasSameEnds(a: EventEnds, b: EventEnds): boolean {
   return (
-    a.destinationPort === b.destinationPort &&
     a.source === b.source &&
     a.destination === b.destination &&
     a.sourceEndpoint === b.sourceEndpoint &&

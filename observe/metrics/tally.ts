@@ -1,7 +1,7 @@
 /** Collects equal events, so that their series are looked up once for many. */
 
-/** Events that wait at most. */
-const LIMIT = 1_024;
+/** Keys and latencies that wait at most. */
+const LIMIT = 4_096;
 
 export interface Events {
   count: number;
@@ -12,7 +12,7 @@ export interface Events {
 export class Tally<Key> {
   readonly #record: (key: Key, events: Events) => void;
   readonly #waiting = new Map<Key, Events>();
-  #count = 0;
+  #latencies = 0;
 
   constructor(record: (key: Key, events: Events) => void) {
     this.#record = record;
@@ -22,14 +22,17 @@ export class Tally<Key> {
     let events = this.#waiting.get(key);
     if (events === undefined) this.#waiting.set(key, (events = { count: 0, seconds: [] }));
     events.count++;
-    if (latencyMs !== undefined) events.seconds.push(latencyMs / 1000);
-    if (++this.#count === LIMIT) this.flush();
+    if (latencyMs !== undefined) {
+      events.seconds.push(latencyMs / 1000);
+      this.#latencies++;
+    }
+    if (this.#waiting.size + this.#latencies >= LIMIT) this.flush();
   }
 
   /** Records the waiting events. Call it before the series are read. */
   flush(): void {
     for (const [key, events] of this.#waiting) this.#record(key, events);
     this.#waiting.clear();
-    this.#count = 0;
+    this.#latencies = 0;
   }
 }
