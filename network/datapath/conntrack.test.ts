@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { setImmediate } from 'node:timers/promises';
 import test from 'node:test';
-import { CtFlag, ctEntrySize, decodeCtEntry } from '../../bpf/index.ts';
+import { CtAttempt, CtFlag, ctEntrySize, decodeCtEntry } from '../../bpf/index.ts';
 import type { CtEntry, CtKey } from '../../bpf/index.ts';
 import { Conntrack, tickNow } from './conntrack.ts';
 import { fakeMaps } from './fake-maps.test-support.ts';
@@ -130,4 +130,29 @@ test('no map is accessed after close', async () => {
   fake.raw('weir_ct').onWrite = () => assert.fail('written after close');
   await sweep;
   assert.ok(left(fake).length > 0);
+});
+
+test("finds the server's answer to a connection, whichever end is first in the key", () => {
+  const { maps } = fakeMaps();
+  const [near, far] = ['10.210.0.9', 'fd00::1'];
+  const answers = (protocol: number, change?: Partial<CtEntry>): string[] => {
+    if (change !== undefined) maps.ct.set(key(near, far, { protocol }), entry(change));
+    return [
+      { source: near, sourcePort: 40000, destination: far, destinationPort: 443, protocol },
+      { source: far, sourcePort: 443, destination: near, destinationPort: 40000, protocol },
+    ].map((ends) => new Conntrack(maps).answerOf(ends));
+  };
+  const cases: [number, Partial<CtEntry> | undefined, string][] = [
+    [6, undefined, 'failed'],
+    [6, {}, 'waiting'],
+    [6, { expires: OVER }, 'failed'],
+    [6, { flags: CtFlag.CT_RESET }, 'failed'],
+    [6, { flags: CtFlag.CT_RESET, answered: 1 }, 'accepted'],
+    [17, undefined, 'accepted'],
+    [17, {}, 'waiting'],
+    [17, { attempt: CtAttempt.ATTEMPT_UNREACHABLE }, 'failed'],
+    [17, { flags: CtFlag.CT_REPLIED }, 'accepted'],
+  ];
+  for (const [protocol, change, answer] of cases)
+    assert.deepEqual(answers(protocol, change), [answer, answer]);
 });
