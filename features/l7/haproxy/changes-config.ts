@@ -81,7 +81,7 @@ export function echoRules(names: readonly string[]): string[] {
   return names
     .filter((name) => name.startsWith(IN_QUERY))
     .flatMap((name) => {
-      const isSet = hasToken(`${token(TOKEN.add, name)}=`);
+      const isSet = hasToken(`${token(TOKEN.add, name)}= ${token(SINGLE, name)}.`);
       const cleared = (header: string): string =>
         `'%[res.fhdr(${header}),regsub("(?<=[?&]${parameterPattern(name)}=)[^&#>]*",,g)]'`;
       return [

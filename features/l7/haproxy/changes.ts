@@ -7,7 +7,8 @@
  *
  * A result has `+` and the name of the next step if one follows, and tokens such as `/d6869.`: a letter of `TOKEN` and a
  * name in hex. The token that adds a header also has `=VALUE`. If a request only gets one header replaced, as with most
- * secrets, the result starts with `SINGLE` and that name, and the request takes a shorter way through the configuration.
+ * secrets, the result starts with `SINGLE` and that name, which no later token repeats. The request then takes a shorter
+ * way through the configuration.
  */
 import {
   AMBIGUOUS_PATH,
@@ -192,7 +193,8 @@ function lastResult(matches: readonly HeaderMatch[], isOnlyStep: boolean): strin
   const tokens = matchTokens(matches);
   const isSingle =
     isOnlyStep && first?.mismatch === 'REPLACE' && second === undefined && tokens.includes('=');
-  return `${isSingle ? token(SINGLE, first.name) : ''}.${tokens}`;
+  if (!isSingle) return `.${tokens}`;
+  return `${token(SINGLE, first.name)}.${matchTokens([{ ...first, name: '', mismatch: 'ADD' }])}`;
 }
 
 function matchTokens(matches: readonly HeaderMatch[]): string {

@@ -10,8 +10,12 @@ const ANSWER_MS = 30_000;
 const PAYLOAD_SIZE = 32_000;
 /** Reading the log in batches takes less time in both processes. */
 const BATCH_MS = 50;
-/** After a large batch, more can be waiting than fits into the socket. */
+/** The pause after a large batch. Once the socket is full, HAProxy no longer makes a system call for each line. */
+export const BUSY_MS = 250;
+/** After a large read, more can be waiting than fits into the socket. A fast log only has such, and so cannot overflow. */
 const BACKLOG_MS = 5;
+/** A socket that is full of single lines has more bytes. */
+const LARGE = 16_384;
 const READ_SIZE = 65_536;
 
 /** With a signal, it has no timeout. */
@@ -94,7 +98,7 @@ export async function followRing(
 ): Promise<void> {
   const buffer = Buffer.alloc(READ_SIZE);
   let rest = '';
-  let pauseMs = BATCH_MS;
+  let isBusy = false;
   const callback = (length: number): boolean => {
     const lines = splitLines(buffer.subarray(0, length));
     lines[0] = rest + lines[0]!;
@@ -104,12 +108,10 @@ export async function followRing(
     } catch (error) {
       connection.destroy(error as Error);
     }
-    if (length === READ_SIZE) {
-      pauseMs = BACKLOG_MS;
-      return true;
-    }
+    const pauseMs = length >= LARGE ? BACKLOG_MS : isBusy ? BUSY_MS : BATCH_MS;
+    isBusy = length >= LARGE;
+    if (length === READ_SIZE) return true;
     setTimeout(() => connection.resume(), pauseMs);
-    pauseMs = BATCH_MS;
     return false;
   };
   const connection = addAbortSignal(signal, connect({ path: socket, onread: { buffer, callback } }));

@@ -6,7 +6,7 @@ import { connect } from 'node:net';
 import { addAbortSignal } from 'node:stream';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Supervisor, Task } from '../../../base/core/index.ts';
-import { followRing } from './control.ts';
+import { BUSY_MS, followRing } from './control.ts';
 import { RING } from './records.ts';
 
 const CHECK_MS = 250;
@@ -35,7 +35,7 @@ export class ReplacedLogs {
       run: async (signal) => {
         signal.addEventListener('abort', () => ended.abort());
         while (/^CurrConns: [1-9]|^Stopping: 0/m.test(await info().catch(() => ''))) await sleep(CHECK_MS);
-        await sleep(CHECK_MS); // for the last lines
+        await sleep(BUSY_MS + CHECK_MS); // for the last lines
         ended.abort();
         this.#tasks.delete(task);
       },
