@@ -25,7 +25,7 @@ import { findHaproxy } from './find.ts';
 import { HANDSHAKE, parseHandshake } from './handshake-record.ts';
 import { LoadedMaps } from './loaded-maps.ts';
 import { joinMaps, slotLines, type SlotLines } from './maps.ts';
-import { loggedAt, parseRecord, RING } from './records.ts';
+import { loggedAt, recordParser, RING } from './records.ts';
 import { ReplacedLogs } from './replaced.ts';
 import { YOUNG_MS } from './rules-config.ts';
 import { ServerSessions } from './server-sessions.ts';
@@ -255,7 +255,7 @@ class Haproxy implements Engine {
   #report(line: string, since: number): void {
     const record = line.startsWith(HANDSHAKE)
       ? parseHandshake(line, since, { directionOf: this.#directionOf, find: this.#find })
-      : parseRecord(line, since, this.#directionOf);
+      : this.#parse(line, since);
     const lost = record === undefined ? /^(\d+) events? dropped/.exec(line)?.[1] : undefined;
     if (record !== undefined) this.onRequest.emit(this.#secretHeaders.hide(record));
     if (lost !== undefined) this.onLost.emit(Number(lost));
@@ -269,6 +269,8 @@ class Haproxy implements Engine {
       this.#find(number) ?? this.#slots.find(({ sites = [] }) => sites.some(({ names }) => names.some(fits)));
     return slot?.egress === undefined ? 'ingress' : 'egress';
   };
+
+  readonly #parse = recordParser(this.#directionOf);
 }
 
 async function retrying(process: ProxyProcess, load: () => Promise<void>): Promise<void> {

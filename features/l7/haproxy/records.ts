@@ -1,4 +1,5 @@
 /** The format of HAProxy's log, and its translation into records. */
+import { cachedForBatch } from '../../../observe/index.ts';
 import type { Direction, HttpRequest } from '../../../policy/index.ts';
 import type { RequestRecord } from '../engine.ts';
 import { HELLO_MS } from '../limits.ts';
@@ -22,6 +23,8 @@ type Decision = Pick<RequestRecord, 'verdict' | 'direction' | 'rule'>;
 export type DirectionOf = (slot: number, serverName?: string) => Direction;
 
 const VERDICTS = { a: 'allowed', u: 'audited', d: 'denied' } as const;
+/** Has the time, the fields before the latency, that, the fields from a status on, and the target, if that is the last. */
+const ANSWERED_LINE = /^http\t(\d+)\t((?:[^\t]*\t){7})\+?(\d+)\t([1-9](?:[^\t]*\t){5})([^\t]*)$/;
 const AUTHORITY = /^[a-z][a-z\d+.-]*:\/\/[^/?]*/i;
 
 /**
@@ -41,19 +44,33 @@ export function loggedAt(line: string): number {
   return Number(line.split('\t', 2)[1]) || 0;
 }
 
-/** Returns undefined for a line that describes no request, or was written before the time `since`. */
-export function parseRecord(
-  line: string,
-  since: number,
+/**
+ * Returns a function that parses a line, unless it describes no request or was written before the time `since`. Most
+ * requests of a connection differ only in their times and their target, so it parses the rest once for each batch.
+ */
+export function recordParser(
   directionOf: DirectionOf,
-): RequestRecord | undefined {
+): (line: string, since: number) => RequestRecord | undefined {
+  const parseOnce = cachedForBatch((line: string) => parseRecord(line, directionOf));
+  return (line, since) => {
+    const parts = ANSWERED_LINE.exec(line);
+    const similar = parts && parseOnce(`http\t0\t${parts[2]}0\t${parts[4]}/`);
+    if (parts === null || similar?.verdict !== 'allowed' || similar.request.kind !== 'http')
+      return loggedAt(line) < since ? undefined : parseRecord(line, directionOf);
+    const [now, latencyMs] = [Number(parts[1]), Number(parts[3])];
+    const request = { ...similar.request, path: pathWithoutValues(parsePath(parts[5]!)) };
+    return now < since ? undefined : { ...similar, time: now - latencyMs, latencyMs, request };
+  };
+}
+
+function parseRecord(line: string, directionOf: DirectionOf): RequestRecord | undefined {
   const fields = line.split('\t');
   const [kind, now, place = '', results = '', cause = ''] = fields;
   const [elapsed, rest] = [fields[9], fields.slice(10)];
-  if (rest.length < 3 || Number(now) < since) return undefined;
+  if (rest.length < 3) return undefined;
   const slash = place.indexOf('/');
   const elapsedMs = Math.max(0, Number(elapsed));
-  const { verdict, direction, rule } = cachedDecisionOf(results) ?? {
+  const { verdict, direction, rule } = parseDecision(results) ?? {
     verdict: 'denied' as const,
     direction: directionOf(Number.parseInt(place, 10)),
     rule: 0,
@@ -85,14 +102,6 @@ export function parseEnds([client = '', from, server = '', to]: string[]): Pick<
   'client' | 'server'
 > {
   return { client: { address: client, port: Number(from) }, server: { address: server, port: Number(to) } };
-}
-
-let last = { results: '-', decision: undefined as Decision | undefined };
-
-/** Parses the results of a request, unless they equal those of the one before, as most do. */
-function cachedDecisionOf(results: string): Decision | undefined {
-  if (results !== last.results) last = { results, decision: parseDecision(results) };
-  return last.decision;
 }
 
 /** Parses the results of a request's steps, of which the last one comes first. */
@@ -143,7 +152,7 @@ function withTlsDetails(
 function parseHttpRequest([, , method = '', captured = '', , target = '', key]: string[]): HttpRequest {
   if (method === '<BADREQ>') return { kind: 'http', method: '', path: '', host: '', headers: [] };
   const host = unescape(captured.slice(1, captured.indexOf('|')));
-  const whole = unescape(target.startsWith('/') ? target : target.replace(AUTHORITY, ''));
+  const whole = parsePath(target);
   const path = key === undefined ? pathWithoutValues(whole) : whole;
   return {
     kind: 'http',
@@ -152,6 +161,10 @@ function parseHttpRequest([, , method = '', captured = '', , target = '', key]: 
     host,
     headers: key === undefined ? [] : parseHeaders(key),
   };
+}
+
+function parsePath(target: string): string {
+  return unescape(target.startsWith('/') ? target : target.replace(AUTHORITY, ''));
 }
 
 function withHttpDetails(
@@ -191,14 +204,9 @@ function unescape(text: string): string {
 
 type Changes = Partial<Pick<RequestRecord, 'verdict' | 'reason' | 'secrets' | 'mismatches'>>;
 
-/** The changes of the last request. Most requests have the same notes as the one before. */
-let lastChanges = { notes: '-', changes: {} as Changes };
-
 /** Reads what the log says about the changes of a request's headers. Adds to a record. `notes` is the field `NOTES`. */
-export function withChanges(record: RequestRecord, notes = '-'): RequestRecord {
-  if (notes === '-') return record;
-  if (notes !== lastChanges.notes) lastChanges = { notes, changes: parseChanges(notes) };
-  return Object.assign(record, lastChanges.changes);
+function withChanges(record: RequestRecord, notes = '-'): RequestRecord {
+  return notes === '-' ? record : Object.assign(record, parseChanges(notes));
 }
 
 function parseChanges(notes: string): Changes {
