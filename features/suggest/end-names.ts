@@ -1,5 +1,5 @@
 /** Looks up containers and DNS names in the state of this host. */
-import type { SeenConnection, WithNames } from '../../observe/index.ts';
+import { cachedForBatch, type SeenConnection, type WithNames } from '../../observe/index.ts';
 import { isPeerName } from '../../policy/index.ts';
 import type { LearnedName } from '../names/index.ts';
 import type { ConnectionSources } from './ends.ts';
@@ -33,10 +33,12 @@ export function withAllNames(learned: readonly Omit<LearnedName, 'expires'>[]): 
     const key = `${container} ${address}`;
     names.set(key, (names.get(key) ?? new Set<string>()).add(name));
   }
+  // each of the hundreds of sites at one address asks for all their names
+  const isPlain = cachedForBatch(isPeerName);
   const peersOf = ({ peer, resolved, host = '', serverName = host }: SeenConnection): string[] => {
     if (resolved === undefined) return [peer];
     const { container, address, isHost, name = '' } = resolved;
-    const found = [...(names.get(`${container} ${address}`) ?? [name])].filter(isPeerName);
+    const found = [...(names.get(`${container} ${address}`) ?? [name])].filter(isPlain);
     // a name does not allow the address of a host, only the query for it
     if (isHost || found.length === 0) return [peer, ...found];
     return found.includes(serverName) ? [serverName] : found;
