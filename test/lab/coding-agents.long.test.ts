@@ -144,7 +144,8 @@ for (const { preset, recipe, program, headless, screen, pages } of AGENTS)
   lab.test(
     `weir run --allow ${preset} --secret ${recipe} starts its client, headless and in a terminal`,
     async (host, context) => {
-      if (!existsSync(MODULES)) return context.skip('needs scripts/fetch-clients');
+      // Docker creates the folder itself for a mount
+      if (!existsSync(`${MODULES}/.bin`)) return context.skip('needs scripts/fetch-clients');
       await sites.serve(pages);
       await setSecret(host, recipe, `${KEY}\n`, '--for', `@${recipe}`);
       const options = ['--allow', preset, '--secret', recipe];
@@ -204,7 +205,8 @@ lab.test('with --for @npm, npm publishes with the token, also from a shell', asy
   });
   await setSecret(host, 'npm', KEY, '--for', '@npm');
   const npm = realpathSync((await host.run(['sh', '-c', 'command -v npm'])).trim());
-  const script = `echo '{"name": "mine", "version": "1.0.0"}' >package.json; node ${npm} publish`;
+  // in the home folder, npm would pack its own log while that grows
+  const script = `mkdir mine; cd mine; echo '{"name": "mine", "version": "1.0.0"}' >package.json; node ${npm} publish`;
   const mount = ['-v', `${join(npm, '../..')}:${join(npm, '../..')}:ro`];
   const { stdout, stderr } = await runSandbox(
     host,
