@@ -50,6 +50,8 @@ function common(options: ConfigOptions): string {
   const lax = isAtLeast(options.version, '3.1') ? 'accept-unsafe-violations-in-http' : 'accept-invalid-http';
   // Otherwise these versions pause between two rules, where `awaitThreads` takes the request for finished.
   const unpaused = isAtLeast(options.version, '3.2') ? '\n  tune.max-rules-at-once 1000000' : '';
+  // By default, each thread keeps only seven buffers of this size for reuse.
+  const cache = isAtLeast(options.version, '3.0') ? '\n  tune.memory.hot-size 2097152' : '';
   const threads = threadSets(options.threads);
   return `global
   nbthread ${threads.total}${unpaused}
@@ -58,7 +60,7 @@ function common(options: ConfigOptions): string {
   hard-stop-after ${FINISH_MS}
   stats socket ${SHARED}/${SOCKET} mode 600 level admin expose-fd listeners ${threads.usual}
   stats timeout 24d
-  tune.bufsize ${63 * 1024 + CHANGE_ROOM}
+  tune.bufsize ${63 * 1024 + CHANGE_ROOM}${cache}
   tune.maxrewrite ${CHANGE_ROOM}
   tune.http.maxhdr ${MAX_HEADERS}
   tune.http.logurilen 2048
