@@ -210,6 +210,15 @@ test("the socket of Docker's users refuses all but its own routes", async () => 
     assert.equal((await refusal.expect(403)).body.code, 'ROOT_ONLY');
 });
 
+test('a path may end with a slash, its variable part is decoded, and HEAD is like GET', async () => {
+  const { app } = sampleApi();
+  const { body } = await request(app).get('/v1/endpoints/app1').expect(200);
+  await request(app).get('/v1/endpoints/app%31/').expect(200, body);
+  await request(app).head('/v1/endpoints/app1').expect(200);
+
+  for (const path of ['/v1/endpoints//config', '/v1/Endpoints']) await request(app).get(path).expect(404);
+});
+
 test('a change is in the audit log, and a refused one is not', async () => {
   const { app, audited } = sampleApi();
   await request(app)
