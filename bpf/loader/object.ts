@@ -2,7 +2,7 @@
  * Loads the compiled datapath with its pinned maps, and attaches programs to devices with links that survive the
  * process.
  */
-import { existsSync, mkdirSync, readFileSync, readdirSync, renameSync } from 'node:fs';
+import { existsSync, mkdirSync, readdirSync, renameSync } from 'node:fs';
 import { join } from 'node:path';
 import { BugError, HostError } from '../../base/core/index.ts';
 import {
@@ -232,7 +232,7 @@ export class DatapathObject {
   }
 
   #pin(device: string, direction: Direction): string {
-    return join(this.#links, `${device.replaceAll('.', DOT)}-${direction}`);
+    return `${this.#links}/${device.replaceAll('.', DOT)}-${direction}`;
   }
 
   /**
@@ -345,7 +345,7 @@ export async function loadEarly(options: Sizes): Promise<EarlyLoad | undefined> 
 
 async function loadAgain(root: string, options: Sizes): Promise<BpfObject> {
   const { maps } = new PinFolders(root);
-  return BpfObject.loadAsync(readFileSync(DATAPATH_ELF), {
+  return BpfObject.loadAsync(DATAPATH_ELF, {
     ...loadOptions(maps, options),
     ...pinsOfPrograms(root),
   });
@@ -358,7 +358,7 @@ function load(
   pins = pinsOfPrograms(join(options.bpffs, 'weir'), options.deferred),
 ): BpfObject | undefined {
   try {
-    return BpfObject.load(options.elf ?? readFileSync(DATAPATH_ELF), {
+    return BpfObject.load(options.elf ?? DATAPATH_ELF, {
       ...loadOptions(folder, options),
       ...pins,
     });

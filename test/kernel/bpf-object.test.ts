@@ -1,7 +1,10 @@
 // shared process: kernel interfaces
 import assert from 'node:assert/strict';
-import { readdirSync, readFileSync } from 'node:fs';
+import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { test } from 'node:test';
+import { pathToFileURL } from 'node:url';
 import {
   BpfMap,
   BpfObject,
@@ -130,6 +133,18 @@ test('pinned programs are used again if their code and their maps are the same',
   const changed = Buffer.concat([COUNTER, Buffer.alloc(1)]);
   assert.notEqual(idAfter(changed), withNewMap);
   assert.equal(readdirSync(programPins).length, 1, 'former programs are unloaded');
+});
+
+test('a deferred program comes from the file that was loaded, also after that is deleted', () => {
+  using folder = scratchBpffs();
+  const file = join(tmpdir(), `weir-deferred-${process.pid}.o`);
+  writeFileSync(file, COUNTER);
+  const options = { name: 'late', programPins: `${folder.path}/programs`, deferred: ['count'] };
+  const object = BpfObject.load(pathToFileURL(file), options);
+  rmSync(file);
+  testRun(object.program('count'), { data: frame, context: { mark: 5 } });
+  assert.equal(object.map('weir_seen').lookup(key(5))?.readBigUInt64LE(), 1n);
+  object.close();
 });
 
 test('a deferred program is loaded at its first use, with the maps of the earlier process', () => {

@@ -1,13 +1,13 @@
 /** Loads compiled BPF objects: reuses pinned maps, and lets the kernel verify the programs. */
-import { createHash } from 'node:crypto';
-import { rmSync } from 'node:fs';
-import { dirname, join } from 'node:path';
+import { openSync, readFileSync } from 'node:fs';
+import { dirname } from 'node:path';
 import { BugError, HostError } from '../../core/index.ts';
 import { expect, KernelError } from '../failure.ts';
-import { callAsync, lastErrno, libbpf, type Pointer, writePointer } from './libbpf.ts';
+import { callAsync, lastErrno, libbpf, libc, type Pointer, writePointer } from './libbpf.ts';
 import { layoutDifferences, mapLayout, objectLayout } from './map-layout.ts';
 import { BpfMap, mapShape, type MapShape } from './map.ts';
-import { closeFd, makeFolders, openPinned, pinObject } from './pin.ts';
+import { closeFd, makeFolders, openPinned } from './pin.ts';
+import { ProgramPins } from './program-pins.ts';
 
 /** Log lines that do not explain the error: statistics, register states, instructions and source code. */
 const NOISE =
@@ -33,6 +33,7 @@ export interface LoadOptions {
 
 /** Buffer size for the verifier log of one program. The memory is only used if the program is rejected. */
 const LOG_BYTES = 1 << 20;
+const F_DUPFD_CLOEXEC = 1030;
 
 function* walk(
   step: (object: Pointer, at: Pointer | null) => Pointer | null,
@@ -101,24 +102,30 @@ function checkPinned(object: Pointer, map: Pointer, [name, path]: [string, strin
 /** A loaded object. It owns the descriptors of its maps and programs and closes them. Pins stay. */
 export class BpfObject {
   readonly name: string;
-  readonly #object: Pointer;
+  /** Undefined after loading, because libbpf would keep the code and its debug information. */
+  #unloaded: Pointer | undefined;
   readonly #maps = new Map<string, BpfMap>();
   readonly #programs = new Map<string, number>();
   readonly #pins: ProgramPins | undefined;
-  readonly #bytes: Buffer;
+  /** The ELF object, or its open file, which an upgrade does not change. */
+  readonly #code: Buffer | number;
   readonly #deferred: readonly string[];
   /** Names of the maps that only the programs use. */
   readonly #privateMaps: readonly string[];
   /** Descriptors that were opened from `#pins`, by name. */
   readonly #pinned = new Map<string, number>();
+  /** All other descriptors. */
+  readonly #descriptors: number[] = [];
 
   private constructor(
-    bytes: Buffer,
+    code: Buffer | URL,
     { name, mapPins = {}, programPins: folder, deferred = [] }: LoadOptions,
   ) {
     this.name = name;
-    this.#bytes = bytes;
-    this.#object = open(bytes, name);
+    this.#code = code instanceof URL ? openSync(code, 'r') : code;
+    if (typeof this.#code === 'number') this.#descriptors.push(this.#code);
+    const bytes = this.#readCode();
+    this.#unloaded = open(bytes, name);
     const maps = Object.values(mapPins);
     this.#pins = folder === undefined ? undefined : new ProgramPins({ folder, code: bytes, maps });
     this.#deferred = folder === undefined ? [] : deferred;
@@ -126,23 +133,26 @@ export class BpfObject {
   }
 
   /**
-   * Loads an ELF object, which takes about 10 ms. Throws VerifierError if the kernel rejects a program, HostError
+   * Loads an ELF object or its file, which takes about 10 ms. Throws VerifierError if the kernel rejects a program, HostError
    * MAP_INCOMPATIBLE if a pinned map has another shape, and KernelError otherwise. If it throws, nothing stays
    * loaded.
    */
-  static load(bytes: Buffer, options: LoadOptions): BpfObject {
-    const { object, logs } = BpfObject.#prepare(bytes, options);
+  static load(code: Buffer | URL, options: LoadOptions): BpfObject {
+    const { object, logs } = BpfObject.#prepare(code, options);
     return object.#finish(libbpf().bpf_object__load(object.#object), logs);
   }
 
   /** Like `load`, but the kernel verifies the programs on a worker thread. */
-  static async loadAsync(bytes: Buffer, options: LoadOptions): Promise<BpfObject> {
-    const { object, logs } = BpfObject.#prepare(bytes, options);
+  static async loadAsync(code: Buffer | URL, options: LoadOptions): Promise<BpfObject> {
+    const { object, logs } = BpfObject.#prepare(code, options);
     return object.#finish(await callAsync(libbpf().bpf_object__load, object.#object), logs);
   }
 
-  static #prepare(bytes: Buffer, options: LoadOptions): { object: BpfObject; logs: Map<string, Buffer> } {
-    const object = new BpfObject(bytes, options);
+  static #prepare(
+    code: Buffer | URL,
+    options: LoadOptions,
+  ): { object: BpfObject; logs: Map<string, Buffer> } {
+    const object = new BpfObject(code, options);
     try {
       object.#prepareMaps(options);
       object.#findPrograms();
@@ -169,9 +179,31 @@ export class BpfObject {
   close(): void {
     this.#maps.clear();
     this.#programs.clear();
-    for (const fd of this.#pinned.values()) closeFd(fd);
+    for (const fd of [...this.#pinned.values(), ...this.#descriptors.splice(0)]) closeFd(fd);
     this.#pinned.clear();
-    libbpf().bpf_object__close(this.#object);
+    this.#release();
+  }
+
+  get #object(): Pointer {
+    if (this.#unloaded === undefined) throw new BugError(`object ${this.name} is loaded already`);
+    return this.#unloaded;
+  }
+
+  #release(): void {
+    if (this.#unloaded !== undefined) libbpf().bpf_object__close(this.#unloaded);
+    this.#unloaded = undefined;
+  }
+
+  #readCode(): Buffer {
+    return typeof this.#code === 'number' ? readFileSync(`/proc/self/fd/${this.#code}`) : this.#code;
+  }
+
+  /** Returns a copy of a descriptor of libbpf. */
+  #keep(fd: number): number {
+    const copy = libc().fcntl(fd, F_DUPFD_CLOEXEC, 0);
+    if (copy < 0) throw new KernelError(`keep BPF object ${this.name}`, lastErrno());
+    this.#descriptors.push(copy);
+    return copy;
   }
 
   #prepareMaps({ mapPins = {}, maxEntries = {}, sharedMaps = {} }: LoadOptions): void {
@@ -225,7 +257,7 @@ export class BpfObject {
    * Loads a deferred program. libbpf loads an object only once, so it comes from a second object with the same maps.
    */
   #loadDeferred(name: string, pins: ProgramPins): number | undefined {
-    const second = new BpfObject(this.#bytes, { name: this.name });
+    const second = new BpfObject(this.#readCode(), { name: this.name });
     try {
       second.#select([name], (map) => this.map(map).fd);
       const logs = second.#prepareLogs();
@@ -273,10 +305,12 @@ export class BpfObject {
 
   #collect(): void {
     const lib = libbpf();
-    for (const [name, map] of listMaps(this.#object)) this.#maps.set(name, new BpfMap(lib.bpf_map__fd(map)));
+    for (const [name, map] of listMaps(this.#object))
+      this.#maps.set(name, new BpfMap(this.#keep(lib.bpf_map__fd(map))));
     for (const [name, program] of listPrograms(this.#object))
-      if (!this.#deferred.includes(name))
-        this.#programs.set(name, this.#pinned.get(name) ?? lib.bpf_program__fd(program));
+      if (this.#pinned.has(name) || lib.bpf_program__fd(program) >= 0)
+        this.#programs.set(name, this.#pinned.get(name) ?? this.#keep(lib.bpf_program__fd(program)));
+    this.#release();
     if (this.#pinned.size > 0) return;
     const maps = this.#privateMaps.map((name) => [name, this.map(name).fd] as const);
     this.#pins?.save(new Map([...maps, ...this.#programs]));
@@ -302,85 +336,5 @@ export class VerifierError extends KernelError {
   constructor(operation: string, code: number, log: string) {
     super(operation, code, decisiveLines(log).join('; '), { kind: 'PROGRAM_REFUSED' });
     this.log = log;
-  }
-}
-
-export interface ProgramPinsOptions {
-  /** Folder for the programs in a bpffs. It contains nothing else. */
-  folder: string;
-  /** The ELF object. */
-  code: Buffer;
-  /** Paths of the pinned maps. */
-  maps: readonly string[];
-}
-
-/** Returns the ID of a pinned map, or undefined if there is none. The kernel never uses it again until the next boot. */
-function mapId(path: string): number | undefined {
-  const fd = openPinned(path, 'map');
-  if (fd === undefined) return undefined;
-  const info = Buffer.alloc(8);
-  const size = Buffer.alloc(4);
-  size.writeUInt32LE(info.length);
-  try {
-    expect(libbpf().bpf_obj_get_info_by_fd(fd, info, size), `read the ID of the map ${path}`);
-    return info.readUInt32LE(4);
-  } finally {
-    closeFd(fd);
-  }
-}
-
-/** Descriptors by name. */
-type Descriptors = ReadonlyMap<string, number>;
-
-/**
- * Keeps the programs of an object loaded for the next process. Their verification by the kernel would be half of the
- * CPU time of a restart. The pinned programs of an object, and the maps that have no other pin: programs that are added
- * later need the same ones. Their folder is named after their code and their maps.
- */
-export class ProgramPins {
-  readonly #options: ProgramPinsOptions;
-  /** Set by `openAll` and `save`. It stays the same if the pins of the maps are moved afterwards. */
-  #current = '';
-
-  constructor(options: ProgramPinsOptions) {
-    this.#options = options;
-  }
-
-  /** Opens programs and maps of this code and these pinned maps. Returns undefined if one is missing. */
-  openAll(programs: readonly string[], maps: readonly string[]): Descriptors | undefined {
-    this.#locate();
-    const opened = new Map<string, number>();
-    for (const name of [...programs, ...maps]) {
-      const fd = openPinned(join(this.#current, name), maps.includes(name) ? 'map' : 'program');
-      if (fd === undefined) {
-        for (const earlier of opened.values()) closeFd(earlier);
-        return undefined;
-      }
-      opened.set(name, fd);
-    }
-    return opened;
-  }
-
-  /** Replaces all programs and maps in the folder. */
-  save(descriptors: Descriptors): void {
-    rmSync(this.#options.folder, { recursive: true, force: true });
-    this.#locate();
-    for (const [name, fd] of descriptors) this.add(name, fd);
-  }
-
-  /** Pins one more program. */
-  add(name: string, fd: number): void {
-    pinObject(fd, join(this.#current, name));
-  }
-
-  /** Opens one more program. Returns undefined if it is not pinned. */
-  open(name: string): number | undefined {
-    return openPinned(join(this.#current, name), 'program');
-  }
-
-  #locate(): void {
-    const { folder, code, maps } = this.#options;
-    const hash = createHash('sha256').update(code).update(maps.map(mapId).join());
-    this.#current = join(folder, hash.digest('hex'));
   }
 }
