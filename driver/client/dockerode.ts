@@ -1,11 +1,11 @@
 /**
- * dockerode without its clients for BuildKit and SSH. The agent does not use them, and they would take 17 MB of memory
+ * dockerode without its code for builds and SSH. The agent does not use it, and it would take 17 MB of memory
  * and an eighth of the time of its start.
  */
 import { createRequire, Module } from 'node:module';
 import type Docker from 'dockerode';
 
-const UNUSED = ['@grpc/grpc-js', '@grpc/proto-loader', 'ssh2'];
+const UNUSED = ['@grpc/grpc-js', '@grpc/proto-loader', 'ssh2', 'tar-fs', '@balena/dockerignore'];
 
 const require = createRequire(import.meta.url);
 

@@ -1,6 +1,7 @@
 /** Parses where a secret goes: its DNS names with ports and paths, and its header. */
+import { createRequire } from 'node:module';
 import { isIP } from 'node:net';
-import { getDomain } from 'tldts';
+import type * as Suffixes from 'tldts';
 import type { api } from '../../base/core/index.ts';
 import { exampleName, FRAMING, IN_QUERY, isPeerName, SECRET_PORT } from '../../policy/index.ts';
 import { parsePath } from './path.ts';
@@ -78,6 +79,8 @@ function parseName(text: string, where: string): string {
 /** Whether a wildcard stands where anyone can get a name, as in `*.co.uk` or `*.github.io`. */
 export function matchesOtherOwners(pattern: string): boolean {
   if (!pattern.includes('*')) return false;
+  // loaded at its first use, because its list takes 1 MB
+  const { getDomain } = createRequire(import.meta.url)('tldts') as typeof Suffixes;
   const domain = getDomain(exampleName(pattern), { allowPrivateDomains: true, extractHostname: false });
   return domain === null || !pattern.endsWith(`.${domain}`);
 }

@@ -28,6 +28,9 @@ export const DATAGRAM = 1 << 16;
 const RESPONSE_TIMEOUT_S = 10n;
 const DUMP_ATTEMPTS = 5;
 
+/** Receives the responses of all sockets. Each is copied before the next request begins. */
+const response = Buffer.allocUnsafeSlow(DATAGRAM);
+
 export interface Request {
   type: number;
   /** In addition to request and acknowledge: create, replace, exclusive. */
@@ -76,7 +79,7 @@ export function openSocket({ protocol, groups }: SocketOptions): number {
  */
 export class NetlinkSocket {
   readonly #fd: number;
-  readonly #datagram = Buffer.allocUnsafeSlow(DATAGRAM);
+
   #sequence = 0;
   #open = true;
 
@@ -116,9 +119,9 @@ export class NetlinkSocket {
       libc().setsockopt(this.#fd, SOL_SOCKET, SO_SNDBUFFORCE, integer(batch.length), 4);
     this.#send(batch, begin.action);
     for (;;) {
-      const size = libc().recv(this.#fd, this.#datagram, DATAGRAM, MSG_DONTWAIT);
+      const size = libc().recv(this.#fd, response, DATAGRAM, MSG_DONTWAIT);
       if (size < 0) throw new KernelError(`${begin.action}: no response`, lastErrno());
-      for (const message of decodeMessages(this.#datagram.subarray(0, size))) {
+      for (const message of decodeMessages(response.subarray(0, size))) {
         const { code, text } = decodeAcknowledgement(message);
         if (code < 0) throw new KernelError(begin.action, code, text);
         if (message.sequence === last) return;
@@ -155,9 +158,10 @@ export class NetlinkSocket {
    * during the call. Dispose the result before the socket is closed.
    */
   listen(onMessages: (messages: Message[]) => void): Disposable {
+    const datagram = Buffer.allocUnsafeSlow(DATAGRAM);
     return onReadable(this.#fd, () => {
-      const size = libc().recv(this.#fd, this.#datagram, DATAGRAM, MSG_DONTWAIT);
-      if (size > 0) onMessages([...decodeMessages(this.#datagram.subarray(0, size))]);
+      const size = libc().recv(this.#fd, datagram, DATAGRAM, MSG_DONTWAIT);
+      if (size > 0) onMessages([...decodeMessages(datagram.subarray(0, size))]);
     });
   }
 
@@ -180,10 +184,10 @@ export class NetlinkSocket {
     const payloads: Buffer[] = [];
     let interrupted = false;
     for (;;) {
-      const size = libc().recv(this.#fd, this.#datagram, DATAGRAM, flags);
+      const size = libc().recv(this.#fd, response, DATAGRAM, flags);
       if (size < 0 && lastErrno() === -ERRNO.EINTR) continue;
       if (size < 0) throw new KernelError(`${action}: no response`, lastErrno());
-      for (const message of decodeMessages(this.#datagram.subarray(0, size))) {
+      for (const message of decodeMessages(response.subarray(0, size))) {
         if (message.sequence !== request.sequence) continue; // response to a request that timed out
         interrupted ||= isInterrupted(message);
         if (message.type === NLMSG.error || message.type === NLMSG.done) {
