@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { alignedDelay } from './aligned-delay.ts';
+import { alignedDelay, SharedTimers } from './aligned-delay.ts';
 
 const end = (delayMs: number, now: number): number => now + alignedDelay(delayMs, now);
 
@@ -21,4 +21,18 @@ test('a delay never grows, and other delays stay as they are', () => {
     [alignedDelay(100, 1_001), ...[0, 20, 250].map((ms) => alignedDelay(ms, 1_040))],
     [100, 0, 20, 250],
   );
+});
+
+test('a shared timer calls each callback once, except for those that are cancelled', ({ mock }) => {
+  mock.timers.enable({ apis: ['setTimeout'] });
+  const timers = new SharedTimers();
+  const called: string[] = [];
+  const add = (name: string): (() => void) => timers.after(1_000, () => called.push(name));
+  add('alone')();
+  const [, cancel] = ['first', 'second', 'third'].map(add);
+  cancel?.();
+  mock.timers.tick(1_000);
+  add('later');
+  mock.timers.tick(1_000);
+  assert.deepEqual(called.toSorted(), ['first', 'later', 'third']);
 });

@@ -18,3 +18,38 @@ export function alignedDelay(delayMs: number, now = monotonicClock.now() - START
   if (period === undefined) return delayMs;
   return Math.max(delayMs / 2, delayMs - Math.max(0, (now % period) - MARGIN_MS));
 }
+
+interface Tick {
+  /** Time since `START`. */
+  end: number;
+  timer: NodeJS.Timeout;
+  callbacks: Set<() => void>;
+}
+
+/** Gives equal delays that end together one timer. A timer costs more than most checks that find nothing to do. */
+export class SharedTimers {
+  /** The latest tick of each delay. */
+  readonly #ticks = new Map<number, Tick>();
+
+  /** Calls `callback` after `alignedDelay(delayMs)`, unless the returned function is called before. It must not throw. */
+  after(delayMs: number, callback: () => void): () => void {
+    const now = monotonicClock.now() - START;
+    const end = now + alignedDelay(delayMs, now);
+    const known = this.#ticks.get(delayMs);
+    const tick = known?.end === end && known.callbacks.size > 0 ? known : startTick(end, end - now);
+    this.#ticks.set(delayMs, tick);
+    tick.callbacks.add(callback);
+    return () => {
+      if (tick.callbacks.delete(callback) && tick.callbacks.size === 0) clearTimeout(tick.timer);
+    };
+  }
+}
+
+function startTick(end: number, delayMs: number): Tick {
+  const callbacks = new Set<() => void>();
+  const timer = setTimeout(() => {
+    for (const callback of callbacks) callback();
+    callbacks.clear();
+  }, delayMs);
+  return { end, timer, callbacks };
+}

@@ -29,6 +29,8 @@ export interface DriftTimes {
 const TIMES: DriftTimes = { settleMs: 300, waitMs: 5_000, timeoutMs: 20_000 };
 /** The status shows so many differences, and counts the others. */
 const SHOWN = 5;
+/** Why the signal of a comparison aborts at its end. A new error would cost more than most comparisons. */
+const ENDED = new Error('the comparison has ended');
 
 export class Drift {
   readonly #comparisons: Comparison[] = [];
@@ -114,17 +116,24 @@ export class Drift {
   async #differences(comparison: Comparison): Promise<string[]> {
     this.#closing.signal.throwIfAborted();
     const { timeoutMs } = this.#times;
-    const done = new AbortController();
-    const abort = (): void => done.abort();
+    const stop = new AbortController();
+    const abort = (): void => stop.abort();
+    const result = comparison.differences(stop.signal);
+    if (Array.isArray(result)) return result;
+    const timer = setTimeout(
+      () => stop.abort(new Error(`no answer within ${timeoutMs / 1000} s`)),
+      timeoutMs,
+    );
     this.#closing.signal.addEventListener('abort', abort);
     try {
-      const timeout = sleep(timeoutMs, undefined, { signal: done.signal }).then((): never => {
-        throw new Error(`no answer within ${timeoutMs / 1000} s`);
+      const aborted = new Promise<never>((_resolve, reject) => {
+        stop.signal.addEventListener('abort', () => reject(stop.signal.reason as Error));
       });
-      return await Promise.race([timeout, (async () => comparison.differences(done.signal))()]);
+      return await Promise.race([aborted, result]);
     } finally {
+      clearTimeout(timer);
       this.#closing.signal.removeEventListener('abort', abort);
-      abort();
+      stop.abort(ENDED);
     }
   }
 

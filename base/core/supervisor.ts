@@ -2,7 +2,7 @@
  * Runs the agent's background tasks: timers, watchers, streams. A failed task is logged, reported in the status and
  * retried. It does not end the process.
  */
-import { alignedDelay } from './aligned-delay.ts';
+import { SharedTimers } from './aligned-delay.ts';
 import { describeError } from './errors.ts';
 import type { Log } from './log.ts';
 
@@ -46,6 +46,7 @@ export interface FailingTask {
 export class Supervisor {
   readonly #log: Log;
   readonly #tasks = new Set<SupervisedTask>();
+  readonly #timers = new SharedTimers();
   #rejections = 0;
 
   constructor(log: Log) {
@@ -54,7 +55,7 @@ export class Supervisor {
 
   /** Starts a task. It runs until it ends, or until `Task.stop` or `stop` is called. */
   start(options: TaskOptions): Task {
-    return new SupervisedTask(options, this.#log, this.#tasks);
+    return new SupervisedTask(options, this.#log, this.#tasks, this.#timers);
   }
 
   /** Returns the tasks that wait for a retry. */
@@ -86,17 +87,19 @@ class SupervisedTask implements Task {
   /** The tasks that run or wait. One that has ended is among them again when it is woken. */
   readonly #active: Set<SupervisedTask>;
   readonly #stopping = new AbortController();
-  #timer: NodeJS.Timeout | undefined;
+  readonly #timers: SharedTimers;
+  #cancel: (() => void) | undefined;
   #running: Promise<void> | undefined;
   #isWoken = false;
   /** The delay that has led to the current run, as the task wanted it. */
   #period: number | undefined;
   #failure: FailingTask | undefined;
 
-  constructor(options: TaskOptions, log: Log, active: Set<SupervisedTask>) {
+  constructor(options: TaskOptions, log: Log, active: Set<SupervisedTask>, timers: SharedTimers) {
     this.#options = options;
     this.#log = log;
     this.#active = active;
+    this.#timers = timers;
     this.#period = options.afterMs ?? options.everyMs;
     this.#schedule(options.afterMs ?? 0);
   }
@@ -112,31 +115,36 @@ class SupervisedTask implements Task {
 
   async stop(): Promise<void> {
     this.#stopping.abort();
-    clearTimeout(this.#timer);
+    this.#cancel?.();
     await this.#running;
     this.#active.delete(this);
   }
 
-  #schedule(delayMs: number): void {
+  #schedule(delayMs: number, isRepeated = false): void {
     if (this.#stopping.signal.aborted) return;
     this.#active.add(this);
-    clearTimeout(this.#timer);
-    this.#timer = setTimeout(() => {
+    this.#cancel?.();
+    const start = (): void => {
       this.#running = this.#run();
-    }, delayMs);
+    };
+    if (isRepeated) this.#cancel = this.#timers.after(delayMs, start);
+    else {
+      const timer = setTimeout(start, delayMs);
+      this.#cancel = () => clearTimeout(timer);
+    }
   }
 
   async #run(): Promise<void> {
     this.#isWoken = false;
-    const next = await this.#attempt();
+    const [next, isRepeated] = await this.#attempt();
     this.#running = undefined;
     if (this.#isWoken) this.#schedule(0);
-    else if (next !== undefined) this.#schedule(next);
+    else if (next !== undefined) this.#schedule(next, isRepeated);
     else this.#active.delete(this);
   }
 
   /** Resolves to the delay of the next run in ms, or undefined if the task has ended. Never rejects. */
-  async #attempt(): Promise<number | undefined> {
+  async #attempt(): Promise<[delayMs: number | undefined, isRepeated: boolean]> {
     const { run, everyMs } = this.#options;
     const { signal } = this.#stopping;
     try {
@@ -144,9 +152,9 @@ class SupervisedTask implements Task {
       this.#recover();
       const isRepeated = next === this.#period;
       this.#period = this.#isWoken ? undefined : next;
-      return next !== undefined && isRepeated ? alignedDelay(next) : next;
+      return [next, isRepeated];
     } catch (error) {
-      return signal.aborted ? undefined : this.#retry(describeError(error));
+      return [signal.aborted ? undefined : this.#retry(describeError(error)), false];
     }
   }
 
