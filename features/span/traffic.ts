@@ -77,7 +77,8 @@ function backendField(
   containerId: string,
   endpoint: string,
 ): { backend?: SharedBackend } {
-  const [declared, state] = [services.declarationOf(containerId), services.containerState(containerId)];
+  const state = services.containerState(containerId);
+  const declared = state && services.declarationOf(containerId);
   if (declared === undefined || state === undefined) return {};
   const { isMesh } = networks.find(datapath.endpoints.get(endpoint)?.networkId ?? '') ?? {};
   const defined = isMesh ? services.definedPortsOf(endpoint) : undefined;

@@ -76,7 +76,7 @@ export function simulateDatapath({
   });
   const uplinks = { current: [{ ipv4: address }] } as object as HostsOptions['uplinks'];
   const netlink = {
-    ...{ links: () => [], addresses: () => [], neighbours: () => [] },
+    ...{ link: () => undefined, addresses: () => [], neighbours: () => [] },
     ...{ routeTo: () => undefined, resolveNeighbour: () => {} },
   };
   const hosts = new Hosts({

@@ -63,7 +63,7 @@ export function openDefinitions(
 function openNetworks(options: Options, onRemoved: ClusterNetworksOptions['onRemoved']): ClusterNetworks {
   const { cluster, containers, networks, identities, ipam, services, log } = options;
   const { slices, store: shared } = cluster;
-  const users = new NetworkUsers(cluster.claims, options.claimants);
+  const users = new NetworkUsers(cluster.claims, options.datapath, options.claimants);
   const sharedNetworks: ClusterNetworks = new ClusterNetworks({
     shared,
     local: options.store,

@@ -3,6 +3,7 @@
  * host is switched off.
  */
 import type { Claims } from '../../../cluster/index.ts';
+import type { Datapath } from '../../../network/datapath/index.ts';
 import type { ConfiguredContainers } from '../../../network/endpoint/index.ts';
 import type { ClusterContainers } from '../containers/containers.ts';
 
@@ -16,10 +17,16 @@ interface Network {
 
 export class NetworkUsers {
   readonly #claims: Claims;
+  readonly #datapath: Pick<Datapath, 'endpoints'>;
   readonly #containers: Pick<ConfiguredContainers, 'networks'> | undefined;
 
-  constructor(claims: Claims, containers?: Pick<ConfiguredContainers, 'networks'>) {
+  constructor(
+    claims: Claims,
+    datapath: Pick<Datapath, 'endpoints'>,
+    containers?: Pick<ConfiguredContainers, 'networks'>,
+  ) {
     this.#claims = claims;
+    this.#datapath = datapath;
     this.#containers = containers;
   }
 
@@ -29,7 +36,9 @@ export class NetworkUsers {
 
   /** Claims those of `networks` that this host uses, and releases all others. Rejects if a change cannot be stored. */
   async update(networks: readonly Network[]): Promise<void> {
-    const configured = networks.length === 0 ? new Set<string>() : this.#containers?.networks();
+    const active = new Set(this.#datapath.endpoints.list().map(({ networkId = '' }) => networkId));
+    // only a network without endpoints needs a look at the files of all containers
+    const configured = networks.every(({ id }) => active.has(id)) ? active : this.#containers?.networks();
     if (configured === undefined) return;
     const used = networks.filter((network) => isAmong(network, configured)).map(({ name }) => RANGE + name);
     for (const range of this.#claims.ranges(RANGE))

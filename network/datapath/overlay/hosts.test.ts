@@ -9,7 +9,7 @@ test('all addresses of a host have the identity remote-node until it leaves the 
   const { maps } = fakeMaps();
   const ipcache = new Ipcache(maps.ipcache);
   const netlink = {
-    ...{ links: () => [], addresses: () => [], neighbours: () => [] },
+    ...{ link: () => undefined, addresses: () => [], neighbours: () => [] },
     ...{ routeTo: () => undefined, resolveNeighbour: () => {} },
   };
   const quiet = { uplinks: { current: [] }, routing: 'vxlan', tunnel: 'device', log: silentLog } as const;

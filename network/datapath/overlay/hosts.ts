@@ -36,7 +36,7 @@ import {
 const REWRITE_MS = 60_000;
 
 export interface HostsOptions {
-  netlink: Pick<Netlink, 'links' | 'addresses' | 'routeTo' | 'neighbours' | 'resolveNeighbour'>;
+  netlink: Pick<Netlink, 'link' | 'addresses' | 'routeTo' | 'neighbours' | 'resolveNeighbour'>;
   maps: Pick<Maps, 'config' | 'node' | 'nodeMac' | 'nodeKey' | 'wireguard'>;
   ipcache: Pick<Ipcache, 'update' | 'sources'>;
   uplinks: Pick<Uplinks, 'current'>;
@@ -200,8 +200,9 @@ export class Hosts {
 
   #uplinks(): View['uplinks'] {
     const { netlink, uplinks } = this.#options;
-    const current = new Set(uplinks.current.map(({ ifindex }) => ifindex));
-    return netlink.links().filter(({ index }) => current.has(index));
+    // a list of all links would have one for each container
+    const indexes = uplinks.current.map(({ ifindex }) => ifindex).toSorted((a, b) => a - b);
+    return indexes.flatMap((index) => netlink.link(index) ?? []);
   }
 
   #view(): View {
