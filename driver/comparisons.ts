@@ -18,12 +18,18 @@ export interface DockerSources extends EnforcementSources {
   networks: Pick<Networks, 'find'>;
 }
 
+/** The result of `onlyOnWeir` until the next microtask: both comparisons begin together, and each read looks at all files. */
+const justRead = new Map<DockerSources, ContainerFile[]>();
+
 /** Leaves out containers on networks of other drivers: Docker may publish there, and the line `policy` names them. */
-function onlyOnWeir({ docker, files, networks }: DockerSources): ContainerFile[] {
-  const running = docker.isWatching ? files.running() : [];
-  return running.filter((file) =>
-    [...file.networks.values()].every(({ id }) => networks.find(id) !== undefined),
-  );
+function onlyOnWeir(sources: DockerSources): ContainerFile[] {
+  const { docker, files, networks } = sources;
+  const isOnWeir = (file: ContainerFile): boolean =>
+    [...file.networks.values()].every(({ id }) => networks.find(id) !== undefined);
+  const found = justRead.get(sources) ?? (docker.isWatching ? files.running().filter(isOnWeir) : []);
+  justRead.set(sources, found);
+  queueMicrotask(() => justRead.delete(sources));
+  return found;
 }
 
 /** `syncGuests` resolves when the rules of all guests are in force. */

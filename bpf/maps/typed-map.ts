@@ -27,6 +27,11 @@ export class TypedMap<K, V> {
     return value && this.#value.decode(value);
   }
 
+  /** Returns one field of 32 bits. Decoding a whole value can take longer than the lookup. */
+  field(key: K, offset: number): number | undefined {
+    return this.map.lookup(this.#key.encode(key))?.readUInt32LE(offset);
+  }
+
   set(key: K, value: V): void {
     this.map.update(this.#key.encode(key), this.#value.encode(value));
     this.#onChange();

@@ -89,7 +89,7 @@ interface HostConfig {
 }
 
 export function containerFile(folder: string, id: string): string {
-  return join(folder, 'containers', id, 'config.v2.json');
+  return `${folder}/containers/${id}/config.v2.json`; // `join` takes as long as a look at the file
 }
 
 /** Reads the file of a container in Docker's data folder. Throws if it does not exist or has an unknown format. */

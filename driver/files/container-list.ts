@@ -5,7 +5,8 @@ import { containerFile, type ContainerFile, readContainerFile } from './containe
 
 interface Entry {
   /** Inode and modification time of the file, which Docker replaces at every change. */
-  version: string;
+  ino: number;
+  mtimeMs: number;
   file: ContainerFile;
 }
 
@@ -25,9 +26,9 @@ export class ContainerList {
   #entry(folder: string, id: string): Entry | undefined {
     try {
       const { ino, mtimeMs } = statSync(containerFile(folder, id));
-      const version = `${ino} ${mtimeMs}`;
       const known = this.#known.get(id);
-      return known?.version === version ? known : { version, file: readContainerFile(folder, id) };
+      const isCurrent = known?.ino === ino && known.mtimeMs === mtimeMs;
+      return isCurrent ? known : { ino, mtimeMs, file: readContainerFile(folder, id) };
     } catch {
       return undefined; // being created or removed
     }

@@ -1,5 +1,5 @@
 /** Finds containers in Docker's data folder. */
-import { existsSync, readdirSync, readFileSync } from 'node:fs';
+import { closeSync, existsSync, openSync, readdirSync, readFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { HostError, monotonicClock } from '../../base/core/index.ts';
 import type { Container, WantedPort } from '../../network/endpoint/index.ts';
@@ -11,7 +11,7 @@ import { ContainerList } from './container-list.ts';
 import { DnsServers } from './dns-servers.ts';
 import type { DockerFolder, DockerFolderSource } from './docker-folder.ts';
 import { DockerNames } from './docker-names.ts';
-import { readSandboxes } from './sandbox-record.ts';
+import { hasSandboxes, readSandboxes } from './sandbox-record.ts';
 
 export interface DockerFilesOptions {
   folder: DockerFolderSource;
@@ -162,7 +162,7 @@ export class DockerFiles {
     const folder = this.#options.folder();
     if (folder === undefined) throw unreadable(new Error("dockerd's data folder is not found"), ACCESS);
     try {
-      readFileSync(folder.mounts);
+      closeSync(openSync(folder.mounts, 'r'));
       this.#verifyFormat(folder);
     } catch (error) {
       const { code = '' } = error as NodeJS.ErrnoException;
@@ -171,8 +171,9 @@ export class DockerFiles {
   }
 
   #verifyFormat({ path }: DockerFolder): void {
-    const files = readdirSync(join(path, 'containers')).map((id) => containerFile(path, id));
-    const example = files.find((file) => existsSync(file));
+    const ids = readdirSync(join(path, 'containers'));
+    const first = ids.find((id) => existsSync(containerFile(path, id)));
+    const example = first && containerFile(path, first);
     const containers = this.#containers.read(path);
     if (containers.length === 0 && example !== undefined && existsSync(example)) {
       readFileSync(example);
@@ -180,7 +181,7 @@ export class DockerFiles {
     }
     const isConnected = ({ isRunning, networks }: ContainerFile): boolean =>
       isRunning && [...networks.keys()].some((name) => !NO_NETWORKS.has(name));
-    if (readSandboxes(path).size === 0 && containers.some(isConnected))
+    if (!hasSandboxes(path) && containers.some(isConnected))
       throw new Error(`no network namespace in the network database in ${path}`);
   }
 

@@ -32,6 +32,11 @@ export function readSandboxes(folder: string): Map<string, string> {
   );
 }
 
+/** Throws if the database does not exist. */
+export function hasSandboxes(folder: string): boolean {
+  return readDatabase(folder).search(RECORD) >= 0;
+}
+
 /** Returns the DNS servers of containers by namespace name. Throws if the database does not exist. */
 export function readSandboxServers(folder: string): Map<string, SandboxServers> {
   return new Map(

@@ -10,6 +10,8 @@ import { testRun } from '../../base/kernel/index.ts';
 import type { EndpointTable } from './endpoint/table.ts';
 
 const NEARLY_FULL = 0.9;
+/** The part of the table that each share may use, however full it is. */
+const MIN_SHARE = 1 / 256;
 /** Number of shares that a warning names. */
 const NAMED = 3;
 /** Tickets that one run of the program `reclaim` reviews, and runs before yielding to the event loop. */
@@ -54,7 +56,7 @@ export class ConnectionLimits {
     const share = (whose: string, index: number): Occupancy => {
       const open = openOf(index);
       const room = table.limit - (table.open - open);
-      return { whose, open, limit: Math.floor(Math.max((4 * room) / 5, size / 256)) };
+      return { whose, open, limit: Math.floor(Math.max((4 * room) / 5, size * MIN_SHARE)) };
     };
     const shares = endpoints.list().flatMap(({ endpointId, owner }) => {
       const name = owner?.containerName ? `container ${owner.containerName}` : `endpoint ${endpointId}`;
@@ -90,6 +92,9 @@ export class ConnectionLimits {
   }
 
   #nearlyFull(): Occupancy[] {
+    const { ct, share } = this.#options.object.maps;
+    // no share has more than the table, so those of the containers need not be read
+    if ((share.get(0)?.open ?? 0) < Math.floor(ct.map.maxEntries * MIN_SHARE) * NEARLY_FULL) return [];
     const { table, shares } = this.read();
     return [table, ...shares.slice(0, NAMED)].filter(({ open, limit }) => open >= limit * NEARLY_FULL);
   }

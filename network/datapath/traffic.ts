@@ -72,6 +72,7 @@ export class Traffic {
 
   #remove(turn: number): [EdgeKey, EdgeCount][] {
     const map = this.#object.maps.traffic;
+    if (map.isEmpty()) return [];
     const keys: Buffer[] = [];
     const entries: [EdgeKey, EdgeCount][] = [];
     for (const { key, value } of map.entries()) {

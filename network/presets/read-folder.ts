@@ -23,6 +23,8 @@ export interface Folder {
 /** A folder that does not exist is empty. Never throws. */
 export function readFolder(folder: string): Folder {
   try {
+    // the error of a missing folder would cost more than the rest of a check
+    if (statSync(folder, { throwIfNoEntry: false }) === undefined) return { files: [], ignored: [] };
     const entries = readdirSync(folder).filter((entry) => !UNRELATED.test(entry));
     if (entries.length > MAX_FILES) throw new Error(`it has more than ${MAX_FILES} files`);
     return {

@@ -152,7 +152,7 @@ export function* readEntries({ keySize, valueSpan }: Target, batch: MapBatch): G
   }
 }
 
-function nextKey(map: Target, key: Buffer | null): Buffer | undefined {
+export function nextKey(map: Target, key: Buffer | null): Buffer | undefined {
   const next = Buffer.allocUnsafe(map.keySize);
   const result = libbpf().bpf_map_get_next_key(map.fd, key, next);
   if (result === -ERRNO.ENOENT) return undefined;

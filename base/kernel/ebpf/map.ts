@@ -3,7 +3,7 @@ import { closeSync } from 'node:fs';
 import { BugError } from '../../core/index.ts';
 import { ERRNO, expect, MapFullError } from '../failure.ts';
 import { libbpf } from './libbpf.ts';
-import { deleteInBatches, readEntries, readInBatches, updateInBatches } from './map-batch.ts';
+import { deleteInBatches, nextKey, readEntries, readInBatches, updateInBatches } from './map-batch.ts';
 import type { MapBatch } from './map-batch.ts';
 import { openPinned, pinObject } from './pin.ts';
 
@@ -184,6 +184,11 @@ export class BpfMap {
   /** Like `entries`, but allocates nothing for each entry. A batch is only valid until the next one is read. */
   batches(): Generator<MapBatch> {
     return readInBatches(this);
+  }
+
+  /** Faster than reading the entries, which locks each bucket of a hash. */
+  isEmpty(): boolean {
+    return nextKey(this, null) === undefined;
   }
 
   /** Counts the entries by reading all of them. */

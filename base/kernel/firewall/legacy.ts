@@ -2,6 +2,7 @@
 import { closeSync, readFileSync } from 'node:fs';
 import { lastErrno, libc } from '../ebpf/libbpf.ts';
 import { KernelError } from '../failure.ts';
+import type { PolledFiles } from '../host/polled-files.ts';
 import { AF_INET, AF_INET6, SOCK_CLOEXEC, SOCK_DGRAM } from '../netlink/socket-address.ts';
 import { HOOKS } from './chain.ts';
 import type { Chain, FirewallRule } from './chain.ts';
@@ -12,6 +13,7 @@ export const FAMILIES = {
   ip: { domain: AF_INET, level: 0, devices: 16, protocol: 80, target: 88, next: 90, size: 112 },
   ip6: { domain: AF_INET6, level: 41, devices: 64, protocol: 128, target: 140, next: 142, size: 168 },
 } as const;
+const NAMES = { ip: '/proc/self/net/ip_tables_names', ip6: '/proc/self/net/ip6_tables_names' };
 const GET = { info: 64, entries: 65 } as const;
 /** Offsets in struct ipt_getinfo, and its size. */
 export const INFO = { hooks: 32, starts: 36, policies: 56, count: 76, size: 80, end: 84 } as const;
@@ -38,10 +40,10 @@ export interface Entry extends Pick<FirewallRule, 'devices' | 'outputs' | 'shape
 }
 
 /** Returns the tables that are loaded. Reading another one would load it. */
-export function legacyTables(): Table[] {
+export function legacyTables(read = (path: string): string => readFileSync(path, 'utf8')): Table[] {
   return (['ip', 'ip6'] as const).flatMap((family) => {
     try {
-      const names = readFileSync(`/proc/self/net/${family}_tables_names`, 'utf8').split('\n');
+      const names = read(NAMES[family]).split('\n');
       return names.filter(Boolean).map((table) => ({ family, table }));
     } catch {
       return []; // the kernel does not support iptables-legacy
@@ -57,8 +59,8 @@ export function legacyChains(): Chain[] {
  * Returns a text that changes when a rule is added or removed. It is cheap, and stays the same if a rule is replaced by
  * one of the same size.
  */
-export function legacyFingerprint(): string {
-  return legacyTables()
+export function legacyFingerprint(files: PolledFiles): string {
+  return legacyTables((path) => files.read(path))
     .map((table) => get(table, GET.info, Buffer.alloc(INFO.end)).toString('base64'))
     .join();
 }

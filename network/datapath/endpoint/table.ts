@@ -5,7 +5,7 @@
 import { randomBytes } from 'node:crypto';
 import { BugError, describeError, ipFamily, UserError } from '../../../base/core/index.ts';
 import type { Log } from '../../../base/core/index.ts';
-import { EndpointFlag } from '../../../bpf/index.ts';
+import { deviceOffset, EndpointFlag, endpointOffset } from '../../../bpf/index.ts';
 import type { Endpoint as MapEndpoint, Maps } from '../../../bpf/index.ts';
 import { ContainerNumbers } from './container-numbers.ts';
 import type { EndpointDevices } from './device.ts';
@@ -263,8 +263,8 @@ export class EndpointTable {
     return this.list().filter(
       ({ owner, ifindex, addresses }) =>
         owner !== undefined &&
-        (device.get(ifindex)?.endpoint.identity !== owner.identity ||
-          addresses.some((address) => endpoint.get(address)?.identity !== owner.identity)),
+        (device.field(ifindex, deviceOffset.endpoint + endpointOffset.identity) !== owner.identity ||
+          addresses.some((address) => endpoint.field(address, endpointOffset.identity) !== owner.identity)),
     );
   }
 

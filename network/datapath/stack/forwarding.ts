@@ -6,7 +6,7 @@ import { TABLE } from './marks.ts';
 import { removeTables } from './own-tables.ts';
 
 /** Linux has no switch for the IPv6 forwarding of single devices before version 6.17. */
-const IPV6_FORWARDING = 'net.ipv6.conf.all.forwarding';
+export const IPV6_FORWARDING = 'net.ipv6.conf.all.forwarding';
 /** Linux takes this value as 1. It shows that weir has set it, until dockerd or the administrator writes 1. */
 const FOR_WEIR = '2';
 

@@ -8,8 +8,10 @@ import { ConfigFlag } from '../../../bpf/index.ts';
 import type { Maps } from '../../../bpf/index.ts';
 import {
   legacyFingerprint,
+  PolledFiles,
   readChains,
   readSysctl,
+  sysctlPath,
   TrackedConnections,
   watchPacketFilters,
 } from '../../../base/kernel/index.ts';
@@ -25,7 +27,7 @@ import { findDockerWay, guardsBridges } from './docker-rules.ts';
 import type { DockerWay } from './docker-rules.ts';
 import { DockerSettings } from './docker-settings.ts';
 import { enableIpv4Forwarding, enableIpv6Forwarding, forwardedForWeir } from './forwarding.ts';
-import { ipv4ForwardingSetting, ipv6Forwarding, unforwardedDevices } from './forwarding.ts';
+import { ipv4ForwardingSetting, IPV6_FORWARDING, ipv6Forwarding, unforwardedDevices } from './forwarding.ts';
 import { askedPorts } from './host-consent.ts';
 import type { AskedPort } from './host-consent.ts';
 import { PUBLISHED } from './marks.ts';
@@ -116,7 +118,11 @@ export class HostRouting {
   #watch: Disposable | undefined;
   #task: Task | undefined;
   #draining: Task | undefined;
+  readonly #polled = new PolledFiles();
+  readonly #ipv6Forwarding = sysctlPath(IPV6_FORWARDING);
   #fingerprint = '';
+  /** `foreignChanges` as last read; undefined if there may be further ones. */
+  #foreignChanges: number | undefined;
   #hasExposed = false;
   /** Times of `performance.now()`: the earliest check after an event, and the next one without an event. */
   #pauseEnd = 0;
@@ -141,6 +147,7 @@ export class HostRouting {
   start(): void {
     const { skipsStack, supervisor } = this.#options;
     this.#watch = watchPacketFilters(() => {
+      this.#foreignChanges = undefined;
       this.onNotified.emit();
       this.#task?.wake();
     });
@@ -232,6 +239,7 @@ export class HostRouting {
 
   /** Checks now if the firewall may have changed. Call it before a container can send. Does not throw. */
   update(): HostRoutingState {
+    this.#foreignChanges = undefined; // a notification may be on its way
     if (this.#facts !== undefined) this.#refresh(0);
     return this.#state;
   }
@@ -252,6 +260,7 @@ export class HostRouting {
     await Promise.all([this.#task?.stop(), this.#draining?.stop()]);
     this.#tables.close();
     this.#tracked.close();
+    this.#polled.close();
   }
 
   /** Another dockerd may have other settings. */
@@ -304,7 +313,9 @@ export class HostRouting {
     const before = this.#fingerprint;
     try {
       const ipv4 = this.#facts?.closesIpv4From.map(ipv4ForwardingSetting).join();
-      this.#fingerprint = [ipv4, ipv6Forwarding(), legacyFingerprint(), this.#tables.foreignChanges()].join();
+      const ipv6 = this.#polled.read(this.#ipv6Forwarding);
+      this.#foreignChanges ??= this.#tables.foreignChanges();
+      this.#fingerprint = [ipv4, ipv6, legacyFingerprint(this.#polled), this.#foreignChanges].join();
     } catch {
       return true; // the check reports the error
     }
