@@ -93,10 +93,13 @@ class DockerDns {
     const { datapath, endpoints, replicas } = this.#options;
     const clients = new Map<string, Client>();
     const inCluster = replicas.clients();
+    // this runs several times while a container starts, and most containers share identity or network with others
+    const allowsDns = remembering((identity) => datapath.enforcement.allowsDns(identity));
+    const usesNames = remembering((group) => datapath.names.isUsedBy([group]));
     for (const { addresses, endpointId, owner } of datapath.endpoints.list()) {
       if (owner === undefined || owner.lacksResolver === true) continue;
       const [address = ''] = addresses;
-      const hasRules = this.#hasRules(owner, address);
+      const hasRules = !allowsDns(owner.identity) && this.#hasRules(owner, address);
       const sandbox = endpoints.sandboxOf(address);
       if (sandbox === undefined) continue;
       const client = {
@@ -104,7 +107,7 @@ class DockerDns {
         address,
         endpointId,
         owner,
-        needsAgent: hasRules || this.#hasOtherNeed(owner, clientKey({ sandbox, endpointId })),
+        needsAgent: hasRules || owner.groups.some(usesNames) || this.#hasJustWaited({ sandbox, endpointId }),
         hasRules,
         isWaiting: hasRules && owner.identity === RESERVED.init,
         hasReplicas: inCluster.has(owner.containerId),
@@ -115,19 +118,17 @@ class DockerDns {
     return new Map([...clients.values()].map((client) => [clientKey(client), client]));
   }
 
-  #hasOtherNeed({ groups }: Owner, key: string): boolean {
-    return this.#options.datapath.names.isUsedBy(groups) || this.#served.get(key)?.hasJustWaited === true;
+  #hasJustWaited(client: Pick<Client, 'sandbox' | 'endpointId'>): boolean {
+    return this.#served.get(clientKey(client))?.hasJustWaited === true;
   }
 
   /**
-   * Whether a container may not resolve all names. Without names in its rules, it may if it is also on a network of another
-   * driver: no rules apply there, and it would reach other machines only by their addresses.
+   * Whether rules that restrict a container's queries apply. Without names in them, they do not if it is also on a network of
+   * another driver: no rules apply there, and it would reach other machines only by their addresses.
    */
   #hasRules({ identity }: Owner, address: string): boolean {
     const { datapath, endpoints } = this.#options;
-    const { enforcement } = datapath;
-    if (enforcement.allowsDns(identity)) return false;
-    return enforcement.hasNames(identity) || !endpoints.isMixed(address);
+    return datapath.enforcement.hasNames(identity) || !endpoints.isMixed(address);
   }
 
   /** Returns false while Docker configures the network namespace or labels are due, and the error if it fails. */
@@ -175,6 +176,11 @@ class DockerDns {
     this.noteChange();
     return attempts > MAX_ATTEMPTS;
   }
+}
+
+function remembering(test: (key: number) => boolean): (key: number) => boolean {
+  const results = new Map<number, boolean>();
+  return (key) => results.get(key) ?? results.set(key, test(key)).get(key) === true;
 }
 
 /** A dockerd that was killed leaves the file of an ended container's namespace, without its mount. */
