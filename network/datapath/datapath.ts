@@ -201,7 +201,7 @@ export class Datapath {
     const changes = (this.#changes = new HostChanges({
       netlink: this.#netlink,
       checkAll: () => this.repairs.noteChange(),
-      repairEndpoints: () => this.endpoints.repairDevices(),
+      repairEndpoints: (links) => this.endpoints.repairDevices(links),
       onLink: () => this.onLinkChange.emit(),
     }));
     this.hostRouting.onRedirects.add(() => changes.note());

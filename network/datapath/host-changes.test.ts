@@ -13,7 +13,7 @@ function stepsAfter({ mock }: TestContext, notices: Notice[], repair = (): void 
   const changes = new HostChanges({
     netlink: { watch: (onChange) => ((notify = onChange), { [Symbol.dispose]() {} }) },
     checkAll: () => steps.push('all'),
-    repairEndpoints: () => (steps.push('endpoints'), repair()),
+    repairEndpoints: (links) => (steps.push([...links].join()), repair()),
     onLink: () => {},
   });
   for (const notice of notices) notify?.(...notice);
@@ -25,7 +25,9 @@ function stepsAfter({ mock }: TestContext, notices: Notice[], repair = (): void 
 const OWN: Notice = ['link', ['weir7', 'weir7c']];
 
 test('changes of the links of endpoints repair only these', (context) => {
-  assert.deepEqual(stepsAfter(context, [OWN, ['route', ['weir7']], ['setting', ['weir7']]]), ['endpoints']);
+  assert.deepEqual(stepsAfter(context, [OWN, ['route', ['weir7']], ['setting', ['weir7']]]), [
+    'weir7,weir7c',
+  ]);
 });
 
 const GENERAL: Record<string, Notice> = {
@@ -42,6 +44,6 @@ for (const [name, notice] of Object.entries(GENERAL))
 test('a failed repair of endpoints checks everything', (context) => {
   assert.deepEqual(
     stepsAfter(context, [OWN], () => assert.fail('refused')),
-    ['endpoints', 'all'],
+    ['weir7,weir7c', 'all'],
   );
 });

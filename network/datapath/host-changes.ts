@@ -9,8 +9,8 @@ export interface HostChangesOptions {
   netlink: Pick<Netlink, 'watch'>;
   /** Checks everything soon. */
   checkAll: () => void;
-  /** If it throws, everything is checked. */
-  repairEndpoints: () => void;
+  /** Gets the names of the links that have changed. If it throws, everything is checked. */
+  repairEndpoints: (links: ReadonlySet<string>) => void;
   /** Called at once. */
   onLink: () => void;
 }
@@ -23,12 +23,13 @@ export class HostChanges {
   readonly #options: HostChangesOptions;
   readonly #watch: Disposable;
   #timer: NodeJS.Timeout | undefined;
+  #links = new Set<string>();
   #isGeneral = false;
 
   constructor(options: HostChangesOptions) {
     this.#options = options;
     this.#watch = options.netlink.watch((what, links) => {
-      if (what !== 'address' && links?.every((name) => OF_ENDPOINT.test(name)) === true) this.#settle();
+      if (what !== 'address' && links?.every((name) => OF_ENDPOINT.test(name)) === true) this.#settle(links);
       else this.note();
       if (what === 'link') options.onLink();
     });
@@ -37,7 +38,7 @@ export class HostChanges {
   /** Checks everything when the changes have settled. */
   note(): void {
     this.#isGeneral = true;
-    this.#settle();
+    this.#settle([]);
   }
 
   close(): void {
@@ -45,18 +46,20 @@ export class HostChanges {
     clearTimeout(this.#timer);
   }
 
-  #settle(): void {
+  #settle(links: readonly string[]): void {
+    for (const name of links) this.#links.add(name);
     this.#timer ??= setTimeout(() => {
-      const isGeneral = this.#isGeneral;
+      const [isGeneral, changed] = [this.#isGeneral, this.#links];
+      this.#links = new Set();
       this.#timer = undefined;
       this.#isGeneral = false;
-      if (isGeneral || !this.#repairEndpoints()) this.#options.checkAll();
+      if (isGeneral || !this.#repairEndpoints(changed)) this.#options.checkAll();
     }, SETTLE_MS).unref();
   }
 
-  #repairEndpoints(): boolean {
+  #repairEndpoints(links: ReadonlySet<string>): boolean {
     try {
-      this.#options.repairEndpoints();
+      this.#options.repairEndpoints(links);
       return true;
     } catch {
       return false; // the check of everything reports the error

@@ -30,6 +30,7 @@ const DEVICES = {
   attach: async () => {},
   open: () => {},
   repair: () => {},
+  reopen: () => [],
   resize: () => {},
   shut: () => {},
   delete: async () => {},

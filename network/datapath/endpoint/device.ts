@@ -14,6 +14,8 @@ import { enableForwarding, isForwardingDisabled } from './forwarding.ts';
 import { HOST_MTU, LOCAL_GSO, MAX_MTU, localSegments } from './local-segments.ts';
 
 const FAMILIES: readonly Family[] = [4, 6];
+/** So many links are looked up faster than all are listed. */
+const FEW = 4;
 const NAME = /^weir\d+$/;
 
 export interface EndpointDevicesOptions {
@@ -157,10 +159,18 @@ export class EndpointDevices {
     this.#options.netlink.setMtu(place.ifindex, hostSideMtu(place.mtu));
   }
 
-  /** Repairs devices that were set down, their MTU, addresses, routes and neighbours, and disabled forwarding. */
+  /** Repairs the devices of all active endpoints, also disabled forwarding. */
   repair(places: Place[]): void {
+    const names = this.reopen(places);
+    for (const family of FAMILIES) this.#repairForwarding(family, names);
+  }
+
+  /** Repairs devices that were set down, and their MTU, addresses, routes and neighbours. Returns their names. */
+  reopen(places: Place[]): string[] {
     const { netlink } = this.#options;
-    const links = new Map(netlink.links().map((link) => [link.index, link]));
+    const found =
+      places.length > FEW ? netlink.links() : places.flatMap(({ ifindex }) => netlink.link(ifindex) ?? []);
+    const links = new Map(found.map((link) => [link.index, link]));
     const isReached = reachability(netlink);
     const hasSources = this.#sourceCheck();
     for (const place of places) {
@@ -171,8 +181,7 @@ export class EndpointDevices {
       // an earlier version has created the device, but new routes in its container get the present MTU
       if (link?.gsoSegments === LOCAL_GSO.segments && link.mtu < HOST_MTU) netlink.setMtu(ifindex, HOST_MTU);
     }
-    const names = places.flatMap(({ ifindex }) => links.get(ifindex)?.name ?? []);
-    for (const family of FAMILIES) this.#repairForwarding(family, names);
+    return places.flatMap(({ ifindex }) => links.get(ifindex)?.name ?? []);
   }
 
   /** Returns a function that says whether a device has the host's addresses towards its container. */

@@ -59,6 +59,11 @@ class FakeDevices implements Devices {
 
   resize(): void {}
 
+  reopen(places: Place[]): string[] {
+    this.#step(`reopen ${places.map(({ addresses }) => addresses.join(' ')).join(' ')}`);
+    return [];
+  }
+
   repair(places: Place[]): void {
     this.#step(`repair ${places.map(({ addresses }) => addresses.join(' ')).join(' ')}`);
   }
@@ -364,6 +369,9 @@ test('repairs only active endpoints', async () => {
   devices.done();
   await table.repair();
   assert.deepEqual(devices.done(), ['repair 10.210.0.8']);
+  table.repairDevices(new Set(['weir99']));
+  table.repairDevices(new Set(table.list().map(({ hostInterface }) => hostInterface)));
+  assert.deepEqual(devices.done(), ['reopen 10.210.0.8']);
 });
 
 const DUAL = {

@@ -103,6 +103,7 @@ export interface EndpointTableOptions {
     | 'open'
     | 'resize'
     | 'repair'
+    | 'reopen'
     | 'lacksPrograms'
     | 'shut'
     | 'delete'
@@ -249,12 +250,15 @@ export class EndpointTable {
     for (const endpoint of this.#unprotected())
       if (this.#byKey.get(endpoint.key) === endpoint)
         await devices.attach(endpointDevice(endpoint), endpoint.addresses);
-    this.repairDevices();
+    devices.repair(this.list().filter((endpoint) => endpoint.owner !== undefined));
   }
 
-  /** The same without the programs. */
-  repairDevices(): void {
-    this.#options.devices.repair(this.list().filter((endpoint) => endpoint.owner !== undefined));
+  /** Repairs these devices and their routes, if they belong to active endpoints. */
+  repairDevices(names: ReadonlySet<string>): void {
+    const changed = this.list().filter(
+      ({ owner, hostInterface }) => owner !== undefined && names.has(hostInterface),
+    );
+    if (changed.length > 0) this.#options.devices.reopen(changed);
   }
 
   /** Returns the active endpoints to which the maps give another identity than their owner's, or none. */
