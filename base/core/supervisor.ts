@@ -124,9 +124,7 @@ class SupervisedTask implements Task {
     if (this.#stopping.signal.aborted) return;
     this.#active.add(this);
     this.#cancel?.();
-    const start = (): void => {
-      this.#running = this.#run();
-    };
+    const start = (): void => this.#run();
     if (isRepeated) this.#cancel = this.#timers.after(delayMs, start);
     else {
       const timer = setTimeout(start, delayMs);
@@ -134,28 +132,40 @@ class SupervisedTask implements Task {
     }
   }
 
-  async #run(): Promise<void> {
+  /** Most runs find nothing to do and return at once. They need no promise, which would cost more than they do. */
+  #run(): void {
     this.#isWoken = false;
-    const [next, isRepeated] = await this.#attempt();
-    this.#running = undefined;
-    if (this.#isWoken) this.#schedule(0);
-    else if (next !== undefined) this.#schedule(next, isRepeated);
-    else this.#active.delete(this);
+    try {
+      const result = this.#options.run(this.#stopping.signal, () => this.#recover());
+      if (result instanceof Promise)
+        this.#running = result.then(
+          (delayMs) => this.#succeed(delayMs),
+          (error: unknown) => this.#fail(error),
+        );
+      else this.#succeed(result);
+    } catch (error) {
+      this.#fail(error);
+    }
   }
 
-  /** Resolves to the delay of the next run in ms, or undefined if the task has ended. Never rejects. */
-  async #attempt(): Promise<[delayMs: number | undefined, isRepeated: boolean]> {
-    const { run, everyMs } = this.#options;
-    const { signal } = this.#stopping;
-    try {
-      const next = (await run(signal, () => this.#recover())) ?? everyMs;
-      this.#recover();
-      const isRepeated = next === this.#period;
-      this.#period = this.#isWoken ? undefined : next;
-      return [next, isRepeated];
-    } catch (error) {
-      return [signal.aborted ? undefined : this.#retry(describeError(error)), false];
-    }
+  #succeed(wanted: number | void): void {
+    const next = wanted ?? this.#options.everyMs;
+    this.#recover();
+    const isRepeated = next === this.#period;
+    this.#period = this.#isWoken ? undefined : next;
+    this.#continue(next, isRepeated);
+  }
+
+  #fail(error: unknown): void {
+    this.#continue(this.#stopping.signal.aborted ? undefined : this.#retry(describeError(error)));
+  }
+
+  /** Without a delay, the task ends unless it was woken. */
+  #continue(delayMs: number | undefined, isRepeated = false): void {
+    this.#running = undefined;
+    if (this.#isWoken) this.#schedule(0);
+    else if (delayMs !== undefined) this.#schedule(delayMs, isRepeated);
+    else this.#active.delete(this);
   }
 
   #recover(): void {
