@@ -1,7 +1,7 @@
 /** Entry point of `weir agent`: runs the daemon in the foreground until SIGTERM or SIGINT. */
 import { setFlagsFromString } from 'node:v8';
 import { createLog, describeError, type Log, readBuild, Supervisor, UserError } from '../base/core/index.ts';
-import { mapLargeBlocks, requireHost } from '../base/kernel/index.ts';
+import { tuneAllocator, requireHost } from '../base/kernel/index.ts';
 import { type EarlyLoad, loadEarly } from '../bpf/index.ts';
 import { parseMapSizes } from '../network/settings.ts';
 import { loadConfig } from './config/config.ts';
@@ -15,6 +15,8 @@ setFlagsFromString('--heap-growing-percent=25');
 setFlagsFromString('--no-allocation-site-pretenuring');
 // These jobs are so small that waking four threads takes longer than the work.
 setFlagsFromString('--no-parallel-scavenge --no-concurrent-array-buffer-sweeping --no-concurrent-sparkplug');
+// Periodic checks soon reach the default of 400 calls, but optimizing them takes longer than it saves.
+setFlagsFromString('--invocation-count-for-maglev=3000');
 
 /**
  * Handles errors that no other code caught. After an unhandled rejection the agent continues, because only one
@@ -51,7 +53,7 @@ async function run(argv: string[]): Promise<void> {
   const supervisor = new Supervisor(log);
   superviseProcess(log, supervisor);
   const options = { config, settings, log, supervisor, restart };
-  mapLargeBlocks();
+  tuneAllocator();
   const loading = loadDatapath(config);
   const { Agent } = await import('./agent.ts');
   let agent = Agent.start(options, loading);

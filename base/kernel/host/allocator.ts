@@ -2,6 +2,7 @@
 import koffi from 'koffi';
 
 const M_MMAP_THRESHOLD = -3;
+const M_ARENA_MAX = -8;
 /** The default of glibc, which it raises to the size of the largest freed block unless it is set. */
 const MMAP_BYTES = 128 * 1024;
 
@@ -15,9 +16,14 @@ function findFunction(prototype: string): ((...args: number[]) => unknown) | und
 
 let trim: ReturnType<typeof findFunction>;
 
-/** Gives each large block its own mapping: only its used pages are resident, and only until it is freed. */
-export function mapLargeBlocks(): void {
-  findFunction('int mallopt(int option, int value)')?.(M_MMAP_THRESHOLD, MMAP_BYTES);
+/**
+ * Gives each large block its own mapping: only its used pages are resident, and only until it is freed. Further threads
+ * get no arena of their own, whose free pages nobody else could use.
+ */
+export function tuneAllocator(): void {
+  const set = findFunction('int mallopt(int option, int value)');
+  set?.(M_MMAP_THRESHOLD, MMAP_BYTES);
+  set?.(M_ARENA_MAX, 1);
 }
 
 /** Returns the free pages between the blocks that are in use. */
