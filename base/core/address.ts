@@ -11,14 +11,30 @@ export type Family = 4 | 6;
 
 /** A network prefix; `address` is its first address, `text` its canonical form. */
 export interface Cidr {
-  family: Family;
-  address: string;
-  length: number;
-  text: string;
+  readonly family: Family;
+  readonly address: string;
+  readonly length: number;
+  readonly text: string;
 }
 
 const MAPPED = Buffer.from('00000000000000000000ffff', 'hex');
 const ZERO = Buffer.alloc(16);
+const MAX_REMEMBERED = 256;
+
+/** Keeps the latest results of a parser. Periodic tasks parse the same few subnets and addresses of hosts again and again. */
+function remembering<T>(parse: (text: string) => T): (text: string) => T {
+  const known = new Map<string, T>();
+  return (text) => {
+    let result = known.get(text);
+    if (result !== undefined) return result;
+    if (known.size >= MAX_REMEMBERED) known.clear();
+    known.set(text, (result = parse(text)));
+    return result;
+  };
+}
+
+const knownBytes = remembering((address) => ipaddr.parse(address).toByteArray());
+const knownCidr = remembering(parseNewCidr);
 
 /**
  * Returns the canonical text of an address, or undefined if it is not valid. Rejects short, octal and hexadecimal forms
@@ -54,7 +70,7 @@ export function addressBytes(address: string): Buffer {
 
 /** Returns the 4 or 16 bytes of an address. */
 function ownBytes(address: string): Buffer {
-  return Buffer.from(isIPv4(address) ? address.split('.').map(Number) : ipaddr.parse(address).toByteArray());
+  return Buffer.from(isIPv4(address) ? address.split('.').map(Number) : knownBytes(address));
 }
 
 /** Reads the 16 bytes at `offset`; the inverse of `addressBytes`. */
@@ -80,6 +96,10 @@ function formatBytes(bytes: Buffer): string {
  * @error BAD_CIDR The text is not an address prefix, or it has host bits set.
  */
 export function parseCidr(text: string): Cidr {
+  return knownCidr(text);
+}
+
+function parseNewCidr(text: string): Cidr {
   const bad = (why: string): UserError => new UserError('BAD_CIDR', `"${text}" is not a CIDR: ${why}`);
   const parts = text.split('/');
   const base = tryAddress(parts[0] ?? '');

@@ -176,6 +176,7 @@ export function sliceAround(subnet: string, address: string): string {
 
 /** Returns the part of a subnet that consists of the slices with addresses of a range. */
 function partAround(subnet: string, range: string): Cidr {
+  if (range === subnet) return parseCidr(subnet);
   const { address, family, length } = parseCidr(range);
   return prefixAround(address, Math.max(parseCidr(subnet).length, Math.min(length, LENGTH[family])));
 }
