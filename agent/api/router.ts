@@ -1,5 +1,11 @@
 /** Serves routes as agent/openapi.yaml describes them: checks each request, and turns results and errors into responses. */
-import type { IncomingMessage, RequestListener, ServerResponse } from 'node:http';
+import express, {
+  type ErrorRequestHandler,
+  type Express,
+  type Request,
+  type RequestHandler,
+  type Response,
+} from 'express';
 import {
   type api,
   type AuditChange,
@@ -38,105 +44,36 @@ const REFUSAL: api.Error = {
   hint: 'run it as root; users of Docker may use weir run, weir allow, weir preset and weir observe',
 };
 
-/** The path of a request's target, which may be a whole URL. */
-const PATH = /^(?:[a-z]+:\/\/[^/?#]*)?([^?#]*)/i;
-
-/** Refuses a request with another status than that of a UserError. */
-class RequestError extends Error {
-  readonly status: number;
-
-  constructor(status: number, message: string) {
-    super(message);
-    this.status = status;
-  }
-}
-
-/** Creates the handler of all requests. It does not use Express, which would take 3 MB of the agent's memory. */
-export function createRouter(
-  routes: Routes,
-  { log, auditLog, isShared = false }: RouterOptions,
-): RequestListener {
-  const answer = async (request: IncomingMessage, response: ServerResponse, path: string): Promise<void> => {
-    const found = findOperation(routes, request.method ?? '', path);
-    if (found === undefined && isShared) return respond(response, 403, REFUSAL);
-    if (found === undefined) throw unknownPath(request, path);
-    const checks = REQUEST_CHECKS[found.operation] ?? {};
-    const route = routes[found.operation] as (call: Call) => unknown;
-    let result: unknown;
-    try {
-      const body = checks.body && (await readBody(request, checks.bodyBytes ?? BODY_BYTES));
-      result = await route(createCall(checks, auditLog, { request, response, body, id: found.id }));
-    } finally {
-      await drain(request);
-    }
-    if (!response.headersSent) respond(response, 200, result);
-  };
-  return (request, response) => {
-    const path = PATH.exec(request.url ?? '')?.[1] || '/';
-    answer(request, response, path).catch((error: unknown) => {
-      const status = httpStatus(error);
-      const stack = error instanceof Error ? error.stack : String(error);
-      if (status === 500) log.error(`${request.method} ${path} failed`, { stack });
-      if (response.headersSent) response.destroy();
-      else respond(response, status, errorBody(error));
+/** Creates the Express app. It does not listen on a socket. */
+export function createRouter(routes: Routes, { log, auditLog, isShared = false }: RouterOptions): Express {
+  const app = express().disable('x-powered-by').disable('etag').enable('case sensitive routing');
+  for (const id of Object.keys(routes) as OperationId[]) {
+    const [method, path] = OPERATIONS[id];
+    const checks = REQUEST_CHECKS[id] ?? {};
+    const route = routes[id] as (call: Call) => unknown;
+    // a compressed body is rejected, so that the limit applies to the parsed text
+    const readBody = express.raw({
+      type: () => checks.body !== undefined,
+      limit: checks.bodyBytes ?? BODY_BYTES,
+      inflate: false,
     });
-  };
-}
-
-/** Returns the first operation with a route that matches, and the variable part of the path. It may end with a slash. */
-function findOperation(
-  routes: Routes,
-  method: string,
-  path: string,
-): { operation: OperationId; id: string } | undefined {
-  const wanted = method === 'HEAD' ? 'get' : method.toLowerCase();
-  const given = path.replace(/\/$/, '').split('/');
-  for (const operation of Object.keys(routes) as OperationId[]) {
-    const parts = OPERATIONS[operation][1].split('/');
-    const matches = (part: string, at: number): boolean =>
-      part === '{id}' ? given[at] !== '' : given[at] === part;
-    if (parts.length !== given.length || !parts.every(matches)) continue;
-    const id = decodeId(given[parts.indexOf('{id}')] ?? '');
-    if (OPERATIONS[operation][0] === wanted) return { operation, id };
+    app[method](path.replace('{id}', ':id'), readBody, async (request, response) => {
+      let result: unknown;
+      try {
+        result = await route(createCall(checks, auditLog, request, response));
+      } finally {
+        await drain(request);
+      }
+      if (!response.headersSent) response.json(result);
+    });
   }
-  return undefined;
-}
-
-function decodeId(text: string): string {
-  try {
-    return decodeURIComponent(text);
-  } catch {
-    throw new RequestError(400, `Failed to decode param '${text}'`);
-  }
-}
-
-/** Rejects a compressed body, so that the limit applies to the parsed text. */
-async function readBody(request: IncomingMessage, limit: number): Promise<Buffer> {
-  if ((request.headers['content-encoding'] || 'identity').toLowerCase() !== 'identity')
-    throw new RequestError(415, 'content encoding unsupported');
-  const chunks: Buffer[] = [];
-  let size = 0;
-  request.on('data', (chunk: Buffer) => {
-    size += chunk.length;
-    if (size <= limit) chunks.push(chunk);
-  });
-  await new Promise((resolve) => request.once('end', resolve).once('close', resolve));
-  if (!request.readableEnded) throw new RequestError(400, 'request aborted');
-  if (size > limit) throw new RequestError(413, `the body is larger than the limit of ${limit} bytes`);
-  return Buffer.concat(chunks.splice(0));
-}
-
-function respond(response: ServerResponse, status: number, body: unknown): void {
-  const text = body === undefined ? '' : JSON.stringify(body);
-  const headers = {
-    'Content-Type': 'application/json; charset=utf-8',
-    'Content-Length': Buffer.byteLength(text),
-  };
-  response.writeHead(status, headers).end(text);
+  app.use(isShared ? (_request, response) => void response.status(403).json(REFUSAL) : rejectUnknownPath);
+  app.use(respondWithError(log));
+  return app;
 }
 
 /** Waits for the rest of a body that the route has not read. A client that is still sending would lose the response. */
-async function drain(request: IncomingMessage): Promise<void> {
+async function drain(request: Request): Promise<void> {
   if (!request.complete && !request.destroyed)
     await new Promise((resolve) => request.once('end', resolve).once('close', resolve).resume());
 }
@@ -144,22 +81,19 @@ async function drain(request: IncomingMessage): Promise<void> {
 function createCall(
   checks: RequestChecks,
   auditLog: RouterOptions['auditLog'],
-  {
-    request,
-    response,
-    body,
-    id,
-  }: Pick<Call, 'request' | 'response'> & { body: Buffer | undefined; id: string },
+  request: Request,
+  response: Response,
 ): Call {
   // the caller may have gone when the change is made
   const peer = request.method === 'GET' ? undefined : peerCredentials(request.socket);
   const user = peer && identifyCaller(peer);
   const quote: Quote = checks.isSecret === true ? () => '…' : clip;
   let parsed: { text: string; value: unknown } | undefined;
-  const json = (): NonNullable<typeof parsed> => (parsed ??= parseJson(body, quote));
+  const json = (): NonNullable<typeof parsed> => (parsed ??= parseJson(request.body, quote));
+  const id = String(request.params['id'] ?? '');
   return {
     id: checks.id?.([id], 'id') ?? id,
-    query: parseQuery(request.url ?? '', checks.query ?? {}, quote),
+    query: parseQuery(request.originalUrl, checks.query ?? {}, quote),
     body: () => {
       const { value } = json();
       checks.body?.(value, '$', quote);
@@ -172,8 +106,21 @@ function createCall(
   } as unknown as Call; // the generated checks, not the compiler, ensure the operation's types
 }
 
+/** An error from Express, for example for a body that is too large. Its message can be sent to the client. */
+interface HttpError extends Error {
+  status: number;
+  type?: string;
+  /** Of a body that is too large, in bytes. */
+  limit?: number;
+}
+
+function isHttpError(error: unknown): error is HttpError {
+  const status = error instanceof Error && 'status' in error ? error.status : undefined;
+  return typeof status === 'number' && status >= 400 && status < 500;
+}
+
 function httpStatus(error: unknown): number {
-  if (error instanceof RequestError) return error.status;
+  if (isHttpError(error)) return error.status;
   if (error instanceof UserError) return error.code.endsWith('_NOT_FOUND') ? 404 : 400;
   if (error instanceof HostError || (error instanceof WeirError && error.retryable)) return 503;
   return 500;
@@ -185,7 +132,9 @@ function httpStatus(error: unknown): number {
  * @error INTERNAL The agent failed unexpectedly. Its log contains the stack trace; please report it.
  */
 function errorBody(error: unknown): api.Error {
-  if (error instanceof RequestError) return { code: 'REQUEST_INVALID', message: oneLine(error.message) };
+  if (isHttpError(error) && error.limit !== undefined)
+    return { code: 'REQUEST_INVALID', message: `the body is larger than the limit of ${error.limit} bytes` };
+  if (isHttpError(error)) return { code: 'REQUEST_INVALID', message: oneLine(error.message) };
   const hint = error instanceof WeirError ? error.hint : undefined;
   const code = error instanceof WeirError ? error.code : 'INTERNAL';
   const known = error instanceof WeirError && !(error instanceof BugError);
@@ -205,9 +154,25 @@ function oneLine(text: string): string {
   return text.replace(/[\p{Cc}\u2028\u2029]+/gu, ' ');
 }
 
-/** @error PATH_NOT_FOUND `agent/openapi.yaml` does not have this path or method. */
-function unknownPath({ method }: IncomingMessage, path: string): UserError {
-  return new UserError('PATH_NOT_FOUND', `${method} ${path} is not part of the API`, {
+/** Returns the last handler of the app. It logs internal errors with their stack, but not the errors of clients. */
+function respondWithError(log: Log): ErrorRequestHandler {
+  return (error: unknown, request, response, next) => {
+    const status = httpStatus(error);
+    if (status === 500) {
+      const stack = error instanceof Error ? error.stack : String(error);
+      log.error(`${request.method} ${request.path} failed`, { stack });
+    }
+    if (response.headersSent) next(error);
+    else response.status(status).json(errorBody(error));
+  };
+}
+
+/**
+ * Rejects requests whose path has no route.
+ * @error PATH_NOT_FOUND `agent/openapi.yaml` does not have this path or method.
+ */
+const rejectUnknownPath: RequestHandler = (request) => {
+  throw new UserError('PATH_NOT_FOUND', `${request.method} ${request.path} is not part of the API`, {
     hint: 'agent/openapi.yaml lists the paths',
   });
-}
+};

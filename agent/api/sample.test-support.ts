@@ -1,5 +1,5 @@
 /** The real router and routes for tests, on constant data: three endpoints, two identities, two services, one rule. */
-import type { RequestListener } from 'node:http';
+import type { Express } from 'express';
 import {
   type api,
   type AuditChange,
@@ -185,7 +185,7 @@ function sampleParts(record: (...call: unknown[]) => void): never {
 }
 
 export interface SampleApi {
-  app: RequestListener;
+  app: Express;
   /** The changes that have reached the agent. */
   calls: unknown[];
   audited: AuditChange[];

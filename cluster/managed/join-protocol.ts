@@ -8,7 +8,7 @@ import type { IncomingMessage } from 'node:http';
 import { createServer, request } from 'node:https';
 import type { RequestOptions, Server } from 'node:https';
 import { connect } from 'node:net';
-
+import express from 'express';
 import type { Express, NextFunction, Request, Response } from 'express';
 import { describeError, HostError, monotonicClock, UserError } from '../../base/core/index.ts';
 import type { Log } from '../../base/core/index.ts';
@@ -72,7 +72,7 @@ export async function serveJoins(options: JoinServerOptions): Promise<Server> {
   };
   const server = createServer(
     { key: pair.key, cert: pair.certificate, ...limits, ...SMALL },
-    await joinHandler(options),
+    joinHandler(options),
   );
   server.maxConnections = MAX_CONNECTIONS;
   server.listen(port);
@@ -81,9 +81,7 @@ export async function serveJoins(options: JoinServerOptions): Promise<Server> {
   return server;
 }
 
-async function joinHandler(options: JoinServerOptions): Promise<Express> {
-  const { authority, admit, check, extend, isRevoked, log } = options;
-  const { default: express } = await import('express'); // 3 MB, which a single host does not need
+function joinHandler({ authority, admit, check, extend, isRevoked, log }: JoinServerOptions): Express {
   const app = express().disable('x-powered-by');
   app.get('/authority', (_request, response) => void response.type('text').send(authority));
   app.get('/revoked/:serial', async (request, response) => {
