@@ -76,7 +76,13 @@ export class Authority {
   #roots: { host: string; upstream: string; version?: string } = { host: '', upstream: '' };
   /** The files for containers, and what they were made of. `images` are those whose bundles are written. */
   #trust:
-    | { roots: string; own: string; files: Record<string, string | Buffer>; images: Set<string> }
+    | {
+        roots: string;
+        own: string;
+        files: Record<string, string | Buffer>;
+        images: Set<string>;
+        version?: string;
+      }
     | undefined;
 
   private constructor(options: AuthorityOptions) {
@@ -226,8 +232,7 @@ export class Authority {
           writeMountedFile(join(folder, id, name), content);
         this.#trust.images.add(id);
       }
-      for (const [name, content] of Object.entries(this.#trust.files))
-        writeMountedFile(join(folder, name), content);
+      this.#trust.version = writeChanged(folder, this.#trust);
     } catch (cause) {
       throw new HostError('AUTHORITY_FAILED', `cannot write the certificates in ${folder}`, { cause });
     }
@@ -255,6 +260,17 @@ export class Authority {
 /** Returns the folder that containers mount, as a path of the host. The managed plugin has the host's /run in /host. */
 export function trustFolderPath({ runDir }: { runDir: string }): string {
   return join(runDir, BUNDLE_FOLDER).replace(/^\/host(?=\/run\/)/, '');
+}
+
+/** Writes files unless they still have `version`, because comparing their contents takes much longer. Returns their version. */
+function writeChanged(
+  folder: string,
+  { files, version }: { files: Record<string, string | Buffer>; version?: string },
+): string {
+  const paths = [folder, ...Object.keys(files).map((name) => `${folder}/${name}`)];
+  if (filesVersion(paths) === version) return version;
+  for (const [name, content] of Object.entries(files)) writeMountedFile(join(folder, name), content);
+  return filesVersion(paths);
 }
 
 const { O_CREAT, O_NOFOLLOW, O_NONBLOCK, O_RDWR } = constants;
