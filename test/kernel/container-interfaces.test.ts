@@ -11,7 +11,8 @@ test('forgets former neighbours of a container, and skips one that is ending', a
   await using sandbox = await Sandbox.open();
   const inside = (script: string): string =>
     execFileSync('nsenter', [`--net=${sandbox.namespace}`, 'sh', '-ec', script], { encoding: 'utf8' });
-  inside(`ip link add eth0 up type veth peer eth1
+  // without a carrier, Linux would remove all neighbours within a second
+  inside(`ip link add eth0 type veth peer eth1; ip link set eth1 up; ip link set eth0 up
     for each in ${GATEWAY} ${FORMER}; do ip neigh add $each lladdr ${MAC} dev eth0 nud stale; done`);
   const endpoint: Partial<Endpoint> = { gatewayMac: MAC, gateways: [GATEWAY] };
   // a plain file, and one that is gone
