@@ -17,8 +17,8 @@ function findFunction(prototype: string): ((...args: number[]) => unknown) | und
 let trim: ReturnType<typeof findFunction>;
 
 /**
- * Gives each large block its own mapping: only its used pages are resident, and only until it is freed. Further threads
- * get no arena of their own, whose free pages nobody else could use.
+ * Gives each large block its own mapping: only its used pages are resident, and only until it is freed. All threads
+ * share one arena, so that each can reuse the pages that another has freed.
  */
 export function tuneAllocator(): void {
   const set = findFunction('int mallopt(int option, int value)');
