@@ -6,6 +6,7 @@ import { isIPv4 } from 'node:net';
 import ipaddr from 'ipaddr.js';
 import { Netmask } from 'netmask';
 import { UserError } from './errors.ts';
+import { remembering } from './remembering.ts';
 
 export type Family = 4 | 6;
 
@@ -19,22 +20,11 @@ export interface Cidr {
 
 const MAPPED = Buffer.from('00000000000000000000ffff', 'hex');
 const ZERO = Buffer.alloc(16);
+/** Periodic tasks parse the same few subnets and addresses of hosts again and again. */
 const MAX_REMEMBERED = 256;
 
-/** Keeps the latest results of a parser. Periodic tasks parse the same few subnets and addresses of hosts again and again. */
-function remembering<T>(parse: (text: string) => T): (text: string) => T {
-  const known = new Map<string, T>();
-  return (text) => {
-    let result = known.get(text);
-    if (result !== undefined) return result;
-    if (known.size >= MAX_REMEMBERED) known.clear();
-    known.set(text, (result = parse(text)));
-    return result;
-  };
-}
-
-const knownBytes = remembering((address) => ipaddr.parse(address).toByteArray());
-const knownCidr = remembering(parseNewCidr);
+const knownBytes = remembering((address: string) => ipaddr.parse(address).toByteArray(), MAX_REMEMBERED);
+const knownCidr = remembering(parseNewCidr, MAX_REMEMBERED);
 
 /**
  * Returns the canonical text of an address, or undefined if it is not valid. Rejects short, octal and hexadecimal forms

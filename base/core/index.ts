@@ -24,6 +24,7 @@ export * from './listeners.ts';
 export * from './log.ts';
 export * from './misspelt-label.ts';
 export * from './plugin-request.ts';
+export * from './remembering.ts';
 export * from './resolv-conf.ts';
 export * from './split-list.ts';
 export * from './subsystem.ts';

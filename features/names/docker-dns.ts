@@ -7,7 +7,7 @@
  * containers keep Docker's server, and weir gets copies of its answers.
  */
 import { statSync } from 'node:fs';
-import { monotonicClock, type Subsystem, type Task } from '../../base/core/index.ts';
+import { monotonicClock, remembering, type Subsystem, type Task } from '../../base/core/index.ts';
 import { DockerResolvers } from '../../network/datapath/index.ts';
 import type { Owner } from '../../network/datapath/index.ts';
 import { RESERVED } from '../../base/identity/index.ts';
@@ -94,8 +94,8 @@ class DockerDns {
     const clients = new Map<string, Client>();
     const inCluster = replicas.clients();
     // this runs several times while a container starts, and most containers share identity or network with others
-    const allowsDns = remembering((identity) => datapath.enforcement.allowsDns(identity));
-    const usesNames = remembering((group) => datapath.names.isUsedBy([group]));
+    const allowsDns = remembering((identity: number) => datapath.enforcement.allowsDns(identity));
+    const usesNames = remembering((group: number) => datapath.names.isUsedBy([group]));
     for (const { addresses, endpointId, owner } of datapath.endpoints.list()) {
       if (owner === undefined || owner.lacksResolver === true) continue;
       const [address = ''] = addresses;
@@ -176,11 +176,6 @@ class DockerDns {
     this.noteChange();
     return attempts > MAX_ATTEMPTS;
   }
-}
-
-function remembering(test: (key: number) => boolean): (key: number) => boolean {
-  const results = new Map<number, boolean>();
-  return (key) => results.get(key) ?? results.set(key, test(key)).get(key) === true;
 }
 
 /** A dockerd that was killed leaves the file of an ended container's namespace, without its mount. */
