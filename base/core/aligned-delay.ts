@@ -20,36 +20,37 @@ export function alignedDelay(delayMs: number, now = monotonicClock.now() - START
 }
 
 interface Tick {
-  /** Time since `START`. */
-  end: number;
   timer: NodeJS.Timeout;
   callbacks: Set<() => void>;
 }
 
-/** Gives equal delays that end together one timer. A timer costs more than most checks that find nothing to do. */
+/** Gives delays that end together one timer. A timer costs more than most checks that find nothing to do. */
 export class SharedTimers {
-  /** The latest tick of each delay. */
+  /** By their end, as time since `START`. */
   readonly #ticks = new Map<number, Tick>();
 
   /** Calls `callback` after `alignedDelay(delayMs)`, unless the returned function is called before. It must not throw. */
   after(delayMs: number, callback: () => void): () => void {
     const now = monotonicClock.now() - START;
     const end = now + alignedDelay(delayMs, now);
-    const known = this.#ticks.get(delayMs);
-    const tick = known?.end === end && known.callbacks.size > 0 ? known : startTick(end, end - now);
-    this.#ticks.set(delayMs, tick);
+    const tick = this.#ticks.get(end) ?? this.#start(end, end - now);
     tick.callbacks.add(callback);
     return () => {
-      if (tick.callbacks.delete(callback) && tick.callbacks.size === 0) clearTimeout(tick.timer);
+      if (!tick.callbacks.delete(callback) || tick.callbacks.size > 0 || this.#ticks.get(end) !== tick)
+        return;
+      clearTimeout(tick.timer);
+      this.#ticks.delete(end);
     };
   }
-}
 
-function startTick(end: number, delayMs: number): Tick {
-  const callbacks = new Set<() => void>();
-  const timer = setTimeout(() => {
-    for (const callback of callbacks) callback();
-    callbacks.clear();
-  }, delayMs);
-  return { end, timer, callbacks };
+  #start(end: number, delayMs: number): Tick {
+    const callbacks = new Set<() => void>();
+    const timer = setTimeout(() => {
+      this.#ticks.delete(end);
+      for (const callback of callbacks) callback();
+    }, delayMs);
+    const tick = { timer, callbacks };
+    this.#ticks.set(end, tick);
+    return tick;
+  }
 }

@@ -166,3 +166,38 @@ test('a task that has ended is reported when it fails after it was woken', async
   await supervisor.stop();
   assert.deepEqual(supervisor.failing, []);
 });
+
+test('a task with the same inputs runs every tenth time, and after a change, a failure or a call of wake', async (context) => {
+  const { supervisor, pass } = setUp(context);
+  const state: { inputs: number[] | undefined; fails: boolean } = { inputs: [1], fails: false };
+  let runs = 0;
+  const run = (): void => {
+    runs++;
+    if (state.fails) throw new Error('no answer');
+  };
+  const task = supervisor.start({
+    name: 'count',
+    everyMs: 100,
+    maxRetryMs: 100,
+    inputs: () => state.inputs,
+    run,
+  });
+  const runsIn = async (periods: number): Promise<number> => {
+    runs = 0;
+    for (let period = 0; period < periods; period++) await pass(100);
+    return runs;
+  };
+  assert.equal(await runsIn(30), 3);
+  state.inputs = [2];
+  assert.equal(await runsIn(3), 1);
+  task.wake();
+  assert.equal(await runsIn(3), 1);
+  state.inputs = undefined;
+  assert.equal(await runsIn(3), 3);
+  [state.inputs, state.fails] = [[2], true];
+  assert.equal(await runsIn(3), 3);
+  assert.equal(supervisor.failing.length, 1);
+  state.fails = false;
+  assert.equal(await runsIn(3), 1);
+  await task.stop();
+});

@@ -8,6 +8,8 @@ import type { Log } from './log.ts';
 
 const FIRST_RETRY_MS = 100;
 const MAX_RETRY_MS = 60_000;
+/** Runs in a row that are left out for the same `inputs`. */
+const MAX_SKIPPED = 9;
 
 export interface TaskOptions {
   /** What the task does, for "cannot <name>": "collect unused identities". */
@@ -21,6 +23,12 @@ export interface TaskOptions {
    * woken. Default: the task ends after the first successful run.
    */
   everyMs?: number;
+  /**
+   * Returns what a run depends on, such as counters of changes, or undefined if the task has work in any case. While these
+   * are identical to those before the last successful run, only every tenth run takes place, and those after `wake`. Needs
+   * `everyMs`.
+   */
+  inputs?: () => readonly unknown[] | undefined;
   /** Longest delay between retries, which start at 100 ms and double each time. Default: one minute. */
   maxRetryMs?: number;
   /** Whether traffic or policy depends on the task. If it keeps failing, the status is a failure, not a warning. */
@@ -94,6 +102,8 @@ class SupervisedTask implements Task {
   /** The delay that has led to the current run, as the task wanted it. */
   #period: number | undefined;
   #failure: FailingTask | undefined;
+  /** The inputs before the last run, and the runs that were left out since. */
+  #last: { inputs: readonly unknown[]; skipped: number } | undefined;
 
   constructor(options: TaskOptions, log: Log, active: Set<SupervisedTask>, timers: SharedTimers) {
     this.#options = options;
@@ -109,7 +119,7 @@ class SupervisedTask implements Task {
   }
 
   wake(): void {
-    [this.#isWoken, this.#period] = [true, undefined];
+    [this.#isWoken, this.#period, this.#last] = [true, undefined, undefined];
     if (this.#running === undefined) this.#schedule(0);
   }
 
@@ -134,9 +144,12 @@ class SupervisedTask implements Task {
 
   /** Most runs find nothing to do and return at once. They need no promise, which would cost more than they do. */
   #run(): void {
+    this.#cancel = undefined;
     this.#isWoken = false;
     try {
-      const result = this.#options.run(this.#stopping.signal, () => this.#recover());
+      const result = this.#isSkipped()
+        ? undefined
+        : this.#options.run(this.#stopping.signal, () => this.#recover());
       if (result instanceof Promise)
         this.#running = result.then(
           (delayMs) => this.#succeed(delayMs),
@@ -148,6 +161,16 @@ class SupervisedTask implements Task {
     }
   }
 
+  #isSkipped(): boolean {
+    const inputs = this.#options.inputs?.();
+    const last = this.#last;
+    const isSame =
+      last?.inputs.length === inputs?.length && last?.inputs.every((each, at) => each === inputs?.[at]);
+    if (last !== undefined && isSame === true && last.skipped++ < MAX_SKIPPED) return true;
+    this.#last = inputs && { inputs, skipped: 0 };
+    return false;
+  }
+
   #succeed(wanted: number | void): void {
     const next = wanted ?? this.#options.everyMs;
     this.#recover();
@@ -157,6 +180,7 @@ class SupervisedTask implements Task {
   }
 
   #fail(error: unknown): void {
+    this.#last = undefined;
     this.#continue(this.#stopping.signal.aborted ? undefined : this.#retry(describeError(error)));
   }
 
