@@ -60,6 +60,11 @@ export interface Store {
    * resync. With it, the watch starts with the changes after that revision, or a resync if they are too old.
    */
   watch(prefix: string, onEvent: (event: WatchEvent) => void, fromRevision?: number): Watch;
+  /**
+   * Whether a remote store is known to answer: its watches are connected, and the last request has not failed. That costs no
+   * request, but a store that falls silent is noticed only after up to eight seconds.
+   */
+  readonly isConnected?: boolean;
   /** Retries a write if the last one failed, and rejects if it fails again. */
   probe(): Promise<void>;
   /** Waits for pending writes and closes the store. Later calls reject. */

@@ -141,3 +141,33 @@ for (const [condition, names, role, expected] of [
     await members.update();
     assert.deepEqual(calls, expected);
   });
+
+test('complete members are listed at every fifth check, and at each one while a host changes or is missing', async () => {
+  const membership = { node: 'd', address: 'd', urls: [] };
+  const calls = { lists: 0, starts: 0 };
+  const nodes = {
+    changes: 0,
+    list: () => ['a', 'b', 'c', 'd'].map((name) => ({ name, address: name })),
+    isPresent: (_: string): boolean => true,
+    isLost: () => false,
+  };
+  const members = new ClusterMembers({
+    managed: {
+      ...{ membership, start: async () => void calls.starts++, setUrls: async () => {} },
+      peerUrl: ({ address }: Membership) => `https://${address}:2480`,
+    },
+    etcd: { list: async () => (calls.lists++, ['a', 'b', 'c'].map((name) => memberAt(name, name))) },
+    ...{ nodes, turn, urls: [], log: silentLog, address: () => 'd', restart: () => {} },
+  } as unknown as ClusterMembersOptions);
+  const check = async (times: number): Promise<typeof calls> => {
+    calls.lists = calls.starts = 0;
+    for (let time = 0; time < times; time++) await members.check();
+    return calls;
+  };
+  assert.deepEqual(await check(7), { lists: 2, starts: 7 });
+  nodes.changes++;
+  assert.deepEqual(await check(2), { lists: 1, starts: 2 });
+  nodes.changes++;
+  nodes.isPresent = (name) => name !== 'b';
+  assert.deepEqual(await check(3), { lists: 3, starts: 3 });
+});

@@ -47,6 +47,8 @@ const ANNOUNCE_MS = 4_000;
 const [MAX_STARTS, LEARN_MS] = [3, 60_000];
 /** Time until a host that has given up tries again. */
 const PAUSE_MS = 300_000;
+/** Calls of `check` in a row that do not ask etcd. */
+const MAX_SKIPPED = 4;
 
 function works(state: { role: string } | undefined): boolean {
   return state?.role === 'leader' || state?.role === 'follower';
@@ -64,6 +66,10 @@ export class ClusterMembers {
   #failed: { reason: string; until: number } | undefined;
   /** Version of the member of this host at the last check. */
   #running: string | undefined;
+  /** Whether another etcd is installed than that. */
+  #isOutdated = false;
+  /** What the last update has depended on, if it has left nothing to do. */
+  #settled: { inputs: string; skipped: number } | undefined;
   /** The members at the last update that etcd has answered. */
   known: readonly EtcdMember[] = [];
   /** Why this host cannot become a member, while the cluster needs one. */
@@ -73,6 +79,29 @@ export class ClusterMembers {
 
   constructor(options: ClusterMembersOptions) {
     this.#options = options;
+  }
+
+  /** Like `update`. While the members are complete and no host changes, only every fifth call asks etcd. */
+  async check(): Promise<void> {
+    const { managed, nodes, address } = this.#options;
+    const inputs = JSON.stringify([nodes.changes, address(), managed.membership, managed.failure]);
+    const settled = this.#settled;
+    if (settled?.inputs === inputs && settled.skipped++ < MAX_SKIPPED && !managed.isLeaving)
+      return this.#keepRunning();
+    this.#settled = undefined;
+    await this.update();
+    if (this.#isSettled()) this.#settled = { inputs, skipped: 0 };
+  }
+
+  #isSettled(): boolean {
+    const { managed, nodes } = this.#options;
+    const wanted = nodes.list().length >= WANTED ? WANTED : 1;
+    return (
+      this.known.length === wanted &&
+      this.known.every(({ name, isLearner }) => !isLearner && nodes.isPresent(name)) &&
+      (managed.failure ?? this.#movedSince) === undefined &&
+      !this.#isOutdated
+    );
   }
 
   /** Makes the next change, if one is needed. Rejects if etcd does not answer. */
@@ -142,7 +171,7 @@ export class ClusterMembers {
   /** Restarts the member of this host if another etcd was installed, while all others work. */
   async #upgrade(members: readonly EtcdMember[], own: EtcdMember | undefined): Promise<void> {
     const { etcd, managed, turn, log } = this.#options;
-    this.problem = undefined;
+    [this.problem, this.#isOutdated] = [undefined, false];
     if (own === undefined || own.isLearner) return turn.release();
     const installed = await installedVersion();
     if (installed === undefined || installed === this.#running) return turn.release();
@@ -152,6 +181,7 @@ export class ClusterMembers {
     const running = states[members.indexOf(own)]?.version;
     this.#running = running;
     if (running === undefined || running === installed) return;
+    this.#isOutdated = true;
     const problem = versionProblem(
       installed,
       states.flatMap((state) => state?.version ?? []),

@@ -59,7 +59,7 @@ class Host {
 
   #through(shared: Store): Store {
     return new Proxy(shared, {
-      get: (store, method: keyof Store) => {
+      get: (store, method: Exclude<keyof Store, 'isConnected'>) => {
         if (method === 'watch' || !this.names.includes('cut')) return store[method].bind(store);
         return () => Promise.reject(new HostError('STORE_UNREACHABLE', 'no answer'));
       },

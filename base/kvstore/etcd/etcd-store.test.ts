@@ -100,6 +100,18 @@ test('a watch loses nothing when connections break or the server is killed', asy
   await Promise.all([reader.close(), writer.close()]);
 });
 
+test('a store is connected only while it has a watch that etcd serves', async () => {
+  const store = open();
+  assert.equal(store.isConnected, false);
+  follow(store);
+  await until('the watch is accepted', () => store.isConnected === true);
+  await server.kill();
+  await until('the watch has ended', () => store.isConnected === false);
+  await server.run();
+  await until('the watch continues', () => store.isConnected === true);
+  await store.close();
+});
+
 test('a watch lists all entries again if etcd has compacted the events that it missed', async () => {
   const [reader, writer] = [open('/compacted/'), open('/compacted/')];
   const seen = follow(reader);

@@ -241,6 +241,10 @@ export class EtcdStore implements Store {
     return watch;
   }
 
+  get isConnected(): boolean {
+    return !this.#recovery.isWaiting && [...this.#watches].some((watch) => watch.isConnected);
+  }
+
   async probe(): Promise<void> {
     await this.get('probe');
   }

@@ -19,6 +19,10 @@ export class Recovery {
     this.#probe = probe;
   }
 
+  get isWaiting(): boolean {
+    return this.#reason !== undefined;
+  }
+
   /** Resolves when etcd answers. Rejects with the reason of the last failure on timeout. */
   async wait(timeoutMs: number): Promise<void> {
     if (this.#reason === undefined) return;

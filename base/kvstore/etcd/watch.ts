@@ -26,6 +26,8 @@ export interface EtcdWatchOptions {
 }
 
 export class EtcdWatch implements Watch {
+  /** Whether etcd has accepted it, and the stream has not ended since. */
+  isConnected = false;
   readonly #options: EtcdWatchOptions;
   #watcher: Watcher | undefined;
   /** The last delivered revision; undefined if all entries have to be listed. */
@@ -88,6 +90,7 @@ export class EtcdWatch implements Watch {
     this.#watcher = watcher;
     this.#attempts++;
     watcher
+      .on('connected', () => (this.isConnected ||= this.#watcher === watcher))
       .on('put', (kv) => {
         const entry = decodeEntry(kv);
         this.#deliver({ type: 'put', entry }, entry.revision);
@@ -133,6 +136,7 @@ export class EtcdWatch implements Watch {
   }
 
   #stop(): void {
+    this.isConnected = false;
     const watcher = this.#watcher;
     this.#watcher = undefined;
     watcher?.removeAllListeners('put').removeAllListeners('delete').removeAllListeners('disconnected');

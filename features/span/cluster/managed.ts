@@ -168,7 +168,7 @@ async function openMembers(
     openAt: (others) => openEtcdMembership({ ...access, urls: others }),
   });
   const update = async (): Promise<number> => {
-    await members.update();
+    await members.check();
     return Math.max(UPDATE_MS, UPDATE_PAUSE_MS * nodes.list().length);
   };
   const tasks = backgroundTasks(supervisor, [
@@ -193,6 +193,7 @@ async function requirePorts(parts: Sources, { known }: ClusterMembers): Promise<
       () => true,
       () => false,
     );
+  if (!isMember && cluster!.store.isConnected === true) return;
   if (!isMember && (await Promise.race([answers(), sleep(ANSWER_MS, false, { ref: false })]))) return;
   const urls = isMember && known.length > 0 ? known.map(({ peerUrl }) => peerUrl) : membership.urls;
   const targets = urls
@@ -236,6 +237,7 @@ export function openCertificates(
     if (await renewExpired(managed, others())) restart();
   };
   const checkEviction = async (): Promise<void> => {
+    if (store.isConnected === true) return;
     const isConnected = await store.probe().then(
       () => true,
       () => false,
