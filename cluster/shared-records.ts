@@ -58,6 +58,8 @@ export class SharedRecords<T> {
   /** Revision of the last change that this host has followed. */
   #followed = 0;
   readonly #changes = new Changes();
+  /** Counts the changes of all hosts' records. */
+  changes = 0;
 
   constructor(options: RecordsOptions<T>) {
     this.#options = options;
@@ -82,6 +84,11 @@ export class SharedRecords<T> {
   /** Whether this process has received the records of the shared store. */
   get isFollowed(): boolean {
     return this.#followed > 0;
+  }
+
+  /** Whether a host sends its records itself, so that `review` has work. */
+  get isReceiving(): boolean {
+    return this.#received.size > 0;
   }
 
   /** Starts to watch the records. */
@@ -195,6 +202,7 @@ export class SharedRecords<T> {
   /** Allows `publish` again, after this host could not leave the cluster. */
   resume(): void {
     this.#isWithdrawn = false;
+    this.changes++;
   }
 
   close(): void {
@@ -207,6 +215,7 @@ export class SharedRecords<T> {
   }
 
   #follow(event: WatchEvent): void {
+    this.changes++;
     const changed =
       event.type === 'resync'
         ? undefined

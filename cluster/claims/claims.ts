@@ -28,11 +28,13 @@ export class Claims {
   readonly #options: ClaimsOptions;
   /** Parts of this host, by range. */
   readonly #own = new Map<string, string[]>();
-  readonly #changes = new KeyedLock();
+  readonly #lock = new KeyedLock();
   /** Whether `confirm` has succeeded. Until then, the parts may be from an old disk, and belong to other hosts. */
   isConfirmed = false;
   /** Number of shared ranges that `confirm` has removed, because other hosts have them with another value. */
   lostShares = 0;
+  /** Counts the operations that may have changed the parts or `isConfirmed`. */
+  changes = 0;
   #isLeaving = false;
 
   constructor(options: ClaimsOptions) {
@@ -226,7 +228,7 @@ export class Claims {
 
   /** Runs one change after the other, because each depends on the result of the previous one. */
   #change<T>(task: () => Promise<T>): Promise<T> {
-    return this.#changes.run('', task);
+    return this.#lock.run('', () => task().finally(() => this.changes++));
   }
 
   #create(range: string, part: string): Promise<boolean> {

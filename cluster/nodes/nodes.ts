@@ -57,6 +57,8 @@ export class Nodes {
   #watch: Watch | undefined;
   /** Called when hosts may have appeared or disappeared. */
   readonly onPresence = new Listeners();
+  /** Counts the changes of all hosts' entries. */
+  changes = 0;
 
   constructor(options: NodesOptions) {
     this.#options = options;
@@ -184,6 +186,7 @@ export class Nodes {
   }
 
   #follow(event: WatchEvent): void {
+    this.changes++;
     const count = this.#others.size;
     if (event.type === 'put') this.#set(event.entry);
     else if (event.type === 'delete') this.#remove(nameInKey(event.key));

@@ -79,6 +79,18 @@ export class ClusterHosts {
     await this.#records.keepCopy();
   }
 
+  /** Returns what `publish` depends on. */
+  inputs(): unknown[] {
+    const { uplinks, hosts } = this.#options.datapath;
+    return [
+      this.#records.changes,
+      uplinks.refreshes,
+      JSON.stringify(hosts.ownEncryption),
+      this.ownMesh,
+      this.channel,
+    ];
+  }
+
   /** Removes this host from the records. Does not publish it afterwards, until `resume`. */
   withdraw(): Promise<void> {
     return this.#records.withdraw();

@@ -41,6 +41,12 @@ class Sender {
     this.#hosts = hosts;
   }
 
+  /** Whether all hosts have this host's containers from the shared store. */
+  get isIdle(): boolean {
+    if (this.#containers.isUnpublished || this.#sent.size + this.failures.size > 0) return false;
+    return ![...this.#hosts.peers.keys()].some((node) => this.#isBehind(node));
+  }
+
   /** Sends the present state to the hosts that do not have it. Never rejects. */
   async send({ retries }: { retries: boolean }): Promise<void> {
     const { isUnpublished: isCutOff } = this.#containers;
@@ -113,7 +119,12 @@ export function openOutageExchange(options: Options): Subsystem {
   containers.beforeStart.push(() => sender?.send({ retries: false }));
   const tasks = backgroundTasks(supervisor, [
     { name: 'receive containers from other hosts', run: listen },
-    { name: 'send containers to other hosts', everyMs: SEND_MS, maxRetryMs: SEND_MS, run: send },
+    {
+      name: 'send containers to other hosts',
+      everyMs: SEND_MS,
+      maxRetryMs: SEND_MS,
+      run: () => (sender?.isIdle === false ? send() : undefined),
+    },
   ]);
   const close = async (): Promise<void> => {
     await tasks.close();

@@ -51,6 +51,8 @@ export class ServiceRegistry {
   readonly onNewBackends = new Listeners<[containerIds: readonly string[]], Promise<void>>();
   /** Called after a definition or the state of a container of this host has changed. */
   readonly onChange = new Listeners();
+  /** Counts the containers that have joined or left. */
+  memberChanges = 0;
   /** The backends and services of other clusters. */
   readonly peers: PeerServices;
   readonly #options: RegistryOptions;
@@ -153,6 +155,7 @@ export class ServiceRegistry {
       const isRestart = others.some(({ networkId }) => networkId === member.networkId);
       const isStart = before === undefined && (others.length === 0 || isRestart);
       this.#declared.add(member);
+      this.memberChanges++;
       if (!this.#isOpen) return; // `open` writes all services at once
       const services = this.#declared.servicesOf(member);
       if ((isStart || !isBackend) && services.length > 0) this.#states.set(member.containerId, 'starting');
@@ -174,6 +177,7 @@ export class ServiceRegistry {
       if (member === undefined) return;
       const services = this.#declared.servicesOf(member);
       this.#remove(member);
+      this.memberChanges++;
       for (const service of services) this.#writer.update(service);
       await this.#store.setPorts(services);
       await this.#removals.ended();

@@ -18,7 +18,8 @@ test('a task that waits for a lost etcd does not keep the others running when th
   const store = { get: async () => undefined, list: async () => [], watch: () => ({ close: () => {} }) };
   const event = { add: () => () => {} };
   const parts = sketchOf<Environment & Parameters<typeof openClusterSync>[1]>({
-    ...{ config: { nodeName: 'host1' }, log: silentLog, supervisor: { start }, store, docker: {}, hosts: {} },
+    ...{ config: { nodeName: 'host1' }, log: silentLog, supervisor: { start }, store, docker: {} },
+    hosts: { health: { onChange: event } },
     cluster: { store, nodes: { open: () => {} }, confirmations: { onReport: event, report: () => {} } },
     containers: { beforeStart: [] },
     managed: {},

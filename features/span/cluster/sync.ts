@@ -77,7 +77,8 @@ export function openClusterSync(environment: Environment, parts: Sources): Subsy
   }
   const { nodes, store } = cluster;
   const span = { ...parts, ...spanOptions(environment, parts, cluster), containers };
-  const definitions = openDefinitions({ ...span, claimants: parts.networkUsers });
+  const changes = countChanges(parts, cluster);
+  const definitions = openDefinitions({ ...span, changes, claimants: parts.networkUsers });
   const problems = (): string[] => [
     ...definitions.problems(),
     ...containers.announcements.problems,
@@ -85,7 +86,7 @@ export function openClusterSync(environment: Environment, parts: Sources): Subsy
     ...nodes.obstacles(),
     ...[managed.members()?.problem ?? []].flat(),
   ];
-  const tasks = backgroundTasks(environment.supervisor, syncTasks(parts, cluster));
+  const tasks = backgroundTasks(environment.supervisor, syncTasks(parts, cluster, changes));
   const onEvicted = evictionHandler(environment, parts, cluster);
   const managed = openManagedCluster(environment, parts, { cluster, onEvicted });
   let eviction: Watch | undefined;
@@ -110,7 +111,7 @@ export function openClusterSync(environment: Environment, parts: Sources): Subsy
       eviction = followEviction(environment, store, onEvicted);
       await managed.serve();
       publishing = [
-        startPublishing(environment, parts, () => managed.members()?.obstacle),
+        startPublishing(environment, parts, { changes, obstacleOf: () => managed.members()?.obstacle }),
         startConfirming(environment, cluster, parts),
       ];
       await definitions.serve();
@@ -126,6 +127,22 @@ export function openClusterSync(environment: Environment, parts: Sources): Subsy
   };
 }
 
+/** Returns a function whose result grows with each change of this host, and with those that it learns of the others. */
+function countChanges(parts: Sources, { nodes, claims }: Cluster): () => number {
+  const { datapath, networks, services, containers, hosts } = parts;
+  let events = 0;
+  for (const event of [networks.onChange, services.onChange, hosts!.health.onChange])
+    event.add(() => void events++);
+  return () =>
+    events +
+    datapath.uplinks.refreshes +
+    datapath.endpoints.changes +
+    services.memberChanges +
+    nodes.changes +
+    claims.changes +
+    containers!.changes;
+}
+
 function etcdOperator({ membership }: ManagedCluster): EtcdOperator {
   if (membership === undefined) return 'user';
   return membership.etcd === undefined ? 'other hosts' : 'this host';
@@ -135,7 +152,7 @@ function etcdOperator({ membership }: ManagedCluster): EtcdOperator {
 function startPublishing(
   { supervisor }: Environment,
   parts: Sources,
-  obstacleOf: () => string | undefined,
+  { changes, obstacleOf }: { changes: () => number; obstacleOf: () => string | undefined },
 ): Task {
   const run = (): Promise<void> => {
     const obstacle = obstacleOf();
@@ -146,6 +163,7 @@ function startPublishing(
   };
   const task = supervisor.start({
     name: 'publish this host in the cluster',
+    inputs: () => [changes(), obstacleOf()],
     run,
     everyMs: PUBLISH_MS,
     maxRetryMs: MAX_RETRY_MS,
@@ -165,12 +183,7 @@ function startConfirming(
     await nodes.requireUnique(addressOfNode(parts));
     await confirmations.publish(signal);
   };
-  const task = supervisor.start({
-    name: 'confirm changes of the cluster',
-    run,
-    everyMs: PUBLISH_MS,
-    maxRetryMs: MAX_RETRY_MS,
-  });
+  const task = supervisor.start({ name: 'confirm changes of the cluster', run, maxRetryMs: MAX_RETRY_MS });
   confirmations.onReport.add(() => task.wake());
   const report = (): void => confirmations.report({ policy: policy.revision });
   policy.onChange.add(report);
@@ -179,7 +192,7 @@ function startConfirming(
 }
 
 /** Returns the tasks that keep this host and the shared store in step. */
-function syncTasks(parts: Sources, { nodes }: Cluster): TaskOptions[] {
+function syncTasks(parts: Sources, { nodes }: Cluster, changes: () => number): TaskOptions[] {
   const { policy } = parts;
   const [containers, hosts] = [parts.containers!, parts.hosts!];
   const retry = { everyMs: PUBLISH_MS, maxRetryMs: MAX_RETRY_MS };
@@ -189,11 +202,28 @@ function syncTasks(parts: Sources, { nodes }: Cluster): TaskOptions[] {
     await nodes.requireUnique(addressOfNode(parts));
     await hosts.publish();
   };
+  // the backends of a host without an agent end after some time
+  const isAnyAbsent = (): boolean => [...hosts.peers.keys()].some((name) => !nodes.isPresent(name));
   return [
-    { ...retry, name: 'publish the addresses of this host', run: publishAddresses },
-    { ...retry, name: 'publish containers in the cluster', run: () => containers.keepPublished() },
+    {
+      ...retry,
+      name: 'publish the addresses of this host',
+      inputs: () => [nodes.changes, ...hosts.inputs()],
+      run: publishAddresses,
+    },
+    {
+      ...retry,
+      name: 'publish containers in the cluster',
+      inputs: () => (containers.isPending ? undefined : [changes()]),
+      run: () => containers.keepPublished(),
+    },
     { ...retry, ...vital, name: 'connect containers of other hosts', run: () => containers.retry() },
-    { ...retry, name: 'update the backends on other hosts', run: () => containers.retryBackends() },
+    {
+      ...retry,
+      name: 'update the backends on other hosts',
+      inputs: () => (isAnyAbsent() ? undefined : [changes()]),
+      run: () => containers.retryBackends(),
+    },
     { ...repair, name: 'apply the policy of the cluster', run: () => policy.repair() },
     {
       ...repair,

@@ -41,6 +41,11 @@ export class Announcements {
     return this.#isStoreLate;
   }
 
+  /** Whether `review` has something to look for. */
+  get isAnyLate(): boolean {
+    return this.#isStoreLate || this.#late.size > 0;
+  }
+
   isLate(host: string): boolean {
     return this.#late.has(host);
   }
@@ -91,7 +96,7 @@ export class Announcements {
     const { publish, confirmations, hosts, log } = this.#options;
     if (this.#isStoreLate) await publish();
     this.#isStoreLate = false;
-    const present = hosts();
+    const present = this.#late.size > 0 ? hosts() : [];
     for (const host of this.#late.keys()) if (!present.includes(host)) this.#late.delete(host);
     if (this.#late.size === 0) return;
     const known = await confirmations.read();

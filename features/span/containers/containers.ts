@@ -176,6 +176,18 @@ export class ClusterContainers {
     }
   }
 
+  /** Counts the changes of all hosts' records. */
+  get changes(): number {
+    return this.#records.changes;
+  }
+
+  /** Whether `keepPublished` has work even if nothing changes. */
+  get isPending(): boolean {
+    return (
+      this.#hasFailed || this.announcements.isAnyLate || this.#records.isReceiving || this.own.lacksAliases
+    );
+  }
+
   /** Whether the shared store may lack changes of this host's containers. */
   get isUnpublished(): boolean {
     return this.#hasFailed || this.announcements.isStoreLate;
@@ -270,6 +282,8 @@ export function catchingUp(isDone: () => boolean, log: Log): () => Promise<void>
 export class OwnContainers {
   readonly #options: ClusterContainersOptions;
   readonly #aliases = new WeakMap<Endpoint, string[] | undefined>();
+  /** Whether the last `records` had a container whose aliases are not known yet. */
+  lacksAliases = false;
 
   constructor(options: ClusterContainersOptions) {
     this.#options = options;
@@ -318,11 +332,23 @@ export class OwnContainers {
     return { mesh: names.filter((name) => labels.includes(networkLabel(name))) };
   }
 
+  #findAliases(
+    endpoint: Endpoint,
+    containerId: string,
+    network: { id: string; name: string },
+  ): string[] | undefined {
+    const aliases = this.#aliases.get(endpoint) ?? this.#options.aliasesOf(containerId, network);
+    this.#aliases.set(endpoint, aliases);
+    this.lacksAliases ||= aliases === undefined;
+    return aliases;
+  }
+
   /** Returns this host's containers by address. Omits those with an address or identity that it has not claimed. */
   records(): Map<string, SharedContainer> {
-    const { datapath, networks, address, aliasesOf, backendOf } = this.#options;
+    const { datapath, networks, address, backendOf } = this.#options;
     const host = address();
     const own = new Map<string, SharedContainer>();
+    this.lacksAliases = false;
     if (host === undefined) return own;
     const [claimed, blocks] = [this.#claimed(), this.#options.cluster.blocks];
     for (const endpoint of datapath.endpoints.list()) {
@@ -331,8 +357,7 @@ export class OwnContainers {
       if (network === undefined || owner === undefined || !this.isShared(networkId)) continue;
       const { containerName: name, identity, labels, containerId } = owner;
       if (!blocks.has(identity, labels)) continue;
-      const aliases = this.#aliases.get(endpoint) ?? aliasesOf(containerId, { id: networkId, name: network });
-      this.#aliases.set(endpoint, aliases);
+      const aliases = this.#findAliases(endpoint, containerId, { id: networkId, name: network });
       const record = {
         name,
         ...(aliases && { aliases }),

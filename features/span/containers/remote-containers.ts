@@ -60,6 +60,7 @@ export class RemoteContainers {
 
   /** Connects the containers that could not be connected. Throws an error if that fails again. */
   retry(): void {
+    if (this.#failed.size === 0) return;
     const groups = this.#groups();
     const failed = [...this.#failed];
     for (const address of failed) this.#connect(this.#keys.get(address) ?? '', groups);

@@ -18,6 +18,8 @@ interface Options extends SpanOptions {
   serviceCommands: ServiceCommands;
   networkSpecs: NetworkSpecs;
   claimants?: ConfiguredContainers;
+  /** Counts the changes of this host and of the cluster. */
+  changes: () => number;
 }
 
 export function openDefinitions(
@@ -26,14 +28,26 @@ export function openDefinitions(
   const { cluster, containers, networks, services, serviceCommands: commands } = options;
   const { store: shared } = cluster;
   const common = { shared, local: options.store, log: options.log };
-  const sharedNetworks = openNetworks(options, (...removed) => sharedServices.remove(...removed));
+  const users = new NetworkUsers(cluster.claims, options.datapath, options.claimants);
+  const sharedNetworks = openNetworks(options, users, (...removed) => sharedServices.remove(...removed));
   const sharedServices: ClusterServices = new ClusterServices({
     ...common,
     services,
     commands,
     networks: () => sharedNetworks.list(),
   });
-  const kinds = Object.entries({ networks: sharedNetworks, services: sharedServices });
+  const kinds = [
+    ['networks', sharedNetworks, () => users.configured()],
+    [
+      'services',
+      sharedServices,
+      () =>
+        sharedNetworks
+          .list()
+          .map(({ id }) => id)
+          .join(),
+    ],
+  ] as const;
   const tasks = new Map<string, Task>();
   containers.beforeStart.push(() => sharedServices.compare());
   services.onChange.add(() => {
@@ -47,10 +61,14 @@ export function openDefinitions(
   return {
     problems: () => kinds.flatMap(([, { problems }]) => problems),
     serve: async () => {
-      for (const [kind, objects] of kinds) {
+      for (const [kind, objects, input] of kinds) {
         await objects.open(() => tasks.get(kind)?.wake());
         const name = `compare ${kind} with the cluster`;
-        tasks.set(kind, options.supervisor.start({ ...INTERVALS, name, run: () => objects.compare() }));
+        const inputs = () => (objects.problems.length > 0 ? undefined : [options.changes(), input()]);
+        tasks.set(
+          kind,
+          options.supervisor.start({ ...INTERVALS, name, inputs, run: () => objects.compare() }),
+        );
       }
     },
     close: async () => {
@@ -60,10 +78,13 @@ export function openDefinitions(
   };
 }
 
-function openNetworks(options: Options, onRemoved: ClusterNetworksOptions['onRemoved']): ClusterNetworks {
+function openNetworks(
+  options: Options,
+  users: NetworkUsers,
+  onRemoved: ClusterNetworksOptions['onRemoved'],
+): ClusterNetworks {
   const { cluster, containers, networks, identities, ipam, services, log } = options;
   const { slices, store: shared } = cluster;
-  const users = new NetworkUsers(cluster.claims, options.datapath, options.claimants);
   const sharedNetworks: ClusterNetworks = new ClusterNetworks({
     shared,
     local: options.store,

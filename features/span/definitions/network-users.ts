@@ -19,6 +19,8 @@ export class NetworkUsers {
   readonly #claims: Claims;
   readonly #datapath: Pick<Datapath, 'endpoints'>;
   readonly #containers: Pick<ConfiguredContainers, 'networks'> | undefined;
+  /** Whether the last `update` has had to read the files of containers, whose changes no event reports. */
+  #readsFiles = false;
 
   constructor(
     claims: Claims,
@@ -34,11 +36,17 @@ export class NetworkUsers {
     return isAmong(network, this.#containers?.networks());
   }
 
+  /** Returns what `update` depends on beside networks and endpoints, as text. */
+  configured(): string {
+    return this.#readsFiles ? [...(this.#containers?.networks() ?? [])].join() : '';
+  }
+
   /** Claims those of `networks` that this host uses, and releases all others. Rejects if a change cannot be stored. */
   async update(networks: readonly Network[]): Promise<void> {
     const active = new Set(this.#datapath.endpoints.list().map(({ networkId = '' }) => networkId));
     // only a network without endpoints needs a look at the files of all containers
-    const configured = networks.every(({ id }) => active.has(id)) ? active : this.#containers?.networks();
+    this.#readsFiles = !networks.every(({ id }) => active.has(id));
+    const configured = this.#readsFiles ? this.#containers?.networks() : active;
     if (configured === undefined) return;
     const used = networks.filter((network) => isAmong(network, configured)).map(({ name }) => RANGE + name);
     for (const range of this.#claims.ranges(RANGE))

@@ -57,6 +57,8 @@ const CHECK_MS = 1_000;
 /** Interval while handshakes are expected. */
 const SOON_MS = 200;
 const IDLE_MS = 5_000;
+/** Without encryption, there is no device that could break. */
+const OFF_MS = 60_000;
 
 export class Encryption implements Subsystem {
   readonly setting: SharedSetting;
@@ -93,7 +95,12 @@ export class Encryption implements Subsystem {
       isVital: true,
       run: () => this.#apply(),
     });
-    const advance = supervisor.start({ ...every, name: 'change the encryption', run: () => this.#advance() });
+    const advance = supervisor.start({
+      ...every,
+      name: 'change the encryption',
+      inputs: () => [this.setting.current, this.setting.isLost, datapath.hosts.ownEncryption?.completed],
+      run: () => this.#advance(),
+    });
     this.#tasks = [apply, advance];
     for (const event of [this.setting.onChange, datapath.hosts.onChange, datapath.onLinkChange])
       event.add(() => apply.wake());
@@ -130,7 +137,8 @@ export class Encryption implements Subsystem {
     this.#awaited.update(setting, devices);
     this.#publish(setting, errors[0]);
     if (errors.length > 0) return CHECK_MS;
-    return this.#awaited.isRecent ? SOON_MS : IDLE_MS;
+    if (this.#awaited.isRecent) return SOON_MS;
+    return setting.phase === 'off' ? OFF_MS : IDLE_MS;
   }
 
   /** Returns what has failed. Packets are dropped then, if the setting requires encryption. */

@@ -53,6 +53,11 @@ export class SharedSetting {
     this.#watch?.close();
   }
 
+  /** Whether `repair` has work. */
+  get isLost(): boolean {
+    return this.#lost !== undefined;
+  }
+
   /** Writes the local copy, if it differs. */
   async keepCopy(setting: Setting): Promise<void> {
     if (setting === this.#copied) return;

@@ -9,6 +9,8 @@ import type { HostHealth } from './host-health.ts';
 /** Key of the unreachable hosts in the local store, so that they get no traffic after a restart of this agent. */
 const UNREACHABLE = 'cluster/health/unreachable';
 const MAX_RETRY_MS = 1_000;
+/** Time between two looks for other hosts while there is none. */
+const ALONE_MS = 1_000;
 
 export interface ProbingOptions {
   health: HostHealth;
@@ -66,7 +68,8 @@ export class Probing implements Subsystem {
   #probe(): number {
     const { health, transport } = this.#options;
     this.#follow();
-    return health.prober.round(transport);
+    const delayMs = health.prober.round(transport);
+    return health.prober.hosts.size > 0 ? delayMs : ALONE_MS;
   }
 
   #follow(unreachable?: readonly string[]): void {

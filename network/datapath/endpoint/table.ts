@@ -173,6 +173,8 @@ function endpointDevice({ hostInterface, ifindex }: Endpoint): { name: string; i
 export class EndpointTable {
   readonly #options: EndpointTableOptions;
   readonly #byKey = new Map<string, Endpoint>();
+  /** Counts the changes of endpoints and their owners. */
+  changes = 0;
   readonly #ids = new Set<number>();
   readonly #leaving = new Set<Promise<void>>();
   readonly #containers: ContainerNumbers;
@@ -221,6 +223,7 @@ export class EndpointTable {
     const endpoint = this.#byKey.get(key);
     if (endpoint === undefined) throw new BugError(`activate endpoint ${key}: it does not exist`);
     endpoint.owner = owner;
+    this.changes++;
     const changed = this.#rings.add(endpoint);
     this.#write(endpoint);
     for (const other of changed) if (other !== endpoint) this.#writeDevice(other);
@@ -292,6 +295,7 @@ export class EndpointTable {
     if (endpoint === undefined) return undefined;
     const { devices } = this.#options;
     this.#byKey.delete(key);
+    this.changes++;
     for (const other of this.#rings.remove(endpoint)) this.#writeDevice(other);
     this.#writeRings();
     this.#containers.release(key);
@@ -351,6 +355,7 @@ export class EndpointTable {
         mtu: pair.mtu,
       });
       this.#byKey.set(spec.key, endpoint);
+      this.changes++;
       // the programs drop packets of the device from the start, because it has no owner yet
       this.#write(endpoint);
       await devices.attach(endpointDevice(endpoint), endpoint.addresses);
@@ -374,6 +379,7 @@ export class EndpointTable {
     const present = this.#options.maps.device.get(link.index);
     this.#ids.add(spec.endpointId);
     this.#byKey.set(spec.key, endpoint);
+    this.changes++;
     const { addresses } = endpoint;
     const isSame = present?.ip4 === ofFamily(4, addresses) && present.ip6 === ofFamily(6, addresses);
     if (isSame) this.#containers.adopt(spec.key, present.endpoint.container);
