@@ -95,9 +95,9 @@ for (const node of hosts) {
     onFarewell: async () => {},
   });
   sessions.push(session);
-  let second = 0;
+
   // real hosts do not share a tick
-  setTimeout(() => setInterval(() => session.beat(++second), BEAT_MS), Math.random() * BEAT_MS);
+  setTimeout(() => setInterval(() => session.beat(), BEAT_MS), Math.random() * BEAT_MS);
 }
 await reach('linked');
 

@@ -7,8 +7,8 @@ import { type Beat, type Delivery, Session, type SessionOptions } from './sessio
 
 /** Two for each host, at the limit of hosts. */
 const MAX_LINKS = 2_048;
-/** With more links than this, their beats get rarer. */
-const BEATS_PER_SECOND = 8;
+/** Links for each second of the interval between their checks. */
+const LINKS_PER_SECOND = 8;
 const FAREWELL_MS = 2_000;
 /** Records after which further snapshots wait for the next beat. All links may ask at once. */
 const SERVED_PER_BEAT = 50_000;
@@ -18,7 +18,7 @@ const MAX_BUFFERED = 128 << 20;
 export interface FeedOptions extends Pick<SessionOptions, 'beat' | 'onFarewell'> {
   snapshot(): Change[];
   records: PeerRecords;
-  /** Whether probes show that a host or its agent is gone. A link with rare beats would show that much later. */
+  /** Whether probes show that a host or its agent is gone. A link without beats shows only the first, and later. */
   isSilent(node: string): boolean;
 }
 
@@ -36,10 +36,8 @@ export class Feed {
   /** Records in the snapshots since the last beat. */
   #served = 0;
   #linked: Set<string> | undefined;
-  /** Counts the calls of `beat`. */
-  #second = 0;
-  /** The sessions that a later call of `beat` has to look at, by its second. */
-  readonly #due = new Map<number, Set<Session>>();
+  /** The sessions that the next call of `beat` has to look at. */
+  #due = new Set<Session>();
   /** The last beat of this host as JSON, and the interval that it has wanted. */
   #last = { beat: '', seconds: 1 };
   /** The hosts whose links get the next beat in any case. */
@@ -84,8 +82,8 @@ export class Feed {
       },
     });
     this.#sessions.add(session);
-    this.#plan(session);
-    link.onTraffic.add(() => this.#plan(session));
+    this.#due.add(session);
+    link.onTraffic.add(() => void this.#due.add(session));
     void session.ended.then(() => this.#remove(session));
   }
 
@@ -97,16 +95,17 @@ export class Feed {
   beat(): void {
     this.#served = 0;
     const beat = JSON.stringify(this.#options.beat());
-    const seconds = Math.ceil(this.#sessions.size / BEATS_PER_SECOND);
+    // only the source gets beats
+    const seconds = Math.max(2, Math.ceil(this.#sessions.size / LINKS_PER_SECOND));
     const isNew = beat !== this.#last.beat;
-    const needsAll = isNew || seconds < this.#last.seconds || this.#greeted.size > 0;
-    const due = this.#due.get(++this.#second) ?? [];
-    this.#due.delete(this.#second);
+    const needsAll = isNew || seconds !== this.#last.seconds || this.#greeted.size > 0;
+    const due = this.#due;
+    this.#due = new Set();
     let buffered = 0;
     for (const session of needsAll ? this.#sessions : due) {
       if (!this.#sessions.has(session)) continue;
       const isUrgent = isNew || this.#greeted.has(session.other?.node);
-      this.#plan(session, session.beat(this.#second, session === this.#source ? 1 : seconds, isUrgent));
+      if (session.beat(session === this.#source ? 1 : seconds, isUrgent)) this.#due.add(session);
       buffered += session.buffered;
     }
     this.#last = { beat, seconds };
@@ -125,10 +124,6 @@ export class Feed {
   close(): void {
     this.#isClosed = true;
     for (const session of this.#sessions) session.close();
-  }
-
-  #plan(session: Session, second = this.#second + 1): void {
-    this.#due.set(second, (this.#due.get(second) ?? new Set<Session>()).add(session));
   }
 
   #closeFullest(): void {

@@ -5,6 +5,7 @@ import type { Socket } from 'node:net';
 import { connect, createServer } from 'node:tls';
 import type { Server, TLSSocket } from 'node:tls';
 import { Listeners } from '../../base/core/index.ts';
+import { keepAlive } from '../../base/kernel/index.ts';
 
 /** TLS 1.3 would also accept a server that has a certificate in place of the key. */
 const TLS = { ciphers: 'ECDHE-PSK-CHACHA20-POLY1305', maxVersion: 'TLSv1.2' } as const;
@@ -69,19 +70,26 @@ export class Link {
         for (const line of lines) yield JSON.parse(line);
       }
     } finally {
-      clearTimeout(this.#silence);
-      clearImmediate(this.#check);
+      this.#allowSilence();
     }
   }
 
   /** Replaces the `silenceMs` of `messages`, from now on. */
   limitSilence(silenceMs: number): void {
-    clearTimeout(this.#silence);
-    clearImmediate(this.#check);
+    this.#allowSilence();
     const end = (): void => void this.#socket.destroy(new Error('no answer'));
     // the timers of a stalled process run before it reads what has arrived
     const check = (): void => void (this.#check = setImmediate(() => (this.#check = setImmediate(end))));
     this.#silence = setTimeout(check, silenceMs).unref();
+  }
+
+  /**
+   * Allows silence, and lets the kernel end the connection if the other host acknowledges nothing for `timeoutMs`. That time
+   * starts again with the first message that is lost.
+   */
+  keepAlive(timeoutMs: number): void {
+    this.#allowSilence();
+    keepAlive(this.#socket, { idleMs: timeoutMs / 2, timeoutMs });
   }
 
   /** Closes the connection after the messages are sent. */
@@ -91,6 +99,12 @@ export class Link {
 
   close(): void {
     this.#socket.destroy();
+  }
+
+  #allowSilence(): void {
+    clearTimeout(this.#silence);
+    clearImmediate(this.#check);
+    this.#silence = undefined;
   }
 }
 

@@ -23,9 +23,15 @@ function linkPair(onMessage: () => void): [Link, Link] {
           sockets[other]?.push(chunk);
           done();
         },
+        destroy: (error, done) => {
+          sockets[other]?.destroy();
+          done(error);
+        },
       }),
   );
-  const links = sockets.map((socket) => Object.assign(socket, { setNoDelay: () => socket }));
+  const links = sockets.map((socket) =>
+    Object.assign(socket, { setNoDelay: () => socket, setKeepAlive: () => socket }),
+  );
   return links.map((socket) => new Link(socket as unknown as TLSSocket)) as [Link, Link];
 }
 
@@ -61,43 +67,56 @@ async function connect(context: TestContext, hosts: number) {
     }
     return (messages - before) / seconds;
   };
+  await nextTurn();
   await run(4);
   return { beat, own, others, silent, run };
 }
 
-test('links with 160 hosts carry as many messages at rest as those with 8, which beat each second', async (context) => {
-  const [small, large] = [await connect(context, 8), await connect(context, 160)];
-  assert.equal(await small.run(20), 2 * 8);
-  // the source of the records keeps its beats
-  assert.equal(await large.run(20), 2 * (159 / 20 + 1));
+test('at rest, only the link with the source carries beats, with 2 hosts as with 160', async (context) => {
+  const [small, large] = [await connect(context, 2), await connect(context, 160)];
+  assert.deepEqual([await small.run(20), await large.run(20)], [2, 2]);
 });
 
-test('at rest, a host looks at its links as often with 240 as with 80', async (context) => {
+test('at rest, a host looks only at the link with its source', async (context) => {
+  const { own } = await connect(context, 80);
   const beats = context.mock.method(Session.prototype, 'beat');
-  const countVisits = async (hosts: number): Promise<number> => {
-    const { own } = await connect(context, hosts);
-    beats.mock.resetCalls();
-    for (let second = 0; second < 30; second++) {
-      own.beat();
-      await nextTurn();
-    }
-    return beats.mock.callCount();
-  };
-  const [few, many] = [await countVisits(80), await countVisits(240)];
-  assert.ok(few > 0 && many <= 1.05 * few, `${few} and ${many}`);
+  for (let second = 0; second < 30; second++) {
+    own.beat();
+    await nextTurn();
+  }
+  assert.equal(beats.mock.callCount(), 30);
 });
 
-test('a link with rare beats gets one at once if this host or the other one has changed', async (context) => {
+test('the kernel checks both ends of the links without beats, less often if there are many', async (context) => {
+  const checks = context.mock.method(Link.prototype, 'keepAlive');
+  const timeouts = async (hosts: number): Promise<number[]> => {
+    checks.mock.resetCalls();
+    await connect(context, hosts);
+    return checks.mock.calls.map(({ arguments: [timeoutMs] }) => timeoutMs);
+  };
+  assert.deepEqual(await timeouts(3), Array<number>(2 * 2).fill(4_000));
+  assert.deepEqual(await timeouts(160), Array<number>(2 * 159).fill(20_000));
+});
+
+test('a link gets beats again when it becomes that with the source', async (context) => {
+  const { own, others, run } = await connect(context, 3);
+  others[0]?.close();
+  await run(4);
+  assert.equal(own.source?.node, 'host1');
+  assert.equal(await run(10), 2);
+});
+
+test('a link without beats gets one at once if this host or the other one has changed', async (context) => {
   const { beat, own, others, run } = await connect(context, 160);
   const usual = await run(1);
   own.greet('host9');
-  assert.equal(await run(1), usual + 2);
+  assert.equal(await run(1), usual + 1);
   beat.silentStore = ['192.0.2.9:2379'];
   await run(1);
   assert.ok(others.every(({ source }) => source?.silentStore !== undefined));
 });
 
-test('a source with rare beats gives way as soon as probes miss its host', async (context) => {
+test('a source without beats gives way as soon as probes miss its host', async (context) => {
   const { others, silent, run } = await connect(context, 24);
   const [last, [one, two]] = [others.at(-1)!, linkPair(() => {})];
   last.add(one);

@@ -1,11 +1,11 @@
 /**
  * What two agents of different clusters send on a link. It is the same in both directions, so either can have dialled.
  *
- * A `beat` has the sender's name and state, and in `everySeconds` the interval of beats that it wants. Both sides use the
- * longer one, or one second with a version that sends none. The side that wants the shorter one answers each beat of the
- * other, which so is woken for many links at once. After `subscribe`, the other side sends `begin`, all its records in
- * messages `changes`, `end`, and then each change until `unsubscribe`. `farewell` ends the connection of the clusters, and
- * is answered by `gone`.
+ * A `beat` has the sender's name and state, and in `everySeconds` the interval of checks that it wants. Both sides use the
+ * longer one, or one second with a version that sends none. At one second they repeat their beats. At more they send only
+ * changed ones, and TCP's keepalive checks the link, which wakes neither agent. After `subscribe`, the other side sends
+ * `begin`, all its records in messages `changes`, `end`, and then each change until `unsubscribe`. `farewell` ends the
+ * connection of the clusters, and is answered by `gone`.
  */
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { monotonicClock } from '../../base/core/index.ts';
@@ -14,6 +14,8 @@ import { messageFields } from './member.ts';
 import { type Change, isName } from './records.ts';
 
 export const BEAT_MS = 1_000;
+/** The shortest time without an answer after which a link ends. */
+const SILENCE_MS = 4_000;
 /** Of the interval that the other side wants. */
 const MAX_SECONDS = 256;
 /** Records in one message. With the largest ones, it stays below the limit of a link. */
@@ -75,10 +77,9 @@ export class Session {
   #servedAt = -Infinity;
   /** Snapshots that this side has asked for, and that have not begun. */
   #asked = 0;
-  /** The intervals of beats that both sides have asked for, in seconds. */
+  /** The intervals of checks that both sides have asked for, in seconds. */
   #wanted: { own: number; other: number | undefined } = { own: 1, other: undefined };
-  /** The second of the last beat, as the caller of `beat` counts. Undefined until the next call after an answer. */
-  #beatAt: number | undefined;
+
   #isLeaving = false;
   #isGone = false;
 
@@ -93,24 +94,20 @@ export class Session {
     return this.#link.buffered;
   }
 
-  /** Seconds between two beats. */
+  /** Seconds between two checks. */
   get interval(): number {
     const { own, other } = this.#wanted;
     return other === undefined ? 1 : Math.max(own, other);
   }
 
   /**
-   * Sends a beat if it is due or urgent. `everySeconds` is the interval that this side wants. Returns the second of the next
-   * call. That is due at the next second in any case after traffic on the link, or if less is wanted.
+   * Sends a beat if it is due or urgent. `everySeconds` is the interval that this side wants. Returns whether a call is due
+   * in a second. It is in any case after traffic on the link, or if another interval is wanted.
    */
-  beat(second: number, everySeconds = 1, isUrgent = false): number {
-    const pause = (): number => this.interval + (this.#isAnswering ? 2 : 0);
-    if (second >= (this.#beatAt ??= second - 1) + pause() || everySeconds < this.#wanted.own || isUrgent) {
-      this.#sendBeat(everySeconds);
-      this.#beatAt = second;
-    }
+  beat(everySeconds = 1, isUrgent = false): boolean {
+    if (this.interval === 1 || everySeconds !== this.#wanted.own || isUrgent) this.#sendBeat(everySeconds);
     this.#serve();
-    return this.#subscription === 'waiting' || this.buffered > 0 ? second + 1 : this.#beatAt + pause();
+    return this.interval === 1 || this.#subscription === 'waiting' || this.buffered > 0;
   }
 
   subscribe(): void {
@@ -139,29 +136,22 @@ export class Session {
     if (!this.#isLeaving) this.#link.close();
   }
 
-  get #isAnswering(): boolean {
-    return this.interval > this.#wanted.own;
-  }
-
   #sendBeat(everySeconds: number): void {
-    this.#beatAt = undefined;
     this.#link.send({ type: 'beat', ...this.#options.beat(), everySeconds });
     this.#want(everySeconds, this.#wanted.other);
-  }
-
-  get #silenceMs(): number {
-    return 2 * (this.interval + 1) * BEAT_MS;
   }
 
   #want(own: number, other: number | undefined): void {
     const before = this.interval;
     this.#wanted = { own, other };
-    if (this.interval !== before) this.#link.limitSilence(this.#silenceMs);
+    if (this.interval === before) return;
+    if (this.interval === 1) this.#link.limitSilence(SILENCE_MS);
+    else this.#link.keepAlive(Math.max(SILENCE_MS, this.interval * BEAT_MS));
   }
 
   async #read(): Promise<void> {
     let busyMs = 0;
-    for await (const message of this.#link.messages(this.#silenceMs)) {
+    for await (const message of this.#link.messages(SILENCE_MS)) {
       const [fields, start] = [messageFields(message), monotonicClock.now()];
       if (fields['type'] === 'farewell') await this.#leave();
       else this.#take(fields);
@@ -186,7 +176,7 @@ export class Session {
   #takeBeat(fields: Partial<Record<string, unknown>>): void {
     const beat = readBeat(fields);
     this.#want(this.#wanted.own, readSeconds(fields['everySeconds']));
-    if (this.#isAnswering) this.#sendBeat(this.#wanted.own);
+
     const isSame = JSON.stringify(beat) === JSON.stringify(this.other);
     this.other = beat;
     if (!isSame) this.#options.onBeat();
