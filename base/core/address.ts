@@ -21,7 +21,7 @@ export interface Cidr {
 const MAPPED = Buffer.from('00000000000000000000ffff', 'hex');
 const ZERO = Buffer.alloc(16);
 /** Periodic tasks parse the same few subnets and addresses of hosts again and again. */
-const MAX_REMEMBERED = 256;
+const MAX_REMEMBERED = 2_048;
 
 const knownBytes = remembering((address: string) => ipaddr.parse(address).toByteArray(), MAX_REMEMBERED);
 const knownCidr = remembering(parseNewCidr, MAX_REMEMBERED);

@@ -105,8 +105,9 @@ export class Device {
     const kept = new Map<string, WireguardPeer>();
     for (const [key, peer] of wanted) {
       const [found, state] = [present.get(key), known.get(key)!];
-      if (found !== undefined && hasAddresses(found, peer) && (!due.has(state) || isProven(found, state)))
-        kept.set(key, { ...peer, endpoint: found.endpoint });
+      const isKept =
+        found !== undefined && (!due.has(state) || isProven(found, state) || isUntouched(found, peer, state));
+      if (isKept && hasAddresses(found, peer)) kept.set(key, { ...peer, endpoint: found.endpoint });
       if (due.has(state)) state.freshAt = monotonicClock.now();
     }
     await setPeers(MESH_DEVICE, kept, present);
@@ -153,4 +154,9 @@ function isProven(found: Found, known: Known): boolean {
     ? Math.floor(Date.now() / 1000) - PROOF_SECONDS
     : (Date.now() - SLOW_MS) / 1000;
   return found.handshakeAt >= since;
+}
+
+/** Adding such a peer again would change nothing but the moment of its next handshake. */
+function isUntouched(found: Found, peer: DevicePeer, known: Known): boolean {
+  return !isQuick(known) && !found.hasHandshake && found.endpoint === peer.endpoint;
 }

@@ -78,7 +78,7 @@ function rangeTasks(sources: Sources): TaskOptions[] {
       ...retry,
       everyMs: CHECK_MS,
       name: 'end connections with a former cluster',
-      run: () => endDue(sources),
+      run: () => (meshPrefixes.due().length > 0 ? endDue(sources) : undefined),
     },
   ];
 }

@@ -1,7 +1,7 @@
 /** This host's part in the mesh: follows the settings with the other clusters, and runs the tasks that keep them connected. */
 import { join } from 'node:path';
 import type { Server } from 'node:tls';
-import { describeError, KeyedLock, Listeners, type Task } from '../../base/core/index.ts';
+import { describeError, KeyedLock, Listeners, type Task, type TaskOptions } from '../../base/core/index.ts';
 import { isMeshIdentity } from '../../base/identity/index.ts';
 import { MESH_PORTS, type MeshPeer } from '../../cluster/index.ts';
 import { keyIn } from '../span/index.ts';
@@ -95,19 +95,19 @@ export class Mesh {
   }
 
   serve(): void {
-    const start = (name: string, run: () => number | undefined | Promise<number | undefined | void>): Task =>
+    const start = (name: string, run: TaskOptions['run']): Task =>
       this.#options.supervisor.start({ name, run, maxRetryMs: BEAT_MS });
     // a cluster that is connected with no other one has nothing to do
-    const repeat = (name: string, run: () => void | Promise<void>): Task =>
-      start(name, async () => {
-        await run();
-        return this.#peers.size > 0 ? BEAT_MS : undefined;
+    const repeat = (name: string, run: () => Promise<void> | undefined): Task =>
+      start(name, () => {
+        const delay = (): number | undefined => (this.#peers.size > 0 ? BEAT_MS : undefined);
+        return run()?.then(delay) ?? delay();
       });
     this.#tasks = {
       listener: start('listen for other clusters', () => this.#listen()),
       store: repeat('check etcd for other clusters', () => this.#site.check()),
       peers: start('follow the settings of the mesh', () => this.#followSettings()),
-      links: repeat('keep links with other clusters', () => this.#each((peer) => peer.keepLinks())),
+      links: repeat('keep links with other clusters', () => this.#keepLinks()),
       paths: repeat('keep paths to other clusters', () => this.#keepPaths()),
       probes: start('probe hosts of other clusters', () =>
         this.#peers.size > 0 ? this.#paths.probe() : undefined,
@@ -214,7 +214,12 @@ export class Mesh {
     await peer.records.restore(this.#options.store);
   }
 
-  async #keepPaths(): Promise<void> {
+  #keepLinks(): undefined {
+    for (const peer of this.#peers.values()) peer.keepLinks();
+  }
+
+  /** Returns no promise if the device needs no check. */
+  #keepPaths(): Promise<void> | undefined {
     const paths = this.#paths;
     if (this.#runsLeft-- <= 0) {
       this.#runsLeft = ROUTE_RUNS;
@@ -231,8 +236,12 @@ export class Mesh {
       this.#hasOtherPaths = false;
       paths.onHealth.emit();
     }
-    await paths.apply(this.#peers.size > 0);
-    const { problem, device } = paths;
+    return paths.isDue ? this.#applyPaths() : undefined;
+  }
+
+  async #applyPaths(): Promise<void> {
+    await this.#paths.apply(this.#peers.size > 0);
+    const { problem, device } = this.#paths;
     this.#site.describe({
       publicKey: this.#publicKey,
       session: device.session || 'none',
@@ -241,9 +250,12 @@ export class Mesh {
   }
 
   async #retry(): Promise<number> {
-    await this.#each(({ importer }) => importer.retry());
+    const peers = [...this.#peers.values()];
+    if (peers.some(({ importer }) => importer.problem !== undefined))
+      await this.#each(({ importer }) => importer.retry());
     await this.#services.retry();
-    await this.#changes.run('', () => this.#each(({ records }) => records.keepCopy(this.#options.store)));
+    if (peers.some(({ records }) => !records.isCopied))
+      await this.#changes.run('', () => this.#each(({ records }) => records.keepCopy(this.#options.store)));
     return BEAT_MS;
   }
 
@@ -311,7 +323,7 @@ export class Peer {
   readonly dialer: Dialer;
   /** Name of a host → the address that stands for it in the datapath. */
   readonly #hosts = new Map<string, string | undefined>();
-  #ownAddresses: ReadonlySet<string> = new Set();
+
   readonly #options: PeerOptions;
 
   constructor(peer: MeshPeer, options: PeerOptions) {
@@ -335,7 +347,7 @@ export class Peer {
     this.dialer = new Dialer({
       node: cluster.node,
       ownHosts: () => site.readyHosts(),
-      isOwnAddress: (address) => this.#ownAddresses.has(address),
+      isOwnAddress: (address) => site.isOwnAddress(address),
       addresses: () => settings.peers.get(peer.name)?.addresses ?? [],
       hosts: records.hosts,
       feed,
@@ -351,7 +363,6 @@ export class Peer {
 
   /** Opens the links that are missing. Call it each second. */
   keepLinks(): void {
-    this.#ownAddresses = this.#options.site.ownAddresses();
     this.feed.beat();
     this.dialer.run();
   }

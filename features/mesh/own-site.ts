@@ -9,8 +9,7 @@ import type { Beat } from './session.ts';
 const STORE_MS = 1_500;
 /** Checks in a row. Rounds count, not time: this process may be stalled. */
 const MISSES = 2;
-/** Calls of `check` for each request while etcd answers: one costs more than all other work of that second. */
-const CALLS = 3;
+
 const OUTDATED = 'its agent has not started the mesh: start or upgrade it';
 
 export class OwnSite {
@@ -19,7 +18,6 @@ export class OwnSite {
   /** Until the first answer, the records are only those of the local copy. */
   #misses = MISSES;
   #isUnpublished = false;
-  #calls = 0;
 
   constructor(options: MeshOptions) {
     const { cluster, containers, datapath } = options;
@@ -36,16 +34,21 @@ export class OwnSite {
   /** Sets what other clusters need to know of this host. */
   describe(facts: Omit<HostMesh, 'address'>): void {
     const { hosts, address: ofHost } = this.#options;
-    const [before, address] = [JSON.stringify(hosts.ownMesh), ofHost()];
-    hosts.ownMesh = address === undefined ? undefined : { address, ...facts };
-    if (JSON.stringify(hosts.ownMesh) === before) return;
+    const address = ofHost();
+    const own = address === undefined ? undefined : { address, ...facts };
+    if (JSON.stringify(own) === JSON.stringify(hosts.ownMesh)) return;
+    hosts.ownMesh = own;
     this.#updateHosts();
     this.#isUnpublished = true;
   }
 
-  /** Checks etcd, and publishes a change of this host sooner than the cluster's own task would. */
-  async check(): Promise<void> {
-    if (++this.#calls % CALLS !== 0 && this.#misses === 0 && !this.#isUnpublished) return;
+  /** Asks etcd if it is in doubt, and publishes a change of this host sooner than the cluster's own task would. */
+  check(): Promise<void> | undefined {
+    const isDue = this.#options.cluster.store.isConnected !== true || this.#misses > 0 || this.#isUnpublished;
+    return isDue ? this.#check() : undefined;
+  }
+
+  async #check(): Promise<void> {
     const { cluster, hosts } = this.#options;
     const answer = cluster.store.probe().then(
       () => true,
@@ -74,10 +77,10 @@ export class OwnSite {
     return [cluster.node, ...others.map(([name]) => name)];
   }
 
-  /** Returns the addresses that lead to hosts of this cluster. */
-  ownAddresses(): Set<string> {
+  /** Whether an address leads to a host of this cluster. */
+  isOwnAddress(address: string): boolean {
     const { host, nodes } = this.#options.datapath.ipcache.sources;
-    return new Set([...host, ...nodes.map(({ address }) => address)]);
+    return host.includes(address) || nodes.some((node) => node.address === address);
   }
 
   #updateHosts(): void {

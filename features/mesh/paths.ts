@@ -159,13 +159,27 @@ export class Paths {
     );
   }
 
+  /** Whether `apply` has work, or has to check the device. */
+  get isDue(): boolean {
+    const [now, { at, hostChanges }] = [monotonicClock.now(), this.#checked];
+    const isCurrent = this.#hasPeers && this.#waysFor !== undefined && now < this.device.dueAt;
+    return !isCurrent || hostChanges !== this.#datapath.uplinks.refreshes || now >= at + CHECK_MS;
+  }
+
   /** Brings the device and the maps up to date. Sets `problem` if that fails. */
   async apply(hasClusters: boolean): Promise<void> {
-    const [at, hostChanges] = [monotonicClock.now(), this.#datapath.uplinks.refreshes];
-    const isCurrent = this.#hasPeers && this.#waysFor !== undefined && at < this.device.dueAt;
-    if (isCurrent && hostChanges === this.#checked.hostChanges && at < this.#checked.at + CHECK_MS) return;
-    this.#checked = { at, hostChanges };
-    await this.#apply(hasClusters);
+    this.#checked = { at: monotonicClock.now(), hostChanges: this.#datapath.uplinks.refreshes };
+    try {
+      await (hasClusters ? this.device.open() : this.device.remove()).finally(() => this.#writeWays());
+      if (hasClusters && (!this.#hasPeers || monotonicClock.now() >= this.device.dueAt)) {
+        this.#hasPeers = true;
+        await this.device.setPeers(this.#peers());
+      }
+      this.problem = undefined;
+    } catch (error) {
+      this.#hasPeers = false;
+      this.problem = describeError(error);
+    }
   }
 
   /** Sends a round of probes. Returns the time until the next one, in ms. */
@@ -186,20 +200,6 @@ export class Paths {
   close(): void {
     this.#probes[Symbol.dispose]();
     this.#netlink.close();
-  }
-
-  async #apply(hasClusters: boolean): Promise<void> {
-    try {
-      await (hasClusters ? this.device.open() : this.device.remove()).finally(() => this.#writeWays());
-      if (hasClusters && (!this.#hasPeers || monotonicClock.now() >= this.device.dueAt)) {
-        this.#hasPeers = true;
-        await this.device.setPeers(this.#peers());
-      }
-      this.problem = undefined;
-    } catch (error) {
-      this.#hasPeers = false;
-      this.problem = describeError(error);
-    }
   }
 
   #follow(probed: Iterable<ProbedHost>): void {

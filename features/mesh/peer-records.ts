@@ -158,6 +158,11 @@ export class PeerRecords {
     }
   }
 
+  /** Whether `keepCopy` has nothing to write. */
+  get isCopied(): boolean {
+    return this.#uncopied.size === 0;
+  }
+
   #get(key: string): object | undefined {
     return (key.startsWith(HOST) ? this.#hosts : this.#containers).get(key.slice(key.indexOf('/') + 1));
   }
