@@ -1,5 +1,4 @@
 /** Keeps what this host shows of its own cluster: the catalog with its hosts, and whether its etcd answers. */
-import { setTimeout as sleep } from 'node:timers/promises';
 import type { HostMesh } from '../../network/datapath/index.ts';
 import { Catalog } from './catalog.ts';
 import type { MeshOptions } from './options.ts';
@@ -10,7 +9,26 @@ const STORE_MS = 1_500;
 /** Checks in a row. Rounds count, not time: this process may be stalled. */
 const MISSES = 2;
 
+/**
+ * Calls of `check` for each request while etcd answers: one costs more than all other work of that second. The watches would
+ * show a silent etcd about five seconds later.
+ */
+const CALLS = 3;
 const OUTDATED = 'its agent has not started the mesh: start or upgrade it';
+
+function answersInTime(store: MeshOptions['cluster']['store']): Promise<boolean> {
+  return new Promise((resolve) => {
+    const timer = setTimeout(resolve, STORE_MS, false).unref();
+    const end = (isAnswered: boolean): void => {
+      clearTimeout(timer); // it would wake the agent
+      resolve(isAnswered);
+    };
+    store.probe().then(
+      () => end(true),
+      () => end(false),
+    );
+  });
+}
 
 export class OwnSite {
   readonly catalog: Catalog;
@@ -18,6 +36,7 @@ export class OwnSite {
   /** Until the first answer, the records are only those of the local copy. */
   #misses = MISSES;
   #isUnpublished = false;
+  #calls = 0;
 
   constructor(options: MeshOptions) {
     const { cluster, containers, datapath } = options;
@@ -42,19 +61,15 @@ export class OwnSite {
     this.#isUnpublished = true;
   }
 
-  /** Asks etcd if it is in doubt, and publishes a change of this host sooner than the cluster's own task would. */
+  /** Checks etcd, and publishes a change of this host sooner than the cluster's own task would. */
   check(): Promise<void> | undefined {
-    const isDue = this.#options.cluster.store.isConnected !== true || this.#misses > 0 || this.#isUnpublished;
+    const isDue = ++this.#calls % CALLS === 0 || this.#misses > 0 || this.#isUnpublished;
     return isDue ? this.#check() : undefined;
   }
 
   async #check(): Promise<void> {
     const { cluster, hosts } = this.#options;
-    const answer = cluster.store.probe().then(
-      () => true,
-      () => false,
-    );
-    const isAnswered = await Promise.race([answer, sleep(STORE_MS, false, { ref: false })]);
+    const isAnswered = await answersInTime(cluster.store);
     this.#misses = isAnswered ? 0 : this.#misses + 1;
     if (!isAnswered || !this.#isUnpublished || !cluster.nodes.isKnown || cluster.nodes.namesake !== undefined)
       return;
