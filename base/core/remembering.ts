@@ -1,5 +1,5 @@
 /** Returns a function that calls `compute` once for each key, unless it throws. With `limit` results, it forgets all. */
-export function remembering<K, V extends object | boolean>(
+export function remembering<K, V extends object | string | boolean>(
   compute: (key: K) => V,
   limit = Infinity,
 ): (key: K) => V {

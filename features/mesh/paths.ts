@@ -85,6 +85,8 @@ export class Paths {
   #wantsAll = false;
   /** The last check of the device. */
   #checked = { at: -Infinity, hostChanges: 0 };
+  /** The MTUs by index, until the host changes: the kernel's answer has a link for each container. */
+  #links: { hostChanges: number; mtus: Map<number, number> } | undefined;
   #routes: Path[] = [];
   readonly #routeTurns = new Rotation();
 
@@ -215,7 +217,13 @@ export class Paths {
 
   /** Returns a function for the MTU of the path to an address. */
   #readMtus(): (address: string) => number {
-    const mtus = new Map(this.#netlink.links().map(({ index, mtu }) => [index, mtu]));
+    const hostChanges = this.#datapath.uplinks.refreshes;
+    if (this.#links?.hostChanges !== hostChanges)
+      this.#links = {
+        hostChanges,
+        mtus: new Map(this.#netlink.links().map(({ index, mtu }) => [index, mtu])),
+      };
+    const { mtus } = this.#links;
     const own = this.#datapath.hosts.tunnelMtu(true);
     return (address) => {
       const route = this.#netlink.routeTo(address);
