@@ -25,6 +25,7 @@ for (const [selector, names, others] of [
   ['*.example.com', ['api.example.com', 'a-b.example.com'], ['example.com', 'a.b.example.com']],
   ['**.example.com', ['api.example.com', 'a.b.example.com'], ['example.com']],
   ['api*.example.com', ['api.example.com', 'api2.example.com'], ['myapi.example.com', 'api.x.example.com']],
+  ['a.b*b.com', ['a.bb.com', 'a.b1b.com'], ['a.b.com', 'a.b.b.com', 'b.bb.com']],
   ['*', ['com', 'api.example.com'], []],
   ['**', ['com'], ['example.com']],
   ['a*b*c.*', ['abc.com', 'a1b2c.com'], ['a1c.com', 'abc', 'abc.example.com']],

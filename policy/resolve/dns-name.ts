@@ -15,9 +15,13 @@ export function selectsName(selector: string, name: string): boolean {
   if (selector === '*' || selector === name) return true;
   const last = selector.lastIndexOf('*');
   if (last < 0 || !name.endsWith(selector.slice(last + 1)) || !NAME.test(name)) return false;
-  // the usual pattern, such as *.example.org
-  if (last === 0) return name.lastIndexOf('.', name.length - selector.length) < 0;
-  const [patterns, labels] = [selector.split('.'), name.split('.')];
+  if (selector.indexOf('*') < last) return selectsLabels(selector.split('.'), name.split('.'));
+  // the usual patterns have one star, such as *.example.org or api-*.example.org
+  const end = name.length - (selector.length - last - 1);
+  return end >= last && name.startsWith(selector.slice(0, last)) && !name.slice(last, end).includes('.');
+}
+
+function selectsLabels(patterns: string[], labels: readonly string[]): boolean {
   const extra = labels.length - patterns.length;
   if (patterns[0] === DEEP && patterns.length > 1) {
     if (extra < 0) return false;
