@@ -307,7 +307,6 @@ export class Requests {
     const text = keys.map(slotKeyText).join();
     if (!this.#isDue() && text === this.#keys) return;
     if (text !== this.#keys) this.#sites.review();
-    const isForName = !this.#sites.isDue;
     this.#isStale = false;
     this.#loadingSince = monotonicClock.now();
     try {
@@ -318,7 +317,7 @@ export class Requests {
       const { slots, onLoaded } = await this.#sites.complete(
         this.#options.ignoresItems === true ? planned.map(asLimited) : planned,
       );
-      const results = await allOf(NAMES.map((name) => this.#apply(name, slots, isForName)));
+      const results = await allOf(NAMES.map((name) => this.#apply(name, slots)));
       onLoaded();
       keepSlots(datapath, results.flat());
       this.#keys = text;
@@ -338,14 +337,14 @@ export class Requests {
     return this.#isStale || this.#sites.isDue || isDue || (!isOpen && this.#isNeeded('http'));
   }
 
-  /** Returns the slots of a proxy that are in force afterwards. A DNS answer does not wait for a check of the device. */
-  async #apply(name: EngineName, completed: readonly Slot[], isForName: boolean): Promise<Assigned[]> {
+  /** Returns the slots of a proxy that are in force afterwards. The datapath repairs the device of one that is open. */
+  async #apply(name: EngineName, completed: readonly Slot[]): Promise<Assigned[]> {
     const { datapath } = this.#options;
     const proxy = this.#proxies[name];
     if (!this.#isNeeded(name) && !proxy.isOpen && proxy.pid === undefined) return [];
     this.#usedAt[name] = monotonicClock.now();
     const slots = completed.filter(({ kind }) => ENGINE_OF[kind] === name);
-    const known = isForName && proxy.isOpen ? datapath.redirect.path : undefined;
+    const known = proxy.isOpen ? datapath.redirect.path : undefined;
     if (!(await proxy.apply(known ?? (await datapath.redirect.open()), slots))) {
       if (!this.#isNeeded(name)) this.#stop(name);
       return [];

@@ -61,12 +61,9 @@ export class Certificates {
       for (const [list, loaded] of lists) {
         for (const [name, entry] of this.#wanted.get(list) ?? []) {
           if (loaded.has(name)) continue;
-          if (![...lists.values()].some((other) => other.has(name))) await load(socket, entry.file);
-          await expect(
-            socket,
-            `add ssl crt-list ${SHARED}/${list} <<\n${certificateLine(entry)}\n`,
-            /Success/,
-          );
+          const add = `add ssl crt-list ${SHARED}/${list} <<\n${certificateLine(entry)}\n`;
+          if ([...lists.values()].some((other) => other.has(name))) await expect(socket, add, /Success/);
+          else await load(socket, entry.file, add);
           loaded.add(name);
         }
       }
@@ -142,15 +139,16 @@ async function listFiles(socket: string, list: string): Promise<Set<string>> {
   return new Set(lines.match(/\w+\.pem/g));
 }
 
-async function load(socket: string, { name, text }: PemFile): Promise<void> {
+/** Also runs the command `add`. A DNS answer waits for this, so each connection carries two commands. */
+async function load(socket: string, { name, text }: PemFile, add: string): Promise<void> {
   const path = `${SHARED}/${name}`;
-  await expect(socket, `new ssl cert ${path}`, /^New empty|already exists/);
-  const set = (): Promise<string> => expect(socket, `set ssl cert ${path} <<\n${text}`, /^Transaction/);
+  const set = (): Promise<string> =>
+    expect(socket, `new ssl cert ${path}; set ssl cert ${path} <<\n${text}`, /^Transaction/m);
   await set().catch(async () => {
     // an agent that has ended may have left its transaction open
     const [, open] = /^\*(\S+)/m.exec(await ask(socket, 'show ssl cert')) ?? [];
     if (open !== undefined) await ask(socket, `abort ssl cert ${open}`);
     await set();
   });
-  await expect(socket, `commit ssl cert ${path}`, /Success/);
+  await expect(socket, `commit ssl cert ${path}; ${add}`, /Success.*Success/s);
 }

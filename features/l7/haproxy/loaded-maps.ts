@@ -8,6 +8,8 @@ import { NAMES_MAP, PATTERNS_MAP } from './site-maps.ts';
 
 /** The maps that lead to lines of the others. Those have both their old and their new lines while these change. */
 const INDEXES = new Set([SLOTS_MAP, NAMES_MAP, PATTERNS_MAP]);
+/** The maps in which the order of lines does not matter. */
+const UNORDERED = new Set([SLOTS_MAP, NAMES_MAP]);
 
 interface Change {
   name: string;
@@ -48,17 +50,23 @@ async function load(socket: string, changes: readonly Change[]): Promise<void> {
   const cleanUps: Change[] = [];
   for (const change of changes.filter(({ name }) => !INDEXES.has(name))) {
     const gone = without(change.old, change.lines);
-    await replaceMap(socket, `${SHARED}/${change.name}`, [...change.lines, ...gone]);
-    if (gone.length > 0) cleanUps.push(change);
+    await loadLines(socket, { ...change, lines: [...change.lines, ...gone] });
+    if (gone.length > 0) cleanUps.push({ ...change, isKnown: false });
   }
   const indexes = changes.filter(({ name }) => INDEXES.has(name));
-  for (const { name, lines, old, isKnown } of [...indexes, ...cleanUps]) {
-    // the order of names does not matter
-    const onlyGrows = name === NAMES_MAP && isKnown && without(old, lines).length === 0;
-    if (onlyGrows) await extendMap(socket, `${SHARED}/${name}`, without(lines, old));
-    else await replaceMap(socket, `${SHARED}/${name}`, lines);
-    if (INDEXES.has(name)) await awaitThreads(socket);
+  for (const change of [...indexes, ...cleanUps]) {
+    await loadLines(socket, change);
+    if (INDEXES.has(change.name)) await awaitThreads(socket);
   }
+}
+
+/** Extends a map if that gives the same result, because it takes one command instead of three. */
+function loadLines(socket: string, { name, lines, old, isKnown }: Change): Promise<void> {
+  const isKept = UNORDERED.has(name)
+    ? without(old, lines).length === 0
+    : old.every((line, at) => line === lines[at]);
+  const map = `${SHARED}/${name}`;
+  return isKnown && isKept ? extendMap(socket, map, without(lines, old)) : replaceMap(socket, map, lines);
 }
 
 function without(lines: readonly string[], others: readonly string[]): string[] {
