@@ -1,6 +1,6 @@
 /**
- * Measures intercepted handshakes with a client that costs little (hellos.c): their rate with all threads and with one,
- * and how much they delay the requests of another container.
+ * Measures intercepted handshakes with clients that cost little (hellos.c): the rate of two with all threads and with
+ * one, and how much one delays the requests of another container.
  */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -24,7 +24,7 @@ function clientHello(): Promise<Buffer> {
   });
 }
 
-type Flood = (connections: string, ms: string) => Promise<number>;
+type Flood = (client: string, connections: string, ms: string) => Promise<number>;
 
 async function delays({ host }: Testbed, site: Site, flood: Flood, rounds: number): Promise<FigureRow[]> {
   const times = async (): Promise<{ first: number; later: number }> => {
@@ -40,7 +40,7 @@ async function delays({ host }: Testbed, site: Site, flood: Flood, rounds: numbe
   for (let round = 0; round < rounds; round++) {
     await quiet();
     const alone = await times();
-    const [flooded] = await Promise.all([sleep(RAMP_MS).then(times), flood(FLOOD, '5000')]);
+    const [flooded] = await Promise.all([sleep(RAMP_MS).then(times), flood('flood', FLOOD, '5000')]);
     for (const kind of ['first', 'later'] as const) added[kind].push(flooded[kind] - alone[kind]);
   }
   const row = (where: string, values: number[]): FigureRow => ({
@@ -61,15 +61,18 @@ export function handshakes(testbed: Testbed, rounds: number): Promise<Report> {
     writeFileSync(hello, await clientHello());
     await site.start('flood', `weir.egress=${NAME}:443 ${RULE}`);
     await site.start('other', `weir.egress=${NAME}:443 GET`);
-    const flood: Flood = async (count, ms) => {
-      await host.run([...site.as('flood'), 'getent', 'ahostsv4', NAME]);
-      return Number(await host.run([...site.as('flood'), program, hello, OUTSIDE, count, ms]));
+    const flood: Flood = async (client, count, ms) => {
+      await host.run([...site.as(client), 'getent', 'ahostsv4', NAME]);
+      return Number(await host.run([...site.as(client), program, hello, OUTSIDE, count, ms]));
     };
     const figures = await delays(testbed, site, flood, rounds);
+    // one client gets only half of the threads; these have neighbouring addresses, and so different halves
+    const both = (count: string, ms: string): Promise<number[]> =>
+      Promise.all(['flood', 'other'].map((client) => flood(client, count, ms)));
     const withThreads = (threads: string) => async (): Promise<number> => {
       await site.restartAgent('--proxy-threads', threads);
-      await flood('1', '500');
-      return flood('16', '1000');
+      await both('1', '1000');
+      return (await both('8', '1000')).reduce((sum, rate) => sum + rate);
     };
     const { all, ...against } = await paired(rounds, {
       base: withThreads('1'),
@@ -80,7 +83,9 @@ export function handshakes(testbed: Testbed, rounds: number): Promise<Report> {
     return {
       title: 'Intercepted handshakes',
       sides: ['one thread', 'all'],
-      ratios: [compare({ what: 'handshakes', unit: '/s', bar: { atLeast: 1.5 } }, all, against)],
+      ratios: [
+        compare({ what: 'handshakes of two clients', unit: '/s', bar: { atLeast: 1.5 } }, all, against),
+      ],
       figures,
     };
   });

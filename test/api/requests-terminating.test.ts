@@ -147,23 +147,27 @@ test("a client resumes its session, and one of another slot brings neither that 
   }
 });
 
-test('serves a client that opens many connections in other threads than the rest, by the same rules', async () => {
+test('serves each of two clients that open many connections in threads of its own, by the same rules', async () => {
   await apply(siteSlot(SLOT, SITE));
-  const hops = (listener: string): number =>
-    rig.proxy.run(['ss', '-Hx']).stdout.split(`/${listener}.sock`).length - 1;
-  const busy = await until('a connection counts as busy', async () => {
-    clients.close();
-    await until('no hops', () => hops('list0') + hops('list0-busy') === 0);
-    const flood = Array.from({ length: 40 }, () => rig.connect(SLOT).socket);
-    await Promise.all(flood.map((socket) => once(socket, 'connect')));
-    const talk = await clients.talk(SLOT, a.name);
-    for (const socket of flood) socket.destroy();
-    return hops('list0-busy') === 1 ? talk : undefined;
-  });
+  const hops = (): string[] =>
+    (rig.proxy.run(['ss', '-Hx']).stdout.match(/list0[-\w]*(?=\.sock)/g) ?? []).toSorted();
+  const asBusy = (from: string) =>
+    until('a connection counts as busy', async () => {
+      clients.close();
+      await until('no hops', () => hops().length === 0);
+      const flood = Array.from({ length: 40 }, () => rig.connect(SLOT, from).socket);
+      await Promise.all(flood.map((socket) => once(socket, 'connect')));
+      const talk = await clients.talk(SLOT, a.name, {}, from);
+      for (const socket of flood) socket.destroy();
+      return hops()[0]?.includes('busy') ? talk : undefined;
+    });
+  const busy = await asBusy(CLIENT);
   await clients.talk(SLOT, a.name, {}, OTHER_CLIENT);
-  assert.deepEqual([hops('list0'), hops('list0-busy')], [1, 1]);
+  assert.deepEqual(hops(), ['list0', 'list0-busy0']);
   assert.deepEqual(
     [await busy.status('PUT /', HOST), await busy.status('GET /', HOST), lastKey(SLOT)],
     [403, 200, 'x-api-key: sk-1'],
   );
+  await asBusy(OTHER_CLIENT);
+  assert.deepEqual(hops(), ['list0-busy1']);
 });

@@ -29,7 +29,7 @@ import {
   RULE_MAPS,
 } from './site-maps.ts';
 import { slotListName, TERMINATING_SLOTS } from './terminating.ts';
-import { IS_BUSY, threadSets } from './threads.ts';
+import { BUSY_HALF, IS_BUSY, threadSets } from './threads.ts';
 import { listName, type TlsSetup } from './tls-setup.ts';
 
 interface Options {
@@ -144,14 +144,16 @@ export function siteSections(options: Options): string[] {
     ...tls.certificates.map((name) => ({ name, certificates: `crt ${SHARED}/${name}` })),
   ].flatMap(({ name, certificates }) => [
     { name, options: `${usual} ssl ${certificates}` },
-    { name: `${name}-busy`, options: `${busy} ssl ${certificates}` },
+    ...busy.map((threads, at) => ({ name: `${name}-busy${at}`, options: `${threads} ssl ${certificates}` })),
   ]);
   return [
     section('backend streams', ['stick-table type ipv6 size 100k expire 1s store conn_cur']),
     section('backend open', [
       'mode tcp',
       'no option abortonclose',
-      `use-server %[${site('listener')}]-busy if ${IS_BUSY}`,
+      // with two expressions, use-server overwrites its own buffer
+      `${CONTENT} set-var-fmt(txn.busy) %[${site('listener')}]-busy%[${BUSY_HALF}] if ${IS_BUSY}`,
+      'use-server %[var(txn.busy)] if { var(txn.busy) -m found }',
       `use-server %[${site('listener')}] if TRUE`,
       ...listeners.map(
         ({ name }) =>
