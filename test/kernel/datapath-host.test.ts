@@ -257,6 +257,8 @@ test('restores devices, routes and addresses that were removed', async () => {
   for (const neighbour of netlink.neighbours()) if (neighbour.permanent) netlink.deleteNeighbour(neighbour);
   writeSysctl('net.ipv4.conf.weir1.forwarding', '0'); // systemd-networkd changes settings, too
   await rig.until('neighbours', isRestored);
+  writeSysctl('net.ipv4.conf.weir2.forwarding', '0');
+  await rig.until('forwarding of any device', () => readSysctl('net.ipv4.conf.weir2.forwarding') === '1');
   netlink.setLinkDown(netlink.link('weir1')!.index);
   await rig.until('an open device', isRestored);
   await netlink.deleteLink(netlink.link('weir0')!.index);

@@ -159,14 +159,14 @@ export class EndpointDevices {
     this.#options.netlink.setMtu(place.ifindex, hostSideMtu(place.mtu));
   }
 
-  /** Repairs the devices of all active endpoints, also disabled forwarding. */
+  /** Repairs the devices of active endpoints, also disabled forwarding. */
   repair(places: Place[]): void {
-    const names = this.reopen(places);
+    const names = this.#reopen(places);
     for (const family of FAMILIES) this.#repairForwarding(family, names);
   }
 
   /** Repairs devices that were set down, and their MTU, addresses, routes and neighbours. Returns their names. */
-  reopen(places: Place[]): string[] {
+  #reopen(places: Place[]): string[] {
     const { netlink } = this.#options;
     const found =
       places.length > FEW ? netlink.links() : places.flatMap(({ ifindex }) => netlink.link(ifindex) ?? []);
@@ -195,11 +195,10 @@ export class EndpointDevices {
         .every((source) => present.has(`${source} ${ifindex}`));
   }
 
-  /** The host's switch disables forwarding on all devices at once, so it is enough to read one. */
   #repairForwarding(family: Family, devices: readonly string[]): void {
     const { problems, log } = this.#options;
     problems.attempt(`enable IPv${family} forwarding on the devices of containers`, () => {
-      if (devices[0] === undefined || !isForwardingDisabled(family, devices[0])) return;
+      if (!devices.some((device) => isForwardingDisabled(family, device))) return;
       enableForwarding(family, devices);
       log.warn('enabled forwarding on the devices of containers', { family });
     });

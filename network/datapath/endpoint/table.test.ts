@@ -59,11 +59,6 @@ class FakeDevices implements Devices {
 
   resize(): void {}
 
-  reopen(places: Place[]): string[] {
-    this.#step(`reopen ${places.map(({ addresses }) => addresses.join(' ')).join(' ')}`);
-    return [];
-  }
-
   repair(places: Place[]): void {
     this.#step(`repair ${places.map(({ addresses }) => addresses.join(' ')).join(' ')}`);
   }
@@ -371,7 +366,7 @@ test('repairs only active endpoints', async () => {
   assert.deepEqual(devices.done(), ['repair 10.210.0.8']);
   table.repairDevices(new Set(['weir99']));
   table.repairDevices(new Set(table.list().map(({ hostInterface }) => hostInterface)));
-  assert.deepEqual(devices.done(), ['reopen 10.210.0.8']);
+  assert.deepEqual(devices.done(), ['repair 10.210.0.8']);
 });
 
 const DUAL = {

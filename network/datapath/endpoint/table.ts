@@ -103,7 +103,6 @@ export interface EndpointTableOptions {
     | 'open'
     | 'resize'
     | 'repair'
-    | 'reopen'
     | 'lacksPrograms'
     | 'shut'
     | 'delete'
@@ -261,7 +260,7 @@ export class EndpointTable {
     const changed = this.list().filter(
       ({ owner, hostInterface }) => owner !== undefined && names.has(hostInterface),
     );
-    if (changed.length > 0) this.#options.devices.reopen(changed);
+    if (changed.length > 0) this.#options.devices.repair(changed);
   }
 
   /** Returns the active endpoints to which the maps give another identity than their owner's, or none. */
