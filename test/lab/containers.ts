@@ -107,6 +107,8 @@ export async function reaches(host: LabHost, from: string, address: string, port
 
 /** Removes the named containers, or all containers of the host. */
 export async function remove(host: LabHost, ...names: string[]): Promise<void> {
-  const ids = names.length > 0 ? names : (await host.docker('ps', '-aq')).split('\n').filter(Boolean);
+  const all = async (): Promise<string[]> =>
+    (JSON.parse(await host.callDocker('/containers/json?all=true')) as { Id: string }[]).map(({ Id }) => Id);
+  const ids = names.length > 0 ? names : await all();
   if (ids.length > 0) await host.docker('rm', '-f', ...ids);
 }

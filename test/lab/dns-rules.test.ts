@@ -160,7 +160,7 @@ names.test('refuses queries to a DNS server for which the container is not confi
     flags: ['--dns', OTHER],
   });
   const lookup = ['nslookup', 'new.example', SERVER];
-  const { stdout } = await host.attemptDocker('exec', 'other-server', ...lookup);
+  const { stdout } = await host.attemptIn('other-server', ...lookup);
   assert.match(stdout, /NXDOMAIN/);
   assert.ok(await isDropped(host, 'other-server', SERVER));
 });
@@ -214,9 +214,9 @@ names.test("a rule for kube-dns allows the container's DNS server, and no other"
   await start(host, 'pod', { network: 'shop', labels: ['app=pod'], flags: ['--dns', SERVER] });
   await setPolicy(host, [{ endpointSelector: { matchLabels: { app: 'pod' } }, egress }]);
   assert.equal(await get(host, 'pod', 'http://api.example'), '404');
-  assert.match(await host.docker('exec', 'pod', 'nslookup', '-type=a', 'other.example'), new RegExp(OTHER));
+  assert.match(await host.runIn('pod', 'nslookup', '-type=a', 'other.example'), new RegExp(OTHER));
   assert.match(
-    (await host.attemptDocker('exec', 'pod', 'nslookup', 'api.example', OTHER)).stdout,
+    (await host.attemptIn('pod', 'nslookup', 'api.example', OTHER)).stdout,
     /NXDOMAIN/,
   );
   await setPolicy(host, []);

@@ -37,7 +37,7 @@ const { test } = scene('restarts', async (host) => {
   await plugIn(host, { segment, address: '192.168.87.1/24', gateway: OUTSIDE });
   await host.docker('network', 'create', ...DRIVERS, 'shop');
   await start(host, 'db', { network: 'shop', labels: ['weir.ingress=backup:80, backup:82, busy:80'] });
-  await host.docker('exec', 'db', 'sh', '-c', `head -c ${BYTES} /dev/zero >/www/dump`);
+  await host.runIn('db', 'sh', '-c', `head -c ${BYTES} /dev/zero >/www/dump`);
 });
 after(() => segment?.[Symbol.asyncDispose]());
 

@@ -4,7 +4,7 @@
 import { createWriteStream, existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import type { ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
-import { get, type IncomingMessage } from 'node:http';
+import { type IncomingMessage, request } from 'node:http';
 import { join } from 'node:path';
 import { text as readText } from 'node:stream/consumers';
 import { fileURLToPath } from 'node:url';
@@ -147,13 +147,26 @@ export class LabHost implements AsyncDisposable {
     return this.attempt([...this.#client(), ...command]);
   }
 
-  /** Asks Docker's API, which costs a fraction of a `docker` process. Rejects if there is no such container. */
-  async inspect(container: string): Promise<Inspected> {
-    const asked = get({ socketPath: this.dockerSocket, path: `/containers/${container}/json`, agent: false });
+  /** Calls Docker's API, which costs a fraction of a `docker` process. Returns the body, and rejects with an error's. */
+  async callDocker(path: string, method = 'GET'): Promise<string> {
+    const asked = request({ socketPath: this.dockerSocket, path, method, agent: false }).end();
     const [answer] = (await once(asked, 'response')) as [IncomingMessage];
     const body = await readText(answer);
-    if (answer.statusCode !== 200) throw new Error(`inspect ${container}: ${body}`);
-    return JSON.parse(body) as Inspected;
+    if (answer.statusCode! >= 400) throw new Error(`${method} ${path}: ${answer.statusCode}: ${body}`);
+    return body;
+  }
+
+  /** Whether Docker's API has this path. */
+  dockerHas(path: string): Promise<boolean> {
+    return this.callDocker(path).then(
+      () => true,
+      () => false,
+    );
+  }
+
+  /** Rejects if there is no such container. */
+  async inspect(container: string): Promise<Inspected> {
+    return JSON.parse(await this.callDocker(`/containers/${container}/json`)) as Inspected;
   }
 
   /**
@@ -299,7 +312,7 @@ export class LabHost implements AsyncDisposable {
       'dockerd is ready',
       async () => {
         if (child.exitCode !== null) throw new Error(`dockerd ended:\n${this.dockerdLog()}`);
-        return (await this.attemptDocker('version')).code === 0;
+        return this.dockerHas('/version');
       },
       90_000,
     );

@@ -52,7 +52,7 @@ after(() => segment?.[Symbol.asyncDispose]());
 /** Starts a server. Port 7 returns the client's address; port 80 serves a large file and counts uploaded bytes. */
 async function serve(host: LabHost, { network, name, base }: Server): Promise<void> {
   const script = [
-    `mkdir /www/cgi-bin; head -c ${SIZE} /dev/zero >/www/large`,
+    `mkdir /www/cgi-bin; truncate -s ${SIZE} /www/large`,
     `printf '#!/bin/sh\\necho\\nwc -c\\n' >/www/cgi-bin/count; chmod +x /www/cgi-bin/count`,
     'httpd -h /www; exec probe mirror 7',
   ].join('\n');
@@ -86,7 +86,7 @@ async function replyAddress(
   const probe = `${host.machine.folder}/probe`;
   const { stdout } =
     from === 'container'
-      ? await host.attemptDocker('exec', 'near', 'probe', ...question)
+      ? await host.attemptIn('near', 'probe', ...question)
       : await (from === 'host' ? host : outside).attempt([probe, ...question]);
   return stdout.split(' ')[0] ?? '';
 }

@@ -47,7 +47,7 @@ after(async () => {
 const PING = ['busybox', 'ping', '-c', '1', '-W', '1'];
 
 async function pings(host: LabHost, from: string, to: string): Promise<boolean> {
-  return (await host.attemptDocker('exec', from, ...PING, to)).code === 0;
+  return (await host.attemptIn(from, ...PING, to)).code === 0;
 }
 
 six.test('containers reach each other by IPv4 and IPv6', async (host) => {
@@ -96,9 +96,7 @@ six.test(
       .ip({ source: 'fe80::bad', destination: 'ff02::1', ttl: 255 })
       .icmp({ type: 134, code: 0, id: 0x4000, sequence: 3600 })
       .payload(Buffer.concat([Buffer.alloc(8), prefix]));
-    const said = await host.docker(
-      'exec',
-      'box',
+    const said = await host.runIn('box',
       'probe',
       'raw',
       'eth0',
@@ -109,7 +107,7 @@ six.test(
     assert.deepEqual(JSON.parse(said), { sent: 3 });
     assert.equal((await drops(host, 176)) - before, 3);
     assert.doesNotMatch(await host.run(['ip', '-6', 'route']), /proto ra|2001:7df/);
-    assert.doesNotMatch(await host.docker('exec', 'web', 'ip', '-6', 'route'), /2001:7df/);
+    assert.doesNotMatch(await host.runIn('web', 'ip', '-6', 'route'), /2001:7df/);
   },
 );
 
@@ -122,7 +120,7 @@ six.test(
     assert.match(await host.run(['ip', '-6', 'route', 'get', web.ipv6]), new RegExp(`src ${node}`));
     for (const to of [node, HOST6]) assert.ok(await pings(host, 'web', to), to);
     const listener = host.machine.background(['busybox', 'nc', '-ll', '-p', '7000', '-e', 'echo', 'host']);
-    const said = await host.docker('exec', 'web', 'sh', '-c', `nc -w 3 ${HOST6} 7000 </dev/null`);
+    const said = await host.runIn('web', 'sh', '-c', `nc -w 3 ${HOST6} 7000 </dev/null`);
     assert.equal(said, 'host');
     listener.kill('SIGKILL');
   },

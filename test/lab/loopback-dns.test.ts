@@ -68,7 +68,7 @@ names.test('a container reaches the names in its label and nothing else', async 
   for (const name of ['api.example', 'db'])
     assert.notEqual(await get(host, 'bot-tcp', `http://${name}`), 'exit 6', `${name} over TCP`);
   const address = await addressOf(host, 'db', 'shop');
-  assert.match((await host.attemptDocker('exec', 'bot', 'nslookup', address)).stdout, /name = db/);
+  assert.match((await host.attemptIn('bot', 'nslookup', address)).stdout, /name = db/);
 });
 
 names.test.long(
@@ -92,7 +92,7 @@ names.test.long(
 names.test('no query leaves the host for a container whose rules allow no DNS', async (host) => {
   await start(host, 'closed', { network: 'shop', labels: ['weir.egress=db:80'] });
   assert.equal(await get(host, 'closed', 'http://db'), '200');
-  assert.match((await host.attemptDocker('exec', 'closed', 'nslookup', 'api.example')).stdout, /NXDOMAIN/);
+  assert.match((await host.attemptIn('closed', 'nslookup', 'api.example')).stdout, /NXDOMAIN/);
   assert.equal(await get(host, 'closed', 'http://data-in-a-name'), 'exit 6');
   const lookup = [
     'run',

@@ -53,7 +53,7 @@ test(
     await name(host, ['web', 'weir'], address);
     await name(host, ['web'], address);
     const inClient = (...command: string[]): ReturnType<LabHost['attempt']> =>
-      host.attemptDocker('exec', 'client', ...command);
+      host.attemptIn('client', ...command);
     for (const url of ['http://web.weir', 'http://web', 'http://WEB.Weir']) {
       const { stdout } = await inClient('curl', '-s', '-m', '5', url);
       assert.equal(stdout.trim(), 'backend', url);

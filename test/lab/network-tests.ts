@@ -32,8 +32,8 @@ export async function createOnAll(
   for (const host of hosts) await until('the host has the network', () => hasNetwork(host, name));
 }
 
-export async function hasNetwork(host: LabHost, name: string): Promise<boolean> {
-  return (await host.attemptDocker('network', 'inspect', name)).code === 0;
+export function hasNetwork(host: LabHost, name: string): Promise<boolean> {
+  return host.dockerHas(`/networks/${name}`);
 }
 
 /** Repeats the removal while Docker refuses it. Returns Docker's last refusal, or an empty text. */

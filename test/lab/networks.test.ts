@@ -247,7 +247,7 @@ test('the host and its containers can connect to each other', ['plain'], async (
   await create(host, 'plain');
   const address = await start(host, 'server', { network: 'plain' });
   assert.equal(await host.run(['curl', '-s', ...CURL_RETRY, `http://${address}`]), 'server');
-  await host.run(['ip', 'addr', 'add', '192.0.2.10/32', 'dev', 'lo']);
+  await host.run(['ip', 'addr', 'replace', '192.0.2.10/32', 'dev', 'lo']);
   const listener = host.machine.background(['busybox', 'nc', '-ll', '-p', '7000', '-e', 'echo', 'host']);
   const answer = await host.docker('exec', 'server', 'sh', '-c', 'nc -w 3 192.0.2.10 7000 </dev/null');
   assert.equal(answer, 'host');

@@ -90,12 +90,12 @@ async function fromHost(host: LabHost, question: Question = {}): Promise<string>
 }
 
 async function fromContainer(host: LabHost, name: string, question: Question = {}): Promise<string> {
-  return (await host.attemptDocker('exec', name, ...command(question))).stdout.trim();
+  return (await host.attemptIn(name, ...command(question))).stdout.trim();
 }
 
-function addressOf(host: LabHost, name: string, family: 'IPv4' | 'IPv6'): Promise<string> {
+async function addressOf(host: LabHost, name: string, family: 'IPv4' | 'IPv6'): Promise<string> {
   const field = family === 'IPv4' ? 'IPAddress' : 'GlobalIPv6Address';
-  return host.docker('inspect', '-f', `{{range .NetworkSettings.Networks}}{{.${field}}}{{end}}`, name);
+  return Object.values((await host.inspect(name)).NetworkSettings.Networks).map((each) => each[field]).join('');
 }
 
 const WEB = ['0.0.0.0:5353/UDP web', '0.0.0.0:8080/TCP web', ':::5353/UDP web', ':::8080/TCP web'];

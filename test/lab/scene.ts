@@ -56,7 +56,7 @@ async function mark(host: LabHost): Promise<() => Promise<void>> {
     await setPolicy(host, []);
     // a network of the cluster stays while another host uses it
     await eventually(async () => {
-      await host.docker('network', 'prune', '--force');
+      await host.callDocker('/networks/prune', 'POST');
       assert.deepEqual(await callApi(host, '/v1/networks'), []);
     });
     await host.run(['sh', '-ec', UNPLUG, 'sh', ...devices]);

@@ -64,7 +64,7 @@ async function sendRaw(
   { copies = 1, vary = 0xffff } = {},
 ): Promise<void> {
   const hex = frames.map((frame) => frame.toString('hex'));
-  const said = await host.docker('exec', from, 'probe', 'raw', 'eth0', String(copies), String(vary), ...hex);
+  const said = await host.runIn(from, 'probe', 'raw', 'eth0', String(copies), String(vary), ...hex);
   assert.deepEqual(JSON.parse(said), { sent: frames.length * copies });
 }
 

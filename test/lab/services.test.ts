@@ -37,7 +37,7 @@ services.test('follows containers that start, pause, become unhealthy and stop',
   const check = ['--health-cmd', 'test -e /healthy', '--health-interval', '0.5s', '--health-retries', '1'];
   await start(host, 'web2', { network: 'app', labels: WEB, flags: check });
   await expectBackends(host, 'app', ['web1 healthy', 'web2 unhealthy']);
-  await host.docker('exec', 'web2', 'touch', '/healthy');
+  await host.runIn('web2', 'touch', '/healthy');
   await expectBackends(host, 'app', ['web1 healthy', 'web2 healthy']);
   await host.docker('pause', 'web1');
   await expectBackends(host, 'app', ['web1 paused', 'web2 healthy']);

@@ -56,7 +56,7 @@ span.test('containers of two hosts reach each other by address and by name', asy
   assert.equal(await fetched(host, 'web', 'http://db/'), 'db');
   assert.equal(await fetched(other, 'db', 'http://web/'), 'web');
   assert.equal(await fetched(host, 'web', 'http://data.shop/'), 'db');
-  const pair = await host.docker('exec', 'web', 'nslookup', '-type=a', 'pair.shop');
+  const pair = await host.runIn('web', 'nslookup', '-type=a', 'pair.shop');
   assert.deepEqual(
     new Set(pair.match(/10\.[\d.]+/g)),
     new Set([db, await addressOf(host, 'stranger', 'shop')]),
@@ -233,7 +233,7 @@ span.test(
     await start(other, 'site2', { network: 'shop', labels });
     const answers = async (from: string, url: string): Promise<string[]> => {
       const loop = `for i in $(seq 12); do curl -s -m 2 ${url} || echo error; done`;
-      const text = await host.docker('exec', from, 'sh', '-c', loop);
+      const text = await host.runIn(from, 'sh', '-c', loop);
       return [...new Set(text.split(/\s+/).filter(Boolean))].sort();
     };
     await until('both answer', async () => (await answers('web', 'site.weir')).join() === 'site1,site2');

@@ -78,7 +78,7 @@ for (const [name, host4or6, other] of [
     async (host) => {
       const server = far!.background([join(host.machine.folder, 'probe'), 'mirror', '9']);
       const answer = async (protocol: string): Promise<string> =>
-        (await host.attemptDocker('exec', 'web', 'probe', 'request', protocol, other, '9')).stdout.trim();
+        (await host.attemptIn('web', 'probe', 'request', protocol, other, '9')).stdout.trim();
       await until('the far end answers', async () => (await answer('tcp')) === `${other} ${host4or6}`);
       assert.equal(await answer('udp'), `${other} ${host4or6}`);
       server.kill();

@@ -39,7 +39,7 @@ async function assertAccessible(): Promise<void> {
 
 async function status(host: LabHost, client: string, path = '/'): Promise<string> {
   const curl = ['curl', '-sm', '1', '-o', '/dev/null', '-w', '%{http_code}', `http://${web}${path}`];
-  return (await host.attemptDocker('exec', client, ...curl)).stdout;
+  return (await host.attemptIn(client, ...curl)).stdout;
 }
 
 /** Repeats the request, because its time limit is short. */
@@ -139,7 +139,7 @@ ui.test('a DNS query that the datapath drops is shown and advised by its name', 
 
 ui.test('an edge shows its bytes, and one with refused connections is marked', async (host) => {
   const { page } = browser;
-  await host.attemptDocker('exec', 'api', 'curl', '-s', 'http://tool:9');
+  await host.attemptIn('api', 'curl', '-s', 'http://tool:9');
   await edge('api to tool, port 9, allowed: ▲ 9 · refused').waitFor();
   await edge('api to web, port 80, allowed').press('Enter');
   await page.getByRole('row', { name: /^Received [\d.]+ k?B/ }).waitFor();

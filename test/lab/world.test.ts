@@ -50,7 +50,7 @@ world.test(
 );
 
 world.test('a container gets echo replies and “port unreachable” errors', async (host) => {
-  await host.docker('exec', 'box', 'ping', '-c', '2', '-W', '2', WORLD);
+  await host.runIn('box', 'ping', '-c', '2', '-W', '2', WORLD);
   const refused = await host.attemptIn('box', 'curl', '-s', '-m', '3', `http://${WORLD}:9`);
   assert.equal(refused.code, 7, 'connection refused immediately');
 });
@@ -78,7 +78,7 @@ world.test.long(
 world.test('transfers a megabyte in both directions', async (host) => {
   const page = join(neighbour.folder, 'www', 'big');
   writeFileSync(page, Buffer.alloc(4 << 20, 'weir'));
-  const length = await host.docker('exec', 'box', 'sh', '-c', `curl -s -m 20 http://${WORLD}/big | wc -c`);
+  const length = await host.runIn('box', 'sh', '-c', `curl -s -m 20 http://${WORLD}/big | wc -c`);
   assert.equal(Number(length), 4 << 20);
 });
 

@@ -77,7 +77,8 @@ export class Site implements AsyncDisposable {
   /** Does what a new user does: creates the cluster, starts the containers, and imports one policy file. */
   async install(): Promise<void> {
     const authority = await this.#startWorld();
-    await Promise.all(this.#cluster.hosts.map((host) => this.#installOn(host, authority)));
+    const { cert: root } = await makeCertificate(this.world.folder, ['root']);
+    await Promise.all(this.#cluster.hosts.map((host) => this.#installOn(host, authority, root)));
     await Promise.all([this.#cluster.unite(this.hosts), this.#cluster.unite([this.peer])]);
     await createOnAll(this.hosts, NETWORK);
     for (const { prepare } of this.features) await prepare?.(this);
@@ -120,9 +121,11 @@ export class Site implements AsyncDisposable {
     return authority.cert;
   }
 
-  async #installOn(host: LabHost, authority: string): Promise<void> {
+  async #installOn(host: LabHost, authority: string, root: string): Promise<void> {
     await host.setResolvConf(`nameserver ${WORLD}\n`);
     await host.run(['cp', authority, UPSTREAM]);
+    // each curl needs 50 ms to load this machine's roots, which are part of weir's bundle
+    await host.run(['mount', '--bind', root, '/etc/ssl/certs/ca-certificates.crt']);
     await this.configure(host);
     await Promise.all([importKafkaImage(host, IMAGE), this.startAgent(host)]);
   }

@@ -18,12 +18,12 @@ const NO_CONNECTION = 7;
 
 /** Asserts that a service can connect to this name or address. */
 async function expectAnswer(stack: Stack, from: string, address: string, port = 8000): Promise<void> {
-  assert.match(await stack.exec(from, ...fetch(`http://${address}:${port}/`)), /^release .* from /, address);
+  assert.match(await stack.run(from, ...fetch(`http://${address}:${port}/`)), /^release .* from /, address);
 }
 
 async function expectNoAnswer(stack: Stack, from: string, address: string, port = 8000): Promise<void> {
   const command = ['curl', '-s', '--connect-timeout', '1.5', `http://${address}:${port}/`];
-  assert.notEqual((await stack.attemptExec(from, ...command)).code, 0, `${from} reaches ${address}`);
+  assert.notEqual((await stack.attempt(from, ...command)).code, 0, `${from} reaches ${address}`);
 }
 
 /** Runs `body` while an HTTP server on the machine listens on this port. */
@@ -74,7 +74,7 @@ site.test(
 /** Sends a datagram from the service's container and returns the reply. */
 async function echoed(stack: Stack, service: string, to: string): Promise<string> {
   const exchange = 'SYSTEM:echo hello; head -n 1 >&2';
-  return (await stack.attemptExec(service, 'socat', '-T', '5', to, exchange)).stderr.trim();
+  return (await stack.attempt(service, 'socat', '-T', '5', to, exchange)).stderr.trim();
 }
 
 site.test(
@@ -100,10 +100,10 @@ site.test('a container of an internal network cannot reach the world', async ({ 
 site.test(
   'a container reaches its host by host-gateway and by its default gateway',
   async ({ stack, host }) => {
-    const gateway = (await stack.exec('web', 'ip', 'route', 'show', 'default')).split(' ')[2];
+    const gateway = (await stack.run('web', 'ip', 'route', 'show', 'default')).split(' ')[2];
     await whileServing(host.machine, 7000, async () => {
       for (const address of ['host.docker.internal', gateway]) {
-        const { code } = await stack.attemptExec('web', ...fetch(`http://${address}:7000/hostname`));
+        const { code } = await stack.attempt('web', ...fetch(`http://${address}:7000/hostname`));
         assert.equal(code, 0, address);
       }
     });
@@ -112,15 +112,15 @@ site.test(
 
 site.test('containers on one and on two networks reach the world', async ({ stack, neighbour }) => {
   await whileServing(neighbour, 7000, async () => {
-    await stack.exec('web', ...fetch(`http://${NEIGHBOUR}:7000/hostname`));
-    await stack.exec('api', ...fetch(`http://${NEIGHBOUR}:7000/hostname`));
+    await stack.run('web', ...fetch(`http://${NEIGHBOUR}:7000/hostname`));
+    await stack.run('api', ...fetch(`http://${NEIGHBOUR}:7000/hostname`));
   });
 });
 
 site.test('links, aliases and the hostname resolve', async ({ stack }) => {
   for (const name of ['api', 'backend', 'orders']) await expectAnswer(stack, 'web', name);
   const address = await stack.address('web', 'front');
-  const hosts = await stack.exec('web', 'cat', '/etc/hosts');
+  const hosts = await stack.run('web', 'cat', '/etc/hosts');
   assert.ok(
     hosts.split('\n').some((line) => line.endsWith(`${address}\twww`)),
     hosts,
@@ -131,7 +131,7 @@ site.test('links, aliases and the hostname resolve', async ({ stack }) => {
 site.test('the name of a scaled service resolves to each of its replicas', async ({ stack }) => {
   const servers = new Set<string>();
   await until('three replicas have answered', async () => {
-    servers.add(await stack.exec('web', ...fetch('http://replica:8000/')));
+    servers.add(await stack.run('web', ...fetch('http://replica:8000/')));
     return servers.size === 3;
   });
 });
@@ -147,10 +147,10 @@ site.test('a container sees the subnet that docker inspect shows', async ({ stac
     const [address = '', gateway = ''] = (await inspect(fields, stack.container(service))).split(' ');
     const subnet = await inspect('{{(index .IPAM.Config 0).Subnet}}', `site_${network}`);
     assert.match(
-      await stack.exec(service, 'ip', '-4', 'addr', 'show', 'dev', 'eth0'),
+      await stack.run(service, 'ip', '-4', 'addr', 'show', 'dev', 'eth0'),
       new RegExp(`inet ${address} `),
     );
-    const routes = await stack.exec(service, 'ip', 'route');
+    const routes = await stack.run(service, 'ip', 'route');
     assert.ok(routes.includes(`${subnet} dev eth0 scope link`), routes);
     assert.ok(routes.includes(`default via ${gateway} dev eth0`), routes);
   }
@@ -158,15 +158,15 @@ site.test('a container sees the subnet that docker inspect shows', async ({ stac
 
 site.test('mac_address reaches the container', async ({ stack, host }, context) => {
   if ((await host.dockerdMajor()) === 26) return context.skip('the Compose of Docker 26 ignores mac_address');
-  assert.match(await stack.exec('web', 'ip', 'link', 'show', 'dev', 'eth0'), /02:00:00:00:be:ef/);
+  assert.match(await stack.run('web', 'ip', 'link', 'show', 'dev', 'eth0'), /02:00:00:00:be:ef/);
 });
 
 site.test('sysctls reach the container', async ({ stack }) => {
-  assert.equal(await stack.exec('db', 'cat', '/proc/sys/net/ipv6/conf/all/disable_ipv6'), '1');
+  assert.equal(await stack.run('db', 'cat', '/proc/sys/net/ipv6/conf/all/disable_ipv6'), '1');
 });
 
 site.testBridge('broadcast and multicast reach the containers of the network', async ({ stack }) => {
-  const address = await stack.exec('web', 'ip', '-4', 'addr', 'show', 'dev', 'eth0');
+  const address = await stack.run('web', 'ip', '-4', 'addr', 'show', 'dev', 'eth0');
   const broadcast = / brd (\S+)/.exec(address)?.[1] ?? '255.255.255.255';
   assert.equal(await echoed(stack, 'web', `UDP4-DATAGRAM:${broadcast}:5353,broadcast`), 'hello', 'broadcast');
   assert.equal(await echoed(stack, 'web', 'UDP4-DATAGRAM:224.0.0.251:5353'), 'hello', 'multicast');
@@ -181,7 +181,7 @@ site.testWeir(
       ['api', `http://${address}:8000/`],
       ['job', `http://${NEIGHBOUR}/`],
     ] as const) {
-      const { code } = await stack.attemptExec(service, 'curl', '-s', '-m', '10', url);
+      const { code } = await stack.attempt(service, 'curl', '-s', '-m', '10', url);
       assert.equal(code, NO_CONNECTION, url);
     }
     await stack.docker('start', 'db');
@@ -193,7 +193,7 @@ mail.test.long(
   'containers resolve names with a DNS server at a fixed address that serves only its subnet',
   async ({ stack }) => {
     const resolve = (service: string): Promise<Result> =>
-      stack.attemptExec(service, 'nslookup', 'mx.example');
+      stack.attempt(service, 'nslookup', 'mx.example');
     for (const service of ['smtp', 'imap']) assert.match((await resolve(service)).stdout, /198\.51\.100\.25/);
     await expectAnswer(stack, 'imap', 'postfix');
   },
@@ -206,7 +206,7 @@ mail.test.long(
     const field = '{{.NetworkSettings.Networks.mail_mail.GlobalIPv6Address}}';
     const address = await host.docker('inspect', '-f', field, stack.container('smtp'));
     assert.match(address, /^fd4d:6169:6c63:6f77:/);
-    assert.match(await stack.exec('imap', ...fetch(`http://[${address}]:8000/`)), /^release/);
+    assert.match(await stack.run('imap', ...fetch(`http://[${address}]:8000/`)), /^release/);
   },
 );
 

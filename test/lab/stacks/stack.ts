@@ -2,6 +2,7 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { parse } from 'yaml';
+import { addressOf } from '../containers.ts';
 import { CHECKOUT } from '../host.ts';
 import type { LabHost } from '../host.ts';
 import type { Result } from '../run.ts';
@@ -69,9 +70,17 @@ export class Stack {
     return this.#host.attemptDocker('exec', this.container(service), ...command);
   }
 
+  /** Like `exec`, but cheaper, as root and in the root folder. See `attemptIn`. */
+  run(service: string, ...command: string[]): Promise<string> {
+    return this.#host.runIn(this.container(service), ...command);
+  }
+
+  attempt(service: string, ...command: string[]): Promise<Result> {
+    return this.#host.attemptIn(this.container(service), ...command);
+  }
+
   /** Returns the address of the service's first container on a network of the file. */
   address(service: string, network: string): Promise<string> {
-    const field = `{{(index .NetworkSettings.Networks "${this.#name}_${network}").IPAddress}}`;
-    return this.#host.docker('inspect', '-f', field, this.container(service));
+    return addressOf(this.#host, this.container(service), `${this.#name}_${network}`);
   }
 }
