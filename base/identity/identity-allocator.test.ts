@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { HostError } from '../core/index.ts';
+import { sized } from '../core/long.test-support.ts';
 import * as fc from '../core/random.test-support.ts';
 import { IdentityAllocator, type IdentityRecords } from './identity-allocator.ts';
 
@@ -303,6 +304,6 @@ test('a number never changes its label set within an hour, over any sequence of 
         }
       }
     }),
-    { numRuns: 300 },
+    { numRuns: sized(100, 300) },
   );
 });

@@ -146,7 +146,7 @@ test('advice, as a label and as a file, allows the denied flow and no other peer
       );
     }
   });
-  fc.assert(property, { numRuns: sized(60, 3_000) });
+  fc.assert(property, { numRuns: sized(25, 3_000) });
 });
 
 test('advice for TCP names the protocol, and that for a WebDAV request the method', () => {

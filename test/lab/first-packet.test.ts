@@ -10,7 +10,7 @@ import type { Tally } from './probe.ts';
 import { scene } from './scene.ts';
 
 const DENIED_RUNS = Number(process.env['WEIR_RUNS'] ?? (isLong ? 20 : 4));
-const ALLOWED_RUNS = isLong ? 10 : 4;
+const ALLOWED_RUNS = isLong ? 10 : 2;
 const DATAGRAMS = 10;
 const AT_ONCE = 3;
 

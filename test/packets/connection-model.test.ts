@@ -8,6 +8,7 @@ import { after, test } from 'node:test';
 import { TraceLevel } from '../../bpf/index.ts';
 import { CASTS } from '../support/cast.ts';
 import type { Cast } from '../support/cast.ts';
+import { isLong } from '../support/long.ts';
 import type { Packet } from '../support/packet.ts';
 import { Random } from '../support/random.ts';
 import { balance, serviceAddress } from './balanced.ts';
@@ -23,7 +24,7 @@ import { Rig, tableOf } from './rig.ts';
 import { SEED } from './seed.ts';
 import { CASTS_ON_WAYS, needsOn, titleOn, type Way } from './way.ts';
 
-const STEPS = Number(process.env['WEIR_MODEL_STEPS'] ?? 10_000);
+const STEPS = Number(process.env['WEIR_MODEL_STEPS'] ?? (isLong ? 10_000 : 3000));
 /** Of the table, which the floods fill. */
 const SIZE = 4096;
 const LIVE = 300;

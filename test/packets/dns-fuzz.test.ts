@@ -12,7 +12,7 @@ import { delivered, packetFrom } from './case.ts';
 import { MAX_MESSAGE, options, query, responseTo, TYPE } from './dns-message.ts';
 import { sharedRig } from './rig.ts';
 
-const MESSAGES = isLong ? 30_000 : 5000;
+const MESSAGES = isLong ? 30_000 : 2000;
 const SEED = Number(process.env['WEIR_FUZZ_SEED'] ?? 20_250_101);
 const REDIRECT = 7;
 const GROUP = 2;

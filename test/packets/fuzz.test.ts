@@ -18,7 +18,7 @@ import { Rig } from './rig.ts';
 import { isUnreachable } from './unreachable.ts';
 import { needsOn, titleOn, type Way, WAYS } from './way.ts';
 
-const FRAMES = isLong ? 100_000 : 10_000;
+const FRAMES = isLong ? 100_000 : 4000;
 const FRAMES_PER_POLICY = 1000;
 const FRAMES_PER_DISGUISE = 300;
 const SEED = Number(process.env['WEIR_FUZZ_SEED'] ?? 20_250_101);

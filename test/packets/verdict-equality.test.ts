@@ -11,6 +11,7 @@ import { parsePolicy, type Rule, trace, type TracePort, type TraceResult } from 
 import { model, type ModelContext, type ModelPeer } from '../../policy/resolve/model.test-support.ts';
 import * as random from '../../policy/resolve/random-policy.test-support.ts';
 import { type Cast, CASTS, type Role } from '../support/cast.ts';
+import { isLong } from '../support/long.ts';
 import { Packet } from '../support/packet.ts';
 import {
   arriving,
@@ -28,7 +29,7 @@ import { sharedRig } from './rig.ts';
 import { SEED } from './seed.ts';
 import { FORWARDING, WAYS } from './way.ts';
 
-const POLICIES = Number(process.env['WEIR_RANDOM_POLICIES'] ?? 40);
+const POLICIES = Number(process.env['WEIR_RANDOM_POLICIES'] ?? (isLong ? 40 : 15));
 const FLOWS = 30;
 const VERDICT = 5;
 const PROTOCOLS = { TCP: 6, UDP: 17, SCTP: 132, ICMP: 1, ICMPv6: 58 } as const;

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { parseCidr } from '../../core/index.ts';
+import { sized } from '../../core/long.test-support.ts';
 import * as fc from '../../core/random.test-support.ts';
 import { decodeAddress, encodeAddress, SCOPE, splitPrefix } from './interface-address.ts';
 import type { Scope } from './interface-address.ts';
@@ -136,7 +137,7 @@ test('decoding any bytes never throws', () => {
       for (const decode of [decodeLink, decodeAddress, decodeRoute, decodeRule, decodeNeighbour])
         decode(payload);
     }),
-    { numRuns: 2000 },
+    { numRuns: sized(400, 2000) },
   );
 });
 
