@@ -8,7 +8,7 @@ import type { LabNamespace } from './namespace.ts';
 import { until } from './run.ts';
 
 /** Addresses on the segment: those of the hosts end with their number, that of the etcd server with 9. */
-const SEGMENTS = {
+export const SEGMENTS = {
   4: { start: '192.168.80.', bits: 24 },
   6: { start: 'fd80::', bits: 64 },
 } as const;
@@ -19,6 +19,7 @@ export interface ClusterLabOptions {
   isWithoutDocker?: boolean;
   /** Starts no etcd server. */
   isWithoutEtcd?: boolean;
+  prefersNewDockerd?: boolean;
 }
 
 export class ClusterLab implements AsyncDisposable {
@@ -49,7 +50,7 @@ export class ClusterLab implements AsyncDisposable {
   }
 
   static async startWith(names: string[], options: ClusterLabOptions): Promise<ClusterLab> {
-    const { addresses, isWithoutDocker = false, isWithoutEtcd = false } = options;
+    const { addresses, isWithoutDocker = false, isWithoutEtcd = false, prefersNewDockerd = false } = options;
     const { start, bits } = addresses;
     const etcd = `${start}9`;
     const segment = await Lan.start(`${names[0]}-lan`);
@@ -59,7 +60,7 @@ export class ClusterLab implements AsyncDisposable {
     try {
       for (const [index, name] of names.entries()) {
         const lan = { segment, address: `${start}${index + 1}/${bits}`, gateway: etcd };
-        cluster.hosts.push(await LabHost.start({ name, lan, isWithoutDocker }));
+        cluster.hosts.push(await LabHost.start({ name, lan, isWithoutDocker, prefersNewDockerd }));
       }
       return cluster;
     } catch (error) {

@@ -27,6 +27,8 @@ export interface HostOptions {
   isWithoutDocker?: boolean;
   /** Uses containerd's image store, whatever the other tests use. It needs dockerd 28 or newer. */
   hasContainerdStore?: true;
+  /** Uses dockerd 28 if this machine's is older, and WEIR_TEST_DOCKERD names no other. */
+  prefersNewDockerd?: boolean;
   /** The host's /etc/resolv.conf. Default: that of this machine. */
   resolvConf?: string;
 }
@@ -79,7 +81,8 @@ export class LabHost implements AsyncDisposable {
   /** Starts the host and its dockerd. Stops both if anything fails. */
   static async start(options: HostOptions): Promise<LabHost> {
     const { name, hasContainerdStore = CONTAINERD_STORE } = options;
-    const dockerd = DOCKERD === '' && hasContainerdStore && existsSync(DOCKERD_28) ? DOCKERD_28 : DOCKERD;
+    const wantsNew = hasContainerdStore || options.prefersNewDockerd === true;
+    const dockerd = DOCKERD === '' && wantsNew && existsSync(DOCKERD_28) ? DOCKERD_28 : DOCKERD;
     const host = new LabHost(await LabNamespace.start(name, dockerd), hasContainerdStore);
     try {
       if (options.lan !== undefined) await host.join(options.lan);
@@ -215,9 +218,10 @@ export class LabHost implements AsyncDisposable {
     return Number.parseInt(await this.docker('version', '--format', '{{.Server.Version}}'), 10);
   }
 
-  /** Returns the client that belongs to this dockerd, which may not be the first on the PATH. */
+  /** Returns the first client on the PATH, or that of this dockerd if the tests are about its version. */
   #client(): string[] {
-    return [this.machine.dockerd === '' ? 'docker' : '/usr/bin/docker', '-H', `unix://${this.dockerSocket}`];
+    const needsOwn = this.machine.dockerd !== '' && (DOCKERD !== '' || this.#hasContainerdStore);
+    return [needsOwn ? '/usr/bin/docker' : 'docker', '-H', `unix://${this.dockerSocket}`];
   }
 
   weir(...command: string[]): Promise<string> {

@@ -7,27 +7,30 @@ import assert from 'node:assert/strict';
 import { after, before } from 'node:test';
 import { eventually } from '../../base/core/wait.test-support.ts';
 import { callApi, setPolicy, statusOf } from './api.ts';
-import { ClusterLab } from './cluster-lab.ts';
+import { ClusterLab, SEGMENTS } from './cluster-lab.ts';
 import { importLabImage, remove } from './containers.ts';
 import { type HostOptions, LabHost } from './host.ts';
-import { type Lab, testsOn } from './lab-test.ts';
+import { isLong, type Lab, testsOn } from './lab-test.ts';
 import { until } from './run.ts';
 
 interface Stage extends AsyncDisposable {
   hosts: LabHost[];
 }
 
-async function oneHost(name: string, dockerdFlags: string[] = []): Promise<Stage> {
-  const host = await LabHost.start({ name, dockerdFlags });
+async function oneHost(options: HostOptions): Promise<Stage> {
+  const host = await LabHost.start(options);
   return { hosts: [host], [Symbol.asyncDispose]: () => host[Symbol.asyncDispose]() };
 }
 
+/** An older dockerd starts itself three times for each container, which is a fifth of the CPU time of a scene. */
+const prefersNewDockerd = !isLong;
+
 const SCENES = {
-  'one host': () => oneHost('one'),
-  'dual stack': () => oneHost('dual', ['--live-restore']),
-  l7: () => oneHost('l7'),
-  restarts: () => oneHost('restarts'),
-  cluster: () => ClusterLab.start('first', 'second'),
+  'one host': () => oneHost({ name: 'one' }),
+  'dual stack': () => oneHost({ name: 'dual', dockerdFlags: ['--live-restore'], prefersNewDockerd }),
+  l7: () => oneHost({ name: 'l7', prefersNewDockerd }),
+  restarts: () => oneHost({ name: 'restarts' }),
+  cluster: () => ClusterLab.startWith(['first', 'second'], { addresses: SEGMENTS[4], prefersNewDockerd }),
 };
 
 /** Deletes the devices that a file has added to a host with this list of devices. */
