@@ -35,16 +35,19 @@ test('exits after SIGTERM although Docker hangs and a client monitors flows, and
 });
 
 for (const signal of variants(['SIGTERM', 'SIGKILL'] as const)) {
-  test(`an agent that starts before the previous one has exited after ${signal} waits and continues`, async () => {
-    await using place = new Place();
-    const { agent, ended } = await place.start();
-    const successor = place.start();
-    await sleep(100);
-    agent.kill(signal);
-    assert.ok((await successor).isReady);
-    await ended;
-    assert.equal((await getFrom(place.api, '/v1/version')).statusCode, 200);
-  });
+  longTest(
+    `an agent that starts before the previous one has exited after ${signal} waits and continues`,
+    async () => {
+      await using place = new Place();
+      const { agent, ended } = await place.start();
+      const successor = place.start();
+      await sleep(100);
+      agent.kill(signal);
+      assert.ok((await successor).isReady);
+      await ended;
+      assert.equal((await getFrom(place.api, '/v1/version')).statusCode, 200);
+    },
+  );
 }
 
 async function assertReportsDocker(place: Place): Promise<void> {

@@ -337,7 +337,7 @@ async function mapBytes(memory: number): Promise<{ name: string; size: number }[
 
 // the large table needs more than 1 % between 4 and 5 GB (docs/reference/scale.md)
 for (const gigabytes of variants([1, 5.5]))
-  test(
+  longTest(
     `maps without connections use at most 32 MB or 1 % of the memory on a host with ${gigabytes} GB`,
     { skip: !isKernelAtLeast('6.4') && 'the kernel reports the size of full maps' },
     async () => {

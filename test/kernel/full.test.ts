@@ -65,7 +65,7 @@ for (const [map, name] of variants([
     await datapath.close();
   });
 
-test('refuses an endpoint if a map is full, and keeps the existing ones', async () => {
+longTest('refuses an endpoint if a map is full, and keeps the existing ones', async () => {
   using bpffs = scratchBpffs();
   const mapSizes = { weir_device: 3 };
   const datapath = await rig.startDatapath(bpffs.path, { mapSizes });

@@ -4,6 +4,7 @@ import assert from 'node:assert/strict';
 import test from 'node:test';
 import { Netlink } from '../../base/kernel/index.ts';
 import { parsePolicy } from '../../policy/index.ts';
+import { longTest } from '../support/long.ts';
 import * as rig from './datapath-rig.ts';
 import { assertDropped } from './drops.ts';
 import { enterEmptyNamespace } from './empty-namespace.ts';
@@ -41,7 +42,7 @@ function refusalOf(from: Sandbox, address: string): string {
   return from.run(['timeout', '60', 'bash', '-c', `exec 3<>/dev/tcp/${address}/80`]).stderr;
 }
 
-test('policy applies between containers, host and world', async () => {
+longTest('policy applies between containers, host and world', async () => {
   using bpffs = loadedBpffs();
   await using world = await openWorld(netlink);
   const datapath = await rig.startDatapath(bpffs.path);

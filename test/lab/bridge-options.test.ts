@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import type { api } from '../../base/core/index.ts';
 import { eventually } from '../../base/core/wait.test-support.ts';
+import { variants } from '../support/long.ts';
 import { callApi, identified, setPolicy } from './api.ts';
 import { addressOf, reaches, start } from './containers.ts';
 import { cannotConnect, isDenied } from './denials.ts';
@@ -50,7 +51,7 @@ test(
   async (host) => {
     await host.run(['ip', 'addr', 'replace', '192.0.2.10/32', 'dev', 'lo']);
     await createBoth(host, `${BRIDGE}.enable_icc=false`);
-    for (const [at, network] of NETWORKS.entries()) {
+    for (const [at, network] of variants(NETWORKS.toReversed()).entries()) {
       const port = 8080 + at;
       const server = await start(host, `server-${network}`, { network, flags: ['-p', `${port}:80`] });
       const client = `client-${network}`;

@@ -165,7 +165,7 @@ names.test('refuses queries to a DNS server for which the container is not confi
   assert.ok(await isDropped(host, 'other-server', SERVER));
 });
 
-names.test(
+names.test.long(
   'suggests DNS names that were resolved while a rule without default deny applied',
   async (host) => {
     const learn = {
@@ -204,7 +204,7 @@ names.test(
   },
 );
 
-names.test("a rule for kube-dns allows the container's DNS server, and no other", async (host) => {
+names.test.long("a rule for kube-dns allows the container's DNS server, and no other", async (host) => {
   const kubeDns = { 'k8s:io.kubernetes.pod.namespace': 'kube-system', 'k8s:k8s-app': 'kube-dns' };
   const queries = { ports: [{ port: '53', protocol: 'ANY' }], rules: { dns: [{ matchPattern: '*' }] } };
   const egress = [
@@ -215,9 +215,6 @@ names.test("a rule for kube-dns allows the container's DNS server, and no other"
   await setPolicy(host, [{ endpointSelector: { matchLabels: { app: 'pod' } }, egress }]);
   assert.equal(await get(host, 'pod', 'http://api.example'), '404');
   assert.match(await host.runIn('pod', 'nslookup', '-type=a', 'other.example'), new RegExp(OTHER));
-  assert.match(
-    (await host.attemptIn('pod', 'nslookup', 'api.example', OTHER)).stdout,
-    /NXDOMAIN/,
-  );
+  assert.match((await host.attemptIn('pod', 'nslookup', 'api.example', OTHER)).stdout, /NXDOMAIN/);
   await setPolicy(host, []);
 });

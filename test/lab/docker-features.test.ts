@@ -40,32 +40,36 @@ test(
   },
 );
 
-test('names and aliases are resolved only on the container’s own networks', ['near', 'far'], async (host) => {
-  await create(host, 'near');
-  await create(host, 'far');
-  const flags = ['--network-alias', 'www', '--network-alias', 'shop', '--hostname', 'counter'];
-  const server = await start(host, 'server', { network: 'near', flags });
-  await start(host, 'stranger', { network: 'far' });
-  const dns = ['--dns', server, '--dns-search', 'example.org'];
-  const client = ['--link', 'server:linked', '--add-host', 'extra:192.0.2.7', ...dns];
-  await start(host, 'client', { network: 'near', flags: client });
-  for (const name of ['server', 'www', 'shop', 'linked']) {
-    assert.equal(await fetches(host, 'client', `http://${name}`), 'server', name);
-  }
-  assert.equal(await fetches(host, 'server', 'http://counter'), 'server', 'its own hostname');
-  assert.equal(await reaches(host, 'stranger', 'www'), false);
-  assert.match(await exec(host, 'client', 'cat', '/etc/hosts'), /^192\.0\.2\.7\s+extra$/m);
-  assert.match(await exec(host, 'client', 'cat', '/etc/resolv.conf'), /^search example\.org$/m);
-  await host.attemptIn('client', 'curl', '-s', '-m', '1', 'http://elsewhere');
-  const dnsQueries = (await callApi<api.BpfConnection[]>(host, '/v1/bpf/ct')).filter(
-    ({ destination, destinationPort }) => destination === server && destinationPort === 53,
-  );
-  assert.ok(dnsQueries.length > 0, 'the DNS server for other names');
-  await host.docker('network', 'connect', '--alias', 'late', 'far', 'server');
-  assert.equal(await fetches(host, 'stranger', 'http://late'), 'server');
-  await host.docker('network', 'disconnect', 'far', 'server');
-  assert.ok(await isDenied(host, 'stranger', await addressOf(host, 'server', 'near')));
-});
+test.long(
+  'names and aliases are resolved only on the container’s own networks',
+  ['near', 'far'],
+  async (host) => {
+    await create(host, 'near');
+    await create(host, 'far');
+    const flags = ['--network-alias', 'www', '--network-alias', 'shop', '--hostname', 'counter'];
+    const server = await start(host, 'server', { network: 'near', flags });
+    await start(host, 'stranger', { network: 'far' });
+    const dns = ['--dns', server, '--dns-search', 'example.org'];
+    const client = ['--link', 'server:linked', '--add-host', 'extra:192.0.2.7', ...dns];
+    await start(host, 'client', { network: 'near', flags: client });
+    for (const name of ['server', 'www', 'shop', 'linked']) {
+      assert.equal(await fetches(host, 'client', `http://${name}`), 'server', name);
+    }
+    assert.equal(await fetches(host, 'server', 'http://counter'), 'server', 'its own hostname');
+    assert.equal(await reaches(host, 'stranger', 'www'), false);
+    assert.match(await exec(host, 'client', 'cat', '/etc/hosts'), /^192\.0\.2\.7\s+extra$/m);
+    assert.match(await exec(host, 'client', 'cat', '/etc/resolv.conf'), /^search example\.org$/m);
+    await host.attemptIn('client', 'curl', '-s', '-m', '1', 'http://elsewhere');
+    const dnsQueries = (await callApi<api.BpfConnection[]>(host, '/v1/bpf/ct')).filter(
+      ({ destination, destinationPort }) => destination === server && destinationPort === 53,
+    );
+    assert.ok(dnsQueries.length > 0, 'the DNS server for other names');
+    await host.docker('network', 'connect', '--alias', 'late', 'far', 'server');
+    assert.equal(await fetches(host, 'stranger', 'http://late'), 'server');
+    await host.docker('network', 'disconnect', 'far', 'server');
+    assert.ok(await isDenied(host, 'stranger', await addressOf(host, 'server', 'near')));
+  },
+);
 
 test.long('--network container:x shares the endpoint, labels and policy of x', ['plain'], async (host) => {
   await create(host, 'plain');

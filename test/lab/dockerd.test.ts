@@ -154,7 +154,7 @@ if (PLUGIN_FOLDER === '')
     },
   );
 
-dockerd.test('live-restore: running containers lose no packet while dockerd restarts', async (host) => {
+dockerd.test.long('live-restore: running containers lose no packet while dockerd restarts', async (host) => {
   await host.stopDockerd();
   await host.startDockerd(['--live-restore']);
   const to = await startReceiver(host, 'sink', { network: NETWORK, port: 9000 });

@@ -99,7 +99,7 @@ test('a refused query is one flow', async (host) => {
   });
 });
 
-test('a change of policy does not record an open connection again', async (host) => {
+test.long('a change of policy does not record an open connection again', async (host) => {
   const running = flowsOf(host, 'steady', `ping -c 30 -i 0.05 ${OUTSIDE}`);
   const state = { isRunning: true };
   const done = running.finally(() => (state.isRunning = false));

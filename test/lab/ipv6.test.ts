@@ -96,7 +96,8 @@ six.test(
       .ip({ source: 'fe80::bad', destination: 'ff02::1', ttl: 255 })
       .icmp({ type: 134, code: 0, id: 0x4000, sequence: 3600 })
       .payload(Buffer.concat([Buffer.alloc(8), prefix]));
-    const said = await host.runIn('box',
+    const said = await host.runIn(
+      'box',
       'probe',
       'raw',
       'eth0',

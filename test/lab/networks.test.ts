@@ -146,7 +146,7 @@ async function startTiers(host: LabHost): Promise<{ web: string; db: string }> {
   return { web, db };
 }
 
-test(
+test.long(
   'a container on two networks reaches both, and the networks stay separate',
   ['front', 'back'],
   async (host) => {
@@ -243,7 +243,7 @@ test.long(
   },
 );
 
-test('the host and its containers can connect to each other', ['plain'], async (host) => {
+test.long('the host and its containers can connect to each other', ['plain'], async (host) => {
   await create(host, 'plain');
   const address = await start(host, 'server', { network: 'plain' });
   assert.equal(await host.run(['curl', '-s', ...CURL_RETRY, `http://${address}`]), 'server');
@@ -269,7 +269,7 @@ test.long('--network host has the identity host, --network none has no network',
   await setPolicy(host, []);
 });
 
-test('-P publishes the exposed ports; docker port does not show them', ['plain'], async (host) => {
+test.long('-P publishes the exposed ports; docker port does not show them', ['plain'], async (host) => {
   await create(host, 'plain');
   await start(host, 'web', { network: 'plain', flags: ['-P', '--expose', '80', '--expose', '81'] });
   const services = await host.weirJson<api.Service[]>('service', 'list');

@@ -19,7 +19,7 @@ function run(host: LabHost, name: string, ...own: string[]): Promise<string> {
   return start(host, name, { network: NETWORK, labels: own });
 }
 
-labels.test('only the named containers reach a container with weir.ingress', async (host) => {
+labels.test.long('only the named containers reach a container with weir.ingress', async (host) => {
   const api = await run(host, 'api');
   await run(host, 'other');
   const db = await run(host, 'db', 'weir.ingress=api:80, backup');

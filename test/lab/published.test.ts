@@ -95,7 +95,9 @@ async function fromContainer(host: LabHost, name: string, question: Question = {
 
 async function addressOf(host: LabHost, name: string, family: 'IPv4' | 'IPv6'): Promise<string> {
   const field = family === 'IPv4' ? 'IPAddress' : 'GlobalIPv6Address';
-  return Object.values((await host.inspect(name)).NetworkSettings.Networks).map((each) => each[field]).join('');
+  return Object.values((await host.inspect(name)).NetworkSettings.Networks)
+    .map((each) => each[field])
+    .join('');
 }
 
 const WEB = ['0.0.0.0:5353/UDP web', '0.0.0.0:8080/TCP web', ':::5353/UDP web', ':::8080/TCP web'];

@@ -144,7 +144,7 @@ labels.test('a name in weir.egress allows only that host on port 80', async (hos
   await remove(host);
 });
 
-labels.test('serverNames in a policy file allows only TLS', async (host) => {
+labels.test.long('serverNames in a policy file allows only TLS', async (host) => {
   await start(host, 'client', { network: 'shop' });
   const toPorts = [{ ports: [{ port: '443', protocol: 'TCP' }], serverNames: ['api.example'] }];
   await setPolicy(host, [{ endpointSelector: {}, egress: [{ toEntities: ['world'], toPorts }] }]);
@@ -157,7 +157,7 @@ labels.test('serverNames in a policy file allows only TLS', async (host) => {
   await remove(host);
 });
 
-labels.test(
+labels.test.long(
   'one service produces to a Kafka topic, another consumes from it, and nothing else',
   async (host) => {
     const label = 'weir.ingress=service1:9092 produce topic1, service2:9092 consume topic1';

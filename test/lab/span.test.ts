@@ -225,7 +225,7 @@ span.test.long(
   },
 );
 
-span.test(
+span.test.long(
   'a service has backends on all hosts, and its host port prefers those of its host',
   async (host) => {
     const labels = ['weir.service=site:80', 'weir.publish=8080:80'];

@@ -126,7 +126,7 @@ ui.test('containers, hosts and the suggested policy', async () => {
   }
 });
 
-ui.test('a DNS query that the datapath drops is shown and advised by its name', async (host) => {
+ui.test.long('a DNS query that the datapath drops is shown and advised by its name', async (host) => {
   const { page } = browser;
   await show('Map');
   await start(host, 'job', { network: 'shop', labels: ['weir.egress=web:80'] });
@@ -137,7 +137,7 @@ ui.test('a DNS query that the datapath drops is shown and advised by its name', 
   assert.equal(await edge('job to tool').count(), 0);
 });
 
-ui.test('an edge shows its bytes, and one with refused connections is marked', async (host) => {
+ui.test.long('an edge shows its bytes, and one with refused connections is marked', async (host) => {
   const { page } = browser;
   await host.attemptIn('api', 'curl', '-s', 'http://tool:9');
   await edge('api to tool, port 9, allowed: ▲ 9 · refused').waitFor();

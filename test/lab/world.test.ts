@@ -89,7 +89,7 @@ world.test('the world cannot reach a container, even with a route to it', async 
   assert.equal(refused.code, 28, 'times out');
 });
 
-world.test('toCIDRSet with except, toEntities world, and an internal network', async (host) => {
+world.test.long('toCIDRSet with except, toEntities world, and an internal network', async (host) => {
   await start(host, 'guarded', { network: 'inland', labels: ['role=guarded'] });
   const guarded = { endpointSelector: { matchLabels: { role: 'guarded' } } };
   const verdicts: [object, boolean][] = [

@@ -1,6 +1,6 @@
 /**
  * Packets from a tunnel, after they got an Ethernet header. BPF_PROG_TEST_RUN cannot test packets without one;
- * test/lab/tunnel.test.ts does that with real tunnels.
+ * test/lab/tunnel.variants.test.ts does that with real tunnels.
  */
 import { CASTS } from '../support/cast.ts';
 import { Packet } from '../support/packet.ts';

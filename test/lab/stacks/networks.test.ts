@@ -192,8 +192,7 @@ site.testWeir(
 mail.test.long(
   'containers resolve names with a DNS server at a fixed address that serves only its subnet',
   async ({ stack }) => {
-    const resolve = (service: string): Promise<Result> =>
-      stack.attempt(service, 'nslookup', 'mx.example');
+    const resolve = (service: string): Promise<Result> => stack.attempt(service, 'nslookup', 'mx.example');
     for (const service of ['smtp', 'imap']) assert.match((await resolve(service)).stdout, /198\.51\.100\.25/);
     await expectAnswer(stack, 'imap', 'postfix');
   },
