@@ -1,8 +1,7 @@
 /** Keeps certificates in files, for the next start of HAProxy, and those of lists also in the running process. */
 import { readdirSync, rmSync } from 'node:fs';
 import { type ProxyProcess, SHARED } from '../process.ts';
-import { SOCKET } from './config.ts';
-import { ask, expect } from './control.ts';
+import type { Control } from './control.ts';
 import type { PemFile } from './pem.ts';
 import type { SitePlan } from './site-plan.ts';
 import { slotListName, TERMINATING_SLOTS } from './terminating.ts';
@@ -56,14 +55,16 @@ export class Certificates {
     this.#writeLists(process);
   }
 
-  async add(process: ProxyProcess): Promise<void> {
-    await this.#change(process, async (socket, lists) => {
+  async add(process: ProxyProcess, control: Control): Promise<void> {
+    await this.#change(process, control, async (lists) => {
       for (const [list, loaded] of lists) {
         for (const [name, entry] of this.#wanted.get(list) ?? []) {
           if (loaded.has(name)) continue;
-          const add = `add ssl crt-list ${SHARED}/${list} <<\n${certificateLine(entry)}\n`;
-          if ([...lists.values()].some((other) => other.has(name))) await expect(socket, add, /Success/);
-          else await load(socket, entry.file, add);
+          if (![...lists.values()].some((other) => other.has(name))) await load(control, entry.file);
+          await control.expect(
+            `add ssl crt-list ${SHARED}/${list} <<\n${certificateLine(entry)}\n`,
+            /Success/,
+          );
           loaded.add(name);
         }
       }
@@ -71,13 +72,13 @@ export class Certificates {
   }
 
   /** Deletes the certificates that are no longer needed, and their files. */
-  async removeOthers(process: ProxyProcess): Promise<void> {
-    await this.#change(process, async (socket, lists) => {
+  async removeOthers(process: ProxyProcess, control: Control): Promise<void> {
+    await this.#change(process, control, async (lists) => {
       for (const [list, loaded] of lists) {
         for (const name of loaded) {
           if (this.#wanted.get(list)?.has(name) === true || name === FIRST.file) continue;
-          await expect(socket, `del ssl crt-list ${SHARED}/${list} ${SHARED}/${name}`, /deleted/);
-          await ask(socket, `del ssl cert ${SHARED}/${name}`); // fails while another list has it
+          await control.expect(`del ssl crt-list ${SHARED}/${list} ${SHARED}/${name}`, /deleted/);
+          await control.ask(`del ssl cert ${SHARED}/${name}`); // fails while another list has it
           loaded.delete(name);
         }
       }
@@ -107,14 +108,17 @@ export class Certificates {
     this.#files?.add(name);
   }
 
-  async #change(process: ProxyProcess, run: (socket: string, lists: Loaded) => Promise<void>): Promise<void> {
-    const [socket, { pid }] = [process.path(SOCKET), process];
+  async #change(
+    { pid }: ProxyProcess,
+    control: Control,
+    run: (lists: Loaded) => Promise<void>,
+  ): Promise<void> {
     const known = this.#loaded?.pid === pid ? this.#loaded?.lists : undefined;
     const lists: Loaded = new Map();
     this.#loaded = undefined; // after an error, the process is asked again
     for (const list of this.#wanted.keys())
-      lists.set(list, known?.get(list) ?? (await listFiles(socket, `${SHARED}/${list}`)));
-    await run(socket, lists);
+      lists.set(list, known?.get(list) ?? (await listFiles(control, `${SHARED}/${list}`)));
+    await run(lists);
     this.#loaded = { pid, lists };
   }
 }
@@ -134,21 +138,20 @@ function certificateLine({ name, file }: Entry): string {
   return `${SHARED}/${file.name} ${name} ${name}.`;
 }
 
-async function listFiles(socket: string, list: string): Promise<Set<string>> {
-  const lines = await expect(socket, `show ssl crt-list ${list}`, /^# /);
+async function listFiles(control: Control, list: string): Promise<Set<string>> {
+  const lines = await control.expect(`show ssl crt-list ${list}`, /^# /);
   return new Set(lines.match(/\w+\.pem/g));
 }
 
-/** Also runs the command `add`. A DNS answer waits for this, so each connection carries two commands. */
-async function load(socket: string, { name, text }: PemFile, add: string): Promise<void> {
+async function load(control: Control, { name, text }: PemFile): Promise<void> {
   const path = `${SHARED}/${name}`;
-  const set = (): Promise<string> =>
-    expect(socket, `new ssl cert ${path}; set ssl cert ${path} <<\n${text}`, /^Transaction/m);
+  await control.expect(`new ssl cert ${path}`, /^New empty|already exists/);
+  const set = (): Promise<string> => control.expect(`set ssl cert ${path} <<\n${text}`, /^Transaction/);
   await set().catch(async () => {
     // an agent that has ended may have left its transaction open
-    const [, open] = /^\*(\S+)/m.exec(await ask(socket, 'show ssl cert')) ?? [];
-    if (open !== undefined) await ask(socket, `abort ssl cert ${open}`);
+    const [, open] = /^\*(\S+)/m.exec(await control.ask('show ssl cert')) ?? [];
+    if (open !== undefined) await control.ask(`abort ssl cert ${open}`);
     await set();
   });
-  await expect(socket, `commit ssl cert ${path}; ${add}`, /Success.*Success/s);
+  await control.expect(`commit ssl cert ${path}`, /Success/);
 }

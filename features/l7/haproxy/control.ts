@@ -1,11 +1,14 @@
 /** HAProxy's runtime API, on its control socket. */
 import { once } from 'node:events';
-import { connect } from 'node:net';
+import { connect, type Socket } from 'node:net';
 import { addAbortSignal } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import { HostError } from '../../../base/core/index.ts';
 
 const ANSWER_MS = 30_000;
+const PROMPT = '\n> ';
+/** HAProxy 2 prompts for each line of a payload. */
+const PAYLOAD_PROMPTS = /^(?:\n?\+ )+/;
 /** A command must fit into HAProxy's buffer. A longer line is sent alone. */
 const PAYLOAD_SIZE = 32_000;
 /** Reading the log in batches takes less time in both processes. */
@@ -18,11 +21,14 @@ const BACKLOG_MS = 5;
 const LARGE = 16_384;
 const READ_SIZE = 65_536;
 
+function open(socket: string): Socket {
+  const connection = connect(socket);
+  return connection.setTimeout(ANSWER_MS, () => connection.destroy(new Error('HAProxy does not respond')));
+}
+
 /** With a signal, it has no timeout. */
 export async function ask(socket: string, command: string, signal?: AbortSignal): Promise<string> {
-  const connection = connect(socket);
-  if (signal !== undefined) addAbortSignal(signal, connection);
-  else connection.setTimeout(ANSWER_MS, () => connection.destroy(new Error('HAProxy does not respond')));
+  const connection = signal === undefined ? open(socket) : addAbortSignal(signal, connect(socket));
   connection.write(`${command}\n`);
   return (await text(connection)).trim();
 }
@@ -37,33 +43,69 @@ export async function busyKeys(socket: string, table: string, connections: numbe
   return [...lines.matchAll(/ key=(?:::ffff:)?(\S+)/g)].map(([, key = '']) => key);
 }
 
-/** Rejects with HostError PROXY_FAILED if the answer does not fit. */
-export async function expect(socket: string, command: string, answer = /^$/): Promise<string> {
-  const got = await ask(socket, command);
-  if (answer.test(got)) return got;
-  // an answer can quote the payload, which can contain secrets
-  const [head = '', payload] = command.split(' <<\n');
-  const reason = payload === undefined || got === '' ? got.slice(0, 200) || 'no answer' : `${head} failed`;
-  throw new HostError('PROXY_FAILED', `change the rules of HAProxy: ${reason.replaceAll(/\s+/g, ' ')}`);
-}
-
-/** Replaces the lines of a map at once. If it rejects, the map has either all old lines or all new ones. */
-export async function replaceMap(socket: string, map: string, lines: readonly string[]): Promise<void> {
-  const version = /\d+/.exec(await expect(socket, `prepare map ${map}`, /^New version created: \d+$/))?.[0];
-  await extendMap(socket, `@${version} ${map}`, lines);
-  await expect(socket, `commit map @${version} ${map}`);
-}
-
 /**
- * Resolves when each thread has finished the rules that it is running now, and so needs no line that it has found
- * earlier. HAProxy has no command for that, but stops all threads between their tasks to show a descriptor.
+ * Changes HAProxy with one command after the other. DNS answers wait for them, and a connection takes longer than a
+ * command, so they share one, in interactive mode.
  */
-export async function awaitThreads(socket: string): Promise<void> {
-  await ask(socket, 'show fd 0');
+export class Control implements Disposable {
+  readonly #socket: string;
+  #open: { connection: Socket; chunks: AsyncIterator<string> } | undefined;
+
+  constructor(socket: string) {
+    this.#socket = socket;
+  }
+
+  async ask(command: string): Promise<string> {
+    if (this.#open === undefined) {
+      const connection = open(this.#socket).setEncoding('utf8');
+      this.#open = { connection, chunks: connection[Symbol.asyncIterator]() };
+      await this.ask('prompt');
+    }
+    this.#open.connection.write(`${command}\n`);
+    let answer = '';
+    while (!answer.endsWith(PROMPT)) {
+      const chunk = await this.#open.chunks.next();
+      if (chunk.done === true) throw failure('it has closed the connection');
+      answer += chunk.value;
+    }
+    return answer.slice(0, -PROMPT.length).replace(PAYLOAD_PROMPTS, '').trim();
+  }
+
+  /** Rejects with HostError PROXY_FAILED if the answer does not fit. */
+  async expect(command: string, answer = /^$/): Promise<string> {
+    const got = await this.ask(command);
+    if (answer.test(got)) return got;
+    // an answer can quote the payload, which can contain secrets
+    const [head = '', payload] = command.split(' <<\n');
+    throw failure(payload === undefined || got === '' ? got.slice(0, 200) || 'no answer' : `${head} failed`);
+  }
+
+  /** Replaces the lines of a map at once. If it rejects, the map has either all old lines or all new ones. */
+  async replaceMap(map: string, lines: readonly string[]): Promise<void> {
+    const version = /\d+/.exec(await this.expect(`prepare map ${map}`, /^New version created: \d+$/))?.[0];
+    await this.extendMap(`@${version} ${map}`, lines);
+    await this.expect(`commit map @${version} ${map}`);
+  }
+
+  async extendMap(map: string, lines: readonly string[]): Promise<void> {
+    for (const payload of splitIntoPayloads(lines)) await this.expect(`add map ${map} <<\n${payload}`);
+  }
+
+  /**
+   * Resolves when each thread has finished the rules that it is running now, and so needs no line that it has found
+   * earlier. HAProxy has no command for that, but stops all threads between their tasks to show a descriptor.
+   */
+  async awaitThreads(): Promise<void> {
+    await this.ask('show fd 0');
+  }
+
+  [Symbol.dispose](): void {
+    this.#open?.connection.destroy();
+  }
 }
 
-export async function extendMap(socket: string, map: string, lines: readonly string[]): Promise<void> {
-  for (const payload of splitIntoPayloads(lines)) await expect(socket, `add map ${map} <<\n${payload}`);
+function failure(reason: string): HostError {
+  return new HostError('PROXY_FAILED', `change the rules of HAProxy: ${reason.replaceAll(/\s+/g, ' ')}`);
 }
 
 function splitIntoPayloads(lines: readonly string[]): string[] {

@@ -20,7 +20,7 @@ import { listHeaderUses, SecretHeaders } from '../secret-headers.ts';
 import { FAILURES_MAP, FAILURES_TEXT } from './causes.ts';
 import { Certificates } from './certificates.ts';
 import { FINISH_MS, haproxyConfig, SOCKET } from './config.ts';
-import { ask, busyKeys, followRing, processId } from './control.ts';
+import { ask, busyKeys, Control, followRing, processId } from './control.ts';
 import { findHaproxy } from './find.ts';
 import { HANDSHAKE, parseHandshake } from './handshake-record.ts';
 import { LoadedMaps } from './loaded-maps.ts';
@@ -124,10 +124,11 @@ class Haproxy implements Engine {
     const maps = this.#maps.write(process, new Map([...this.#translate(slots), ...sites.maps]));
     this.#certificates.write(process, sites, this.#setup.current);
     await retrying(process, async () => {
-      await this.#certificates.add(process);
-      await maps.load();
-      await this.#certificates.removeOthers(process);
-      await this.#sessions.load(process, this.#setup.current);
+      using control = new Control(process.path(SOCKET));
+      await this.#certificates.add(process, control);
+      await maps.load(control);
+      await this.#certificates.removeOthers(process, control);
+      await this.#sessions.load(control, this.#setup.current);
     });
   }
 

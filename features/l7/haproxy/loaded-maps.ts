@@ -1,8 +1,7 @@
 /** Keeps maps in files, for the next start of HAProxy, and in the running process. */
 import { existsSync, readFileSync } from 'node:fs';
 import { type ProxyProcess, SHARED } from '../process.ts';
-import { SOCKET } from './config.ts';
-import { awaitThreads, extendMap, replaceMap } from './control.ts';
+import type { Control } from './control.ts';
 import { SLOTS_MAP } from './maps.ts';
 import { NAMES_MAP, PATTERNS_MAP } from './site-maps.ts';
 
@@ -28,7 +27,10 @@ export class LoadedMaps {
   }
 
   /** Writes the files that change. `load` then changes the process, and may be repeated. */
-  write(process: ProxyProcess, maps: ReadonlyMap<string, readonly string[]>): { load(): Promise<void> } {
+  write(
+    process: ProxyProcess,
+    maps: ReadonlyMap<string, readonly string[]>,
+  ): { load(control: Control): Promise<void> } {
     const changes: Change[] = [];
     for (const [name, lines] of maps) {
       const known = this.#loaded.get(name);
@@ -38,35 +40,35 @@ export class LoadedMaps {
       process.write(name, [...lines, ''].join('\n'));
     }
     return {
-      load: async () => {
-        await load(process.path(SOCKET), changes);
+      load: async (control) => {
+        await load(control, changes);
         for (const { name, lines } of changes) this.#loaded.set(name, lines);
       },
     };
   }
 }
 
-async function load(socket: string, changes: readonly Change[]): Promise<void> {
+async function load(control: Control, changes: readonly Change[]): Promise<void> {
   const cleanUps: Change[] = [];
   for (const change of changes.filter(({ name }) => !INDEXES.has(name))) {
     const gone = without(change.old, change.lines);
-    await loadLines(socket, { ...change, lines: [...change.lines, ...gone] });
+    await loadLines(control, { ...change, lines: [...change.lines, ...gone] });
     if (gone.length > 0) cleanUps.push({ ...change, isKnown: false });
   }
   const indexes = changes.filter(({ name }) => INDEXES.has(name));
   for (const change of [...indexes, ...cleanUps]) {
-    await loadLines(socket, change);
-    if (INDEXES.has(change.name)) await awaitThreads(socket);
+    await loadLines(control, change);
+    if (INDEXES.has(change.name)) await control.awaitThreads();
   }
 }
 
 /** Extends a map if that gives the same result, because it takes one command instead of three. */
-function loadLines(socket: string, { name, lines, old, isKnown }: Change): Promise<void> {
+function loadLines(control: Control, { name, lines, old, isKnown }: Change): Promise<void> {
   const isKept = UNORDERED.has(name)
     ? without(old, lines).length === 0
     : old.every((line, at) => line === lines[at]);
   const map = `${SHARED}/${name}`;
-  return isKnown && isKept ? extendMap(socket, map, without(lines, old)) : replaceMap(socket, map, lines);
+  return isKnown && isKept ? control.extendMap(map, without(lines, old)) : control.replaceMap(map, lines);
 }
 
 function without(lines: readonly string[], others: readonly string[]): string[] {

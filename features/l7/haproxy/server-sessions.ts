@@ -5,9 +5,8 @@
  */
 import { describeError } from '../../../base/core/index.ts';
 import type { EngineOptions, RequestRecord } from '../engine.ts';
-import { type ProxyProcess, SHARED } from '../process.ts';
-import { SOCKET } from './config.ts';
-import { ask, expect, replaceMap } from './control.ts';
+import { SHARED } from '../process.ts';
+import type { Control } from './control.ts';
 import { pemDigest } from './pem.ts';
 import { CLIENTS_MAP, RULE_MAPS } from './site-maps.ts';
 import { resumingServer } from './sites-config.ts';
@@ -63,32 +62,32 @@ export class ServerSessions {
   }
 
   /** The map's file stays empty: a process that starts has no such lines, and a request fails if its line is missing. */
-  async load(process: ProxyProcess, { origins }: TlsSetup): Promise<void> {
+  async load(control: Control, { origins }: TlsSetup): Promise<void> {
     if (!this.isDue) return;
-    const socket = process.path(SOCKET);
     this.#isStale = false;
-    const entries = await this.#addLines(socket, origins).catch((error: unknown) => {
+    const entries = await this.#addLines(control, origins).catch((error: unknown) => {
       this.#options.log.warn('cannot resume sessions with servers', { reason: describeError(error) });
       return [];
     });
-    await replaceMap(socket, `${SHARED}/${CLIENTS_MAP}`, entries).catch((error: unknown) => {
+    await control.replaceMap(`${SHARED}/${CLIENTS_MAP}`, entries).catch((error: unknown) => {
       this.#isStale = true;
       throw error;
     });
   }
 
   /** Returns the entries of the map: each address with the suffix of its lines. */
-  async #addLines(socket: string, origins: TlsSetup['origins']): Promise<string[]> {
+  async #addLines(control: Control, origins: TlsSetup['origins']): Promise<string[]> {
     const regulars = [...this.#clients].filter(([, client]) => isRegular(client));
     if (regulars.length === 0) return [];
-    const present = new Set((await ask(socket, 'show servers conn')).match(/^\S+-own\S+/gm));
+    const present = new Set((await control.ask('show servers conn')).match(/^\S+-own\S+/gm));
     const entries: string[] = [];
     for (const [address, { identity }] of regulars) {
       const suffix = `-own${pemDigest(identity)}`;
       const missing = linesWith(suffix, origins).filter(({ name }) => !present.has(name));
       if (missing.length > 0 && present.size + missing.length > MAX_LINES) continue;
       for (const { name, options } of missing) {
-        await expect(socket, `add server ${name} ${options}; enable server ${name}`, /^New server[^\n]*$/);
+        await control.expect(`add server ${name} ${options}`, /^New server[^\n]*$/);
+        await control.expect(`enable server ${name}`);
         present.add(name);
       }
       entries.push(`${address} ${suffix}`);
