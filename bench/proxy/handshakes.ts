@@ -27,15 +27,15 @@ function clientHello(): Promise<Buffer> {
 type Flood = (client: string, connections: string, ms: string) => Promise<number>;
 
 async function delays({ host }: Testbed, site: Site, flood: Flood, rounds: number): Promise<FigureRow[]> {
-  const times = async (): Promise<{ first: number; later: number }> => {
-    const flags = ['-4fsSk', '--rate', '30/s', '-w', String.raw`%{time_total}\n`];
-    const output = await host.run([...site.as('other'), 'curl', ...flags, `https://${NAME}${PATH}?[0-20]`]);
-    const [first = NaN, ...later] = output
-      .split('\n')
-      .filter(Boolean)
-      .map((seconds) => 1000 * Number(seconds));
-    return { first, later: median(later) };
+  const typical = async (...flags: string[]): Promise<number> => {
+    const curl = ['curl', '-4fsSk', '--rate', '12/s', '-w', String.raw`%{time_total}\n`, ...flags];
+    const output = await host.run([...site.as('other'), ...curl, `https://${NAME}${PATH}?[0-12]`]);
+    return 1000 * median(output.trim().split('\n').map(Number));
   };
+  const times = async (): Promise<{ first: number; later: number }> => ({
+    first: await typical('--no-sessionid', '-H', 'Connection: close'),
+    later: await typical(),
+  });
   const added = { first: [] as number[], later: [] as number[] };
   for (let round = 0; round < rounds; round++) {
     await quiet();
