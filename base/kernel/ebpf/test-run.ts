@@ -70,16 +70,18 @@ export function testRun(
   programFd: number,
   { data, context = {}, repeat = 1, checksumComplete = false }: TestRun,
 ): TestRunResult {
-  const out = Buffer.alloc(data.length + GROWTH);
-  const skb = Buffer.alloc(SKB.size);
+  // an allocation takes about as long as a run
+  const memory = Buffer.alloc(2 * SKB.size + OPTIONS_SIZE + data.length + GROWTH);
+  const skb = memory.subarray(0, SKB.size);
+  const skbOut = memory.subarray(SKB.size, 2 * SKB.size);
+  const options = memory.subarray(2 * SKB.size, 2 * SKB.size + OPTIONS_SIZE);
+  const out = memory.subarray(2 * SKB.size + OPTIONS_SIZE);
   skb.writeUInt32LE(context.mark ?? 0, SKB.mark);
   skb.writeUInt32LE(context.priority ?? 0, SKB.priority);
   skb.writeUInt32LE(context.ingressIfindex ?? 0, SKB.ingressIfindex);
   skb.writeUInt32LE(context.ifindex ?? 0, SKB.ifindex);
   skb.writeUInt32LE(context.segmentSize ?? 0, SKB.segmentSize);
   skb.writeUInt32LE(context.segmentSize ? Math.ceil(data.length / context.segmentSize) : 0, SKB.segments);
-  const skbOut = Buffer.alloc(SKB.size);
-  const options = Buffer.alloc(OPTIONS_SIZE);
   options.writeBigUInt64LE(BigInt(OPTIONS_SIZE));
   writePointer(options, data, AT.dataIn);
   writePointer(options, out, AT.dataOut);
