@@ -5,9 +5,9 @@
 // shared process: driver
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import request from 'supertest';
 import { variants } from '../support/long.ts';
 import { type DriverRig, driverRig } from './driver-rig.ts';
+import { request } from './replay-server.ts';
 import { DOCKER_VERSIONS, loadScenarios, type RecordedRequest, type Scenario } from './traces.ts';
 
 type Json = Record<string, unknown>;

@@ -5,12 +5,12 @@ import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync } from 'node:fs';
 import path from 'node:path';
 import type { RequestListener } from 'node:http';
-import request from 'supertest';
 import { PLUGIN_CONTENT_TYPE, pluginListener, silentLog } from '../../base/core/index.ts';
 import { Ipam, createIpamDriver } from '../../ipam/index.ts';
 import { openEmbeddedStore } from '../../base/kvstore/index.ts';
 import type { Store } from '../../base/kvstore/index.ts';
 import { variants } from '../support/long.ts';
+import { request } from './replay-server.ts';
 import { DOCKER_VERSIONS, loadScenarios } from './traces.ts';
 import type { RecordedAnswer, RecordedRequest, Scenario } from './traces.ts';
 

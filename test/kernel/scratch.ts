@@ -37,8 +37,15 @@ export function scratchBpffs(): Folder {
   };
 }
 
-/** Compiles C source with clang. Returns the object. */
+const compiled = new Map<string, Buffer>();
+
+/** Compiles C source with clang, once in a process. Returns the object. */
 export function compile(source: string): Buffer {
+  if (!compiled.has(source)) compiled.set(source, runClang(source));
+  return Buffer.from(compiled.get(source)!);
+}
+
+function runClang(source: string): Buffer {
   const folder = mkdtempSync(join(tmpdir(), 'weir-clang-'));
   try {
     const [input, output] = [join(folder, 'tiny.bpf.c'), join(folder, 'tiny.o')];

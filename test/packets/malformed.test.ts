@@ -159,7 +159,7 @@ runCases([
 
 /** An IP id for which the header checksum is at least 0xff00, so that adding 0x0100 carries over. */
 function wrappingId(): number {
-  for (let id = 0; id < 0x10000; id++) {
+  for (let id = 0; id < 0x10000; id += 0x80) {
     if (tcp.ip({ id }).bytes().readUInt16BE(24) >= 0xff00) return id;
   }
   throw new Error('no such id');

@@ -108,7 +108,7 @@ export class Rig {
     this.#object = new DatapathObject({
       bpffs: this.folder,
       tcx: hasFeature('tcx'),
-      maxEntries: { ...SMALL_MAPS, ...maxEntries },
+      maxEntries: { ...SMALL_MAPS, weir_affinity: 4096, ...maxEntries },
       deferred: DEFERRED,
     });
     this.maps = this.#object.maps;
