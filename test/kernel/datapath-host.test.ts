@@ -208,7 +208,7 @@ test('releases the old masquerade ports if they have changed after a restart', a
   writeSysctl(RESERVED_PORTS, '\n');
 });
 
-test('without tcx, programs stay filters and are replaced and removed like links', async () => {
+longTest('without tcx, programs stay filters and are replaced and removed like links', async () => {
   using bpffs = loadedBpffs();
   const index = plugIn();
   const open = (): Promise<Datapath> => rig.startDatapath(bpffs.path, { tcx: false });

@@ -146,7 +146,7 @@ const OLD_DOCKER = [
 ];
 const JUMP = '-A FORWARD -j WEIR-FORWARD';
 
-for (const command of COMMANDS) {
+for (const command of variants(COMMANDS)) {
   const iptables = (rule: string) => sh(`${command} -w ${rule}`);
   const rulesOf = (chain: string) => iptables(`-S ${chain}`).trim().split('\n').slice(1);
 

@@ -80,28 +80,34 @@ services.test.long(
   },
 );
 
-services.test('a mistake in a label or a taken host port fails docker run with one line', async (host) => {
-  const attempt = async (...labels: string[]): Promise<string> => {
-    const flags = labels.flatMap((label) => ['--label', label]);
-    const { code, stderr } = await host.attemptDocker(
-      'run',
-      '--rm',
-      '--network',
-      'app',
-      ...flags,
-      IMAGE,
-      'true',
+services.test.long(
+  'a mistake in a label or a taken host port fails docker run with one line',
+  async (host) => {
+    const attempt = async (...labels: string[]): Promise<string> => {
+      const flags = labels.flatMap((label) => ['--label', label]);
+      const { code, stderr } = await host.attemptDocker(
+        'run',
+        '--rm',
+        '--network',
+        'app',
+        ...flags,
+        IMAGE,
+        'true',
+      );
+      assert.notEqual(code, 0);
+      return stderr;
+    };
+    assert.match(
+      await attempt('weir.service=web'),
+      /"web" is not a service \(write NAME:PORT, as in web:80\)/,
     );
-    assert.notEqual(code, 0);
-    return stderr;
-  };
-  assert.match(await attempt('weir.service=web'), /"web" is not a service \(write NAME:PORT, as in web:80\)/);
-  await start(host, 'web1', { network: 'app', labels: WEB });
-  const taken = /port 8080\/tcp is published for service web on network app already \[PORT_IN_USE\]/;
-  assert.match(await attempt('weir.service=shop:80', 'weir.publish=8080:80'), taken);
-  assert.deepEqual(await callApi(host, '/v1/services?name=shop'), []);
-  await remove(host);
-});
+    await start(host, 'web1', { network: 'app', labels: WEB });
+    const taken = /port 8080\/tcp is published for service web on network app already \[PORT_IN_USE\]/;
+    assert.match(await attempt('weir.service=shop:80', 'weir.publish=8080:80'), taken);
+    assert.deepEqual(await callApi(host, '/v1/services?name=shop'), []);
+    await remove(host);
+  },
+);
 
 services.test.long('a killed agent continues with the last states and addresses', async (host) => {
   await start(host, 'web1', { network: 'app', labels: WEB });

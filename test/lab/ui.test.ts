@@ -9,7 +9,7 @@ import { visit, type Visit } from './browser.ts';
 import { addressOf, IMAGE, start } from './containers.ts';
 import { DRIVERS } from './driver.ts';
 import { LabHost, WEIR } from './host.ts';
-import { lab } from './lab-test.ts';
+import { isLong, lab } from './lab-test.ts';
 import { until } from './run.ts';
 
 const AXE = readFileSync(createRequire(import.meta.url).resolve('axe-core/axe.min.js'), 'utf8');
@@ -21,7 +21,7 @@ let web = '';
 
 after(() => browser?.[Symbol.asyncDispose]());
 const ui = lab(
-  () => LabHost.start({ name: 'ui' }),
+  () => LabHost.start({ name: 'ui', prefersNewDockerd: !isLong }),
   async (host) => {
     [agent] = await Promise.all([host.agent(), host.image(IMAGE)]);
     browser = await visit(agentSocketOf(host));

@@ -68,16 +68,19 @@ for (const way of WAYS) {
     assert.ok([...rig.maps.ct.map.keys()].length < SIZE / 4);
   });
 
-  it('a SYN flood on a published port does not evict a connection whose server has not replied yet', () => {
-    rig.reset(way);
-    rig.configure({ traceLevel: TraceLevel.TRACE_NONE });
-    published([outside, call], [leaving(web), reply], [outside, call.tcp({ flags: 'A' })])(rig);
-    pass(rig, outside, call.tcp({ flags: 'PA' }).payload('GET /report'));
-    const [[key] = assert.fail('there is no connection')] = [...rig.maps.ct.entries()];
+  flooding(
+    'a SYN flood on a published port does not evict a connection whose server has not replied yet',
+    () => {
+      rig.reset(way);
+      rig.configure({ traceLevel: TraceLevel.TRACE_NONE });
+      published([outside, call], [leaving(web), reply], [outside, call.tcp({ flags: 'A' })])(rig);
+      pass(rig, outside, call.tcp({ flags: 'PA' }).payload('GET /report'));
+      const [[key] = assert.fail('there is no connection')] = [...rig.maps.ct.entries()];
 
-    floodPublished();
-    assert.notEqual(rig.maps.ct.get(key), undefined);
-  });
+      floodPublished();
+      assert.notEqual(rig.maps.ct.get(key), undefined);
+    },
+  );
 
   flooding('an idle connection to a published port continues after many short ones', () => {
     rig.reset(way);
