@@ -7,7 +7,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { variants } from '../support/long.ts';
 import { type DriverRig, driverRig } from './driver-rig.ts';
-import { request } from './replay-server.ts';
+import { callPlugin } from './replay-server.ts';
 import { DOCKER_VERSIONS, loadScenarios, type RecordedRequest, type Scenario } from './traces.ts';
 
 type Json = Record<string, unknown>;
@@ -124,11 +124,8 @@ async function call(
   model: Model,
   { method, raw, body = {} }: RecordedRequest,
 ): Promise<string | undefined> {
-  const response = await request(rig.app)
-    .post(`/${method}`)
-    .set('Accept', 'application/vnd.docker.plugins.v1.2+json')
-    .send(raw || undefined);
-  const answer = JSON.parse(response.text) as Json;
+  const response = await callPlugin(rig.app, method, raw);
+  const answer = response.body;
   const name = method.replace('NetworkDriver.', '');
   if ('Err' in answer) {
     assert.match(String(answer['Err']), REFUSALS, `${method} ${raw}`);

@@ -10,7 +10,7 @@ import { Ipam, createIpamDriver } from '../../ipam/index.ts';
 import { openEmbeddedStore } from '../../base/kvstore/index.ts';
 import type { Store } from '../../base/kvstore/index.ts';
 import { variants } from '../support/long.ts';
-import { request } from './replay-server.ts';
+import { callPlugin } from './replay-server.ts';
 import { DOCKER_VERSIONS, loadScenarios } from './traces.ts';
 import type { RecordedAnswer, RecordedRequest, Scenario } from './traces.ts';
 
@@ -67,20 +67,10 @@ class Replay {
 
   async send(recorded: RecordedRequest, answer: RecordedAnswer | undefined): Promise<void> {
     const sent = recorded.body === undefined ? '' : `${JSON.stringify(this.#translate(recorded.body))}\n`;
-    const response = await request(this.#app!)
-      .post(`/${recorded.method}`)
-      .set('Accept', PLUGIN_CONTENT_TYPE)
-      .buffer(true)
-      .parse((from, done) => {
-        let text = '';
-        from.on('data', (chunk: Buffer) => (text += chunk.toString()));
-        from.on('end', () => done(null, JSON.parse(text)));
-      })
-      .unset('Content-Type')
-      .send(sent === '' ? undefined : Buffer.from(sent));
-    assert.equal(response.headers['content-type'], PLUGIN_CONTENT_TYPE);
-    this.#checkResponse(recorded, response.status, response.body as Body);
-    this.#recordIds(recorded, (answer?.body ?? {}) as Body, response.body as Body);
+    const response = await callPlugin(this.#app!, recorded.method, sent);
+    assert.equal(response.type, PLUGIN_CONTENT_TYPE);
+    this.#checkResponse(recorded, response.status, response.body);
+    this.#recordIds(recorded, (answer?.body ?? {}) as Body, response.body);
   }
 
   #translate(body: Body): Body {
