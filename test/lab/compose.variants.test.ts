@@ -31,7 +31,7 @@ function stack(host: LabHost, file: string, ...command: string[]): Promise<void>
 
 /** Returns the output of `command` in a container; undefined if it fails. */
 async function inContainer(host: LabHost, name: string, ...command: string[]): Promise<string | undefined> {
-  const result = await host.attemptIn(name, ...command);
+  const result = await host.attemptDocker('exec', name, ...command);
   return result.code === 0 ? result.stdout.trim() : undefined;
 }
 

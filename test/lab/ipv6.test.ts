@@ -121,6 +121,7 @@ six.test(
     assert.match(await host.run(['ip', '-6', 'route', 'get', web.ipv6]), new RegExp(`src ${node}`));
     for (const to of [node, HOST6]) assert.ok(await pings(host, 'web', to), to);
     const listener = host.machine.background(['busybox', 'nc', '-ll', '-p', '7000', '-e', 'echo', 'host']);
+    await until('the host listens', async () => (await host.run(['ss', '-ltn'])).includes(':7000 '));
     const said = await host.runIn('web', 'sh', '-c', `nc -w 3 ${HOST6} 7000 </dev/null`);
     assert.equal(said, 'host');
     listener.kill('SIGKILL');

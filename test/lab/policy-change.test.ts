@@ -96,7 +96,7 @@ change.test(
     const talk = 'while :; do echo word; sleep 0.1; done | nc web 9000';
     await start(host, 'talker', { network: NETWORK, labels: ['role=stranger'], command: ['sh', '-c', talk] });
     const heard = async (): Promise<number> =>
-      Number(await host.runIn('web', 'stat', '-c', '%s', '/tmp/heard'));
+      Number(await host.docker('exec', 'web', 'stat', '-c', '%s', '/tmp/heard'));
     await until('the first words arrive', async () => (await heard()) > 20);
     const friendsOnly = [{ endpointSelector: target, ingress: [{ fromEndpoints: [friend] }] }];
     const foreseen = await previewOf(host, friendsOnly);

@@ -1,6 +1,7 @@
 /** Tests stacks with several networks, fixed addresses, aliases, published ports and other options of Compose. */
 import assert from 'node:assert/strict';
 import { callApi } from '../api.ts';
+import { eventually } from '../lab-test.ts';
 import { until } from '../run.ts';
 import type { Result } from '../run.ts';
 import { HOST, NEIGHBOUR, controlled } from './control.ts';
@@ -185,7 +186,7 @@ site.testWeir(
       assert.equal(code, NO_CONNECTION, url);
     }
     await stack.docker('start', 'db');
-    await expectAnswer(stack, 'api', 'db');
+    await eventually(() => expectAnswer(stack, 'api', 'db'));
   },
 );
 
@@ -193,8 +194,9 @@ mail.test.long(
   'containers resolve names with a DNS server at a fixed address that serves only its subnet',
   async ({ stack }) => {
     const resolve = (service: string): Promise<Result> => stack.attempt(service, 'nslookup', 'mx.example');
-    for (const service of ['smtp', 'imap']) assert.match((await resolve(service)).stdout, /198\.51\.100\.25/);
-    await expectAnswer(stack, 'imap', 'postfix');
+    for (const service of ['smtp', 'imap'])
+      await eventually(async () => assert.match((await resolve(service)).stdout, /198\.51\.100\.25/));
+    await eventually(() => expectAnswer(stack, 'imap', 'postfix'));
   },
 );
 
@@ -212,7 +214,7 @@ mail.test.long(
 mail.test.long('a stack works again after down and up', async ({ stack }) => {
   await stack.compose('down');
   await stack.compose('up', '-d');
-  await expectAnswer(stack, 'imap', 'postfix');
+  await eventually(() => expectAnswer(stack, 'imap', 'postfix'));
 });
 
 mail.testWeir.long('nothing is left after down', async ({ stack, host }) => {
