@@ -20,14 +20,10 @@ export interface Cidr {
 
 const MAPPED = Buffer.from('00000000000000000000ffff', 'hex');
 const ZERO = Buffer.alloc(16);
-/** Periodic tasks convert the same few subnets and addresses of hosts again and again. */
+/** Periodic tasks parse the same few subnets and addresses of hosts again and again. */
 const MAX_REMEMBERED = 2_048;
 
 const knownBytes = remembering((address: string) => ipaddr.parse(address).toByteArray(), MAX_REMEMBERED);
-const knownText = remembering(
-  (hex: string) => new ipaddr.IPv6([...Buffer.from(hex, 'hex')]).toRFC5952String(),
-  MAX_REMEMBERED,
-);
 const knownCidr = remembering(parseNewCidr, MAX_REMEMBERED);
 
 /**
@@ -72,7 +68,7 @@ export function addressFromBytes(bytes: Uint8Array, offset = 0): string {
   const end = offset + 16;
   if (MAPPED.compare(bytes, offset, end - 4) === 0) return bytes.subarray(end - 4, end).join('.');
   if (ZERO.compare(bytes, offset, end) === 0) return '::'; // most entries of BPF maps contain it
-  return knownText(Buffer.from(bytes.buffer, bytes.byteOffset + offset, 16).toString('hex'));
+  return new ipaddr.IPv6([...bytes.subarray(offset, end)]).toRFC5952String();
 }
 
 function mask(bytes: Buffer, length: number): Buffer {
