@@ -323,7 +323,7 @@ test('returns a configuration or a one-line error for any arguments and any file
         assert.match(describeError(error), /^.+$/su);
       }
     }),
-    { numRuns: 500 },
+    { numRuns: 500, examples: [[{ argv: [], file: '' }]] },
   );
   assert.equal(typeof config?.clusterCidr, 'string');
 });
