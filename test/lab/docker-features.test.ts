@@ -107,7 +107,8 @@ test.long('a --link-local-ip works only inside the container', ['plain'], async 
   assert.match(await exec(host, 'server', 'ip', '-4', 'addr'), /inet 169\.254\.33\.44\/16/);
   assert.equal(await fetches(host, 'server', 'http://169.254.33.44'), 'server');
   assert.ok(await reaches(host, 'client', server));
-  assert.ok(await isDenied(host, 'client', '169.254.33.44'));
+  // for the host, the address belongs to the world, so weir drops nothing
+  assert.equal(await reaches(host, 'client', '169.254.33.44'), false);
 });
 
 test.long('docker rename takes effect at once in lists and events', ['plain'], async (host) => {
