@@ -342,7 +342,7 @@ for (const cluster of CLUSTERS) {
           await scene.close();
         }
       }),
-      { numRuns: Number(process.env['WEIR_ROUNDS'] ?? sized(5, 15)) },
+      { numRuns: sized(5, 15, 100) },
     );
   });
 

@@ -4,9 +4,13 @@ import { test, type TestContext, type TestOptions } from 'node:test';
 /** Whether repetitions, variants and soak tests run, too. */
 export const isLong = process.env['WEIR_LONG'] !== undefined;
 
-/** Returns a size or a number of repetitions: `small` by default, `full` with `--long`. */
-export function sized<T>(small: T, full: T): T {
-  return isLong ? full : small;
+/**
+ * Returns a size or a number of repetitions: `small` by default, `full` with WEIR_LONG=1, and `soak` with WEIR_LONG=soak,
+ * which `scripts/test --long` sets unless WEIR_SOAK is off.
+ */
+export function sized<T>(small: T, full: T, soak: T = full): T {
+  if (!isLong) return small;
+  return process.env['WEIR_LONG'] === 'soak' ? soak : full;
 }
 
 type Body = (context: TestContext) => void | Promise<void>;

@@ -1,12 +1,11 @@
-/**
- * fast-check with a fixed seed, so that a test has the same cases in each run. `scripts/test --long` chooses another one,
- * and WEIR_MODEL_SEED repeats it.
- */
+/** fast-check with the seed of the run. */
 import * as fc from 'fast-check';
+import { SEED } from './seed.test-support.ts';
 
 export * from 'fast-check';
 
-export const SEED = Number(process.env['WEIR_MODEL_SEED'] ?? 1);
+export { SEED };
+
 fc.configureGlobal({ seed: SEED });
 
 /** Any code point but a surrogate. fast-check needs two seconds to prepare its unit "binary", which has the same ones. */

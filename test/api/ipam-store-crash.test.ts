@@ -11,10 +11,11 @@ import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { silentLog } from '../../base/core/index.ts';
+import { sized } from '../../base/core/long.test-support.ts';
 import { openEmbeddedStore } from '../../base/kvstore/index.ts';
 import { Random, SEED } from '../support/random.ts';
 
-const ROUNDS = Number(process.env['WEIR_ROUNDS'] ?? 3);
+const ROUNDS = sized(3, 3, 100);
 
 const root = mkdtempSync(path.join(tmpdir(), 'weir-crash-'));
 process.on('exit', () => rmSync(root, { recursive: true }));

@@ -13,6 +13,7 @@ import path from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { silentLog } from '../../base/core/index.ts';
+import { sized } from '../../base/core/long.test-support.ts';
 import { openEmbeddedStore } from '../../base/kvstore/index.ts';
 import type { Store } from '../../base/kvstore/index.ts';
 import { enterOwnNamespace } from '../packets/own-namespace.ts';
@@ -21,7 +22,7 @@ import { Random, SEED } from '../support/random.ts';
 // The mount must not be copied to other namespaces, because unmounting would then not remove it.
 enterOwnNamespace('--mount');
 
-const ROUNDS = Number(process.env['WEIR_ROUNDS'] ?? 5);
+const ROUNDS = sized(5, 5, 100);
 const LANES = 4;
 /** Write numbers per round, a multiple of the number of writers. */
 const A_ROUND = 1_000_000;

@@ -1,10 +1,8 @@
-/**
- * Creates and removes many endpoints, and checks for leaks. WEIR_CHURN sets their number; `scripts/test --long` uses
- * 10,000.
- */
+/** Creates and removes many endpoints, and checks for leaks. */
 // shared process: agent
 import assert from 'node:assert/strict';
 import test from 'node:test';
+import { sized } from '../../base/core/long.test-support.ts';
 import { eventually, until } from '../../base/core/wait.test-support.ts';
 import { hasFeature } from '../../base/kernel/index.ts';
 import { Crowd } from './crowd.ts';
@@ -13,7 +11,7 @@ import { enterEmptyNamespace } from './empty-namespace.ts';
 
 await enterEmptyNamespace();
 
-const CYCLES = Number(process.env['WEIR_CHURN'] ?? 16);
+const CYCLES = sized(16, 16, 10_000);
 const AT_ONCE = 4;
 /**
  * Different label sets. Each has an identity, which stays allocated for a while after the last endpoint is removed.

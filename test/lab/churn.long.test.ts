@@ -5,6 +5,7 @@
 import assert from 'node:assert/strict';
 import { after } from 'node:test';
 import type { api } from '../../base/core/index.ts';
+import { sized } from '../../base/core/long.test-support.ts';
 import { callApi } from './api.ts';
 import { ClusterLab } from './cluster-lab.ts';
 import { disagreement } from './cluster-state.ts';
@@ -17,9 +18,9 @@ import { finish, sendCommand } from './probe.ts';
 import type { Tally } from './probe.ts';
 import { sleep, until } from './run.ts';
 
-const ROUNDS = Number(process.env['WEIR_ROUNDS'] ?? 2);
-const KILLS = Number(process.env['WEIR_KILLS'] ?? 1);
-const OUTAGE_MS = Number(process.env['WEIR_OUTAGE_MS'] ?? 3_000);
+const ROUNDS = sized(2, 2, 100);
+const KILLS = sized(1, 1, 50);
+const OUTAGE_MS = sized(3_000, 3_000, 600_000);
 /** The hosts have to agree after this time. They take a second or two, and longer while the machine is busy. */
 const HEALED_MS = 5_000;
 const NETWORK = 'churn';

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { after } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { type api, cidrContains, parseCidr } from '../../base/core/index.ts';
+import { SEED } from '../../base/core/seed.test-support.ts';
 import { eventually } from '../../base/core/wait.test-support.ts';
 import { callApi } from './api.ts';
 import { ClusterLab } from './cluster-lab.ts';
@@ -122,7 +123,7 @@ async function configure(host: LabHost, rule: string | undefined, list: string[]
 }
 
 test('status, check and trace say what the wire does', async () => {
-  let seed = Number(process.env['WEIR_MODEL_SEED'] ?? 1);
+  let seed = SEED;
   const pick = <T>(all: T[]): T =>
     all[((seed = (seed * 1_103_515_245 + 12_345) % 2 ** 31) >> 12) % all.length]!;
   for (let round = 0; round < 12; round++) {

@@ -1,5 +1,6 @@
 /** Invariant 1: no packet of a container is forwarded before its policy is enforced, no matter how early it is sent. */
 import assert from 'node:assert/strict';
+import { sized } from '../../base/core/long.test-support.ts';
 import { isLong } from '../support/long.ts';
 import { setPolicy } from './api.ts';
 import { addressOf } from './containers.ts';
@@ -9,7 +10,7 @@ import { finish, send, startReceiver } from './probe.ts';
 import type { Tally } from './probe.ts';
 import { scene } from './scene.ts';
 
-const DENIED_RUNS = Number(process.env['WEIR_RUNS'] ?? (isLong ? 20 : 4));
+const DENIED_RUNS = sized(4, 20, 1000);
 const ALLOWED_RUNS = isLong ? 10 : 2;
 const DATAGRAMS = 10;
 const AT_ONCE = 3;

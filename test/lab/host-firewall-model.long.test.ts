@@ -1,10 +1,8 @@
-/**
- * With random rules for the host, real packets, `weir policy trace` and the model have the same verdicts. WEIR_SEED chooses
- * other rules, and WEIR_RULE_SETS how many.
- */
+/** With random rules for the host, real packets, `weir policy trace` and the model have the same verdicts. */
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
 import type { api } from '../../base/core/index.ts';
+import { SEED } from '../../base/core/seed.test-support.ts';
 import {
   hostRules,
   isAllowed,
@@ -16,8 +14,7 @@ import { EdgeLab, hostAddressFor, SERVED } from './edge-lab.ts';
 import { HOST } from './host-stack-lab.ts';
 import type { Knock } from './knock.ts';
 
-const SEED = Number(process.env['WEIR_SEED'] ?? 1);
-const RUNS = Number(process.env['WEIR_RULE_SETS'] ?? 15);
+const RUNS = 15;
 const edge = new EdgeLab('edgemodel');
 
 function knocksTo(to: string, ports: readonly number[], rules: ModelRule[], client: ModelClient): Knock[] {

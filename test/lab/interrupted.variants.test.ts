@@ -1,8 +1,9 @@
 /**
  * Runs `docker run` in a loop while the agent is restarted or killed in a loop, under a service manager that keeps its
- * socket and connections open. The full test with WEIR_RUNS=1000 takes half an hour.
+ * socket and connections open. The soak test takes half an hour.
  */
 import assert from 'node:assert/strict';
+import { sized } from '../../base/core/long.test-support.ts';
 import { variants } from '../support/long.ts';
 import { AgentService } from './agent-service.ts';
 import { IMAGE, importLabImage } from './containers.ts';
@@ -12,7 +13,7 @@ import { lab } from './lab-test.ts';
 import { seeded } from './policy-model.ts';
 import { sleep } from './run.ts';
 
-const RUNS = Number(process.env['WEIR_RUNS'] ?? 8);
+const RUNS = sized(8, 8, 1000);
 const AT_ONCE = 4;
 const NETWORK = 'busy';
 /** Time between two signals to the agent. */

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { readdirSync } from 'node:fs';
 import { isDeepStrictEqual } from 'node:util';
 import type { api } from '../../base/core/index.ts';
-import { isLong } from '../support/long.ts';
+import { sized } from '../../base/core/long.test-support.ts';
 import { callApi, setPolicy } from './api.ts';
 import { compile } from './compile.ts';
 import { importLabImage, remove, start } from './containers.ts';
@@ -15,7 +15,7 @@ import type { Stream, Tally } from './probe.ts';
 import { seeded } from './policy-model.ts';
 import { sleep, until } from './run.ts';
 
-const KILLS = Number(process.env['WEIR_KILLS'] ?? (isLong ? 5 : 2));
+const KILLS = sized(2, 5, 50);
 const COLLECTED_MS = 120_000;
 const NETWORK = 'ring';
 /** By name: role, kind of flow, interval between datagrams in µs. */

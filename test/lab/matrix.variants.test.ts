@@ -4,6 +4,8 @@
  */
 import assert from 'node:assert/strict';
 import type { api } from '../../base/core/index.ts';
+import { sized } from '../../base/core/long.test-support.ts';
+import { SEED } from '../../base/core/seed.test-support.ts';
 import { callApi, setPolicy } from './api.ts';
 import { importLabImage, reachable, startDual } from './containers.ts';
 import type { Dual } from './containers.ts';
@@ -13,7 +15,7 @@ import { lab } from './lab-test.ts';
 import { expected, randomRules, seeded } from './policy-model.ts';
 import type { Labels, Service } from './policy-model.ts';
 
-const ROUNDS = Number(process.env['WEIR_ROUNDS'] ?? 2);
+const ROUNDS = sized(2, 2, 100);
 const SERVICES: Service[] = [80, 81].flatMap((port) => [
   { port, protocol: 'TCP' },
   { port, protocol: 'UDP' },
@@ -102,16 +104,15 @@ async function traces(host: LabHost): Promise<Set<string>> {
 matrix.test(
   `real connections, traces and a model agree for ${ROUNDS} random policies and ${PAIRS.length} connections per address family`,
   async (host, context) => {
-    const seed = Date.now() % 1_000_000;
-    context.diagnostic(`seed ${seed}`);
-    const random = seeded(seed);
+    context.diagnostic(`seed ${SEED}`);
+    const random = seeded(SEED);
     for (let round = 0; round < ROUNDS; round++) {
       const rules = round === 0 ? [] : randomRules(random, WORLD);
       await setPolicy(host, rules);
       const model = PAIRS.filter((pair) =>
         expected(rules, LABELS[pair.from] ?? {}, LABELS[pair.to] ?? {}, pair),
       ).map(nameOf);
-      const about = `seed ${seed}, round ${round}: ${JSON.stringify(rules)}`;
+      const about = `seed ${SEED}, round ${round}: ${JSON.stringify(rules)}`;
       assert.deepEqual(
         [...(await traces(host))].toSorted(),
         model.toSorted(),

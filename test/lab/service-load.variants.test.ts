@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { api } from '../../base/core/index.ts';
+import { sized } from '../../base/core/long.test-support.ts';
 import { AgentService } from './agent-service.ts';
 import { callApi } from './api.ts';
 import { compile } from './compile.ts';
@@ -19,7 +20,7 @@ const CONNECTIONS = 3_000;
 /** Largest difference from an even share. A random spread exceeds it once in 3,000 runs. */
 const TOLERANCE = 0.1;
 const HELD = 30;
-const KILLS = Number(process.env['WEIR_KILLS'] ?? 6);
+const KILLS = sized(6, 6, 50);
 const LIFE_MS = 500;
 /** Kills until one of them meets an agent that is ready. */
 const STARTS = 5;

@@ -1,12 +1,13 @@
 /**
  * A suggestion allows what has worked, and nothing else: with random stacks, rules and traffic on two hosts, as a policy
- * file and as Compose override files. WEIR_SEED chooses one other seed.
+ * file and as Compose override files.
  */
 import assert from 'node:assert/strict';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after } from 'node:test';
 import type { api } from '../../base/core/index.ts';
+import { SEED } from '../../base/core/seed.test-support.ts';
 import { identified } from './api.ts';
 import { ClusterLab } from './cluster-lab.ts';
 import { addressOf, IMAGE, reachable, remove, start } from './containers.ts';
@@ -15,7 +16,7 @@ import { lab, Random } from './lab-test.ts';
 import { createOnAll } from './network-tests.ts';
 import { until } from './run.ts';
 
-const SEEDS = process.env['WEIR_SEED'] === undefined ? [1, 2] : [Number(process.env['WEIR_SEED'])];
+const SEEDS = [SEED, SEED + 1];
 const NETWORK = 'mesh';
 /** Port 81 may have rules on requests. Port 82 refuses connections until the suggestion is applied. */
 const TARGETS = ['80/a', '81/a', '81/b', '82/a'];

@@ -1,14 +1,14 @@
 /**
  * Random connections, floods, forged packets, and changes of policy and backends, compared with a model that knows
- * which connections must work. WEIR_MODEL_STEPS sets the steps on each way, WEIR_MODEL_SEED the sequence.
+ * which connections must work. WEIR_MODEL_SEED sets the sequence.
  */
 // own process: it needs a small table of connections
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
+import { sized } from '../../base/core/long.test-support.ts';
 import { TraceLevel } from '../../bpf/index.ts';
 import { CASTS } from '../support/cast.ts';
 import type { Cast } from '../support/cast.ts';
-import { isLong } from '../support/long.ts';
 import type { Packet } from '../support/packet.ts';
 import { Random } from '../support/random.ts';
 import { balance, serviceAddress } from './balanced.ts';
@@ -24,7 +24,7 @@ import { Rig, tableOf } from './rig.ts';
 import { SEED } from './seed.ts';
 import { CASTS_ON_WAYS, needsOn, titleOn, type Way } from './way.ts';
 
-const STEPS = Number(process.env['WEIR_MODEL_STEPS'] ?? (isLong ? 10_000 : 3000));
+const STEPS = sized(3000, 10_000, 1_000_000);
 /** Of the table, which the floods fill. */
 const SIZE = 4096;
 const LIVE = 300;

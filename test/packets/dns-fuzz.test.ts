@@ -7,13 +7,12 @@ import { type Cast, CASTS } from '../support/cast.ts';
 import { readFrame } from '../support/frame.ts';
 import { isLong } from '../support/long.ts';
 import { Packet } from '../support/packet.ts';
-import { Random } from '../support/random.ts';
+import { Random, SEED } from '../support/random.ts';
 import { delivered, packetFrom } from './case.ts';
 import { MAX_MESSAGE, options, query, responseTo, TYPE } from './dns-message.ts';
 import { sharedRig } from './rig.ts';
 
 const MESSAGES = isLong ? 30_000 : 2000;
-const SEED = Number(process.env['WEIR_FUZZ_SEED'] ?? 20_250_101);
 const REDIRECT = 7;
 const GROUP = 2;
 const NAMES = new Map([
@@ -33,7 +32,7 @@ const ASKED = [
 /** Bytes with a meaning in a message. */
 const BYTES = [0, 1, 3, 4, 28, 41, 63, 64, 0x80, 0xc0, 0xff, 'w'.charCodeAt(0), 'W'.charCodeAt(0)];
 
-const random = new Random(SEED);
+const random = new Random(20_250_100 + SEED);
 const rig = sharedRig();
 
 function someQuery(): Buffer {

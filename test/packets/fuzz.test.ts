@@ -6,7 +6,7 @@ import { DropReason, EndpointFlag } from '../../bpf/index.ts';
 import { CASTS, host, partner, ROLES, web } from '../support/cast.ts';
 import type { Role } from '../support/cast.ts';
 import { readFrame } from '../support/frame.ts';
-import { Random } from '../support/random.ts';
+import { Random, SEED } from '../support/random.ts';
 import { runOn } from './case.ts';
 import { readDatagram } from './datagram.ts';
 import { FrameSource } from './frame-source.ts';
@@ -21,7 +21,6 @@ import { needsOn, titleOn, type Way, WAYS } from './way.ts';
 const FRAMES = isLong ? 100_000 : 4000;
 const FRAMES_PER_POLICY = 1000;
 const FRAMES_PER_DISGUISE = 300;
-const SEED = Number(process.env['WEIR_FUZZ_SEED'] ?? 20_250_101);
 const [OK, SHOT, REDIRECT, NEXT] = [0, 2, 7, 0xffff_ffff];
 const AFTER_VERDICT: number[] = [
   DropReason.DROP_TTL_EXCEEDED,
@@ -75,7 +74,7 @@ let arrived = 0;
 function start(way: Way): void {
   rig.reset(way);
   model = new Model();
-  random = new Random(SEED);
+  random = new Random(20_250_100 + SEED);
   source = new FrameSource(random, way);
   arrived = 0;
   for (const [key, { name, port }] of SERVICES) {

@@ -6,12 +6,12 @@
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
 import * as fc from 'fast-check';
+import { sized } from '../../base/core/long.test-support.ts';
 import type { Event } from '../../bpf/index.ts';
 import { parsePolicy, type Rule, trace, type TracePort, type TraceResult } from '../../policy/index.ts';
 import { model, type ModelContext, type ModelPeer } from '../../policy/resolve/model.test-support.ts';
 import * as random from '../../policy/resolve/random-policy.test-support.ts';
 import { type Cast, CASTS, type Role } from '../support/cast.ts';
-import { isLong } from '../support/long.ts';
 import { Packet } from '../support/packet.ts';
 import {
   arriving,
@@ -29,7 +29,7 @@ import { sharedRig } from './rig.ts';
 import { SEED } from './seed.ts';
 import { FORWARDING, WAYS } from './way.ts';
 
-const POLICIES = Number(process.env['WEIR_RANDOM_POLICIES'] ?? (isLong ? 40 : 15));
+const POLICIES = sized(15, 40, 2000);
 const FLOWS = 30;
 const VERDICT = 5;
 const PROTOCOLS = { TCP: 6, UDP: 17, SCTP: 132, ICMP: 1, ICMPv6: 58 } as const;

@@ -35,5 +35,4 @@ export class Random {
   }
 }
 
-/** The seed of random tests. `scripts/test --long` chooses another one for each run. */
-export const SEED = Number(process.env['WEIR_MODEL_SEED'] ?? 1);
+export { SEED } from '../../base/core/seed.test-support.ts';
