@@ -1,11 +1,9 @@
 /** Measures ADD and DEL of CNI with a published port, compared with the reference plugins `bridge` and `portmap`. */
-import { fileURLToPath } from 'node:url';
-import { RELAY, run } from '../test/index.ts';
+import { peer, RELAY } from '../test/index.ts';
 import { compare, paired } from './paired.ts';
 import type { Report } from './report.ts';
 import { NETWORKS, type Testbed } from './testbed.ts';
 
-const FETCH = fileURLToPath(new URL('../../scripts/fetch-package', import.meta.url));
 const runtimeConfig = { portMappings: [{ hostPort: 18_080, containerPort: 80, protocol: 'tcp' }] };
 
 /** Runs a plugin, and prints the microseconds that it takes before its output. */
@@ -18,7 +16,7 @@ interface Plugin {
 }
 
 export async function cniAdd({ host }: Testbed, rounds: number): Promise<Report> {
-  const folder = `${await run([FETCH, 'containernetworking-plugins'])}/usr/lib/cni`;
+  const folder = `${peer('containernetworking-plugins')}/usr/lib/cni`;
   const ipam = {
     type: 'host-local',
     subnet: '10.88.0.0/24',

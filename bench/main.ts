@@ -2,7 +2,6 @@
 import { parseArgs } from 'node:util';
 import { describeError } from '../base/core/index.ts';
 import type { Family } from '../base/core/index.ts';
-import { NO_KUBERNETES } from '../test/index.ts';
 import type { Bench } from './bench.ts';
 import { betweenHosts } from './between-hosts.ts';
 import { blockImport } from './block-import.ts';
@@ -156,8 +155,6 @@ function readArguments(): { names: string[]; rounds: number | undefined; family:
   const usual = Object.keys(BENCHES).filter((name) => values.ipv6 !== true || !IPV4_ONLY.has(name));
   const [other] = positionals.filter((name) => !usual.includes(name));
   if (other !== undefined) fail(`${other} does not support IPv6; supported are ${usual.join(', ')}`);
-  if (NO_KUBERNETES !== false && positionals.some((name) => OF_KUBERNETES.includes(name)))
-    fail(NO_KUBERNETES);
   const names = positionals.length > 0 ? positionals : usual.filter((name) => !OF_KUBERNETES.includes(name));
   return { names, rounds, family: values.ipv6 === true ? 6 : 4 };
 }

@@ -5,10 +5,11 @@ import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { planRequest, slotOf } from '../../features/l7/kafka.test-support.ts';
 import { run } from '../lab/run.ts';
+import { peer } from '../support/peers.ts';
 import { BROKER, KafkaRig, PORT } from './kafka-rig.ts';
 
 const inClone = (path: string): string => fileURLToPath(new URL(`../../../${path}`, import.meta.url));
-const jars = await run([inClone('scripts/fetch-kafka')], { timeoutMs: 900_000 });
+const jars = peer('kafka');
 /** Java would wait for a DNS server, and the namespaces have none. */
 const NO_DNS = '-Djdk.net.hosts.file=/etc/hosts';
 const JAVA = ['java', NO_DNS, '-Xmx512m', '-XX:TieredStopAtLevel=1', '-XX:+UseSerialGC', '-cp', `${jars}/*`];

@@ -21,6 +21,7 @@ import type { Engine, RequestRecord, Slot, SlotSide } from '../../features/l7/in
 import type { HttpRule } from '../../policy/index.ts';
 import { inNetworkNamespace } from '../../base/kernel/index.ts';
 import { Sandbox } from '../kernel/sandbox.ts';
+import { envoyProgram } from '../support/peers.ts';
 
 export const CLIENT = '10.1.0.2';
 export const OTHER_CLIENT = '10.1.0.3';
@@ -30,20 +31,20 @@ export const SERVER6 = 'fd02::2';
 const SERVER_PORT = 20_000;
 export const SILENT: Log = { debug() {}, info() {}, warn() {}, error() {}, child: () => SILENT };
 
-/** test/conformance/engines.long.test.ts sets the variable. */
-export const ENGINE = process.env['WEIR_TEST_ENGINE'] === 'envoy' ? 'envoy' : 'haproxy';
+/** `envoy`, or a folder with another `haproxy` than the installed one. test/conformance/engines.long.test.ts sets it. */
+const CHOSEN = process.env['WEIR_TEST_ENGINE'];
+export const ENGINE = CHOSEN === 'envoy' ? 'envoy' : 'haproxy';
 
 type AllOptions = Parameters<typeof openHaproxy>[0];
 type Options = Partial<AllOptions>;
 
 function openEngine(options: AllOptions): Engine {
-  if (ENGINE === 'envoy') return openEnvoy(options, process.env['WEIR_TEST_ENVOY']);
+  if (ENGINE === 'envoy') return openEnvoy(options, envoyProgram());
   return openHaproxy({ find, ...options });
 }
 
 function find(): ReturnType<typeof findHaproxy> {
-  const folder = process.env['WEIR_TEST_HAPROXY'];
-  return findHaproxy(folder === undefined ? undefined : [folder]);
+  return findHaproxy(CHOSEN === undefined || CHOSEN === 'envoy' ? undefined : [CHOSEN]);
 }
 
 export function haproxyVersion(): string {

@@ -4,12 +4,13 @@
  * WEIR_TEST_HAPROXIES, with colons between them. All get the same random rules and requests.
  */
 import assert from 'node:assert/strict';
-import { execFileSync, spawnSync } from 'node:child_process';
+import { spawnSync } from 'node:child_process';
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { findHaproxy } from '../../features/l7/index.ts';
 import { CHECKOUT } from '../lab/host.ts';
+import { envoyProgram, peer } from '../support/peers.ts';
 
 const TESTS = join(CHECKOUT, 'dist/test');
 const filesIn = (folder: string, pattern: RegExp): string[] =>
@@ -25,22 +26,19 @@ function passes(file: string, variables: Record<string, string>): void {
   assert.equal(status, 0, stdout + stderr);
 }
 
-const skip = process.env['WEIR_TEST_ENVOY'] === undefined && 'set WEIR_TEST_ENVOY to the path of an Envoy';
 // Envoy does not change headers
 for (const file of SUITE.filter((each) => !each.endsWith('/headers.test.js')))
-  test(`${file} passes with Envoy`, { skip }, () => passes(file, { WEIR_TEST_ENGINE: 'envoy' }));
-
-const debian13 = (): string =>
-  execFileSync(join(CHECKOUT, 'scripts/fetch-haproxy'), ['trixie'], { encoding: 'utf8' }).trim();
+  test(`${file} passes with Envoy`, () =>
+    passes(file, { WEIR_TEST_ENGINE: 'envoy', WEIR_TEST_ENVOY: envoyProgram() }));
 
 for (const file of [
   ...SUITE,
   ...filesIn('api', /^requests-(process|answers|sessions|terminating|sites[\w-]*)\.test\.js$/),
 ]) {
   test(`${file} passes with HAProxy 3.0`, () => {
-    assert.match(JSON.stringify(findHaproxy([debian13()])), /"version":"3\.0\./);
-    passes(file, { WEIR_TEST_HAPROXY: debian13() });
+    assert.match(JSON.stringify(findHaproxy([peer('haproxy-3.0')])), /"version":"3\.0\./);
+    passes(file, { WEIR_TEST_ENGINE: peer('haproxy-3.0') });
   });
   for (const folder of process.env['WEIR_TEST_HAPROXIES']?.split(':') ?? [])
-    test(`${file} passes with the HAProxy in ${folder}`, () => passes(file, { WEIR_TEST_HAPROXY: folder }));
+    test(`${file} passes with the HAProxy in ${folder}`, () => passes(file, { WEIR_TEST_ENGINE: folder }));
 }

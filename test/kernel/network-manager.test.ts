@@ -7,6 +7,7 @@ import test from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { containerRoutes } from '../../network/datapath/index.ts';
 import { Netlink } from '../../base/kernel/index.ts';
+import { missing } from '../support/peers.ts';
 import * as rig from './datapath-rig.ts';
 import { enterEmptyNamespace } from './empty-namespace.ts';
 import { loadedBpffs } from './loaded-bpffs.ts';
@@ -30,7 +31,7 @@ const RUN_NETWORKD = `
 
 test(
   'systemd-networkd keeps the routes to containers when it starts while the agent is stopped',
-  existsSync(NETWORKD) ? {} : { skip: 'systemd-networkd is not installed' },
+  existsSync(NETWORKD) ? {} : { skip: missing('systemd-networkd') },
   async () => {
     using bpffs = loadedBpffs();
     const netlink = Netlink.open();

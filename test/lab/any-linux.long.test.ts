@@ -1,13 +1,11 @@
-/**
- * Tests the archive and the RPM on a booted machine that has only systemd and Docker. WEIR_TEST_RELEASE is a folder of
- * scripts/release to take them from; by default they are built.
- */
+/** Tests the archive and the RPM on a booted machine that has only systemd and Docker. */
 import assert from 'node:assert/strict';
 import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
 import { eventually } from '../../base/core/wait.test-support.ts';
+import { peer } from '../support/peers.ts';
 import { BootedMachine } from './booted-machine.ts';
 import { CHECKOUT } from './host.ts';
 import { differences, hostSnapshot } from './host-snapshot.ts';
@@ -40,17 +38,13 @@ const FORMS = [
 ] as const;
 type Form = (typeof FORMS)[number];
 
-const script = (name: string, ...words: string[]): Promise<string> =>
-  run([join(CHECKOUT, 'scripts', name), ...words], SLOW);
-
-const built = mkdtempSync(join(tmpdir(), 'weir-forms-'));
-const release = process.env['WEIR_TEST_RELEASE'] ?? built;
+const release = mkdtempSync(join(tmpdir(), 'weir-forms-'));
 let machine: BootedMachine;
 
 before(async () => {
-  if (release === built) for (const { name } of FORMS) await script('package', `--${name}`, built);
+  for (const { name } of FORMS) await run([join(CHECKOUT, 'scripts/package'), `--${name}`, release], SLOW);
 });
-after(() => rmSync(built, { recursive: true }));
+after(() => rmSync(release, { recursive: true }));
 
 function sh(text: string): Promise<string> {
   return machine.run(['sh', '-ec', `${PATH}; ${text}`], SLOW);
@@ -78,14 +72,14 @@ async function reboot(): Promise<void> {
 }
 
 async function startMachine({ name, file }: Form): Promise<void> {
-  machine = await BootedMachine.start(name, await script('fetch-debian', 'trixie'));
+  machine = await BootedMachine.start(name, peer('debian-trixie'));
   const isNative = (each: string): boolean => /arm64|aarch64/.test(each) === (process.arch === 'arm64');
   const found = readdirSync(release).find((each) => file.test(each) && isNative(each)) ?? name;
   await sh('mkdir /form; rm /usr/bin/setpriv');
   await copyIn(join(release, found), `/form/${found}`);
   if (name === 'archive') await sh('cd /form; umask 077; tar -x --no-same-permissions -f *.tar.gz');
   else {
-    await copyIn(await script('fetch-package', 'rpm/trixie'), '/rpm');
+    await copyIn(peer('rpm'), '/rpm');
     await sh('cp -a --update=none /rpm/usr/. /usr');
   }
   await addUplink();
@@ -258,7 +252,7 @@ describe('the archive', () => {
   });
 
   test('the agent, HAProxy and etcd work in a root that has only glibc 2.28', async () => {
-    await copyIn(await script('fetch-sysroot'), '/rhel8');
+    await copyIn(join(peer('glibc-2.28'), 'x86_64-conda-linux-gnu/sysroot'), '/rhel8');
     const shared = '/opt/weir /run /sys /proc /dev /var/lib /etc/weir';
     await sh(`systemctl stop weir weir.socket; kill -KILL $(pidof haproxy etcd); mount --make-rshared /run
       for folder in ${shared}; do mkdir -p /rhel8$folder; mount --rbind $folder /rhel8$folder; done

@@ -4,13 +4,12 @@ import type { ChildProcess } from 'node:child_process';
 import { appendFileSync, cpSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { api } from '../../base/core/index.ts';
+import { peer } from '../support/peers.ts';
 import { CHECKOUT, LabHost, WEIR } from './host.ts';
 import { lab } from './lab-test.ts';
-import { exitCode, run, until } from './run.ts';
+import { exitCode, until } from './run.ts';
 
-const fetchPackage = (name: string): Promise<string> =>
-  run([join(CHECKOUT, 'scripts/fetch-package'), name], { timeoutMs: 300_000 });
-const [CROWDSEC, FAIL2BAN] = [await fetchPackage('crowdsec'), await fetchPackage('fail2ban')];
+const [CROWDSEC, FAIL2BAN] = [peer('crowdsec'), peer('fail2ban')];
 const KEY_FILE = '/etc/weir/crowdsec.key';
 const FLAGS = ['--crowdsec-url', 'http://127.0.0.1:8080/', '--crowdsec-key-file', KEY_FILE];
 

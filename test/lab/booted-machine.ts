@@ -2,6 +2,7 @@
 import { existsSync, readFileSync, symlinkSync } from 'node:fs';
 import type { ChildProcess } from 'node:child_process';
 import { join } from 'node:path';
+import { missing } from '../support/peers.ts';
 import { claimFolder, clear, clearLeftovers } from './leftovers.ts';
 import { attempt, background, exitCode, run, until } from './run.ts';
 import type { Result, RunOptions } from './run.ts';
@@ -48,7 +49,7 @@ const BOOT = `
   ' boot "$1" "$2"`;
 
 /** Options of a test that needs systemd. */
-export const NEEDS_SYSTEMD = existsSync(SYSTEMD) ? {} : { skip: 'systemd is not installed' };
+export const NEEDS_SYSTEMD = existsSync(SYSTEMD) ? {} : { skip: missing('systemd') };
 
 export class BootedMachine implements AsyncDisposable {
   readonly folder: string;

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { peer } from '../support/peers.ts';
 import { IMAGE } from './containers.ts';
 import { httpsLab, SITE } from './https-lab.ts';
 import { until } from './run.ts';
@@ -13,6 +14,8 @@ const POWERS = [
   ...['SYS_ADMIN', 'NET_ADMIN'].map((name) => `--cap-add=${name}`),
   ...['seccomp', 'apparmor', 'systempaths'].map((name) => `--security-opt=${name}=unconfined`),
 ];
+const PLUGINS = join(peer('buildx'), 'usr/libexec/docker/cli-plugins');
+const BUILDX = ['-e', 'DOCKER_CONFIG=/config', '-v', `${PLUGINS}:/config/cli-plugins:ro`];
 const WRITABLE =
   'for path in /sys/fs/cgroup /sys/fs/cgroup/*/; do mount -o remount,bind,rw $path; done; exec "$0" "$@"';
 const DOCKERFILE = `
@@ -22,13 +25,22 @@ RUN --mount=type=secret,id=ca,mode=0444 CURL_CA_BUNDLE=/run/secrets/ca curl -fsS
 RUN ! curl -kfsS https://api.github.com/user && ! curl -ksS https://other.example/ && ! curl -ksS https://${SITE}/
 `;
 
-lab.test('the steps of a build reach only what the sandbox of the builder allows', async (host, context) => {
+lab.test('the steps of a build reach only what the sandbox of the builder allows', async (host) => {
   const folder = join(host.machine.folder, 'build');
   mkdirSync(folder);
   writeFileSync(join(folder, 'Dockerfile'), DOCKERFILE);
   await host.docker('save', '-o', join(folder, 'base.tar'), IMAGE);
   const rules = ['--no-inspect', 'all', '--allow', 'api.example:443, api.github.com:443 GET /repos/.*'];
-  const flags = ['-d', '--name', 'builder', ...POWERS, '-v', `${folder}:/build`, ...MACHINE_PROGRAMS];
+  const flags = [
+    '-d',
+    '--name',
+    'builder',
+    ...POWERS,
+    '-v',
+    `${folder}:/build`,
+    ...MACHINE_PROGRAMS,
+    ...BUILDX,
+  ];
   const settings = [
     '-e',
     'PATH=/usr/sbin:/usr/bin:/bin',
@@ -60,8 +72,6 @@ lab.test('the steps of a build reach only what the sandbox of the builder allows
     'id=ca,src=/run/weir/ca/bundle.crt',
     '/build',
   );
-  if (/buildx component is missing/.test(stderr))
-    return context.skip("this machine's docker command needs buildx");
   assert.equal(code, 0, stderr);
   assert.deepEqual(
     lab.outside.server.seen.map(({ line }) => line),

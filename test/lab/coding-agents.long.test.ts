@@ -1,8 +1,9 @@
 /** The vendors' own clients, with the guide's commands, in a container and against stand-ins. */
 import assert from 'node:assert/strict';
-import { existsSync, realpathSync } from 'node:fs';
+import { realpathSync } from 'node:fs';
 import type { IncomingMessage } from 'node:http';
 import { dirname, join } from 'node:path';
+import { peer } from '../support/peers.ts';
 import { IMAGE } from './containers.ts';
 import { httpsLab, setSecret } from './https-lab.ts';
 import { json, type Pages, type Reply, StandIns } from './preset-lab.ts';
@@ -11,7 +12,7 @@ import { MACHINE_PROGRAMS, runSandbox, sandboxCommand } from './sandbox-lab.ts';
 
 const lab = httpsLab('coding-agents');
 const sites = new StandIns(lab);
-const MODULES = '/var/cache/weir/clients/agents/node_modules';
+const MODULES = join(peer('coding-agents'), 'node_modules');
 const KEY = 'key-4711';
 const ANSWER = 'hello from the stand-in';
 const FLAGS = [
@@ -143,9 +144,7 @@ const AGENTS: Agent[] = [
 for (const { preset, recipe, program, headless, screen, pages } of AGENTS)
   lab.test(
     `weir run --allow ${preset} --secret ${recipe} starts its client, headless and in a terminal`,
-    async (host, context) => {
-      // Docker creates the folder itself for a mount
-      if (!existsSync(`${MODULES}/.bin`)) return context.skip('needs scripts/fetch-clients');
+    async (host) => {
       await sites.serve(pages);
       await setSecret(host, recipe, `${KEY}\n`, '--for', `@${recipe}`);
       const options = ['--allow', preset, '--secret', recipe];

@@ -3,15 +3,14 @@ import assert from 'node:assert/strict';
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { api } from '../../base/core/index.ts';
+import { peer } from '../support/peers.ts';
 import { IMAGE, importLabImage, reaches, start } from './containers.ts';
 import { DRIVERS } from './driver.ts';
-import { CHECKOUT, LabHost } from './host.ts';
+import { LabHost } from './host.ts';
 import { lab } from './lab-test.ts';
 import { attempt, type Result, run, until } from './run.ts';
 
-const COMPOSE = '/var/cache/weir/compose/bin/docker-compose';
-const canFetch =
-  (await attempt([join(CHECKOUT, 'scripts/fetch-compose')], { timeoutMs: 300_000 })).code === 0;
+const COMPOSE = join(peer('compose'), 'bin/docker-compose');
 const SERVERS = ['db', 'cache'];
 const addresses = new Map<string, string>();
 
@@ -27,8 +26,7 @@ const shared = lab(
 );
 
 function test(title: string, body: (host: LabHost) => Promise<void>): void {
-  shared.test(title, async (host, context) => {
-    if (!canFetch) return context.skip('no Compose 5: run scripts/fetch-compose');
+  shared.test(title, async (host) => {
     rmSync(outbox(), { recursive: true, force: true });
     mkdirSync(outbox());
     try {

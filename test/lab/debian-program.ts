@@ -1,11 +1,9 @@
-/** Runs programs of the folder from scripts/fetch-servers, on lab machines and in containers with `MOUNT`. */
+/** Runs programs of the peer `servers`, on lab machines and in containers with `MOUNT`. */
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { CHECKOUT } from './host.ts';
-import { run } from './run.ts';
+import { peer } from '../support/peers.ts';
 
-/** The folder, which is created if it does not exist or is outdated. */
-export const ROOT = await run([join(CHECKOUT, 'scripts/fetch-servers')], { timeoutMs: 5 * 60_000 });
+export const ROOT = peer('servers');
 const FOLDERS = ['lib', 'usr/lib'].flatMap((folder) =>
   readdirSync(join(ROOT, folder)).flatMap((name) =>
     name.endsWith('-linux-gnu') ? [join(ROOT, folder, name)] : [],

@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { after } from 'node:test';
 import type { api } from '../../base/core/index.ts';
 import { eventually } from '../../base/core/wait.test-support.ts';
+import { peer } from '../support/peers.ts';
 import { callApi } from './api.ts';
 import { Crowd } from './crowd.ts';
 import { CHECKOUT, type LabHost } from './host.ts';
@@ -37,7 +38,7 @@ let world: Lan;
 let client: LabNamespace;
 
 async function startBird(machine: LabNamespace, config: string): Promise<void> {
-  const root = await run([join(CHECKOUT, 'scripts/fetch-package'), 'bird2'], { timeoutMs: 300_000 });
+  const root = peer('bird2');
   const file = join(machine.folder, 'bird.conf');
   writeFileSync(file, config);
   const libraries = `LD_LIBRARY_PATH=${root}/usr/lib/${await run(['gcc', '-dumpmachine'])}`;

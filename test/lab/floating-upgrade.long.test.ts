@@ -1,6 +1,7 @@
-/** Tests a floating address in a cluster whose second host has an earlier version. See rolling-upgrade for `WEIR_FORMER`. */
+/** Tests a floating address in a cluster whose second host has an earlier version. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { peer } from '../support/peers.ts';
 import { ClusterLab } from './cluster-lab.ts';
 import { importLabImage, start } from './containers.ts';
 import { onlyHolder, untilServed, untilStatus } from './floating-lab.ts';
@@ -8,11 +9,10 @@ import type { LabHost } from './host.ts';
 import { createOnAll } from './network-tests.ts';
 import { until } from './run.ts';
 
-const FORMER = process.env['WEIR_FORMER'];
+const FORMER = peer('release-a5d2c4af');
 const ADDRESS = '192.168.80.240';
 
-test('a host of an earlier version keeps the service, and holds its address only after the upgrade', async (context) => {
-  if (FORMER === undefined) return context.skip('WEIR_FORMER is not set');
+test('a host of an earlier version keeps the service, and holds its address only after the upgrade', async () => {
   await using cluster = await ClusterLab.start('floating-new', 'floating-old');
   const [current, former] = cluster.hosts as [LabHost, LabHost];
   for (const host of cluster.hosts) await importLabImage(host);

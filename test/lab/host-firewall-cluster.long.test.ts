@@ -1,8 +1,9 @@
-/** The host firewall in a cluster. `WEIR_FORMER` is the checkout of a release without it. */
+/** The host firewall in a cluster. */
 import assert from 'node:assert/strict';
 import { after } from 'node:test';
 import type { api } from '../../base/core/index.ts';
 import { eventually } from '../../base/core/wait.test-support.ts';
+import { peer } from '../support/peers.ts';
 import { callApi, setPolicy, statusOf } from './api.ts';
 import { ClusterLab } from './cluster-lab.ts';
 import { compile } from './compile.ts';
@@ -12,7 +13,8 @@ import { lab } from './lab-test.ts';
 import type { LabNamespace } from './namespace.ts';
 import { createOnAll } from './network-tests.ts';
 
-const FORMER = process.env['WEIR_FORMER'];
+/** A release without the host firewall. */
+const FORMER = peer('release-a5d2c4af');
 const [EDGE, CLIENT] = ['192.168.80.1', '192.168.80.67'];
 /** Ports of the first host: a process, a container there, and a backend on the second host. */
 const [PROCESS, LOCAL, RELAYED] = [8000, 8100, 8200];
@@ -141,8 +143,7 @@ test('a host that boots without etcd keeps its rules, and knows the other hosts'
   await cluster.startAgent(0, []);
 });
 
-test('a rule for hosts is refused while a host of the former release runs', async (edge, context) => {
-  if (FORMER === undefined) return context.skip('WEIR_FORMER is not set');
+test('a rule for hosts is refused while a host of the former release runs', async (edge) => {
   await importRules();
   const back = cluster.hosts[1]!;
   await back.killAgent();

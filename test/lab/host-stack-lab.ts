@@ -1,17 +1,16 @@
 /** A host with a LAN and a tunnel, and the same servers on a network of weir and on Docker's bridge. */
 import assert from 'node:assert/strict';
-import { join } from 'node:path';
 import { after } from 'node:test';
 import type { TestContext } from 'node:test';
+import { peer } from '../support/peers.ts';
 import { compile } from './compile.ts';
 import { importLabImage, start } from './containers.ts';
 import { DRIVERS } from './driver.ts';
-import { CHECKOUT, LabHost, NFTABLES_BACKEND } from './host.ts';
+import { LabHost, NFTABLES_BACKEND } from './host.ts';
 import { lab } from './lab-test.ts';
 import type { Lab } from './lab-test.ts';
 import { Lan } from './lan.ts';
 import type { LabNamespace } from './namespace.ts';
-import { run } from './run.ts';
 
 export const HOST = { 4: '192.168.77.1', 6: 'fd77::1' } as const;
 export const ROUTER = { 4: '192.168.77.2', 6: 'fd77::2' } as const;
@@ -32,7 +31,7 @@ export function sh(machine: Machine, ...commands: string[]): Promise<string> {
 
 /** Gives a host the programs of ufw and firewalld. */
 export async function mountFirewalls(host: LabHost): Promise<void> {
-  const unpacked = await run([join(CHECKOUT, 'scripts/fetch-firewalls')], { timeoutMs: 5 * 60_000 });
+  const unpacked = peer('firewalls');
   for (const part of ['usr', 'etc']) {
     const own = `${host.machine.folder}/firewalls-${part}`;
     await sh(

@@ -2,12 +2,13 @@
  * A private Docker host on this machine with its own namespaces and dockerd, and with weir's agent if a test starts it.
  */
 import { createWriteStream, existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import type { ChildProcess } from 'node:child_process';
+import { type ChildProcess, execFileSync } from 'node:child_process';
 import { once } from 'node:events';
 import { type IncomingMessage, request } from 'node:http';
 import { join } from 'node:path';
 import { text as readText } from 'node:stream/consumers';
 import { fileURLToPath } from 'node:url';
+import { peer } from '../support/peers.ts';
 import { countStart } from '../support/starts.ts';
 import { AgentPlugin } from './agent-plugin.ts';
 import { AgentProcess } from './agent-process.ts';
@@ -52,8 +53,14 @@ const CONTAINERD_STORE = process.env['WEIR_TEST_CONTAINERD'] !== undefined;
 export const NFTABLES_BACKEND = process.env['WEIR_TEST_NFTABLES'] !== undefined;
 /** The chain of iptables for rules on the traffic of containers. */
 export const USER_CHAIN = NFTABLES_BACKEND ? 'FORWARD' : 'DOCKER-USER';
-/** Unpacked by scripts/setup if this machine's dockerd is older. */
-const DOCKERD_28 = '/var/cache/weir/dockerd-28';
+
+let ownMajor: number | undefined;
+
+/** Returns the folder of the peer dockerd 28, or '' if this machine's own dockerd is as new. */
+function newDockerd(): string {
+  ownMajor ??= Number(/\d+/.exec(execFileSync('dockerd', ['--version'], { encoding: 'utf8' }))?.[0]);
+  return ownMajor >= 28 ? '' : peer('dockerd-28');
+}
 
 /** What tests read of `docker inspect`. */
 interface Inspected {
@@ -82,7 +89,7 @@ export class LabHost implements AsyncDisposable {
   static async start(options: HostOptions): Promise<LabHost> {
     const { name, hasContainerdStore = CONTAINERD_STORE } = options;
     const wantsNew = hasContainerdStore || options.prefersNewDockerd === true;
-    const dockerd = DOCKERD === '' && wantsNew && existsSync(DOCKERD_28) ? DOCKERD_28 : DOCKERD;
+    const dockerd = DOCKERD === '' && wantsNew ? newDockerd() : DOCKERD;
     const host = new LabHost(await LabNamespace.start(name, dockerd), hasContainerdStore);
     try {
       if (options.lan !== undefined) await host.join(options.lan);

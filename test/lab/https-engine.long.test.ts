@@ -1,10 +1,10 @@
 /** Tests that traces and the status say what a host refuses whose proxy cannot open TLS, or is missing. */
 import assert from 'node:assert/strict';
 import type { api } from '../../base/core/index.ts';
+import { envoyProgram } from '../support/peers.ts';
 import { callApi, setPolicy } from './api.ts';
 import { curl, httpsLab, setSecret, SITE, startClient } from './https-lab.ts';
 
-const PROGRAM = process.env['WEIR_TEST_ENVOY'];
 const https = httpsLab('https-engine');
 
 async function traced(container: string, to: string, ...flags: string[]): Promise<string> {
@@ -41,23 +41,19 @@ https.test('without a proxy, a trace says that connections which need one are dr
   assert.match(await traced('keyed', 'other.example', '--dport', '443/tcp'), /^allowed/);
 });
 
-if (PROGRAM !== undefined)
-  https.test('with Envoy, traces and the status have each name that it refuses', async (host) => {
-    await https.restart('--proxy-engine', 'envoy', '--envoy-path', PROGRAM);
-    const reason = /^denied: .*the proxy refuses [\w.]+: proxy-engine envoy does not support .* inside TLS$/;
-    await checkRefused('keyed', 'api.example', reason);
-    await checkRefused('keyed', 'a.wild.example', reason);
-    await checkRefused('ruled', 'api.github.com', reason);
-    assert.equal(await curl(host, 'ruled', 'https://other.example/'), '200 real');
-    assert.match(await traced('ruled', 'other.example', '--dport', '443/tcp', '--path', '/'), /^allowed/);
-    assert.match(await traced('plain', SITE, '--dport', '80/tcp', '--path', '/a'), /^allowed/);
-    assert.match(
-      await traced('plain', SITE, '--dport', '80/tcp', '--path', '/b'),
-      /^denied.*support mismatch: ADD/,
-    );
-    const { components } = await callApi<api.Status>(host, '/v1/status');
-    assert.match(
-      components['requests']!.message,
-      /refuses \*\.wild\.example, api\.example, api\.github\.com/,
-    );
-  });
+https.test('with Envoy, traces and the status have each name that it refuses', async (host) => {
+  await https.restart('--proxy-engine', 'envoy', '--envoy-path', envoyProgram());
+  const reason = /^denied: .*the proxy refuses [\w.]+: proxy-engine envoy does not support .* inside TLS$/;
+  await checkRefused('keyed', 'api.example', reason);
+  await checkRefused('keyed', 'a.wild.example', reason);
+  await checkRefused('ruled', 'api.github.com', reason);
+  assert.equal(await curl(host, 'ruled', 'https://other.example/'), '200 real');
+  assert.match(await traced('ruled', 'other.example', '--dport', '443/tcp', '--path', '/'), /^allowed/);
+  assert.match(await traced('plain', SITE, '--dport', '80/tcp', '--path', '/a'), /^allowed/);
+  assert.match(
+    await traced('plain', SITE, '--dport', '80/tcp', '--path', '/b'),
+    /^denied.*support mismatch: ADD/,
+  );
+  const { components } = await callApi<api.Status>(host, '/v1/status');
+  assert.match(components['requests']!.message, /refuses \*\.wild\.example, api\.example, api\.github\.com/);
+});

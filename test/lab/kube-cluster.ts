@@ -1,8 +1,8 @@
 /** Real nodes of Kubernetes without Docker, on which weir is installed as a user does it. */
-import { join } from 'node:path';
+import { kubeProgram } from '../support/peers.ts';
 import { LabHost, WEIR } from './host.ts';
 import { CLUSTER_DNS, LabNode, POD_IMAGE } from './kube-node.ts';
-import { KUBE_BIN, LabKubernetes } from './kube.ts';
+import { LabKubernetes } from './kube.ts';
 import { Lan } from './lan.ts';
 import type { LabNamespace } from './namespace.ts';
 
@@ -71,7 +71,7 @@ export class KubeCluster implements AsyncDisposable {
     const { machine } = await (isBare === true
       ? this.#addMachine(`${name}${number}`, true)
       : this.addHost(`${name}${number}`, true, program));
-    const [address, binaries] = [`192.168.80.${number}`, hasDns === true ? [join(KUBE_BIN, 'coredns')] : []];
+    const [address, binaries] = [`192.168.80.${number}`, hasDns === true ? [kubeProgram('coredns')] : []];
     this.#kubernetes ??= await LabKubernetes.start(machine, { address, hasControllers: true });
     const node = await LabNode.start(machine, this.kubernetes, { name: `node${number}`, address, binaries });
     this.nodes.push(node);

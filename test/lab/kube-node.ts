@@ -1,11 +1,11 @@
 /** A real node of Kubernetes on a lab machine: containerd and kubelet. It ends with the machine. */
 import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
-import { CHECKOUT } from './host.ts';
+import { kubeProgram, peer } from '../support/peers.ts';
 import { archiveOf, fillRoot } from './image.ts';
-import { KUBE_BIN, type LabKubernetes } from './kube.ts';
+import type { LabKubernetes } from './kube.ts';
 import type { LabNamespace } from './namespace.ts';
-import { run, until } from './run.ts';
+import { until } from './run.ts';
 
 /** Has busybox and curl. Pods need `imagePullPolicy: Never`. */
 export const POD_IMAGE = 'localhost/lab:1';
@@ -53,7 +53,7 @@ export function kubeProxyCommand(
 ): string[] {
   return [
     ['sh', '-c', 'exec env -i PATH="$PATH" "$@" >>"$0" 2>&1', join(folder, 'kube-proxy.log')],
-    [join(KUBE_BIN, 'kube-proxy'), `--kubeconfig=${kubeconfig}`, `--proxy-mode=${mode}`],
+    [kubeProgram('kube-proxy'), `--kubeconfig=${kubeconfig}`, `--proxy-mode=${mode}`],
     [`--hostname-override=${name}`, '--oom-score-adj=0'],
     ['--conntrack-max-per-core=0'], // the size of the table belongs to the whole machine
   ].flat();
@@ -107,7 +107,7 @@ export class LabNode {
       ['env', '-i', `PATH=${process.env['PATH']}`],
       ['unshare', '--pid', '--kill-child', '--uts', '--mount', '--propagation', 'unchanged'],
       ['bash', '-euc', START, 'node', this.folder, this.name, basename(this.#machine.folder)],
-      [join(KUBE_BIN, 'kubelet'), '--config=kubelet.json', `--node-ip=${this.#address}`],
+      [kubeProgram('kubelet'), '--config=kubelet.json', `--node-ip=${this.#address}`],
       [`--kubeconfig=${this.#kubernetes.kubeconfig}`],
     ];
     this.#machine.background(command.flat());
@@ -164,7 +164,7 @@ export class LabNode {
 
   async #configure(): Promise<void> {
     const path = (name: string): string => join(this.folder, name);
-    const plugins = await run([join(CHECKOUT, 'scripts/fetch-package'), 'containernetworking-plugins']);
+    const plugins = peer('containernetworking-plugins');
     mkdirSync(this.confDir, { recursive: true });
     for (const name of ['loopback', 'ptp', 'host-local', 'portmap'])
       cpSync(join(plugins, 'usr/lib/cni', name), join(this.binDir, name));

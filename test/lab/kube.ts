@@ -1,17 +1,12 @@
 /** The real control plane of Kubernetes on a lab machine. It ends with the machine. kube-node.ts adds nodes. */
 import type { ChildProcess } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
-import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { kubeProgram } from '../support/peers.ts';
 import type { LabHost } from './host.ts';
 import type { LabNamespace } from './namespace.ts';
 import { exitCode, type Result, run, until } from './run.ts';
-
-export const KUBE_BIN = process.env['KUBE_BIN'] ?? '/var/cache/weir/kubernetes/bin';
-/** Why tests with Kubernetes cannot run, or false: the value of their option `skip`. */
-export const NO_KUBERNETES =
-  !existsSync(join(KUBE_BIN, 'kube-apiserver')) &&
-  'no Kubernetes: run scripts/fetch-kubernetes, or set KUBE_BIN';
 
 const LOOPBACK = '127.0.0.1';
 const ETCD = `http://${LOOPBACK}:12379`;
@@ -66,7 +61,7 @@ export class LabKubernetes {
 
   async startApiServer(): Promise<void> {
     const { address, hasControllers = false } = this.#options;
-    const child = this.#spawn('api-server', join(KUBE_BIN, 'kube-apiserver'), [
+    const child = this.#spawn('api-server', kubeProgram('kube-apiserver'), [
       `--etcd-servers=${ETCD}`,
       `--advertise-address=${address ?? LOOPBACK}`,
       `--endpoint-reconciler-type=${address === undefined ? 'none' : 'lease'}`,
@@ -134,7 +129,7 @@ export class LabKubernetes {
       'env',
       'NO_PROXY=*',
       `HOME=${this.folder}`,
-      join(KUBE_BIN, 'helm'),
+      kubeProgram('helm'),
       '--kubeconfig',
       this.kubeconfig,
     ];
@@ -183,7 +178,7 @@ export class LabKubernetes {
 
   #kubectl(words: string[]): string[] {
     const files = ['--kubeconfig', this.kubeconfig, '--cache-dir', join(this.folder, 'cache')];
-    return ['env', 'NO_PROXY=*', join(KUBE_BIN, 'kubectl'), ...files, ...words];
+    return ['env', 'NO_PROXY=*', kubeProgram('kubectl'), ...files, ...words];
   }
 
   #spawn(name: string, program: string, flags: string[]): ChildProcess {
@@ -193,8 +188,8 @@ export class LabKubernetes {
 
   async #startControllers(): Promise<void> {
     const flags = ['--kubeconfig=kubeconfig', '--leader-elect=false', '--secure-port=0'];
-    this.#spawn('scheduler', join(KUBE_BIN, 'kube-scheduler'), flags);
-    this.#spawn('controllers', join(KUBE_BIN, 'kube-controller-manager'), [
+    this.#spawn('scheduler', kubeProgram('kube-scheduler'), flags);
+    this.#spawn('controllers', kubeProgram('kube-controller-manager'), [
       ...flags,
       '--root-ca-file=ca.crt',
       '--service-account-private-key-file=key',

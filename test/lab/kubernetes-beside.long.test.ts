@@ -5,17 +5,18 @@ import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
 import type { api } from '../../base/core/index.ts';
 import { eventually } from '../../base/core/wait.test-support.ts';
+import { kubeProgram, peer } from '../support/peers.ts';
 import { addressIn, CniContainer } from './cni.ts';
 import { IMAGE, importLabImage } from './containers.ts';
 import { debianProgram } from './debian-program.ts';
-import { CHECKOUT, LabHost } from './host.ts';
+import { LabHost } from './host.ts';
 import { kubeProxyCommand } from './kube-node.ts';
 import { NETWORK } from './kube-pod.ts';
 import { Client, datagramTo, serverNamed, serviceObject, sliceObject } from './kube-services.ts';
-import { KUBE_BIN, LabKubernetes, NO_KUBERNETES } from './kube.ts';
+import { LabKubernetes } from './kube.ts';
 import { Lan } from './lan.ts';
 import type { LabNamespace } from './namespace.ts';
-import { run, until } from './run.ts';
+import { until } from './run.ts';
 
 /** The third node has kube-proxy and the plugin portmap in place of weir. */
 const [NODE1, NODE2, CONTROL, OUTSIDE] = ['192.168.80.1', '192.168.80.2', '192.168.80.3', '192.168.80.9'];
@@ -134,7 +135,7 @@ async function dockerReaches({ address }: Pod, name: string): Promise<void> {
   assert.equal(await hosts[0]!.docker('run', '--rm', '--network', NETWORK, IMAGE, ...curl), name);
 }
 
-describe('Kubernetes beside other programs', { skip: NO_KUBERNETES }, () => {
+describe('Kubernetes beside other programs', () => {
   let web: Pod;
   let near: Pod;
   let far: Pod;
@@ -268,7 +269,7 @@ describe('Kubernetes beside other programs', { skip: NO_KUBERNETES }, () => {
   });
 
   test('with kube-proxy and portmap, a load balancer comes before a host port too', async () => {
-    const plugins = await run([join(CHECKOUT, 'scripts/fetch-package'), 'containernetworking-plugins']);
+    const plugins = peer('containernetworking-plugins');
     const input = JSON.stringify({
       cniVersion: '1.0.0',
       name: 'control',
@@ -344,7 +345,7 @@ describe('Kubernetes beside other programs', { skip: NO_KUBERNETES }, () => {
     world.background(serverNamed('site'));
     const corefile = join(hosts[0]!.machine.folder, 'Corefile');
     writeFileSync(corefile, `. {\nhosts /dev/null {\n${OUTSIDE} api.example other.example\n}\n}\n`);
-    hosts[0]!.machine.background(dns.container.command(join(KUBE_BIN, 'coredns'), '-conf', corefile));
+    hosts[0]!.machine.background(dns.container.command(kubeProgram('coredns'), '-conf', corefile));
     const ports = ['UDP', 'TCP'].map((protocol) => ({ name: protocol.toLowerCase(), protocol, port: 53 }));
     const spec = { podSelector: {}, ingress: [{ from: [{ namespaceSelector: {} }] }] };
     await kube.apply([

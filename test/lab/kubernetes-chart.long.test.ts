@@ -5,11 +5,11 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
 import type { api } from '../../base/core/index.ts';
+import { peer } from '../support/peers.ts';
 import { IMAGE, importLabImage } from './containers.ts';
 import { CHECKOUT, type LabHost } from './host.ts';
 import { KubeCluster } from './kube-cluster.ts';
 import { POD_IMAGE } from './kube-node.ts';
-import { NO_KUBERNETES } from './kube.ts';
 import { run, until } from './run.ts';
 
 const SLOW_MS = 600_000;
@@ -105,7 +105,7 @@ spec:
     - fromEndpoints: [{ matchLabels: { app: client } }]
       toPorts: [{ ports: [{ port: '80', protocol: TCP }], rules: { http: [{ method: GET, path: / }] } }]`;
 
-describe('the chart', { skip: NO_KUBERNETES }, () => {
+describe('the chart', () => {
   before(() => run([join(CHECKOUT, 'scripts/image'), image], { timeoutMs: 1_800_000 }));
   after(() => rmSync(folder, { recursive: true }));
 
@@ -242,9 +242,7 @@ describe('the chart', { skip: NO_KUBERNETES }, () => {
 
   describe('on nodes that version 0.2.0 has installed by hand', () => {
     before(async () => {
-      const release = await run([join(CHECKOUT, 'scripts/fetch-release'), '88c22c47'], {
-        timeoutMs: 1_800_000,
-      });
+      const release = peer('release-88c22c47');
       cluster = await KubeCluster.start({
         name: 'hand',
         nodes: 2,

@@ -19,13 +19,12 @@ import {
   serviceObject,
   sliceObject,
 } from './kube-services.ts';
-import { LabKubernetes, NO_KUBERNETES } from './kube.ts';
+import { LabKubernetes } from './kube.ts';
 import type { LabNamespace } from './namespace.ts';
 import { until } from './run.ts';
 import { sharingPorts } from './shared-ports.ts';
 
 const WAIT_MS = 60_000;
-const options = { skip: NO_KUBERNETES };
 const FAMILIES = [4, 6] as const;
 type Dual = Record<4 | 6, string>;
 type Target = Dual & { node?: string };
@@ -69,7 +68,6 @@ async function startPod(host: LabHost, name: string, node: string): Promise<type
 }
 
 before(async () => {
-  if (NO_KUBERNETES) return;
   lab = await ClusterLab.start('front1');
   const lan = { segment: lab.segment, address: `${NODE2[4]}/24`, gateway: onLan(9)[4] };
   lab.hosts.push(await LabHost.start({ name: 'front2', lan, isWithoutDocker: true }));
@@ -164,7 +162,7 @@ for (const [name, kind, target] of [
   ['node2', 'the second node', () => NODE2],
   ['machine', 'a machine outside', () => MACHINE],
 ] as const)
-  test(`all clients reach ${kind} by all frontends`, options, async () => {
+  test(`all clients reach ${kind} by all frontends`, async () => {
     await serve([target()]);
     await gets(outside, [...PUBLIC1, ...PUBLIC2], name);
     for (const client of [a.client, b.client, host1, host2])
@@ -173,7 +171,7 @@ for (const [name, kind, target] of [
       await becomes('UDP', () => client.run(datagramTo(EXTERNAL1[4])), name);
   });
 
-test('all clients use the backends of all nodes, which see their addresses', options, async () => {
+test('all clients use the backends of all nodes, which see their addresses', async () => {
   await serve([a, b, NODE1]);
   await gets(outside, PUBLIC1, 'a,b,node1');
   for (const client of [a.client, host1]) await gets(client, [...at(CLUSTER_IP), ...PUBLIC1], 'a,b,node1');
@@ -185,60 +183,52 @@ test('all clients use the backends of all nodes, which see their addresses', opt
   }
 });
 
-test('with the policy Local, a node without backends drops only the clients outside', options, async () => {
+test('with the policy Local, a node without backends drops only the clients outside', async () => {
   await serve([b], { externalTrafficPolicy: 'Local' });
   await gets(outside, PUBLIC1, 'silent');
   await gets(outside, PUBLIC2, 'b');
   for (const client of [a.client, host1]) await gets(client, PUBLIC1, 'b');
 });
 
-test('a port without backends, and another port of a ClusterIP, are refused', options, async () => {
+test('a port without backends, and another port of a ClusterIP, are refused', async () => {
   await serve([]);
   for (const client of [a.client, host1])
     await gets(client, [...at(CLUSTER_IP), ...at(CLUSTER_IP, 81), ...PUBLIC1], 'refused');
   await gets(outside, PUBLIC1, 'refused');
 });
 
-test(
-  'a node that forwards all packets does not route other ports of an external address',
-  options,
-  async () => {
-    await serve([a]);
-    await machine.run(['ip', 'address', 'add', EXTERNAL1[4], 'dev', 'eth0']);
-    await node1.run([
-      'sh',
-      '-c',
-      `ip route add ${EXTERNAL1[4]} via ${MACHINE[4]} && iptables -P FORWARD ACCEPT`,
-    ]);
-    await gets(outside, at(EXTERNAL1), 'a');
-    await gets(outside, [`${EXTERNAL1[4]}:8080`], 'silent');
-    for (const client of [a.client, host1]) await gets(client, [`${EXTERNAL1[4]}:8080`], 'machine');
-    await node1.run(['sh', '-c', `ip route delete ${EXTERNAL1[4]} && iptables -P FORWARD DROP`]);
-  },
-);
+test('a node that forwards all packets does not route other ports of an external address', async () => {
+  await serve([a]);
+  await machine.run(['ip', 'address', 'add', EXTERNAL1[4], 'dev', 'eth0']);
+  await node1.run([
+    'sh',
+    '-c',
+    `ip route add ${EXTERNAL1[4]} via ${MACHINE[4]} && iptables -P FORWARD ACCEPT`,
+  ]);
+  await gets(outside, at(EXTERNAL1), 'a');
+  await gets(outside, [`${EXTERNAL1[4]}:8080`], 'silent');
+  for (const client of [a.client, host1]) await gets(client, [`${EXTERNAL1[4]}:8080`], 'machine');
+  await node1.run(['sh', '-c', `ip route delete ${EXTERNAL1[4]} && iptables -P FORWARD DROP`]);
+});
 
-test(
-  'source ranges close only the addresses of the load balancer, and affinity outlasts new backends',
-  options,
-  async () => {
-    const sticky = { sessionAffinity: 'ClientIP' };
-    await serve([MACHINE], { ...sticky, loadBalancerSourceRanges: ['192.168.80.64/26'] });
-    await gets(outside, at(EXTERNAL1), 'silent');
-    await gets(outside, at(NODE1, 30_080), 'machine');
-    const open = { ...sticky, loadBalancerSourceRanges: ['192.168.80.0/26', 'fd80::/64'] };
-    await serve([MACHINE], open);
-    await gets(outside, PUBLIC1, 'machine');
-    await serve([MACHINE, a, b], open);
-    await until('the node has the backends', async () =>
-      (await node1.run(['nft', 'list', 'ruleset'])).includes(b[6]),
-    );
-    for (const place of PUBLIC1) assert.equal(await outside.answers(place, 20), 'machine');
-    await serve([b], open);
-    await gets(outside, PUBLIC1, 'b');
-  },
-);
+test('source ranges close only the addresses of the load balancer, and affinity outlasts new backends', async () => {
+  const sticky = { sessionAffinity: 'ClientIP' };
+  await serve([MACHINE], { ...sticky, loadBalancerSourceRanges: ['192.168.80.64/26'] });
+  await gets(outside, at(EXTERNAL1), 'silent');
+  await gets(outside, at(NODE1, 30_080), 'machine');
+  const open = { ...sticky, loadBalancerSourceRanges: ['192.168.80.0/26', 'fd80::/64'] };
+  await serve([MACHINE], open);
+  await gets(outside, PUBLIC1, 'machine');
+  await serve([MACHINE, a, b], open);
+  await until('the node has the backends', async () =>
+    (await node1.run(['nft', 'list', 'ruleset'])).includes(b[6]),
+  );
+  for (const place of PUBLIC1) assert.equal(await outside.answers(place, 20), 'machine');
+  await serve([b], open);
+  await gets(outside, PUBLIC1, 'b');
+});
 
-test('a floating address leads to a machine outside, and has source ranges', options, async () => {
+test('a floating address leads to a machine outside, and has source ranges', async () => {
   const address = onLan(240)[4];
   const apply = (...loadBalancerSourceRanges: string[]): Promise<void> =>
     kubernetes.apply([
@@ -254,7 +244,7 @@ test('a floating address leads to a machine outside, and has source ranges', opt
   await kubernetes.request('DELETE', '/api/v1/namespaces/default/services/edge');
 });
 
-test('the host firewall and block lists apply to clients outside', options, async () => {
+test('the host firewall and block lists apply to clients outside', async () => {
   const file = join(node1.machine.folder, 'rules.json');
   const allow = (...ports: string[]): Promise<string> => {
     const toPorts = [{ ports: ports.map((port) => ({ port, protocol: 'TCP' })) }];
@@ -277,50 +267,42 @@ test('the host firewall and block lists apply to clients outside', options, asyn
   await node1.weir('block', 'delete', CLIENT[4], CLIENT[6]);
 });
 
-test(
-  'UDP leaves a removed backend that still answers, and a connected socket of the host is told',
-  options,
-  async () => {
-    const flows = [
-      [outside, EXTERNAL1],
-      [a.client, CLUSTER_IP],
-      [host1, CLUSTER_IP],
-    ] as const;
-    const expect = async (name: string): Promise<void> => {
-      for (const [client, address] of flows)
-        await becomes('UDP', () => client.run(datagramTo(address[4])), name);
-    };
-    await serve([b]);
-    await expect('b');
-    const [balanced = [], direct = []] = [
-      [CLUSTER_IP[4], '53'],
-      [b[4], '8080'],
-    ].map((to) => linesOf(node1.machine, [process.execPath, '-e', CONNECTED_SOCKET, ...to]));
-    await becomes('connected', async () => [...balanced, ...direct].join(), 'b,b');
-    const others = `import socket\nfor _ in range(6000): socket.socket(type=socket.SOCK_DGRAM).sendto(b'', ('${CLUSTER_IP[4]}', 53))`;
-    await node1.run(['python3', '-c', others]);
-    await serve([MACHINE]);
-    await expect('machine');
-    await becomes('connected', async () => [...balanced, ...direct].join(), 'b,ECONNABORTED,b');
-  },
-);
+test('UDP leaves a removed backend that still answers, and a connected socket of the host is told', async () => {
+  const flows = [
+    [outside, EXTERNAL1],
+    [a.client, CLUSTER_IP],
+    [host1, CLUSTER_IP],
+  ] as const;
+  const expect = async (name: string): Promise<void> => {
+    for (const [client, address] of flows)
+      await becomes('UDP', () => client.run(datagramTo(address[4])), name);
+  };
+  await serve([b]);
+  await expect('b');
+  const [balanced = [], direct = []] = [
+    [CLUSTER_IP[4], '53'],
+    [b[4], '8080'],
+  ].map((to) => linesOf(node1.machine, [process.execPath, '-e', CONNECTED_SOCKET, ...to]));
+  await becomes('connected', async () => [...balanced, ...direct].join(), 'b,b');
+  const others = `import socket\nfor _ in range(6000): socket.socket(type=socket.SOCK_DGRAM).sendto(b'', ('${CLUSTER_IP[4]}', 53))`;
+  await node1.run(['python3', '-c', others]);
+  await serve([MACHINE]);
+  await expect('machine');
+  await becomes('connected', async () => [...balanced, ...direct].join(), 'b,ECONNABORTED,b');
+});
 
-test(
-  'a connected socket of the host is told about a backend that was removed while the agent was stopped',
-  options,
-  async () => {
-    await serve([b]);
-    await becomes('UDP', () => host1.run(datagramTo(CLUSTER_IP[4])), 'b');
-    const lines = linesOf(node1.machine, [process.execPath, '-e', CONNECTED_SOCKET, CLUSTER_IP[4], '53']);
-    await becomes('connected', async () => lines.join(), 'b');
-    await node1.killAgent();
-    await serve([MACHINE]);
-    await lab.startAgent(0);
-    await becomes('connected', async () => lines.join(), 'b,ECONNABORTED');
-  },
-);
+test('a connected socket of the host is told about a backend that was removed while the agent was stopped', async () => {
+  await serve([b]);
+  await becomes('UDP', () => host1.run(datagramTo(CLUSTER_IP[4])), 'b');
+  const lines = linesOf(node1.machine, [process.execPath, '-e', CONNECTED_SOCKET, CLUSTER_IP[4], '53']);
+  await becomes('connected', async () => lines.join(), 'b');
+  await node1.killAgent();
+  await serve([MACHINE]);
+  await lab.startAgent(0);
+  await becomes('connected', async () => lines.join(), 'b,ECONNABORTED');
+});
 
-test('one client port reaches one pod through all of its addresses', options, async () => {
+test('one client port reaches one pod through all of its addresses', async () => {
   await serve([a]);
   for (const family of FAMILIES) {
     const end = (address: Dual, port = 80): [Dual, number] => [address, port];
@@ -344,7 +326,7 @@ test('one client port reaches one pod through all of its addresses', options, as
 });
 
 for (const change of ['terminates', 'is no longer selected'])
-  test(`TCP connections continue to a backend that ${change}`, options, async () => {
+  test(`TCP connections continue to a backend that ${change}`, async () => {
     await serve([b]);
     await gets(outside, PUBLIC1, 'b');
     const script = `
@@ -377,46 +359,38 @@ for (const change of ['terminates', 'is no longer selected'])
     assert.deepEqual([...new Set(streams.flat())], ['b']);
   });
 
-test(
-  'the rules outlast the agent, return after a flush, and nft can save and load them',
-  options,
-  async () => {
-    await serve([b, MACHINE]);
-    await gets(outside, PUBLIC1, 'b,machine');
-    await node1.killAgent();
-    await node1.run([
-      'sh',
-      '-c',
-      'for f in ip ip6; do { echo delete table $f weir; nft list table $f weir; } >/run/saved && nft -f /run/saved || exit; done',
-    ]);
-    for (const client of [outside, a.client, host1]) await gets(client, PUBLIC1, 'b,machine');
-    await serve([a]);
-    await lab.startAgent(0);
-    await gets(outside, PUBLIC1, 'a');
-    await node1.run(['nft', 'delete', 'table', 'ip', 'weir']);
-    await gets(outside, PUBLIC1, 'a');
-    assert.match(
-      await node1.run(['iptables', '-S', 'WEIR-FORWARD']),
-      /--mark 0x40000000\/0x40000000 -j ACCEPT/,
-    );
-  },
-);
+test('the rules outlast the agent, return after a flush, and nft can save and load them', async () => {
+  await serve([b, MACHINE]);
+  await gets(outside, PUBLIC1, 'b,machine');
+  await node1.killAgent();
+  await node1.run([
+    'sh',
+    '-c',
+    'for f in ip ip6; do { echo delete table $f weir; nft list table $f weir; } >/run/saved && nft -f /run/saved || exit; done',
+  ]);
+  for (const client of [outside, a.client, host1]) await gets(client, PUBLIC1, 'b,machine');
+  await serve([a]);
+  await lab.startAgent(0);
+  await gets(outside, PUBLIC1, 'a');
+  await node1.run(['nft', 'delete', 'table', 'ip', 'weir']);
+  await gets(outside, PUBLIC1, 'a');
+  assert.match(
+    await node1.run(['iptables', '-S', 'WEIR-FORWARD']),
+    /--mark 0x40000000\/0x40000000 -j ACCEPT/,
+  );
+});
 
-test(
-  'with host-routing: direct, a ClusterIP works, and status names the refused ports',
-  options,
-  async () => {
-    await node1.killAgent();
-    await lab.startAgent(0, [...lab.flags, '--host-routing', 'direct']);
-    for (const [name, target] of [
-      ['b', b],
-      ['node1', NODE1],
-      ['node2', NODE2],
-      ['machine', MACHINE],
-    ] as const) {
-      await serve([target]);
-      for (const client of [a.client, host1]) await gets(client, at(CLUSTER_IP), name);
-    }
-    assert.match((await node1.attemptWeir('status')).stdout, /do not work with host-routing: direct/);
-  },
-);
+test('with host-routing: direct, a ClusterIP works, and status names the refused ports', async () => {
+  await node1.killAgent();
+  await lab.startAgent(0, [...lab.flags, '--host-routing', 'direct']);
+  for (const [name, target] of [
+    ['b', b],
+    ['node1', NODE1],
+    ['node2', NODE2],
+    ['machine', MACHINE],
+  ] as const) {
+    await serve([target]);
+    for (const client of [a.client, host1]) await gets(client, at(CLUSTER_IP), name);
+  }
+  assert.match((await node1.attemptWeir('status')).stdout, /do not work with host-routing: direct/);
+});

@@ -4,9 +4,10 @@ import { existsSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync 
 import { join } from 'node:path';
 import { describe } from 'node:test';
 import type { api } from '../../base/core/index.ts';
+import { kubeProgram } from '../support/peers.ts';
 import { CniContainer } from './cni.ts';
 import { LabHost } from './host.ts';
-import { KUBE_BIN, LabKubernetes, NO_KUBERNETES } from './kube.ts';
+import { LabKubernetes } from './kube.ts';
 import { lab } from './lab-test.ts';
 import { exitCode, type Result, until } from './run.ts';
 
@@ -47,7 +48,7 @@ async function addNode(name: string, address: string): Promise<void> {
   await kube.request('POST', '/api/v1/nodes', { metadata: { name }, status });
 }
 
-describe('weir kubernetes install', { skip: NO_KUBERNETES }, () => {
+describe('weir kubernetes install', () => {
   const { test } = lab(
     () => LabHost.start({ name: 'kube-install', isWithoutDocker: true }),
     async (host) => {
@@ -135,7 +136,7 @@ describe('weir kubernetes install', { skip: NO_KUBERNETES }, () => {
         (await Promise.all(['healthz', 'livez', 'other'].map(ask))).map(({ stdout }) => stdout);
       await until(`port ${port} answers ${wanted}`, async () => (await codes()).join() === wanted);
     };
-    const program = join(KUBE_BIN, 'kube-proxy');
+    const program = kubeProgram('kube-proxy');
     const flags = [`--kubeconfig=${kube.kubeconfig}`, '--hostname-override=node1', '--oom-score-adj=0'];
     const proxy = host.machine.background([
       program,
@@ -163,7 +164,7 @@ describe('weir kubernetes install', { skip: NO_KUBERNETES }, () => {
 
   for (const mode of ['iptables', 'nftables'])
     test(`kube-proxy with ${mode} is a failure until its rules are gone`, async (host) => {
-      const program = join(KUBE_BIN, 'kube-proxy');
+      const program = kubeProgram('kube-proxy');
       const flags = [`--kubeconfig=${kube.kubeconfig}`, '--hostname-override=node1', `--proxy-mode=${mode}`];
       const proxy = host.machine.background([
         program,

@@ -14,13 +14,12 @@ import {
   serviceObject,
   sliceObject,
 } from './kube-services.ts';
-import { LabKubernetes, NO_KUBERNETES } from './kube.ts';
+import { LabKubernetes } from './kube.ts';
 import { until } from './run.ts';
 
 const WAIT_MS = 40_000;
 const [NODE1, NODE2, OUTSIDE] = ['192.168.80.1', '192.168.80.2', '192.168.80.20'];
 const SERVICES = '/api/v1/namespaces/default/services';
-const options = { skip: NO_KUBERNETES };
 
 interface Pod extends LabEndpoint {
   address6: string;
@@ -52,7 +51,6 @@ async function startPod({ machine }: LabHost, name: string, node: string): Promi
 }
 
 before(async () => {
-  if (NO_KUBERNETES) return;
   lab = await ClusterLab.start('svc1', 'svc2', 'svc-docker');
   [node1, node2, docker] = lab.hosts as [LabHost, LabHost, LabHost];
   const machine = await lab.segment.neighbour('svc-outside', `${OUTSIDE}/24`);
@@ -119,28 +117,24 @@ function setAddresses(service: string, ingress: object[]): Promise<string> {
   });
 }
 
-test(
-  'pods, nodes and a Docker host with its containers reach a ClusterIP in both families',
-  options,
-  async () => {
-    const spec = {
-      clusterIPs: ['10.96.1.1', 'fd96::101'],
-      clusterIP: '10.96.1.1',
-      ipFamilyPolicy: 'RequireDualStack',
-    };
-    const ipv6 = [a, b].map((pod) => ({ ...pod, address: pod.address6 }));
-    await kubernetes.apply([
-      serviceObject('web', spec),
-      sliceObject('web', [a, b]),
-      sliceObject('web', ipv6, 6),
-    ]);
-    for (const client of [c.client, a.client, container, host1, new Client(docker.machine)])
-      for (const place of ['10.96.1.1', '[fd96::101]']) await gets(client, place, 'a,b');
-    assert.equal(await c.client.answers('10.96.1.1/client', 10), c.address);
-  },
-);
+test('pods, nodes and a Docker host with its containers reach a ClusterIP in both families', async () => {
+  const spec = {
+    clusterIPs: ['10.96.1.1', 'fd96::101'],
+    clusterIP: '10.96.1.1',
+    ipFamilyPolicy: 'RequireDualStack',
+  };
+  const ipv6 = [a, b].map((pod) => ({ ...pod, address: pod.address6 }));
+  await kubernetes.apply([
+    serviceObject('web', spec),
+    sliceObject('web', [a, b]),
+    sliceObject('web', ipv6, 6),
+  ]);
+  for (const client of [c.client, a.client, container, host1, new Client(docker.machine)])
+    for (const place of ['10.96.1.1', '[fd96::101]']) await gets(client, place, 'a,b');
+  assert.equal(await c.client.answers('10.96.1.1/client', 10), c.address);
+});
 
-test('commands and flows name a Service, and commands refuse to change it', options, async () => {
+test('commands and flows name a Service, and commands refuse to change it', async () => {
   const [found] = await node1.weirJson<api.Service[]>('service', 'get', 'default/web');
   assert.deepEqual(
     [found?.origin, found?.addresses, found?.backends.length],
@@ -158,24 +152,20 @@ test('commands and flows name a Service, and commands refuse to change it', opti
   );
 });
 
-test(
-  'terminating endpoints get connections only if none is ready, and without any the client is refused',
-  options,
-  async () => {
-    const leaving = { ...a, conditions: { ready: false, serving: true, terminating: true } };
-    await kubernetes.apply([
-      serviceObject('roll', { clusterIP: '10.96.1.2' }),
-      sliceObject('roll', [leaving, b]),
-    ]);
-    await gets(c.client, '10.96.1.2', 'b');
-    await kubernetes.apply([sliceObject('roll', [leaving, { ...b, conditions: { ready: false } }])]);
-    await gets(c.client, '10.96.1.2', 'a');
-    await kubernetes.apply([sliceObject('roll', [])]);
-    for (const client of [c.client, host1]) await gets(client, '10.96.1.2', 'refused');
-  },
-);
+test('terminating endpoints get connections only if none is ready, and without any the client is refused', async () => {
+  const leaving = { ...a, conditions: { ready: false, serving: true, terminating: true } };
+  await kubernetes.apply([
+    serviceObject('roll', { clusterIP: '10.96.1.2' }),
+    sliceObject('roll', [leaving, b]),
+  ]);
+  await gets(c.client, '10.96.1.2', 'b');
+  await kubernetes.apply([sliceObject('roll', [leaving, { ...b, conditions: { ready: false } }])]);
+  await gets(c.client, '10.96.1.2', 'a');
+  await kubernetes.apply([sliceObject('roll', [])]);
+  for (const client of [c.client, host1]) await gets(client, '10.96.1.2', 'refused');
+});
 
-test('a flow of UDP leaves a removed backend that still answers', options, async () => {
+test('a flow of UDP leaves a removed backend that still answers', async () => {
   for (const [pod, name] of [
     [a, 'a'],
     [b, 'b'],
@@ -186,23 +176,19 @@ test('a flow of UDP leaves a removed backend that still answers', options, async
   }
 });
 
-test(
-  'affinity keeps a client at one backend, and internalTrafficPolicy Local on its node',
-  options,
-  async () => {
-    await kubernetes.apply([
-      serviceObject('sticky', { clusterIP: '10.96.1.3', sessionAffinity: 'ClientIP' }),
-      sliceObject('sticky', [a, b]),
-      serviceObject('near', { clusterIP: '10.96.1.4', internalTrafficPolicy: 'Local' }),
-      sliceObject('near', [a, b]),
-    ]);
-    await gets(c.client, '10.96.1.4', 'a');
-    await gets(b.client, '10.96.1.4', 'b');
-    assert.match(await c.client.answers('10.96.1.3', 30), /^[ab]$/);
-  },
-);
+test('affinity keeps a client at one backend, and internalTrafficPolicy Local on its node', async () => {
+  await kubernetes.apply([
+    serviceObject('sticky', { clusterIP: '10.96.1.3', sessionAffinity: 'ClientIP' }),
+    sliceObject('sticky', [a, b]),
+    serviceObject('near', { clusterIP: '10.96.1.4', internalTrafficPolicy: 'Local' }),
+    sliceObject('near', [a, b]),
+  ]);
+  await gets(c.client, '10.96.1.4', 'a');
+  await gets(b.client, '10.96.1.4', 'b');
+  assert.match(await c.client.answers('10.96.1.3', 30), /^[ab]$/);
+});
 
-test('backends may be a machine outside, this node and another node', options, async () => {
+test('backends may be a machine outside, this node and another node', async () => {
   node1.machine.background(serverNamed('node1'));
   node2.machine.background(serverNamed('node2'));
   const endpoints = [OUTSIDE, NODE1, NODE2].map((address) => ({ address }));
@@ -213,96 +199,80 @@ test('backends may be a machine outside, this node and another node', options, a
   await gets(outside, `${NODE1}:30005`, 'node1,node2');
 });
 
-test(
-  'a node port leads to pods of all nodes, and the firewall lists it; a Docker host has none',
-  options,
-  async () => {
-    await kubernetes.apply([
-      serviceObject('port', { type: 'NodePort', ports: tcpPort(30001) }),
-      sliceObject('port', [a, b]),
-    ]);
-    for (const node of [NODE1, NODE2]) await gets(outside, `${node}:30001`, 'a,b');
-    assert.equal(await outside.answers(`${NODE1}:30001/client`, 10), OUTSIDE);
-    await gets(outside, '192.168.80.3:30001', 'refused');
-    assert.match(await node1.weir('firewall', 'status'), /30001.*default\/port/);
-  },
-);
+test('a node port leads to pods of all nodes, and the firewall lists it; a Docker host has none', async () => {
+  await kubernetes.apply([
+    serviceObject('port', { type: 'NodePort', ports: tcpPort(30001) }),
+    sliceObject('port', [a, b]),
+  ]);
+  for (const node of [NODE1, NODE2]) await gets(outside, `${node}:30001`, 'a,b');
+  assert.equal(await outside.answers(`${NODE1}:30001/client`, 10), OUTSIDE);
+  await gets(outside, '192.168.80.3:30001', 'refused');
+  assert.match(await node1.weir('firewall', 'status'), /30001.*default\/port/);
+});
 
-test(
-  'with externalTrafficPolicy Local, only a node with a pod serves clients outside and is healthy',
-  options,
-  async () => {
-    const spec = {
-      type: 'LoadBalancer',
-      ports: tcpPort(30002),
-      externalTrafficPolicy: 'Local',
-      healthCheckNodePort: 30003,
-    };
-    await kubernetes.apply([serviceObject('local', spec), sliceObject('local', [b])]);
-    await gets(outside, `${NODE2}:30002`, 'b');
-    await gets(c.client, `${NODE1}:30002`, 'b');
-    await gets(outside, `${NODE1}:30002`, 'silent');
-    const health = (node: string): Promise<string> =>
-      outside.run(['curl', '-s', '--noproxy', '*', '-w', ' %{http_code}', `http://${node}:30003/healthz`]);
-    assert.match(await health(NODE1), /"localEndpoints":0.* 503$/);
-    assert.match(await health(NODE2), /"name":"local"},"localEndpoints":1.* 200$/);
-  },
-);
+test('with externalTrafficPolicy Local, only a node with a pod serves clients outside and is healthy', async () => {
+  const spec = {
+    type: 'LoadBalancer',
+    ports: tcpPort(30002),
+    externalTrafficPolicy: 'Local',
+    healthCheckNodePort: 30003,
+  };
+  await kubernetes.apply([serviceObject('local', spec), sliceObject('local', [b])]);
+  await gets(outside, `${NODE2}:30002`, 'b');
+  await gets(c.client, `${NODE1}:30002`, 'b');
+  await gets(outside, `${NODE1}:30002`, 'silent');
+  const health = (node: string): Promise<string> =>
+    outside.run(['curl', '-s', '--noproxy', '*', '-w', ' %{http_code}', `http://${node}:30003/healthz`]);
+  assert.match(await health(NODE1), /"localEndpoints":0.* 503$/);
+  assert.match(await health(NODE2), /"name":"local"},"localEndpoints":1.* 200$/);
+});
 
-test(
-  'serves external addresses, and those of a load balancer only for its source ranges',
-  options,
-  async () => {
-    const spec = { type: 'LoadBalancer', externalIPs: ['198.51.100.1'] };
-    await kubernetes.apply([serviceObject('public', spec), sliceObject('public', [a, b])]);
-    await setAddresses('public', [{ ip: '198.51.100.2' }, { ip: NODE1 }]);
-    await gets(outside, '198.51.100.2', 'a,b');
-    await gets(c.client, '198.51.100.1', 'silent');
-    assert.match(
-      (await node1.attemptWeir('status')).stdout,
-      /kubectl label namespace \S+ weir.external-ips=allow/,
-    );
-    await kubernetes.kubectl('label', 'namespace', '--all', 'weir.external-ips=allow');
-    for (const place of ['198.51.100.1', '198.51.100.2', NODE1])
-      for (const client of [outside, c.client]) await gets(client, place, 'a,b');
-    await kubernetes.apply([
-      serviceObject('public', { ...spec, loadBalancerSourceRanges: ['192.168.80.64/26'] }),
-    ]);
-    for (const place of ['198.51.100.2', NODE1]) await gets(outside, place, 'silent');
-    await gets(outside, '198.51.100.1', 'a,b');
-    await kubernetes.apply([
-      serviceObject('public', { ...spec, loadBalancerSourceRanges: ['192.168.80.1/26'] }),
-    ]);
-    await gets(outside, '198.51.100.2', 'a,b');
-  },
-);
+test('serves external addresses, and those of a load balancer only for its source ranges', async () => {
+  const spec = { type: 'LoadBalancer', externalIPs: ['198.51.100.1'] };
+  await kubernetes.apply([serviceObject('public', spec), sliceObject('public', [a, b])]);
+  await setAddresses('public', [{ ip: '198.51.100.2' }, { ip: NODE1 }]);
+  await gets(outside, '198.51.100.2', 'a,b');
+  await gets(c.client, '198.51.100.1', 'silent');
+  assert.match(
+    (await node1.attemptWeir('status')).stdout,
+    /kubectl label namespace \S+ weir.external-ips=allow/,
+  );
+  await kubernetes.kubectl('label', 'namespace', '--all', 'weir.external-ips=allow');
+  for (const place of ['198.51.100.1', '198.51.100.2', NODE1])
+    for (const client of [outside, c.client]) await gets(client, place, 'a,b');
+  await kubernetes.apply([
+    serviceObject('public', { ...spec, loadBalancerSourceRanges: ['192.168.80.64/26'] }),
+  ]);
+  for (const place of ['198.51.100.2', NODE1]) await gets(outside, place, 'silent');
+  await gets(outside, '198.51.100.1', 'a,b');
+  await kubernetes.apply([
+    serviceObject('public', { ...spec, loadBalancerSourceRanges: ['192.168.80.1/26'] }),
+  ]);
+  await gets(outside, '198.51.100.2', 'a,b');
+});
 
-test(
-  'a Service gets no address of a node or pod and no port in use, and is tried again',
-  options,
-  async () => {
-    const process = node1.machine.background(serverNamed('process', 30004));
-    await gets(outside, `${NODE1}:30004`, 'process');
-    const ports = [{ name: 'http', port: 8080, nodePort: 30004 }];
-    const spec = { type: 'NodePort', clusterIP: '10.96.1.6', ports, externalIPs: [NODE1, a.address] };
-    await kubernetes.apply([serviceObject('greedy', spec), sliceObject('greedy', [b])]);
-    await statusMatches(node1, /default\/greedy: .*address of a node.*weir's containers.*30004/);
-    await gets(c.client, '10.96.1.6:8080', 'b');
-    await gets(outside, `${NODE1}:8080`, 'node1');
-    await gets(c.client, `${a.address}:8080`, 'a');
-    await until(
-      'it has an Event',
-      async () => /ServiceNotInForce.*service\/greedy/.test(await kubernetes.kubectl('get', 'events')),
-      WAIT_MS,
-    );
-    process.kill('SIGKILL');
-    await gets(outside, `${NODE1}:30004`, 'b');
-    await kubernetes.request('DELETE', `${SERVICES}/greedy`);
-    await statusMatches(node1, /\d+ Services$/);
-  },
-);
+test('a Service gets no address of a node or pod and no port in use, and is tried again', async () => {
+  const process = node1.machine.background(serverNamed('process', 30004));
+  await gets(outside, `${NODE1}:30004`, 'process');
+  const ports = [{ name: 'http', port: 8080, nodePort: 30004 }];
+  const spec = { type: 'NodePort', clusterIP: '10.96.1.6', ports, externalIPs: [NODE1, a.address] };
+  await kubernetes.apply([serviceObject('greedy', spec), sliceObject('greedy', [b])]);
+  await statusMatches(node1, /default\/greedy: .*address of a node.*weir's containers.*30004/);
+  await gets(c.client, '10.96.1.6:8080', 'b');
+  await gets(outside, `${NODE1}:8080`, 'node1');
+  await gets(c.client, `${a.address}:8080`, 'a');
+  await until(
+    'it has an Event',
+    async () => /ServiceNotInForce.*service\/greedy/.test(await kubernetes.kubectl('get', 'events')),
+    WAIT_MS,
+  );
+  process.kill('SIGKILL');
+  await gets(outside, `${NODE1}:30004`, 'b');
+  await kubernetes.request('DELETE', `${SERVICES}/greedy`);
+  await statusMatches(node1, /\d+ Services$/);
+});
 
-test('a LoadBalancer gets a floating address in its status, which is released with it', options, async () => {
+test('a LoadBalancer gets a floating address in its status, which is released with it', async () => {
   await node1.weir('floating', 'add', 'lan', '192.168.80.240-241');
   await kubernetes.apply([
     serviceObject('first', { type: 'LoadBalancer' }, { 'weir.floating': '192.168.80.241' }),
@@ -333,20 +303,16 @@ test('a LoadBalancer gets a floating address in its status, which is released wi
   );
 });
 
-test(
-  'Services work while the agent is stopped, and after its start without the API server',
-  options,
-  async () => {
-    const works = async (): Promise<void> => {
-      await gets(c.client, '10.96.1.1', 'a,b');
-      for (const place of [`${NODE1}:30001`, '198.51.100.2']) await gets(outside, place, 'a,b');
-      await gets(outside, '192.168.80.240', 'b');
-    };
-    await kubernetes.stopApiServer();
-    await node1.killAgent();
-    await works();
-    await lab.startAgent(0);
-    await works();
-    await statusMatches(node1, /\d+ Services$/);
-  },
-);
+test('Services work while the agent is stopped, and after its start without the API server', async () => {
+  const works = async (): Promise<void> => {
+    await gets(c.client, '10.96.1.1', 'a,b');
+    for (const place of [`${NODE1}:30001`, '198.51.100.2']) await gets(outside, place, 'a,b');
+    await gets(outside, '192.168.80.240', 'b');
+  };
+  await kubernetes.stopApiServer();
+  await node1.killAgent();
+  await works();
+  await lab.startAgent(0);
+  await works();
+  await statusMatches(node1, /\d+ Services$/);
+});

@@ -3,7 +3,6 @@ import assert from 'node:assert/strict';
 import { after, before, describe, test } from 'node:test';
 import { KubeCluster } from './kube-cluster.ts';
 import { POD_IMAGE } from './kube-node.ts';
-import { NO_KUBERNETES } from './kube.ts';
 import { until } from './run.ts';
 
 const CURL = ['curl', '-gfsS', '--noproxy', '*', '--max-time', '3'];
@@ -66,7 +65,7 @@ async function addressesOf(name: string): Promise<string[]> {
   return addresses.map((address) => (address.includes(':') ? `[${address}]` : address));
 }
 
-describe('two nodes of Kubernetes', { skip: NO_KUBERNETES }, () => {
+describe('two nodes of Kubernetes', () => {
   before(async () => {
     cluster = await KubeCluster.start({
       name: 'kube',

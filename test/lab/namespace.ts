@@ -5,7 +5,7 @@ import { attempt, background, exitCode, run } from './run.ts';
 import type { Result, RunOptions } from './run.ts';
 
 /**
- * Folder of a dockerd from scripts/fetch-dockerd; empty to use this machine's own. Its files are mounted over /usr in
+ * Folder of a dockerd from `scripts/fetch dockerd-MAJOR`; empty to use this machine's own. Its files are mounted over /usr in
  * every lab machine.
  */
 export const DOCKERD = process.env['WEIR_TEST_DOCKERD'] ?? '';

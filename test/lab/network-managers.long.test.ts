@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import { peer } from '../support/peers.ts';
 import { BootedMachine, NEEDS_SYSTEMD } from './booted-machine.ts';
 import { CHECKOUT } from './host.ts';
 import { run, until } from './run.ts';
@@ -15,7 +16,7 @@ const FALLBACK_MS = 180_000;
 
 /** Boots a machine that has a Debian package and the generator. */
 async function machineWith(name: string): Promise<BootedMachine> {
-  const unpacked = await run([join(CHECKOUT, 'scripts/fetch-package'), name], { timeoutMs: 300_000 });
+  const unpacked = peer(name);
   const machine = await BootedMachine.start(name, '/');
   const root = `/proc/${machine.init}/root`;
   await run(['sh', '-ec', `tar -C ${unpacked} -c . | tar -C ${root} -x --keep-directory-symlink`]);

@@ -1,6 +1,7 @@
 /** Debian 13's Podman on a lab machine, in a mount namespace of its own that shares /run with the machine. */
 import { once } from 'node:events';
 import { join } from 'node:path';
+import { peer } from '../support/peers.ts';
 import { RELAY } from './cni.ts';
 import { IMAGE } from './containers.ts';
 import { CHECKOUT, type LabHost } from './host.ts';
@@ -32,9 +33,6 @@ const SETUP = `
 
 const HOOK = join(CHECKOUT, 'packaging/podman-hook.json');
 
-const fetchPackage = (name: string): Promise<string> =>
-  run([join(CHECKOUT, 'scripts/fetch-package'), name], { timeoutMs: 300_000 });
-
 export class LabPodman {
   readonly #pid: number;
 
@@ -44,7 +42,7 @@ export class LabPodman {
 
   /** Gives Podman the image that `importLabImage` has given to Docker. It ends with the host. */
   static async start(host: LabHost): Promise<LabPodman> {
-    const packages = [await fetchPackage('podman/trixie'), await fetchPackage('catatonit')];
+    const packages = [peer('podman'), peer('catatonit')];
     const folder = join(host.machine.folder, 'podman');
     const unshare = ['unshare', '--mount', '--propagation', 'unchanged', 'bash', '-euc', SETUP, 'hold'];
     const holder = host.machine.background([...unshare, folder, ...packages, RELAY, HOOK]);

@@ -1,4 +1,4 @@
-/** A lab host, and stand-ins for the public sites of presets. The clients are the programs of this machine. */
+/** A lab host, and stand-ins for the public sites of presets. The clients are from the peer `clients` or this machine. */
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import { createServer as createHttpsServer } from 'node:https';
@@ -6,6 +6,7 @@ import { homedir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { after } from 'node:test';
 import { openServer } from '../../base/kernel/index.ts';
+import { missing, peer } from '../support/peers.ts';
 import { IMAGE } from './containers.ts';
 import type { LabHost } from './host.ts';
 import { BUNDLE, type HttpsLab, NETWORK } from './https-lab.ts';
@@ -24,11 +25,11 @@ export type Pages = Record<string, Reply | ((request: IncomingMessage, body: Buf
 
 const ROOTS = '/etc/ssl/certs/ca-certificates.crt';
 const TRUST = ['NODE_EXTRA_CA_CERTS', 'REQUESTS_CA_BUNDLE', 'SSL_CERT_FILE', 'PIP_CERT', 'CARGO_HTTP_CAINFO'];
-/** With the clients of scripts/fetch-clients, if it has run. */
-const PATH = [
-  ...['/var/cache/weir/clients/bin'].filter((each) => existsSync(each)),
-  process.env['PATH'],
-].join(':');
+
+/** Returns a PATH that has the peer `clients` before the programs of this machine. */
+function clientsPath(): string {
+  return `${peer('clients')}/bin:${process.env['PATH']}`;
+}
 
 export function json(value: unknown): Reply {
   return { headers: { 'content-type': 'application/json' }, body: JSON.stringify(value) };
@@ -41,7 +42,8 @@ export function redirect(location: string, headers: Record<string, string> = {})
 /** Returns the flags of `docker run` with which a container has the programs of this machine. */
 function programFlags(): string[] {
   const rustup = process.env['RUSTUP_HOME'] ?? join(homedir(), '.rustup');
-  const installed = PATH.split(':')
+  const installed = clientsPath()
+    .split(':')
     .map((folder) => dirname(folder))
     .filter((folder) => /^\/(?!usr\b)[^/]+\/./.test(folder));
   const settings = readdirSync('/etc').filter((name) => /^(alternatives|java|maven)/.test(name));
@@ -55,7 +57,7 @@ function programFlags(): string[] {
     ...settings.map((name) => `/etc/${name}`),
   ];
   const variables = [
-    `PATH=${PATH}`,
+    `PATH=${clientsPath()}`,
     'HOME=/home',
     `RUSTUP_HOME=${rustup}`,
     ...TRUST.map((name) => `${name}=${ROOTS}`),
@@ -126,8 +128,8 @@ export class StandIns {
 
 /** Returns a reason to skip a test, if this command fails on this machine. */
 export async function lacks(command: string): Promise<string | undefined> {
-  const { code } = await attempt(['sh', '-c', command], { timeoutMs: 120_000, env: { PATH } });
-  return code === 0 ? undefined : `needs a client in PATH: "${command}" fails`;
+  const { code } = await attempt(['sh', '-c', command], { timeoutMs: 120_000, env: { PATH: clientsPath() } });
+  return code === 0 ? undefined : missing(`a client, because "${command}" fails`);
 }
 
 export function writePreset(host: LabHost, name: string, text: string): Promise<string> {

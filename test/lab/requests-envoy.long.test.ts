@@ -5,6 +5,7 @@ import { createServer } from 'node:net';
 import { connect } from 'node:tls';
 import type { api } from '../../base/core/index.ts';
 import { openServer } from '../../base/kernel/index.ts';
+import { envoyProgram } from '../support/peers.ts';
 import { callApi, setPolicy } from './api.ts';
 import { type Dual, IMAGE, importLabImage, startDual } from './containers.ts';
 import { DRIVERS } from './driver.ts';
@@ -13,8 +14,7 @@ import { lab } from './lab-test.ts';
 import { until } from './run.ts';
 import { Client, dial, inside, Mirror, type Place, placeOf } from './sockets.ts';
 
-const PROGRAM = process.env['WEIR_TEST_ENVOY'];
-const ENVOY = ['--proxy-engine', 'envoy', '--envoy-path', PROGRAM ?? ''];
+const ENVOY = ['--proxy-engine', 'envoy', '--envoy-path', envoyProgram()];
 const [PORT, TLS_PORT] = [8000, 8443];
 const DENIED = '403 Access denied';
 const INSIDE = 'weir.egress=api.example:443 GET /';
@@ -83,61 +83,57 @@ async function checkChanges(host: LabHost, app: Place & Dual, web: Place & Dual)
   server.close();
 }
 
-if (PROGRAM !== undefined)
-  lab(
-    () => LabHost.start({ name: 'requests-envoy' }),
-    async (host) => {
-      await importLabImage(host);
-      await host.agent();
-      await host.docker('network', 'create', ...DRIVERS, '--ipv6', 'shop');
-    },
-  ).test(
-    'Envoy takes over from HAProxy, enforces or refuses each rule, and gives way again',
-    async (host) => {
-      const [app, web] = [await container(host, 'app'), await container(host, 'web')];
-      using mirror = new Mirror(web, PORT);
-      const check = async (engine: RegExp, keyed: string): Promise<void> => {
-        for (const family of ['ipv4', 'ipv6'] as const) {
-          using client = new Client(app, web[family], PORT);
-          assert.equal(await client.get('/public/a', 300_000), `200 ${app[family]}`);
-          assert.deepEqual(
-            [await client.get('/secret'), (await client.get('/keyed')).slice(0, 3)],
-            [DENIED, keyed],
-          );
-        }
-        assert.match(proxies(host).join(), engine);
-      };
-      const keyed = { path: '/keyed', headerMatches: [{ name: 'X-Key', value: 'a', mismatch: 'REPLACE' }] };
-      await setPolicy(host, policy('/public/.*', 'a.example', keyed));
-      await check(/^haproxy \d+$/, '200');
-
-      const { state, message } = await restart(host, ENVOY);
-      assert.match(`${state}: ${message}`, /^warning: proxy-engine envoy does not support mismatch: REPLACE/);
-      const monitor = host.machine.background([WEIR, 'monitor', '--type', 'l7']);
-      let lines = '';
-      monitor.stdout!.on('data', (chunk) => (lines += chunk));
-      await until('the monitor reports a request', async () => {
-        await check(/^envoy \d+$/, '403');
-        return /app.*web.*GET.*\/secret/.test(lines);
-      });
-      monitor.kill();
-      await assert.rejects(setPolicy(host, policy('/', 'a.example', keyed)), /PROXY_UNSUPPORTED/);
-      assert.match(
-        await refusal(host, INSIDE),
-        /proxy-engine envoy does not support rules and secrets inside TLS/,
+lab(
+  () => LabHost.start({ name: 'requests-envoy' }),
+  async (host) => {
+    await importLabImage(host);
+    await host.agent();
+    await host.docker('network', 'create', ...DRIVERS, '--ipv6', 'shop');
+  },
+).test('Envoy takes over from HAProxy, enforces or refuses each rule, and gives way again', async (host) => {
+  const [app, web] = [await container(host, 'app'), await container(host, 'web')];
+  using mirror = new Mirror(web, PORT);
+  const check = async (engine: RegExp, keyed: string): Promise<void> => {
+    for (const family of ['ipv4', 'ipv6'] as const) {
+      using client = new Client(app, web[family], PORT);
+      assert.equal(await client.get('/public/a', 300_000), `200 ${app[family]}`);
+      assert.deepEqual(
+        [await client.get('/secret'), (await client.get('/keyed')).slice(0, 3)],
+        [DENIED, keyed],
       );
-      await host.attempt([WEIR, 'secret', 'set', 'key', '--for', 'api.example', '--header', 'X-Key: {}'], {
-        input: 'value',
-      });
-      assert.match(await refusal(host, 'weir.secrets=key'), /weir.secrets.*envoy does not support/);
-      await checkChanges(host, app, web);
+    }
+    assert.match(proxies(host).join(), engine);
+  };
+  const keyed = { path: '/keyed', headerMatches: [{ name: 'X-Key', value: 'a', mismatch: 'REPLACE' }] };
+  await setPolicy(host, policy('/public/.*', 'a.example', keyed));
+  await check(/^haproxy \d+$/, '200');
 
-      assert.equal((await restart(host, [])).state, 'ok');
-      await setPolicy(host, policy('/public/.*', 'a.example', keyed));
-      await check(/^haproxy \d+$/, '200');
-
-      const missing = await restart(host, [...ENVOY.slice(0, -1), '/usr/bin/no-envoy']);
-      assert.match(missing.message, /connections are dropped: .*no-envoy is not a file; install Envoy/);
-      assert.ok(!mirror.seen.includes('/secret'));
-    },
+  const { state, message } = await restart(host, ENVOY);
+  assert.match(`${state}: ${message}`, /^warning: proxy-engine envoy does not support mismatch: REPLACE/);
+  const monitor = host.machine.background([WEIR, 'monitor', '--type', 'l7']);
+  let lines = '';
+  monitor.stdout!.on('data', (chunk) => (lines += chunk));
+  await until('the monitor reports a request', async () => {
+    await check(/^envoy \d+$/, '403');
+    return /app.*web.*GET.*\/secret/.test(lines);
+  });
+  monitor.kill();
+  await assert.rejects(setPolicy(host, policy('/', 'a.example', keyed)), /PROXY_UNSUPPORTED/);
+  assert.match(
+    await refusal(host, INSIDE),
+    /proxy-engine envoy does not support rules and secrets inside TLS/,
   );
+  await host.attempt([WEIR, 'secret', 'set', 'key', '--for', 'api.example', '--header', 'X-Key: {}'], {
+    input: 'value',
+  });
+  assert.match(await refusal(host, 'weir.secrets=key'), /weir.secrets.*envoy does not support/);
+  await checkChanges(host, app, web);
+
+  assert.equal((await restart(host, [])).state, 'ok');
+  await setPolicy(host, policy('/public/.*', 'a.example', keyed));
+  await check(/^haproxy \d+$/, '200');
+
+  const missing = await restart(host, [...ENVOY.slice(0, -1), '/usr/bin/no-envoy']);
+  assert.match(missing.message, /connections are dropped: .*no-envoy is not a file; install Envoy/);
+  assert.ok(!mirror.seen.includes('/secret'));
+});

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { readdirSync, readFileSync, realpathSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
+import { peer } from '../support/peers.ts';
 import { identified } from './api.ts';
 import { DRIVER } from './driver.ts';
 import { CHECKOUT, LabHost } from './host.ts';
@@ -10,7 +11,7 @@ import { type Result, run, until } from './run.ts';
 
 const EXAMPLE = join(CHECKOUT, 'examples/requests');
 const DENIED = 'Access denied';
-const jars = await run([join(CHECKOUT, 'scripts/fetch-kafka')], { timeoutMs: 900_000 });
+const jars = peer('kafka');
 const java = realpathSync(await run(['which', 'java']));
 const JAVA = `${java} -Xmx512m -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -cp '/jars/*'`;
 /** There is no registry, so containers get this machine's Java. */

@@ -1,9 +1,7 @@
-/**
- * Upgrades the hosts of a cluster one after the other. `WEIR_FORMER` is the checkout of an earlier version, with its
- * packages installed and built: `git worktree add /tmp/former <commit>`, then scripts/setup and scripts/build there.
- */
+/** Upgrades the hosts of a cluster one after the other. */
 import assert from 'node:assert/strict';
-import { after, test } from 'node:test';
+import { test } from 'node:test';
+import { peer } from '../support/peers.ts';
 import { callApi } from './api.ts';
 import type { AgentProcess } from './agent-process.ts';
 import { ClusterLab } from './cluster-lab.ts';
@@ -15,16 +13,14 @@ import { createOnAll } from './network-tests.ts';
 import { finish } from './probe.ts';
 import { until } from './run.ts';
 
-const FORMER = process.env['WEIR_FORMER'];
+/** The last release, and two before it. */
+const RELEASES = ['release-c8f1c6d2', 'release-88c22c47', 'release-a5d2c4af'];
 const NETWORK = 'shop';
 const FIRST_HOST = '192.168.80.1';
 const SERVE = ['talk', 'serve', '9001'];
 const MODES = ['stream', 'connect'] as const;
 /** A client whose connection is masqueraded, so that it ends if a migration loses its entries. */
 const OUTSIDE = 'outside';
-
-let cluster: ClusterLab | undefined;
-after(() => cluster?.[Symbol.asyncDispose]());
 
 /** Lets only containers of one color connect to the servers. */
 async function allow(color: string, on: LabHost): Promise<void> {
@@ -36,9 +32,9 @@ async function allow(color: string, on: LabHost): Promise<void> {
   await callApi(on, '/v1/policy', { files, replaceAll: true }, 'PUT');
 }
 
-async function startAgents(hosts: readonly LabHost[]): Promise<AgentProcess[]> {
+async function startAgents(hosts: readonly LabHost[], former: string): Promise<AgentProcess[]> {
   const agents = hosts.map((host, index) =>
-    host.spawnAgent(['--node-name', `node${index + 1}`], `${FORMER}/bin/weir`),
+    host.spawnAgent(['--node-name', `node${index + 1}`], `${former}/bin/weir`),
   );
   for (const agent of agents) await agent.ready();
   return agents;
@@ -69,14 +65,13 @@ async function dropsOf(hosts: readonly LabHost[]): Promise<string> {
   return lists.join('\n');
 }
 
-test(
-  'hosts of a cluster are upgraded one by one without a lost packet',
-  { skip: FORMER === undefined && 'WEIR_FORMER is not set' },
-  async () => {
-    cluster = await ClusterLab.start('upgrade1', 'upgrade2', 'upgrade3');
+for (const release of RELEASES)
+  test(`hosts of a cluster are upgraded one by one without a lost packet, from ${release}`, async () => {
+    const former = peer(release);
+    await using cluster = await ClusterLab.start('upgrade1', 'upgrade2', 'upgrade3');
     const { hosts } = cluster;
     for (const host of hosts) await importLabImage(host, [await compile(host, 'talk')]);
-    const agents = await startAgents(hosts);
+    const agents = await startAgents(hosts, former);
     await cluster.unite();
     await createOnAll(hosts, NETWORK);
     await allow('red', hosts[0]!);
@@ -104,5 +99,4 @@ test(
           `${mode} on host ${hosts.indexOf(host) + 1}: ${answered} of ${sent} answered, ${again} sent again\n${await dropsOf(hosts)}`,
         );
       }
-  },
-);
+  });

@@ -3,13 +3,12 @@ import type { ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { CHECKOUT, type LabHost } from './host.ts';
+import { peer } from '../support/peers.ts';
+import type { LabHost } from './host.ts';
 import type { LabNamespace } from './namespace.ts';
 import { run, until } from './run.ts';
 
-const PACKAGE = await run([join(CHECKOUT, 'scripts/fetch-package'), 'openssh-server'], {
-  timeoutMs: 300_000,
-});
+const PACKAGE = peer('openssh-server');
 const ACCOUNTS = 'root:*:0:0::/:/bin/sh\nadmin:*:0:0::/:/bin/sh\nsshd:*:65533:65534::/run/sshd:/bin/false\n';
 const LIBRARIES = ['lib', 'usr/lib'].flatMap((folder) =>
   ['x86_64', 'aarch64'].map((machine) => join(PACKAGE, folder, `${machine}-linux-gnu`)),

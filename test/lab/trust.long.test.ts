@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
+import { missing } from '../support/peers.ts';
 import { IMAGE } from './containers.ts';
 import type { LabHost } from './host.ts';
 import { httpsLab } from './https-lab.ts';
@@ -90,7 +91,7 @@ for (const [name, client] of Object.entries(CLIENTS)) {
   lab.test(`${name} trusts the CA without root, a shell or a writable root`, async (host, context) => {
     const [folder, flags] = flagsOf(host);
     const command = await client(`https://api.example/${name}`, folder);
-    if (command === undefined) return context.skip(`this machine has no ${name}`);
+    if (command === undefined) return context.skip(missing(name));
     const docker = [
       '--rm',
       '--read-only',
@@ -142,7 +143,7 @@ lab.test('update-ca-certificates works, and clients keep a root of the image bes
 });
 
 lab.test("Java's store has every certificate of the bundle", async (host, context) => {
-  if (!existsSync('/usr/bin/keytool')) return context.skip('this machine has no Java');
+  if (!existsSync('/usr/bin/keytool')) return context.skip(missing('Java'));
   const folder = `/proc/${host.machine.pid}/root/run/weir/ca`;
   const listed = await run([
     'keytool',

@@ -1,4 +1,4 @@
-/** Creates images like those in a registry, from the root folder that scripts/fetch-servers prepares. */
+/** Creates images like those in a registry, from the root folder of the peer `servers`. */
 import { ROOT } from '../debian-program.ts';
 import type { LabHost } from '../host.ts';
 import { run } from '../run.ts';
