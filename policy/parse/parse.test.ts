@@ -162,7 +162,7 @@ for (const [name, text, count] of SHAPES) {
 
 test('parsing the result again changes nothing', () => {
   fc.assert(
-    fc.property(random.rules, (texts) => {
+    fc.property(random.wholeRules, (texts) => {
       const rules = parsePolicy(JSON.stringify(texts), 'f');
       assert.deepEqual(parsePolicy(JSON.stringify(rules), 'f'), rules);
     }),
@@ -172,7 +172,7 @@ test('parsing the result again changes nothing', () => {
 
 test('JSON gives the same rules as YAML', () => {
   fc.assert(
-    fc.property(random.rules, (texts) => {
+    fc.property(random.wholeRules, (texts) => {
       const text = JSON.stringify(texts);
       // With a comment the text is not JSON and goes through the YAML parser.
       assert.deepEqual(parsePolicy(`${text} # x`, 'f'), parsePolicy(text, 'f'));
@@ -197,7 +197,7 @@ test('random texts give rules or a one-line error', () => {
 
 test('random changes in a policy give rules or a one-line error', () => {
   fc.assert(
-    fc.property(random.rules, fc.anything(), fc.nat(), (rules, junk, at) => {
+    fc.property(random.wholeRules, fc.anything(), fc.nat(), (rules, junk, at) => {
       for (const text of mutate(JSON.stringify(rules), junk, at)) parsesOrRejects(text);
     }),
     { numRuns: sized(15, 750) },

@@ -1,10 +1,12 @@
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
 import test from 'node:test';
+import { sized } from '../../base/core/long.test-support.ts';
 import * as fc from '../../base/core/random.test-support.ts';
 import { compileAutomaton } from './automaton.ts';
 import { parsePattern } from './pattern.ts';
 import { literalToPcre, patternToPcre } from './pcre.ts';
+import * as random from './random-pattern.test-support.ts';
 
 const CASES: [pattern: string, matching: string[], others: string[]][] = [
   ['/public/.*', ['/public/', '/public/ä?x=1'], ['/public', 'x/public/', '/public/\r']],
@@ -32,25 +34,16 @@ for (const [pattern, matching, others] of CASES) {
 }
 
 test('random patterns match as in JavaScript, also after they are written again', () => {
-  const { choice } = fc.letrec<Record<'choice' | 'atom', string>>((tie) => ({
-    atom: fc.oneof(
-      { maxDepth: 2 },
-      fc.constantFrom('a', 'b', '.', '[^a]', '\\w', '/'),
-      tie('choice').map((text) => `(${text})`),
-    ),
-    choice: fc
-      .array(fc.tuple(tie('atom'), fc.constantFrom('', '', '*', '+', '?', '{2}', '{0,2}', '|')), {
-        maxLength: 3,
-      })
-      .map((parts) => parts.flat().join('')),
-  }));
-  const value = fc.string({ unit: fc.constantFrom('a', 'b', '/'), maxLength: 4 });
-  const property = fc.property(choice, value, (pattern, text) => {
-    const expected = new RegExp(`^(?:${pattern})$`).test(text);
-    assert.equal(compileAutomaton(parsePattern(pattern))(text), expected);
-    assert.equal(new RegExp(`^${patternToPcre(pattern)}$`).test(text), expected);
+  const value = fc.string({ unit: fc.constantFrom(...'abAzZ09_-/.;: \t\v!~\x7fä'), maxLength: 2 });
+  const property = fc.property(random.pattern, fc.array(value), ({ text, matches, examples }, others) => {
+    const automaton = compileAutomaton(parsePattern(text));
+    const written = new RegExp(`^${patternToPcre(text)}$`);
+    for (const each of [...examples, ...others]) {
+      assert.equal(automaton(each), matches(each), each);
+      assert.equal(written.test(Buffer.from(each).toString('latin1')), matches(each), each);
+    }
   });
-  fc.assert(property, { numRuns: 500 });
+  fc.assert(property, { numRuns: sized(500, 5_000) });
 });
 
 test('no pattern or literal matches a line break', () => {

@@ -1,9 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { sized } from '../../base/core/long.test-support.ts';
+import * as fc from '../../base/core/random.test-support.ts';
 import { compileAutomaton } from './automaton.ts';
 import { parsePattern } from './pattern.ts';
 import { lineToPcre } from './pcre.ts';
+import { pathPattern } from './random-pattern.test-support.ts';
 import { matchesTarget, compileTarget } from './target.ts';
 
 /** A pattern, the targets that it allows, and those that it denies. */
@@ -74,6 +76,15 @@ test('the segment . passes only below a folder', () => {
     ['/.*/a', '/b/a', '/./a'],
     ['/repo/[^/]+/.*', '/repo/a/b', '/repo/./b'],
     [String.raw`/repo/\..*`, '/repo/.a', '/repo/./a'],
+    [
+      '/users/(me|[^/]+)/profile',
+      '/users/me/profile /users/a/profile',
+      '/users/./profile /users/%2e/profile',
+    ],
+    ['/repo(/.*)?/a', '/repo/b/a', '/repo/./a'],
+    ['/repo(/.*){1,2}', '/repo/a', '/repo/./a'],
+    ['/repo/.{2,}', '/repo/ab', '/repo/./a'],
+    ['/repo/a.*', '/repo/a/b', '/repo/a/./b'],
   ]);
 });
 
@@ -152,6 +163,36 @@ test('a path that passes still matches after a server has removed its parameters
     for (const sent of paths.filter((each) => whole(each) && matchesTarget({ path }, each)))
       assert.ok(whole(sent.replaceAll(/;[^/]*/g, '').replaceAll(/\/+/g, '/')), `${path} ${sent}`);
   }
+});
+
+/** What servers do to a path, and the texts with which a pattern asks for the spelling that this changes. */
+const READINGS: [what: string, read: (path: string) => string, spelled?: RegExp][] = [
+  ['removed the segment .', (path) => path.replaceAll(/\/(\.|%2e)(?=\/)|(?<=\/)(\.|%2e)$/gi, '')],
+  ['merged slashes', (path) => path.replaceAll(/\/+/g, '/'), /\/[/;]/],
+  ['removed parameters', (path) => path.replaceAll(/;[^/]*/g, ''), /;/],
+];
+
+for (const [what, read, spelled] of READINGS)
+  test(`a path that passes a random pattern still matches after a server has ${what}`, () => {
+    let changed = 0;
+    const property = fc.property(pathPattern, ({ text: path, matches, examples }) => {
+      if (spelled?.test(path)) return;
+      for (const sent of examples.filter((each) => !each.includes('?') && read(each) !== each)) {
+        if (!matchesTarget({ path }, sent)) continue;
+        assert.ok(matches(read(sent)), sent);
+        changed++;
+      }
+    });
+    fc.assert(property, { numRuns: sized(250, 5_000) });
+    assert.ok(changed > 0, 'one-sided test');
+  });
+
+test('a path that all servers read alike passes exactly the random patterns that match it', () => {
+  const property = fc.property(pathPattern, ({ text: path, matches, examples }) => {
+    for (const sent of examples.filter((each) => /^(\/\w[\w.-]*)+$/.test(each)))
+      assert.equal(matchesTarget({ path }, sent), matches(sent), sent);
+  });
+  fc.assert(property, { numRuns: sized(150, 2_000) });
 });
 
 test('the form for PCRE matches the same targets as the pattern', () => {

@@ -3,6 +3,7 @@
  * prefixes or identities, and imports only types from the code under test.
  */
 import { BlockList, isIPv6 } from 'node:net';
+import { isNameOf } from '../requests/random-requests.test-support.ts';
 import type { CidrRange, EgressItem, IcmpRule, IngressItem, LabelSelector, PortRule, Rule } from '../rule.ts';
 
 type ModelReserved = 'host' | 'world' | 'remote-node' | 'health' | 'unmanaged' | 'kube-apiserver' | 'ingress';
@@ -12,7 +13,8 @@ export type ModelPeer =
   | { kind: 'endpoint'; labels: [string, string, string][]; networks: string[] }
   | { kind: 'init' }
   | { kind: 'reserved'; name: ModelReserved }
-  | { kind: 'address'; address: string };
+  /** `name` has resolved to the address. */
+  | { kind: 'address'; address: string; name?: string };
 
 export interface ModelPacket {
   direction: 'ingress' | 'egress';
@@ -44,9 +46,7 @@ export interface ModelVerdict {
 
 export function model(rules: Rule[], packet: ModelPacket, context: ModelContext): ModelVerdict {
   const { direction, subject } = packet;
-  const selecting = rules
-    .map((rule, at) => ({ rule, number: at + 1 }))
-    .filter(({ rule }) => context.mode !== 'never' && selects(rule.endpointSelector ?? {}, subject));
+  const selecting = rulesFor(subject, rules, context);
   const required = selecting.flatMap(({ rule }) => requirementsOf(rule, direction));
   const rulesMatching = (
     items: (rule: Rule) => (IngressItem | EgressItem)[] | undefined,
@@ -77,6 +77,50 @@ export function model(rules: Rule[], packet: ModelPacket, context: ModelContext)
 }
 
 type Item = IngressItem & EgressItem;
+
+function rulesFor(
+  subject: ModelPeer,
+  rules: Rule[],
+  { mode }: ModelContext,
+): { rule: Rule; number: number }[] {
+  return rules
+    .map((rule, at) => ({ rule, number: at + 1 }))
+    .filter(({ rule }) => mode !== 'never' && selects(rule.endpointSelector ?? {}, subject));
+}
+
+/** An item, and one element of its `toPorts` if it has some. */
+export interface ModelPart {
+  item: Item;
+  portRule: PortRule | undefined;
+}
+
+/** Returns the parts of the rules that allow a packet. */
+export function allowingParts(rules: Rule[], packet: ModelPacket, context: ModelContext): ModelPart[] {
+  const own = rulesFor(packet.subject, rules, context).map(({ rule }) => rule);
+  const requires = own.flatMap((rule) => requirementsOf(rule, packet.direction));
+  return own
+    .flatMap((rule): Item[] => rule[packet.direction] ?? [])
+    .filter((item) => fits(item, packet, { ...context, requires }))
+    .flatMap((item): ModelPart[] =>
+      item.toPorts?.length
+        ? item.toPorts.filter((each) => isPortOf([each], packet)).map((portRule) => ({ item, portRule }))
+        : [{ item, portRule: undefined }],
+    );
+}
+
+/** Whether the packet is a query that the agent handles, because rules name DNS names or the cluster's DNS server. */
+export function handlesDns(rules: Rule[], packet: ModelPacket, context: ModelContext): boolean {
+  const { direction, subject, protocol, port } = packet;
+  if (direction !== 'egress' || port !== 53 || ![6, 17].includes(protocol)) return false;
+  return rulesFor(subject, rules, context)
+    .flatMap(({ rule }) => rule.egress ?? [])
+    .some(
+      ({ toFQDNs = [], toPorts = [], toEndpoints = [] }) =>
+        toFQDNs.length > 0 ||
+        toPorts.some((each) => each.rules?.dns !== undefined) ||
+        toEndpoints.some(({ matchLabels }) => matchLabels?.['k8s-app'] === 'kube-dns'),
+    );
+}
 
 const MILDEST_FIRST = ['disabled', 'required', 'test-always-fail'];
 
@@ -120,7 +164,7 @@ function narrownessOf(item: Item): number {
   const entities = item.fromEntities ?? item.toEntities;
   const selectors = item.fromEndpoints ?? item.toEndpoints;
   const cidrs = cidrsOf(item);
-  if ((entities ?? selectors ?? cidrs) === undefined || entities?.includes('all')) return 0;
+  if (![entities, selectors, cidrs, item.toFQDNs].some(Boolean) || entities?.includes('all')) return 0;
   const isWide = [
     entities?.some((entity) => /^(world|cluster)/.test(entity)),
     selectors?.some((selector) => keysOf(selector).length === 0),
@@ -205,18 +249,26 @@ function isPeerOf(item: IngressItem & EgressItem, packet: ModelPacket, context: 
       return reaches && selects(selector, peer);
     });
   }
-  const ranges: CidrRange[] | undefined =
-    item.fromCIDRSet ?? item.toCIDRSet ?? (item.fromCIDR ?? item.toCIDR)?.map((cidr) => ({ cidr }));
-  if (ranges !== undefined) {
-    if (peer.kind !== 'address') return false;
-    return ranges.some(
-      ({ cidr, except = [] }) =>
-        contains(cidr, peer.address) && !except.some((excluded) => contains(excluded, peer.address)),
-    );
-  }
   const entities = item.fromEntities ?? item.toEntities;
   if (entities !== undefined) return entities.some((entity) => isEntity(entity, peer));
-  return hasPortsOrTypes(item);
+  return isAddressOf(item, peer) ?? hasPortsOrTypes(item);
+}
+
+/** Returns undefined if the item has neither DNS names nor address ranges. */
+function isAddressOf(item: Item, peer: ModelPeer): boolean | undefined {
+  const { address, name } = peer.kind === 'address' ? peer : {};
+  if (item.toFQDNs !== undefined)
+    return (
+      name !== undefined && item.toFQDNs.some((each) => isNameOf(each.matchName ?? each.matchPattern!, name))
+    );
+  const ranges: CidrRange[] | undefined =
+    item.fromCIDRSet ?? item.toCIDRSet ?? (item.fromCIDR ?? item.toCIDR)?.map((cidr) => ({ cidr }));
+  return ranges?.some(
+    ({ cidr, except = [] }) =>
+      address !== undefined &&
+      contains(cidr, address) &&
+      !except.some((excluded) => contains(excluded, address)),
+  );
 }
 
 function hasPortsOrTypes({ toPorts = [], icmps = [] }: IngressItem & EgressItem): boolean {

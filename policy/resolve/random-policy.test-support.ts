@@ -1,8 +1,19 @@
 /** Generates random rules, endpoints and packets. Uses few labels and addresses, so that rules often match. */
 import * as fc from '../../base/core/random.test-support.ts';
+import { nameSelector, NAMES, requestRules } from '../requests/random-requests.test-support.ts';
 import type { ModelPacket, ModelPeer } from './model.test-support.ts';
 
-const KEYS = ['id', 'any:id', 'container:id', 'k8s:id', 'role', 'network', 'weir:network', 'reserved:init'];
+const KEYS = [
+  'id',
+  'any:id',
+  'container:id',
+  'k8s:id',
+  'role',
+  'network',
+  'weir:network',
+  'weir:name',
+  'reserved:init',
+];
 const NETWORKS = ['front', 'back', 'open1', 'open2'];
 const valueFor = (key: string): fc.Arbitrary<string> =>
   key === 'weir:network'
@@ -47,6 +58,7 @@ const cidr = fc.constantFrom(
   'fd00::/8',
   'fd00:1::/32',
   'fd00:1::5/128',
+  '10.1.2.4',
 );
 const cidrRange = fc.constantFrom(
   { cidr: '10.0.0.0/8', except: ['10.1.0.0/16'] },
@@ -72,7 +84,8 @@ const entity = fc.constantFrom(
 );
 const protocol = fc.constantFrom('TCP', 'UDP', 'SCTP', 'ANY');
 const port = fc.oneof(
-  fc.record({ port: fc.constantFrom('80', '81', '443', '0', 'http', 'domain', '65535'), protocol }),
+  fc.record({ port: fc.constantFrom('80', 81, '443', '0', 'http', 'HTTPS', 'domain', '65535'), protocol }),
+  fc.record({ port: fc.constantFrom('80', '0'), endPort: fc.constant(0) }, { requiredKeys: ['port'] }),
   fc.record({
     port: fc.constantFrom('1', '79', '80', '64'),
     endPort: fc.constantFrom(80, 81, 1023, 65535),
@@ -84,7 +97,10 @@ const toPorts = fc.array(fc.record({ ports: fc.array(port, { minLength: 1, maxLe
 });
 
 const icmpType = fc.oneof(
-  fc.record({ type: fc.constantFrom(0, 8, 'EchoRequest', 'echo', '3', 80) }),
+  fc.record(
+    { family: fc.constant('IPv4'), type: fc.constantFrom(0, 8, 'EchoRequest', 'echo', '3', 80) },
+    { requiredKeys: ['type'] },
+  ),
   fc.record({
     family: fc.constantFrom('IPv6', 'ipv6'),
     type: fc.constantFrom(128, 'EchoReply', 'PacketTooBig', 8),
@@ -100,7 +116,7 @@ const portsOrTypes: fc.Arbitrary<object> = fc.oneof(
   { weight: 3, arbitrary: fc.constant({}) },
 );
 
-function itemFor(direction: 'from' | 'to'): fc.Arbitrary<object> {
+function itemFor(direction: 'from' | 'to', traffic = portsOrTypes): fc.Arbitrary<object> {
   const lists = (arbitrary: fc.Arbitrary<unknown>): fc.Arbitrary<unknown[]> =>
     fc.array(arbitrary, { maxLength: 2 });
   const peers = fc.oneof(
@@ -110,7 +126,7 @@ function itemFor(direction: 'from' | 'to'): fc.Arbitrary<object> {
     { weight: 2, arbitrary: fc.record({ [`${direction}Entities`]: lists(entity) }) },
     { weight: 1, arbitrary: fc.constant({}) },
   );
-  return fc.tuple(peers, portsOrTypes).map(([peer, ports]) => ({ ...peer, ...ports }));
+  return fc.tuple(peers, traffic).map(([peer, ports]) => ({ ...peer, ...ports }));
 }
 
 /** An item with fromRequires or toRequires, with or without a peer field. */
@@ -136,25 +152,63 @@ const denyItems = (direction: 'from' | 'to'): fc.Arbitrary<object[]> =>
     .array(itemFor(direction), { minLength: 1, maxLength: 2 })
     .filter((list) => list.every((item) => Object.keys(item).length > 0));
 
-/** Rules before parsing, as a user writes them. */
-export const rules = fc.array(
-  fc
-    .record(
-      {
-        endpointSelector: selector,
-        ingress: items('from'),
-        ingressDeny: denyItems('from'),
-        egress: items('to'),
-        egressDeny: denyItems('to'),
-        log: fc.record({ value: fc.constantFrom('', 'audit') }),
-        labels: fc.array(fc.constantFrom('name=a', 'name=b', 'k8s:x'), { maxLength: 2 }),
-        enableDefaultDeny: fc.record({ ingress: fc.boolean(), egress: fc.boolean() }, { requiredKeys: [] }),
-      },
-      { requiredKeys: ['endpointSelector'] },
-    )
-    .filter((rule) => ['ingress', 'ingressDeny', 'egress', 'egressDeny'].some((name) => name in rule)),
-  { maxLength: 5 },
+const SECTIONS = {
+  ingress: items('from'),
+  ingressDeny: denyItems('from'),
+  egress: items('to'),
+  egressDeny: denyItems('to'),
+};
+const enableDefaultDeny = fc.record({ ingress: fc.boolean(), egress: fc.boolean() }, { requiredKeys: [] });
+const label = fc.oneof(
+  fc.constantFrom('name=a', 'name=b', 'k8s:x'),
+  fc.record(
+    { key: fc.constant('name'), value: fc.constant('a'), source: fc.constant('k8s') },
+    { requiredKeys: ['key'] },
+  ),
 );
+const wideRule = fc
+  .record(
+    {
+      endpointSelector: selector,
+      ...SECTIONS,
+      description: fc.constant('text'),
+      log: fc.record({ value: fc.constantFrom('', 'audit') }),
+      labels: fc.array(label, { maxLength: 2 }),
+      enableDefaultDeny,
+    },
+    { requiredKeys: ['endpointSelector'] },
+  )
+  .filter((rule) => Object.keys(SECTIONS).some((name) => name in rule));
+/** It has one section, so that its default deny is often for a direction without items, and selects many endpoints but not all. */
+const narrowRule = fc
+  .tuple(
+    fc.record({ key: fc.constantFrom('id', 'role'), operator: fc.constantFrom('Exists', 'DoesNotExist') }),
+    fc.record({ ingress: fc.boolean(), egress: fc.boolean() }),
+    fc.oneof(...Object.entries(SECTIONS).map(([name, list]) => fc.record({ [name]: list }))),
+  )
+  .map(([condition, flags, section]) => ({
+    endpointSelector: { matchExpressions: [condition] },
+    enableDefaultDeny: flags,
+    ...section,
+  }));
+
+/** It selects all endpoints and many peers, so that a rule decides on many connections. */
+const broadRule = fc
+  .tuple(
+    fc.constantFrom(...Object.keys(SECTIONS)),
+    fc.constantFrom<[string, unknown]>(['Endpoints', {}], ['Entities', 'all'], ['Entities', 'cluster']),
+    portsOrTypes,
+  )
+  .map(([name, [field, peers], traffic]) => ({
+    endpointSelector: {},
+    [name]: [{ [`${name.startsWith('ingress') ? 'from' : 'to'}${field}`]: [peers], ...traffic }],
+  }));
+
+/** Rules before parsing, as a user writes them. They have nothing for which the datapath needs the agent or a proxy. */
+export const rules: fc.Arbitrary<{ endpointSelector: object; ingress?: object[]; egress?: object[] }[]> =
+  fc.array(fc.oneof({ weight: 3, arbitrary: wideRule }, { weight: 2, arbitrary: narrowRule }, broadRule), {
+    maxLength: 5,
+  });
 
 const mode = fc.constantFrom(
   undefined,
@@ -167,26 +221,71 @@ const mode = fc.constantFrom(
 );
 
 /** The same, and some items that allow peers have a mode of authentication. */
-export const rulesWithAuthentication = fc.tuple(rules, fc.infiniteStream(mode)).map(([all, modes]) => {
-  const withMode = (item: object): object => {
-    const { value } = modes.next() as { value: string | undefined };
-    const hasPeers = Object.keys(item).some((name) => !name.endsWith('Requires'));
-    return value !== undefined && hasPeers ? { ...item, authentication: { mode: value } } : item;
-  };
-  return all.map((rule) => ({
-    ...rule,
-    ...(rule.ingress && { ingress: rule.ingress.map(withMode) }),
-    ...(rule.egress && { egress: rule.egress.map(withMode) }),
-  }));
+export const rulesWithAuthentication = fc
+  .tuple(rules, fc.array(mode, { minLength: 20, maxLength: 20 }))
+  .map(([all, modes]) => {
+    let count = 0;
+    const withMode = (item: object): object => {
+      const value = modes[count++];
+      const hasPeers = Object.keys(item).some((name) => !name.endsWith('Requires'));
+      return value !== undefined && hasPeers ? { ...item, authentication: { mode: value } } : item;
+    };
+    return all.map((rule) => ({
+      ...rule,
+      ...(rule.ingress && { ingress: rule.ingress.map(withMode) }),
+      ...(rule.egress && { egress: rule.egress.map(withMode) }),
+    }));
+  });
+
+const few = <T>(item: fc.Arbitrary<T>): fc.Arbitrary<T[]> => fc.array(item, { minLength: 1, maxLength: 2 });
+const tcpPort = fc.constantFrom<object>(
+  { port: '80' },
+  { port: 'https', protocol: 'TCP' },
+  { port: 80, endPort: 443 },
+);
+const withRequests = fc
+  .tuple(few(tcpPort), requestRules)
+  .map(([ports, requests]) => ({ toPorts: [{ ports, ...requests }] }));
+const withDns = few(nameSelector).map((dns) => ({ toPorts: [{ ports: [{ port: '53' }], rules: { dns } }] }));
+const requestItemFor = (direction: 'from' | 'to'): fc.Arbitrary<object> =>
+  fc.oneof(withRequests, itemFor(direction, withRequests));
+const toServices = [{ k8sService: { serviceName: 'kube-dns', namespace: 'kube-system' } }];
+const proxiedEgress = fc.oneof(
+  { weight: 4, arbitrary: requestItemFor('to') },
+  {
+    weight: 4,
+    arbitrary: fc
+      .tuple(few(nameSelector), fc.oneof(portsOrTypes, withRequests))
+      .map(([toFQDNs, traffic]) => ({ toFQDNs, ...traffic })),
+  },
+  { weight: 1, arbitrary: itemFor('to', withDns) },
+  { weight: 1, arbitrary: fc.oneof(withDns, fc.constant({})).map((traffic) => ({ toServices, ...traffic })) },
+);
+const proxiedRule = fc.record({
+  endpointSelector: fc.oneof(fc.constant({}), fc.constant({}), selector),
+  ingress: few(requestItemFor('from')),
+  egress: few(proxiedEgress),
+  enableDefaultDeny,
 });
+
+/** Rules for containers in the whole language: also with DNS names, DNS rules and rules on requests. */
+export const wholeRules: fc.Arbitrary<object[]> = fc
+  .tuple(rulesWithAuthentication, few(proxiedRule))
+  .map(([plain, proxied]) => [...plain.slice(0, 2), ...proxied]);
 
 const endpoint: fc.Arbitrary<ModelPeer> = fc.record({
   kind: fc.constant('endpoint' as const),
   labels: fc.uniqueArray(
-    fc.tuple(
-      fc.constantFrom('container', 'k8s'),
-      fc.constantFrom('id', 'role', 'network'),
-      fc.constantFrom('a', 'b', 'front', ''),
+    fc.oneof(
+      {
+        weight: 6,
+        arbitrary: fc.tuple(
+          fc.constantFrom('container', 'k8s'),
+          fc.constantFrom('id', 'role', 'network'),
+          fc.constantFrom('a', 'b', 'front', ''),
+        ),
+      },
+      { weight: 1, arbitrary: fc.tuple(fc.constant('weir'), fc.constant('name'), fc.constantFrom('a', 'b')) },
     ),
     { maxLength: 3, selector: (label) => label.slice(0, 2).join(':') },
   ),
@@ -225,6 +324,21 @@ const external: fc.Arbitrary<ModelPeer> = fc.oneof(
 );
 
 export const subject = fc.oneof({ weight: 9, arbitrary: endpoint }, { weight: 1, arbitrary: init });
+/** Endpoints on the same networks, which differ only in their labels. */
+export const neighbours = fc
+  .tuple(
+    fc.uniqueArray(fc.constantFrom(...NETWORKS), { maxLength: 2 }),
+    fc.array(endpoint, { minLength: 3, maxLength: 6 }),
+  )
+  .map(([networks, all]) =>
+    all.map((each): ModelPeer => ({ ...each, ...(each.kind === 'endpoint' && { networks }) })),
+  );
+/** An address to which a name has resolved. */
+export const namedAddress: fc.Arbitrary<ModelPeer> = fc.record({
+  kind: fc.constant('address' as const),
+  address: fc.constantFrom('10.1.2.3', '203.0.113.1', 'fd00:1::6'),
+  name: fc.constantFrom(...NAMES),
+});
 export const peer = fc.oneof(
   { weight: 4, arbitrary: endpoint },
   { weight: 1, arbitrary: init },

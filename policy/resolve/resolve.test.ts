@@ -99,8 +99,12 @@ test('resolving peers one by one gives the same entries as resolving them togeth
 test('endpoints resolved one after the other have the same entries as each one alone', () => {
   fc.assert(
     fc.property(
-      random.rulesWithAuthentication,
-      fc.array(random.subject, { minLength: 2, maxLength: 6 }),
+      fc.oneof({ weight: 4, arbitrary: random.rulesWithAuthentication }, random.wholeRules),
+      fc.oneof(
+        random.neighbours,
+        random.neighbours,
+        fc.array(random.subject, { minLength: 2, maxLength: 6 }),
+      ),
       random.context,
       (texts, subjects, context) => {
         const policy = compile(parsePolicy(JSON.stringify(texts), 'random'));
@@ -113,7 +117,7 @@ test('endpoints resolved one after the other have the same entries as each one a
           assert.deepEqual(resolveOne(endpoint), resolve(policy, endpoint, peers, world));
       },
     ),
-    { numRuns: sized(25, 150) },
+    { numRuns: sized(150, 1_000) },
   );
 });
 
@@ -136,6 +140,23 @@ test('a network whose name is a number is not taken for the number of a rule', (
   resolveOne(open);
   assert.deepEqual(resolveOne(closed), resolve(policy, closed, [open, closed], context));
 });
+
+for (const [direction, other] of [
+  ['ingress', 'egress'],
+  ['egress', 'ingress'],
+] as const)
+  test(`default deny for ${direction} without items applies also after an endpoint without it was resolved`, () => {
+    const rule = {
+      endpointSelector: { matchLabels: { role: 'db' } },
+      enableDefaultDeny: { [direction]: true },
+    };
+    const policy = compile(parsePolicy(JSON.stringify([{ ...rule, [other]: [{}] }]), 'test'));
+    const open = { id: 1001, labels: ['weir:network=front'] };
+    const closed = { id: 1002, labels: ['container:role=db', 'weir:network=front'] };
+    const resolveOne = resolver(policy, [open, closed], contextOf({ mode: 'default' }));
+    assert.ok(resolveOne(open).entries.some((entry) => entry.direction === direction));
+    assert.deepEqual(resolveOne(closed).entries, []);
+  });
 
 test('keys of entries are unique and canonical', () => {
   fc.assert(

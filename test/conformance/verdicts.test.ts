@@ -3,9 +3,11 @@
 import assert from 'node:assert/strict';
 import { createServer } from 'node:http';
 import { after, test } from 'node:test';
+import * as fc from '../../base/core/random.test-support.ts';
 import type { RequestRecord, Slot, SlotSide } from '../../features/l7/index.ts';
 import { decideRequest } from '../../policy/index.ts';
 import type { HttpRequest, HttpRule } from '../../policy/index.ts';
+import { pathPattern } from '../../policy/requests/random-pattern.test-support.ts';
 import { enterOwnNamespace } from '../packets/own-namespace.ts';
 import { isLong, longTest } from '../support/long.ts';
 import { Random, SEED } from '../support/random.ts';
@@ -62,7 +64,15 @@ function randomRule(): HttpRule {
     }),
     ...(random.once(4) && { host: random.pick(['api', 'API:80', '.*\\.org', '[^x]+']) }),
     ...(random.once(5) && { headers: [`${name()}: ${random.pick(VALUES)}`] }),
-    ...(random.once(4) && { headerMatches: [{ name: name(), regex: regex() }] }),
+    ...(random.once(4) && {
+      headerMatches: [
+        {
+          name: name(),
+          ...random.pick([{ regex: regex() }, { regex: regex() }, { value: '1' }, {}]),
+          ...(random.once(4) && { mismatch: 'LOG' }),
+        },
+      ],
+    }),
   };
 }
 
@@ -134,6 +144,20 @@ test('gives random requests the verdict, side and rule of decideRequest', async 
     }));
     await rig.engine.apply(slots);
     for (const slot of slots) await compare(slot, Array.from({ length: 25 }, randomRequest));
+  }
+});
+
+test('gives paths the verdict of decideRequest, for random patterns in the whole grammar', async () => {
+  for (let round = 0; round < (isLong ? 300 : 10); round++) {
+    const patterns = fc.sample(pathPattern, { seed: random.word(), numRuns: 4 });
+    const slot = httpSlot(
+      SLOT,
+      ...patterns.map(({ text: path }): HttpRule => ({ path, ...(random.once(3) && { anyQuery: true }) })),
+    );
+    await rig.engine.apply([slot]);
+    // a target with other bytes is malformed
+    const paths = patterns.flatMap(({ examples }) => examples.filter((each) => /^[!-~]+$/.test(each)));
+    await compare(slot, paths.map(get));
   }
 });
 

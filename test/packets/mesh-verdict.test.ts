@@ -16,7 +16,7 @@ import { placeAway, setPath } from './other-host.ts';
 import { sharedRig } from './rig.ts';
 import { SEED } from './seed.ts';
 
-const POLICIES = isLong ? 300 : 20;
+const POLICIES = isLong ? 300 : 40;
 const VERDICT = 5;
 const IDENTITY = meshIdentity(3, 1000);
 const ADDRESSES = { IPv4: '10.222.0.9', IPv6: 'fd12:3456:789a::9' };

@@ -6,7 +6,8 @@ import * as fc from '../../../base/core/random.test-support.ts';
 import { compile, compileHostPolicy, parsePolicy } from '../../../policy/index.ts';
 import { type FirewallState, traceFirewall } from './firewall-trace.ts';
 import {
-  hostRules,
+  hostRulesWithSets,
+  inSet,
   isAllowed,
   type ModelClient,
   type ModelPort,
@@ -16,7 +17,10 @@ import {
 } from './model.test-support.ts';
 
 function stateOf(rules: readonly object[], mode: FirewallState['mode'] = 'enforce'): FirewallState {
-  const [parsed, host] = [parsePolicy(JSON.stringify(rules), 'test'), { name: 'one', labels: [NODE_LABEL] }];
+  const [parsed, host] = [
+    parsePolicy(JSON.stringify(rules), 'test'),
+    { name: 'one', labels: [NODE_LABEL], inSet },
+  ];
   const context = { mode: 'default', groupOf: () => 2 } as const;
   return { host, mode, context, policy: compileHostPolicy(parsed, host), compiled: compile(parsed) };
 }
@@ -43,7 +47,7 @@ function portsFor(client: ModelClient): ModelPort[] {
 
 test('a trace to the host has the verdict of the model, for random rules and every kind of client', () => {
   fc.assert(
-    fc.property(hostRules, (rules) => {
+    fc.property(hostRulesWithSets, (rules) => {
       const state = stateOf(rules);
       for (const client of CLIENTS)
         for (const dport of portsFor(client)) {
@@ -55,7 +59,7 @@ test('a trace to the host has the verdict of the model, for random rules and eve
           );
         }
     }),
-    { numRuns: sized(6, 50) },
+    { numRuns: sized(25, 100) },
   );
 });
 

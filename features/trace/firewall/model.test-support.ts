@@ -7,6 +7,7 @@ type Labels = Record<string, string>;
 interface Item {
   fromCIDR?: string[];
   fromCIDRSet?: { cidr: string; except: readonly string[] }[];
+  fromSets?: string[];
   fromEntities?: string[];
   fromEndpoints?: { matchLabels: Labels }[];
   toPorts?: { ports: { port: string; endPort?: number; protocol: string }[] }[];
@@ -39,6 +40,11 @@ export const OUTSIDE = [
   '2001:db8:100:1::5',
   '2001:db8:200::9',
 ];
+/** The addresses of the host's sets. */
+const SETS: Record<string, string[]> = {
+  office: ['198.51.100.128/25', '2001:db8:100::/48'],
+  home: ['203.0.113.5/32'],
+};
 export const PORTS = [7, 22, 2483, 8100, 8200, 8201];
 
 const some = <T>(item: fc.Arbitrary<T>, maxLength = 2): fc.Arbitrary<T[]> =>
@@ -98,18 +104,31 @@ const selector = fc.constantFrom<ModelRule['nodeSelector']>(
   { matchLabels: { role: 'other' } },
 );
 
-export const hostRules: fc.Arbitrary<ModelRule[]> = some(
-  fc.record(
-    {
-      nodeSelector: selector,
-      ingress: some(item, 3),
-      ingressDeny: some(item.filter((each) => Object.keys(each).length > 0)),
-      enableDefaultDeny: fc.constantFrom({ ingress: true }, { ingress: false }),
-    },
-    { requiredKeys: ['nodeSelector', 'ingress'] },
-  ),
-  3,
-);
+const itemWithSets = fc
+  .tuple(some(fc.constantFrom(...Object.keys(SETS))), ports)
+  .map(([fromSets, to]): Item => ({ fromSets, ...to }));
+
+const rulesWith = (allowed: fc.Arbitrary<Item>): fc.Arbitrary<ModelRule[]> =>
+  some(
+    fc.record(
+      {
+        nodeSelector: selector,
+        ingress: some(allowed, 3),
+        ingressDeny: some(item.filter((each) => Object.keys(each).length > 0)),
+        enableDefaultDeny: fc.constantFrom({ ingress: true }, { ingress: false }),
+      },
+      { requiredKeys: ['nodeSelector', 'ingress'] },
+    ),
+    3,
+  );
+
+export const hostRules = rulesWith(item);
+/** For a host whose sets are those of `inSet`. */
+export const hostRulesWithSets = rulesWith(fc.oneof(item, item, itemWithSets));
+
+export function inSet(name: string, address: string): boolean {
+  return (SETS[name] ?? []).some((each) => isIn(each, address));
+}
 
 function isIn(text: string, address: string): boolean {
   const [network = '', length] = text.split('/');
@@ -127,9 +146,10 @@ function isEntity(name: string, client: ModelClient): boolean {
 }
 
 function hasPeer(
-  { fromCIDR, fromCIDRSet, fromEntities, fromEndpoints, toPorts, icmps }: Item,
+  { fromCIDR, fromCIDRSet, fromSets, fromEntities, fromEndpoints, toPorts, icmps }: Item,
   client: ModelClient,
 ): boolean {
+  if (fromSets) return 'address' in client && fromSets.some((name) => inSet(name, client.address));
   if (fromEntities) return fromEntities.some((name) => isEntity(name, client));
   if (fromEndpoints)
     return (
