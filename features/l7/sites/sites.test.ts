@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { Listeners } from '../../../base/core/index.ts';
 import type { HttpRule, TlsFilter } from '../../../policy/index.ts';
 import type { Secret } from '../../secrets/index.ts';
-import type { Slot } from '../engine.ts';
+import { type RequestRecord, type Slot, UNTRUSTED } from '../engine.ts';
 import { Sites } from './sites.ts';
 
 type NameClause = TlsFilter['layers'][number][number];
@@ -165,4 +165,60 @@ test('a name that is no longer opened drains only where it may pass unopened', a
   assert.equal(await drained({ layers, unopenedAt: [['c.example']] }), undefined);
   assert.equal(await drained({ layers, secrets: ['key'] }), undefined);
   assert.equal(await drained({ layers: [[{ rule: 1, match: 'b.example' }]] }), undefined);
+});
+
+const VALUE = 'sk-1234';
+
+function recordOf(request: RequestRecord['request'], more: Partial<RequestRecord> = {}): RequestRecord {
+  const end = { address: '192.0.2.1', port: 443 };
+  return {
+    time: 0,
+    client: end,
+    server: end,
+    request,
+    verdict: 'denied',
+    direction: 'egress',
+    rule: 0,
+    ...more,
+  };
+}
+
+function recordsWith(text: string): RequestRecord[] {
+  const http = { kind: 'http' as const, method: 'GET', host: 'a.example', path: '/', headers: [] };
+  const kafka = { kind: 'kafka' as const, apiKey: 0, apiVersion: 0, clientID: 'c', topics: [] };
+  return [
+    ...(['method', 'host', 'path'] as const).map((field) => recordOf({ ...http, [field]: text })),
+    recordOf({ ...http, headers: [[text, 'a']] }),
+    recordOf({ ...http, headers: [['a', text]] }),
+    recordOf(http, { serverName: text }),
+    recordOf({ kind: 'tls', serverName: text }),
+    recordOf({ ...kafka, clientID: text }),
+    recordOf({ ...kafka, topics: ['a', text] }),
+  ];
+}
+
+test("a reported record has a secret's value in no part of its request", () => {
+  const sites = sitesOf(ALL, [{ ...KEY, value: VALUE }]);
+  assert.deepEqual(
+    recordsWith(`a${VALUE}b`).map((record) => sites.report(record)),
+    recordsWith('a[secret]b'),
+  );
+});
+
+test("the record of a client that does not trust the certificate gets a hint, and has no secret's value", () => {
+  const record = recordOf({ kind: 'tls', serverName: `${VALUE}.example` }, { reason: UNTRUSTED });
+  const { request, reason = '' } = sitesOf(ALL, [{ ...KEY, value: VALUE }]).report(record);
+  assert.deepEqual(request, { kind: 'tls', serverName: '[secret].example' });
+  assert.match(reason, /: it needs the authority of the secret/);
+});
+
+test('after a secret has changed, reported records have neither its new value nor the former one', () => {
+  const secrets = [{ ...KEY, value: VALUE }];
+  const sites = sitesOf(ALL, secrets);
+  secrets[0] = { ...KEY, value: 'sk-5678' };
+  sites.review();
+  assert.deepEqual(
+    recordsWith(`${VALUE} sk-5678`).map((record) => sites.report(record)),
+    recordsWith('[secret] [secret]'),
+  );
 });
