@@ -2,24 +2,20 @@
 // shared process: datapath
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { after, before, test } from 'node:test';
-import { fileURLToPath } from 'node:url';
 import { DropReason } from '../../bpf/index.ts';
 import type { Datapath, Endpoint } from '../../network/datapath/index.ts';
 import { Netlink, setChecksumOffload } from '../../base/kernel/index.ts';
 import { parsePolicy } from '../../policy/index.ts';
 import * as rig from './datapath-rig.ts';
 import { enterEmptyNamespace } from './empty-namespace.ts';
+import { lateChecksum } from './late-checksum.ts';
 import { loadedBpffs } from './loaded-bpffs.ts';
 import { Sandbox } from './sandbox.ts';
 
 await enterEmptyNamespace();
 
-const SOURCE = fileURLToPath(new URL('../../../test/lab/late-checksum.c', import.meta.url));
 const [BOX, SERVER] = [1, 2];
 const [ALLOWED, DENIED] = [5000, 6000];
 const RECEIVER = `require('dgram').createSocket('udp4')
@@ -33,8 +29,7 @@ const RULE = {
 const DETOURS = `grep weirsum: /proc/${process.pid}/net/dev`;
 
 const addressOf = (index: number): string => rig.specOf(index).ipv4 ?? '';
-const folder = mkdtempSync(join(tmpdir(), 'weir-checksum-'));
-const program = join(folder, 'late-checksum');
+const program = lateChecksum();
 const bpffs = loadedBpffs();
 const netlink = Netlink.open();
 const arrived: string[] = [];
@@ -72,7 +67,6 @@ function received(): string | undefined {
 }
 
 before(async () => {
-  execFileSync('gcc', ['-O2', '-o', program, SOURCE]);
   datapath = await rig.startDatapath(bpffs.path);
   [box, server] = [await open(BOX), await open(SERVER)];
   endpoint = datapath.endpoints.get(`endpoint-${BOX}`)!;
@@ -90,7 +84,6 @@ after(async () => {
   await datapath.close();
   netlink.close();
   bpffs[Symbol.dispose]();
-  rmSync(folder, { recursive: true });
 });
 
 for (const [device, how] of [

@@ -1,18 +1,22 @@
-/** Runs an agent with many endpoints, with the same driver calls as Docker. Their sandboxes are never opened. */
+/** Runs an agent with many endpoints, with the same driver calls as Docker. Only those of `run` have a sandbox. */
 import { execFileSync, spawn } from 'node:child_process';
 import type { ChildProcess } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';
-import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
+import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { Agent as Connections, createServer, request } from 'node:http';
 import type { IncomingMessage, Server, ServerResponse } from 'node:http';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { fileURLToPath } from 'node:url';
+import { Client } from '../../base/command/client.ts';
 import type { api } from '../../base/core/index.ts';
+import { until } from '../../base/core/wait.test-support.ts';
 import { Netlink } from '../../base/kernel/index.ts';
+import { createAgentFolder, removeAgentFolder } from './agent-folder.ts';
 import { loadedBpffs } from './loaded-bpffs.ts';
+import { getFrom } from './place.ts';
+import { Sandbox } from './sandbox.ts';
 
 const MAIN = fileURLToPath(new URL('../../bundle/agent.js', import.meta.url));
 const NAME = 'crowd';
@@ -29,6 +33,19 @@ export interface Member {
   name: string;
   labels: Record<string, string>;
   address: string;
+}
+
+/** A member with a network namespace. */
+export interface RunningMember {
+  name: string;
+  /** Without the length of its prefix. */
+  address: string;
+  sandbox: Sandbox;
+}
+
+interface Joined {
+  InterfaceName: { SrcName: string };
+  Gateway: string;
 }
 
 /** Resource usage, to find leaks. */
@@ -48,8 +65,9 @@ export interface Footprint {
 export class Crowd implements AsyncDisposable {
   readonly networkId = idOf(NAME);
   readonly #bpffs = loadedBpffs();
-  readonly #folder = mkdtempSync(join(tmpdir(), 'weir-crowd-'));
+  readonly #folder = createAgentFolder();
   readonly #members = new Map<string, Member>();
+  readonly #sandboxes: Sandbox[] = [];
   readonly #docker: Server;
   readonly #connections = new Connections({ keepAlive: true });
   #agent: ChildProcess | undefined;
@@ -90,13 +108,41 @@ export class Crowd implements AsyncDisposable {
   async createNetwork(): Promise<void> {
     const pool = await this.#plug('IpamDriver.RequestPool', { AddressSpace: 'local', Pool: '', V6: false });
     this.#poolId = String(pool['PoolID']);
-    const data = [{ AddressSpace: 'local', Pool: pool['Pool'], Gateway: '' }];
+    const { Address: Gateway } = await this.#plug('IpamDriver.RequestAddress', {
+      PoolID: this.#poolId,
+      Address: '',
+      Options: { RequestAddressType: 'com.docker.network.gateway' },
+    });
+    const data = [{ AddressSpace: 'local', Pool: pool['Pool'], Gateway }];
     const network = { NetworkID: this.networkId, Options: {}, IPv4Data: data, IPv6Data: [] };
     await this.#plug('NetworkDriver.CreateNetwork', network);
   }
 
   /** Creates an endpoint with the calls of `docker run`. */
   async join(number: number, labels: Record<string, string>): Promise<Member> {
+    return (await this.#join(number, labels, `/var/run/docker/netns/${number}`)).member;
+  }
+
+  /** Like `join`, with a network namespace. Resolves when the agent knows the labels. */
+  async run(number: number, labels: Record<string, string>): Promise<RunningMember> {
+    const sandbox = await Sandbox.open();
+    this.#sandboxes.push(sandbox);
+    const { member, joined } = await this.#join(number, labels, sandbox.namespace);
+    const [{ name }, [address = '']] = [member, member.address.split('/')];
+    sandbox.connect(joined.InterfaceName.SrcName, address, joined.Gateway);
+    await until(`${name} is ready`, async () =>
+      (await this.callApi<api.Endpoint[]>('/v1/endpoints')).some(
+        ({ ipv4, state }) => ipv4 === address && state === 'ready',
+      ),
+    );
+    return { name, address, sandbox };
+  }
+
+  async #join(
+    number: number,
+    labels: Record<string, string>,
+    SandboxKey: string,
+  ): Promise<{ member: Member; joined: Joined }> {
     const given = await this.#plug('IpamDriver.RequestAddress', {
       PoolID: this.#poolId,
       Address: '',
@@ -108,8 +154,7 @@ export class Crowd implements AsyncDisposable {
     const face = { Address: member.address, AddressIPv6: '', MacAddress: '' };
     await this.#plug('NetworkDriver.CreateEndpoint', { ...endpoint, Interface: face });
     this.#members.set(endpointId, member);
-    await this.#plug('NetworkDriver.Join', { ...endpoint, SandboxKey: `/var/run/docker/netns/${number}` });
-    return member;
+    return { member, joined: await this.#plug<Joined>('NetworkDriver.Join', { ...endpoint, SandboxKey }) };
   }
 
   /** Removes an endpoint with the calls of `docker rm`. */
@@ -122,9 +167,28 @@ export class Crowd implements AsyncDisposable {
     await this.#plug('IpamDriver.ReleaseAddress', { PoolID: this.#poolId, Address });
   }
 
+  get client(): Client {
+    return new Client(this.#api);
+  }
+
+  /** Returns a function that returns the lines of all flows from now on. */
+  async monitor(): Promise<() => string[]> {
+    let lines = '';
+    const stream = await getFrom(this.#api, '/v1/monitor');
+    stream.on('error', () => {}).on('data', (bytes: Buffer) => (lines += bytes.toString()));
+    return () => lines.split('\n').slice(0, -1);
+  }
+
+  /** Replaces all imported rules. */
+  async setPolicy(rules: object[], { force = false } = {}): Promise<void> {
+    const files = [{ name: 'policy.json', text: JSON.stringify(rules) }];
+    if (rules.length === 0) await this.client.call('deletePolicy', { query: { all: true, force } });
+    else await this.client.call('importPolicy', { body: { files, replaceAll: true }, query: { force } });
+  }
+
   /** Calls the agent's API. */
   callApi<T>(path: string, body?: unknown, method = body === undefined ? 'GET' : 'PUT'): Promise<T> {
-    return this.#call(join(this.#folder, 'run', 'weir.sock'), path, { method, body }) as Promise<T>;
+    return this.#call(this.#api, path, { method, body }) as Promise<T>;
   }
 
   /** Returns the number of endpoints that have both of their links pinned. */
@@ -160,22 +224,27 @@ export class Crowd implements AsyncDisposable {
 
   async [Symbol.asyncDispose](): Promise<void> {
     await this.stop('SIGKILL');
+    for (const sandbox of this.#sandboxes) await sandbox[Symbol.asyncDispose]();
     this.#connections.destroy();
     this.#docker.closeAllConnections();
     this.#docker.close();
     this.#bpffs[Symbol.dispose]();
-    rmSync(this.#folder, { recursive: true });
+    removeAgentFolder(this.#folder);
+  }
+
+  get #api(): string {
+    return join(this.#folder, 'run', 'weir.sock');
   }
 
   get #plugin(): string {
     return join(this.#folder, 'plugin.sock');
   }
 
-  async #plug(path: string, body: object): Promise<Record<string, unknown>> {
+  async #plug<T = Record<string, unknown>>(path: string, body: object): Promise<T> {
     const response = await this.#call(this.#plugin, `/${path}`, { method: 'POST', body });
     const output = response as Record<string, unknown>;
     if (output['Err']) throw new Error(`${path}: ${String(output['Err'])}`);
-    return output;
+    return response as T;
   }
 
   async #call(

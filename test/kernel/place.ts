@@ -3,15 +3,14 @@ import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import type { ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, rmSync } from 'node:fs';
 import { get, request } from 'node:http';
 import type { IncomingMessage } from 'node:http';
 import { createServer } from 'node:net';
 import type { Server } from 'node:net';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { fileURLToPath } from 'node:url';
+import { createAgentFolder, removeAgentFolder } from './agent-folder.ts';
 import { loadedBpffs } from './loaded-bpffs.ts';
 
 const MAIN = fileURLToPath(new URL('../../bundle/agent.js', import.meta.url));
@@ -32,7 +31,7 @@ interface Ended {
 /** Folders, a bpffs and a fake Docker API for an agent. By default the API accepts requests and never responds. */
 export class Place implements AsyncDisposable {
   readonly bpffs = loadedBpffs();
-  readonly folder = mkdtempSync(join(tmpdir(), 'weir-agent-'));
+  readonly folder = createAgentFolder();
   readonly #docker: Server;
   readonly #agents: ChildProcess[] = [];
 
@@ -98,7 +97,7 @@ export class Place implements AsyncDisposable {
     await this.end();
     this.#docker.close();
     this.bpffs[Symbol.dispose]();
-    rmSync(this.folder, { recursive: true });
+    removeAgentFolder(this.folder);
   }
 }
 

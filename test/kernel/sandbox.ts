@@ -26,12 +26,16 @@ export class Sandbox implements AsyncDisposable {
 
   static async of(made: Attachment, { ipv4 = '', network }: EndpointSpec): Promise<Sandbox> {
     const sandbox = await Sandbox.open();
-    const gateway = network.gateway4 ?? '';
-    sandbox.take(made.containerInterface);
-    sandbox.ip('address', 'add', `${ipv4}/32`, 'dev', 'eth0');
-    sandbox.ip('route', 'add', gateway, 'dev', 'eth0', 'scope', 'link');
-    sandbox.ip('route', 'add', 'default', 'via', gateway);
+    sandbox.connect(made.containerInterface, ipv4, network.gateway4 ?? '');
     return sandbox;
+  }
+
+  /** Takes the container side of an endpoint, and gives it its address and routes. */
+  connect(device: string, ipv4: string, gateway: string): void {
+    this.take(device);
+    this.ip('address', 'add', `${ipv4}/32`, 'dev', 'eth0');
+    this.ip('route', 'add', gateway, 'dev', 'eth0', 'scope', 'link');
+    this.ip('route', 'add', 'default', 'via', gateway);
   }
 
   /** Moves a device into the namespace as eth0 and sets it up. */
@@ -84,6 +88,11 @@ export class Sandbox implements AsyncDisposable {
       process.kill('SIGKILL');
       await ended;
     }
+  }
+
+  /** A process in the namespace. */
+  get pid(): number {
+    return this.#holder.pid!;
   }
 
   /** Path of the network namespace. */
