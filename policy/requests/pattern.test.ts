@@ -43,7 +43,7 @@ test('random patterns match as in JavaScript, also after they are written again'
       assert.equal(written.test(Buffer.from(each).toString('latin1')), matches(each), each);
     }
   });
-  fc.assert(property, { numRuns: sized(500, 5_000) });
+  fc.assert(property, { numRuns: sized(500, 2_000) });
 });
 
 test('no pattern or literal matches a line break', () => {

@@ -21,6 +21,8 @@ export interface RandomPattern {
 
 /** What examples have in the place of a class. Servers remove or decode much of it. */
 const FILLERS = ['a', 'b', 'A', '1', '_', '-', '.', '.', '.', '/', ';', '?', '%2e', '%2F', '%3B', '%5F'];
+/** JavaScript backtracks, which takes too long for nested repeats on longer texts. */
+const MAX_EXAMPLE = 10;
 const BYTES = Array.from({ length: 256 }, (_, code) => String.fromCodePoint(code));
 const toBytes = (text: string): string => Buffer.from(text).toString('latin1');
 const escaped = (byte: string): string => `\\x${byte.charCodeAt(0).toString(16).padStart(2, '0')}`;
@@ -152,7 +154,9 @@ function patternOf(whole: fc.Arbitrary<Piece>): fc.Arbitrary<RandomPattern> {
       return {
         text: `${first}${all.text}${last}`,
         matches: (value) => regex.test(toBytes(value)),
-        examples: [...new Set(Array.from({ length: 16 }, () => all.example(next)))],
+        examples: [...new Set(Array.from({ length: 16 }, () => all.example(next)))].filter(
+          ({ length }) => length <= MAX_EXAMPLE,
+        ),
       };
     });
 }

@@ -168,7 +168,8 @@ test('a path that passes still matches after a server has removed its parameters
 /** What servers do to a path, and the texts with which a pattern asks for the spelling that this changes. */
 const READINGS: [what: string, read: (path: string) => string, spelled?: RegExp][] = [
   ['removed the segment .', (path) => path.replaceAll(/\/(\.|%2e)(?=\/)|(?<=\/)(\.|%2e)$/gi, '')],
-  ['merged slashes', (path) => path.replaceAll(/\/+/g, '/'), /\/[/;]/],
+  // a count includes the slashes that a server merges
+  ['merged slashes', (path) => path.replaceAll(/\/+/g, '/'), /\/[/;]|\{/],
   ['removed parameters', (path) => path.replaceAll(/;[^/]*/g, ''), /;/],
 ];
 

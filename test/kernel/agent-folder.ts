@@ -1,6 +1,6 @@
 /** The folder of an agent under test. Its proxies and its etcd outlive the agent, so they end with the folder. */
 import { execFileSync } from 'node:child_process';
-import { chmodSync, mkdtempSync, readdirSync, readFileSync, readlinkSync, rmSync } from 'node:fs';
+import { chmodSync, existsSync, mkdtempSync, readdirSync, readFileSync, readlinkSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 
@@ -10,15 +10,22 @@ export function createAgentFolder(): string {
   return folder;
 }
 
+/** A proxy gets its folder as its first open file. */
+function sharedFolder(pid: string): string {
+  return existsSync(`/proc/${pid}/fd/3`) ? readlinkSync(`/proc/${pid}/fd/3`) : '';
+}
+
 /** Call it after the agent has ended. */
 export function removeAgentFolder(folder: string): void {
   for (const pid of readdirSync('/proc').filter((name) => /^\d+$/.test(name)))
     try {
       const places = [
         readlinkSync(`/proc/${pid}/cwd`),
+        sharedFolder(pid),
         ...readFileSync(`/proc/${pid}/cmdline`, 'utf8').split('\0'),
       ];
-      if (places.some((path) => path.startsWith(`${folder}/`))) process.kill(Number(pid), 'SIGKILL');
+      if (Number(pid) !== process.pid && places.some((path) => path.startsWith(`${folder}/`)))
+        process.kill(Number(pid), 'SIGKILL');
     } catch {
       // the process has ended
     }
