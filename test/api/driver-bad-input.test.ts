@@ -2,7 +2,6 @@
  * Sends invalid requests to the plugin socket. Each one must get a one-line error and change nothing, and the next
  * valid call must work.
  */
-// shared process: driver
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';

@@ -1,5 +1,4 @@
 /** Tests the responses of the plugin socket. */
-// shared process: driver
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import request from 'supertest';

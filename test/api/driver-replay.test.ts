@@ -2,7 +2,6 @@
  * Replays all NetworkDriver calls that two versions of dockerd made. The responses must have the right format, and the
  * state must match a model.
  */
-// shared process: driver
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { variants } from '../support/long.ts';

@@ -1,5 +1,4 @@
 /** Sends invalid and mutated calls to the IPAM driver. Each one must get a one-line error and change nothing. */
-// shared process: driver
 import { test } from 'node:test';
 import assert from 'node:assert/strict';
 import { Agent, createServer, request } from 'node:http';

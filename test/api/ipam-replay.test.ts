@@ -1,5 +1,4 @@
 /** Replays the IPAM requests that two versions of dockerd sent. */
-// shared process: driver
 import { test } from 'node:test';
 import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync } from 'node:fs';

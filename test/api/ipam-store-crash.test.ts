@@ -1,7 +1,6 @@
 /**
  * Tests the store with kill -9 and a full disk. Acknowledged writes must survive; rejected writes must not be visible.
  */
-// shared process: driver
 import { test } from 'node:test';
 import assert from 'node:assert/strict';
 import { execFileSync, spawn } from 'node:child_process';

@@ -1,5 +1,4 @@
 /** Servers that do not answer, stop in an answer, or answer before the end of a request. */
-// shared process: requests
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
 import { once } from 'node:events';

@@ -1,4 +1,3 @@
-// shared process: driver
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import type { Socket } from 'node:net';

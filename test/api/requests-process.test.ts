@@ -1,5 +1,4 @@
 /** What only HAProxy has: its process and its limits. test/conformance has the tests for every engine. */
-// shared process: requests
 import assert from 'node:assert/strict';
 import { spawn, spawnSync } from 'node:child_process';
 import {

@@ -1,4 +1,3 @@
-// shared process: requests
 import assert from 'node:assert/strict';
 import { randomUUID } from 'node:crypto';
 import { createServer } from 'node:http';

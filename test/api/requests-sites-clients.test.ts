@@ -1,4 +1,3 @@
-// shared process: requests
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
 import { createHash } from 'node:crypto';

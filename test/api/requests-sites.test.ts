@@ -1,4 +1,3 @@
-// shared process: requests
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { readdirSync, readFileSync, statSync } from 'node:fs';

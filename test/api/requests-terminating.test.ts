@@ -1,4 +1,3 @@
-// shared process: requests
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { after, beforeEach, test } from 'node:test';

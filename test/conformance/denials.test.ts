@@ -1,5 +1,4 @@
 /** Entries of `weir.egress-deny`, and rules on the body of a request, in the real proxy and in `decideRequest`. */
-// shared process: conformance
 import assert from 'node:assert/strict';
 import { createServer } from 'node:http';
 import { after, describe, test } from 'node:test';

@@ -1,5 +1,4 @@
 /** Header matches with `secret` and `mismatch`. */
-// shared process: conformance
 import assert from 'node:assert/strict';
 import { createServer } from 'node:http';
 import { connect, createServer as createHttp2Server } from 'node:http2';

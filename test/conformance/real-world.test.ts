@@ -1,5 +1,4 @@
 /** Requests and answers that are unusual or not quite valid, and that real programs send. */
-// shared process: conformance
 import assert from 'node:assert/strict';
 import { createServer } from 'node:net';
 import { after, beforeEach, test } from 'node:test';

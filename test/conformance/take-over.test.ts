@@ -1,5 +1,4 @@
 /** The proxy outlives the agent, and the agent the proxy. */
-// shared process: conformance
 import assert from 'node:assert/strict';
 import { createServer, type ServerResponse } from 'node:http';
 import { after, test } from 'node:test';

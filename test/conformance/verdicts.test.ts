@@ -1,5 +1,4 @@
 /** An engine must decide as `decideRequest` does, which `weir policy trace` calls. */
-// shared process: conformance
 import assert from 'node:assert/strict';
 import { createServer } from 'node:http';
 import { after, test } from 'node:test';

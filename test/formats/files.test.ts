@@ -2,7 +2,6 @@
  * Today's agent opens the files that a5d2c4af has written beside its store: two secrets, an authority, the audit log and a
  * flow file. Their keys were made for this sample, and protect nothing. Never edit them.
  */
-// shared process: formats
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { cpSync, readFileSync, writeFileSync } from 'node:fs';

@@ -1,5 +1,4 @@
 /** A boot after an upgrade loads the file of the host firewall that the former version has saved. Never edit the sample. */
-// shared process: formats
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';

@@ -6,7 +6,6 @@
  * etcd.json, backup: host "one" after `weir cluster init`, with network wide, container db and service data. The
  * secret keys under trust/ are left out.
  */
-// shared process: formats
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { copyFileSync, mkdirSync, readFileSync } from 'node:fs';

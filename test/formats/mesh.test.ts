@@ -2,7 +2,6 @@
  * Today's agent opens what a host of cluster eu has stored for its mesh with us, which has the container api. etcd.json has
  * the shared keys, local.json the host's copies. The secret was made for this sample, and protects nothing. Never edit them.
  */
-// shared process: formats
 import assert from 'node:assert/strict';
 import { execFileSync, spawnSync } from 'node:child_process';
 import { mkdirSync, readFileSync } from 'node:fs';

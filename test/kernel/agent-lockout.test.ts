@@ -1,5 +1,4 @@
 /** A real agent refuses each kind of change that would cut an open SSH connection, or open all ports. */
-// shared process: agent
 import assert from 'node:assert/strict';
 import { after, afterEach, before, describe, test } from 'node:test';
 import { Client } from '../../base/command/client.ts';

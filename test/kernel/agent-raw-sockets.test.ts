@@ -1,5 +1,4 @@
 /** A real agent protects egress rules against datagrams whose checksum is written over their port. */
-// shared process: agent
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { createSocket } from 'node:dgram';

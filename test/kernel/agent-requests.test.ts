@@ -1,5 +1,4 @@
 /** Requests between containers through the proxy of a real agent: what `weir allow` ends, and what flows show. */
-// shared process: agent
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { after, before, describe, test } from 'node:test';

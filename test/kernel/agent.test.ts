@@ -1,5 +1,4 @@
 /** Runs the agent as a process in its own network namespace: start, refused start and exit. */
-// shared process: agent
 import assert from 'node:assert/strict';
 import { existsSync, mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';

@@ -1,4 +1,3 @@
-// shared process: kernel interfaces
 import assert from 'node:assert/strict';
 import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';

@@ -1,5 +1,4 @@
 /** The agent starts after changes of the host, serves existing endpoints and warns. */
-// shared process: agent
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import test from 'node:test';

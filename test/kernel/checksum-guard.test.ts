@@ -1,5 +1,4 @@
 /** Sends datagrams whose checksum is written over their port, with real devices. */
-// shared process: datapath
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { createInterface } from 'node:readline';

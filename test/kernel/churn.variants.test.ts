@@ -1,5 +1,4 @@
 /** Creates and removes many endpoints, and checks for leaks. */
-// shared process: agent
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { sized } from '../../base/core/long.test-support.ts';

@@ -1,5 +1,4 @@
 /** A change of the system clock does not affect delays in the agent. */
-// shared process: agent
 import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';

@@ -1,4 +1,3 @@
-// shared process: kernel interfaces
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import test from 'node:test';

@@ -1,5 +1,4 @@
 /** The datapath and changes of the host: uplinks, other programs, deleted routes, memory usage and cleanup. */
-// shared process: datapath
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
 import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';

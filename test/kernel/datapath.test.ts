@@ -1,5 +1,4 @@
 /** Endpoints on the real kernel: created, restored after a crash, and removed without leaks. */
-// shared process: datapath
 import assert from 'node:assert/strict';
 import { fork } from 'node:child_process';
 import { once } from 'node:events';

@@ -1,5 +1,4 @@
 /** DNS over TCP of containers: the agent answers names of services, and their DNS servers all others. */
-// shared process: datapath
 import assert from 'node:assert/strict';
 import { text } from 'node:stream/consumers';
 import test from 'node:test';

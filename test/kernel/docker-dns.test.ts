@@ -1,5 +1,4 @@
 /** The filters in a container, with a simple server in place of Docker's. netfilter redirects to it as Docker's rules do. */
-// shared process: kernel interfaces
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { readdirSync } from 'node:fs';

@@ -1,4 +1,3 @@
-// shared process: datapath
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
 import { loadEarly } from '../../bpf/index.ts';

@@ -1,5 +1,4 @@
 /** IPv6 clients of a container without IPv6, with real devices: sockets of the host and a machine outside. */
-// shared process: datapath
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
 import { test } from 'node:test';

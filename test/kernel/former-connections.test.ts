@@ -1,5 +1,4 @@
 /** Migrates the connections of a release whose tables are LRU maps with another layout. */
-// shared process: kernel interfaces
 import assert from 'node:assert/strict';
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';

@@ -2,7 +2,6 @@
  * With a full disk the agent starts, serves existing endpoints and refuses changes that it cannot store, with one
  * line.
  */
-// shared process: agent
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { appendFileSync, mkdirSync, rmSync } from 'node:fs';

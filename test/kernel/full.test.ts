@@ -1,5 +1,4 @@
 /** Full BPF maps: changes are refused with one line and without side effects, and everything else continues. */
-// shared process: datapath
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { describeError } from '../../base/core/index.ts';

@@ -1,4 +1,3 @@
-// shared process: kernel interfaces
 import assert from 'node:assert/strict';
 import { connect, createServer, type Server } from 'node:net';
 import { test } from 'node:test';

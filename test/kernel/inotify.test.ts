@@ -1,5 +1,4 @@
 /** Subscribes to Docker's events on a host without free inotify instances. */
-// shared process: kernel interfaces
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';

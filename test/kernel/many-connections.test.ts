@@ -1,5 +1,4 @@
 /** Real connections up to the limits of the connection table. */
-// shared process: datapath
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { silentLog } from '../../base/core/index.ts';

@@ -1,5 +1,4 @@
 /** Reads the fields of maps from the kernel, and converts entries between layouts. */
-// shared process: kernel interfaces
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Conversion } from '../../bpf/index.ts';

@@ -1,5 +1,4 @@
 /** The datapath on hosts whose network other software manages. */
-// shared process: datapath
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { existsSync } from 'node:fs';

@@ -1,5 +1,4 @@
 /** Tests uplinks that were renamed while no agent ran. */
-// shared process: datapath
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { DatapathObject } from '../../bpf/index.ts';

@@ -1,5 +1,4 @@
 /** The namespace of the proxies for requests, and the device that leads there. */
-// shared process: datapath
 import assert from 'node:assert/strict';
 import { statSync } from 'node:fs';
 import test from 'node:test';

@@ -2,7 +2,6 @@
  * A connection that policy has revoked stays revoked, whatever its client sends. Uses real sockets and a spoofed
  * reset.
  */
-// shared process: datapath
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import type { ChildProcess } from 'node:child_process';

@@ -1,4 +1,3 @@
-// shared process: kernel interfaces
 import assert from 'node:assert/strict';
 import { EventEmitter, once } from 'node:events';
 import { silentLog, Supervisor } from '../../base/core/index.ts';

@@ -1,5 +1,4 @@
 /** The agent starts with maps that are smaller than the state they must hold, and keeps that state in force. */
-// shared process: agent
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import type { api } from '../../base/core/index.ts';

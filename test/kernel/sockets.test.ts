@@ -2,7 +2,6 @@
  * The host's own sockets and published ports, without a datapath. A server on another address takes the place of the
  * container.
  */
-// shared process: kernel interfaces
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
 import { once } from 'node:events';

@@ -1,4 +1,3 @@
-// shared process: kernel interfaces
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { test } from 'node:test';

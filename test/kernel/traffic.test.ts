@@ -1,5 +1,4 @@
 /** Policy and address translation with real devices, and with the kind of attachment that the kernel supports. */
-// shared process: datapath
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { Netlink } from '../../base/kernel/index.ts';

@@ -1,4 +1,3 @@
-// shared process: kernel interfaces
 import assert from 'node:assert/strict';
 import { createSocket } from 'node:dgram';
 import { once } from 'node:events';

@@ -1,5 +1,4 @@
 /** The report on containers whose rules no endpoint enforces, with real network namespaces. */
-// shared process: datapath
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { after, test } from 'node:test';

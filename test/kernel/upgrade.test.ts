@@ -1,5 +1,4 @@
 /** Migrates maps of another layout under traffic, also if the agent is killed meanwhile. */
-// shared process: datapath
 import assert from 'node:assert/strict';
 import { fork } from 'node:child_process';
 import type { ChildProcess } from 'node:child_process';

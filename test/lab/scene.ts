@@ -1,6 +1,6 @@
 /**
- * Hosts that several test files share, because their start costs more than most tests. scripts/run-tests runs the files of a
- * scene one after the other in one process. Each file finds running agents and the lab's image, and brings its own networks,
+ * Hosts that several test files share, because their start costs more than most tests. test/suites.ts lists the files of a
+ * scene, which run one after the other in one process. Each file finds running agents and the lab's image, and brings its own networks,
  * containers and neighbours. It must leave the agents running as it has found them; the rest is removed here.
  */
 import assert from 'node:assert/strict';
@@ -41,8 +41,10 @@ const UNPLUG = `
   done`;
 
 let stage: Stage | undefined;
+let opened: keyof typeof SCENES | undefined;
 
 async function open(name: keyof typeof SCENES): Promise<Stage> {
+  assert.equal(name, (opened ??= name), 'test/suites.ts has this file in the suite of another scene');
   if (stage !== undefined) return stage;
   stage = await SCENES[name]();
   if (stage instanceof ClusterLab) await stage.prepare();

@@ -1,5 +1,4 @@
 /** Block lists with their real programs, on single packets and on a veth pair. */
-// own process: it has other devices and programs
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';

@@ -2,7 +2,6 @@
  * Random connections, floods, forged packets, and changes of policy and backends, compared with a model that knows
  * which connections must work. WEIR_MODEL_SEED sets the sequence.
  */
-// own process: it needs a small table of connections
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
 import { sized } from '../../base/core/long.test-support.ts';

@@ -1,5 +1,4 @@
 /** Very many connections of one container or client, and idle connections of others. */
-// own process: it needs a large table of connections
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
 import { EndpointFlag, TraceLevel } from '../../bpf/index.ts';

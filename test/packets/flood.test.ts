@@ -1,5 +1,4 @@
 /** A container that opens connections as fast as it can, and the effect on other connections in the shared table. */
-// own process: it needs a small table of connections
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
 import { DropReason, TraceLevel } from '../../bpf/index.ts';

@@ -1,4 +1,3 @@
-// own process: it needs a large table of connections
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
 import { isLong } from '../support/long.ts';

@@ -1,5 +1,4 @@
 /** Packets of containers in another cluster, while this cluster is not encrypted inside and its policy allows everything. */
-// own process: it adds devices and attaches programs
 import assert from 'node:assert/strict';
 import { after, before, beforeEach, describe, test } from 'node:test';
 import { addressBytes } from '../../base/core/index.ts';

@@ -1,5 +1,4 @@
 /** Broadcast and multicast between containers. The copies leave by real devices, where to_container handles them. */
-// own process: it attaches programs
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 import { writeSysctl } from '../../base/kernel/index.ts';

@@ -9,6 +9,5 @@ export function enterOwnNamespace(kind: '--net' | '--mount' = '--net'): void {
   const command = [process.execPath, ...process.execArgv, ...process.argv.slice(1)];
   const env = { ...process.env, [MARK]: '1' };
   const { status } = spawnSync('unshare', [kind, ...command], { stdio: 'inherit', env });
-  process.removeAllListeners('exit'); // scripts/run-tests would take this for an early end of its group
   process.exit(status ?? 1);
 }

@@ -1,5 +1,4 @@
 /** The process in events. This process takes the place of a container: it has the other end of the veth pair. */
-// own process: it attaches programs
 import assert from 'node:assert/strict';
 import { createSocket } from 'node:dgram';
 import { readFileSync } from 'node:fs';

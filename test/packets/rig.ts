@@ -84,7 +84,7 @@ const DEFERRED = ['from_uplink', 'from_loopback', 'to_container'] as const;
 
 /**
  * A test rig. A process has at most one, because it moves the process into a new network namespace. Use `sharedRig`, unless
- * the file needs other sizes or changes the devices; then it needs a line "// own process: REASON".
+ * the file needs other sizes or changes the devices; then test/suites.ts gives it a process of its own.
  */
 export class Rig {
   readonly maps: Maps;

@@ -1,4 +1,3 @@
-// own process: it attaches programs
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
 import { createSocket } from 'node:dgram';

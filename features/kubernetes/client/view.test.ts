@@ -1,4 +1,3 @@
-// own process: it replaces the timers
 /** recorded.json has answers of kube-apiserver 1.34 about namespaces, without `managedFields`. */
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';

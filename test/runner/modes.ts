@@ -1,0 +1,203 @@
+/** What each mode of scripts/test runs. */
+import { existsSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import type { Part } from '../suites.ts';
+import { findChanges, findConcern, git, orderForRotation } from './changes.ts';
+import type { Checkout } from './checkout.ts';
+import type { CommandLine, Mode } from './command-line.ts';
+import type { Passes } from './passes.ts';
+import type { Run, Runner } from './runner.ts';
+import { type Extent, isWithin, type TestFile } from './test-files.ts';
+
+export interface Context {
+  command: CommandLine;
+  checkout: Checkout;
+  runner: Runner;
+  passes: Passes;
+  /** The files that the part, the word and the shard select. */
+  files: readonly TestFile[];
+  /** A temporary folder. */
+  work: string;
+}
+
+/** A lab test waits for three quarters of its time. */
+const LAB_LANES = 4;
+/**
+ * The default run fails above these numbers of starts, its costliest work. Unlike a limit of time, they hold on any machine.
+ * A new lab file joins a scene of test/lab/scene.ts.
+ */
+const MOST_STARTS = { agent: 18, dockerd: 18 };
+/** The limit for one job of a rotation. With its repetition, CI still ends within 90 minutes. */
+const ROTATION_LIMIT_MINUTES = 20;
+
+/** The lab tests that cannot run with the managed plugin. */
+const NOT_WITH_PLUGIN = [
+  'quickstart', // starts its own agent
+  'plugin', // starts its own plugin
+  'kill', // also kills the agent while it starts, and dockerd does not restart a plugin that dies that early
+  'encryption', // the plugin has no wireguard-go, which some kernels need
+  'mesh', // likewise
+  'managed-cluster', // the plugin has no etcd
+  'records', // reads the flow file at a path that the plugin does not see
+  'service-load', // runs the agent under a service manager
+  'interrupted', // likewise
+  'host-network', // starts the agent before dockerd
+];
+
+/** Whether a file has one of these names, up to its first dot. */
+export function isNamed({ path }: TestFile, ...names: string[]): boolean {
+  return names.some((name) => path.includes(`/${name}.`));
+}
+
+function filesOf({ files }: Context, part: Part, extent: Extent): TestFile[] {
+  return files.filter((file) => file.suite.part === part && isWithin(file, extent));
+}
+
+/** Runs the lab tests, which mostly wait, at the same time as the others, which mostly compute. */
+async function runParts(context: Context, extent: Extent, hasGate: boolean): Promise<void> {
+  const { runner } = context;
+  const lab = filesOf(context, 'lab', extent);
+  const others = async (): Promise<void> => {
+    if (hasGate) await runner.step('gate', ['scripts/gate']);
+    for (const name of ['unit', 'api', 'packets'] as const)
+      await runner.run({
+        name,
+        files: filesOf(context, name, extent),
+        extent,
+        lanes: lab.length > 0 ? 3 : 2,
+      });
+  };
+  await Promise.all([runner.run({ name: 'lab', files: lab, extent, lanes: LAB_LANES }), others()]);
+}
+
+function checkStarts({ runner, work }: Context): void {
+  const file = join(work, 'starts');
+  const starts = existsSync(file) ? readFileSync(file, 'utf8').split('\n') : [];
+  for (const [program, most] of Object.entries(MOST_STARTS)) {
+    const count = starts.filter((each) => each === program).length;
+    runner.summary.addStep(`${count} starts of ${program} (at most ${most})`, count <= most);
+  }
+}
+
+async function runDefault(context: Context): Promise<void> {
+  const { part, word, title, shard, resumes, lists } = context.command;
+  const isUnfiltered = word === '' && title === undefined && shard === undefined;
+  await runParts(context, 'default', part === 'gate' || (part === undefined && isUnfiltered));
+  if (!isUnfiltered || lists) return;
+  if ((part ?? 'lab') === 'lab' && !resumes) checkStarts(context);
+}
+
+function concernsOf({ checkout, runner }: Context, base: string | undefined): (file: TestFile) => boolean {
+  const changes = findChanges(checkout.root, base);
+  runner.summary.addNote(`${changes.paths.length} files have changed since ${changes.base}`);
+  return (file) => findConcern(file, changes.paths, checkout) !== undefined;
+}
+
+async function runRotation(context: Context): Promise<void> {
+  const { checkout, command, passes, runner } = context;
+  const files = orderForRotation(context.files, {
+    isConcerned: concernsOf(context, undefined),
+    lastTime: (path) => passes.lastTime(path),
+    commit: git(checkout.root, 'rev-parse', 'HEAD') ?? '',
+  });
+  const deadline = Date.now() + Number(command.value) * 60_000;
+  const limitMinutes = ROTATION_LIMIT_MINUTES;
+  await runner.run({ name: 'long tests', files, extent: 'long', lanes: LAB_LANES, deadline, limitMinutes });
+}
+
+/** Fetches a peer on which a whole run depends. Its absence is a failure, because the user has asked for that run. */
+export async function requirePeer({ runner }: Context, name: string): Promise<string | undefined> {
+  const folder = await runner.fetch(name);
+  if (folder === undefined) runner.summary.addStep(`fetch ${name}`, false);
+  return folder;
+}
+
+function labRun(setting: string, files: TestFile[], extent: Extent, env: NodeJS.ProcessEnv): Run {
+  return { name: `lab with ${setting}`, setting, files, extent, env, lanes: LAB_LANES };
+}
+
+export async function runWithDockerd(
+  context: Context,
+  major: string,
+  extent: Extent = 'variants',
+): Promise<void> {
+  // dockerd 26 has no option for containerd's image store.
+  const files = filesOf(context, 'lab', extent).filter(
+    (file) => major !== '26' || !isNamed(file, 'image-store'),
+  );
+  const folder = await requirePeer(context, `dockerd-${major}`);
+  if (folder !== undefined)
+    await context.runner.run(labRun(`dockerd ${major}`, files, extent, { WEIR_TEST_DOCKERD: folder }));
+}
+
+export async function runWithPlugin(context: Context, extent: Extent = 'variants'): Promise<void> {
+  const files = filesOf(context, 'lab', extent).filter((file) => !isNamed(file, ...NOT_WITH_PLUGIN));
+  const folder = join(context.work, `plugin-${extent}`);
+  if (await context.runner.step('managed plugin', ['scripts/plugin-build', folder]))
+    await context.runner.run({
+      ...labRun('the managed plugin', files, extent, { WEIR_TEST_PLUGIN: folder }),
+      lanes: 2,
+    });
+}
+
+async function runOnKernels(context: Context): Promise<void> {
+  const all = context.files.filter(
+    (file) => /^test\/(packets|kernel)\//.test(file.path) && isWithin(file, 'variants'),
+  );
+  // The churn test does not depend on the kernel's version.
+  const usual = all.filter((file) => !isNamed(file, 'churn'));
+  // Emulation is slow, so it only loads all programs, and tries WireGuard, which the other kernels lack.
+  const few = all.filter((file) => isNamed(file, 'arp', 'programs', 'sockets', 'wireguard'));
+  const kernels = [
+    { version: '5.10', files: usual, wrapper: ['scripts/run-kernel', 'bullseye'] },
+    { version: '6.1', files: usual, wrapper: ['scripts/run-kernel', 'bookworm'] },
+    { version: '6.12', files: few, wrapper: ['scripts/run-emulated'] },
+  ];
+  for (const { version, files, wrapper } of kernels) {
+    const name = `Linux ${version}`;
+    if (files.length > 0 && (await requirePeer(context, `linux-${version}`)) !== undefined)
+      await context.runner.run({ name, setting: name, files, wrapper, extent: 'variants', lanes: 1 });
+  }
+}
+
+async function runOnCleanDebian(context: Context): Promise<void> {
+  const files = context.files.filter(({ path }) => path === 'test/lab/package.test.ts');
+  for (const suite of ['bookworm', 'trixie']) {
+    const folder = await requirePeer(context, `debian-${suite}`);
+    if (folder !== undefined)
+      await context.runner.run(
+        labRun(`a clean Debian ${suite}`, files, 'variants', { WEIR_TEST_ROOT: folder }),
+      );
+  }
+}
+
+export const MODES: Record<Exclude<Mode, 'release'>, (context: Context) => Promise<void>> = {
+  default: runDefault,
+  long: (context) => runParts(context, 'long', context.command.part === 'gate'),
+  changed: (context) => {
+    const files = context.files.filter(concernsOf(context, context.command.value));
+    return runParts({ ...context, files }, 'long', false);
+  },
+  rotation: runRotation,
+  dockerd: (context) => runWithDockerd(context, context.command.value ?? ''),
+  'all-dockerd': async (context) => {
+    await context.runner.run(
+      labRun("this machine's dockerd", filesOf(context, 'lab', 'variants'), 'variants', {}),
+    );
+    for (const major of ['26', '28']) await runWithDockerd(context, major);
+  },
+  containerd: (context) => {
+    const files = filesOf(context, 'lab', 'variants');
+    return context.runner.run(
+      labRun("containerd's image store", files, 'variants', { WEIR_TEST_CONTAINERD: '1' }),
+    );
+  },
+  plugin: (context) => runWithPlugin(context),
+  kernels: runOnKernels,
+  package: runOnCleanDebian,
+  // scripts/test has left the delivered Node.js out of the PATH.
+  node: (context) => {
+    const files = context.files.filter(({ suite }) => suite.part === 'unit' || suite.part === 'api');
+    return runParts({ ...context, files }, 'default', false);
+  },
+};

@@ -1,0 +1,169 @@
+import assert from 'node:assert/strict';
+import { existsSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { test, type TestContext } from 'node:test';
+import type { Suite } from '../suites.ts';
+import { Checkout } from './checkout.ts';
+import { exampleCheckout, writeFiles } from './example.test-support.ts';
+import { Passes } from './passes.ts';
+import { type Run, Runner, type RunnerOptions } from './runner.ts';
+import type { Summary } from './summary.ts';
+import { compiledPath, findTestFiles } from './test-files.ts';
+
+const SUITES: Suite[] = [
+  { name: 'shared', part: 'unit', files: 'shared/*', sharesProcess: 'always' },
+  { name: 'with a peer', part: 'lab', files: 'peer/*', peers: 'kafka' },
+  { name: 'others', part: 'lab', files: '*' },
+];
+const HEAD = "import fs from 'node:fs'; import { test } from 'node:test';";
+const sharing = {
+  skip: Number.parseInt(process.versions.node, 10) < 24 && 'shared processes need Node.js 24',
+};
+
+/** Returns a checkout with test files, each of which notes its starts. */
+function example(context: TestContext, tests: Record<string, string>): string {
+  const files = Object.entries(tests).flatMap(([name, code]) => [
+    [`${name}.test.ts`, code],
+    [compiledPath(`${name}.test.ts`), `${HEAD} fs.appendFileSync('.starts', '${name} '); ${code}`],
+  ]);
+  return exampleCheckout(context, {
+    ...(Object.fromEntries(files) as Record<string, string>),
+    'package.json': '{ "type": "module" }',
+    'scripts/fetch': '#!/bin/sh\nexit 1',
+  });
+}
+
+const startsIn = (root: string): string =>
+  existsSync(join(root, '.starts')) ? readFileSync(join(root, '.starts'), 'utf8').trim() : '';
+
+async function runAll(
+  root: string,
+  run: Partial<Run> = {},
+  options: Partial<RunnerOptions> = {},
+): Promise<Summary> {
+  const checkout = new Checkout(root);
+  const passes = new Passes(checkout, join(root, '.passes'));
+  const flags = { resumes: false, isStrict: false, soaks: false, lists: false };
+  const runner = new Runner({
+    root,
+    env: process.env,
+    passes,
+    title: undefined,
+    print() {},
+    ...flags,
+    ...options,
+  });
+  const files = findTestFiles(checkout.files, SUITES);
+  await runner.run({ name: 'example', files, extent: 'default', lanes: 1, ...run });
+  return runner.summary;
+}
+
+const FAILS_ONCE = `test('t', () => { if (fs.existsSync('.once')) return; fs.writeFileSync('.once', ''); throw new Error('no'); });`;
+
+test(
+  'counts the tests of each file of a shared process, with the reasons of skipped ones',
+  sharing,
+  async (context) => {
+    const root = example(context, {
+      'shared/a': "globalThis.isShared = true; test('one', () => {}); test('two', { skip: 'no kernel' });",
+      'shared/b': "test('three', () => { if (globalThis.isShared) throw new Error('the cause'); });",
+    });
+    const summary = await runAll(root);
+    assert.deepEqual(
+      summary.outcomes.map(({ passed, skipped, failed }) => [
+        passed,
+        skipped,
+        failed.map(({ title }) => title),
+      ]),
+      [
+        [['one'], [{ title: 'two', reason: 'no kernel' }], []],
+        [[], [], ['three']],
+      ],
+    );
+    assert.match(summary.toString(), /^skipped: no kernel\n +in shared\/a.test.ts$/m);
+    assert.match(summary.toString(), /^failed: shared\/b.test.ts: three\nfailed: +Error: the cause$/m);
+    assert.match(summary.toString(), /\n1 passed, 1 failed$/);
+  },
+);
+
+test('a file that exits with 0 does not hide the later files of its process', sharing, async (context) => {
+  const root = example(context, { 'shared/a': 'process.exit(0);', 'shared/b': "test('t', () => {});" });
+  const { outcomes } = await runAll(root);
+  assert.match(outcomes[1]!.failed[0]!.error, /has ended before/);
+});
+
+test('a file fails if it cannot be loaded, or if it does not end within the limit', async (context) => {
+  assert.equal((await runAll(example(context, { a: "throw new Error('at the start');" }))).failures, 1);
+  const endless = example(context, { a: 'setInterval(() => {}, 1000);' });
+  assert.match((await runAll(endless, { limitMinutes: 0.002 })).toString(), /more than 0.002 minutes/);
+});
+
+test('the default run does not repeat a file that has failed', async (context) => {
+  assert.equal((await runAll(example(context, { a: FAILS_ONCE }))).failures, 1);
+});
+
+test('a long run repeats a failed file once: it is flaky if it then passes, and else a failure', async (context) => {
+  const root = example(context, { a: FAILS_ONCE, b: "test('t', () => { throw new Error('no'); });" });
+  const summary = await runAll(root, { extent: 'long' });
+  assert.equal(startsIn(root), 'a b a b');
+  assert.deepEqual(summary.toString().match(/^(flaky|failed): \S+/gm), [
+    'flaky: a.test.ts',
+    'failed: b.test.ts:',
+  ]);
+  assert.equal(summary.failures, 1);
+});
+
+test('a resumed run leaves out a file until it, the product or the setting changes', async (context) => {
+  const root = example(context, { a: "test('t', () => {});" });
+  const runsAfter = async (edits: Record<string, string>, setting = 'usual'): Promise<boolean> => {
+    writeFiles(root, { ...edits, '.starts': '' });
+    const summary = await runAll(root, { extent: 'long', setting }, { resumes: true });
+    assert.match(summary.toString(), /1 passed, 0 failed$/);
+    return startsIn(root) === 'a';
+  };
+  assert.equal(await runsAfter({}), true);
+  assert.equal(
+    await runsAfter({ 'docs/guide.md': 'new', 'README.md': 'new', 'test/other.ts': 'new' }),
+    false,
+  );
+  assert.equal(await runsAfter({}, 'dockerd 28'), true);
+  assert.equal(await runsAfter({ 'policy/rule.ts': 'new' }), true);
+  assert.equal(await runsAfter({ 'a.test.ts': 'new' }), true);
+});
+
+test('no pass is recorded for a file during whose run the product has changed', async (context) => {
+  const root = example(context, { a: "test('t', () => fs.writeFileSync('product.ts', ''));" });
+  await runAll(root, { extent: 'long' });
+  assert.equal(existsSync(join(root, '.passes')), false);
+});
+
+test('a missing peer skips its suite with advice, records no pass, and fails a release', async (context) => {
+  const root = example(context, { 'peer/a': "test('t', () => {});" });
+  const summary = await runAll(root, { extent: 'long' });
+  assert.match(summary.toString(), /^skipped: missing: kafka; scripts\/fetch kafka says why$/m);
+  assert.deepEqual([summary.failures, startsIn(root)], [0, '']);
+  assert.equal((await runAll(root, { extent: 'long' }, { resumes: true, isStrict: true })).failures, 1);
+});
+
+test('a release fails for a test that lacks a program, but not for one that the kernel rules out', async (context) => {
+  const root = example(context, {
+    a: "test('t', { skip: 'missing: Java' }); test('u', { skip: 'needs Linux 9' });",
+  });
+  const { outcomes } = await runAll(root, {}, { isStrict: true });
+  assert.deepEqual(outcomes[0]!.failed, [{ title: 't', error: 'missing: Java' }]);
+});
+
+test('no file starts after the deadline of a rotation', async (context) => {
+  const root = example(context, { a: "test('t', () => {});" });
+  assert.match((await runAll(root, { deadline: 0 })).toString(), /1 files are left for the next rotation/);
+  assert.equal(startsIn(root), '');
+});
+
+test('a title selects single tests, and such a run records no pass', async (context) => {
+  const root = example(context, {
+    a: "test('wanted', () => {}); test('other', () => { throw new Error('no'); });",
+  });
+  const summary = await runAll(root, { extent: 'long' }, { title: 'want' });
+  assert.deepEqual([summary.outcomes[0]!.passed, summary.failures], [['wanted'], 0]);
+  assert.equal(existsSync(join(root, '.passes')), false);
+});

@@ -1,0 +1,92 @@
+/** Collects the results of all steps and runs, and prints them at the end. */
+import type { FileResult } from './job.ts';
+
+const SLOWEST_SHOWN = 10;
+/** A reason for skipping is printed with at most this many files. */
+const FILES_SHOWN = 6;
+
+export interface Outcome extends FileResult {
+  isFlaky: boolean;
+  /** Whether this is a recorded pass of an earlier run. */
+  isRecorded: boolean;
+}
+
+const count = (outcomes: readonly Outcome[], list: 'passed' | 'failed' | 'skipped'): number =>
+  outcomes.reduce((sum, outcome) => sum + outcome[list].length, 0);
+
+export class Summary {
+  readonly outcomes: Outcome[] = [];
+  readonly #lines: string[] = [];
+  #failedSteps = 0;
+
+  get failures(): number {
+    return this.#failedSteps + count(this.outcomes, 'failed');
+  }
+
+  get isEmpty(): boolean {
+    return this.failures + count(this.outcomes, 'passed') + count(this.outcomes, 'skipped') === 0;
+  }
+
+  /** Adds a step that is not a test. Its failure counts as one failed test. */
+  addStep(name: string, isOk: boolean): boolean {
+    this.#lines.push(`${isOk ? 'ok  ' : 'FAIL'}  ${name}`);
+    if (!isOk) this.#failedSteps++;
+    return isOk;
+  }
+
+  addNote(text: string): void {
+    this.#lines.push(`      ${text}`);
+  }
+
+  addRun(name: string, outcomes: readonly Outcome[]): void {
+    const [passed, failed, skipped] = (['passed', 'failed', 'skipped'] as const).map((list) =>
+      count(outcomes, list),
+    );
+    const recorded = outcomes.filter(({ isRecorded }) => isRecorded).length;
+    const files = `${outcomes.length} files${recorded > 0 ? `, ${recorded} of which had passed before` : ''}`;
+    this.#lines.push(
+      `${failed === 0 ? 'ok  ' : 'FAIL'}  ${name}: ${files}; tests: ${passed} ok, ${failed} not ok, ${skipped} skipped`,
+    );
+    this.outcomes.push(...outcomes);
+  }
+
+  /** The last line has a form that CI systems read. */
+  toString(): string {
+    return [
+      ...this.#slowest(),
+      ...this.#skipped(),
+      ...this.#lines,
+      ...this.outcomes
+        .filter(({ isFlaky }) => isFlaky)
+        .map(({ path }) => `flaky: ${path} has failed, and then passed`),
+      ...this.outcomes.flatMap(({ path, failed }) =>
+        failed.map(({ title, error }) => `failed: ${path}: ${title}\n${error.replace(/^/gm, 'failed:   ')}`),
+      ),
+      `${count(this.outcomes, 'passed')} passed, ${this.failures} failed`,
+    ].join('\n');
+  }
+
+  #slowest(): string[] {
+    const slowest = this.outcomes.toSorted((a, b) => b.seconds - a.seconds).slice(0, SLOWEST_SHOWN);
+    if (slowest.length < 2) return [];
+    return [
+      'slowest files',
+      ...slowest.map(({ seconds, path }) => `${seconds.toFixed(0).padStart(7)} s  ${path}`),
+    ];
+  }
+
+  /** Lists the reasons of the tests that were skipped, and that no other run has made up for. */
+  #skipped(): string[] {
+    const ran = new Set(
+      this.outcomes.flatMap(({ path, passed }) => passed.map((title) => `${path} ${title}`)),
+    );
+    const filesByReason = new Map<string, Set<string>>();
+    for (const { path, skipped } of this.outcomes)
+      for (const { reason } of skipped.filter(({ title }) => !ran.has(`${path} ${title}`)))
+        filesByReason.set(reason, (filesByReason.get(reason) ?? new Set<string>()).add(path));
+    return [...filesByReason].map(([reason, files]) => {
+      const more = files.size > FILES_SHOWN ? ` and ${files.size - FILES_SHOWN} more` : '';
+      return `skipped: ${reason}\n           in ${[...files].slice(0, FILES_SHOWN).join(', ')}${more}`;
+    });
+  }
+}

@@ -1,0 +1,292 @@
+/**
+ * The list of all test suites: their files, what they need, and how they share processes. A file belongs to the first suite
+ * that matches it. Its name says when it runs: `x.test.ts` always, `x.variants.test.ts` and `x.long.test.ts` with `--long`.
+ * docs/design/testing.md explains the commands, and `scripts/test --list` prints the suite of each file.
+ */
+
+/** All parts except unit need root. */
+export type Part = 'unit' | 'api' | 'packets' | 'lab';
+
+export interface Suite {
+  name: string;
+  part: Part;
+  /** The folder of the files. The default is the root of the checkout. */
+  folder?: string;
+  /** Paths below `folder`, without `.test.ts` and with or without `.long`, separated by spaces. A `*` matches any text, also slashes. */
+  files: string;
+  /**
+   * Whether the files run one after the other in one process, and so share their modules, a rig or the hosts of a scene.
+   * `always` also holds with `--long`. Other long tests get their own process, because they may leave a host unusable.
+   */
+  sharesProcess?: 'always' | 'by default';
+  /**
+   * Rows of test/peers.txt, which the runner fetches first. If it cannot, it skips the suite and prints the reason.
+   * scripts/setup has fetched those of the default run.
+   */
+  peers?: string;
+  /** The folders and files whose change makes `--changed` run the suite, beside those of the tests themselves. */
+  concerns?: string;
+}
+
+const DATAPATH = 'bpf network/datapath';
+const CLUSTER = 'cluster features/span base/kvstore/etcd network/datapath/overlay bpf/lib/overlay';
+const PROXY = 'features/l7 policy/requests network/datapath/proxy bpf/lib/l7';
+const DELIVERY = 'packaging bin scripts package.json package-lock.json';
+
+/** Each further process would load and optimize the modules again, so there are three of about the same duration. */
+const UNIT: Omit<Suite, 'part'>[] = [
+  { name: 'units that replace the timers', files: 'features/kubernetes/client/view' },
+  { name: 'features', files: 'features/*', sharesProcess: 'always' },
+  { name: 'base, cluster and observe', files: 'base/* cluster/* observe/*', sharesProcess: 'always' },
+  {
+    name: 'other units',
+    files: 'agent/* bench/* bpf/* cli/* driver/* ipam/* network/* policy/* ui/*',
+    sharesProcess: 'always',
+  },
+  {
+    name: 'test tools',
+    folder: 'test',
+    files: 'runner/* faults/* evidence/* interfaces/* support/*',
+    sharesProcess: 'always',
+  },
+];
+
+/** A process has at most one rig, and loading its programs takes more than a second. */
+const PACKETS: Omit<Suite, 'part' | 'folder'>[] = [
+  { name: 'packets with another table of connections', files: 'connection-model crowd flood fuzz' },
+  { name: 'packets with other devices or attached programs', files: 'block mesh multicast process tagged' },
+  { name: 'packets', files: '*', sharesProcess: 'always' },
+];
+
+const API: Omit<Suite, 'part'>[] = [
+  { name: 'Envoy', folder: 'test/api', files: 'requests-envoy', peers: 'envoy', concerns: PROXY },
+  {
+    name: 'other engines',
+    folder: 'test/conformance',
+    files: 'engines',
+    peers: 'envoy haproxy-3.0',
+    concerns: PROXY,
+  },
+  {
+    name: 'conformance',
+    folder: 'test/conformance',
+    files: '*',
+    sharesProcess: 'by default',
+    concerns: PROXY,
+  },
+  { name: 'Apache Kafka', folder: 'test/api', files: 'requests-kafka.long', peers: 'kafka', concerns: PROXY },
+  {
+    name: 'driver',
+    folder: 'test/api',
+    files: 'driver-* ipam-* requests-kafka',
+    sharesProcess: 'by default',
+    concerns: 'driver ipam features/l7/kafka',
+  },
+  { name: 'requests', folder: 'test/api', files: 'requests-*', sharesProcess: 'by default', concerns: PROXY },
+  { name: 'other interfaces', folder: 'test/api', files: '*', concerns: 'base/kvstore features/secrets' },
+  {
+    name: 'stored formats',
+    folder: 'test/formats',
+    files: '*',
+    sharesProcess: 'by default',
+    concerns: 'base/kvstore',
+  },
+  {
+    name: 'agent',
+    folder: 'test/kernel',
+    files: 'agent agent-* changed-host churn clock-jump full-disk small-map',
+    sharesProcess: 'by default',
+    concerns: 'agent base/feature network',
+  },
+  {
+    name: 'datapath',
+    folder: 'test/kernel',
+    files: `checksum-guard datapath datapath-host dns-proxy early-load family full many-connections network-manager
+      renamed-uplinks request-redirect revoked traffic unenforced-rules upgrade`,
+    sharesProcess: 'by default',
+    concerns: DATAPATH,
+  },
+  {
+    name: 'kernel interfaces',
+    folder: 'test/kernel',
+    files: `attach bpf-map bpf-object container-interfaces docker-dns folder-lock former-connections held-port host inotify
+      map-layout netlink programs ring-buffer sockets ssh-connections udp-servers`,
+    sharesProcess: 'by default',
+    concerns: 'base/kernel bpf/loader',
+  },
+  { name: 'other kernel tests', folder: 'test/kernel', files: '*', concerns: `base/kernel ${DATAPATH}` },
+  { name: 'scale', folder: 'test/scale', files: '*', concerns: CLUSTER },
+];
+
+/** The lab tests of the default run. The slowest come first, because at the end they would run alone. */
+const SCENES: Omit<Suite, 'part' | 'folder'>[] = [
+  {
+    name: 'all features',
+    files: 'all-features/*',
+    concerns: 'agent base bpf cluster driver features ipam network observe policy',
+  },
+  {
+    name: 'scene "cluster"',
+    files: 'cluster-trace requests span',
+    sharesProcess: 'by default',
+    concerns: `${CLUSTER} ${PROXY} features/trace`,
+  },
+  {
+    name: 'scene "restarts"',
+    files: 'addresses dockerd first-packet history policy-change status',
+    sharesProcess: 'by default',
+    concerns: 'agent driver ipam network observe/history',
+  },
+  {
+    name: 'scene "one host"',
+    files: `bridge-options docker-features docker-socket journey local-segments policy-labels routes services traffic`,
+    sharesProcess: 'by default',
+    concerns: 'base/command base/identity cli driver network policy/declared',
+  },
+  {
+    name: 'scene "dual stack"',
+    files: 'flows ipv6 published security world',
+    sharesProcess: 'by default',
+    concerns: `${DATAPATH} observe/flows`,
+  },
+  {
+    name: 'scene "l7"',
+    files: 'dns-rules hubble loopback-dns requests-labels',
+    sharesProcess: 'by default',
+    concerns: `${PROXY} features/names observe/hubble`,
+  },
+  { name: 'web page', files: 'ui', concerns: 'ui observe/query' },
+  { name: 'Compose stacks', files: 'stacks/*', concerns: 'driver ipam network/endpoint' },
+  { name: 'Debian package', files: 'package', concerns: DELIVERY },
+];
+
+/** The lab tests that run only with `--long`, each on hosts of its own. */
+const LONG_LAB: Omit<Suite, 'part' | 'folder'>[] = [
+  {
+    name: 'Kubernetes',
+    files: 'kubernetes*',
+    peers: 'kubernetes containernetworking-plugins release-88c22c47',
+    concerns: 'features/kubernetes features/cni chart network/service',
+  },
+  { name: 'mesh', files: 'mesh mesh/*', concerns: 'features/mesh bpf/lib/overlay' },
+  {
+    name: 'upgrades',
+    files: 'floating-upgrade host-firewall-cluster host-stack-upgrade rolling-upgrade',
+    peers: 'firewalls release-a5d2c4af release-88c22c47 release-c8f1c6d2',
+    concerns: 'bpf/loader bpf/maps base/kvstore cluster features/firewall features/floating',
+  },
+  {
+    name: 'clusters',
+    files: `churn cluster cluster-* encryption health lost-member managed-cluster native-routing own-networks small-mtu span-*
+      swarm`,
+    concerns: CLUSTER,
+  },
+  {
+    name: 'services',
+    files: 'relay service-load',
+    concerns: 'network/service network/datapath/service bpf/lib/service',
+  },
+  {
+    name: 'floating addresses',
+    files: 'floating floating-*',
+    peers: 'bird2',
+    concerns: 'features/floating network/datapath/floating',
+  },
+  {
+    name: 'host firewall',
+    files: 'edge edge-* firewall-* host-firewall host-firewall-* port-rules',
+    peers: 'firewalls openssh-server',
+    concerns: 'features/firewall features/trace/firewall policy/host base/kernel/firewall',
+  },
+  {
+    name: 'block lists',
+    files: 'block block-*',
+    peers: 'crowdsec fail2ban firewalls',
+    concerns: 'features/block bpf/block.bpf.c bpf/lib/block.h',
+  },
+  {
+    name: "the host's stack",
+    files: `accept-rule closed-by-host firewalls gateway-modes host-network host-redirect host-stack host-stack-* ipv6-client
+      network-managers tunnel`,
+    peers: 'connman dhcpcd firewalls',
+    concerns: `network/datapath/stack network/datapath/uplink bpf/lib/stack bpf/lib/gateway base/kernel/firewall
+      base/kernel/netlink`,
+  },
+  {
+    name: 'nerdctl',
+    files: 'nerdctl',
+    peers: 'clients containernetworking-plugins',
+    concerns: 'features/cni',
+  },
+  {
+    name: 'other runtimes',
+    files: 'cni cni-* containerd containerd-* podman podman-*',
+    peers: 'podman catatonit',
+    concerns: 'features/cni',
+  },
+  {
+    name: 'DNS',
+    files: 'dns-* hidden-lookups names replica-names seen-queries',
+    concerns: 'features/names bpf/lib/dns bpf/resolver.bpf.c',
+  },
+  { name: 'Envoy in the lab', files: 'https-engine requests-envoy', peers: 'envoy', concerns: PROXY },
+  { name: 'Apache Kafka in the lab', files: 'requests-reboot', peers: 'kafka', concerns: PROXY },
+  {
+    name: 'rules on requests',
+    files: 'https https-* inspect requests-* slow-proxy updated-programs upstream-proxy',
+    concerns: PROXY,
+  },
+  { name: 'secrets', files: 'secret-* secrets', concerns: 'features/secrets features/l7/sites' },
+  {
+    name: 'coding agents',
+    files: 'coding-agents',
+    peers: 'coding-agents',
+    concerns: 'features/sandbox features/secrets/recipes policy/presets',
+  },
+  {
+    name: 'clients of presets',
+    files: 'preset-clients',
+    peers: 'clients',
+    concerns: 'policy/presets features/secrets/recipes',
+  },
+  {
+    name: 'sandbox',
+    files: 'agent-sandbox allow builder presets sandbox sandbox-* trust',
+    peers: 'buildx',
+    concerns: 'features/sandbox features/secrets/authority network/presets examples/agent-sandbox',
+  },
+  {
+    name: 'policy',
+    files: 'deny-response guests matrix multicast routers rule-mistakes suggest',
+    concerns: `policy network/policy network/datapath/policy bpf/lib/policy bpf/lib/router features/suggest features/trace`,
+  },
+  {
+    name: 'observation',
+    files: 'metrics observe-cluster records',
+    concerns: 'observe cli/bugtool examples/monitoring',
+  },
+  { name: 'RPM and archive', files: 'any-linux', peers: 'debian-trixie rpm glibc-2.28', concerns: DELIVERY },
+  {
+    name: 'installation',
+    files: 'cleanup npm-install plugin quickstart tutorial',
+    concerns: `${DELIVERY} plugin-config examples`,
+  },
+  { name: 'Compose 5', files: 'compose-hooks', peers: 'compose', concerns: 'driver network/endpoint' },
+  {
+    name: 'Docker',
+    files: 'compose container-drift growth image-store networks overlap',
+    concerns: 'driver ipam network/endpoint',
+  },
+  {
+    name: 'crashes and bad input',
+    files: 'agent-restarts bad-input interrupted kill power-cut',
+    concerns: 'agent base/core base/feature base/kvstore driver network/subsystems network/api',
+  },
+];
+
+export const SUITES: readonly Suite[] = [
+  ...UNIT.map((suite): Suite => ({ ...suite, part: 'unit' })),
+  ...API.map((suite): Suite => ({ ...suite, part: 'api' })),
+  ...PACKETS.map((suite): Suite => ({ ...suite, part: 'packets', folder: 'test/packets', concerns: 'bpf' })),
+  ...[...SCENES, ...LONG_LAB].map((suite): Suite => ({ ...suite, part: 'lab', folder: 'test/lab' })),
+];
