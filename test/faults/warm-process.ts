@@ -1,0 +1,40 @@
+/** A running warm-main.ts, which tries faults with one file of unit tests. */
+import type { ChildProcess } from 'node:child_process';
+import { createInterface } from 'node:readline';
+import type { Readable } from 'node:stream';
+import type { WarmAnswer } from './warm-main.ts';
+
+export class WarmProcess {
+  readonly #child: ChildProcess;
+  readonly #answers: AsyncIterator<string, undefined>;
+  #hasEnded = false;
+
+  constructor(child: ChildProcess) {
+    this.#child = child.once('exit', () => (this.#hasEnded = true));
+    child.stdin?.on('error', () => undefined); // it may have ended
+    this.#answers = createInterface(child.stdio[3] as Readable)[Symbol.asyncIterator]();
+  }
+
+  get hasEnded(): boolean {
+    return this.#hasEnded;
+  }
+
+  async tryFault(slot: number, limitSeconds: number): Promise<WarmAnswer> {
+    let isOverdue = false;
+    const timer = setTimeout(() => {
+      isOverdue = true;
+      this.stop();
+    }, limitSeconds * 1000);
+    this.#child.stdin?.write(`${slot}\n`);
+    const { value } = await this.#answers.next();
+    clearTimeout(timer);
+    if (value !== undefined) return JSON.parse(value) as WarmAnswer;
+    this.stop();
+    return isOverdue ? `no end within ${Math.round(limitSeconds)} s` : null;
+  }
+
+  stop(): void {
+    this.#hasEnded = true;
+    this.#child.kill('SIGKILL');
+  }
+}
