@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import type { api } from '../../base/core/index.ts';
 import type { ClusterLab } from './cluster-lab.ts';
 import { reachable, reaches, start } from './containers.ts';
+import { isDropped } from './denials.ts';
 import type { LabHost } from './host.ts';
 import { createOnAll } from './network-tests.ts';
 import { until } from './run.ts';
@@ -34,7 +35,8 @@ traces.test('both hosts give the verdict that packets get, and name the host tha
     ['api', 81, /^on host node1, egress 81\/TCP: no rule allows it .*weir\.egress/],
     ['api', 80, /^on host node1, egress 80\/TCP: rule \d+ allows.*; on host node2, ingress 80\/TCP: rule/],
   ] as const) {
-    const verdict = (await reaches(host, client, db, port)) ? 'allowed' : 'denied';
+    const verdict = (await isDropped(host, client, db, port)) ? 'denied' : 'allowed';
+    if (verdict === 'allowed') assert.ok(await reaches(host, client, db, port));
     for (const asked of cluster.hosts) {
       const result = await trace(asked, `role=${client}`, 'role=db', '--dport', `${port}/tcp`);
       assert.equal(result.verdict, verdict, `${client} to port ${port}`);

@@ -64,10 +64,8 @@ async function expectPolicy(host: LabHost): Promise<void> {
     );
   });
   const address = await addressOf(host, 'server', NETWORK);
-  assert.deepEqual(
-    [await reaches(host, 'client', address), await reaches(host, 'stranger', address)],
-    [true, false],
-  );
+  assert.ok(await reaches(host, 'client', address));
+  assert.ok(await isDenied(host, 'stranger', address));
   assert.ok(await isDenied(host, 'client', address, 81));
 }
 

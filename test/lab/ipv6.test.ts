@@ -8,7 +8,7 @@ import { Packet } from '../support/packet.ts';
 import { callApi, setPolicy } from './api.ts';
 import { addressOf, reaches, remove, start, startDual } from './containers.ts';
 import type { Dual } from './containers.ts';
-import { isDenied } from './denials.ts';
+import { cannotConnect, isDenied, passesOrDrops } from './denials.ts';
 import { DRIVERS } from './driver.ts';
 import type { LabHost } from './host.ts';
 import { Lan } from './lan.ts';
@@ -144,8 +144,7 @@ six.test('traffic to the world is masqueraded, and the host does not become a ro
   assert.equal(refused.code, 7, 'connection refused immediately');
   assert.equal(await host.run(['cat', '/proc/sys/net/ipv6/conf/all/forwarding']), '2', 'only for weir');
   await neighbour.run(['ip', 'route', 'replace', `${box.ipv6}/128`, 'via', HOST6]);
-  const direct = ['curl', '-s', '--connect-timeout', '1.5', `http://[${box.ipv6}]`];
-  assert.equal((await neighbour.attempt(direct)).code, 28, 'the world cannot reach a container');
+  assert.ok(await cannotConnect(host, neighbour, box.ipv6), 'the world cannot reach a container');
 });
 
 six.test('uses a new address of the uplink', async (host) => {
@@ -240,11 +239,12 @@ six.test('enforces rules with IPv6 CIDRs, ICMPv6 types and labels', async (host)
   ];
   for (const [section, expected] of verdicts) {
     await setPolicy(host, [{ ...subject, egress: [section] }]);
-    const [world, ping, peer] = await Promise.all([
-      reaches(host, 'box', WORLD6),
-      pings(host, 'box', WORLD6),
-      reaches(host, 'box', web.ipv6),
+    const outcomes = await Promise.all([
+      passesOrDrops('TCP', WORLD6, () => reaches(host, 'box', WORLD6)),
+      passesOrDrops('ICMPv6', WORLD6, () => pings(host, 'box', WORLD6)),
+      passesOrDrops('TCP', web.ipv6, () => reaches(host, 'box', web.ipv6)),
     ]);
+    const [world, ping, peer] = outcomes.map((outcome) => outcome === 'passes');
     assert.deepEqual({ world, ping, peer }, expected, JSON.stringify(section));
   }
   await setPolicy(host, []);

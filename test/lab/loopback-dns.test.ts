@@ -6,7 +6,7 @@ import { fileURLToPath } from 'node:url';
 import { setPolicy } from './api.ts';
 import { addressOf, IMAGE, remove, start } from './containers.ts';
 import { debianProgram, MOUNT } from './debian-program.ts';
-import { isDropped } from './denials.ts';
+import { isDropped, isNameRefused } from './denials.ts';
 import { DRIVERS } from './driver.ts';
 import type { LabHost } from './host.ts';
 import { WEIR } from './host.ts';
@@ -58,7 +58,7 @@ names.test('a container reaches the names in its label and nothing else', async 
   await start(host, 'db', { network: 'shop', flags: ['--network-alias', 'mock.example'] });
   await start(host, 'bot', { network: 'shop', labels: ['weir.egress=api.example:80, db:80'] });
   assert.ok(await isDropped(host, 'bot', SERVER), 'no name has resolved to it');
-  assert.equal(await get(host, 'bot', 'http://other.example'), 'exit 6');
+  assert.ok(await isNameRefused(host, 'bot', 'other.example'));
   assert.equal(await get(host, 'bot', 'http://api.example'), '404');
   for (const name of ['db', 'mock.example', 'db.shop', 'DB'])
     assert.equal(await get(host, 'bot', `http://${name}`), '200', name);

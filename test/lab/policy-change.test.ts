@@ -4,12 +4,13 @@ import type { api } from '../../base/core/index.ts';
 import { isLong } from '../support/long.ts';
 import { callApi, setPolicy } from './api.ts';
 import { reaches, remove, start } from './containers.ts';
+import { passesOrDrops } from './denials.ts';
 import { DRIVERS } from './driver.ts';
 import type { LabHost } from './host.ts';
 import { WEIR } from './host.ts';
 import { finish, sendCommand, startReceiver } from './probe.ts';
 import type { Tally } from './probe.ts';
-import { sleep, until } from './run.ts';
+import { until } from './run.ts';
 import { scene } from './scene.ts';
 
 const CHANGES = isLong ? 200 : 50;
@@ -88,7 +89,7 @@ change.test(
   'a new deny rule interrupts a live TCP connection, which continues after the rule was deleted',
   async (host) => {
     await setPolicy(host, []);
-    await start(host, 'web', {
+    const web = await start(host, 'web', {
       network: NETWORK,
       labels: ['role=target'],
       command: ['sh', '-c', 'tail -f /dev/null | nc -l -p 9000 >/tmp/heard'],
@@ -102,8 +103,7 @@ change.test(
     const foreseen = await previewOf(host, friendsOnly);
     await setPolicy(host, friendsOnly);
     const atDeny = await heard();
-    await sleep(1500);
-    assert.equal(await heard(), atDeny);
+    assert.equal(await passesOrDrops('TCP', web, async () => (await heard()) > atDeny), 'dropped');
     assert.deepEqual(foreseen, {
       changes: ['talker > web denied'],
       connections: ['talker > web:9000 denied'],

@@ -5,6 +5,7 @@ import type { api } from '../../base/core/index.ts';
 import { variants } from '../support/long.ts';
 import { callApi, setPolicy } from './api.ts';
 import { IMAGE, remove, start } from './containers.ts';
+import { cannotConnect, isDropped, passesOrDrops } from './denials.ts';
 import { DRIVERS } from './driver.ts';
 import { type LabHost, NFTABLES_BACKEND } from './host.ts';
 import { Lan } from './lan.ts';
@@ -137,9 +138,8 @@ for (const family of FAMILIES) {
       assert.equal(await fromOutside(host, { address: family.host }), seen);
       const udp = { address: family.host, protocol: 'udp', port: 5353 } as const;
       assert.equal(await fromOutside(host, udp), seen);
-      assert.equal(
-        await fromOutside(host, { ...udp, protocol: 'tcp' }),
-        '',
+      assert.ok(
+        await cannotConnect(host, outside, family.host, udp.port),
         'the port is published only for UDP',
       );
     },
@@ -169,8 +169,8 @@ for (const family of FAMILIES) {
       const itself = `${family.host} ${family.host}`;
       assert.equal(await fromContainer(host, 'web', question), itself, 'its own address would look spoofed');
       assert.equal(await fromContainer(host, 'web', udp), itself);
-      const past = { address: await addressOf(host, 'web', name), port: 7 };
-      assert.equal(await fromContainer(host, 'far', past), '', 'not by the container’s address');
+      const own = await addressOf(host, 'web', name);
+      assert.ok(await isDropped(host, 'far', own, 7), 'not by the container’s address');
     },
   );
 }
@@ -239,17 +239,13 @@ for (const network of variants(['bridge', 'yard']))
         const seen = `${HOST6} ${await addressOf(host, 'other', 'IPv6')}`;
         assert.equal(await fromContainer(host, 'other', { address: HOST6 }), seen);
       }
-      const past = { address: await addressOf(host, 'web', 'IPv4'), port: 7 };
-      assert.equal(await fromContainer(host, 'other', past), '', 'not by the container’s address');
-      assert.equal(
-        await fromContainer(host, 'near', { address: other, port: 7 }),
-        '',
-        'not in the other direction',
-      );
+      const own = await addressOf(host, 'web', 'IPv4');
+      assert.ok(await isDropped(host, 'other', own, 7), 'not by the container’s address');
+      assert.ok(await isDropped(host, 'near', other, 7), 'not in the other direction');
       await setPolicy(host, [
         { endpointSelector: { matchLabels: { id: 'web' } }, ingress: [{ fromCIDR: [`${OUTSIDE}/32`] }] },
       ]);
-      assert.equal(await fromContainer(host, 'other'), '', 'policy is enforced');
+      assert.ok(await isDropped(host, 'other', HOST, PORT), 'policy is enforced');
       await setPolicy(host, [
         { endpointSelector: { matchLabels: { id: 'web' } }, ingress: [{ fromCIDR: [`${other}/32`] }] },
       ]);
@@ -264,11 +260,10 @@ published.test(
   async (host) => {
     await mirror(host, 'private', ['-p', `${LOCAL}:9001:7`, '-p', `${HOST}:9002:7`]);
     assert.match(await fromHost(host, { address: LOCAL, port: 9001 }), /^127\.0\.0\.1 10\.210\./);
-    assert.equal(await fromHost(host, { port: 9001 }), '');
-    assert.equal(await fromOutside(host, { port: 9001 }), '');
-    assert.equal(await fromContainer(host, 'near', { port: 9001 }), '');
+    for (const from of [host.machine, outside, 'near'])
+      assert.ok(await cannotConnect(host, from, HOST, 9001));
     assert.equal(await fromOutside(host, { port: 9002 }), `${HOST} ${OUTSIDE}`);
-    assert.equal(await fromHost(host, { address: LOCAL, port: 9002 }), '');
+    assert.ok(await cannotConnect(host, host.machine, LOCAL, 9002));
     await remove(host, 'private');
   },
 );
@@ -362,13 +357,15 @@ published.test(
     });
     assert.equal(await traced(), 'allowed');
     await setPolicy(host, [rule([{ fromEntities: ['cluster'] }])]);
-    assert.deepEqual([await traced(), await fromOutside(host)], ['denied', '']);
+    assert.deepEqual([await traced(), await isDropped(host, outside, HOST, PORT)], ['denied', true]);
     assert.match(await fromHost(host, { address: LOCAL }), /^127\.0\.0\.1 /);
     const toPorts = [{ ports: [{ port: '7', protocol: 'TCP' }] }];
     await setPolicy(host, [rule([{ fromCIDR: ['192.168.77.0/24'], toPorts }])]);
     assert.deepEqual([await traced(), await fromOutside(host)], ['allowed', `${HOST} ${OUTSIDE}`]);
-    assert.equal(await fromOutside(host, { protocol: 'udp', port: 5353 }), '');
-    assert.equal(await fromContainer(host, 'near'), '', 'policy uses the identity of the client container');
+    const hasReply = async (): Promise<boolean> =>
+      (await fromOutside(host, { protocol: 'udp', port: 5353 })) !== '';
+    assert.equal(await passesOrDrops('UDP', await addressOf(host, 'web', 'IPv4'), hasReply), 'dropped');
+    assert.ok(await isDropped(host, 'near', HOST, PORT), 'policy uses the identity of the client container');
     await setPolicy(host, []);
   },
 );
@@ -401,6 +398,6 @@ published.test('when a container leaves a network, its port moves to the next on
     return (await fromOutside(host)) === `${HOST} ${OUTSIDE}`;
   });
   await host.docker('stop', '-t', '1', 'web');
-  assert.equal(await fromOutside(host), '');
+  assert.ok(await cannotConnect(host, outside, HOST, PORT));
   assert.deepEqual(await frontends(host), []);
 });

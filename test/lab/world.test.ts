@@ -4,6 +4,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setPolicy } from './api.ts';
 import { addressOf, CURL_RETRY, reaches, remove, start } from './containers.ts';
+import { isDropped } from './denials.ts';
 import { DRIVERS } from './driver.ts';
 import { Lan } from './lan.ts';
 import { after } from 'node:test';
@@ -85,8 +86,7 @@ world.test('transfers a megabyte in both directions', async (host) => {
 world.test('the world cannot reach a container, even with a route to it', async (host) => {
   const address = await addressOf(host, 'box', 'inland');
   await neighbour.run(['ip', 'route', 'replace', `${address}/32`, 'via', HOST]);
-  const refused = await neighbour.attempt(['curl', '-s', '--connect-timeout', '1.5', `http://${address}`]);
-  assert.equal(refused.code, 28, 'times out');
+  assert.ok(await isDropped(host, neighbour, address));
 });
 
 world.test.long('toCIDRSet with except, toEntities world, and an internal network', async (host) => {

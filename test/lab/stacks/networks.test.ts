@@ -1,6 +1,7 @@
 /** Tests stacks with several networks, fixed addresses, aliases, published ports and other options of Compose. */
 import assert from 'node:assert/strict';
 import { callApi } from '../api.ts';
+import { cannotConnect } from '../denials.ts';
 import { eventually } from '../lab-test.ts';
 import { until } from '../run.ts';
 import type { Result } from '../run.ts';
@@ -22,9 +23,14 @@ async function expectAnswer(stack: Stack, from: string, address: string, port = 
   assert.match(await stack.run(from, ...fetch(`http://${address}:${port}/`)), /^release .* from /, address);
 }
 
-async function expectNoAnswer(stack: Stack, from: string, address: string, port = 8000): Promise<void> {
-  const command = ['curl', '-s', '--connect-timeout', '1.5', `http://${address}:${port}/`];
-  assert.notEqual((await stack.attempt(from, ...command)).code, 0, `${from} reaches ${address}`);
+/** Docker's bridge has no drop events. */
+async function expectNoAnswer(
+  { stack, host }: StackContext,
+  from: string,
+  address: string,
+  port = 8000,
+): Promise<void> {
+  assert.ok(await cannotConnect(host, stack.container(from), address, port), `${from} reaches ${address}`);
 }
 
 /** Runs `body` while an HTTP server on the machine listens on this port. */
@@ -54,21 +60,23 @@ site.test(
 
 site.test(
   'a service on two networks is reachable from both, and the networks are isolated',
-  async ({ stack }) => {
+  async (context) => {
+    const { stack } = context;
     await expectAnswer(stack, 'web', 'api');
     await expectAnswer(stack, 'db', 'api');
     await expectAnswer(stack, 'api', 'web');
     await expectAnswer(stack, 'api', 'db');
-    await expectNoAnswer(stack, 'web', await stack.address('db', 'back'));
+    await expectNoAnswer(context, 'web', await stack.address('db', 'back'));
   },
 );
 
 site.test(
   'a server that is bound to the address of one network is not reachable from the other',
-  async ({ stack }) => {
+  async (context) => {
+    const { stack } = context;
     await expectAnswer(stack, 'db', 'api', 9000);
-    await expectNoAnswer(stack, 'web', 'api', 9000);
-    await expectNoAnswer(stack, 'web', '172.30.5.10', 9000);
+    await expectNoAnswer(context, 'web', await stack.address('api', 'front'), 9000);
+    await expectNoAnswer(context, 'web', '172.30.5.10', 9000);
   },
 );
 
@@ -94,8 +102,8 @@ site.test('containers reach a published port at the host’s address', async ({ 
   for (const service of ['web', 'api', 'db']) await expectAnswer(stack, service, HOST, 8080);
 });
 
-site.test('a container of an internal network cannot reach the world', async ({ stack }) => {
-  await expectNoAnswer(stack, 'job', NEIGHBOUR);
+site.test('a container of an internal network cannot reach the world', async (context) => {
+  await whileServing(context.neighbour, 8000, () => expectNoAnswer(context, 'job', NEIGHBOUR));
 });
 
 site.test(
