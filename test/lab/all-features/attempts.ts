@@ -1,4 +1,4 @@
-/** The clients with which features try their allows and denies. */
+/** The clients with which features try their allows. */
 import assert from 'node:assert/strict';
 import { servicesOf } from '../api.ts';
 import { type Result, run, until } from '../run.ts';
@@ -9,11 +9,11 @@ import type { Site } from './site.ts';
 /** An exit code of curl. */
 const NOT_RESOLVED = 6;
 
-/** Seconds. An allowed client has time for a slow machine. A denied one is silently dropped, and gives up early. */
-export const TIMEOUT = { allowed: 30, denied: 1 } as const;
+/** An allowed client has time for a slow machine. */
+export const ALLOWED_SECONDS = 30;
 
 /** Runs curl in a container, or on the machine `world`. `{NAME}` in the URL is the address of a container. */
-function curl(site: Site, from: string, url: string, flags: string[]): Promise<Result> {
+export function curl(site: Site, from: string, url: string, flags: string[]): Promise<Result> {
   const target = url.replace(/\{(\w+)\}/, (_, name: string) => site.workload.addressOf(name));
   const command = [
     'curl',
@@ -35,8 +35,8 @@ function curl(site: Site, from: string, url: string, flags: string[]): Promise<R
  * waits, and curl has no option for that time.
  */
 async function curlAllowed(site: Site, from: string, url: string, flags: string[]): ReturnType<typeof curl> {
-  for (const end = Date.now() + TIMEOUT.allowed * 1000; ;) {
-    const result = await curl(site, from, url, ['-m', `${TIMEOUT.allowed}`, ...flags]);
+  for (const end = Date.now() + ALLOWED_SECONDS * 1000; ;) {
+    const result = await curl(site, from, url, ['-m', `${ALLOWED_SECONDS}`, ...flags]);
     if (result.code !== NOT_RESOLVED || Date.now() > end) return result;
   }
 }
@@ -62,23 +62,15 @@ export function reconnects(from: string, url: string): Attempt {
       assert.equal(stdout, '200'.repeat(5), stderr);
       return site.https.seen.some((each) => each.isResumed && each.line.endsWith(mark));
     };
-    await until('a session is resumed', isResumed, 8 * TIMEOUT.allowed * 1000);
+    await until('a session is resumed', isResumed, 8 * ALLOWED_SECONDS * 1000);
   };
 }
 
-/** The proxy answers with 403. Unlike `fails`, this promises an answer, so it belongs to the allows. */
+/** The proxy answers with 403. Unlike `fails`, this promises that answer, so it belongs to the allows. */
 export function getsForbidden(from: string, url: string, ...flags: string[]): Attempt {
   return async (site, mark) => {
     const { stdout, stderr } = await curlAllowed(site, from, url + mark, flags);
     assert.equal(stdout, '403', `status ${stdout} ${stderr}`);
-  };
-}
-
-/** The request gets no answer of the server. */
-export function fails(from: string, url: string, ...flags: string[]): Attempt {
-  return async (site, mark) => {
-    const { stdout, stderr } = await curl(site, from, url + mark, ['-m', `${TIMEOUT.denied}`, ...flags]);
-    assert.match(stdout, /^(000|[45]\d\d)$/, `status ${stdout} ${stderr}`);
   };
 }
 

@@ -13,7 +13,7 @@ function onEach(action: (site: Site, host: LabHost) => Promise<unknown>): Event 
 /** Kills processes, tries the denies while no agent runs, and starts the agents again. */
 function whileAgentIsDown(action: (host: LabHost) => Promise<void>): Event {
   return async (site, hosts) => {
-    await Promise.all(hosts.map((host) => host.killAgent().then(() => action(host))));
+    await Promise.all(hosts.map((host) => site.killAgent(host).then(() => action(host))));
     await expectDenies(site);
     await Promise.all(hosts.map((host) => site.startAgent(host)));
   };

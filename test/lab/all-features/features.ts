@@ -9,16 +9,17 @@ import { MOCK_BROKER } from '../kafka-mock.ts';
 import { writePreset } from '../preset-lab.ts';
 import { until } from '../run.ts';
 import { runSandbox } from '../sandbox-lab.ts';
-import { fails, getsForbidden, kcatIn, passes, reconnects, sharesPorts, TIMEOUT } from './attempts.ts';
+import { ALLOWED_SECONDS, getsForbidden, kcatIn, passes, reconnects, sharesPorts } from './attempts.ts';
+import { addFloatingCounters, blockList, floatingPort, hostFirewall, userChain } from './counters.ts';
+import { fails, failsByName, isCounted, kafkaFails } from './denies.ts';
 import { MESH } from './mesh.ts';
 import type { Feature } from './site.ts';
 import { PATIENT_RESOLVER } from './workload.ts';
-import { HOSTS, METRICS, OTHER, WORLD } from './site.ts';
+import { FLOATING, HOSTS, METRICS, OTHER, WORLD } from './site.ts';
 
 /** The mark of each deny starts with it. */
 export const DENIED = 'DENIED';
 const BLOCKED = '192.168.80.66';
-const FLOATING = '192.168.80.240';
 const KEY = 'sk-never-in-the-container';
 
 /** Returns a rule that lets `client` reach a port of `server`, with these rules on requests. */
@@ -98,21 +99,19 @@ export const FEATURES: readonly Feature[] = [
     ],
     allows: {
       'the consumer gets the messages of the producer, and no others': async (site, mark) => {
-        const produced = await kcatIn(site, 'near', TIMEOUT.allowed)('-P', mark);
+        const produced = await kcatIn(site, 'near', ALLOWED_SECONDS)('-P', mark);
         assert.equal(produced.code, 0, produced.stderr);
-        const { stdout, stderr } = await kcatIn(site, 'far', TIMEOUT.allowed)('-C -e');
+        const { stdout, stderr } = await kcatIn(site, 'far', ALLOWED_SECONDS)('-C -e');
         assert.ok(stdout.includes(mark) && !stdout.includes(DENIED), stdout + stderr);
       },
       'a denied request gets an error': async (site, mark) => {
-        const { stderr } = await kcatIn(site, 'far', TIMEOUT.allowed)('-P', DENIED + mark);
+        const { stderr } = await kcatIn(site, 'far', ALLOWED_SECONDS)('-P', DENIED + mark);
         assert.match(stderr, /Topic authorization failed/);
       },
     },
     denies: {
-      'the consumer produces': async (site, mark) =>
-        assert.notEqual((await kcatIn(site, 'far', TIMEOUT.denied)('-P', mark)).code, 0),
-      'the producer consumes': async (site) =>
-        assert.equal((await kcatIn(site, 'near', TIMEOUT.denied)('-C -u -e')).stdout, ''),
+      'the consumer produces': kafkaFails('far', '-P'),
+      'the producer consumes': kafkaFails('near', '-C -u -e'),
     },
   },
   {
@@ -132,7 +131,7 @@ export const FEATURES: readonly Feature[] = [
       'TLS to a name': passes('bot', 'https://docs.example/'),
     },
     denies: {
-      'another name': fails('bot', 'http://other.example/'),
+      'another name': failsByName('bot', 'http://other.example/'),
       'another host on an allowed address': fails('bot', 'http://docs.example/', '-H', 'Host: other.example'),
       'an address without a name': fails('bot', `http://${OTHER}/`),
       'another server name on an allowed address': fails(
@@ -225,7 +224,7 @@ export const FEATURES: readonly Feature[] = [
     },
     allows: { 'a request beside a denied one': passes('careful', 'https://docs.example/') },
     denies: {
-      'a denied name': fails('careful', 'https://api.example/'),
+      'a denied name': failsByName('careful', 'https://api.example/'),
       'a denied request': fails('careful', 'https://docs.example/', '-X', 'DELETE'),
     },
   },
@@ -273,6 +272,7 @@ export const FEATURES: readonly Feature[] = [
   },
   {
     name: 'floating address',
+    onBoot: addFloatingCounters,
     prepare: ({ hosts }) => hosts[0].weir('floating', 'add', 'lan', FLOATING),
     containers: {
       shop: {
@@ -287,7 +287,11 @@ export const FEATURES: readonly Feature[] = [
     allows: { 'a client in the LAN': passes('world', `http://${FLOATING}/`) },
     denies: {
       'a port without a rule': fails('world', `http://${FLOATING}:81/`),
-      'a port that is published on the other addresses': fails('world', `http://${FLOATING}:8080/public/`),
+      'a port that is published on the other addresses': isCounted(
+        floatingPort,
+        'world',
+        `http://${FLOATING}:8080/public/`,
+      ),
       'a container that the backend does not allow': fails('near', `http://${FLOATING}/`),
     },
   },
@@ -307,9 +311,13 @@ export const FEATURES: readonly Feature[] = [
     ],
     allows: { 'a port with a rule': passes('world', `http://${HOSTS[0]}:8090/`) },
     denies: {
-      'another port of the host for the same server': fails('world', `http://${HOSTS[0]}:18090/`),
-      'a denied client': fails('world', `http://${HOSTS[0]}:8090/`, '--interface', OTHER),
-      'a container of the other host': fails('far', `http://${HOSTS[0]}:18090/`),
+      'another port of the host for the same server': isCounted(
+        hostFirewall,
+        'world',
+        `http://${HOSTS[0]}:18090/`,
+      ),
+      'a denied client': isCounted(hostFirewall, 'world', `http://${HOSTS[0]}:8090/`, '--interface', OTHER),
+      'a container of the other host': isCounted(hostFirewall, 'far', `http://${HOSTS[0]}:18090/`),
     },
   },
   {
@@ -322,8 +330,8 @@ export const FEATURES: readonly Feature[] = [
       ]),
     allows: { 'another port': passes('near', `http://${WORLD}/`) },
     denies: {
-      'the port of its rule, on the first host': fails('near', `http://${WORLD}:81/`),
-      'the port of its rule, on the second host': fails('far', `http://${WORLD}:81/`),
+      'the port of its rule, on the first host': isCounted(userChain, 'near', `http://${WORLD}:81/`),
+      'the port of its rule, on the second host': isCounted(userChain, 'far', `http://${WORLD}:81/`),
     },
   },
   {
@@ -334,13 +342,14 @@ export const FEATURES: readonly Feature[] = [
     },
     allows: { 'a server that only the other host blocks': passes('far', `http://${BLOCKED}/`) },
     denies: {
-      'a request that others may send': fails(
+      'a request that others may send': isCounted(
+        blockList,
         'world',
         `http://${HOSTS[0]}:8080/public/`,
         '--interface',
         BLOCKED,
       ),
-      'the reply of a server': fails('near', `http://${BLOCKED}/`),
+      'the reply of a server': isCounted(blockList, 'near', `http://${BLOCKED}/`),
     },
   },
   MESH,

@@ -1,7 +1,8 @@
 /** The row of the mesh, with the site's peer as the cluster `us`. */
 import { create, hasNetwork } from '../network-tests.ts';
 import { until } from '../run.ts';
-import { fails, passes } from './attempts.ts';
+import { passes } from './attempts.ts';
+import { fails } from './denies.ts';
 import type { Feature, Site } from './site.ts';
 
 const network = 'wide';

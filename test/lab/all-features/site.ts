@@ -3,6 +3,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { ClusterLab } from '../cluster-lab.ts';
 import { IMAGE } from '../containers.ts';
+import { type Drop, watchDrops, watchDropsWithoutAgent } from '../denials.ts';
 import type { LabHost } from '../host.ts';
 import { HttpsServer, makeCertificate, serveNames } from '../https-sites.ts';
 import { importKafkaImage } from '../kafka-mock.ts';
@@ -33,13 +34,22 @@ export const HOSTS = ['192.168.80.1', '192.168.80.2'] as const;
 export const WORLD = '192.168.80.50';
 /** The same machine, but only other.example resolves to it. */
 export const OTHER = '192.168.80.51';
+export const FLOATING = '192.168.80.240';
 export const METRICS = '127.0.0.1:9962';
-const NAMES = ['api.example', 'docs.example', 'other.example'];
+export const NAMES = ['api.example', 'docs.example', 'other.example'];
 const UPSTREAM = '/etc/weir/upstream.crt';
+
+export function addressOfName(name: string): string {
+  return name === 'other.example' ? OTHER : WORLD;
+}
 
 export class Site implements AsyncDisposable {
   readonly features: readonly Feature[];
   readonly workload: Workload;
+  /** The packets that any host has dropped while `watchDrops` was in use. */
+  readonly drops: Drop[] = [];
+  /** The hosts between `killAgent` and `startAgent`. */
+  readonly withoutAgent = new Set<LabHost>();
   readonly #cluster: ClusterLab;
   readonly #servers = new DisposableStack();
   #outside: { world: LabNamespace; https: HttpsServer } | undefined;
@@ -94,9 +104,25 @@ export class Site implements AsyncDisposable {
     for (const { onBoot } of this.features) await onBoot?.(host);
   }
 
+  killAgent(host: LabHost): Promise<void> {
+    this.withoutAgent.add(host);
+    return host.killAgent();
+  }
+
   startAgent(host: LabHost): Promise<void> {
+    this.withoutAgent.delete(host);
     const flags = ['--upstream-ca', UPSTREAM, '--metrics-listen', METRICS];
     return this.#cluster.startAgent(this.#cluster.hosts.indexOf(host), flags);
+  }
+
+  /** Adds to `drops` until the result is disposed. Dispose it before an agent is killed or started. */
+  async watchDrops(): Promise<Disposable> {
+    const done = new AbortController();
+    for (const host of this.#cluster.hosts) {
+      const watch = this.withoutAgent.has(host) ? watchDropsWithoutAgent : watchDrops;
+      await watch(host, done.signal, (drop) => this.drops.push(drop));
+    }
+    return { [Symbol.dispose]: () => done.abort() };
   }
 
   /** Returns the paths of all requests that any server has received. */
@@ -116,7 +142,7 @@ export class Site implements AsyncDisposable {
     const authority = await makeCertificate(world.folder, ['authority']);
     const certificate = await makeCertificate(world.folder, NAMES, authority);
     this.#outside = { world, https: this.#servers.use(new HttpsServer(world, 443, certificate)) };
-    this.#servers.use(serveNames(world, WORLD, (each) => [each === 'other.example' ? OTHER : WORLD]));
+    this.#servers.use(serveNames(world, WORLD, (each) => [addressOfName(each)]));
     this.workload.serve(world);
     return authority.cert;
   }

@@ -1,4 +1,4 @@
-/** Defines the tests of a file: all features after their first import, and after each of some events. */
+/** Defines the tests of a file as steps on one site. */
 import { after, test } from 'node:test';
 import { PLUGIN_FOLDER } from '../driver.ts';
 import { type EventName, happen } from './events.ts';
@@ -6,43 +6,43 @@ import { FEATURES } from './features.ts';
 import { Site } from './site.ts';
 import { expectPromises } from './verify.ts';
 
-export interface Step {
-  event: EventName;
-  /** Indexes of the hosts to which it happens at the same time. */
-  hosts: (0 | 1)[];
-}
+type Step = (site: Site) => Promise<void>;
 
 const OPTIONS = PLUGIN_FOLDER === '' ? {} : { skip: 'the plugin has no wireguard-go' };
 
-/** Each step continues with the hosts of the one before, so those after a failure are skipped. */
-export function testStory(name: string, steps: readonly Step[], suffix = ''): void {
+/**
+ * Returns a function that defines a step. The first one installs all features. Each continues with the hosts of the one
+ * before, so those after a failure are skipped.
+ */
+export function story(name: string): (title: string, step: Step) => void {
   let site: Site | undefined;
   let isIntact = true;
   after(() => site?.[Symbol.asyncDispose]());
-  const define = (title: string, prepare: () => Promise<void>): void =>
-    void test(`all features keep their promises after ${title}${suffix}`, OPTIONS, async (context) => {
+  return (title, step) =>
+    void test(title, OPTIONS, async (context) => {
       if (!isIntact) return context.skip('an earlier step has failed');
       try {
-        await prepare();
-        await expectPromises(site!);
+        if (site === undefined) {
+          site = await Site.start(name, FEATURES);
+          await site.install();
+        }
+        await step(site);
       } catch (error) {
         isIntact = false;
         for (const host of site?.hosts ?? []) console.error(`--- ${host.machine.name}\n${host.agentLog()}`);
         throw error;
       }
     });
-  define('their first import', async () => {
-    site = await Site.start(name, FEATURES);
-    await site.install();
-  });
-  for (const [index, { event, hosts }] of steps.entries()) {
-    const where = hosts.length === 1 ? `host ${hosts[0]! + 1}` : 'both hosts';
-    define(`${event} on ${where} (step ${index + 1})`, () =>
-      happen(
-        site!,
-        event,
-        hosts.map((each) => site!.hosts[each]),
-      ),
+}
+
+/** Returns a step in which an event happens to the hosts with these indexes at the same time, and all promises are kept. */
+export function survives(event: EventName, hosts: readonly (0 | 1)[] = [0, 1]): Step {
+  return async (site) => {
+    await happen(
+      site,
+      event,
+      hosts.map((each) => site.hosts[each]),
     );
-  }
+    await expectPromises(site);
+  };
 }

@@ -14,6 +14,7 @@ let attempts = 0;
 
 /** Tries all allows or denies at once. Returns a line for each that has failed. */
 async function tryAll(site: Site, kind: 'allows' | 'denies'): Promise<string[]> {
+  using _ = await site.watchDrops();
   const results = site.features.flatMap((feature) =>
     Object.entries(feature[kind] ?? {}).map(async ([title, attempt]) => {
       const words = `${kind === 'denies' ? DENIED : 'allowed'} ${feature.name} ${title} ${++attempts} x`;
