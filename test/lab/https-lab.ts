@@ -5,7 +5,7 @@ import { after } from 'node:test';
 import { connect, type TLSSocket } from 'node:tls';
 import { IMAGE, start } from './containers.ts';
 import { DRIVERS, PLUGIN_FOLDER } from './driver.ts';
-import { LabHost, WEIR } from './host.ts';
+import { type HostOptions, LabHost, WEIR } from './host.ts';
 import { HttpsServer, type KeyPair, makeCertificate, serveNames } from './https-sites.ts';
 import { Lan } from './lan.ts';
 import { type Lab, lab } from './lab-test.ts';
@@ -59,48 +59,58 @@ function addressesOf(name: string): string[] {
   return name === 'other.example' ? [OTHER] : [SITE, SITE6];
 }
 
+/** The machine with the sites and their DNS server, on a LAN of its own. */
+export interface Sites extends AsyncDisposable {
+  outside: Outside;
+  /** How a host joins that LAN, and uses that DNS server. */
+  lan: NonNullable<HostOptions['lan']>;
+  resolvConf: string;
+}
+
+export async function startSites(name: string): Promise<Sites> {
+  await using started = new AsyncDisposableStack();
+  const segment = started.use(await Lan.start(`${name}-lan`));
+  const addresses = [`${SITE}/24`, `${OTHER}/24`, `${PUBLIC}/32`, `${SITE6}/64`];
+  const place = await segment.neighbour(`${name}-out`, ...addresses);
+  const authority = await makeCertificate(place.folder, [REAL]);
+  const certificate = await makeCertificate(place.folder, NAMES, authority);
+  const server = started.use(new HttpsServer(place, 443, certificate));
+  started.use(serveNames(place, SITE, addressesOf));
+  const all = started.move();
+  return {
+    outside: { place, folder: place.folder, authority, certificate, server },
+    lan: {
+      segment,
+      address: '192.168.93.1/24',
+      gateway: SITE,
+      address6: '2001:db8:93::1/64',
+      gateway6: SITE6,
+    },
+    resolvConf: `nameserver ${SITE}\n`,
+    [Symbol.asyncDispose]: () => all.disposeAsync(),
+  };
+}
+
 export function httpsLab(name: string): HttpsLab {
-  let [segment, outside, names]: [Lan?, Outside?, Disposable?] = [];
+  let sites: Sites | undefined;
   const restart = async (host: LabHost, flags: string[] = []): Promise<void> => {
     await host.killAgent();
     await host.agent(['--upstream-ca', UPSTREAM, ...flags]);
   };
   const shared = lab(
     async () => {
-      segment = await Lan.start(`${name}-lan`);
-      const place = await segment.neighbour(
-        `${name}-out`,
-        `${SITE}/24`,
-        `${OTHER}/24`,
-        `${PUBLIC}/32`,
-        `${SITE6}/64`,
-      );
-      const authority = await makeCertificate(place.folder, [REAL]);
-      const certificate = await makeCertificate(place.folder, NAMES, authority);
-      const server = new HttpsServer(place, 443, certificate);
-      outside = { place, folder: place.folder, authority, certificate, server };
-      names = serveNames(place, SITE, addressesOf);
-      const lan = {
-        segment,
-        address: '192.168.93.1/24',
-        gateway: SITE,
-        address6: '2001:db8:93::1/64',
-        gateway6: SITE6,
-      };
-      return LabHost.start({ name, lan, resolvConf: `nameserver ${SITE}\n` });
+      sites = await startSites(name);
+      return LabHost.start({ name, lan: sites.lan, resolvConf: sites.resolvConf });
     },
     async (host) => {
       if (PLUGIN_FOLDER !== '')
         await host.run(['sh', '-ec', OWN_ETC, 'sh', join(host.machine.folder, 'own-etc')]);
-      await host.run(['cp', outside!.authority.cert, UPSTREAM]);
+      await host.run(['cp', sites!.outside.authority.cert, UPSTREAM]);
       await Promise.all([host.image(IMAGE), restart(host)]);
       await host.docker('network', 'create', ...DRIVERS, '--ipv6', NETWORK);
     },
   );
-  after(async () => {
-    for (const each of [outside?.server, names]) each?.[Symbol.dispose]();
-    await segment?.[Symbol.asyncDispose]();
-  });
+  after(() => sites?.[Symbol.asyncDispose]());
   return {
     test: shared.test,
     restart: (...flags) => restart(shared.host, flags),
@@ -108,7 +118,7 @@ export function httpsLab(name: string): HttpsLab {
       return shared.host;
     },
     get outside() {
-      return outside!;
+      return sites!.outside;
     },
   };
 }
