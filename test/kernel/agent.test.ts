@@ -105,7 +105,7 @@ test('a failed start prints one line and leaves nothing behind', async () => {
   assert.ok(isReady, 'it starts after the problem is fixed');
 });
 
-longTest('warns about a route that overlaps the cluster CIDR, and refuses only new networks', async () => {
+test('warns about a route that overlaps the cluster CIDR, and refuses only new networks', async () => {
   await using place = new Place();
   const { agent, ended } = await place.start();
   const pool = { AddressSpace: 'local', Pool: '', V6: false };

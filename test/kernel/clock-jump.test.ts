@@ -6,7 +6,6 @@ import type { ServerResponse } from 'node:http';
 import { join } from 'node:path';
 import test from 'node:test';
 import { until } from '../lab/run.ts';
-import { variants } from '../support/long.ts';
 import { enterEmptyNamespace } from './empty-namespace.ts';
 import { call, Place } from './place.ts';
 
@@ -24,10 +23,10 @@ const NETWORK = {
   IPv6Data: [],
 };
 
-for (const [where, jump] of variants([
+for (const [where, jump] of [
   ['forwards', DAY_MS],
   ['back', -DAY_MS],
-] as const)) {
+] as const) {
   test(`does not remove a network that Docker is creating when the clock is set ${where}`, async () => {
     let events: ServerResponse | undefined;
     let comparisons = 0;

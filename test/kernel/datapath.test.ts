@@ -10,7 +10,6 @@ import { ctEntrySize, decodeCtEntry } from '../../bpf/index.ts';
 import { containerRoutes, tearDownHost } from '../../network/datapath/index.ts';
 import type { Datapath } from '../../network/datapath/index.ts';
 import { Netlink, programId, readSysctl } from '../../base/kernel/index.ts';
-import { variants } from '../support/long.ts';
 import { needs } from '../support/needs.ts';
 import * as rig from './datapath-rig.ts';
 import { enterEmptyNamespace } from './empty-namespace.ts';
@@ -150,10 +149,10 @@ async function runAndKill(bpffs: string, count: number, areLinks: boolean): Prom
   await ended;
 }
 
-for (const [when, areLinks, options] of variants([
+for (const [when, areLinks, options] of [
   ['at once', false, {}],
   ['when its programs are links', true, needs('tcx')],
-] as const)) {
+] as const) {
   test(
     `after an agent was killed ${when}, the next one restores its endpoints and deletes leaked ones`,
     options,

@@ -6,7 +6,7 @@ import { ctEntrySize, decodeCtEntry } from '../../bpf/index.ts';
 import { Netlink } from '../../base/kernel/index.ts';
 import { parsePolicy } from '../../policy/index.ts';
 import type { Datapath } from '../../network/datapath/index.ts';
-import { longTest, variants } from '../support/long.ts';
+import { longTest } from '../support/long.ts';
 import * as rig from './datapath-rig.ts';
 import { enterEmptyNamespace } from './empty-namespace.ts';
 import { scratchBpffs } from './scratch.ts';
@@ -38,10 +38,10 @@ function inForce({ object: { maps } }: Datapath): object {
   };
 }
 
-for (const [map, name] of variants([
+for (const [map, name] of [
   ['weir_ipcache', 'addresses'],
   ['weir_policy', 'policy'],
-] as const))
+] as const)
   test(`refuses a policy if the map of ${name} has no space, and keeps the current one`, async () => {
     using bpffs = scratchBpffs();
     const datapath = await rig.startDatapath(bpffs.path, { mapSizes: { [map]: SMALL } });

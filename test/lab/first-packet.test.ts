@@ -1,13 +1,15 @@
-/** Invariant 1: no packet of a container is forwarded before its policy is enforced, no matter how early it is sent. */
+/** Invariants 1 and 2: policy holds for the first packet of a container, and while the agent is killed and starts again. */
 import assert from 'node:assert/strict';
+import type { api } from '../../base/core/index.ts';
 import { sized } from '../../base/core/long.test-support.ts';
 import { isLong } from '../support/long.ts';
-import { setPolicy } from './api.ts';
-import { addressOf } from './containers.ts';
+import { callApi, setPolicy } from './api.ts';
+import { addressOf, remove, start } from './containers.ts';
 import { DRIVERS } from './driver.ts';
 import type { LabHost } from './host.ts';
-import { finish, send, startReceiver } from './probe.ts';
+import { finish, send, sendCommand, startReceiver } from './probe.ts';
 import type { Tally } from './probe.ts';
+import { until } from './run.ts';
 import { scene } from './scene.ts';
 
 const DENIED_RUNS = sized(4, 20, 1000);
@@ -65,5 +67,37 @@ firstPacket.test(
     assert.equal(denied, DENIED_RUNS * DATAGRAMS);
     const tallies = await finish<Record<string, Tally>>(host, 'target');
     assert.deepEqual(tallies, { f: { received: allowed, last: DATAGRAMS - 1 } });
+  },
+);
+
+firstPacket.test(
+  'while the agent is killed and starts again, allowed flows lose no datagram, and denied ones pass none',
+  async (host) => {
+    await remove(host);
+    const to = await startReceiver(host, 'target', { network: 'lane', labels: ['role=target'], port: 9000 });
+    const senders = [
+      { name: 'steady', role: 'friend', tag: 'e', fresh: false },
+      { name: 'fresh', role: 'friend', tag: 'n', fresh: true },
+      { name: 'denied', role: 'enemy', tag: 'd', fresh: true },
+    ];
+    for (const { name, role, ...stream } of senders) {
+      const command = sendCommand({ ...stream, to, port: 9000, count: 0, intervalUs: 5000 });
+      await start(host, name, { network: 'lane', labels: [`role=${role}`], command });
+    }
+    const denials = async (): Promise<number> =>
+      (await callApi<api.BpfMetric[]>(host, '/v1/bpf/metrics'))
+        .filter(({ reason }) => reason === 'Policy denied')
+        .reduce((sum, { packets }) => sum + packets, 0);
+    await host.killAgent();
+    await host.agent();
+    const before = await denials();
+    await until('the flows continue with the new agent', async () => (await denials()) > before + 100);
+    const [steady, fresh] = await Promise.all(
+      senders.map(({ name }) => finish<{ sent: number }>(host, name)),
+    );
+    assert.deepEqual(await finish<Record<string, Tally>>(host, 'target'), {
+      e: { received: steady!.sent, last: steady!.sent - 1 },
+      n: { received: fresh!.sent, last: fresh!.sent - 1 },
+    });
   },
 );

@@ -1,6 +1,5 @@
 /** Tests rules on requests on every path of the datapath, and while rules, proxy and agent change. */
 import assert from 'node:assert/strict';
-import { once } from 'node:events';
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { after } from 'node:test';
 import type { api } from '../../base/core/index.ts';
@@ -9,9 +8,11 @@ import { stopProcess } from '../support/stop.ts';
 import { callApi, setPolicy } from './api.ts';
 import type { ClusterLab } from './cluster-lab.ts';
 import { type Dual, reaches, remove, startDual } from './containers.ts';
+import { watchDropsWithoutAgent } from './denials.ts';
 import { DRIVERS } from './driver.ts';
 import type { LabHost } from './host.ts';
 import { createOnAll } from './network-tests.ts';
+import { killProxies } from './proxies.ts';
 import { until } from './run.ts';
 import { scene, sharedCluster } from './scene.ts';
 import { Client, Mirror, type Place, placeOf } from './sockets.ts';
@@ -156,12 +157,12 @@ requests.test(
   },
 );
 
-requests.test('the proxy finds the MTU of a narrow route', async (host) => {
+requests.test('the proxy finds the MTU of a narrow route', async (host, context) => {
   await setPolicy(host, [rule('app', 'egress', '/public/.*'), rule('web', 'ingress', '/public/.*')]);
   await host.run(['ip', 'route', 'add', WORLD.ipv4, 'dev', 'eth0', 'mtu', '1000']);
+  context.after(() => host.run(['ip', 'route', 'delete', WORLD.ipv4]));
   await check(app, WORLD.ipv4, PORT, world);
   await check(world, HOST.ipv4, 8080, web);
-  await host.run(['ip', 'route', 'delete', WORLD.ipv4]);
 });
 
 requests.test(
@@ -203,39 +204,49 @@ requests.test(
     await setPolicy(host, [rule('web', 'ingress', '/a')]);
     using client = new Client(app, web.ipv4, PORT);
     await host.weir('endpoint', 'config', 'web', 'PolicyAuditMode=enable');
-    assert.equal(await client.get('/audited'), `200 ${app.ipv4}`);
+    const audited = await client.get('/audited');
     await host.weir('endpoint', 'config', 'web', 'PolicyAuditMode=disable');
-    assert.equal(await client.get('/audited'), DENIED);
+    assert.deepEqual([audited, await client.get('/audited')], [`200 ${app.ipv4}`, DENIED]);
   },
 );
 
-requests.test.long(
-  'the proxy outlives the agent; without it nothing passes, and it is restarted',
-  async (host) => {
-    await setPolicy(host, [rule('web', 'ingress', '/public/.*')]);
+requests.test.long('the proxy outlives the agent, and its device is created again', async (host) => {
+  await setPolicy(host, [rule('web', 'ingress', '/public/.*')]);
+  using client = new Client(app, web.ipv4, PORT);
+  const allowed = await client.get('/public/a');
+  const pids = proxyPids(host);
+  await host.killAgent();
+  await check(app, web.ipv4, PORT, web).finally(() => cluster.startAgent(0));
+  assert.deepEqual([await client.get('/public/a'), proxyPids(host)], [allowed, pids]);
+
+  await host.run(['ip', 'link', 'delete', 'weirl7']);
+  await check(app, web.ipv4, PORT, web);
+});
+
+requests.test('nothing passes while the proxy has failed, and the agent restarts it', async (host) => {
+  await setPolicy(host, [rule('web', 'ingress', '/public/.*')]);
+  using open = new Client(app, web.ipv4, PORT);
+  assert.match(await open.get('/public/a'), /^200 /);
+  const watching = new AbortController();
+  await stopProcess(host.agentPid);
+  try {
+    const dropped: unknown[] = [];
+    watchDropsWithoutAgent(host, watching.signal, ({ source, isSyn }) => isSyn && dropped.push(source.port));
+    await killProxies(host);
+    assert.match(await open.get('/public/unchecked'), /^(ECONNRESET|EPIPE|closed)$/);
     using client = new Client(app, web.ipv4, PORT);
-    const allowed = await client.get('/public/a');
-    const pids = proxyPids(host);
-    await host.killAgent();
-    await check(app, web.ipv4, PORT, web);
-    await cluster.startAgent(0);
-    assert.deepEqual([await client.get('/public/a'), proxyPids(host)], [allowed, pids]);
-
-    await stopProcess(host.agentPid);
-    process.kill(pids[0]!, 'SIGKILL');
-    await once(client.socket, 'close');
-    const curl = await host.attemptIn('app', 'curl', '-sm1', `${web.ipv4}:${PORT}/public/a`);
+    void client.get('/public/unchecked');
+    await until('the SYN is dropped', async () => dropped.includes(client.socket.localPort));
+  } finally {
+    watching.abort();
     process.kill(host.agentPid, 'SIGCONT');
-    assert.equal(curl.code, 28);
-    await check(app, web.ipv4, PORT, web);
-    await eventually(async () =>
-      assert.match((await statusOf(host)).message, /ended unexpectedly .* restarted/),
-    );
-
-    await host.run(['ip', 'link', 'delete', 'weirl7']);
-    await check(app, web.ipv4, PORT, web);
-  },
-);
+  }
+  await eventually(async () =>
+    assert.match((await statusOf(host)).message, /ended unexpectedly .* restarted/),
+  );
+  await check(app, web.ipv4, PORT, web);
+  assert.ok(!web.mirror.seen.includes('/public/unchecked'));
+});
 
 requests.test(
   'a label has effect from the first packet, and clients learn that their server has gone',

@@ -7,6 +7,7 @@ import type { api } from '../../base/core/index.ts';
 import { ipBytes, macBytes, Packet } from '../support/packet.ts';
 import { callApi, identified, setPolicy } from './api.ts';
 import { IMAGE, addressOf, reaches, remove, start } from './containers.ts';
+import { isDropped } from './denials.ts';
 import { DRIVERS } from './driver.ts';
 import type { LabHost } from './host.ts';
 import { CHECKOUT } from './host.ts';
@@ -216,7 +217,7 @@ security.test.long(
   },
 );
 
-security.test.long('a flood of source MAC addresses does not affect other containers', async (host) => {
+security.test('a flood of source MAC addresses does not affect other containers', async (host) => {
   const { hostile, friend, victim } = await cast(host);
   const before = await drops(host);
   await sendRaw(host, 'hostile', [datagram(hostile, victim, 'm').bytes()], { copies: 20_001, vary: 8 });
@@ -275,12 +276,13 @@ security.test(
     await start(host, 'app', { network: NETWORK });
     await start(host, 'admin', { network: NETWORK, labels: [`weir.egress=${METADATA}:80`] });
     const fetch = async (from: string, address: string): Promise<string> =>
-      (await host.attemptIn(from, 'curl', '-s', '-m', '2', `http://${address}`)).stdout.trim();
-    assert.deepEqual([await fetch('app', METADATA), await fetch('app', CLOUD)], ['', 'secret']);
+      (await host.attemptIn(from, 'curl', '-s', '-m', '30', `http://${address}`)).stdout.trim();
+    assert.ok(await isDropped(host, 'app', METADATA));
+    assert.equal(await fetch('app', CLOUD), 'secret');
     assert.equal(await fetch('admin', METADATA), 'secret');
     const file = join(CHECKOUT, 'examples/policies/block-metadata.yaml');
     await callApi(host, '/v1/policy', { files: [{ name: file, text: readFileSync(file, 'utf8') }] }, 'PUT');
-    assert.equal(await fetch('admin', METADATA), '', 'the example policy denies it for all');
+    assert.ok(await isDropped(host, 'admin', METADATA), 'the example policy denies it for all');
   },
 );
 
@@ -291,9 +293,9 @@ async function misleadingImage(host: LabHost): Promise<void> {
   await host.docker('rm', 'mould');
 }
 
-security.test.long(
+security.test(
   'container labels override image labels, and --image-labels ignore excludes image labels',
-  async (host) => {
+  async (host, context) => {
     await remove(host);
     await setPolicy(host, [{ endpointSelector: target, ingress: [from('friend')] }]);
     await misleadingImage(host);
@@ -318,17 +320,17 @@ security.test.long(
     await run('believed', 'lying');
     await run('overruled', 'lying', '--label', 'role=stranger');
     const db = await addressOf(host, 'db', NETWORK);
-    assert.deepEqual(
-      [await reaches(host, 'believed', db), await reaches(host, 'overruled', db)],
-      [true, false],
-    );
+    assert.ok(await reaches(host, 'believed', db));
+    assert.ok(await isDropped(host, 'overruled', db));
+    context.after(async () => {
+      await host.killAgent();
+      await host.agent();
+    });
     await host.killAgent();
     await host.agent(['--image-labels', 'ignore']);
     await run('disbelieved', 'lying');
     await run('chosen', IMAGE, '--label', 'role=friend');
-    assert.deepEqual(
-      [await reaches(host, 'disbelieved', db), await reaches(host, 'chosen', db)],
-      [false, true],
-    );
+    assert.ok(await isDropped(host, 'disbelieved', db));
+    assert.ok(await reaches(host, 'chosen', db));
   },
 );

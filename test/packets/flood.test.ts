@@ -7,9 +7,10 @@ import { variants } from '../support/long.ts';
 import { needsBursts } from '../support/needs.ts';
 import type { Packet } from '../support/packet.ts';
 import { balance, serviceAddress } from './balanced.ts';
-import { arriving, leaving, packetFrom, packetTo, pass, unwanted } from './case.ts';
+import { arriving, leaving, packetFrom, packetTo, pass, runOn, unwanted } from './case.ts';
 import { flood, OPENED, SHORT } from './flood.ts';
 import { isolation, selecting } from './policy-entries.ts';
+import { entranceOf, publicationOf } from './published.ts';
 import { Rig, tableOf } from './rig.ts';
 import { mapping } from './translation.ts';
 import { needsOn, titleOn, type Way, WAYS } from './way.ts';
@@ -84,6 +85,31 @@ on(
     connect(CONNECTIONS);
     assert.equal(size('ct'), opened + 2 * CONNECTIONS);
   },
+);
+
+on(
+  ['stack'],
+  'clients from outside fill a quota of their own, and their server still opens connections',
+  () => {
+    const { published, reply: synAck } = publicationOf(CASTS[0]);
+    const { outside, call } = entranceOf(CASTS[0], 'stack');
+    published()(rig);
+    const opens = (port: number): boolean =>
+      (
+        [
+          [outside, call.tcp({ sourcePort: port })],
+          [leaving(web), synAck.tcp({ destinationPort: port, sequence: 1 })],
+          [outside, call.tcp({ sourcePort: port, flags: 'A', acknowledgement: 2 })],
+        ] as const
+      ).every(([where, frame]) => runOn(rig, where, frame.bytes()).retval !== SHOT);
+    let opened = 0;
+    while (opened < SIZE && opens(1024 + opened)) opened++;
+    assert.equal(rig.events().at(-1)?.reason, DropReason.DROP_SHARE_FULL);
+    assert.ok(opened > SIZE / 2 && opened < SIZE - 2 * CONNECTIONS, `${opened} connections`);
+    connect();
+    pass(rig, leaving(web), synAck.tcp({ destinationPort: 1024, flags: 'PA' }));
+  },
+  needsOn,
 );
 
 on(['stack'], 'expired connections make room without the agent', () => {

@@ -1,9 +1,22 @@
 import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { DropReason } from '../../bpf/index.ts';
 import { CASTS } from '../support/cast.ts';
+import { needsBursts } from '../support/needs.ts';
 import type { Packet } from '../support/packet.ts';
-import { arriving, delivered, entering, leaving, packetFrom, packetTo, pass, runCases } from './case.ts';
+import {
+  arriving,
+  delivered,
+  entering,
+  leaving,
+  packetFrom,
+  packetTo,
+  pass,
+  runCases,
+  runOn,
+} from './case.ts';
 import { selecting } from './policy-entries.ts';
-import type { Rig } from './rig.ts';
+import { type Rig, sharedRig } from './rig.ts';
 import { masqueraded, onePort, OUTSIDE_PORT } from './translation.ts';
 
 for (const { family, client, db, host, uplink, web, world, icmp } of CASTS) {
@@ -254,3 +267,18 @@ for (const { family, client, db, host, uplink, web, world, icmp } of CASTS) {
     family,
   );
 }
+
+test('a flood of first fragments evicts the oldest datagrams, and new ones still pass', needsBursts(), () => {
+  const { web, db } = CASTS[0];
+  const rig = sharedRig();
+  rig.reset();
+  const datagram = (id: number): Packet => packetFrom(web, db.ip).ip({ id }).udp().payload(Buffer.alloc(24));
+  const dropOfRest = (id: number): number | undefined =>
+    rig.send('from_container', web.name, datagram(id).fragment(16, 16).bytes()).events.at(-1)?.reason;
+  const last = 3 * 4096;
+  for (let id = 1; id <= last; id++) runOn(rig, leaving(web), datagram(id).fragment(0, 16).bytes());
+  rig.events();
+  assert.ok([...rig.maps.fragment.map.keys()].length <= 4096);
+  assert.equal(dropOfRest(1), DropReason.DROP_FRAGMENT_NOT_FOUND);
+  pass(rig, leaving(web), datagram(last).fragment(16, 16));
+});
