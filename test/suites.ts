@@ -151,9 +151,9 @@ const SCENES: Omit<Suite, 'part' | 'folder'>[] = [
   },
   {
     name: 'scene "l7"',
-    files: 'dns-rules hubble loopback-dns requests-labels',
+    files: 'dns-rules hubble loopback-dns requests-labels secret-access',
     sharesProcess: 'by default',
-    concerns: `${PROXY} features/names observe/hubble`,
+    concerns: `${PROXY} features/names features/secrets observe/hubble`,
   },
   { name: 'web page', files: 'ui', concerns: 'ui observe/query' },
   { name: 'Compose stacks', files: 'stacks/*', concerns: 'driver ipam network/endpoint' },

@@ -216,7 +216,11 @@ requests.test.long('the proxy outlives the agent, and its device is created agai
   const allowed = await client.get('/public/a');
   const pids = proxyPids(host);
   await host.killAgent();
-  await check(app, web.ipv4, PORT, web).finally(() => cluster.startAgent(0));
+  try {
+    await check(app, web.ipv4, PORT, web);
+  } finally {
+    await cluster.startAgent(0);
+  }
   assert.deepEqual([await client.get('/public/a'), proxyPids(host)], [allowed, pids]);
 
   await host.run(['ip', 'link', 'delete', 'weirl7']);

@@ -6,7 +6,6 @@ import { eventually } from '../../base/core/wait.test-support.ts';
 import type { AgentProcess } from './agent-process.ts';
 import { callApi, setPolicy } from './api.ts';
 import { remove } from './containers.ts';
-import { PLUGIN_FOLDER } from './driver.ts';
 import { WEIR } from './host.ts';
 import { BUNDLE, NETWORK, type Outside, startClient } from './https-lab.ts';
 import type { Lab } from './lab-test.ts';
@@ -53,7 +52,6 @@ export class SecretsLab {
   /** Defines a test that finds only the secret `api` with VALUE, and the container `agent` with its label. */
   readonly test = (title: string, body: Parameters<Lab['test']>[1]): void =>
     this.#lab.test(title, async (host, context) => {
-      if (PLUGIN_FOLDER !== '') return context.skip('the plugin does not see the files of these tests');
       if (this.#agents.at(-1)?.running !== true) await this.startAgent();
       await this.#clear();
       await this.set('api', `${VALUE}\r\n`, BINDING);

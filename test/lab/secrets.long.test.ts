@@ -1,4 +1,4 @@
-/** Tests secrets with mistakes, in the audit log, in a cluster, and without the agent. secrets.test.ts has the others. */
+/** Tests secrets with mistakes, in the audit log, in a cluster, and without the agent. secret-access.test.ts has the others. */
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { eventually } from '../../base/core/wait.test-support.ts';

@@ -26,7 +26,7 @@ const LAB_LANES = 4;
  * The default run fails above these numbers of starts, its costliest work. Unlike a limit of time, they hold on any machine.
  * A new lab file joins a scene of test/lab/scene.ts.
  */
-const MOST_STARTS = { agent: 18, dockerd: 18 };
+const MOST_STARTS = { agent: 25, dockerd: 20 };
 /** The limit for one job of a rotation. With its repetition, CI still ends within 90 minutes. */
 const ROTATION_LIMIT_MINUTES = 20;
 
@@ -38,6 +38,7 @@ const NOT_WITH_PLUGIN = [
   'encryption', // the plugin has no wireguard-go, which some kernels need
   'mesh', // likewise
   'managed-cluster', // the plugin has no etcd
+  'secret-access', // starts its own agent
   'records', // reads the flow file at a path that the plugin does not see
   'service-load', // runs the agent under a service manager
   'interrupted', // likewise

@@ -118,10 +118,10 @@ export class Site implements AsyncDisposable {
   /** Adds to `drops` until the result is disposed. Dispose it before an agent is killed or started. */
   async watchDrops(): Promise<Disposable> {
     const done = new AbortController();
-    for (const host of this.#cluster.hosts) {
-      const watch = this.withoutAgent.has(host) ? watchDropsWithoutAgent : watchDrops;
-      await watch(host, done.signal, (drop) => this.drops.push(drop));
-    }
+    const onDrop = (drop: Drop): void => void this.drops.push(drop);
+    for (const host of this.#cluster.hosts)
+      if (this.withoutAgent.has(host)) watchDropsWithoutAgent(host, done.signal, onDrop);
+      else await watchDrops(host, done.signal, onDrop);
     return { [Symbol.dispose]: () => done.abort() };
   }
 
