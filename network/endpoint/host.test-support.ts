@@ -1,5 +1,5 @@
 /** Test doubles for everything that endpoints depend on. They record calls, and tests can make them fail. */
-import { prefixAround, silentLog } from '../../base/core/index.ts';
+import { prefixAround, silentLog, UserError } from '../../base/core/index.ts';
 import type {
   Attachment,
   EndpointSpec,
@@ -9,14 +9,16 @@ import type {
   SandboxRoutesBy,
 } from '../datapath/index.ts';
 import type {
+  Container,
   EndpointDatapath,
   EndpointFacts,
   IdentitySource,
+  Member,
   Membership,
   Records,
   SandboxRouting,
 } from './contract.ts';
-import { Endpoints } from './endpoints.ts';
+import { Endpoints, type EndpointsOptions } from './endpoints.ts';
 import { Networks } from './networks.ts';
 import type { EndpointAddresses, NetworkOptions } from './requests.ts';
 
@@ -242,7 +244,12 @@ export interface FakeHost {
   ): ReturnType<Endpoints['join']>;
 }
 
-export function fakeHost(records = new FakeRecords(), membership?: Membership): FakeHost {
+/** `more` replaces options of the endpoints. */
+export function fakeHost(
+  records = new FakeRecords(),
+  membership?: Membership,
+  more: Partial<EndpointsOptions> = {},
+): FakeHost {
   const [datapath, identities, runtime] = [new FakeDatapath(), new FakeIdentities(), new FakeRuntime()];
   let time = 1_000_000;
   const now = (): number => time;
@@ -257,7 +264,13 @@ export function fakeHost(records = new FakeRecords(), membership?: Membership): 
   const addressOwners: string[] = [];
   const onOwner = (address: string, { name }: { name: string }): void =>
     void addressOwners.push(`${address} ${name}`);
-  const endpoints = new Endpoints({ ...common, onOwner, filter: { identityLabels }, log: silentLog });
+  const endpoints = new Endpoints({
+    ...common,
+    onOwner,
+    filter: { identityLabels },
+    log: silentLog,
+    ...more,
+  });
   return {
     ...common,
     endpoints,
@@ -287,13 +300,47 @@ export function fakeHost(records = new FakeRecords(), membership?: Membership): 
 export async function appHost(
   flags: { internal?: boolean } = {},
   membership?: Membership,
+  more?: Partial<EndpointsOptions>,
 ): Promise<FakeHost> {
-  const host = fakeHost(new FakeRecords(), membership);
+  const host = fakeHost(new FakeRecords(), membership, more);
   await host.network('n-app');
   await host.network('n-db', {}, flags);
   await host.endpoints.setNetworkName('n-app', 'app');
   await host.endpoints.setNetworkName('n-db', 'db');
   host.runtime.addEndpoint('web-app', 'app', 'web', { id: 'web' });
   host.runtime.addEndpoint('web-db', 'db', 'web', { id: 'web' });
+  return host;
+}
+
+/** Returns a container without labels, unless `change` has some. */
+export function containerOf(name: string, change: Partial<Container> = {}): Container {
+  return { id: `id-of-${name}`, name, labels: {}, networks: [], ...change };
+}
+
+/** Returns a member of the network `n`. */
+export function memberOf(change: Partial<Member>): Member {
+  const ids = { key: 'e', networkId: 'n', containerId: 'c', containerName: 'api' };
+  return { ...ids, labels: {}, addresses: ['10.210.0.2'], ...change };
+}
+
+/** Records the members of networks, and refuses containers with the label `wrong`. */
+export class FakeMembership implements Membership {
+  readonly members = new Map<string, Member>();
+
+  async join(member: Member): Promise<void> {
+    if (member.labels['wrong'] !== undefined) throw new UserError('SERVICE_INVALID', 'wrong label');
+    this.members.set(member.key, member);
+  }
+
+  async leave(key: string): Promise<void> {
+    this.members.delete(key);
+  }
+}
+
+/** Returns a host that has restored its state from the records of another one. */
+export async function restarted({ records }: FakeHost, membership?: Membership): Promise<FakeHost> {
+  const host = fakeHost(records, membership);
+  await host.networks.load();
+  await host.endpoints.restore();
   return host;
 }

@@ -36,3 +36,18 @@ test('with trusted devices, a port is on both addresses', () => {
     '10.88.0.7 80',
   ]);
 });
+
+test('a port on an IPv6 address of the host leads to IPv4 only if the container has no IPv6 address', () => {
+  const trusted = { trustedDevices: ['eth1'] };
+  assert.deepEqual(published(trusted, ['10.88.0.7'], '::1'), ['::1 8080', '10.88.0.7 80']);
+  assert.deepEqual(published(trusted, DUAL, '::1'), ['::1 8080', 'fd88::7 80']);
+  assert.deepEqual(published(trusted, ['fd88::7'], '127.0.0.1'), ['127.0.0.1 8080']);
+});
+
+test('each family gets its own gateway mode and source address, and the trusted devices', () => {
+  assert.deepEqual(createOutside({ gatewayModes: { 4: 'routed' } }, 4), { mode: 'routed' });
+  assert.deepEqual(createOutside({ hostAddresses: { 4: '192.0.2.1', 6: 'fd00::1' } }, 6), {
+    source: 'fd00::1',
+  });
+  assert.deepEqual(createOutside({ trustedDevices: ['eth1'] }, 6), { trusted: ['eth1'] });
+});

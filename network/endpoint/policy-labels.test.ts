@@ -1,15 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { silentLog } from '../../base/core/index.ts';
-import type { Member } from './contract.ts';
+import { memberOf } from './host.test-support.ts';
 import { PolicyLabels } from './policy-labels.ts';
 
 const NEXT = { join: async () => {}, leave: async () => {} };
-
-function member(change: Partial<Member>): Member {
-  const ids = { key: 'e', networkId: 'n', containerId: 'c', containerName: 'api' };
-  return { ...ids, labels: {}, addresses: ['10.210.0.2'], ...change };
-}
 
 function policyLabels(): PolicyLabels {
   return new PolicyLabels(
@@ -22,8 +17,8 @@ function policyLabels(): PolicyLabels {
 test('identities contain the container names in labels, also in those of the image', async () => {
   const labels = policyLabels();
   const membership = labels.before(NEXT);
-  await membership.join(member({ labels: { 'weir.egress': 'db:5432' } }));
-  await membership.join(member({ imageRules: { egress: 'cache:6379' } }));
+  await membership.join(memberOf({ labels: { 'weir.egress': 'db:5432' } }));
+  await membership.join(memberOf({ imageRules: { egress: 'cache:6379' } }));
   assert.deepEqual(
     ['db', 'cache', 'other'].map((name) => labels.hasName(name)),
     [true, true, false],
@@ -37,7 +32,7 @@ test('retries a failed change of names, and no other container starts before it 
   labels.onNames.add(
     () => new Promise((resolve, reject) => calls.push(resolve, () => reject(new Error('full')))),
   );
-  const join = (): Promise<void> => membership.join(member({ labels: { 'weir.egress': 'db' } }));
+  const join = (): Promise<void> => membership.join(memberOf({ labels: { 'weir.egress': 'db' } }));
   const first = join();
   const started: string[] = [];
   const second = join().then(() => started.push('second'));
@@ -57,11 +52,11 @@ test('a container with a misspelt key of a rule does not start', async () => {
   const keys = ['weir.egres', 'Weir.Egress', 'weir-egress', 'WEIR_EGRESS', 'weirEgress', 'weir/egress'];
   for (const key of [...keys, 'wier.egress', 'weir-egres', 'io.weir.egress', 'weir.policy.egress'])
     await assert.rejects(
-      membership.join(member({ labels: { [key]: 'none' } })),
+      membership.join(memberOf({ labels: { [key]: 'none' } })),
       { hint: 'write weir.egress' },
       key,
     );
-  await assert.rejects(membership.join(member({ labels: { 'weir.ingress:api:80': '' } })), {
+  await assert.rejects(membership.join(memberOf({ labels: { 'weir.ingress:api:80': '' } })), {
     hint: 'write weir.ingress',
   });
 });
@@ -78,14 +73,14 @@ test('a container starts with similar labels of other tools, and with spaces in 
     ...{ 'weir-ingress-class': 'nginx', 'web.ingress': 'api:80', egress: 'none', 'weird.egress': 'yes' },
     ...{ 'weir.egress': 'title=My App:80', 'weir.ingress': 'None' },
   };
-  await assert.doesNotReject(policyLabels().before(NEXT).join(member({ labels })));
+  await assert.doesNotReject(policyLabels().before(NEXT).join(memberOf({ labels })));
 });
 
 test('a running container with a mistake in its labels stays in its services until it stops', async () => {
   const labels = policyLabels();
   const joined: string[] = [];
   const membership = labels.before({ ...NEXT, join: async ({ key }) => void joined.push(key) });
-  const running = member({ labels: { 'weir-egress': 'none' } });
+  const running = memberOf({ labels: { 'weir-egress': 'none' } });
   labels.isRestoring = true;
   await membership.join(running);
   labels.isRestoring = false;

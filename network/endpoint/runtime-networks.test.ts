@@ -2,12 +2,18 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { NetworkSpecs } from './network-specs.ts';
 import { type OwnHost, ownHost, specOf } from './own-networks.test-support.ts';
-import { RuntimeNetworks } from './runtime-networks.ts';
+import { ExpectedNetworks, RuntimeNetworks } from './runtime-networks.ts';
 
 interface Docker {
   isThere: boolean;
   removed: string[];
+  change?: Partial<NetworkSpecs>;
+  expected?: ExpectedNetworks;
 }
+
+const MESH = { options: { 'weir.span': 'mesh' } };
+const WIDE = { options: { 'weir.span': 'cluster' }, subnets: ['10.7.0.0/24'] };
+const STOPPED_CLOCK = { now: () => 0 };
 
 function runtimeNetworks({ networks, own }: OwnHost, state: Docker): RuntimeNetworks {
   const docker: NetworkSpecs = {
@@ -15,9 +21,18 @@ function runtimeNetworks({ networks, own }: OwnHost, state: Docker): RuntimeNetw
     create: async () => 'of-docker',
     overlapping: async () => ['bridge'],
     remove: async (id) => void state.removed.push(id),
+    ...state.change,
   };
   const isThere = (): boolean => state.isThere;
-  return new RuntimeNetworks({ networks, own, docker, hasDocker: isThere, isDockerRunning: isThere });
+  const { expected = new ExpectedNetworks(STOPPED_CLOCK, () => false) } = state;
+  return new RuntimeNetworks({
+    networks,
+    own,
+    docker,
+    expected,
+    hasDocker: isThere,
+    isDockerRunning: isThere,
+  });
 }
 
 test('a host without Docker creates, reads and removes networks itself', async () => {
@@ -66,4 +81,99 @@ test('a network that Docker has left is read without Docker', async () => {
   await host.networks.takeOver('n', true);
   const { Name, Options } = await specs.read('n');
   assert.deepEqual([Name, Options], ['wide', { 'weir.span': 'cluster' }]);
+});
+
+test("Docker's networks are read there, and are neither missing in Docker nor listed twice", async () => {
+  await using host = await ownHost();
+  const specs = runtimeNetworks(host, { isThere: true, removed: [] });
+  await host.network('n');
+  await host.networks.setName('n', 'shop');
+  assert.deepEqual([(await specs.read('n')).Name, (await specs.read('x')).Name], ['docker-n', 'docker-x']);
+  assert.equal(specs.isMissingInDocker('n'), false);
+  assert.deepEqual(await specs.overlapping(['10.210.0.0/16']), ['bridge']);
+  await host.networks.takeOver('n', true);
+  assert.deepEqual([specs.isMissingInDocker('n'), (await specs.read('n')).Options], [false, {}]);
+});
+
+test('a network overlaps if any of its subnets overlaps any of the given ones', async () => {
+  await using host = await ownHost();
+  const specs = runtimeNetworks(host, { isThere: false, removed: [] });
+  await specs.create(specOf('dual', { subnets: ['10.7.0.0/24', 'fd07::/64'] }));
+  assert.deepEqual(await specs.overlapping(['10.9.0.0/16', 'fd07::/48']), ['dual']);
+});
+
+test('a removal also ends a lasting network, which would otherwise stay without Docker', async () => {
+  await using host = await ownHost();
+  const change = { remove: (id: string) => host.networks.takeOver(id, false) };
+  const specs = runtimeNetworks(host, { isThere: true, removed: [], change });
+  await host.network('n');
+  await host.attach('n', '10.210.0.2');
+  await specs.remove('n');
+  assert.equal(host.networks.list().length, 1, 'Docker decides about its own containers');
+  await host.endpoints.remove('10.210.0.2');
+  host.networks.lasting.push(() => specOf('wide'));
+  await specs.remove('n');
+  assert.deepEqual(host.networks.list(), []);
+});
+
+test('a network is expected while Docker creates it, unless it has all its subnets', async () => {
+  await using host = await ownHost();
+  const expected = new ExpectedNetworks(STOPPED_CLOCK, () => true);
+  const change = { create: async () => String(expected.isMesh) };
+  const specs = runtimeNetworks(host, { isThere: true, removed: [], change, expected });
+  const subnets = ['10.7.0.0/24'];
+  for (const [settings, isMesh] of [
+    [MESH, true],
+    [{}, false],
+    [{ ...MESH, subnets }, undefined],
+    [{ ...MESH, subnets, ipv6: true }, true],
+    [{ ...MESH, subnets: [...subnets, 'fd07::/64'] }, undefined],
+  ] satisfies [Parameters<typeof specOf>[1], unknown][]) {
+    assert.equal(await specs.create(specOf('x', settings)), String(isMesh));
+    assert.equal(expected.isMesh, undefined);
+  }
+});
+
+test('a cluster-wide network on a single host is created in Docker, which may use its subnets only then', async () => {
+  await using host = await ownHost();
+  const expected = new ExpectedNetworks(STOPPED_CLOCK, () => false);
+  const change = { create: async () => [...expected.beforeCluster].join() };
+  const specs = runtimeNetworks(host, { isThere: true, removed: [], change, expected });
+  assert.equal(await specs.createBeforeCluster(specOf('wide', WIDE)), '10.7.0.0/24');
+  assert.deepEqual([expected.beforeCluster.size, host.networks.list()], [0, []]);
+});
+
+for (const [reason, docker] of [
+  ['is away', { isThere: false }],
+  ['refuses it', { isThere: true, change: { create: () => Promise.reject(new Error('refused')) } }],
+] as const)
+  test(`other runtimes get a cluster-wide network on a single host if Docker ${reason}`, async () => {
+    await using host = await ownHost();
+    const id = await runtimeNetworks(host, { ...docker, removed: [] }).createBeforeCluster(
+      specOf('wide', WIDE),
+    );
+    assert.equal(host.networks.get(id).isSpanned, true);
+    const again = runtimeNetworks(host, { isThere: true, removed: [] });
+    await assert.rejects(again.createBeforeCluster(specOf('wide', WIDE)), { code: 'NETWORK_EXISTS' });
+  });
+
+test('a network waits until none of the other kind is expected, for three seconds at most', async () => {
+  let time = 0;
+  const expected = new ExpectedNetworks({ now: () => time }, () => true);
+  await expected.add(true);
+  await expected.add(true);
+  const other = expected.add(false);
+  expected.remove(false);
+  expected.remove(true);
+  time = 2_999;
+  assert.equal(expected.isMesh, true);
+  time = 3_000;
+  await other;
+  assert.equal(expected.isMesh, false);
+});
+
+test('no network is expected on a host without a mesh', async () => {
+  const expected = new ExpectedNetworks(STOPPED_CLOCK, () => false);
+  await expected.add(true);
+  assert.equal(expected.isMesh, undefined);
 });
