@@ -30,3 +30,13 @@ test('an error in a large file has its code and position', async () => {
       error.message.startsWith(`f:${COUNT + 1}:`),
   );
 });
+
+test('small files are left to the main thread, unless one of them has an anchor', async () => {
+  const plain = { name: 'f', text: '{endpointSelector: {}, egress: [{}]}' };
+  assert.deepEqual(await parseIfLarge([plain]), [plain]);
+  const [first] = await parseIfLarge([
+    plain,
+    { name: 'g', text: '{endpointSelector: &all {}, egress: [{}]}' },
+  ]);
+  assert.deepEqual(first?.rules, parsePolicy(plain.text, 'f'));
+});

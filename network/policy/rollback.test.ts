@@ -4,12 +4,10 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
-import { HostError, silentLog } from '../../base/core/index.ts';
+import { silentLog } from '../../base/core/index.ts';
 import { eventually, until } from '../../base/core/wait.test-support.ts';
 import { openEmbeddedStore, type Store } from '../../base/kvstore/index.ts';
-import type { Moment } from './pending.ts';
-import { PolicyRepository } from './repository.ts';
-import { Rollback } from './rollback.ts';
+import { Host } from './host.test-support.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'weir-rollback-'));
 after(() => rmSync(folder, { recursive: true }));
@@ -21,69 +19,12 @@ async function openStore(): Promise<Store> {
   return store;
 }
 
-class Host {
-  now: Moment = { boot: 'first', sinceBoot: 5_000, wall: 1_000_000 };
-  /** Names of the rules in force. A rule "cut" cuts the host off from the shared store. */
-  names = '';
-  policy!: PolicyRepository;
-  rollback!: Rollback;
-  readonly local: Store;
-  readonly #shared: Store | undefined;
-  #watch: { close(): void } | undefined;
-
-  constructor(local: Store, shared?: Store) {
-    this.local = local;
-    this.#shared = shared;
-  }
-
-  static async start(shared?: Store): Promise<Host> {
-    const host = new Host(await openStore(), shared);
-    await host.restart();
-    return host;
-  }
-
-  async restart(): Promise<void> {
-    this.#watch?.close();
-    const apply: ConstructorParameters<typeof PolicyRepository>[0]['target']['apply'] = (rules) => {
-      this.names = rules.map(({ labels }) => labels?.[0]?.replace(/.*=/, '')).join(' ');
-    };
-    this.policy = new PolicyRepository({
-      records: this.local,
-      now: () => this.now,
-      target: { check: () => {}, apply },
-    });
-    this.rollback = new Rollback({ policy: this.policy, log: silentLog });
-    await this.policy.load();
-    if (this.#shared !== undefined) this.#watch = this.policy.share(this.#through(this.#shared));
-  }
-
-  #through(shared: Store): Store {
-    return new Proxy(shared, {
-      get: (store, method: Exclude<keyof Store, 'isConnected'>) => {
-        if (method === 'watch' || !this.names.includes('cut')) return store[method].bind(store);
-        return () => Promise.reject(new HostError('STORE_UNREACHABLE', 'no answer'));
-      },
-    });
-  }
-
-  add(name: string, rollbackSeconds?: number): Promise<unknown> {
-    const text = JSON.stringify([{ labels: [`name=${name}`], endpointSelector: {}, ingress: [{}] }]);
-    return this.policy.import([{ name, text }], {
-      replaceAll: false,
-      ...(rollbackSeconds && { rollbackSeconds }),
-    });
-  }
-
-  /** Lets time pass, and runs the background task. */
-  pass(seconds: number): Promise<number | undefined> {
-    const { boot, sinceBoot, wall } = this.now;
-    this.now = { boot, sinceBoot: sinceBoot + seconds * 1000, wall: wall + seconds * 1000 };
-    return this.rollback.expire();
-  }
+async function start(shared?: Store): Promise<Host> {
+  return Host.start(shared, await openStore());
 }
 
 test('an unconfirmed change is undone as a new revision, and leaves no record', async () => {
-  const host = await Host.start();
+  const host = await start();
   await host.add('a');
   await host.add('b', 60);
   assert.equal(await host.pass(59), 1000);
@@ -98,7 +39,7 @@ test('an unconfirmed change is undone as a new revision, and leaves no record', 
 });
 
 test('a confirmed change stays, with its revision, also after a restart', async () => {
-  const host = await Host.start();
+  const host = await start();
   await host.add('a', 60);
   assert.equal((await host.rollback.confirm()).revision, 2);
   await host.restart();
@@ -108,7 +49,7 @@ test('a confirmed change stays, with its revision, also after a restart', async 
 
 test('a restart does not extend the time, wherever the wall clock is set', async () => {
   for (const jump of [-1e9, 1e9]) {
-    const host = await Host.start();
+    const host = await start();
     await host.add('a', 60);
     await host.pass(40);
     host.now = { ...host.now, wall: host.now.wall + jump };
@@ -123,7 +64,7 @@ test('after a reboot the wall clock gives the remaining time, which is never mor
     [-1e9, 60_000],
     [1e9, undefined],
   ] as const) {
-    const host = await Host.start();
+    const host = await start();
     await host.add('a', 60);
     host.now = { boot: 'second', sinceBoot: 1_000, wall: host.now.wall + passed };
     await host.restart();
@@ -135,7 +76,7 @@ test('after a reboot the wall clock gives the remaining time, which is never mor
 });
 
 test('a further change needs a rollback too, starts the time again, and is undone with the first', async () => {
-  const host = await Host.start();
+  const host = await start();
   await host.add('a');
   await host.add('b', 60);
   await assert.rejects(host.add('c'), { code: 'POLICY_PENDING' });
@@ -150,7 +91,7 @@ test('a further change needs a rollback too, starts the time again, and is undon
 
 test('another host confirms a change, or undoes it if the importing host is gone', async () => {
   const shared = await openStore();
-  const [first, second] = [await Host.start(shared), await Host.start(shared)];
+  const [first, second] = [await start(shared), await start(shared)];
   await first.add('a', 60);
   await until('the second host has it', () => second.rollback.waiting !== undefined);
   await second.rollback.confirm();
@@ -167,7 +108,7 @@ test('another host confirms a change, or undoes it if the importing host is gone
 
 test('changes of several hosts at once are all undone', async () => {
   const shared = await openStore();
-  const hosts = [await Host.start(shared), await Host.start(shared), await Host.start(shared)];
+  const hosts = [await start(shared), await start(shared), await start(shared)];
   await Promise.all(hosts.map((host, at) => host.add(`rule${at}`, 60)));
   await until('all have all rules', () => hosts.every(({ policy }) => policy.revision === 4));
   await Promise.all(hosts.map((host) => host.pass(60)));
@@ -178,7 +119,7 @@ test('changes of several hosts at once are all undone', async () => {
 
 test('hosts that the change cuts off from the store restore their own rules, and then those of the cluster', async () => {
   const shared = await openStore();
-  const [first, second] = [await Host.start(shared), await Host.start(shared)];
+  const [first, second] = [await start(shared), await start(shared)];
   await first.add('a');
   await first.add('cut', 60);
   await until('the second host has it', () => second.policy.revision === 3);
