@@ -1,0 +1,101 @@
+import assert from 'node:assert/strict';
+import { test, type TestContext } from 'node:test';
+import { Listeners, silentLog } from '../../base/core/index.ts';
+import type { Datapath } from './datapath.ts';
+import type { Endpoint, Owner } from './endpoint/table.ts';
+import type { ContainerInterfaces } from './policy/container-interfaces.ts';
+import { committed, parsed } from './policy/enforcement.test-support.ts';
+import { protectEgressRules } from './protect-egress-rules.ts';
+import type { Part } from './repairs.ts';
+import { HostProblems } from './uplink/host-problems.ts';
+
+const [RESTRICTED, OPEN] = [300, 301];
+const PROBLEM = 'cannot protect egress rules against raw sockets';
+
+class FakeGuard {
+  devices: readonly number[] = [];
+  isBroken = false;
+  has = (ifindex: number): boolean => this.devices.includes(ifindex);
+  faults = (): string[] => (this.isBroken ? ['broken'] : []);
+  repair = (): void => void (this.isBroken = false);
+
+  guard(devices: readonly number[]): void {
+    if (this.isBroken) throw new Error('broken');
+    this.devices = devices;
+  }
+}
+
+/** The endpoints have the devices 1, 2 and so on; 0 is one without an owner. An earlier process has guarded `guarded`. */
+function setUp(
+  t: TestContext,
+  identities: number[],
+  { guarded = [] as number[], stuck = new Set<number>() } = {},
+) {
+  const { enforcement } = committed(t);
+  enforcement.addIdentity(RESTRICTED, ['container:weir.egress=none']);
+  enforcement.addIdentity(OPEN, []);
+  const endpoints = [{ ifindex: 0 } as Endpoint];
+  const add = (identity: number): unknown =>
+    endpoints.push({ ifindex: endpoints.length, owner: { identity } as Owner } as Endpoint);
+  identities.forEach(add);
+  const [guard, problems] = [new FakeGuard(), new HostProblems(silentLog)];
+  guard.devices = guarded;
+  const [parts, offloaded] = [[] as Part[], [] as number[]];
+  const events = { onRemoving: new Listeners(), onActivated: new Listeners<[], Promise<void>>() };
+  const datapath: object = {
+    ...{ enforcement, problems, checksumGuard: guard, ...events },
+    ...{ endpoints: { list: () => endpoints }, repairs: { add: (part: Part) => parts.push(part) } },
+  };
+  const restoreOffload = ({ ifindex }: Endpoint): void => {
+    if (stuck.has(ifindex)) throw new Error(`stuck ${ifindex}`);
+    offloaded.push(ifindex);
+  };
+  protectEgressRules(datapath as Datapath, { restoreOffload } as ContainerInterfaces);
+  const activate = (...added: number[]): Promise<unknown> => (
+    added.forEach(add),
+    Promise.all(events.onActivated.emit())
+  );
+  return { enforcement, endpoints, guard, problems, parts, offloaded, activate, ...events };
+}
+
+test('exactly the containers with egress rules are guarded, as they start and end and as the policy changes', async (t) => {
+  const { enforcement, endpoints, guard, activate, onRemoving } = setUp(t, [RESTRICTED, OPEN]);
+  assert.deepEqual(guard.devices, [1]);
+  await activate(RESTRICTED);
+  assert.deepEqual(guard.devices, [1, 3]);
+  enforcement.apply(parsed({ endpointSelector: {}, egress: [{}] }));
+  assert.deepEqual(guard.devices, [1, 2, 3]);
+  onRemoving.emit();
+  endpoints.pop();
+  await Promise.resolve();
+  assert.deepEqual(guard.devices, [1, 2]);
+});
+
+test('a running container is guarded when it gets an identity with egress rules', async (t) => {
+  const { endpoints, guard, activate } = setUp(t, [OPEN]);
+  endpoints[1]!.owner = { identity: RESTRICTED } as Owner;
+  await activate();
+  assert.deepEqual(guard.devices, [1]);
+});
+
+test('a broken guard keeps only new containers with egress rules from starting, until it is repaired', async (t) => {
+  const { guard, problems, parts, activate } = setUp(t, [RESTRICTED]);
+  Object.assign(guard, { isBroken: true, devices: [] });
+  await activate(OPEN);
+  assert.deepEqual([problems.list(), parts[0]?.faults()], [[`${PROBLEM}: broken`], ['broken']]);
+  guard.devices = [3];
+  await assert.rejects(activate(RESTRICTED, RESTRICTED), /broken/);
+  await activate(OPEN);
+  await parts[0]?.repair();
+  assert.deepEqual([problems.list(), guard.devices], [[], [1, 3, 4]]);
+});
+
+test('containers that an earlier version has protected get their offload back once, also if that fails for one', async (t) => {
+  const stuck = new Set([1]);
+  const identities = [RESTRICTED, RESTRICTED, RESTRICTED, OPEN];
+  const { offloaded, problems, activate } = setUp(t, identities, { guarded: [3], stuck });
+  assert.deepEqual([offloaded, problems.list()], [[2], [`${PROBLEM}: stuck 1`]]);
+  stuck.clear();
+  await activate(RESTRICTED);
+  assert.deepEqual([offloaded, problems.list()], [[2, 1], []]);
+});
