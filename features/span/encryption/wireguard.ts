@@ -85,6 +85,8 @@ export async function createDevice(netlink: Netlink, name: string): Promise<void
   } catch (error) {
     if (!(error instanceof KernelError && error.errno === 'EOPNOTSUPP')) throw error;
     await run('wireguard-go', [name]);
+    // Its background process sets the MTU while it starts, which would undo that of the caller. It answers only afterwards.
+    await readDevice(name);
   }
 }
 
