@@ -4,7 +4,13 @@ import { once } from 'node:events';
 import type { AddressInfo } from 'node:net';
 import { test } from 'node:test';
 import { connect, createServer } from 'node:tls';
-import { createAuthority, createHostPair, createRequest, signRequest } from './authority.ts';
+import {
+  createAuthority,
+  createHostPair,
+  createRequest,
+  createRevocationList,
+  signRequest,
+} from './authority.ts';
 
 test('accepts hosts with a certificate of the cluster and rejects others', async () => {
   const [ours, foreign] = [await createAuthority('shop'), await createAuthority('shop')];
@@ -47,4 +53,30 @@ test('rejects a certificate signing request with an invalid signature', async ()
   const { request } = await createRequest('host1');
   const damaged = request.replace(/(.{8})\n-----END/, 'AAAAAAAA\n-----END');
   await assert.rejects(signRequest(authority, damaged, { name: 'host1', addresses: [] }));
+});
+
+test('rejects a well-formed signing request whose content was changed after it was signed', async () => {
+  const { request } = await createRequest('host1');
+  const bytes = Buffer.from(request.replace(/-----[^-]+-----/g, ''), 'base64');
+  bytes.write('host2', bytes.indexOf('host1'));
+  const changed = request.replace(/\n[^-]+\n/, `\n${bytes.toString('base64')}\n`);
+  await assert.rejects(
+    signRequest(await createAuthority('shop'), changed, { name: 'host2', addresses: [] }),
+    /invalid signature/,
+  );
+});
+
+test('a request for a present key keeps that key', async () => {
+  const { key } = await createRequest('host1');
+  assert.equal((await createRequest('host1', key)).key, key);
+});
+
+test('a revocation list has each serial number as the shortest positive integer', async () => {
+  const list = await createRevocationList(await createAuthority('shop'), [
+    '7abcdef012',
+    '8abcdef012',
+    'abcdef012',
+  ]);
+  for (const integer of ['02057abcdef012', '0206008abcdef012', '02050abcdef012'])
+    assert.ok(Buffer.from(list).includes(Buffer.from(integer, 'hex')), integer);
 });

@@ -31,6 +31,9 @@ test('revokes all certificates of a host, and no others', async () => {
     true,
     false,
   ]);
+  await store.delete(`trust/revoked/${old}`);
+  assert.equal(revoked.length, 2, 'a revocation lasts although its entry is lost');
+  await store.put(`trust/revoked/${old}`, '');
   revoked = [];
   watches.push(watchRevoked(store, (serials) => (revoked = serials)));
   await new Promise(setImmediate);

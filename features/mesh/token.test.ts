@@ -37,3 +37,21 @@ test('a token with a right checksum and invalid fields is refused', () => {
   ])
     assert.throws(() => decodeToken(encodeToken({ ...TOKEN, ...fields })), { code: 'TOKEN_INVALID' });
 });
+
+test('a token with a right checksum and a field of another type is refused', () => {
+  const changes: object[] = [{ id: 7 }, { secret: 7 }, { expires: '2030-01-01' }, { addresses: [] }];
+  for (const fields of changes)
+    assert.throws(() => decodeToken(encodeToken({ ...TOKEN, ...fields })), { code: 'TOKEN_INVALID' });
+});
+
+test('a token with valid fields and the checksum of another one is refused', () => {
+  const other = encodeToken({ ...TOKEN, secret: 'b-secret' });
+  assert.throws(() => decodeToken(other.slice(0, -8) + TEXT.slice(-8)), { message: /incomplete or changed/ });
+});
+
+test('other text is refused as no token at all', () => {
+  assert.throws(() => decodeToken('hello'), {
+    code: 'TOKEN_INVALID',
+    message: 'this is not a token of a mesh',
+  });
+});

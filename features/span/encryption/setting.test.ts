@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { advanced, commanded, encryptionMode, OFF } from './setting.ts';
+import { advanced, commanded, encryptionMode, isSetting, OFF } from './setting.ts';
 import type { Command, Setting } from './setting.ts';
 
 /** Returns the settings after a command, until the final one. */
@@ -39,4 +39,19 @@ test('on and off interrupt another change, and keep its keys', () => {
 test('a repeated command changes nothing, and keys are not rotated while encryption is off', () => {
   assert.deepEqual([run(ON, 'on'), run(OFF, 'off'), run(commanded(ON, 'rotate')!, 'rotate')], [[], [], []]);
   assert.throws(() => commanded(OFF, 'rotate'), { code: 'ENCRYPTION_NOT_ON' });
+});
+
+test('a stored value is a setting only if each of its fields is valid', () => {
+  assert.deepEqual([OFF, ON].map(isSetting), [true, true]);
+  const changes = [
+    { phase: 'toString' },
+    { step: '2' },
+    { generations: 1 },
+    { generations: [1, 0] },
+    { generations: [1, 1.5] },
+  ];
+  assert.deepEqual(
+    [undefined, null, ...changes.map((change) => ({ ...ON, ...change }))].filter(isSetting),
+    [],
+  );
 });
