@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
-import { createPrivateKey } from 'node:crypto';
+import { createPrivateKey, generateKeyPairSync } from 'node:crypto';
 import { test } from 'node:test';
 import { createSecureContext } from 'node:tls';
 import { type api, describeError } from '../../base/core/index.ts';
 import { changedSecret, doubtsAbout } from './change.ts';
-import { headerValue, type Secret } from './secret.ts';
+import { headerValue, type Secret, secretTexts } from './secret.ts';
 
 const VALUE = 'sk-PLANTED-$&{}';
 const BOUND = { value: VALUE, names: ['api.example.com'], header: 'Authorization: Bearer {}' };
@@ -171,4 +171,62 @@ test('certificates and keys that TLS cannot use are refused', () => {
   for (const [spec, message] of cases) assert.match(refusal(spec), message);
   assert.match(refusal(own, make(BOUND)), /contains a value/);
   assert.match(refusal(BOUND, make(own)), /contains certificates/);
+});
+
+test('each limit and each option of a scheme is checked on its own', () => {
+  const plain = { value: VALUE, names: BOUND.names };
+  const cases: [api.SecretSpec, RegExp][] = [
+    [{ names: Array.from({ length: 65 }, (_, at) => `n${at}.example.com`) }, /needs 1 to 64/],
+    [{ names: ['https://a.example.com'] }, /^--for is a URL/],
+    [{ names: ['PLANTED@a.example.com'] }, /^--for is a URL/],
+    [{ names: ['/v1'] }, /not a DNS name/],
+    [{ names: ['a.example.com:0'] }, /no valid port/],
+    [{ names: [`${`${'a'.repeat(60)}.`.repeat(5)}example.com`] }, /not a DNS name/],
+    [{ names: [`a.example.com/${'a'.repeat(1024)}`] }, /too large/],
+    [{ header: `X-Key: ${'a'.repeat(1024)} {}` }, /at most 1024/],
+    [{ header: BOUND.header, basic: 'me' }, /only one of/],
+    [{ basic: 'me', query: 'key' }, /only one of/],
+    [{ basic: 'me:PLANTED' }, /not the name of a user/],
+    [{ query: 'key=PLANTED' }, /not the name of a parameter/],
+    [{ names: ['@github'], basic: 'me' }, /its own names and headers/],
+    [{ command: ' ', everySeconds: 60 }, /needs a shell command/],
+    [{ command: 'a'.repeat(8193), everySeconds: 60 }, /needs a shell command/],
+    [{ command: 'a\0', everySeconds: 60 }, /needs a shell command/],
+    [{ command: 'a', everySeconds: 367 * 86_400 }, /between a second and a year/],
+  ];
+  for (const [spec, message] of cases) assert.match(refusal({ ...plain, ...spec }), message);
+  assert.match(refusal({ key: 'PLANTED' }), /belong together/);
+  assert.deepEqual(make({ ...plain, names: [' @GitHub,'] }), make({ ...plain, names: ['@github'] }));
+});
+
+test('a value is sent as it is, as a password or in the query, and each of these forms is known', () => {
+  const forms = (scheme: api.SecretSpec): unknown[] => {
+    const secret = make({ value: 'a&b', names: BOUND.names, ...scheme });
+    const { header } = secret;
+    return [header?.name, header && headerValue(header, 'a&b'), new Set(secretTexts(secret))];
+  };
+  const password = btoa('me:a&b');
+  assert.deepEqual(forms({ header: 'X-Key: {}' }), ['X-Key', 'a&b', new Set(['a&b'])]);
+  assert.deepEqual(forms({ basic: 'me' }), [
+    'Authorization',
+    `Basic ${password}`,
+    new Set(['a&b', password]),
+  ]);
+  assert.deepEqual(forms({ query: 'key' }), ['?key', 'a%26b', new Set(['a&b', 'a%26b'])]);
+  assert.deepEqual(secretTexts({ name: 'ca', authority: 'PEM' }), []);
+});
+
+test('a value in the query gets a warning; one that starts like a prefix without a space does not', () => {
+  const doubts = (spec: api.SecretSpec): string[] =>
+    doubtsAbout(make({ value: 'key=v', names: BOUND.names, ...spec }));
+  assert.match(doubts({ query: 'key' }).join(), /prefer a header$/);
+  assert.deepEqual([doubts({ header: 'Cookie: key={}' }), doubts({ header: 'X-Key: {}' })], [[], []]);
+});
+
+test('a new certificate keeps the authority, and a key that cannot sign in TLS is refused', () => {
+  const [first, second] = [keyPair(), keyPair()];
+  const authority = first.certificate;
+  assert.deepEqual(make(second, make({ ...first, authority })), { name: 'key', ...second, authority });
+  const key = String(generateKeyPairSync('x25519').privateKey.export({ type: 'pkcs8', format: 'pem' }));
+  assert.match(refusal({ ...first, key }), /too weak/);
 });

@@ -47,3 +47,12 @@ test('an interrupted command ends with its children', async (context) => {
   const folderOfChild = `/proc/${readFileSync(file, 'utf8').trim()}`;
   await eventually(() => assert.equal(existsSync(`${folderOfChild}/exe`), false));
 });
+
+test("a command gets the agent's proxy", async (context) => {
+  const before = process.env['No_Proxy'];
+  process.env['No_Proxy'] = 'corp.example';
+  context.after(() =>
+    before === undefined ? delete process.env['No_Proxy'] : (process.env['No_Proxy'] = before),
+  );
+  assert.equal(await runCommand('echo "$No_Proxy"', signal), 'corp.example');
+});

@@ -38,3 +38,23 @@ test('two secrets conflict only if they set the same header for the same name', 
     assert.throws(() => use(first, bound('b', pattern, 'authorization')), /a and b both set Authorization/);
   assert.equal(use(first, bound('b', 'www.example.com'), bound('c', 'api.example.com', 'X-Org')).length, 3);
 });
+
+test('secrets with the same header conflict unless their ports differ or their paths cannot overlap', () => {
+  for (const [one, other, conflicts] of [
+    ['*.example.com', 'a.example.com', true],
+    ['a.example.com', 'a.example.com:5000', false],
+    ['a.example.com/v1/.*', 'a.example.com', true],
+    ['a.example.com', 'a.example.com/v1/.*', true],
+    ['a.example.com/v1/.*', 'a.example.com/v1/users', true],
+    ['a.example.com/v1/.*', 'a.example.com/v2/.*', false],
+  ] as const) {
+    const { header } = bound('b', other);
+    const bindings = [['b.example.org'], ['c.example.org', other]].map((names) => ({
+      names,
+      header: header!,
+    }));
+    const both = (): Secret[] => use(bound('a', one), { ...bound('b', other), bindings });
+    if (conflicts) assert.throws(both, { code: 'SECRET_UNUSABLE' }, `${one} ${other}`);
+    else assert.equal(both().length, 2);
+  }
+});

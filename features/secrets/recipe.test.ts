@@ -99,3 +99,47 @@ test('reads a file of format 3', async () => {
   writeFileSync(join(folder, 'a.json'), JSON.stringify({ format: 3, secret }));
   assert.deepEqual((await Secrets.open(folder)).list(), [{ ...secret, name: 'a' }]);
 });
+
+test('each part of a recipe is checked', () => {
+  const send = 'send:\n- {for: a.example, basic: a}';
+  for (const [text, message] of [
+    [`${send}\n#${'x'.repeat(16_384)}`, /larger than 16 KiB/],
+    ['text', /the file must have the keys send, variables/],
+    ['send: text', /send must be a list/],
+    ['send: [text]', /item 1 of send must have the keys/],
+    ['send:\n- {for: a.example, basic: [a]}', /basic in item 1 of send must be one text/],
+    ['send:\n- {for: [a.example, [b.example]], basic: a}', /for in item 1 of send must be a text or a list/],
+    [`${send}\nvariables: [A, "B C"]`, /variables must be a list of NAME/],
+    ['send:\n- {for: a.example/b, basic: a}\n- {for: a.example, basic: b}', /each needs a path/],
+  ] as const) {
+    writeFileSync(join(folder, 'wrong.yaml'), text);
+    assert.throws(() => readRecipe('wrong', [folder]), {
+      code: 'SECRET_INVALID',
+      message,
+      hint: /github\.yaml$/,
+    });
+  }
+  writeFileSync(join(folder, 'wrong.yaml'), 'send:\n- {for: "a.example:80", basic: a}');
+  assert.throws(() => readRecipe('wrong', [folder]), {
+    message: /wrong\.yaml: --for has port 80/,
+    hint: /port for HTTPS/,
+  });
+});
+
+test('items of a recipe may set one header for other names or ports, and other headers for one name', () => {
+  const items = [
+    'a.example, basic: a',
+    'b.example, basic: a',
+    '"a.example:5000", basic: a',
+    'a.example, query: a',
+  ];
+  writeFileSync(join(folder, 'apart.yaml'), `send:\n${items.map((item) => `- {for: ${item}}\n`).join('')}`);
+  writeFileSync(join(folder, 'notes'), '');
+  const folders = [join(folder, 'missing'), join(folder, 'notes'), folder];
+  assert.deepEqual(readRecipe('apart', folders).names, ['a.example', 'b.example', 'a.example:5000']);
+  assert.throws(() => readRecipe('notes', folders), /unknown recipe/);
+});
+
+test('a header alone does not replace a recipe', () => {
+  assert.throws(() => changedSecret('github', { basic: 'me', value: 'v' }, GITHUB), /of a recipe/);
+});

@@ -3,9 +3,10 @@ import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'no
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
-import type { Log } from '../../base/core/index.ts';
+import { type Log, monotonicClock } from '../../base/core/index.ts';
 import { eventually } from '../../base/core/wait.test-support.ts';
 import { runCommand } from './command.ts';
+import { temporaryFolder } from './host.test-support.ts';
 import { Renewals } from './renewals.ts';
 import { Secrets } from './secrets.ts';
 
@@ -119,4 +120,45 @@ test('only a secret with a command, port or path has a file that earlier version
     await host.renewals.set('a', { value: 'v', names: [name] });
     assert.equal(format(), expected);
   }
+});
+
+/** Returns renewals of a secret that is due. Its command ends when the test says so. */
+async function dueSecret(context: TestContext) {
+  context.mock.timers.enable({ apis: ['Date'], now: Date.now() });
+  const secrets = await Secrets.open(temporaryFolder(context));
+  const runs: { resolve: (value: string) => void; reject: (error: Error) => void }[] = [];
+  const run = () => new Promise<string>((resolve, reject) => void runs.push({ resolve, reject }));
+  await secrets.set('a', () => ({
+    name: 'a',
+    value: 'first',
+    renewal: { command: 'c', everySeconds: HOUR },
+  }));
+  context.mock.timers.tick(HOUR * 1000);
+  return { secrets, runs, renewals: new Renewals(secrets, run, SILENT) };
+}
+
+test('a failing command is tried again after pauses that double up to a minute', async (context) => {
+  const { renewals, runs } = await dueSecret(context);
+  let now = 0;
+  context.mock.method(monotonicClock, 'now', () => now);
+  const seconds: number[] = [];
+  for (; now < 200_000; now += 1000) {
+    const renewing = renewals.renewDue();
+    for (const { reject } of runs.splice(0)) {
+      seconds.push(now / 1000);
+      reject(new Error('failed'));
+    }
+    await renewing;
+  }
+  assert.deepEqual(seconds, [0, 5, 15, 35, 75, 135, 195]);
+});
+
+test('a command that still runs is not started again, and closing waits for its value', async (context) => {
+  const { renewals, runs, secrets } = await dueSecret(context);
+  for (let round = 0; round < 2; round++) void renewals.renewDue();
+  assert.equal(runs.length, 1);
+  const closing = renewals.close();
+  runs[0]!.resolve('second');
+  await closing;
+  assert.equal(secrets.require('a').value, 'second');
 });

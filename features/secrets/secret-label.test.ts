@@ -46,3 +46,13 @@ test('after a secret is deleted, its container can be renamed and restored, but 
   await membership.leave('running');
   await assert.rejects(membership.join(member('running')), { code: 'SECRET_NOT_FOUND' });
 });
+
+test('an error that is not about the label is passed on as it is', async () => {
+  const error = new Error('an unexpected state');
+  const require = (): never => {
+    throw error;
+  };
+  const options = { secrets: { require }, policyLabels: { isRestoring: false, requireProxy: () => {} } };
+  const membership = withSecretLabel(options, { join: async () => {}, leave: async () => {} });
+  await assert.rejects(membership.join(member('agent')), (thrown) => thrown === error);
+});

@@ -1,15 +1,14 @@
 import assert from 'node:assert/strict';
-import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { chmodSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
+import { changedSecret } from './change.ts';
+import { BOUND, pairUntil, temporaryFolder } from './host.test-support.ts';
 import { Secrets } from './secrets.ts';
 
 function folderOf(context: TestContext): string {
-  const state = mkdtempSync(join(tmpdir(), 'weir-secrets-'));
-  context.after(() => rmSync(state, { recursive: true }));
-  return join(state, 'secrets');
+  return join(temporaryFolder(context), 'secrets');
 }
 
 function set(secrets: Secrets, name: string, value = 'PLANTED'): Promise<unknown> {
@@ -114,4 +113,98 @@ test('a secret that cannot be written stays as it was; an unreadable folder is a
   await assert.rejects(set(secrets, 'a', 'new'), { code: 'STORE_WRITE' });
   assert.equal(secrets.require('a').value, 'PLANTED');
   assert.match((await Secrets.open(folder)).problems.join(), /cannot read the secrets/);
+});
+
+test('each field of a file that was changed by hand is checked, and the problem says which', async (context) => {
+  const folder = temporaryFolder(context);
+  const [names, header] = [['a.example'], { name: 'X', template: '{}' }];
+  const cases: [secret: object, reason: string, format?: unknown][] = [
+    [{}, 'a newer version', 4],
+    [{}, 'contains no secret', '4'],
+    [{}, 'contains no secret', 0],
+    [{ setAt: 7 }, 'contains no secret'],
+    [{ value: 7 }, 'contains no secret'],
+    [{ names: [7] }, 'contains no secret'],
+    [{ names: 'a.example' }, 'contains no secret'],
+    [{ header: { name: 'X' } }, 'contains no secret'],
+    [{ header: { name: 'X', template: '{}\n' } }, 'value or header'],
+    [{ authority: 'text' }, '--ca contains no certificate'],
+    [{ names: ['a.example:0'] }, 'ports or paths'],
+    [{ names: ['a.example:65536'] }, 'ports or paths'],
+    [{ renewal: { command: 7, everySeconds: 60 } }, 'its command'],
+    [{ bindings: {} }, 'its recipe'],
+    [{ variables: 'A' }, 'its recipe'],
+    [{ variables: ['A', 7] }, 'its recipe'],
+    [{ bindings: [{ header }] }, 'its recipe'],
+    [{ bindings: [{ names }] }, 'its recipe'],
+    [{ bindings: [{ names: [7], header }] }, 'its recipe'],
+    [{ bindings: [{ names: ['a.example:0'], header }] }, 'ports or paths'],
+  ];
+  for (const [fields, reason, format = 3] of cases) {
+    writeFileSync(
+      join(folder, 'a.json'),
+      JSON.stringify({ format, secret: { setAt: '', value: 'v', ...fields } }),
+    );
+    const secrets = await Secrets.open(folder);
+    assert.throws(() => secrets.require('a'), { code: 'SECRET_DAMAGED', message: new RegExp(reason) });
+  }
+});
+
+test('each kind of secret is read again, from a file with the lowest format that holds it', async (context) => {
+  const folder = temporaryFolder(context);
+  const [pair, plain] = [await pairUntil('2040-01-01'), { value: 'v', names: ['a.example'] }];
+  const specs = [
+    pair,
+    { authority: pair.certificate },
+    BOUND,
+    { ...plain, names: ['a.example', 'b.example:5000'] },
+    { ...plain, basic: 'me' },
+    { ...plain, query: 'key' },
+    { ...plain, names: ['@npm'] },
+  ];
+  const secrets = await Secrets.open(folder);
+  for (const [at, spec] of specs.entries())
+    await secrets.set(`s${at}`, () => changedSecret('', spec, undefined));
+  const format = (at: number): unknown =>
+    JSON.parse(readFileSync(join(folder, `s${at}.json`), 'utf8')).format;
+  assert.deepEqual([...specs.keys()].map(format), [1, 1, 1, 2, 3, 3, 3]);
+  assert.deepEqual((await Secrets.open(folder)).list(), secrets.list());
+});
+
+test('a folder that others could read becomes private, and its other files are left alone', async (context) => {
+  const folder = temporaryFolder(context);
+  chmodSync(folder, 0o755);
+  writeFileSync(join(folder, 'notes.txt'), '');
+  const secrets = await Secrets.open(folder);
+  await set(secrets, 'a');
+  assert.deepEqual(
+    [secrets.problems, statSync(folder).mode & 0o777, readdirSync(folder).toSorted()],
+    [[], 0o700, ['a.json', 'notes.txt']],
+  );
+});
+
+test('a secret whose file cannot be deleted stays', async (context) => {
+  const folder = temporaryFolder(context);
+  const secrets = await Secrets.open(folder);
+  await set(secrets, 'a');
+  rmSync(join(folder, 'a.json'));
+  mkdirSync(join(folder, 'a.json'));
+  await assert.rejects(secrets.delete('a'), { code: 'STORE_WRITE' });
+  assert.equal(secrets.require('a').value, 'PLANTED');
+});
+
+test('no secret can be set or used after a start with an unreadable folder', async (context) => {
+  const folder = folderOf(context);
+  writeFileSync(folder, '');
+  const secrets = await Secrets.open(folder);
+  rmSync(folder);
+  const error = { code: 'SECRET_DAMAGED', message: /^cannot read the secrets/, hint: /repair the folder/ };
+  assert.throws(() => secrets.require('a'), error);
+  await assert.rejects(set(secrets, 'a'), error);
+});
+
+test('a rule without a namespace does not get a secret of the namespace "undefined"', async (context) => {
+  const secrets = await Secrets.open(folderOf(context));
+  await set(secrets, 'undefined/a');
+  assert.equal(secrets.get({ name: 'a' }), undefined);
 });

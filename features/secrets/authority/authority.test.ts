@@ -1,17 +1,29 @@
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
-import { X509Certificate } from 'node:crypto';
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
+import { generateKeyPairSync, X509Certificate } from 'node:crypto';
+import {
+  chmodSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import type { TestContext } from 'node:test';
+import { setImmediate } from 'node:timers/promises';
 import { createSecureContext, rootCertificates } from 'node:tls';
 import { createLog, describeError } from '../../../base/core/index.ts';
 import { loadSigning } from '../../../cluster/index.ts';
-import { Authority } from './authority.ts';
+import { Authority, trustFolderPath } from './authority.ts';
 import type { AuthorityOptions } from './authority.ts';
 import { ServerIssuer } from './server-issuer.ts';
+import { TRUST_TARGET } from './trust.ts';
 
 const DAY_MS = 86_400_000;
 const [FIRST = '', SECOND = '', THIRD = ''] = rootCertificates.map((text) =>
@@ -234,4 +246,77 @@ test('warns about an upstream-ca without a root, unless a root of the host has i
   writeFileSync(path('roots'), root.certificate);
   await authority.refresh();
   assert.equal(authority.status().state, 'ok');
+});
+
+test('an image with roots of its own gets a bundle that follows rotations and outlasts a reboot', async (t) => {
+  const { path, open } = hostOf(t);
+  const authority = await open();
+  assert.equal(authority.trustFolderWith([FIRST]), TRUST_TARGET);
+  const target = authority.trustFolderWith([FIRST, SECOND]);
+  const folder = target.replace(TRUST_TARGET, path('run/ca'));
+  const check = (): void =>
+    assert.equal(readFileSync(join(folder, 'bundle.crt'), 'utf8'), FIRST + SECOND + authority.certificate());
+  check();
+  assert.ok(readFileSync(join(folder, 'env'), 'utf8').includes(`SSL_CERT_FILE=${target}/bundle.crt\n`));
+  await authority.rotate();
+  check();
+  rmSync(folder, { recursive: true });
+  await authority.refresh();
+  check();
+  rmSync(path('run'), { recursive: true });
+  await open();
+  check();
+});
+
+test('a refresh without a change writes no key and calls no listener; a repaired file does', async (t) => {
+  const { path, open } = hostOf(t);
+  const file = path('state/authority.pem');
+  writeFileSync(`${file}.4194305-1.tmp`, 'of an interrupted write');
+  const first = await open();
+  const [{ ino }, content, changes] = [statSync(file), readFileSync(file), countChanges(first)];
+  await first.refresh();
+  assert.deepEqual([statSync(file).ino, changes(), readdirSync(path('state'))], [ino, 0, ['authority.pem']]);
+  await open();
+  assert.equal(statSync(file).ino, ino);
+
+  const { privateKey } = generateKeyPairSync('ec', { namedCurve: 'prime256v1' });
+  writeFileSync(file, String(privateKey.export({ type: 'pkcs8', format: 'pem' })) + first.certificate());
+  const second = await open();
+  assert.throws(() => second.certificate(), { code: 'AUTHORITY_FAILED', message: /key does not belong/ });
+  let isNotified = false;
+  second.onChanged.add(() => setImmediate().then(() => void (isNotified = true)));
+  writeFileSync(file, content);
+  await second.refresh();
+  assert.deepEqual([second.certificate(), isNotified], [first.certificate(), true]);
+});
+
+test('a bundle that has another mode, or other bytes of the same length, is repaired', async (t) => {
+  const { open, file, bundle } = hostOf(t);
+  await open();
+  const expected = bundle();
+  writeFileSync(file, expected.toLowerCase());
+  chmodSync(file, 0o666);
+  await open();
+  assert.deepEqual([bundle(), statSync(file).mode & 0o777], [expected, 0o644]);
+});
+
+test('a name that is too long for the subject is only among the alternative names', async (t) => {
+  const authority = await hostOf(t).open();
+  const subject = async (name: string) => new X509Certificate(await authority.certificateFor(name)).subject;
+  assert.deepEqual(
+    [await subject('a.test'), await subject(`${'a'.repeat(60)}.test`)],
+    ['O=weir\nCN=a.test', 'O=weir'],
+  );
+});
+
+test('a root with another kind of key signs nothing', () => {
+  const certificate = rootCertificates.find(
+    (pem) => new X509Certificate(pem).publicKey.asymmetricKeyType === 'rsa',
+  )!;
+  assert.throws(() => new ServerIssuer({ certificate, key: '' }), { code: 'AUTHORITY_FAILED' });
+});
+
+test("containers mount the folder by the host's path, also with the managed plugin", () => {
+  for (const runDir of ['/run/weir', '/host/run/weir'])
+    assert.equal(trustFolderPath({ runDir }), '/run/weir/ca');
 });
