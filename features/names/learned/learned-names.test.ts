@@ -3,9 +3,10 @@ import { appendFileSync, mkdtempSync, rmSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import { setImmediate } from 'node:timers/promises';
 import { silentLog } from '../../../base/core/index.ts';
 import { ERRNO, MapFullError } from '../../../base/kernel/index.ts';
-import { LearnedNames } from './learned-names.ts';
+import { LearnedNames, RefusedNames } from './learned-names.ts';
 
 const HOUR_MS = 3_600_000;
 
@@ -19,6 +20,7 @@ function rig(t: { after: (end: () => void) => void }) {
     running: new Set<string>(),
     whileReading: () => {},
     mapSize: Infinity,
+    error: undefined as Error | undefined,
   };
   /** "NAME ADDRESS" of everything that is allowed. */
   const allowed = new Set<string>();
@@ -27,6 +29,7 @@ function rig(t: { after: (end: () => void) => void }) {
       path,
       enforcement: {
         addNames: (name, addresses) => {
+          if (state.error !== undefined) throw state.error;
           if (allowed.size + addresses.length > state.mapSize)
             throw new MapFullError('ipcache', 100, ERRNO.ENOSPC);
           for (const address of addresses) allowed.add(`${name} ${address}`);
@@ -248,4 +251,122 @@ test('in a full map, expired addresses of all containers make room', (t) => {
   assert.match(names.refused()[0]!.reason, /ipcache/);
   state.now += 61_000;
   assert.deepEqual(names.add('api.example', ['198.51.100.1'], 60, 'other'), []);
+});
+
+test('a name has an address until the last container has lost it', async (t) => {
+  const { state, open } = rig(t);
+  const names = open();
+  names.add('api.example', ['198.51.100.2', '198.51.100.1'], 60, 'job');
+  names.add('api.example', ['198.51.100.2'], 7200, 'bot');
+  names.add('api.example', ['198.51.100.1'], 1000, 'job');
+  for (const [hours, ...expected] of [
+    [0, '198.51.100.1', '198.51.100.2'],
+    [1, '198.51.100.2'],
+    [3],
+  ] as const) {
+    state.now = hours * HOUR_MS;
+    await names.collect();
+    assert.deepEqual(names.addressesOf('api.example'), expected);
+  }
+  const restarted = open();
+  restarted.load();
+  assert.deepEqual(restarted.all(), []);
+});
+
+test('a repeated answer is not written again, and one after an incomplete line is not lost', (t) => {
+  const { open, path } = rig(t);
+  appendFileSync(path, '{"name":"torn.exa');
+  const names = open();
+  names.load();
+  names.add('api.example', ['198.51.100.1'], 60, 'bot');
+  const { size } = statSync(path);
+  names.add('api.example', ['198.51.100.1'], 120, 'bot');
+  assert.equal(statSync(path).size, size);
+  const restarted = open();
+  restarted.load();
+  assert.deepEqual(restarted.all(), [
+    { name: 'api.example', address: '198.51.100.1', expires: 660_000, container: 'bot' },
+  ]);
+});
+
+test('at its limit, a container can renew its addresses and use those of others, but takes no room from them', (t) => {
+  const { state, open } = rig(t);
+  const names = open();
+  names.add('old.example', ['198.51.100.1'], 1, 'other');
+  state.now = 2_000;
+  const addresses = Array.from({ length: 8192 }, (_, at) => `198.18.${at >> 8}.${at & 0xff}`);
+  names.add('bucket.example', addresses, 60, 'bot');
+  assert.deepEqual(names.add('old.example', ['198.51.100.1', '198.51.100.2'], 60, 'bot'), ['198.51.100.2']);
+  assert.deepEqual(names.add('bucket.example', ['198.18.0.0', '198.19.0.0'], 7200, 'bot'), ['198.19.0.0']);
+  assert.deepEqual(names.list().at(-1), {
+    name: 'bucket.example',
+    address: '198.18.0.0',
+    expires: 7_802_000,
+  });
+  assert.equal(names.all().length, 8193);
+});
+
+test('a crowded container keeps the addresses to which it is connected, also before the first collection', async (t) => {
+  const { state, allowed, open } = rig(t);
+  const names = open();
+  state.connected = new Set(['198.18.0.0']);
+  names.add(
+    'bucket.example',
+    Array.from({ length: 8192 }, (_, at) => `198.18.${at >> 8}.${at & 0xff}`),
+    1,
+    'bot',
+  );
+  await setImmediate();
+  state.now = 2_000;
+  assert.deepEqual(names.add('api.example', ['198.51.100.1'], 60, 'bot'), []);
+  assert.deepEqual(
+    ['0.0', '0.1'].map((at) => allowed.has(`bucket.example 198.18.${at}`)),
+    [true, false],
+  );
+});
+
+test('a repeated answer keeps an address from making room, and a full map allows the new one afterwards', (t) => {
+  const { state, allowed, open } = rig(t);
+  const names = open();
+  state.mapSize = 2;
+  names.add('api.example', ['198.51.100.1', '198.51.100.2'], 60, 'bot');
+  state.now = 61_000;
+  names.add('api.example', ['198.51.100.1'], 60, 'bot');
+  assert.equal(allowed.size, 2);
+  names.add('new.example', ['198.51.100.3'], 60, 'other');
+  assert.deepEqual([...allowed], ['api.example 198.51.100.1', 'new.example 198.51.100.3']);
+});
+
+test('another error than a full map refuses the address, and removes none', (t) => {
+  const { state, allowed, open } = rig(t);
+  const names = open();
+  names.add('api.example', ['198.51.100.1'], 60, 'bot');
+  Object.assign(state, { now: 61_000, error: new Error('no memory'), running: new Set(['bot']) });
+  assert.deepEqual(names.add('new.example', ['198.51.100.2'], 60, 'bot'), ['198.51.100.2']);
+  assert.deepEqual([[...allowed], names.refused()[0]?.reason], [['api.example 198.51.100.1'], 'no memory']);
+});
+
+test('the latest 1,000 refusals are listed while they are valid and their container runs, and one a minute is logged', () => {
+  let now = 0;
+  const logged: number[] = [];
+  const log = { ...silentLog, warn: () => void logged.push(now) };
+  const refused = new RefusedNames({ log, now: () => now, running: () => new Set(['bot']) });
+  const add = (name: string, container = 'bot'): void =>
+    refused.add({ name, container, address: '198.51.100.1', expires: now + 60_000, reason: 'full' });
+  const names = Array.from({ length: 999 }, (_, at) => `n${at}.example`);
+  for (const name of names) add(name);
+  add('ended.example', 'job');
+  now = 59_999;
+  for (const name of ['n0.example', 'new.example']) add(name);
+  const listed = (): string[] => refused.list().map(({ name }) => name);
+  assert.deepEqual(listed(), [...names.slice(2), 'n0.example', 'new.example']);
+  now = 60_000;
+  add('last.example');
+  assert.deepEqual(
+    [listed(), logged],
+    [
+      ['n0.example', 'new.example', 'last.example'],
+      [0, 60_000],
+    ],
+  );
 });

@@ -27,3 +27,23 @@ test('the oldest aliases of a client make room for new ones', () => {
   for (let at = 0; at < 10_000; at++) aliases.add('bot', 'www.example', [{ name: `n${at}.test`, ttl: 60 }]);
   assert.deepEqual([aliases.of('bot', 'n0.test'), aliases.of('bot', 'n9999.test')], [[], ['www.example']]);
 });
+
+test('a name is no alias of itself, and an alias that is repeated makes room last', () => {
+  const aliases = new Aliases(() => 0);
+  const names = Array.from({ length: 16 }, (_, at) => `n${at}.example`);
+  for (const name of [...names, 'n0.example', 'cdn.test', 'new.example'])
+    aliases.add('bot', name, [{ name: 'cdn.test', ttl: 60 }]);
+  assert.deepEqual(aliases.of('bot', 'cdn.test'), [...names.slice(2), 'n0.example', 'new.example']);
+});
+
+test('valid aliases outlast the removal of expired ones', () => {
+  let now = 0;
+  const aliases = new Aliases(() => now);
+  aliases.add('bot', 'www.example', [
+    { name: 'short.test', ttl: 60 },
+    { name: 'long.test', ttl: 600 },
+  ]);
+  now = 120_000;
+  aliases.add('other', 'www.example', []);
+  assert.deepEqual(aliases.of('bot', 'long.test'), ['www.example']);
+});

@@ -1,86 +1,23 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { compile, DeclaredRules, parsePolicy, secretLabels } from '../../../policy/index.ts';
-import type { NameRules } from '../proxy/name-rules.ts';
-import { sketchOf } from '../../../base/core/sketch.test-support.ts';
-import type { DeniedQuery } from './denied-query.ts';
-import { DnsRules, type DnsRulesOptions } from './dns-rules.ts';
-
-const [TCP, UDP] = [6, 17];
-const [CLIENT, LOCAL, REMOTE, SERVICE] = ['10.0.0.1', '10.0.0.2', '10.0.0.3', '10.0.0.4'];
-const [HOST, OUTSIDE] = ['192.0.2.1', '198.51.100.53'];
-/** All addresses that lead to a container with the label app=dns. */
-const SERVERS = [LOCAL, REMOTE, SERVICE, HOST, '127.0.0.1'];
-const toPorts = [{ ports: [{ port: '53', protocol: 'ANY' }], rules: { dns: [{ matchPattern: '*' }] } }];
-const LEARN = { enableDefaultDeny: { egress: false }, egress: [{ toPorts }] };
-
-interface Setup {
-  /** The rule for the client. */
-  rule: object;
-  /** The label weir.ingress of the servers. */
-  ingress?: string;
-  /** Whether the client is on an internal network. */
-  noWorld?: boolean;
-  /** Whether the server on this host is in audit mode. */
-  audit?: true;
-  hasSecret?: true;
-}
-
-function rig({ rule, ingress, noWorld, audit, hasSecret }: Setup) {
-  const declared = new DeclaredRules({ mode: 'on', optionsOf: () => ({}) });
-  const onNetwork = { network: 1, groups: [1] };
-  const labels = ['container:app=dns', 'weir:network=n'];
-  if (ingress !== undefined) labels.push(`container:weir.ingress=${ingress}`);
-  const own = ['container:app=bot', 'weir:network=n', ...secretLabels(hasSecret ? ['key'] : [])];
-  const client = { ...onNetwork, noWorld, identity: 300, labels: own };
-  const server = { ...onNetwork, identity: 301, labels };
-  const endpoints = [
-    { endpointId: 1, addresses: [CLIENT], owner: client },
-    { endpointId: 2, addresses: [LOCAL], owner: { ...server, audit } },
-  ];
-  const text = JSON.stringify([{ endpointSelector: { matchLabels: { app: 'bot' } }, ...rule }]);
-  const parts = sketchOf<DnsRulesOptions>({
-    datapath: {
-      endpoints: { list: () => endpoints, get: () => undefined },
-      overlay: { list: () => new Map([[REMOTE, { ...server, name: 'far', host: '192.0.2.2' }]]) },
-      services: {
-        list: () => [{ protocol: 'udp', hostAddress: '0.0.0.0', hostPort: 53, address: LOCAL, port: 5353 }],
-      },
-      balancer: {
-        forDns: () => [
-          {
-            protocol: 'udp',
-            addresses: [SERVICE],
-            port: 53,
-            hostPorts: [],
-            backends: [{ address: LOCAL, port: 53 }],
-          },
-        ],
-      },
-      object: { maps: { endpoint: new Map([[LOCAL, {}]]), ipcache: new Map(), node: new Map() } },
-      ipcache: { sources: { host: [HOST], nodes: [] } },
-      uplinks: { leadsInside: () => false },
-      enforcement: { ranges: [], context: { mode: 'default', groupOf: () => 1 } },
-    },
-    endpoints: { isMixed: () => false },
-    runtime: { dnsServersOf: () => [...SERVERS, OUTSIDE] },
-    files: { dnsServers: { movedServer: () => undefined } },
-    policyLabels: { rulesOf: (each) => declared.of(each) },
-  });
-  Object.assign(parts.datapath.enforcement, {
-    compiled: compile([...parsePolicy(text, 'test'), ...declared.of(own)]),
-    hasNames: () => true,
-  });
-  const [denied, used]: [DeniedQuery[], string[]] = [[], []];
-  const rules = new DnsRules({
-    ...parts,
-    onDenied: (query) => denied.push(query),
-    onUsed: (from, { address, port }, protocol) =>
-      used.push(`${from.endpointId} ${address} ${port} ${protocol}`),
-  });
-  const at = (address: string, protocol = UDP): NameRules => rules.ofForwarded(CLIENT, address, protocol)!;
-  return { at, denied, used, rules };
-}
+import { meshIdentity } from '../../../base/identity/index.ts';
+import {
+  CLIENT,
+  FOREIGN,
+  HOST,
+  INSIDE,
+  LEARN,
+  LOCAL,
+  OUTSIDE,
+  REMOTE,
+  rig,
+  SERVERS,
+  SERVICE,
+  type Setup,
+  TCP,
+  toPorts,
+  UDP,
+} from './dns-rules.test-support.ts';
 
 /** Returns the servers that may answer the client. */
 function answering(setup: Setup, servers = SERVERS): string[] {
@@ -146,4 +83,60 @@ test('reports the server that a client uses, and a query that only audit mode of
     return denied.map(({ direction, isAudited, server }) => `${direction} ${isAudited} ${server.address}`);
   });
   assert.deepEqual(audited, [[], [`ingress true ${LOCAL}`]]);
+});
+
+test('a server in audit mode answers although its label denies the client, and is reported as used once', () => {
+  const setup = { rule: LEARN, ingress: 'host' };
+  assert.deepEqual(answering({ ...setup, audit: true }, [LOCAL, REMOTE]), [LOCAL]);
+  const { at, datapath, denied, used } = rig(setup);
+  Object.assign(datapath, { audit: true });
+  for (const rules of [at(REMOTE), at(OUTSIDE)])
+    for (const name of ['a.example', 'b.example']) {
+      assert.equal(rules.isAllowed(name), true);
+      rules.onForwarded?.(name, { port: 40_000, protocol: UDP });
+    }
+  assert.deepEqual(
+    denied.map(({ name, server }) => `${name} ${server.address}`),
+    [`a.example ${REMOTE}`, `b.example ${REMOTE}`],
+  );
+  assert.deepEqual(used, [`1 ${REMOTE} 53 ${UDP}`, `1 ${OUTSIDE} 53 ${UDP}`]);
+});
+
+test('a service answers only if each of its backends accepts the client', () => {
+  const { at, datapath } = rig({ rule: LEARN, ingress: 'host', audit: true });
+  const [service] = datapath.balancer.forDns();
+  const backends = [LOCAL, REMOTE].map((address) => ({ ...service!.backends[0]!, address }));
+  datapath.balancer.forDns = () => [{ ...service!, backends }];
+  assert.equal(at(SERVICE).isAllowed('api.example'), false);
+});
+
+test('the agent does not take a query to a bridge of the host, unless Docker would, nor to another cluster', () => {
+  const { at, rules, datapath } = rig({ rule: LEARN });
+  const isAllowed = (server: string): boolean => rules.of(CLIENT, server, UDP)!.isAllowed('api.example');
+  assert.deepEqual(
+    [isAllowed(FOREIGN), isAllowed(INSIDE), at(INSIDE).isAllowed('api.example')],
+    [true, false, true],
+  );
+  const far = { ...datapath.overlay.list().get(REMOTE)!, identity: meshIdentity(1, 301), audit: true };
+  datapath.overlay.list = () => new Map([[REMOTE, far]]);
+  assert.equal(isAllowed(REMOTE), false);
+});
+
+test('a server counts as being on the network of the client only if they share an open one', () => {
+  const isAllowed = (own: number[], network: number, groups: number[], noWorld = false): boolean => {
+    const { at, endpoints } = rig({ rule: LEARN, noWorld, ...(noWorld && { audit: true }) });
+    Object.assign(endpoints[0]!.owner, { groups: own });
+    Object.assign(endpoints[1]!.owner, { network, groups });
+    return at(LOCAL).isAllowed('api.example');
+  };
+  assert.deepEqual(
+    [isAllowed([1], 1, [1]), isAllowed([1], 2, [2]), isAllowed([0], 0, [0])],
+    [true, false, false],
+  );
+  const internal = [
+    isAllowed([1], 2, [2, 1], true),
+    isAllowed([1], 2, [2], true),
+    isAllowed([0], 0, [0], true),
+  ];
+  assert.deepEqual(internal, [true, false, false]);
 });

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { compile, type Rule } from '../../../policy/index.ts';
+import { compile, PUBLIC_NAMES, type Rule } from '../../../policy/index.ts';
 import { ProxiedNames } from './proxied-names.ts';
 
 const SYNTHETIC = '198.18.0.1';
@@ -58,4 +58,56 @@ test('a name keeps a real address that a rule denies', async () => {
 test('a name that no rule of the container has gets a synthetic address only in audit mode', async () => {
   assert.equal(await resolve('a.example', [], []), 'by the server');
   assert.equal(await resolve('a.example', [], [], true), SYNTHETIC);
+});
+
+test('a private address is reached through the proxy only if a rule has its name, and not just all public ones', async () => {
+  const publicNames: Rule = { endpointSelector: {}, egress: [{ toFQDNs: [{ matchPattern: PUBLIC_NAMES }] }] };
+  assert.equal(await resolve('a.example', ['192.168.1.1'], [publicNames]), '192.168.1.1');
+  assert.equal(await resolve('a.example', ['203.0.113.1'], [publicNames]), SYNTHETIC);
+  assert.equal(await resolve('a.example', ['192.168.1.1'], [publicNames, ALL_NAMES]), SYNTHETIC);
+});
+
+test('an address that no rule keeps the container from is replaced', async () => {
+  const [range, other] = ['203.0.113.0/24', '198.51.100.0/24'];
+  const rules: Omit<Rule, 'endpointSelector'>[] = [
+    { egress: [{ toCIDR: [range] }] },
+    { egress: [{ toCIDRSet: [{ cidr: '0.0.0.0/0', except: [other] }] }] },
+    { egressDeny: [{ toCIDR: [other] }] },
+    { egressDeny: [{ toCIDRSet: [{ cidr: range, except: ['203.0.113.0/28', '203.0.113.128/28'] }] }] },
+    { egressDeny: [{ toCIDRSet: [{ cidr: '0.0.0.0/0', except: [range] }] }] },
+  ];
+  for (const rule of rules)
+    assert.equal(
+      await resolve('a.example', ['203.0.113.1'], [ALL_NAMES, { endpointSelector: {}, ...rule }]),
+      SYNTHETIC,
+      JSON.stringify(rule),
+    );
+});
+
+test('one of several names, ranges or exceptions in a rule is enough', async () => {
+  const [cidrs, endpointSelector] = [['198.51.100.0/24', '203.0.113.0/24'], {}];
+  const named: Rule = {
+    endpointSelector,
+    egress: [{ toFQDNs: [{ matchName: 'b.example' }, { matchName: 'a.example' }] }],
+  };
+  assert.deepEqual(
+    [await resolve('a.example', [], [named]), await resolve('c.example', [], [named])],
+    [SYNTHETIC, 'by the server'],
+  );
+  const rules: Rule[] = [
+    { endpointSelector, egressDeny: [{ toCIDR: cidrs }] },
+    { endpointSelector, egress: [{ toCIDRSet: [{ cidr: '0.0.0.0/0', except: cidrs }] }] },
+  ];
+  for (const rule of rules)
+    assert.equal(await resolve('a.example', ['203.0.113.1'], [named, rule]), '203.0.113.1');
+});
+
+test('a query fails if no synthetic address is left, and the exception * leaves all names to the server', async () => {
+  const addresses = (domains: string[]) => {
+    const options = { exceptions: { domains, cidrs: [] }, isInside: () => false, addressOf: () => undefined };
+    const names = new ProxiedNames({ ...options, real: { of: async () => [] } });
+    return names.addressesOf('a.example', { rules: [], server: '', isAudited: true });
+  };
+  assert.equal(addresses(['*']), undefined);
+  assert.deepEqual(await addresses([])?.then((found) => [found]), [undefined]);
 });

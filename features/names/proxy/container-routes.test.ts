@@ -1,0 +1,154 @@
+/** Who answers a container's query in a datagram, and what happens while servers are slow or labels unknown. */
+import assert from 'node:assert/strict';
+import { createSocket } from 'node:dgram';
+import { once } from 'node:events';
+import { createServer } from 'node:net';
+import { test, type TestContext } from 'node:test';
+import { setImmediate } from 'node:timers/promises';
+import { until } from '../../../base/core/wait.test-support.ts';
+import { ContainerDns, type ContainerDnsOptions } from './container.ts';
+import { deferredRules, DENIED, describeResponse, HOST, queryFor, responseTo } from './dns.test-support.ts';
+import type { NameRules } from './name-rules.ts';
+
+function open(context: TestContext, options: Partial<ContainerDnsOptions>, ...all: NameRules[]) {
+  const [replies, reported]: [string[], string[]] = [[], []];
+  const dns = new ContainerDns({
+    resolve: (name) => (name.endsWith('web') ? ['10.0.0.9'] : undefined),
+    routesOf: () => all.map((rules) => ({ server: HOST, rules })),
+    onResponse: (response) => reported.push(describeResponse(response)),
+    connect: () => assert.fail('no query needs TCP'),
+    ...{ port: 0, ...options },
+  });
+  if (options.sockets === undefined) context.after(() => dns.close());
+  const ask = (name: string): void =>
+    dns.handleDatagram(queryFor(name), 4000, (response) => replies.push(describeResponse(response)));
+  return { dns, ask, replies, reported };
+}
+
+/** Returns a query that is sent to the first of two servers. Each has a list of functions that give its answers. */
+function askTwo(context: TestContext) {
+  context.mock.timers.enable({ apis: ['setTimeout'] });
+  const [first, second] = [deferredRules(), deferredRules()];
+  const opened = open(context, {}, first.rules, second.rules);
+  opened.ask('a.example');
+  const pass = async (ms: number): Promise<void> => {
+    await setImmediate();
+    context.mock.timers.tick(ms);
+  };
+  return { ...opened, first: first.asked, second: second.asked, pass };
+}
+
+test('a name with replicas has all their addresses, as many as fit into a datagram', (context) => {
+  const many = Array.from({ length: 100 }, (_, at) => `10.0.1.${at}`);
+  const replicas: Record<string, string[] | null> = { web: ['10.0.0.1', '10.0.0.2'], gone: null, many };
+  const { ask, replies, reported } = open(context, { replicasOf: (name) => replicas[name] }, DENIED);
+  for (const name of Object.keys(replicas)) ask(name);
+  assert.deepEqual(replies.slice(0, 2), ['web 10.0.0.1,10.0.0.2', 'gone NXDOMAIN']);
+  assert.equal(replies[2]?.split(',').length, 30);
+  assert.deepEqual(reported, replies);
+});
+
+test('without Docker, the rules decide about all names, and without rules no other name exists', (context) => {
+  const denied: string[] = [];
+  const options = { isOfDocker: () => true, hasUnknownNames: () => true };
+  const restricted = open(context, options, { ...DENIED, onDenied: (name) => denied.push(name) });
+  const plain = open(context, options);
+  for (const { ask } of [restricted, plain]) ask('db');
+  assert.deepEqual([restricted.replies, denied, plain.replies], [['db NXDOMAIN'], ['db'], ['db NXDOMAIN']]);
+});
+
+test("if Docker forwards through the container's device, it gets every query, and none is reported twice", async (context) => {
+  const docker = createSocket('udp4', (query, { port }) => docker.send(responseTo(query), port, HOST));
+  context.after(() => void docker.close());
+  await once(docker.bind(0, HOST), 'listening');
+  const socket = createSocket('udp4');
+  const options = {
+    docker: HOST,
+    port: docker.address().port,
+    openDatagrams: () => socket,
+    isForwardedInside: () => true,
+  };
+  const { dns, ask, replies, reported } = open(context, options, DENIED);
+  ask('web');
+  await until('the answer', () => replies.length > 0);
+  assert.deepEqual(
+    [replies, reported, socket.remoteAddress().port],
+    [['web 198.51.100.1'], [], options.port],
+  );
+  dns.close();
+  assert.throws(() => socket.address(), { code: 'ERR_SOCKET_DGRAM_NOT_RUNNING' });
+});
+
+test("queries to other servers than Docker's are not sent from the container, which could forge the answers", async (context) => {
+  const server = createSocket('udp4', (query, { port }) => server.send(responseTo(query), port, HOST));
+  context.after(() => void server.close());
+  await once(server.bind(0, HOST), 'listening');
+  const openDatagrams = context.mock.fn(() => createSocket('udp4'));
+  const { ask, replies } = open(
+    context,
+    { docker: '127.0.0.11', port: server.address().port, openDatagrams },
+    { ...DENIED, isAllowed: () => true },
+  );
+  ask('a.example');
+  await until('the answer', () => replies.length > 0);
+  assert.equal(openDatagrams.mock.callCount(), 0);
+});
+
+test('the last 64 queries wait for the labels of a container', (context) => {
+  let isWaiting = true;
+  const { dns, ask, replies } = open(context, { isWaiting: () => isWaiting });
+  const names = Array.from({ length: 65 }, (_, at) => `n${at}.web`);
+  for (const name of names) ask(name);
+  dns.resume();
+  assert.deepEqual(replies, []);
+  isWaiting = false;
+  dns.resume();
+  assert.deepEqual(
+    replies,
+    names.slice(1).map((name) => `${name} 10.0.0.9`),
+  );
+});
+
+test('the second server is not asked if the first one answers in time, or after the end', async (context) => {
+  const { dns, ask, first, second, pass, replies } = askTwo(context);
+  await pass(1_999);
+  first[0]!(['10.0.0.1']);
+  await pass(10_000);
+  ask('b.example');
+  dns.close();
+  await pass(10_000);
+  assert.deepEqual([replies, second.length], [['a.example 10.0.0.1'], 0]);
+});
+
+test('if both servers answer, the client gets both, and the first one is reported', async (context) => {
+  const { first, second, pass, replies, reported } = askTwo(context);
+  await pass(2_000);
+  second[0]!(['10.0.0.2']);
+  first[0]!(['10.0.0.1']);
+  await pass(0);
+  assert.deepEqual(
+    [replies, reported],
+    [['a.example 10.0.0.2', 'a.example 10.0.0.1'], ['a.example 10.0.0.2']],
+  );
+});
+
+test('after a late failure of the first server, the second one is asked only once, and its failure is the answer', async (context) => {
+  const { first, second, pass, replies } = askTwo(context);
+  await pass(2_000);
+  first[0]!();
+  await pass(10_000);
+  second[0]!();
+  await pass(10_000);
+  assert.deepEqual([replies, second.length], [['a.example SERVFAIL'], 1]);
+});
+
+test('a datagram without a header or a source port is ignored, and closing frees both ports', async (context) => {
+  const sockets = { datagrams: createSocket('udp4').bind(0, HOST), server: createServer().listen(0, HOST) };
+  await Promise.all(Object.values(sockets).map((socket) => once(socket, 'listening')));
+  const { dns, reported } = open(context, { sockets }, DENIED);
+  dns.receive(queryFor('web'), { address: HOST, port: 0 });
+  dns.handleDatagram(Buffer.alloc(11), 4000, () => reported.push('a reply'));
+  dns.close();
+  assert.deepEqual([reported, sockets.server.listening], [[], false]);
+  assert.throws(() => sockets.datagrams.address(), { code: 'ERR_SOCKET_DGRAM_NOT_RUNNING' });
+});

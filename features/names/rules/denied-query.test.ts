@@ -1,0 +1,28 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { sketchOf } from '../../../base/core/sketch.test-support.ts';
+import { DropReason, EventType, PolicyDirection } from '../../../bpf/index.ts';
+import type { Endpoint } from '../../../network/datapath/index.ts';
+import { deniedQueryEvent } from './denied-query.ts';
+
+test("a query is a drop for its name by the client's rules, and a denial of policy by the server's, unless it is audited", () => {
+  const endpoint = sketchOf<Endpoint>({ endpointId: 1, owner: { identity: 300 } });
+  const client = { address: '10.0.0.1', port: 4000, protocol: 17, endpoint };
+  const query = { name: 'a.example', client, server: { address: '10.0.0.2', port: 53, identity: 301 } };
+  const verdict = (side: 'ingress' | 'egress', isAudited: boolean): number[] => {
+    const { type, audit, reason, direction } = deniedQueryEvent({ ...query, direction: side, isAudited });
+    return [type, audit, reason, direction];
+  };
+  assert.deepEqual(verdict('egress', false), [
+    EventType.EVENT_DROP,
+    0,
+    DropReason.DROP_DNS_NAME,
+    PolicyDirection.DIRECTION_EGRESS,
+  ]);
+  assert.deepEqual(verdict('ingress', true), [
+    EventType.EVENT_POLICY_VERDICT,
+    1,
+    DropReason.DROP_POLICY,
+    PolicyDirection.DIRECTION_INGRESS,
+  ]);
+});
