@@ -1,11 +1,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { silentLog } from '../../base/core/index.ts';
+import { monotonicClock, silentLog } from '../../base/core/index.ts';
 import { sized } from '../../base/core/long.test-support.ts';
 import { Claims, IdentityBlocks } from '../../cluster/index.ts';
 import { IdentityAllocator } from '../../base/identity/index.ts';
 import type { Store } from '../../base/kvstore/index.ts';
 import { memoryStore } from '../../base/kvstore/memory-store.test-support.ts';
+import { identitiesSubsystem } from './identities.ts';
+import { ManualSupervisor, openSubsystem } from './node.test-support.ts';
 
 const WEB = ['container:app=web'];
 
@@ -20,7 +22,7 @@ async function start(name: string, shared: Store, local = memoryStore()) {
   await identities.load();
   const numberOf = async (holder: string, labels = WEB) => (await identities.acquire(labels, holder)).id;
   const listed = () => identities.list().flatMap(({ id }) => (id > 255 ? id : []));
-  return { identities, common: blocks.common, clock, numberOf, listed };
+  return { identities, blocks, common: blocks.common, clock, numberOf, listed };
 }
 
 const [HOSTS, SERVICES] = sized([20, 10], [200, 50]);
@@ -81,4 +83,32 @@ test('a host releases a common number an hour after its last container', async (
   assert.equal(await claimed(), 1);
   clock.ms += 3_600_000;
   assert.equal(await claimed(), 0);
+});
+
+test('a single host restores its identities, and its task frees them an hour after their last use', async (t) => {
+  let time = 0;
+  t.mock.method(monotonicClock, 'now', () => time);
+  const [store, supervisor] = [memoryStore(), new ManualSupervisor()];
+  await store.put('identities/300', { labels: WEB });
+  const { identities, serve } = await openSubsystem(identitiesSubsystem, { store, supervisor });
+  await serve?.();
+  assert.deepEqual([identities.get(300)?.labels, supervisor.tasks.size], [WEB, 1]);
+  time += 7_200_000;
+  await supervisor.runAll();
+  assert.equal(identities.get(300), undefined);
+});
+
+test('in a cluster, new containers get common numbers, which the tasks release when they are unused', async (t) => {
+  let time = 0;
+  t.mock.method(monotonicClock, 'now', () => time);
+  const [shared, store, supervisor] = [memoryStore(), memoryStore(), new ManualSupervisor()];
+  await store.put('identities/300', { labels: WEB });
+  const cluster = await start('a', shared, store);
+  const { identities, serve } = await openSubsystem(identitiesSubsystem, { store, supervisor, cluster });
+  await serve?.();
+  assert.ok((await identities.acquire(WEB, 'web')).id >= 0x80_0000);
+  await identities.release('web');
+  time += 7_200_000;
+  await supervisor.runAll();
+  assert.deepEqual([await shared.list('claims/identity '), supervisor.tasks.size], [[], 2]);
 });

@@ -1,0 +1,68 @@
+/** Containers follow the rules in labels, the policy and their guests, also through a restart of the agent. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { eventually } from '../../base/core/wait.test-support.ts';
+import { memoryStore } from '../../base/kvstore/memory-store.test-support.ts';
+import { Extensions } from '../extensions.ts';
+import { openNode } from './node.test-support.ts';
+
+const APP = 'weir:network=app';
+
+test('a start opens the services and runs the steps of features before the commit, and guards checksums after it', async (t) => {
+  const extensions = new Extensions();
+  let hasRun = false;
+  extensions.beforeCommit.push(() => void (hasRun = true));
+  const { steps } = await openNode(t, memoryStore(), extensions);
+  assert.deepEqual([steps, hasRun], [['open services', 'commit', 'guard checksums'], true]);
+});
+
+test('a running container gets its name in its identity when a label or an imported rule contains it', async (t) => {
+  const { run, policy, labelsOf } = await openNode(t);
+  for (const name of ['db', 'cache']) await run(name);
+  await run('web', { 'weir.egress': 'db:5432' });
+  assert.deepEqual([labelsOf('db'), labelsOf('cache')], [['weir:name=db', APP], [APP]]);
+  const text = JSON.stringify([
+    { endpointSelector: { matchLabels: { 'weir:name': 'cache' } }, ingress: [{}] },
+  ]);
+  await policy.import([{ name: 'rules.json', text }], { replaceAll: false });
+  await eventually(() => assert.deepEqual(labelsOf('cache'), ['weir:name=cache', APP]));
+});
+
+test('the rules of a guest restrict its owner and name their peers, also after a restart', async (t) => {
+  const first = await openNode(t);
+  for (const name of ['web', 'db', 'other']) await first.run(name);
+  const job = { id: 'id-of-job', name: 'job', owner: 'id-of-web', labels: { 'weir.egress': 'db' } };
+  await first.guests.replace('docker', [job]);
+  for (const { labelsOf } of [first, await openNode(t, first.store)])
+    assert.deepEqual(['web', 'db', 'other'].map(labelsOf), [
+      ['weir:guest-egress=db', APP],
+      ['weir:name=db', APP],
+      [APP],
+    ]);
+});
+
+test('the sources of a container are in the map after its start and after a restart', async (t) => {
+  const first = await openNode(t);
+  await first.run('router', { 'weir.sources': '10.244.0.0/16' });
+  for (const { rig } of [first, await openNode(t, first.store)])
+    assert.deepEqual(
+      Array.from(rig.fake.maps.claim.entries(), ([{ ifindex, address }]) => [ifindex, address]),
+      [[2, '10.244.0.0']],
+    );
+});
+
+test('a container with a wrong label does not start, and a correct one joins the services', async (t) => {
+  const { run, services } = await openNode(t);
+  await assert.rejects(run('bad', { 'weir.egres': 'none' }), { code: 'POLICY_LABEL_INVALID' });
+  await run('web');
+  assert.deepEqual([...services.members.keys()], ['web']);
+});
+
+test("a starting container's namespace is visited after a change of links, and a running one's at a restart", async (t) => {
+  const { run, datapath, endpoints, visited, store } = await openNode(t);
+  await run('web');
+  await endpoints.create({ networkId: 'app', endpointId: 'new', addresses: { ipv4: '10.210.0.9' } });
+  visited.length = 0;
+  datapath.onLinkChange.emit();
+  assert.deepEqual([visited, (await openNode(t, store)).visited], [['web'], ['web']]);
+});
