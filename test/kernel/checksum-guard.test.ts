@@ -1,11 +1,13 @@
 /** Sends datagrams whose checksum is written over their port, with real devices. */
+// past the index: a second guard stands for that of another process
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { createInterface } from 'node:readline';
 import { after, before, test } from 'node:test';
 import { DropReason } from '../../bpf/index.ts';
 import type { Datapath, Endpoint } from '../../network/datapath/index.ts';
-import { Netlink, setChecksumOffload } from '../../base/kernel/index.ts';
+import { hasIpv6, Netlink, readSysctl, setChecksumOffload } from '../../base/kernel/index.ts';
+import { ChecksumGuard } from '../../network/datapath/policy/checksum-guard.ts';
 import { parsePolicy } from '../../policy/index.ts';
 import * as rig from './datapath-rig.ts';
 import { enterEmptyNamespace } from './empty-namespace.ts';
@@ -111,6 +113,7 @@ test('a damaged detour is a fault, lets no datagram pass, and can be repaired', 
   const damages: [RegExp, () => unknown][] = [
     [/weirsum has checksum offload/, () => setChecksumOffload('weirsum', true)],
     [/weirsum is down/, () => netlink.setLinkDown(netlink.link('weirsump')!.index)],
+    [/weirsum is down/, () => netlink.setLinkDown(netlink.link('weirsum')!.index)],
     [/programs are not attached/, () => execFileSync('tc', ['filter', 'del', 'dev', 'weirsump', 'ingress'])],
     [/weirsum is missing/, () => netlink.deleteLink(netlink.link('weirsum')!.index)],
   ];
@@ -125,4 +128,29 @@ test('a damaged detour is a fault, lets no datagram pass, and can be repaired', 
     assert.deepEqual(checksumGuard.faults(), []);
     assert.equal(await isDenied('eth0'), true);
   }
+});
+
+test('the map has exactly the guarded devices after each change', () => {
+  const { checksumGuard, object } = datapath;
+  for (const devices of [[901, 902], [901, 903], [901], []]) {
+    checksumGuard.guard(devices);
+    assert.deepEqual(
+      Array.from(object.maps.checksum.entries(), ([ifindex]) => ifindex).toSorted((a, b) => a - b),
+      devices,
+    );
+  }
+});
+
+test('the detour is set up for the first guarded device, without IPv6, and must be that of this process', async () => {
+  datapath.checksumGuard.guard([]);
+  await netlink.deleteLink(netlink.link('weirsum')!.index);
+  const next = new ChecksumGuard(datapath.object, netlink);
+  next.guard([]);
+  assert.deepEqual([netlink.link('weirsum'), next.faults()], [undefined, []]);
+  next.guard([endpoint.ifindex]);
+  assert.deepEqual(next.faults(), []);
+  if (hasIpv6()) assert.equal(readSysctl('net.ipv6.conf.weirsum.disable_ipv6'), '1');
+  assert.deepEqual(new ChecksumGuard(datapath.object, netlink).faults(), [
+    'the datapath does not use device weirsum',
+  ]);
 });
