@@ -114,6 +114,17 @@ test('an empty segment passes only where the path still matches without it', () 
   ]);
 });
 
+test('slashes that a server merges do not make up the count of a wildcard', () => {
+  check([
+    ['/a/.{2,}', '/a/bc /a/b/ /a/b/c?d=//', '/a//- /a/%2F- /a/-'],
+    ['/a.{3}', '/a/b/ /abcd', '/a//b /ab//'],
+    ['/a[a-z/]{2,9}b', '/a/cb', '/a//b'],
+    ['/a/.{1,3}', '/a//b', '/a//'],
+    ['/a[^/]{2,}/.*', '/abc//d', '/ab//d'],
+    ['/a/{2}b', '/a//b', '/a/b'],
+  ]);
+});
+
 test('a class that excludes a letter, a digit or one of -._~ excludes its escape too', () => {
   check([
     ['/[^_].*', '/index /%41 /a?%5F', '/_cat /%5Fcat /%5fcat'],
@@ -152,7 +163,7 @@ test('a target passes only if the pattern matches it, and without \\? also its p
 });
 
 test('a path that passes still matches after a server has removed its parameters and empty segments', () => {
-  const pieces = String.raw`a / .* .+ [^/]* [^/]+ (/[^/]+)* [^a]{1,2} (.*a)?`.split(' ');
+  const pieces = String.raw`a / .* .+ .{2} [^/]* [^/]+ (/[^/]+)* [^a]{1,2} [^a]{2,} (.*a)?`.split(' ');
   const paths = LENGTHS.reduce(
     (all) => [...new Set([...all, ...all.flatMap((text) => ['a', '/', ';'].map((sign) => text + sign))])],
     ['/'],
@@ -168,8 +179,8 @@ test('a path that passes still matches after a server has removed its parameters
 /** What servers do to a path, and the texts with which a pattern asks for the spelling that this changes. */
 const READINGS: [what: string, read: (path: string) => string, spelled?: RegExp][] = [
   ['removed the segment .', (path) => path.replaceAll(/\/(\.|%2e)(?=\/)|(?<=\/)(\.|%2e)$/gi, '')],
-  // a count includes the slashes that a server merges
-  ['merged slashes', (path) => path.replaceAll(/\/+/g, '/'), /\/[/;]|\{/],
+  // `/{2}` is another way to write `//`
+  ['merged slashes', (path) => path.replaceAll(/\/+/g, '/'), /\/[/;]|\/\)*\{2/],
   ['removed parameters', (path) => path.replaceAll(/;[^/]*/g, ''), /;/],
 ];
 

@@ -83,12 +83,13 @@ function semicolonSpellings(run: Run): Spelling[] {
   return [isWholeSegment ? SPELLINGS.onlyParameter : SPELLINGS.encodedSemicolon];
 }
 
-/** `/.+` would match `//`, and `/[^/]*` with `/a` behind it `//a`. */
+/** `/.+` would match `//`, `/[^/]*` with `/a` behind it `//a`, and `/a.{2,}` would count both slashes of `/a//`. */
 function emptySpellings({ part, min, before, after }: Run): Spelling[] {
-  if (!has(before, SLASH)) return [];
-  if (part.set === SLASH) return [SPELLINGS.emptySegment];
+  if (part.set === SLASH) return has(before, SLASH) ? [SPELLINGS.emptySegment] : [];
   const takesSlash = has(part.set, SLASH) && min > 0;
-  const isInner = takesSlash ? has(after, ~END) : has(after, SLASH) && min === 0;
+  const isCounted = takesSlash && min > 1;
+  if (!has(before, SLASH) && !isCounted) return [];
+  const isInner = takesSlash ? isCounted || has(after, ~END) : has(after, SLASH) && min === 0;
   return [
     ...(isInner ? [SPELLINGS.emptySegment] : []),
     ...(takesSlash && has(after, END) ? [SPELLINGS.emptyEnd] : []),

@@ -176,10 +176,10 @@ test('lets no spelling of a target reach a denied path', async () => {
 });
 
 test('lets no parameter, empty segment or escape stand for a part of the path', async () => {
-  const paths = ['/users/[^/]+', '/api/.*/status', '/files/.+', '/search/[^_].*', '/app/.*'];
+  const paths = ['/users/[^/]+', '/api/.*/status', '/files/.+', '/search/[^_].*', '/app/.*', '/id/.{2,}'];
   await rig.engine.apply([httpSlot(WEB, ...paths.map((path) => ({ path })))]);
-  const denied = '/users/;a /users/%3ba /api//status /api/;/status /files// /files/./ /search/%5Fall';
-  const allowed = '/users/1;v=2 /users/a%3Bb /files/a//b /search/%61_ /app/;jsessionid=1 /app//a;b/c';
+  const denied = '/users/;a /users/%3ba /api//status /api/;/status /files// /files/./ /search/%5Fall /id//-';
+  const allowed = '/users/1;v=2 /users/a%3Bb /files/a//b /search/%61_ /app/;jsessionid=1 /app//a;b/c /id/a/';
   const [talk, passed] = [rig.connect(WEB), [] as string[]];
   for (const target of `${denied} ${allowed}`.split(' '))
     if ((await talk.status(`GET ${target}`)) !== 403) passed.push(target);
