@@ -94,3 +94,21 @@ test('selects and deletes rules that have all given labels, from any source unle
   assert.deepEqual(deleteRules(rules, []), rules);
   assert.throws(() => selectRules(rules, ['a b']), UserError);
 });
+
+test('replaceAll keeps the rules of weir firewall set', () => {
+  const ofFirewall = rule(1, 'a=1', 'weir:firewall=all');
+  assert.deepEqual(mergeRules([rule(2, 'a=1'), ofFirewall], [rule(3)], { replaceAll: true }), [
+    ofFirewall,
+    rule(3),
+  ]);
+});
+
+test('only the labels of a policy object with its kind make an import replace a rule with other labels', () => {
+  const [name, kind] = ['name=p', 'derived-from=NetworkPolicy'].map((text) => `io.cilium.k8s.policy.${text}`);
+  const countAfter = (...labels: string[]): number =>
+    mergeRules([rule(1, 'a=1', ...labels)], [rule(2, 'a=2', ...labels)], { replaceAll: false }).length;
+  assert.deepEqual(
+    [countAfter(`k8s:${name}`, `k8s:${kind}`), countAfter(`k8s:${name}`), countAfter(name!, kind!)],
+    [1, 2, 2],
+  );
+});

@@ -66,3 +66,15 @@ test('a hint does not repeat an invalid network name of another cluster', () => 
     /no common network \(connect both to mesh networks of the same name\)$/,
   );
 });
+
+test('an item for a protocol or a range of ports gets a hint only for its ports', () => {
+  assert.deepEqual(
+    ['api/tcp', 'api:79-80', 'api:81-82', 'api:78-79', 'cluster:80'].map((item) => added(item)),
+    ['api@us/tcp', 'api@us:79-80', undefined, undefined, 'weir:cluster=us:80'],
+  );
+});
+
+test('one common network is enough, and a container of this cluster gets no hint', () => {
+  assert.equal(added('api', { peer: [...apiOn('billing'), 'weir:network=shop'] }), 'api@us');
+  assert.equal(hintFor('api', { peer: ['weir:name=api', 'weir:network=billing'] }), undefined);
+});

@@ -56,3 +56,35 @@ test('another port of a name without a port gets a hint only with inspection', (
   assert.equal(hintFor('a.io', { port: 22, labels: ['weir:inspect=all'] }), 'add a.io:22');
   assert.equal(hintFor('a.io', { port: 22 }), undefined);
 });
+
+test('the ports of the web, a DNS query and another name get no hint about inspection', () => {
+  const labels = ['container:a=b', 'weir:inspect=all'];
+  for (const denial of [{ port: 80 }, { port: undefined }, { port: 22, names: ['b.io'] }])
+    assert.equal(hintFor('a.io', { labels, ...denial }), undefined);
+  assert.equal(hintFor('a.io:80', { labels, port: 22 }), undefined);
+  assert.equal(hintFor('a.io', { labels, port: 22, names: ['b.io', 'a.io'] }), 'add a.io:22');
+  assert.equal(hintFor('a.io', { labels: labels.slice(0, 1), port: 22 }), undefined);
+});
+
+test('a hint is only for the item, the port and the request that it would have allowed', () => {
+  const other = { request: { method: '', path: '' } };
+  const cases: [string, Partial<Denial>][] = [
+    ['a.io:80 GET', { ...other, port: 80 }],
+    ['a.io:443 GET', other],
+    ['a.io:443 GET /a', {}],
+    ['a.io:443 GET /a', get('/a')],
+    ['a.io:443 GET /a|/b', get('/b/')],
+    ['a.io:443 GET /a/*', { ...get('/a/b'), port: undefined }],
+    ['a.io:8443 GET /a', { ...get('/b'), port: 8443 }],
+    ['b.io/s?q=1, db, x:y:z', {}],
+  ];
+  for (const [egress, denial] of cases) assert.equal(hintFor(egress, denial), undefined, egress);
+  assert.equal(hintFor('web:80 /a', { ...get('/a/'), port: 80, names: [] }), 'write web:80 /a/?');
+});
+
+test('a certain mistake is named before a likely one, and only labels of rules count', () => {
+  assert.equal(hintFor('a.io:443 /a, a.io:443 /a/*', get('/a/b')), 'write a.io:443 /a/.*');
+  const denial = { names: ['www.a.io'], port: 443, labels: [] };
+  assert.equal(denialHint(['container:other=a.io'], denial), undefined);
+  assert.match(denialHint(['container:app=a', 'weir:image-egress=a.io'], denial) ?? '', /add www\.a\.io/);
+});

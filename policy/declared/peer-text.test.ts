@@ -28,3 +28,14 @@ test('a project in upper case clashes with the cluster, if a rule has its spelli
   assert.deepEqual(clashOf(webOf('us')), [true, false]);
   assert.deepEqual(clashOf(), [false, true]);
 });
+
+test('a project does not clash with a cluster for a rule that is unambiguous, or for containers of that cluster', () => {
+  const declared = new DeclaredRules({ mode: 'on', optionsOf: () => ({}) });
+  const clashOf = (...identities: string[][]): string | undefined =>
+    projectClash('us', { identities, rulesOf: (labels) => declared.of(labels) })?.message;
+  for (const item of [`${PROJECT_LABEL}=us`, 'weir:cluster=us+web', 'weir:cluster=eu+web@us', 'web@eu'])
+    assert.equal(clashOf([`container:weir.egress=${item}`], webOf('shop')), undefined, item);
+  assert.equal(clashOf([...webOf('us'), 'container:weir.egress=web@us', 'weir:cluster=us']), undefined);
+  assert.match(clashOf(webOf('us')) ?? '', /^a rule with NAME@us would allow both/);
+  assert.match(clashOf(['container:weir.egress=db@eu, web@us'], []) ?? '', /^rules with NAME@us allow both/);
+});

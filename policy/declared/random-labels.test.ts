@@ -3,16 +3,20 @@ import assert from 'node:assert/strict';
 import test from 'node:test';
 import { sized } from '../../base/core/long.test-support.ts';
 import * as fc from '../../base/core/random.test-support.ts';
+import { findDenial } from '../requests/denials.ts';
 import { compile } from '../resolve/compile.ts';
 import { decide } from '../resolve/decide.ts';
+import { get } from '../resolve/egress-lists.test-support.ts';
 import { contextOf, Identities } from '../resolve/identities.test-support.ts';
 import { shareOpenNetwork } from '../resolve/isolation.ts';
 import { model, type ModelPeer } from '../resolve/model.test-support.ts';
+import { decideFilter } from '../resolve/request-entry.ts';
 import { resolve } from '../resolve/resolve.ts';
 import type { EgressItem, Entity, PortSpec, Protocol, Rule } from '../rule.ts';
 import { DeclaredRules } from './declared-rules.ts';
 import { denyLabels } from './egress-deny.ts';
 import { ENTITIES } from './peer-text.ts';
+import { Presets } from './presets.ts';
 
 const [SERVICE, PROJECT, TASK] = ['compose.service', 'compose.project', 'swarm.service.name'].map(
   (key) => `com.docker.${key}`,
@@ -33,6 +37,9 @@ const PEERS: Record<string, EgressItem> = {
   'weir:network=back': selecting({ 'weir:network': 'back' }),
   'weir:network=back+db@shop': selecting({ ...OF_SHOP, 'weir:network': 'back' }),
   'weir:network=back+role=api': selecting({ role: 'api', 'weir:network': 'back' }),
+  'weir:cluster=*+role=api': selecting({ role: 'api' }),
+  // this cluster has no name
+  'weir:cluster=us+db': { toEndpoints: [] },
   '10.0.0.0/8': { toCIDR: ['10.0.0.0/8'] },
   '192.0.2.1': { toCIDR: ['192.0.2.1/32'] },
   '[fd00::]/8': { toCIDR: ['fd00::/8'] },
@@ -43,6 +50,12 @@ const NAMES: Record<string, EgressItem> = {
   '*.a.io': { toFQDNs: [{ matchPattern: '*.a.io' }] },
   '**.io': { toFQDNs: [{ matchPattern: '**.io' }] },
 };
+/** Entries of `weir.egress` alone. */
+const SITES: Record<string, EgressItem> = {
+  '*': { toFQDNs: [{ matchPattern: '*' }] },
+  '@sites': { toFQDNs: [{ matchName: 'www.a.io' }, { matchName: 'b.io' }] },
+};
+const PRESETS = new Presets([{ name: 'sites', path: 'sites.txt', text: 'www.a.io\nb.io' }]);
 const PORTS: Record<string, Omit<PortSpec, 'protocol'>> = {
   '': { port: '0' },
   ':80': { port: '80' },
@@ -54,7 +67,7 @@ function listOf(peers: Record<string, EgressItem>, requests: string[]): fc.Arbit
   const item = fc
     .tuple(...parts.map((each) => fc.constantFrom(...each)))
     .map(([peer = '', port = '', protocol = '', request = '']): [string, EgressItem] => {
-      if (peer === 'none' || port + protocol === '') return [peer, peers[peer]!];
+      if (['none', '@sites'].includes(peer) || port + protocol === '') return [peer, peers[peer]!];
       const hasRequest = request !== '' && port !== '' && ['', '/tcp'].includes(protocol);
       const given = hasRequest ? 'TCP' : protocol.slice(1).toUpperCase();
       const ports = (given === '' ? ['TCP', 'UDP'] : [given]).map((each) => ({
@@ -76,8 +89,8 @@ const { none: _, ...DENIED } = PEERS;
 const lists = fc.record(
   {
     ingress: listOf(PEERS, REQUESTS),
-    egress: listOf({ ...PEERS, ...NAMES }, REQUESTS.slice(0, 6)),
-    'egress-deny': listOf(DENIED, ['']),
+    egress: listOf({ ...PEERS, ...NAMES, ...SITES }, REQUESTS.slice(0, 6)),
+    'egress-deny': listOf({ ...DENIED, ...NAMES }, ['']),
   },
   { requiredKeys: [] },
 );
@@ -107,6 +120,13 @@ const FLOWS = (['ingress', 'egress'] as const).flatMap((direction) =>
   [6, 17, 132].flatMap((protocol) => [80, 81, 8000, 8001].map((port) => ({ direction, protocol, port }))),
 );
 
+/** The denial of a name on TCP port 80 includes that port of UDP. */
+function withQuic(item: EgressItem): EgressItem[] {
+  const isOfWeb = item.toPorts?.[0]?.ports.some(({ port, protocol }) => protocol === 'TCP' && port !== '81');
+  const toPorts = [{ ports: [{ port: '80', protocol: 'UDP' as const }] }];
+  return item.toFQDNs && isOfWeb ? [item, { ...item, toPorts }] : [item];
+}
+
 test('random lists in labels give the verdicts of the rules that they stand for', () => {
   const property = fc.property(lists, (written) => {
     const { 'egress-deny': denied, ...allowed } = written;
@@ -120,18 +140,24 @@ test('random lists in labels give the verdicts of the rules that they stand for'
     const meant: Rule[] = [
       // the model reads the peer fields of both directions
       { ...(ingress && { ingress: ingress[1] }), ...(egress && { egress: egress[1] }) },
-      { egressDeny: denied?.[1] ?? [], enableDefaultDeny: { egress: false } },
+      { egressDeny: denied?.[1].flatMap(withQuic) ?? [], enableDefaultDeny: { egress: false } },
     ];
-    const declared = new DeclaredRules({ mode: 'on', optionsOf: () => ({}) });
+    const declared = new DeclaredRules({ mode: 'on', optionsOf: () => ({}), presets: PRESETS });
     const policy = compile(declared.of(labels));
     const [identities, world] = [new Identities(policy.cidrs, policy.names), contextOf(CONTEXT)];
     const [self, others] = [{ id: 1_000, labels }, OTHERS.map((peer) => identities.of(peer))];
-    const { entries } = resolve(policy, self, [...others, ...identities.ranges], world);
+    const { entries, requests } = resolve(policy, self, [...others, ...identities.ranges], world);
     for (const [at, peer] of OTHERS.entries())
       for (const flow of FLOWS) {
         const query = { ...flow, peer: others[at]!, sameNetwork: shareOpenNetwork(self, others[at]!, world) };
         const isAllowed: boolean = model(meant, { ...flow, subject, peer }, CONTEXT).reason === 0;
-        assert.equal(decide(entries, query).verdict === 'allow', isAllowed, JSON.stringify({ flow, peer }));
+        const host = (peer.kind === 'address' && peer.name) || 'other';
+        const denial = findDenial(decideFilter(requests, query)?.denied, get(host, '/'));
+        assert.equal(
+          decide(entries, query).verdict === 'allow' && denial === undefined,
+          isAllowed,
+          JSON.stringify({ flow, peer }),
+        );
       }
   });
   fc.assert(property, { numRuns: sized(60, 600) });

@@ -63,3 +63,7 @@ test("an image's names check no server names if that would fill the policy map",
   };
   assert.deepEqual([isChecked(35), isChecked(200)], [true, false]);
 });
+
+test('* has items of its own, because other names also count at private addresses', () => {
+  assert.deepEqual(namesOf('a.io:443, *:443'), ['**.** 443/TCP **.**', 'a.io 443/TCP a.io']);
+});

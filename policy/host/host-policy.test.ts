@@ -16,7 +16,9 @@ const HOST = {
   ownPorts: {
     cluster: [{ protocol: 17, first: 8472, last: 8472 }],
     world: [{ protocol: 6, first: 2481, last: 2481 }],
+    visit: { addresses: ['192.0.2.9'], ports: [{ protocol: 6, first: 2483, last: 2483 }] },
   },
+  inSet: (set: string, address: string) => set === 'office' && address === '198.51.100.7',
 };
 const WEB: Peer = { id: 256, labels: ['container:app=web', 'weir:network=shop'] };
 const DB: Peer = { id: 257, labels: ['container:app=db', 'weir:network=back'] };
@@ -89,6 +91,46 @@ const CASES: [title: string, fields: string, query: Partial<HostQuery>, reason: 
     OF_CONTAINER,
     'allow',
   ],
+  ['a range from port 1 names SSH', `ingressDeny: [{${ports(1, ', endPort: 65535')}}]`, { port: 22 }, 'deny'],
+  [
+    'all ports of TCP do not name SSH',
+    `ingressDeny: [{${ports(0, ', protocol: TCP')}}]`,
+    { port: 22 },
+    'ssh',
+  ],
+  ['one of several items names SSH', `ingress: [{${ports(80)}}, {${ports(22)}}]`, { port: 22 }, 'allow'],
+  ['a port below a range is closed', `ingress: [{${ports(81, ', endPort: 90')}}]`, {}, 'default-deny'],
+  ['a port above a range is closed', `ingress: [{${ports(70, ', endPort: 79')}}]`, {}, 'default-deny'],
+  [
+    'a gap between ports is closed',
+    `ingress: [{toPorts: [{ports: [{port: 79}, {port: 81}]}]}]`,
+    {},
+    'default-deny',
+  ],
+  ['one of several ranges is enough', 'ingress: [{fromCIDR: [10.0.0.0/8, 198.51.100.7]}]', {}, 'allow'],
+  ['one of several entities is enough', 'ingress: [{fromEntities: [host, world]}]', {}, 'allow'],
+  [
+    'a masquerade port makes no stranger a container',
+    'ingress: [{fromEntities: [cluster]}]',
+    { isMasqueraded: true },
+    'default-deny',
+  ],
+  [
+    'a visiting host reaches the ports that it checks',
+    'ingress: [{}]',
+    { source: '192.0.2.9', port: 2483 },
+    'weir',
+  ],
+  ['strangers do not reach the ports for a visit', 'ingress: [{}]', { port: 2483 }, 'default-deny'],
+  ['an address of one of the sets is allowed', 'ingress: [{fromSets: [other, office]}]', {}, 'allow'],
+  ['an address of no set is not allowed', 'ingress: [{fromSets: [other]}]', {}, 'default-deny'],
+  ['a query can name the set of its source', 'ingress: [{fromSets: [other]}]', { set: 'other' }, 'allow'],
+  [
+    'a query can put its source into no set',
+    'ingress: [{fromSets: [office]}]',
+    { set: null },
+    'default-deny',
+  ],
 ];
 
 for (const [title, fields, query, reason] of CASES)
@@ -130,4 +172,22 @@ test('containers on any network are peers of their host by labels and as the clu
 test('the policy map leaves SSH open to containers until a rule names it', () => {
   assert.equal(allowsContainer('ingressDeny: [{fromEntities: [cluster]}]', WEB, 22), true);
   assert.equal(allowsContainer(`ingress: [{fromEntities: [world], ${ports(22)}}]`, WEB, 22), false);
+});
+
+test('one of several rules turns on default deny or names SSH, in the table and in the policy map', () => {
+  const open = `enableDefaultDeny: {ingress: false}, ingress: [{fromEntities: [host]}, {fromEntities: [host], ${ports(81)}}]`;
+  const both = `${open}}, {nodeSelector: {}, ingress: [{}, {fromEntities: [host], toPorts: [{ports: [{port: 1}, {port: 22}]}]}]`;
+  for (const port of [22, 80]) {
+    assert.deepEqual([allowsContainer(open, WEB, port), allowsContainer(both, WEB, port)], [true, false]);
+    assert.equal(reasonOf(both, { port }), 'default-deny');
+  }
+});
+
+test('SSH stays open in the policy map for a container that a rule denies by its labels', () => {
+  const fields =
+    'ingress: [{fromEntities: [all]}], ingressDeny: [{fromEndpoints: [{matchLabels: {app: web}}]}]';
+  assert.deepEqual(
+    [allowsContainer(fields, WEB, 22), allowsContainer(fields, WEB), allowsContainer(fields, DB)],
+    [true, false, true],
+  );
 });

@@ -62,3 +62,35 @@ test('a set is shown by its name, with what a deny takes out', () => {
 test('the hint for an IPv6 prefix without brackets is a valid item', () => {
   assert.throws(() => describe('2001:db8::/32:443', 443), { hint: 'write [2001:db8::]/32:443' });
 });
+
+test('a deny with a hole does not hide a range that reaches into the hole', () => {
+  const deny = [{ fromCIDRSet: [{ cidr: '10.0.0.0/8', except: ['10.1.1.0/24', '10.3.0.0/16'] }] }];
+  assert.equal(
+    describe('10.1.0.0/16:80, 10.2.0.0/16:80, 192.0.2.1:80', 80, { deny }),
+    '10.1.0.0/16 192.0.2.1/32 - 10.0.0.0/8 without 10.1.1.0/24 and 10.3.0.0/16',
+  );
+});
+
+test('a deny of the world wins over all peers and over sets', () => {
+  const deny = [{ fromEntities: ['world'] }];
+  assert.deepEqual([describe('all:80', 80, { deny }), describe('@de:80', 80, { deny })], ['remote-node', '']);
+});
+
+test('other hosts are listed unless the cluster is, and containers unless all peers are', () => {
+  assert.deepEqual(
+    ['remote-node, web', 'cluster', 'all, web', 'world, web'].map((entries) => describe(entries, 80)),
+    ['remote-node container web', 'cluster', 'all', 'world container web'],
+  );
+  assert.equal(describe('cluster', 80, { hasContainers: false }), 'remote-node');
+});
+
+test('denied containers are exceptions only where containers are allowed', () => {
+  const named = { 'weir:name': 'db' };
+  const deny = [
+    { fromEndpoints: [{ matchLabels: named }, { matchLabels: { ...named, a: 'b' } }] },
+    { fromEndpoints: [{ matchLabels: named, matchExpressions: [{ key: 'c', operator: 'Exists' }] }] },
+  ];
+  const except = / - container db - containers \(.*a=b\) - containers \(.*c.*\)$/;
+  for (const entries of ['all', 'web']) assert.match(describe(entries, 80, { deny }), except);
+  assert.equal(describe('world', 80, { deny }), 'world');
+});

@@ -52,3 +52,17 @@ export function mutate(text: string, junk: unknown, at: number): string[] {
   const [before, after] = [text.slice(0, token.index), text.slice(token.index + token[0].length)];
   return [json, `${json},`, `${token[0]}${json},`, ''].map((instead) => `${before}${instead}${after}`);
 }
+
+/** Asserts that each text is refused with a message that contains the other one. `toFile` completes a text. */
+export function assertRefused(cases: Record<string, string>, toFile = (text: string): string => text): void {
+  const found = Object.entries(cases).map(([text, says]) => {
+    try {
+      parsePolicy(toFile(text), 'f');
+      return [text, 'accepted'];
+    } catch (error) {
+      assert.ok(error instanceof UserError && error.code === 'POLICY_INVALID', `${text}: ${String(error)}`);
+      return [text, error.message.includes(says) ? says : error.message];
+    }
+  });
+  assert.deepEqual(Object.fromEntries(found), cases);
+}

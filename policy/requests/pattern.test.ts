@@ -6,6 +6,7 @@ import * as fc from '../../base/core/random.test-support.ts';
 import { compileAutomaton } from './automaton.ts';
 import { parsePattern } from './pattern.ts';
 import { literalToPcre, patternToPcre } from './pcre.ts';
+import { patternToRe2 } from './re2.ts';
 import * as random from './random-pattern.test-support.ts';
 
 const CASES: [pattern: string, matching: string[], others: string[]][] = [
@@ -65,6 +66,11 @@ for (const [pattern, message] of [
   ['(?R)', /unknown kind of group/],
   ['/a/**', /two repeats/],
   ['a{1001}', /invalid count/],
+  ['a{1001,}', /invalid count/],
+  ['a{2,1}', /invalid count/],
+  ['[[:vowel:]]', /unknown class/],
+  ['(a$)*', /\$ in the middle/],
+  ['a(b|^c)', /\^ in the middle/],
   ['(a{100}){100}', /repeats too much/],
   ['a$b', /\$ in the middle/],
   ['(^a)*', /\^ in the middle/],
@@ -78,3 +84,22 @@ for (const [pattern, message] of [
   ['('.repeat(30), /levels of groups/],
 ] as const)
   test(`refuses the pattern ${pattern}`, () => assert.throws(() => parsePattern(pattern), message));
+
+test('a pattern has at most 1,024 characters', () => {
+  assert.ok(compileAutomaton(parsePattern('a'.repeat(1024)))('a'.repeat(1024)));
+  assert.throws(() => parsePattern('a'.repeat(1025)), /is longer than 1024 characters/);
+});
+
+test('the form for RE2 has no counts, anchors or lookaheads, and matches the same values', () => {
+  const values = ['', 'a', 'aa', 'aaa', 'AB', 'abab', 'b'];
+  for (const text of ['^a{1,2}$', '(ab){2,}|b?', '(?i)a\\Q\\Eb', 'b|[^\\s\\S]']) {
+    const [written, matches] = [patternToRe2(text), compileAutomaton(parsePattern(text))];
+    assert.equal(patternToRe2(parsePattern(text)), written);
+    assert.doesNotMatch(written, /[{$]|\(\?!/);
+    assert.deepEqual(
+      values.filter((each) => new RegExp(`^${written}$`).test(each)),
+      values.filter(matches),
+      text,
+    );
+  }
+});

@@ -6,7 +6,7 @@ import { compileAutomaton } from './automaton.ts';
 import { parsePattern } from './pattern.ts';
 import { lineToPcre } from './pcre.ts';
 import { pathPattern } from './random-pattern.test-support.ts';
-import { matchesTarget, compileTarget } from './target.ts';
+import { matchesTarget, compileTarget, targetHint } from './target.ts';
 
 /** A pattern, the targets that it allows, and those that it denies. */
 type Row = [path: string, allowed: string, denied: string];
@@ -132,6 +132,52 @@ test('a class that excludes a letter, a digit or one of -._~ excludes its escape
     ['/[^.]+%2Erb', '/a%2Erb', '/a.rb'],
     ['/files/[^/]+', '/files/a%2Erb /files/100%25', '/files/%2e%2e'],
   ]);
+});
+
+test('no escape of a letter, a digit or one of -._~ passes a class that excludes the character', () => {
+  for (const character of '-._~09AZaz') {
+    const escape = `%${Buffer.from(character).toString('hex')}`;
+    for (const path of ['/[^X]+', '/b/[^/X]*/b', '/b|/(b|[^X]{1,9})'].map((each) =>
+      each.replace('X', character),
+    )) {
+      const sent = (text: string): string => (path.endsWith('/b') ? `/b/b${text}/b` : `/b${text}`);
+      const passing = [escape, escape.toUpperCase(), '%62'].filter((text) =>
+        matchesTarget({ path }, sent(text)),
+      );
+      assert.deepEqual(passing, ['%62'], path);
+    }
+  }
+});
+
+test('an escape that a pattern spells out matches in both cases, and a class after % is no such escape', () => {
+  check([
+    ['/a%3Ab', '/a%3Ab /a%3ab', '/a%3AB'],
+    ['/a%2[A-F]b', '/a%2Cb /a%2Fb', '/a%2cb'],
+    ['/a%[2-5]Cb', '/a%2Cb', '/a%2cb /a%5Cb'],
+    ['/a[%b]2C', '/a%2C /ab2C', '/ab2c'],
+    [String.raw`/a\\b`, String.raw`/a\b`, '/a%5Cb'],
+    ['/[^/]{1,9}/.*', '/a%20b/c /ab/c%2Fd', '/a%2Fb/c'],
+    [String.raw`/a[^_]+\x255F`, '/ab%5F', '/a_%5F'],
+    ['/a[,;]b', '/a;b /a,b', '/ab'],
+  ]);
+  check([[String.raw`(/a|/b\?c)d`, '/ad /b?cd', '/a /ad?e']], { anyQuery: true });
+});
+
+test('a denied target gets the hint for the first spelling that servers read differently', () => {
+  const targets = ['/a#b', '/%zz', '/../a', '/./a%2F', '/a%2Fb//', '//;', '/a%3Bb', '/a?b=//;'];
+  assert.deepEqual(
+    targets.map((target) => targetHint(target)?.replaceAll(/^the \w+ has |,.*/g, '')),
+    [
+      'a fragment',
+      'an invalid escape',
+      'a dot segment',
+      'a dot segment',
+      'an encoded slash',
+      'an empty segment',
+      'a semicolon',
+      undefined,
+    ],
+  );
 });
 
 test('the segment .. is refused also if it is encoded twice', () => {

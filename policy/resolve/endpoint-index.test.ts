@@ -66,3 +66,14 @@ test('removed endpoints are not found any more', () => {
   endpoints.delete(one);
   assert.deepEqual([found({ env: 'test' }), found({ app: '1' }), found({})], [[258], [], [258]]);
 });
+
+test('an endpoint that has replaced another one with its identity stays when that one is removed', () => {
+  const [old, next] = [peerOf(1), peerOf(1)];
+  const endpoints = new EndpointIndex([old, next]);
+  endpoints.delete(old);
+  endpoints.delete(old);
+  assert.equal(endpoints.get(next.id), next);
+  assert.deepEqual(endpoints.matching(new Selector({ matchLabels: { app: '1' } })), [next]);
+  endpoints.delete(next);
+  assert.equal(endpoints.get(next.id), undefined);
+});

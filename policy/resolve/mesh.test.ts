@@ -203,3 +203,15 @@ test('the name of a cluster has no case', () => {
   );
   assert.deepEqual(allowedBy(from({ matchLabels: { [key]: 'us', app: 'API' } })), []);
 });
+
+test('a denial of the own network spares the other networks of a cluster, and one of the cluster does not', () => {
+  const isAllowed = (item: IngressItem): boolean =>
+    allows(
+      [{ endpointSelector: {}, ingress: [{ fromEntities: ['all'] }], ingressDeny: [item] }],
+      of('us', 'vault'),
+    );
+  assert.deepEqual(
+    [isAllowed({ fromEndpoints: [{}] }), isAllowed({ fromEntities: ['cluster'] })],
+    [true, false],
+  );
+});

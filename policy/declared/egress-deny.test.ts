@@ -1,0 +1,118 @@
+import assert from 'node:assert/strict';
+import test from 'node:test';
+import type { PortSpec, Rule } from '../rule.ts';
+import { checkPolicyLabels } from './declared-rules.ts';
+import { checkDenials, denyLabels, denyRules } from './egress-deny.ts';
+import { assertRefusals } from './refusal.test-support.ts';
+
+function denialOf(entry: string): Rule {
+  const [{ egressDeny, denies } = {}] = denyRules(entry, undefined);
+  return { ...(egressDeny && { egressDeny }), ...(denies && { denies }) };
+}
+
+const tcp = (port: string): PortSpec => ({ port, protocol: 'TCP' });
+const udp = (port: string): PortSpec => ({ port, protocol: 'UDP' });
+const list = (count: number, rest: string): string =>
+  Array.from({ length: count }, (_, at) => `n${at}.io${rest}`).join(', ');
+
+test('the identity label has each entry once, and is absent if nothing is denied', () => {
+  assert.deepEqual(denyLabels({ 'weir.egress-deny': 'a.io\nnone, db:80,a.io' }), [
+    'weir:egress-deny=a.io, db:80',
+  ]);
+  assert.deepEqual(denyLabels({ 'weir.egress-deny': 'none' }), []);
+  assert.deepEqual(denyLabels({}), []);
+});
+
+test('each entry is a rule that names it, and turns on no default deny', () => {
+  const value = 'host, 10.0.0.0/8';
+  const ruleFor = (entry: string, item: object, more = {}): object => ({
+    labels: [`weir:from=weir.egress-deny=${entry}`],
+    endpointSelector: { matchLabels: { 'weir:egress-deny': value, ...more } },
+    enableDefaultDeny: { egress: false },
+    egressDeny: [item],
+  });
+  assert.deepEqual(denyRules(value, undefined), [
+    ruleFor('host', { toEntities: ['host'] }),
+    ruleFor('10.0.0.0/8', { toCIDR: ['10.0.0.0/8'] }),
+  ]);
+  assert.deepEqual(
+    denyRules(value, 'shop')[0],
+    ruleFor('host', { toEntities: ['host'] }, { 'container:com.docker.stack.namespace': 'shop' }),
+  );
+});
+
+test('a list that is not valid or too long denies everything', () => {
+  for (const value of ['a.io, b:c:d', list(129, '')])
+    assert.deepEqual(
+      denyRules(value, undefined).map(({ egressDeny }) => egressDeny),
+      [[{ toEntities: ['all'] }]],
+    );
+});
+
+test('the proxy denies a name on the ports of the web, and the datapath on the others and for QUIC', () => {
+  const toPorts = [{ ports: [{ ...tcp('442'), endPort: 444 }] }];
+  assert.deepEqual(denialOf('a.io:442-444/tcp'), {
+    egressDeny: [
+      { toFQDNs: [{ matchName: 'a.io' }], toPorts: [{ ports: [tcp('442'), tcp('444'), udp('443')] }] },
+      { toEndpoints: [{ matchLabels: { 'weir:name': 'a.io' } }], toPorts },
+    ],
+    denies: { site: { text: 'a.io:442-444/tcp', name: 'a.io' }, ports: [tcp('443')], isWhole: false },
+  });
+});
+
+test('a name without a port is denied on every port and protocol, and as the name of a container', () => {
+  const { egressDeny = [], denies } = denialOf('a.io');
+  assert.deepEqual(denies, {
+    site: { text: 'a.io', name: 'a.io' },
+    ports: ['80', '443', '8443'].map(tcp),
+    isWhole: true,
+  });
+  assert.equal(
+    egressDeny[0]?.toPorts?.[0]?.ports
+      .map(({ port, endPort = '', protocol }) => `${protocol} ${port}-${endPort}`)
+      .join(),
+    'TCP 1-79,TCP 81-442,TCP 444-8442,TCP 8444-65535,UDP 0-,SCTP 0-,UDP 80-,UDP 443-,UDP 8443-',
+  );
+  assert.deepEqual(egressDeny.slice(1), [{ toEndpoints: [{ matchLabels: { 'weir:name': 'a.io' } }] }]);
+});
+
+test('an entry with a request leaves TCP to the proxy, and denies QUIC', () => {
+  for (const [request, fields] of [
+    ['PUT /a/.*', { method: 'PUT', path: '/a/.*' }],
+    ['DELETE', { method: 'DELETE' }],
+    ['/a', { path: '/a' }],
+  ] as const) {
+    const text = `*.a.io:443 ${request}`;
+    assert.deepEqual(denialOf(text), {
+      egressDeny: [{ toFQDNs: [{ matchPattern: '*.a.io' }], toPorts: [{ ports: [udp('443')] }] }],
+      denies: { site: { text, name: '*.a.io', ...fields }, ports: [tcp('443')], isWhole: false },
+    });
+  }
+});
+
+test('an entry that cannot be enforced is refused with its position and the right form', () => {
+  assertRefusals((text) => checkPolicyLabels({ 'weir.egress-deny': text }), {
+    'a.io, @npm': 'label weir.egress-deny, item 2 "@npm": a preset cannot be denied',
+    '@npm #a': 'a preset cannot be denied',
+    World: '"world" must be in lower case',
+    'web:80 GET': 'only requests to a DNS name can be denied',
+    'a.io:9092 produce': 'only a method and a path can be denied',
+    'a.io:443 POST /graphql query': 'only a method and a path can be denied',
+    'a.io:443 /a\\?b': 'a query cannot be denied',
+    'a.io:443 /a%3Fb': 'a query cannot be denied',
+    'a.io:443 /a/*': '(write a.io:443 /a/.*)',
+    'a.io:80, 443': 'is a port without a peer (write the peer before each port, as in a.io:443)',
+    'https://a.io/x': 'is a URL (write a.io:443 /x)',
+    'a.io:0': '"0" is not a port (write a number',
+    'a.io:443 /a;b\\?c': 'a query cannot be denied',
+    '"a=b"': 'is not a peer (write key=value)',
+  });
+});
+
+test('a list has at most 128 entries, and 16 of them a request', () => {
+  checkDenials(`${list(16, ':443 PUT')}, ${list(111, '')}, host`);
+  assertRefusals(checkDenials, {
+    [list(129, '')]: 'item 129: more than 128 entries',
+    [list(17, ':443 PUT')]: 'item 17 "n16.io:443 PUT": more than 16 entries have a request',
+  });
+});

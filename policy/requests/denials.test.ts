@@ -1,0 +1,114 @@
+import assert from 'node:assert/strict';
+import test from 'node:test';
+import type { DeniedSite } from '../rule.ts';
+import { decideRequest } from './match.ts';
+import type { HttpRequest } from './request.ts';
+
+function isDenied(site: Partial<DeniedSite>, request: Partial<HttpRequest>): boolean {
+  const denied = [{ rule: 7, match: { text: '', name: 'a.io', ...site } }];
+  const all: HttpRequest = { kind: 'http', method: 'GET', path: '/', host: 'a.io', headers: [], ...request };
+  const { isAllowed, rule } = decideRequest({ kind: 'http', layers: [], denied }, all);
+  assert.equal(rule, isAllowed ? 0 : 7);
+  return !isAllowed;
+}
+
+/** A row has a pattern, the targets that it denies, and those that it leaves. */
+function check(rows: [path: string, denied: string, left: string][]): void {
+  for (const [path, denied, left] of rows) {
+    const targets = `${denied} ${left}`.split(' ');
+    assert.equal(targets.filter((each) => isDenied({ path }, { path: each })).join(' '), denied, path);
+  }
+}
+
+test('a denial matches its name in any case, with a port and with a final dot', () => {
+  const hosts = ['A.io', 'a.io:80', 'a.io.:', 'x.a.io', 'aXio'];
+  assert.deepEqual(
+    hosts.filter((host) => isDenied({}, { host })),
+    hosts.slice(0, 3),
+  );
+});
+
+test('a denied path matches each spelling that a server could read as the same', () => {
+  check([
+    [
+      '/a/b',
+      String.raw`/A/B /a/b/ //a//b /a%2Fb /a\b /a;x/b;y /a/b.json /a/b%20. /a/b?c`,
+      '/a/bc /ab /a /a?/b',
+    ],
+    ['/a:b', '/a:b /a%3Ab', '/a%40b /a/b'],
+    ['/a%40b', '/a@b /a%40b', '/a%3Ab'],
+    ['/a[:@]b', '/a%3Ab /a%40b', '/acb /a/b'],
+    ['/ab', '/ab', '/a%20 /%20b /a/'],
+    ['/a.b', '/a%20b /a//b /acb', '/accb /a?b'],
+    ['/a/[^/]+/b', '/a/%20/b /a/c;d/b', '/a/c/d/b'],
+    ['/a[^/]{2}b', '/a%20%20b /accb', '/a%20cccb'],
+    ['/a[a:]+b', '/aa%3Ab', '/acb'],
+    ['^/a$', '/a', '/b'],
+  ]);
+});
+
+test('a denied folder includes its own path', () => {
+  check([
+    ['/a/.*', '/a /a/ /a/b', '/ab /'],
+    ['/a/.*|/b/.*', '/a /b /b/c', '/c'],
+    ['/x/(a/.*|b)', '/x/a /x/b', '/x /x/ab'],
+    ['/a/.+', '/a/b', '/a'],
+    ['/ab?c.*', '/ac /abcd', '/a /ab'],
+    ['(/a)?(/b)?', '/a /b', '/c'],
+  ]);
+});
+
+test('a path that could stand for any other is denied by every entry with a path', () => {
+  check([['/a', '/b/../c /b/./c /%62 /%252f /b%00 /%c0%af /b% /b#c /ä', '/b /b%20c /b?%62#']]);
+  for (const name of ['X-Original-URL', 'x_rewrite_uri'])
+    assert.ok(
+      isDenied(
+        { path: '/a' },
+        {
+          headers: [
+            ['Accept', '*/*'],
+            [name, '/b'],
+          ],
+        },
+      ),
+      name,
+    );
+  assert.ok(!isDenied({ path: '/a' }, { headers: [['X-Original-URL-2', '/a']] }));
+});
+
+test('a denied method matches in any case, and GET includes HEAD', () => {
+  const methods = ['get', 'HEAD', 'PUT', 'PUTS', 'DELETE'];
+  assert.deepEqual(
+    ['GET|PUT', 'PUT'].map((denied) => methods.filter((method) => isDenied({ method: denied }, { method }))),
+    [['get', 'HEAD', 'PUT'], ['PUT']],
+  );
+});
+
+test('a request that could override its method is denied by every entry with a method', () => {
+  const post = (...types: string[]): Partial<HttpRequest> => ({
+    method: 'post',
+    headers: [['Accept', 'multipart/mixed'], ...types.map((type) => ['Content-Type', type] as const)],
+  });
+  const denies = (request: Partial<HttpRequest>): boolean => isDenied({ method: 'DELETE' }, request);
+  for (const request of [
+    { headers: [['X-HTTP-Method-Override', 'GET'] as const] },
+    { path: '/?a=1&_method=GET' },
+    { path: '/?%5Fmethod=GET' },
+    post(),
+    post(''),
+    post('Multipart/form-data'),
+    post('application/x-www-form-urlencoded; charset=utf-8'),
+    post('application/json', 'application/json'),
+  ])
+    assert.ok(denies(request), JSON.stringify(request));
+  for (const request of [post('application/json'), { path: '/?method=DELETE' }, { method: 'PUT' }])
+    assert.ok(!denies(request), JSON.stringify(request));
+});
+
+test('an entry with a method and a path needs both', () => {
+  const requests = [{ method: 'PUT', path: '/a' }, { method: 'PUT' }, { path: '/a' }];
+  assert.deepEqual(
+    requests.map((request) => isDenied({ method: 'PUT', path: '/a' }, request)),
+    [true, false, false],
+  );
+});
