@@ -3,26 +3,17 @@ import assert from 'node:assert/strict';
 import {
   appendFileSync,
   cpSync,
-  mkdtempSync,
   readFileSync,
   readdirSync,
   rmSync,
   truncateSync,
   writeFileSync,
 } from 'node:fs';
-import { tmpdir } from 'node:os';
 import path from 'node:path';
-import { HostError, silentLog } from '../../core/index.ts';
-import { openEmbeddedStore } from './embedded-store.ts';
+import { HostError } from '../../core/index.ts';
+import { keysOf, newFile, open } from './files.test-support.ts';
 import { storeConformance } from '../store-conformance.test-support.ts';
 import type { Store, WatchEvent } from '../store.ts';
-
-const root = mkdtempSync(path.join(tmpdir(), 'weir-store-'));
-process.on('exit', () => rmSync(root, { recursive: true }));
-let made = 0;
-
-const newFile = (): string => path.join(root, String(++made), 'store.json');
-const open = (file: string): Promise<Store> => openEmbeddedStore({ file, log: silentLog });
 
 storeConformance('embedded', async () => {
   const file = newFile();
@@ -46,13 +37,6 @@ async function writeStore(): Promise<string> {
   await store.put('b', { n: 2 });
   await store.close();
   return file;
-}
-
-async function keysOf(file: string): Promise<string[]> {
-  const store = await open(file);
-  const entries = await store.list('');
-  await store.close();
-  return entries.map(({ key }) => key);
 }
 
 test('removes an incomplete last line, which was never acknowledged', async () => {

@@ -108,7 +108,12 @@ async function openFile(file: string, isNew: boolean): Promise<FileHandle> {
     if (!isNew) throw corrupt(file, 'its journal is missing', error);
   }
   const handle = await open(file, SYNCED | constants.O_CREAT | constants.O_EXCL, 0o600);
-  await syncFolder(path.dirname(file));
+  try {
+    await syncFolder(path.dirname(file));
+  } catch (error) {
+    await handle.close();
+    throw error;
+  }
   return handle;
 }
 
