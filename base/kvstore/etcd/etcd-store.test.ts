@@ -205,10 +205,15 @@ longTest('keys under a lease that etcd has ended are written again', async () =>
 test('a call over a connection without response fails with one line, and later calls work', async () => {
   const store = open();
   await store.put('a', 1);
+  follow(store);
+  await until('the watch is accepted', () => store.isConnected === true);
   server.stall();
   await assert.rejects(store.put('a', 2), { code: 'STORE_UNREACHABLE', retryable: true });
+  assert.equal(store.isConnected, false);
+  await assert.rejects(store.put('unsent', 1), { code: 'STORE_UNREACHABLE' });
   server.resume();
   await recovered(store);
+  assert.equal(await store.get('unsent'), undefined, 'no write is sent until etcd answers again');
   await store.close();
 });
 
