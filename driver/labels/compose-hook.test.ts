@@ -4,6 +4,7 @@ import type { CountedLabels, Labels } from '../../network/endpoint/index.ts';
 import { FakeDockerFolder, idOf } from '../files/docker.test-support.ts';
 import { DockerImageFiles } from '../files/image-files.ts';
 import { ownLabels } from './own-labels.test-support.ts';
+import { hookLabels, serviceOfHook } from './own-labels.ts';
 
 /** Compose 5.3 to 5.5.0 gives a hook only these, and an image that it builds has them too. */
 const OF_HOOK = {
@@ -63,4 +64,37 @@ test("a hook is refused if its service's container is not found", async (context
   const marked = { ...OF_HOOK, 'com.docker.compose.hook': 'pre_start' };
   for (const hook of [{ volumesFrom: [idOf('gone')] }, { labels: marked, volumesFrom: [] }])
     await assert.rejects(labelsOf(context, hook), { code: 'LABELS_UNKNOWN' });
+});
+
+test('a hook has its own labels and image rules, except where its service has others', () => {
+  const hook = { labels: { role: 'hook', own: 'x' }, imageRules: { egress: 'a', ingress: 'b' } };
+  const service = { labels: { role: 'api' }, imageRules: { egress: 'c' } };
+  assert.deepEqual(hookLabels(hook, service, 'app'), {
+    labels: { role: 'api', own: 'x' },
+    imageRules: { egress: 'c', ingress: 'b' },
+    hookOf: 'app',
+  });
+});
+
+test("a hook has labels of its own only if its image is not the service's", async (context) => {
+  const labels = { ...OF_HOOK, maker: 'x' };
+  assert.deepEqual((await labelsOf(context, { labels })).labels, OF_APP);
+  assert.deepEqual((await labelsOf(context, { labels, image: 'other' })).labels, { ...OF_APP, maker: 'x' });
+});
+
+test('a hook belongs to a container of the same project and service, which needs the mark or an alias', () => {
+  const [PROJECT, SERVICE, HOOK] = ['project', 'service', 'hook'].map((key) => `com.docker.compose.${key}`);
+  const container = (name: string, labels: Labels) => ({ id: name, name, labels, image: 'built' });
+  const app = container('app', OF_APP);
+  const foreign = container('foreign', { ...OF_APP, [PROJECT!]: 'other' });
+  const serviceOf = (labels: Labels, own: string[], sources: (typeof app | undefined)[], alias = 'app') =>
+    serviceOfHook(container('new', labels), own, {
+      namesOf: () => new Map(Object.entries({ front: ['new'], back: [alias] })),
+      volumeSourcesOf: () => sources,
+    })?.name;
+  assert.equal(serviceOf(OF_HOOK, [], [undefined, foreign, app]), 'app');
+  assert.equal(serviceOf(OF_HOOK, [HOOK!], [app], 'none'), 'app');
+  assert.equal(serviceOf(OF_HOOK, [], [app], 'none'), undefined);
+  assert.equal(serviceOf(OF_HOOK, [], [foreign]), undefined);
+  for (const key of [PROJECT!, SERVICE!]) assert.equal(serviceOf({ [key]: 'app' }, [HOOK!], []), undefined);
 });

@@ -125,3 +125,52 @@ test('a container that runs at the upgrade keeps the labels that were verified a
   assert.deepEqual(await after(COMPOSED, COMPOSED), {}, 'it may have started without its image');
   assert.deepEqual(await after({ role: 'a', maker: 'x' }, { role: 'a' }, 'ignore'), { role: 'a' });
 });
+
+test('overlapping calls make one decision and store it once', async () => {
+  const records = new FakeRecords();
+  const labels = ownLabels({ records });
+  const decisions = await Promise.all(
+    [imageOf({}), gone].map((each) => labels.decide(containerOf(WEIR), each)),
+  );
+  const decision = { own: Object.keys(WEIR) };
+  assert.deepEqual([decisions, records.writes], [[decision, decision], 1]);
+});
+
+test('nothing is kept of a removed container, and forgetting an unknown one needs no disk', async (t) => {
+  const records = new FakeRecords();
+  const labels = ownLabels({ records });
+  await labels.load([{ id: 'c', name: 'web', labels: WEIR, networks: [] }]);
+  t.mock.method(records, 'delete', () => Promise.reject(new Error('disk full')));
+  await labels.forget('c');
+  assert.deepEqual((await labels.of(containerOf(WEIR), gone)).labels, {});
+});
+
+test('without the image, only a container that ran with all labels of its image ignored keeps all that counted', async () => {
+  const before = { role: 'a', ...BUILT };
+  const decisionIn = async (mode: ImageLabelsMode, counted: Labels): Promise<object> => {
+    const labels = ownLabels({ mode });
+    await labels.load([{ id: 'c', name: 'web', labels: counted, networks: [] }]);
+    return labels.decide(containerOf({ ...counted, maker: 'x' }), gone);
+  };
+  assert.deepEqual(await decisionIn('ignore', before), { own: Object.keys(before) });
+  assert.deepEqual(await decisionIn('count', before), { own: [], isIncomplete: true });
+  assert.deepEqual(await decisionIn('count', { role: 'a', ...WEIR }), {
+    own: Object.keys(WEIR),
+    isIncomplete: true,
+  });
+});
+
+test("a container of `compose run` is marked, unless a network gives it its service's name", async () => {
+  const isMarked = async (oneOff: string, ...names: string[][]): Promise<boolean> => {
+    const files = {
+      imageLabelsOf: () => Promise.resolve({}),
+      namesOf: () => new Map(names.map((each, at) => [`net${at}`, each])),
+      volumeSourcesOf: () => [],
+    };
+    const container = containerOf({ ...BUILT, 'com.docker.compose.oneoff': oneOff });
+    return (await ownLabels({ files }).of(container, silent)).isOneOff === true;
+  };
+  assert.equal(await isMarked('True', ['run-1']), true);
+  assert.equal(await isMarked('True', ['run-1'], ['api']), false);
+  assert.equal(await isMarked('False', ['run-1']), false);
+});
