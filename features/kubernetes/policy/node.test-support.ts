@@ -42,6 +42,12 @@ export class TestNode {
   /** Number of changes of the rules in force. */
   changes = 0;
   rules: readonly Rule[] = [];
+  /** The rules that are not of Kubernetes. They decide no verdict here. */
+  imported: readonly Rule[] = [];
+  /** Throws to refuse rules, as the kernel's maps may. */
+  check: (rules: readonly Rule[]) => void = () => {};
+  readonly onApplied = new Listeners();
+  readonly onFull = new Listeners<[added: Peer | undefined], boolean>();
   readonly #collections = new Map<string, Objects<unknown>>();
   readonly #containers = new Map<string, { labels: string[]; peer: Peer }>();
   readonly #onIdentity = new Listeners<[labels: readonly string[]]>();
@@ -50,6 +56,7 @@ export class TestNode {
   constructor(options: Partial<PoliciesOptions> = {}) {
     const { capacity = 100_000 } = options;
     const [peers, rules] = [(): Peer[] => this.#peers(), (): readonly Rule[] => this.rules];
+    const imported = (): readonly Rule[] => this.imported;
     this.policies = new Policies({
       view: {
         watch: <T>(kind: Kind<T>) => {
@@ -64,15 +71,15 @@ export class TestNode {
           return { local: peers(), all: new EndpointIndex(peers()) };
         },
         get rules() {
-          return [...rules()];
+          return [...imported(), ...rules()];
         },
         get ofKubernetes() {
           return rules();
         },
         setKubernetes: (next) => this.#enforce(next, capacity),
         onIdentity: this.#onIdentity,
-        onApplied: new Listeners(),
-        onFull: new Listeners(),
+        onApplied: this.onApplied,
+        onFull: this.onFull,
       },
       capacity,
       podSubnets: () => ['10.1.0.0/16', 'fd01::/64'],
@@ -87,15 +94,20 @@ export class TestNode {
     });
   }
 
-  /** Replaces the objects of kinds, by their names. All other kinds become known too. */
+  /** Replaces objects, and puts them into force. */
   async set(objects: Record<string, Received[]>): Promise<void> {
+    this.replace(objects);
+    await this.policies.update();
+  }
+
+  /** Replaces the objects of kinds, by their names. All other kinds become known too, except one. */
+  replace(objects: Record<string, Received[]>, unknown?: string): void {
     for (const [name, collection] of this.#collections) {
-      if (objects[name] === undefined && collection.isKnown) continue;
+      if (name === unknown || (objects[name] === undefined && collection.isKnown)) continue;
       const keyOf = ({ metadata }: Received): string =>
         [metadata.namespace ?? [], metadata.name].flat().join('/');
       collection.replace(new Map(objects[name]?.map((each) => [keyOf(each), collection.kind.reduce(each)])));
     }
-    await this.policies.update();
   }
 
   /** A namespace has the label `team` with its name. */
@@ -156,6 +168,7 @@ export class TestNode {
   }
 
   #enforce(rules: readonly Rule[], capacity: number): void {
+    this.check(rules);
     const [compiled, peers] = [compile(rules), this.#peers()];
     const size = peers.reduce((sum, peer) => sum + resolve(compiled, peer, peers, CONTEXT).entries.length, 0);
     if (size > capacity) throw new PolicyTooLargeError(size, capacity);

@@ -3,21 +3,20 @@ import test from 'node:test';
 import { UserError } from '../../../base/core/index.ts';
 import { compile, usedRequestKinds, type Rule } from '../../../policy/index.ts';
 import { HOST, OTHER_HOST, type Received, TestNode } from './node.test-support.ts';
-import type { PoliciesOptions } from './policies.ts';
+import {
+  app,
+  CONTAINER,
+  DB,
+  inShop,
+  OTHER,
+  shop,
+  slice,
+  WEB,
+  withPorts,
+  WORLD,
+} from './shop.test-support.ts';
 
-const [WEB, DB, OTHER, CONTAINER, WORLD] = ['10.1.0.2', '10.1.0.3', '10.1.0.4', '10.1.0.5', '198.51.100.1'];
-const app = (name: string): object => ({ matchLabels: { app: name } });
-const inShop = (name: string, spec: object): Received => ({ metadata: { name, namespace: 'shop' }, spec });
 const OPEN = inShop('open', { podSelector: {}, policyTypes: ['Ingress'], ingress: [{}] });
-
-function shop(options?: Partial<PoliciesOptions>): TestNode {
-  const node = new TestNode(options);
-  node.addPod({ namespace: 'shop', address: WEB, labels: { app: 'web' } });
-  node.addPod({ namespace: 'shop', address: DB, labels: { app: 'db' }, ports: { 'tcp.http': 8080 } });
-  node.addPod({ namespace: 'other', address: OTHER, labels: { app: 'web' } });
-  node.addContainer(CONTAINER, ['container:app=web']);
-  return node;
-}
 
 async function withCilium(spec: object, more: Record<string, Received[]> = {}): Promise<TestNode> {
   const node = shop();
@@ -33,11 +32,6 @@ async function withClusterwide(spec: object): Promise<TestNode> {
 
 const clientsOf = (node: TestNode, server: string, port?: string): string[] =>
   [WEB, OTHER, CONTAINER].filter((client) => node.allows(server, 'ingress', client, port));
-
-function slice(namespace: string, service: string, address: string): Received {
-  const metadata = { name: service, namespace, labels: { 'kubernetes.io/service-name': service } };
-  return { metadata, addressType: 'IPv4', endpoints: [{ addresses: [address] }] };
-}
 
 test('pods are closed, except for probes, until the objects are known', async () => {
   const node = shop();
@@ -230,11 +224,6 @@ test('an object with HTTP rules is closed until the proxy is there', async () =>
   assert.equal(clientsOf(node, DB, 'TCP/8080').length, 3);
   assert.ok(compile(node.rules).rules.some(({ items }) => items.ingress.some(({ portRules }) => portRules)));
 });
-
-function withPorts(name: string, first: number, count: number): Received {
-  const ports = Array.from({ length: count }, (_, at) => ({ protocol: 'TCP', port: first + at }));
-  return inShop(name, { podSelector: app('db'), policyTypes: ['Ingress'], ingress: [{ ports }] });
-}
 
 test('a large object gives way to small ones, and is in force again when there is space', async () => {
   const node = shop({ capacity: 200 });
