@@ -38,15 +38,24 @@ export class Host {
     this.folder = join(parent, 'history');
   }
 
-  /** Starts an agent. What the one before has not saved is lost. */
-  async start(options: Partial<HistoryOptions> = {}): Promise<this> {
-    const now = (): number => this.now;
-    this.connections = new ConnectionLog({
+  newConnections(): ConnectionLog {
+    return new ConnectionLog({
       describe: () => undefined,
       describeRequest: () => [{ ...named('client'), peer: 'web', other: named('web'), direction: 'egress' }],
       answerOf: () => 'accepted',
-      now,
+      now: () => this.now,
     });
+  }
+
+  /** Starts an agent, which saves once. What the one before has not saved is lost. */
+  async start(options: Partial<HistoryOptions> = {}): Promise<this> {
+    await this.open(options);
+    await this.history.save();
+    return this;
+  }
+
+  async open(options: Partial<HistoryOptions> = {}): Promise<void> {
+    this.connections = this.newConnections();
     this.history = new History({
       folder: this.folder,
       days: 30,
@@ -57,13 +66,11 @@ export class Host {
       connections: this.connections,
       withNames: () => (seen) => [seen],
       takeTraffic: () => this.#traffic.splice(0),
-      now,
+      now: () => this.now,
       log: silentLog,
       ...options,
     });
     await this.history.open();
-    await this.history.save();
-    return this;
   }
 
   /** Counts what has happened, lets time pass, and saves. */

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import test from 'node:test';
 import { type EdgeKey, edgeKey, endText } from './edge-key.ts';
 import { Column, noTotals, type Row } from './edge-table.ts';
-import { mergeEdges } from './merge-edges.ts';
+import { linkKey, mergeEdges } from './merge-edges.ts';
 
 const [client, server] = ['web', 'db'].map((name) => endText({ kind: 'service', name, project: 'shop' }));
 
@@ -60,5 +60,67 @@ test('containers with generated names are one client once they have ended', () =
   assert.deepEqual(
     edges.map((edge) => `${edge.client.name} ${edge.connections}`),
     ['(unnamed) 2', 'my_job 1', 'sharp_ptolemy 1'],
+  );
+});
+
+test('each group of numbers comes whole from the host that has counted more of it', () => {
+  const ofClient = row('client', { opened: 5, accepted: 1, requests: 2, errors: 2, sent: 9, lastSeen: 1 });
+  const ofServer = row('server', { opened: 4, accepted: 4, requests: 3, errors: 1, sent: 8, lastSeen: 2 });
+  const [edge] = mergeEdges([{ rows: [ofClient, ofServer], patterns: [] }]);
+  assert.deepEqual(
+    [edge!.connections, edge!.unanswered, edge!.requests, edge!.errors, edge!.sentBytes, edge!.lastSeen],
+    [1, 4, 3, 1, 9, '1970-01-01T00:00:00.002Z'],
+  );
+  assert.deepEqual(merged(row('server', { accepted: 2 }), row('', { accepted: 1 })), ['allowed 3/0 0B 0r']);
+});
+
+test('an allowed edge stays beside an audited one if the auditing host has allowed some too', () => {
+  const allowed = [
+    row('client', { opened: 5, accepted: 5 }),
+    row('server', { opened: 4, accepted: 4, sent: 7 }),
+  ];
+  for (const side of ['client', 'server'] as const)
+    assert.deepEqual(merged(...allowed, row(side, { accepted: 1 }, 'audited')), [
+      'allowed 5/0 7B 0r',
+      'audited 1/0 0B 0r',
+    ]);
+});
+
+test("beside a denial, the client's report stays if anything has come back, or the server has reported too", () => {
+  const denial = row('', { drops: 3 }, 'denied');
+  const allowedOf = (...rows: Row[]): string[] => merged(...rows, denial).slice(0, -1);
+  assert.deepEqual(allowedOf(row('client', { opened: 1, received: 1 })), ['allowed 0/0 0B 0r']);
+  assert.deepEqual(allowedOf(row('client', { requests: 1 })), ['allowed 0/0 0B 1r']);
+  assert.deepEqual(allowedOf(row('client', { sent: 9 }), row('server', {})), ['allowed 0/0 9B 0r']);
+  assert.deepEqual(allowedOf(row('', { opened: 2 })), ['allowed 0/2 0B 0r']);
+});
+
+test('patterns of all hosts appear on edges with requests that were not denied', () => {
+  const link = linkKey({ client: client!, server: server!, protocol: 'TCP', port: '80' });
+  const rows = [row('', { requests: 1 }), row('', {}, 'audited'), row('', { requests: 1 }, 'denied')];
+  const edges = mergeEdges([
+    { rows, patterns: [[link, ['GET /b']]] },
+    { rows: [], patterns: [[link, ['GET /a']]] },
+  ]);
+  assert.deepEqual(
+    edges.map(({ patterns }) => patterns),
+    [['GET /a', 'GET /b'], undefined, undefined],
+  );
+});
+
+test('edges are sorted, have only the fields that apply, and a service keeps a name that looks generated', () => {
+  const [key, totals] = row('', {});
+  const withoutPort = key.replace('\t80\t', '\t\t');
+  const generated = key.replace('web', 'busy_burnell');
+  const edges = mergeEdges([
+    { rows: [withoutPort, generated, key].map((each) => [each, totals]), patterns: [] },
+  ]);
+  assert.deepEqual(
+    edges.map((edge) => [edge.client.name, edge.port, edge.meanLatencyMs, edge.flows]),
+    [
+      ['busy_burnell', 80, undefined, undefined],
+      ['web', undefined, undefined, undefined],
+      ['web', 80, undefined, undefined],
+    ],
   );
 });

@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { type api, silentLog } from '../../base/core/index.ts';
+import { eventually } from '../../base/core/wait.test-support.ts';
 import { toHubbleFlow } from '../hubble/flow.ts';
 import { FlowFile } from './flow-file.ts';
 
@@ -102,4 +103,51 @@ test('a link in place of the file is not followed', async (t) => {
   add(1);
   await file.flush();
   assert.deepEqual([lines('other'), file.status().state], [['mine'], 'warning']);
+});
+
+test('flows are written without a call of flush, also those that arrive during a write', async (t) => {
+  const { file, add, lines } = setUp(t);
+  add(1);
+  await eventually(() => assert.deepEqual(lines(), [lineAt(0)]));
+  await file.flush();
+  const writing = file.flush();
+  add(1);
+  await writing;
+  await eventually(() => assert.deepEqual(lines(), [lineAt(0), lineAt(1)]));
+});
+
+test('closing writes the flows that have arrived during the last write, and no timer writes afterwards', async (t) => {
+  t.mock.timers.enable({ apis: ['setTimeout'] });
+  const { path, file, add, lines } = setUp(t);
+  add(1);
+  void file.flush();
+  add(1);
+  await file.close();
+  assert.deepEqual(lines(), [lineAt(0), lineAt(1)]);
+  const flush = t.mock.method(file, 'flush');
+  add(1);
+  t.mock.timers.tick(60_000);
+  assert.deepEqual([flush.mock.callCount(), file.status().message], [0, `2 flows written to ${path}`]);
+});
+
+test('a file that fails is tried again by itself, and the status warns for a minute if flows were skipped', async (t) => {
+  const { path, file, add, lines } = setUp(t);
+  mkdirSync(path);
+  await file.flush();
+  rmSync(path, { recursive: true });
+  await file.flush();
+  assert.equal(file.status().state, 'ok', 'no flow was skipped');
+  rmSync(path);
+  mkdirSync(path);
+  add(2);
+  await eventually(() => assert.equal(file.status().state, 'warning'));
+  await file.flush();
+  rmSync(path, { recursive: true });
+  await eventually(() =>
+    assert.match(file.status().message, /^0 flows written .*, 2 skipped while the disk/),
+  );
+  assert.deepEqual([lines(), file.status().state], [['{"type":"lost","count":2}'], 'warning']);
+  const later = performance.now() + 60_000;
+  t.mock.method(performance, 'now', () => later);
+  assert.equal(file.status().state, 'ok');
 });

@@ -1,0 +1,89 @@
+import assert from 'node:assert/strict';
+import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import test, { type TestContext } from 'node:test';
+import { gzipSync } from 'node:zlib';
+import { Column, COLUMNS, noTotals, type Row } from './edge-table.ts';
+import { isDamage, LaterFormat, readHistoryFile, writeHistoryFile } from './history-file.ts';
+import { PeriodFiles, readRows, writeRows } from './period-files.ts';
+
+const DAY = 86_400_000;
+const sending = (sent: number, key = 'a\tb'): Row => [
+  key,
+  Object.assign(noTotals(), { [Column.sent]: sent }),
+];
+
+function setUp(t: TestContext) {
+  const folder = mkdtempSync(join(tmpdir(), 'weir-periods-'));
+  t.after(() => rmSync(folder, { recursive: true }));
+  const write = (name: string, sent: number): Promise<number> =>
+    writeRows(join(folder, name), [sending(sent)]);
+  const open = async (limitBytes = 1e6): Promise<PeriodFiles> => {
+    const files = new PeriodFiles({ folder, limitBytes, capacity: 100, onLost: () => {} });
+    await files.open();
+    return files;
+  };
+  return { folder, write, open, names: () => readdirSync(folder).toSorted() };
+}
+
+/** Returns the bytes sent in each period, the newest first. */
+async function sentIn(files: PeriodFiles): Promise<number[]> {
+  const sent: number[] = [];
+  for await (const rows of files.read(files.after(0, DAY)))
+    for (const [, totals] of rows) sent.push(totals[Column.sent]!);
+  return sent;
+}
+
+test('a start finishes an interrupted join without its neighbours, and deletes only temporary files', async (t) => {
+  const { folder, write, open, names } = setUp(t);
+  const periods = { '9-10.gz': 1, '10-20.gz': 2, '20-30.gz': 4, '10-30.gz.joined': 6, '30-40.gz': 8 };
+  for (const [name, sent] of Object.entries(periods)) await write(name, sent);
+  for (const name of ['notes', '40-50.gz.1-1.tmp']) writeFileSync(join(folder, name), '');
+  const files = await open();
+  assert.deepEqual(names(), ['10-30.gz', '30-40.gz', '9-10.gz', 'notes']);
+  assert.deepEqual([await sentIn(files), files.start], [[8, 6, 1], 9]);
+});
+
+test('old periods expire, and only those that are deleted for their size count as evicted', async (t) => {
+  const { write, open, names } = setUp(t);
+  let bytes = 0;
+  for (const start of [10, 20, 30, 40]) bytes = await write(`${start}-${start + 10}.gz`, 1);
+  assert.deepEqual([await (await open()).prune(25), names().length], [undefined, 3]);
+  assert.deepEqual([await (await open(bytes)).prune(0), names()], [40, ['40-50.gz']]);
+});
+
+test('periods are not joined while one is in a later format, and without one that is damaged', async (t) => {
+  const { folder, write, open, names } = setUp(t);
+  for (const start of [10, 30]) await write(`${start}-${start + 10}.gz`, start);
+  writeFileSync(join(folder, '20-30.gz'), gzipSync('{"version":2}\n'));
+  const files = await open();
+  for (let round = 0; round < 2; round++) await files.compact(DAY);
+  assert.equal(names().length, 3);
+  writeFileSync(join(folder, '20-30.gz'), 'x');
+  for (let round = 0; round < 2; round++) await files.compact(DAY);
+  assert.deepEqual([names(), await sentIn(files)], [['10-40.gz'], [40]]);
+});
+
+test('a file keeps the flows of those rows that have one', async (t) => {
+  const path = join(setUp(t).folder, 'file');
+  await writeRows(path, [sending(1, 'b'), ['a', noTotals(), 'flow'], sending(2, 'c')]);
+  assert.deepEqual(
+    Array.from(await readRows(path), ([key, , ...flow]) => [key, ...flow]),
+    [['a', 'flow'], ['b'], ['c']],
+  );
+});
+
+test('a file that lacks keys, totals or its version is damaged, unlike one that cannot be opened just now', async (t) => {
+  const path = join(setUp(t).folder, 'file');
+  const header = { rows: 2, columns: COLUMNS, flows: [] };
+  await writeHistoryFile(path, header, Buffer.alloc(2 * COLUMNS * 8), Buffer.from('a'));
+  await assert.rejects(readRows(path), /rows are missing/);
+  await writeHistoryFile(path, { ...header, rows: 1 }, Buffer.alloc(8));
+  await assert.rejects(readRows(path), /rows are missing/);
+  writeFileSync(path, gzipSync('{}\n'));
+  await assert.rejects(readHistoryFile(path), /it has no version/);
+  writeFileSync(path, 'x');
+  await assert.rejects(readHistoryFile(path), { code: 'Z_BUF_ERROR' });
+  assert.deepEqual([new Error(), new LaterFormat(), { code: 'EMFILE' }].map(isDamage), [true, false, false]);
+});
