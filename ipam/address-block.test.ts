@@ -1,6 +1,7 @@
 import { test } from 'node:test';
 import assert from 'node:assert/strict';
 import { sized } from '../base/core/long.test-support.ts';
+import { AddressBlock, ANY } from './address-block.ts';
 import { setUp, next, pool, refused } from './ipam.test-support.ts';
 import { allocateAll } from './lookups.test-support.ts';
 
@@ -21,4 +22,25 @@ test(`allocates all ${SIZE} addresses of a pool, the last ones as fast as the fi
   assert.equal(await next(at.ipam, id), `10.64.5.7/${LENGTH}`);
   await at.ipam.releasePool(id);
   assert.deepEqual(await at.store.list('ipam/'), []);
+});
+
+test('a block counts the usable, allocated and quarantined addresses of a small range and of a large one', () => {
+  const block = new AddressBlock();
+  block.extend({ first: 0n, last: 99n }, [0n, 99n]);
+  for (const number of [0n, 1n, 2n, 3n, 50n, 51n]) block.remember(number, { order: 0, freedAt: 0 });
+  for (const number of [2n, 4n, 60n, 61n, 62n]) block.hold(number, 'local', 'pool');
+  assert.deepEqual(block.count({ first: 1n, last: 4n }), { capacity: 4, held: 2, quarantined: 2 });
+  assert.deepEqual(block.count({ first: 3n, last: 60n }), { capacity: 58, held: 2, quarantined: 3 });
+  assert.equal(block.lastRelease(2n), undefined, 'it is being allocated again');
+  assert.equal(block.choose([{ first: 0n, last: 1n }], ANY), 1n, 'a reserved address is not used again');
+});
+
+test('a container prefers its own last address to that of a namesake, and takes none of a stranger', () => {
+  const block = new AddressBlock();
+  const owners = [undefined, { id: 'a', name: 'old' }, { id: 'b', name: 'web' }, { id: 'c', name: 'db' }];
+  for (const [at, owner] of owners.entries())
+    block.remember(BigInt(at), { ...(owner && { owner }), order: at, freedAt: 0 });
+  const choiceOf = (id: string, name: string): bigint | undefined =>
+    block.choose([{ first: 0n, last: 9n }], { ...ANY, claimant: { id, name } });
+  assert.deepEqual([choiceOf('a', 'web'), choiceOf('d', 'web'), choiceOf('d', 'new')], [1n, 2n, 4n]);
 });

@@ -70,3 +70,24 @@ test('a service gets an address of a further subnet if the first one is full', a
   const address = await at.ipam.reserveService(cidr, 'n/web');
   assert.equal(await at.ipam.reserveService(cidr, 'n/web'), address);
 });
+
+test('a service has an address in each of its subnets, and none in a subnet that only a swarm manager has', async () => {
+  await using at = await setUp();
+  await pool(at.ipam, '10.79.0.0/24', '', 'global');
+  for (const subnet of ['10.77.0.0/24', '10.78.0.0/24']) await pool(at.ipam, subnet);
+  assert.equal(await at.ipam.reserveService('10.77.0.0/24', 'web'), '10.77.0.128');
+  assert.equal(await at.ipam.reserveService('10.78.0.0/24', 'web'), '10.78.0.128');
+  assert.equal(await at.ipam.reserveService('10.77.0.0/24', 'db'), '10.77.0.129');
+  await assert.rejects(at.ipam.reserveService('10.79.0.0/24', 'web'), { code: 'SERVICE_ADDRESS' });
+});
+
+test('a service takes the address of a stopped container last, and then fails', async () => {
+  await using at = await setUp();
+  const { id } = await pool(at.ipam, '10.77.0.0/30');
+  await next(at.ipam, id);
+  at.ipam.assign('10.77.0.1', { id: 'a', name: 'stopped' });
+  await at.ipam.releaseAddress(id, '10.77.0.1');
+  const reserve = (service: string): Promise<string> => at.ipam.reserveService('10.77.0.0/30', service);
+  assert.deepEqual([await reserve('web'), await reserve('db')], ['10.77.0.2', '10.77.0.1']);
+  await assert.rejects(reserve('cache'), { code: 'POOL_EXHAUSTED' });
+});

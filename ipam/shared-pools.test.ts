@@ -73,3 +73,28 @@ test('a host without such networks has no shared subnet', async () => {
   );
   await assert.rejects(next(at.ipam, WEB), refused('POOL_UNKNOWN', /is unknown/));
 });
+
+test("a request for a shared subnet gets the host's address as its gateway, unless it names another one", async () => {
+  await using at = await setUp();
+  await upgrade(at);
+  const { id, gateway: given } = await pool(at.ipam, '10.210.0.0/24');
+  assert.deepEqual([given, await gateway(at.ipam, id, '10.210.0.1')], ['10.210.0.1/32', '10.210.0.1/32']);
+  assert.equal(await gateway(at.ipam, id, '10.210.0.200'), '10.210.0.200/32');
+  await assert.rejects(exact(at.ipam, id, '10.210.0.1'), refused('ADDRESS_RESERVED', /of the host/));
+  assert.equal((await at.store.list('ipam/pools/')).length, 1);
+});
+
+test('a second start with the same networks of an earlier version writes nothing, and keeps further subnets', async () => {
+  await using at = await setUp();
+  await upgrade(at);
+  await next(at.ipam, (await pool(at.ipam, '10.77.0.0/24')).id);
+  const records = await at.store.list('ipam/');
+  await at.restart({ legacySubnets: ['10.210.0.0/24', '10.77.0.0/24'] });
+  assert.deepEqual(await at.store.list('ipam/'), records);
+});
+
+test('a full shared subnet gets a further one', async () => {
+  await using at = await setUp({ legacySubnets: ['10.77.0.0/30'] });
+  const id = 'local/10.77.0.0/30/0123456789ab';
+  assert.deepEqual([await next(at.ipam, id), await next(at.ipam, id)], ['10.77.0.2/32', '10.210.1.1/32']);
+});
