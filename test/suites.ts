@@ -109,8 +109,8 @@ const API: Omit<Suite, 'part'>[] = [
   {
     name: 'kernel interfaces',
     folder: 'test/kernel',
-    files: `attach bpf-map bpf-object container-interfaces docker-dns folder-lock former-connections held-port host inotify
-      map-layout netlink programs ring-buffer sockets ssh-connections udp-servers`,
+    files: `attach block-object bpf-map bpf-object container-interfaces docker-dns folder-lock former-connections held-port
+      host inotify loader map-layout netlink programs ring-buffer sockets ssh-connections udp-servers`,
     sharesProcess: 'by default',
     concerns: 'base/kernel bpf/loader',
   },

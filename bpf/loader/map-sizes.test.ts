@@ -31,3 +31,8 @@ test('a configured size applies, whatever the host and the pinned maps have', ()
 test('the maps for translations grow with a configured table', () => {
   assert.equal(mapSizesFor({ weir_ct: 1_000_000 }, SMALL)['weir_nat'], 1_000_000);
 });
+
+test('the map of frontends has the configured size of the services, and otherwise its own default', () => {
+  assert.equal(mapSizesFor({ weir_service: 99 }, SMALL)['weir_frontend'], 99);
+  assert.equal('weir_frontend' in mapSizesFor({}, SMALL), false);
+});

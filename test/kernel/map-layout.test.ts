@@ -197,3 +197,46 @@ test('converts the values of each CPU', () => {
     },
   );
 });
+
+test('a new field of a key must lie wholly in former padding, and values per CPU cannot become plain ones', () => {
+  const former = { ...PLAIN, key: '__u8 gone; __u8 unused[2]; __u8 left; __u32 id;' };
+  for (const key of ['__u16 fresh; __u16 unused; __u32 id;', '__u16 unused; __u16 fresh; __u32 id;'])
+    withBoth(former, { ...PLAIN, key }, (from, to) => assert.equal(Conversion.between(from, to), undefined));
+  withBoth({ ...PLAIN, type: 'PERCPU_HASH' }, PLAIN, (from, to) =>
+    assert.equal(Conversion.between(from, to), undefined),
+  );
+});
+
+test('a field named expires that has another type does not decide with onlyNew', () => {
+  const timed = { ...PLAIN, value: '__be32 expires; __u32 a;' };
+  withBoth(timed, timed, (from, to) => {
+    from.update(Buffer.alloc(4), Buffer.alloc(8, 9));
+    to.update(Buffer.alloc(4), Buffer.alloc(8, 1));
+    Conversion.between(from, to)!.run({ onlyNew: true });
+    assert.deepEqual(to.lookup(Buffer.alloc(4)), Buffer.alloc(8, 1));
+  });
+});
+
+test('entries that do not fit are left out with onlyNew, and are an error without it', () => {
+  withBoth(PLAIN, PLAIN, (from, to) => {
+    for (let id = 1; id <= 8; id++) to.update(Buffer.alloc(4, id), Buffer.alloc(8));
+    from.update(Buffer.alloc(4, 9), Buffer.alloc(8));
+    Conversion.between(from, to)!.run({ onlyNew: true });
+    assert.equal(to.lookup(Buffer.alloc(4, 9)), undefined);
+    assert.throws(() => Conversion.between(from, to)!.run({ onlyNew: false }), { code: 'MAP_FULL' });
+  });
+});
+
+test('entries with equal values are all copied, except those that an amendment refuses', () => {
+  withBoth(PLAIN, PLAIN, (from, to) => {
+    for (const id of [1, 2, 3]) from.update(Buffer.alloc(4, id), Buffer.alloc(8));
+    Conversion.between(
+      from,
+      to,
+      () =>
+        ({ key }) =>
+          key[0] !== 2,
+    )!.run({ onlyNew: false });
+    assert.deepEqual(new Set(Array.from(to.keys(), (key) => key[0])), new Set([1, 3]));
+  });
+});

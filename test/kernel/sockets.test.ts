@@ -18,7 +18,16 @@ import {
   ServiceFlag,
 } from '../../bpf/index.ts';
 import type { Maps } from '../../bpf/index.ts';
-import { hasFeature } from '../../base/kernel/index.ts';
+import {
+  CGROUP_HOOKS,
+  closeFd,
+  hasFeature,
+  linkTarget,
+  openPinnedLink,
+  pinObject,
+  unpin,
+} from '../../base/kernel/index.ts';
+import { leakCheck } from './descriptors.ts';
 import { scratchBpffs } from './scratch.ts';
 
 /** The address of the "container", which is also an address of the host. */
@@ -257,4 +266,25 @@ test('a second process replaces the programs and finds the same namespace', asyn
   await published('0.0.0.0', 'tcp', async () =>
     assert.equal(await connectTo('127.0.0.1'), `127.0.0.1:${PORT}`),
   );
+});
+
+test('a second process replaces a map of the programs that has another layout, and then each program', () => {
+  using _ = leakCheck();
+  const folder = join(bpffs.path, 'weir', 'sockets');
+  const programs = (): number[] =>
+    Object.keys(CGROUP_HOOKS).map((hook) => {
+      const link = openPinnedLink(join(folder, hook))!;
+      const { programId } = linkTarget(link);
+      closeFd(link);
+      return programId;
+    });
+  const before = programs();
+  unpin(join(folder, 'weir_peer'));
+  pinObject(maps.turn.map.fd, join(folder, 'weir_peer'));
+  attachSockets(bpffs.path, () => {});
+  assert.deepEqual(
+    programs().filter((id) => before.includes(id)),
+    [],
+  );
+  assert.equal(connectedSockets(bpffs.path).size, 0);
 });
