@@ -1,6 +1,7 @@
 /** What each mode of scripts/test runs. */
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { unprovenEntries } from '../evidence/evidence.ts';
 import type { Part } from '../suites.ts';
 import { findChanges, findConcern, git, orderForRotation } from './changes.ts';
 import type { Checkout } from './checkout.ts';
@@ -80,12 +81,23 @@ function checkStarts({ runner, work }: Context): void {
   }
 }
 
+/** The gate sees that a test exists. This check sees that it has passed, and was not skipped. */
+function checkEvidence({ runner: { summary } }: Context): void {
+  const unproven = unprovenEntries(new Map(summary.outcomes.map(({ path, passed }) => [path, passed])));
+  summary.addStep(
+    'each entry of docs/design/test-evidence.md has a test that has passed',
+    unproven.length === 0,
+  );
+  for (const line of unproven) summary.addNote(line);
+}
+
 async function runDefault(context: Context): Promise<void> {
   const { part, word, title, shard, resumes, lists } = context.command;
   const isUnfiltered = word === '' && title === undefined && shard === undefined;
   await runParts(context, 'default', part === 'gate' || (part === undefined && isUnfiltered));
   if (!isUnfiltered || lists) return;
   if ((part ?? 'lab') === 'lab' && !resumes) checkStarts(context);
+  if (part === undefined) checkEvidence(context);
 }
 
 function concernsOf({ checkout, runner }: Context, base: string | undefined): (file: TestFile) => boolean {
