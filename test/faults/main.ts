@@ -1,5 +1,6 @@
 /** Measures which faults the default test run catches. scripts/mutate starts it after the build. */
 import { randomInt } from 'node:crypto';
+import { existsSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { parseArgs } from 'node:util';
 import { Checkout, digest } from '../runner/checkout.ts';
@@ -40,11 +41,12 @@ function selectFaults(all: readonly Fault[], positions: readonly string[]): Faul
     const found = all.filter(
       (fault) => isBelow(fault.source.path, path) && Number(line ?? fault.line) === fault.line,
     );
-    if (found.length === 0)
-      throw new Error(`${position} has no faults to try; test/faults/scope.ts lists the folders`);
+    if (!existsSync(path)) throw new Error(`there is no file or folder ${path}`);
     return found;
   });
-  return [...new Set(positions.length === 0 ? all : chosen)];
+  if (positions.length === 0) return [...all];
+  if (chosen.length > 0) return [...new Set(chosen)];
+  throw new Error(`${positions.join(', ')}: no faults to try there; test/faults/scope.ts lists the folders`);
 }
 
 /** Draws a lot for each fault, so that a seed keeps most of its sample when the code changes. */

@@ -10,6 +10,7 @@ import { writeSync } from 'node:fs';
 import { createInterface } from 'node:readline';
 import { suite } from 'node:test';
 import { pathToFileURL } from 'node:url';
+import { configureGlobal, readConfigureGlobal } from 'fast-check';
 import type { Probe } from './probes.ts';
 import { replaceTestModule, round } from './warm-test.ts';
 
@@ -68,6 +69,8 @@ async function tryFault(slot: number, { tests, count: usualCount }: SlotReach): 
 
 replaceTestModule();
 await runTests(() => false); // what only the loading of the product reaches must not count
+// Shrinking a counterexample would take most of the time of a property test that fails.
+configureGlobal({ ...readConfigureGlobal(), endOnFailure: true });
 const reach = await record();
 for await (const line of createInterface(process.stdin)) {
   const entry = reach[Number(line)];
