@@ -8,6 +8,7 @@ import type { Role } from '../support/cast.ts';
 import { readFrame } from '../support/frame.ts';
 import { needsLinux } from '../support/needs.ts';
 import { is6, Packet } from '../support/packet.ts';
+import type { Metadata, TunnelKey } from './metadata.ts';
 import { KernelTooOld, sharedRig } from './rig.ts';
 import type { Rig, Sent } from './rig.ts';
 import { unreachable } from './unreachable.ts';
@@ -15,10 +16,10 @@ import { titleOn, WAYS } from './way.ts';
 import type { Way } from './way.ts';
 
 /**
- * `redirect` and `stack` are counted as forwarded. `reply` (the datapath answers the packet) and `untouched` (left to
- * the host) are not counted.
+ * `redirect` and `stack` are counted as forwarded. `reply` (the datapath answers the packet), `untouched` (left to the
+ * host) and `discarded` (dropped without an event) are not counted.
  */
-type Verdict = 'redirect' | 'stack' | 'reply' | 'untouched' | keyof typeof DropReason;
+type Verdict = 'redirect' | 'stack' | 'reply' | 'untouched' | 'discarded' | keyof typeof DropReason;
 
 export interface Where {
   program: ProgramName;
@@ -29,6 +30,7 @@ export interface Where {
   priority?: number;
   /** For a GSO frame, the size of its segments. */
   segmentSize?: number;
+  metadata?: Metadata;
 }
 
 export interface Case {
@@ -53,6 +55,10 @@ export interface Case {
   becomes?: Packet | Buffer | ((rig: Rig) => Packet);
   /** All expected events, as `describeEvent` returns them. */
   events?: string[];
+  /** Fields of the last event. */
+  event?: Partial<Event>;
+  /** The host and the identity with which the packet is left to the VXLAN device. */
+  tunnel?: TunnelKey;
   /** Checks the maps afterwards. */
   check?: (rig: Rig, sent: Sent) => void;
 }
@@ -60,7 +66,7 @@ export interface Case {
 /** `next`: continues with the next program on the device. */
 const ACTION = { ok: 0, shot: 2, redirect: 7, next: 0xffff_ffff } as const;
 /** Programs that leave packets to other programs on the device. */
-const PASSING_ON = new Set(['from_uplink', 'from_tunnel', 'from_loopback', 'to_uplink']);
+const PASSING_ON = new Set(['from_uplink', 'from_tunnel', 'from_loopback', 'to_uplink', 'to_loopback']);
 const DIRECTION = {
   from_container: 2,
   to_container: 1,
@@ -136,7 +142,7 @@ function actionOf(item: Case): number {
 
 /** Returns the metric that must count the packet, if any. */
 function countedAs(verdict: Verdict): number | undefined {
-  if (verdict === 'reply' || verdict === 'untouched') return undefined;
+  if (verdict === 'reply' || verdict === 'untouched' || verdict === 'discarded') return undefined;
   return verdict === 'redirect' || verdict === 'stack' ? 0 : DropReason[verdict];
 }
 
@@ -198,6 +204,11 @@ function hasCheckableSum({ verdict, isTrimmed = false }: Case): boolean {
   return isKernelAtLeast('6.11') && (verdict === 'redirect' || verdict === 'stack') && !isTrimmed;
 }
 
+/** Returns the fields of `actual` that `expected` has. */
+export function fieldsOf<T extends object>(actual: T | undefined, expected: Partial<T>): Partial<T> {
+  return Object.fromEntries(Object.entries(actual ?? {}).filter(([name]) => name in expected)) as Partial<T>;
+}
+
 function runCase(rig: Rig, item: Case, way: Way): void {
   rig.reset(way);
   item.given?.(rig);
@@ -205,7 +216,12 @@ function runCase(rig: Rig, item: Case, way: Way): void {
   const frame = bytesOf(item.packet);
   const reason = countedAs(item.verdict);
   const before = countersOf(rig, reason);
-  const sent = rig.send(program, device, frame, { ...item.where, checksumComplete: hasCheckableSum(item) });
+  const how = {
+    ...(item.tunnel && { metadata: {} }),
+    ...item.where,
+    checksumComplete: hasCheckableSum(item),
+  };
+  const sent = rig.send(program, device, frame, how);
   checkVerdict(item, sent, rig);
   checkFrame(sent.bytes, outcomeOf(item, rig));
   // a drop is counted in the direction of the policy that denied it, which is in the event
@@ -213,6 +229,8 @@ function runCase(rig: Rig, item: Case, way: Way): void {
   const direction = reason === undefined ? undefined : side;
   checkCounters({ before, after: countersOf(rig, reason), direction, bytes: item.counted ?? frame.length });
   if (item.events !== undefined) assert.deepEqual(sent.events.map(describeEvent), item.events);
+  if (item.event !== undefined) assert.deepEqual(fieldsOf(sent.events.at(-1), item.event), item.event);
+  if (item.tunnel !== undefined) assert.deepEqual(sent.tunnel, item.tunnel);
   item.check?.(rig, sent);
 }
 
@@ -240,6 +258,31 @@ export function pass(rig: Rig, where: Where, packet: Packet): void {
     action === ACTION.ok || action === ACTION.redirect,
     'a packet that prepares the case was not forwarded',
   );
+}
+
+/** A change of the maps, or a packet that must be forwarded. */
+export type Step = ((rig: Rig) => unknown) | readonly [Where, Packet];
+
+/** Returns a function that prepares a case with these steps. */
+export function inOrder(...steps: Step[]): (rig: Rig) => void {
+  return (rig) => {
+    for (const step of steps) {
+      if (typeof step === 'function') step(rig);
+      else pass(rig, ...step);
+    }
+  };
+}
+
+/** Returns a case. An outcome that is a frame means that the packet is redirected as that frame. */
+export function caseOf(
+  name: string,
+  [where, packet]: readonly [Where, Packet | Buffer],
+  outcome: Verdict | Packet | Buffer,
+  more: Partial<Case> = {},
+): Case {
+  const result =
+    typeof outcome === 'string' ? { verdict: outcome } : { verdict: 'redirect' as const, becomes: outcome };
+  return { name, where, packet, ...result, ...more };
 }
 
 /** Runs a program on a frame, and leaves its events in the ring. That is faster than `send`. */

@@ -7,7 +7,7 @@ import { CtFlag } from '../../bpf/index.ts';
 import type { CtEntry, CtKey } from '../../bpf/index.ts';
 import type { Cast, Role } from '../support/cast.ts';
 import type { Packet } from '../support/packet.ts';
-import { delivered, leaving, packetFrom, pass } from './case.ts';
+import { delivered, fieldsOf, leaving, packetFrom, pass } from './case.ts';
 import type { Case } from './case.ts';
 import { selecting } from './policy-entries.ts';
 import { tick } from './rig.ts';
@@ -52,6 +52,11 @@ export function lives(rig: Rig, ticks: number): void {
     setAt >= rig.resetAt - 1 && setAt <= tick() + 1,
     `expires in ${expires - tick()} ticks, not ${ticks}`,
   );
+}
+
+/** Returns a check for fields of the only connection. */
+export function entryHas(fields: Partial<CtEntry>): (rig: Rig) => void {
+  return (rig) => assert.deepEqual(fieldsOf(only(rig)[1], fields), fields);
 }
 
 export function flagsAre(rig: Rig, flags: number): void {

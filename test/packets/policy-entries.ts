@@ -61,6 +61,13 @@ export function selecting(
   return [...others, ...entries.map((entry, i) => ({ rule: i + 1, ...entry, subject, direction }))];
 }
 
+/** Returns a policy that allows the cast everything. */
+export function allowingAll(): Entry[] {
+  return ROLES.flatMap(({ identity: subject }) =>
+    (['ingress', 'egress'] as const).map((direction) => ({ subject, peer: PEER_ANY, direction })),
+  );
+}
+
 export function prefixLengthOf({ protocol, port, portBits = 16 }: Entry): number {
   if (protocol === undefined) return BITS.direction;
   return port === undefined ? BITS.protocol : BITS.protocol + portBits;

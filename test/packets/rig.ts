@@ -18,10 +18,12 @@ import type { BpfMap } from '../../base/kernel/index.ts';
 import { CASTS, GATEWAY, NAT, ROLES, router, uplink } from '../support/cast.ts';
 import type { Role } from '../support/cast.ts';
 import { is6 } from '../support/packet.ts';
+import { runWithMetadata } from './metadata.ts';
+import type { Metadata, TunnelKey } from './metadata.ts';
 import { enterOwnNamespace } from './own-namespace.ts';
 import { fillPolicy, isolation } from './policy-entries.ts';
 import type { Entry } from './policy-entries.ts';
-import { FORWARDING, WAY_FLAGS } from './way.ts';
+import { FORWARDING, METADATA, WAY_FLAGS } from './way.ts';
 import type { Way } from './way.ts';
 
 const BPFFS = '/sys/fs/bpf';
@@ -29,6 +31,7 @@ const METRIC_DIRECTIONS = 4;
 const GENERATION = 7;
 const RECLAIM_STEPS = 64;
 const NO_ADDRESS = '::';
+const LOOPBACK = 1;
 const UPLINK = CASTS.map((cast) => cast.uplink.ip) as [string, string];
 
 /** The kernel cannot make the packet. */
@@ -39,6 +42,9 @@ export interface Sent {
   action: number;
   bytes: Buffer;
   events: Event[];
+  mark: number;
+  /** Where the VXLAN device would send the packet. Only a packet that was sent with `metadata` shows that. */
+  tunnel?: TunnelKey | undefined;
 }
 
 export function endpointOf(role: Role, ifindex: number): Endpoint {
@@ -75,6 +81,7 @@ const SMALL = [
   ...['endpoint', 'device', 'uplink', 'source', 'subnet', 'service', 'frontend', 'backend', 'relayed'],
   ...['name', 'direct', 'query', 'unanswered', 'handshake', 'node', 'node_mac', 'node_key', 'wireguard'],
   ...['request', 'slot', 'kept_syn', 'reached', 'openings', 'claim', 'holder', 'multihome'],
+  ...['released', 'former', 'rings', 'checksum'],
 ];
 const SMALL_MAPS = Object.fromEntries(SMALL.map((name) => [`weir_${name}`, 128]));
 /** The maps that `reset` restores, apart from those of `forgetFlows`. */
@@ -142,6 +149,11 @@ export class Rig {
 
   programFd(program: ProgramName): number {
     return this.#object.program(program);
+  }
+
+  /** Returns any map, also one that only the programs use. */
+  map(name: string): BpfMap {
+    return this.#object.map(name);
   }
 
   /** Resets the maps: all members of the cast, default isolation, no connections. */
@@ -241,18 +253,22 @@ export class Rig {
       priority?: number;
       segmentSize?: number;
       checksumComplete?: boolean;
+      metadata?: Metadata;
     } = {},
   ): Sent {
     this.events();
-    const { from, mark = 0, priority = 0, segmentSize = 0, checksumComplete = false } = how;
+    const { from, mark = 0, priority = 0, segmentSize = 0, checksumComplete = false, metadata } = how;
     if (from !== undefined && FORWARDING.skip !== undefined) throw new KernelTooOld(FORWARDING.skip);
+    if (metadata !== undefined && METADATA.skip !== undefined) throw new KernelTooOld(METADATA.skip);
     const ingressIfindex = from === undefined ? 0 : this.ifindex(from);
-    const { retval, data } = testRun(this.programFd(program), {
-      data: bytes,
-      checksumComplete,
-      context: { ifindex: this.ifindex(device), ingressIfindex, mark, priority, segmentSize },
-    });
-    return { action: retval, bytes: data, events: this.events() };
+    const context = { ifindex: this.ifindex(device), ingressIfindex, mark, priority, segmentSize };
+    const [fd, run] = [this.programFd(program), { data: bytes, checksumComplete, context }];
+    const result =
+      metadata === undefined
+        ? { ...testRun(fd, run), tunnel: undefined }
+        : runWithMetadata(fd, run, metadata);
+    const { retval: action, data, tunnel } = result;
+    return { action, bytes: data, events: this.events(), mark: result.mark, tunnel };
   }
 
   /** Returns the events since the last call. */
@@ -269,7 +285,7 @@ export class Rig {
 
   /** Attaches a program to a real device. */
   async attach(program: ProgramName, device: string): Promise<void> {
-    const direction = program === 'to_container' ? 'egress' : 'ingress';
+    const direction = program === 'to_container' || program === 'to_host_device' ? 'egress' : 'ingress';
     await this.#object.attach(program, { name: device, ifindex: this.ifindex(device) }, direction);
   }
 
@@ -282,6 +298,7 @@ export class Rig {
     writeSysctl('net.ipv4.ip_forward', '1');
     writeSysctl('net.ipv6.conf.all.forwarding', '1');
     writeSysctl('net.ipv6.conf.default.accept_dad', '0');
+    net.setLinkUp(LOOPBACK);
     for (const role of ROLES) this.#makePair(role.name, role.gatewayMac, role.mac);
     const out = this.#makePair(uplink.name, uplink.mac, router.mac);
     const aside = this.#makePair('bridge', '02:99:00:00:00:01', '02:99:00:00:00:02');
