@@ -5,6 +5,7 @@ import { answerSize, decodeAnswer } from '../../bpf/index.ts';
 import { RingBuffer } from '../../base/kernel/index.ts';
 import { CASTS } from '../support/cast.ts';
 import { Packet } from '../support/packet.ts';
+import { balance, serviceAddress } from './balanced.ts';
 import { arriving, entering, leaving, packetFrom, packetTo, pass, unwanted } from './case.ts';
 import { query, response } from './dns-message.ts';
 import { sharedRig } from './rig.ts';
@@ -33,11 +34,34 @@ function copies(): [string, Buffer][] {
   return found;
 }
 
-for (const { family, web, db, world, host, uplink } of CASTS) {
+for (const cast of CASTS) {
+  const { family, web, db, world, host, uplink } = cast;
   const ends = (server: string): string => `${web.ip} 40000 ${server} 53`;
   const ask = (server: string): void =>
     pass(rig, leaving(web), packetFrom(web, server).udp(ASKING).payload(ASKED));
   const fromDb = (message: Buffer): Packet => packetFrom(db, web.ip).udp(ANSWERING).payload(message);
+
+  test(`${family}: copies the answer of a backend only if its service has port 53`, () => {
+    for (const port of [54, 53]) {
+      rig.forgetFlows();
+      balance(rig, cast, [{ address: db.ip, port: 1053 }], { port, protocol: 17 });
+      pass(rig, leaving(web), packetFrom(web, serviceAddress(cast)).udp({ destinationPort: port }));
+      pass(rig, leaving(db), fromDb(ANSWER).udp({ sourcePort: 1053 }));
+      assert.deepEqual(
+        copies().map(([, message]) => message),
+        port === 53 ? [ANSWER] : [],
+      );
+    }
+  });
+
+  test(`${family}: copies neither a later fragment of an answer nor an answer over TCP`, () => {
+    ask(db.ip);
+    const long = fromDb(Buffer.alloc(120));
+    for (const offset of [0, 64]) pass(rig, leaving(db), long.fragment(offset, 64));
+    pass(rig, leaving(web), packetFrom(web, db.ip).tcp(ASKING));
+    pass(rig, leaving(db), long.tcp({ ...ANSWERING, flags: 'SA' }));
+    assert.deepEqual(copies(), [[ends(db.ip), Buffer.alloc(56)]]);
+  });
 
   test(`${family}: copies the answer of a server outside, with the container's own address and port (direct way)`, () => {
     rig.setWay('direct');

@@ -4,7 +4,7 @@ import { CASTS } from '../support/cast.ts';
 import { Packet } from '../support/packet.ts';
 import { leaving, packetFrom, runCases } from './case.ts';
 import type { Case } from './case.ts';
-import { options, query } from './dns-message.ts';
+import { nameBytes, options, query, response } from './dns-message.ts';
 import { selecting } from './policy-entries.ts';
 import type { Rig } from './rig.ts';
 
@@ -15,7 +15,7 @@ const NO_SUCH_NAME = 0x8183;
 const NAME = `${'x'.repeat(63)}.${'y'.repeat(63)}.example`;
 const EDNS = { counts: [1, 0, 0, 1], rest: options() } satisfies Parameters<typeof query>[1];
 
-for (const { family, web, world } of CASTS) {
+for (const { family, web, db, host, world } of CASTS) {
   const asking = (server: string, flags?: number): Packet =>
     packetFrom(web, server)
       .udp({ sourcePort: 40000, destinationPort: 53 })
@@ -31,6 +31,15 @@ for (const { family, web, world } of CASTS) {
     rig.place(web, { flags });
   };
   const internal = (rig: Rig): void => rig.place(web, { flags: NO_RESOLVER | NO_WORLD });
+  const named = (name: string): Packet => asking(host.ip).payload(query(name));
+  const pod = (rig: Rig): void => {
+    rig.place(web, { flags: EndpointFlag.ENDPOINT_POD });
+    for (const name of ['api', 'api.weir'])
+      rig.maps.name.set(
+        { group: web.network, name: nameBytes(name).toString('latin1') },
+        { ip4: db.ip4, ip6: '::' },
+      );
+  };
   const cases: Omit<Case, 'where'>[] = [
     {
       name: 'a query that policy denies gets NXDOMAIN',
@@ -51,6 +60,46 @@ for (const { family, web, world } of CASTS) {
       given: denying(NO_RESOLVER),
       packet: asking(world.ip, NO_SUCH_NAME),
       verdict: 'DROP_POLICY',
+    },
+    {
+      name: 'a denied query in fragments gets no response',
+      given: denying(NO_RESOLVER),
+      packet: asking(world.ip).fragment(0, 32),
+      verdict: 'DROP_POLICY',
+    },
+    {
+      name: 'a denied datagram without a DNS header gets no response',
+      given: denying(NO_RESOLVER),
+      packet: asking(world.ip).payload('short'),
+      verdict: 'DROP_POLICY',
+    },
+    {
+      name: 'a query that the server’s policy denies gets no response',
+      given: (rig) => {
+        rig.policy(selecting(db.identity, 'ingress', []));
+        rig.place(web, { flags: NO_RESOLVER });
+      },
+      packet: asking(db.ip),
+      verdict: 'DROP_POLICY',
+    },
+    {
+      name: 'a denied datagram to another port gets no response',
+      given: denying(NO_RESOLVER),
+      packet: asking(world.ip).udp({ destinationPort: 54 }),
+      verdict: 'DROP_POLICY',
+    },
+    {
+      name: 'a pod’s query for the name of a service is left to the cluster’s server',
+      given: pod,
+      packet: named('api'),
+      verdict: 'stack',
+    },
+    {
+      name: 'a pod’s query for a name below "weir" is answered',
+      given: pod,
+      packet: named('api.weir'),
+      verdict: 'reply',
+      becomes: answerOf(host.ip).payload(response(query('api.weir'), db.ip4)),
     },
     {
       name: 'the gateway of an internal network answers NXDOMAIN without the agent',

@@ -4,10 +4,13 @@ import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
 import { createServer } from 'node:net';
 import { openAnyAddress } from '../../base/kernel/index.ts';
+import { decodeUnanswered, decodeUnansweredKey, EndpointFlag, unansweredSize } from '../../bpf/index.ts';
 import { PEER_DNS } from '../../policy/index.ts';
 import { CASTS } from '../support/cast.ts';
-import { delivered, leaving, packetFrom, packetTo, runCases } from './case.ts';
+import type { Packet } from '../support/packet.ts';
+import { caseOf, delivered, inOrder, leaving, packetFrom, packetTo, runCases } from './case.ts';
 import type { Case } from './case.ts';
+import * as dns from './dns-message.ts';
 import { enterOwnNamespace } from './own-namespace.ts';
 import { isolation } from './policy-entries.ts';
 import type { Rig } from './rig.ts';
@@ -35,7 +38,25 @@ function listen(rig: Rig): void {
   rig.maps.name.set({ group: FRONT, name: '' }, { ip4: '0.0.0.0', ip6: '::' });
 }
 
-for (const { family, web, db, world } of CASTS) {
+const fromAgent = { program: 'from_proxy', device: 'bridge' } as const;
+const ASKED = dns.query('api.test');
+
+/** Returns a check of the queries that wait for the agent's answer. */
+const waiting =
+  (...expected: [client: string, server: string, message: Buffer][]) =>
+  (rig: Rig): void => {
+    const found = [...rig.maps.unanswered.entries()].map(({ key, value }) => {
+      const { server, length } = decodeUnanswered(value);
+      return [
+        decodeUnansweredKey(key).client,
+        server,
+        value.subarray(unansweredSize, unansweredSize + length),
+      ];
+    });
+    assert.deepEqual(found, expected);
+  };
+
+for (const { family, web, db, host, unused, world } of CASTS) {
   const opening = packetFrom(web, world.ip).tcp({ sourcePort: PORT, destinationPort: 53, flags: 'S' });
   const toDb = packetFrom(web, db.ip).tcp({ sourcePort: PORT, destinationPort: 53, flags: 'S' });
   const redirected = (name: string, packet = opening, more: Partial<Case> = {}): Case => ({
@@ -58,6 +79,19 @@ for (const { family, web, db, world } of CASTS) {
     rig.policy([...isolation(), { subject: web.identity, peer: PEER_DNS, direction: 'egress' }]);
     rig.maps.proxy.set(0, { ifindex: rig.ifindex('bridge'), netns, mac: INSIDE });
   };
+  const [asking, ack] = [query.payload(ASKED), toDb.tcp({ flags: 'A' })];
+  const answer = toWeb.udp({ sourcePort: 53, destinationPort: PORT }).payload(dns.response(ASKED));
+  const toGateway = asking.ip({ destination: host.ip });
+  /** The runtime of `web` has no DNS server, and its gateway is an address of the host. */
+  const withoutResolver = (rig: Rig): void =>
+    rig.place(
+      web,
+      { flags: EndpointFlag.ENDPOINT_NO_RESOLVER },
+      { [family === 'IPv4' ? 'gateway4' : 'gateway6']: host.ip },
+    );
+  const noAgent = (rig: Rig): void => rig.maps.proxy.set(0, { ifindex: 0, netns: CURRENT, mac: INSIDE });
+  const denied = (name: string, packet: Packet, given: (rig: Rig) => void = ruled): Case =>
+    caseOf(name, [leaving(web), packet], 'DROP_NO_DNS_PROXY', { given });
 
   runCases(
     [
@@ -119,6 +153,98 @@ for (const { family, web, db, world } of CASTS) {
         verdict: 'redirect',
         events: [],
       },
+      redirected('a handshake that has begun with the agent continues there', ack, {
+        given: inOrder(listen, [leaving(web), toDb]),
+      }),
+      direct(
+        'a handshake that has begun with the agent goes to the server when the agent is gone',
+        inOrder([leaving(web), toDb], noAgent),
+        ack,
+      ),
+      direct(
+        'a handshake that has begun again with the server continues there',
+        inOrder([leaving(web), toDb], noAgent, [leaving(web), toDb], listen),
+        ack,
+      ),
+      direct('connections of a pod go to the server', (rig) =>
+        rig.place(web, { flags: EndpointFlag.ENDPOINT_POD }),
+      ),
+      direct(
+        'a SYN in fragments goes to the server',
+        () => {},
+        toDb.payload(Buffer.alloc(44)).fragment(0, 32),
+      ),
+      direct(
+        'queries of a container without DNS rules go to the server',
+        () => {},
+        asking.ip({ destination: db.ip }),
+      ),
+      direct(
+        'the agent’s own query for a container with DNS rules goes to the server',
+        inOrder(ruled, (rig) => rig.maps.direct.set({ address: web.ip, port: PORT, protocol: 17 }, 0)),
+        asking.ip({ destination: db.ip }),
+      ),
+      denied('DNS rules deny a query in fragments', asking.fragment(0, 16)),
+      denied('DNS rules deny a query from port 0', asking.udp({ sourcePort: 0 })),
+      denied(
+        'DNS rules deny a query to an address that cannot be forwarded',
+        asking.ip({ destination: family === 'IPv4' ? '127.0.0.1' : 'fe80::9' }),
+      ),
+      denied('DNS rules deny a connection while the agent has no device', opening, inOrder(ruled, noAgent)),
+      {
+        ...denied('a query waits for the next agent while there is none', asking, inOrder(ruled, noAgent)),
+        check: waiting([web.ip, world.ip, ASKED]),
+      },
+      redirected(
+        'a query that is too long is not kept for the next agent',
+        asking.payload(Buffer.alloc(329)),
+        { given: ruled, check: waiting() },
+      ),
+      redirected('a datagram without a DNS header is not kept for the next agent', asking.payload('short'), {
+        given: ruled,
+        check: waiting(),
+      }),
+      redirected('data of a connection is not kept for the next agent', opening.payload(ASKED), {
+        given: ruled,
+        check: waiting(),
+      }),
+      caseOf(
+        'the agent’s answer ends the wait of its query',
+        [fromAgent, answer.ethernet({ source: INSIDE, destination: INSIDE })],
+        answer,
+        { given: inOrder(ruled, [leaving(web), asking]), check: waiting() },
+      ),
+      caseOf(
+        'an answer to another query does not end the wait',
+        [fromAgent, answer.payload(Buffer.alloc(12))],
+        'redirect',
+        { given: inOrder(ruled, [leaving(web), asking]), check: waiting([web.ip, world.ip, ASKED]) },
+      ),
+      caseOf('the agent sends only from port 53', [fromAgent, toWeb.tcp({ sourcePort: 54 })], 'discarded'),
+      caseOf(
+        'the agent sends nothing that is malformed',
+        [fromAgent, toWeb.tcp({ headerLength: 16 })],
+        'discarded',
+      ),
+      caseOf(
+        'the agent sends only to containers',
+        [fromAgent, toWeb.ip({ destination: unused.ip })],
+        'DROP_STALE_OR_UNROUTABLE',
+      ),
+      redirected('the agent is the server at the gateway of a container without a resolver', toGateway, {
+        given: inOrder(listen, withoutResolver),
+      }),
+      direct(
+        'other servers of a container without a resolver get their queries',
+        withoutResolver,
+        asking.ip({ destination: db.ip }),
+      ),
+      caseOf(
+        'without the agent, the host gets the queries to the gateway',
+        [leaving(web), toGateway],
+        'stack',
+        { given: withoutResolver },
+      ),
     ],
     family,
   );

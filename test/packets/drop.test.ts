@@ -6,10 +6,9 @@ import { DropReason } from '../../bpf/index.ts';
 
 const FOLDER = new URL('../../../test/packets', import.meta.url).pathname;
 const OTHERS = ['drop.test.ts', 'fuzz.test.ts'];
-/** Drop reasons that no test packet can cause, because a kernel helper would have to fail. */
+/** Drop reasons that no test packet can cause. */
 const BEYOND_TESTS = [
   'DROP_NONE',
-  'DROP_WRITE_ERROR', // writing a header that was already read
   'DROP_MAPPING_LOST', // only earlier versions report it
   'DROP_NAME_LIMIT', // only the agent reports it
   'DROP_DNS_NAME', // only the agent reports it: test/lab/dns-rules.test.ts

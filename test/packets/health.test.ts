@@ -1,14 +1,23 @@
 /** Probes between hosts: who gets an answer, and what the agent reads. */
 import assert from 'node:assert/strict';
 import { after, beforeEach, test } from 'node:test';
-import { decodeHealthProbe, DropReason, encodeHealthProbe, HealthKind, NodeFlag } from '../../bpf/index.ts';
+import {
+  ConfigFlag,
+  decodeHealthProbe,
+  DropReason,
+  encodeHealthProbe,
+  HealthKind,
+  healthProbeOffset,
+  NodeFlag,
+} from '../../bpf/index.ts';
 import type { HealthProbe } from '../../bpf/index.ts';
 import { RingBuffer } from '../../base/kernel/index.ts';
 import { CASTS } from '../support/cast.ts';
 import { needsLinux } from '../support/needs.ts';
 import { Packet } from '../support/packet.ts';
+import { fromVxlan, IDENTITY, setAddress } from './cluster.ts';
 import { sharedRig } from './rig.ts';
-import { FORWARDING } from './way.ts';
+import { FORWARDING, METADATA } from './way.ts';
 
 const [SHOT, REDIRECT] = [2, 7];
 const { uplink, web } = CASTS[0];
@@ -128,3 +137,61 @@ for (const [name, program, device, frame] of [
     assert.notEqual(rig.send(program, device, frame).action, REDIRECT);
     assert.deepEqual(read(), []);
   });
+
+test('a request with another address than that of probes is not answered', () => {
+  for (const lastByte of [29, 33]) {
+    const request = probe(HealthKind.HEALTH_REQUEST).fill(9, lastByte, lastByte + 1);
+    assert.notEqual(rig.send('from_uplink', 'uplink', request).action, REDIRECT);
+  }
+  const otherProtocol = probe(HealthKind.HEALTH_REQUEST).fill(254, 23, 24);
+  assert.notEqual(rig.send('from_uplink', 'uplink', otherProtocol).action, REDIRECT);
+});
+
+test('a request that is larger than the way to its host is left to the VXLAN device', METADATA, () => {
+  rig.maps.node.set(HOST.ip, { ...rig.maps.node.get(HOST.ip)!, mtu: 399 });
+  const request = probe(HealthKind.HEALTH_REQUEST, { size: 400 });
+  const { action, bytes, tunnel } = rig.send('to_overlay', 'uplink', request, { metadata: {} });
+  assert.deepEqual(
+    [action, bytes.length, tunnel],
+    [REDIRECT, 414, { host: HOST.ip, identity: HEALTH_IDENTITY }],
+  );
+  rig.setFlags(ConfigFlag.CONFIG_ENCRYPTED);
+  assert.equal(
+    rig.send('to_overlay', 'uplink', request).action,
+    SHOT,
+    'but not in the clear if encryption is required',
+  );
+});
+
+test('a request of the agent without a size keeps its length, and a truncated one is dropped', () => {
+  addHost(NodeFlag.NODE_NATIVE);
+  const request = probe(HealthKind.HEALTH_REQUEST);
+  const { action, bytes } = rig.send('to_overlay', 'uplink', request);
+  assert.deepEqual([action, bytes.length], [REDIRECT, request.length]);
+  assert.equal(rig.send('to_overlay', 'uplink', request.subarray(0, 60)).action, SHOT);
+});
+
+test(
+  'a probe from a further address of a host counts as one of that host, and one of its container does not',
+  METADATA,
+  () => {
+    const hostsHeard = (identity: number): string[] => {
+      setAddress(rig, STRANGER.ip, { identity, tunnel: HOST.ip });
+      rig.send('from_overlay', 'uplink', alert, fromVxlan(STRANGER.ip, HEALTH_IDENTITY));
+      return read().map(({ host }) => host);
+    };
+    assert.deepEqual([IDENTITY.node, IDENTITY.away].map(hostsHeard), [[HOST.ip], []]);
+  },
+);
+
+test('the agent reads the round-trip time of a reply, and the answer to an alert keeps the sender’s time', () => {
+  addHost(NodeFlag.NODE_NATIVE);
+  const { bytes } = rig.send('from_uplink', 'uplink', alert);
+  assert.equal(decodeHealthProbe(bytes, NATIVE).time, 0n);
+  read();
+  const sentAt = process.hrtime.bigint();
+  const reply = probe(HealthKind.HEALTH_REPLY);
+  reply.writeBigUInt64LE(sentAt, NATIVE + healthProbeOffset.time);
+  rig.send('from_uplink', 'uplink', reply);
+  assert.ok(read()[0]!.time <= process.hrtime.bigint() - sentAt);
+});

@@ -1,12 +1,23 @@
-import { EndpointFlag } from '../../bpf/index.ts';
+import assert from 'node:assert/strict';
+import { decodeNatEntry, encodeNatEntry, EndpointFlag } from '../../bpf/index.ts';
+import type { NatEntry } from '../../bpf/index.ts';
 import { CASTS } from '../support/cast.ts';
-import { arriving, delivered, leaving, packetFrom, pass, runCases } from './case.ts';
+import { arriving, caseOf, delivered, inOrder, leaving, packetFrom, pass, runCases } from './case.ts';
 import { PEER_ANY, selecting } from './policy-entries.ts';
 import { publicationOf, publish } from './published.ts';
 import type { Rig } from './rig.ts';
 
+const stored = (rig: Rig) => [...rig.map('weir_multihome').entries()];
+
+/** Returns a function that changes the stored addresses of all clients. */
+const altered = (change: Partial<NatEntry>) => (rig: Rig) => {
+  for (const { key, value } of stored(rig))
+    rig.map('weir_multihome').update(key, encodeNatEntry({ ...decodeNatEntry(value), ...change }));
+};
+const storesNothing = (rig: Rig): void => assert.deepEqual(stored(rig), []);
+
 for (const cast of CASTS) {
-  const { family, stranger, uplink, web, webBack, world } = cast;
+  const { family, client, db, stranger, uplink, web, webBack, world } = cast;
   const request = packetFrom(stranger, webBack.ip).udp({ destinationPort: 53 });
   /** A reply of a socket that is not bound to an address: its source is the address of the default route. */
   const reply = packetFrom(web, stranger.ip).udp({ sourcePort: 53, destinationPort: 40000 });
@@ -29,6 +40,7 @@ for (const cast of CASTS) {
     pass(rig, leaving(stranger), request);
   };
 
+  const fromClient = packetFrom(client, web.ip).udp({ sourcePort: 9, destinationPort: 40000 });
   const query = publicationOf(cast).toUplink(world.ip).udp({ sourcePort: 5000, destinationPort: 5353 });
   const toWorld = { sourcePort: 53, destinationPort: 5000 };
   const published = (rig: Rig): void => {
@@ -97,6 +109,48 @@ for (const cast of CASTS) {
         verdict: 'redirect',
         becomes: delivered(reply, stranger),
       },
+      caseOf(
+        'does not change a reply after the client’s address has expired',
+        [leaving(web), reply],
+        'DROP_POLICY',
+        { given: inOrder(requested, altered({ expires: 0 })) },
+      ),
+      caseOf(
+        'does not give a reply an address that another container has now',
+        [leaving(web), reply],
+        'DROP_POLICY',
+        { given: inOrder(requested, altered({ address: db.ip })), event: { source: web.ip } },
+      ),
+      caseOf(
+        'does not change an error of the server',
+        [
+          leaving(web),
+          reply.icmp({ type: cast.icmp.unreachable }).quoting(request.ip({ destination: web.ip })),
+        ],
+        'DROP_NO_CONNECTION',
+        { given: requested },
+      ),
+      caseOf(
+        'stores no address for a TCP client',
+        [leaving(stranger), request.tcp()],
+        delivered(request.tcp(), webBack),
+        { given: open, check: storesNothing },
+      ),
+      caseOf(
+        'stores no address for a reply to the container',
+        [leaving(client), fromClient],
+        delivered(fromClient, web, 64),
+        {
+          given: inOrder(placeTwice, [leaving(web), packetFrom(web, client.ip).udp({ destinationPort: 9 })]),
+          check: storesNothing,
+        },
+      ),
+      caseOf(
+        'stores no address for a container on one network',
+        [leaving(client), fromClient],
+        delivered(fromClient, web, 64),
+        { check: storesNothing },
+      ),
     ],
     family,
   );

@@ -65,6 +65,22 @@ const quiet = (name: string, packet: Packet): Case => refused(name, packet, 'DRO
 runCases([
   replied('answers a solicitation for the gateway with the MAC of the host side', request, reply(web.ip)),
   replied(
+    'answers a solicitation for the host with the MAC of the host side',
+    ask(host.ip),
+    reply(web.ip, host.ip),
+  ),
+  refused(
+    'does not answer for fe80:0:0:1::1 as for the gateway',
+    ask('fe80:0:0:1::1'),
+    'DROP_UNKNOWN_L3_TARGET',
+  ),
+  {
+    name: 'drops a solicitation to the container with the address of the gateway',
+    where: entering(web),
+    packet: reply(web.ip).icmp({ type: SOLICITATION }),
+    verdict: 'DROP_FORBIDDEN_ICMP6',
+  },
+  replied(
     'answers a solicitation from a link-local address',
     request.ip({ source: LINK_LOCAL }),
     reply(LINK_LOCAL),
