@@ -238,9 +238,15 @@ requests.test('nothing passes while the proxy has failed, and the agent restarts
     watchDropsWithoutAgent(host, watching.signal, ({ source, isSyn }) => isSyn && dropped.push(source.port));
     await killProxies(host);
     assert.match(await open.get('/public/unchecked'), /^(ECONNRESET|EPIPE|closed)$/);
-    using client = new Client(app, web.ipv4, PORT);
-    void client.get('/public/unchecked');
-    await until('the SYN is dropped', async () => dropped.includes(client.socket.localPort));
+    // the listener of a killed process may still take a connection, and then resets it
+    using clients = new DisposableStack();
+    const ports: unknown[] = [];
+    await until('a SYN is dropped', async () => {
+      const client = clients.use(new Client(app, web.ipv4, PORT));
+      ports.push(client.socket.localPort);
+      void client.get('/public/unchecked');
+      return dropped.some((port) => ports.includes(port));
+    });
   } finally {
     watching.abort();
     process.kill(host.agentPid, 'SIGCONT');
