@@ -1,7 +1,7 @@
 /** A real agent refuses each kind of change that would cut an open SSH connection, or open all ports. */
 import assert from 'node:assert/strict';
 import { after, afterEach, before, describe, test } from 'node:test';
-import { Client } from '../../base/command/client.ts';
+import { Client } from '../../base/command/index.ts';
 import { eventually } from '../../base/core/wait.test-support.ts';
 import { Netlink } from '../../base/kernel/index.ts';
 import { POLICY_KEY } from '../../network/index.ts';

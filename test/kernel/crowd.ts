@@ -9,7 +9,7 @@ import type { IncomingMessage, Server, ServerResponse } from 'node:http';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { fileURLToPath } from 'node:url';
-import { Client } from '../../base/command/client.ts';
+import { Client } from '../../base/command/index.ts';
 import type { api } from '../../base/core/index.ts';
 import { until } from '../../base/core/wait.test-support.ts';
 import { Netlink } from '../../base/kernel/index.ts';

@@ -123,7 +123,7 @@ test('a resumed run leaves out a file until it, the product or the setting chang
   };
   assert.equal(await runsAfter({}), true);
   assert.equal(
-    await runsAfter({ 'docs/guide.md': 'new', 'README.md': 'new', 'test/other.ts': 'new' }),
+    await runsAfter({ 'docs/tutorial.md': 'new', 'README.md': 'new', 'test/other.ts': 'new' }),
     false,
   );
   assert.equal(await runsAfter({}, 'dockerd 28'), true);
