@@ -218,6 +218,22 @@ for (const { family, web, webBack, db, host, uplink, world } of CASTS)
       assert.equal(receive(packet, { identity: NEIGHBOUR, device: 'inside' }), 'delivered');
     });
 
+    test('a packet with other headers than those of weir gives nothing', () => {
+      const [protocol, gre] = family === 'IPv4' ? [23, 34] : [20, 54];
+      for (const [what, offset] of Object.entries({
+        'IP protocol': protocol,
+        'GRE flags': gre,
+        'GRE protocol': gre + 3,
+      })) {
+        const frame = inWireguard(syn.bytes(), { from: OWNER, to: OWN, identity: ANNOUNCED });
+        assert.equal(
+          dropOf(real.fromTunnel('mesh', frame.fill(0x21, offset, offset + 1))),
+          'DROP_FOREIGN_SENDER',
+          what,
+        );
+      }
+    });
+
     test('a reserved identity gives nothing, with any source', () => {
       publish(rig, web);
       for (const source of [
