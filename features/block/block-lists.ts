@@ -1,6 +1,6 @@
 /** The commands on block lists. */
 import { type api, UserError } from '../../base/core/index.ts';
-import { lockoutError, sessionConnections } from '../../base/kernel/index.ts';
+import { lockoutError, sessionConnections, type SshConnection } from '../../base/kernel/index.ts';
 import { bootSeconds, expiryField, untilAfter } from './boot-time.ts';
 import { Entries } from './entries.ts';
 import { type Exemptions, type Needed, publicPart } from './exemptions.ts';
@@ -33,14 +33,19 @@ interface ChangeOptions extends Partial<
   rollbackSeconds?: number | undefined;
 }
 
+interface BlockListsOptions extends ListStoreOptions {
+  /** Returns the connections that a change must not cut. Default: those of the sessions on this host. */
+  sessions?: () => SshConnection[];
+}
+
 type Edit = (former: List, exemptions: Exemptions) => { next: List; warnings: string[] };
 
 /** Changes throw UserError HOST_LOCKOUT if they would cut an SSH session, unless they are forced. */
 export class BlockLists {
   readonly store: ListStore;
-  readonly #options: ListStoreOptions;
+  readonly #options: BlockListsOptions;
 
-  constructor(options: ListStoreOptions) {
+  constructor(options: BlockListsOptions) {
     this.store = new ListStore(options);
     this.#options = options;
   }
@@ -260,7 +265,7 @@ export class BlockLists {
   /** Throws if a change would cut a connection of an SSH session. One that is blocked already has nothing to lose. */
   #keepSessions(change: Pick<Blocking, 'exemptions'> & Partial<Blocking>): void {
     const after = { lists: this.store.lists(), ...change };
-    for (const connection of sessionConnections()) {
+    for (const connection of (this.#options.sessions ?? sessionConnections)()) {
       const { client, port, protocol, isOutgoing } = connection;
       const contact = isOutgoing === true ? 'outgoing' : { protocol, port };
       const [cause] = this.#preventing(client, contact, after);

@@ -1,7 +1,9 @@
 import assert from 'node:assert/strict';
+import { createHash } from 'node:crypto';
 import { test } from 'node:test';
-import type { BootTime } from './boot-time.ts';
+import { type BootTime, expiryField, untilAfter } from './boot-time.ts';
 import { Entries, FOREVER } from './entries.ts';
+import { stopClock } from './host.test-support.ts';
 import { decodeList, encodeList } from './list-files.ts';
 import { tryPrefix } from './prefix.ts';
 
@@ -35,4 +37,41 @@ test('a file that is cut off, changed or of another version is refused', () => {
   for (const file of [Buffer.alloc(0), FILE.subarray(0, 20), FILE.subarray(0, -24), changed])
     assert.throws(() => decodeList(file, SAVED), /damaged/);
   assert.throws(() => decodeList(Buffer.from('{"version":3,"x":1}\n'), SAVED), /format 3/);
+});
+
+test('only a list with a scope or a time of return has the format that older releases refuse', () => {
+  for (const [version, rest] of [
+    [1, { scope: {} }],
+    [2, { scope: { set: true } }],
+    [2, { scope: { inbound: true } }],
+    [2, { scope: { ports: '22' } }],
+    [2, { scope: {}, returnsAt: 1030 }],
+  ] as const) {
+    const file = Buffer.concat(encodeList({ entries, ...rest }, SAVED));
+    assert.ok(file.toString().startsWith(`{"version":${version},`));
+    assert.deepEqual(decodeList(file, SAVED), { entries, ...rest });
+  }
+});
+
+test('the checksum covers the scope, and is that of older releases without one', () => {
+  const file = Buffer.concat(encodeList({ entries, scope: { ports: '22' } }, SAVED));
+  assert.throws(
+    () => decodeList(Buffer.from(file.toString('latin1').replace('"22"', '"23"'), 'latin1'), SAVED),
+    /damaged/,
+  );
+  const sha256 = createHash('sha256').update(JSON.stringify(SAVED)).update(entries.words).digest('hex');
+  assert.deepEqual(JSON.parse(FILE.toString().split('\n')[0]!), { version: 1, saved: SAVED, sha256 });
+});
+
+test('the time for which the host was off counts towards a rollback', () => {
+  const file = Buffer.concat(encodeList({ entries, scope: {}, returnsAt: 1600 }, SAVED));
+  assert.equal(decodeList(file, { boot: 'b', seconds: 20, bootedAt: 51_200 }).returnsAt, 400);
+});
+
+test('an entry shows when it ends, unless it lasts for ever or beyond the clock', (context) => {
+  stopClock(context);
+  assert.deepEqual(
+    [60, undefined, 2 ** 32].map((seconds) => expiryField(untilAfter(seconds))),
+    [{ expiresAt: '2030-01-01T00:01:00.000Z' }, {}, {}],
+  );
 });

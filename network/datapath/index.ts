@@ -19,7 +19,7 @@ export { Ipcache, ipcacheKeyText as prefixText } from './policy/ipcache.ts';
 export { Claims } from './policy/claims.ts';
 export { changeEach, ContainerInterfaces } from './policy/container-interfaces.ts';
 export type { NodeAddress } from './policy/ipcache.ts';
-export type { Repair, Repairs } from './repairs.ts';
+export { type Repair, Repairs } from './repairs.ts';
 export { ConnectorDevice } from './proxy/connector-device.ts';
 export { DnsRedirect } from './proxy/dns-redirect.ts';
 export * from './proxy/docker-dns.ts';

@@ -1,10 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { gzipSync } from 'node:zlib';
-import { describeError } from '../../../base/core/index.ts';
+import { describeError, UserError } from '../../../base/core/index.ts';
 import { longTest } from '../../../base/core/long.test-support.ts';
 import { FOREVER } from '../entries.ts';
 import { prefixText } from '../prefix.ts';
+import { MAX_JSON } from './line-reader.ts';
 import { parseList } from './list.ts';
 
 async function entriesOf(file: string | Buffer, chunkSize = 65_536): Promise<string[]> {
@@ -53,6 +54,23 @@ const FORMATS: Record<string, string | Buffer> = {
   ),
   'JSON with the entry in a later key':
     '{"id":1,"cidr":"192.0.2.7/32"}\n[{"region":"x","ip_prefix":"198.51.100.0/24","network":"198.0.0.0/8"}]',
+  'UTF-16BE without a mark': Buffer.from(PLAIN, 'utf16le').swap16(),
+  'a remark that is the title of a column': '192.0.2.7,ip\n198.51.100.0/24,range\n',
+  'CSV with comments': 'name;ip\n# a;192.0.2.9\n; a note\na;192.0.2.7\n;198.51.100.0/24\n',
+  'CSV with brackets in a row': 'name,ip\n[a],192.0.2.7\n{b},198.51.100.0/24\n',
+  'an empty JSON array': '[ ]\n192.0.2.7\n198.51.100.0/24',
+  'JSON with null and numbers': '{"a":null,"b":[1,null,"192.0.2.7",{"ip":"198.51.100.0/24"}]}',
+  'JSON with ranges as texts': '["192.0.2.7","198.51.100.0 - 198.51.100.255"]',
+  'JSON with the ends of ranges':
+    '[{"first":"192.0.2.7","last":"192.0.2.7"},{"start_ip":"198.51.100.0","end_ip":"198.51.100.255"}]',
+  'JSON with times beside the entries':
+    '[{"first":"2026","last":"192.0.2.9","ip":"192.0.2.7"},{"from":"192.0.2.9","to":5,"cidr":"198.51.100.0/24"}]',
+  'JSON with other values under the title of an entry':
+    '[{"network":"tor","range":1.5,"ip":"192.0.2.7"},{"address":["198.51.100.0/24"]}]',
+  'JSON with an address and a prefix in one array': '[["192.0.2.7","198.51.100.0/24"]]',
+  'JSON with three addresses in one array': '[["192.0.2.7","192.0.2.7","192.0.2.7"]]\n198.51.100.0/24',
+  'JSON with arrays of both kinds': '[["192.0.2.7","192.0.2.7"],["198.51.100.0/24"],"ab"]',
+  'JSON with a document in one of its lines': '[\n{"ip":"192.0.2.7"}\n,\n"198.51.100.0/24"\n]',
   'host bits and duplicates': '198.51.100.77/24\n192.0.2.7\n::ffff:192.0.2.7\n198.51.100.0/24\n',
 };
 
@@ -69,6 +87,38 @@ test('a range becomes the fewest prefixes', async () => {
   assert.deepEqual(await entriesOf('0.0.0.0-255.255.255.255'), ['0.0.0.0/0']);
 });
 
+test('takes the first entry of each family from an object of JSON', async () => {
+  const file = '{"ipv6":"2001:db8::7","ip":"192.0.2.7","network":"192.0.2.0/24","prefix":"2001:db8::/32"}';
+  assert.deepEqual(await entriesOf(file), ['192.0.2.7', '2001:db8::7']);
+});
+
+test('a file without entries is empty', async () => {
+  for (const file of ['', '#', '\n', '[]', 'ip\n']) assert.deepEqual(await entriesOf(file), []);
+});
+
+test('a failure of the download is not reported as a wrong line', async () => {
+  for (const failure of [new Error('aborted'), new UserError('BAD_REQUEST', 'too large')]) {
+    const chunks = (function* () {
+      yield Buffer.from('192.0.2.7\n');
+      throw failure;
+    })();
+    await assert.rejects(parseList({ name: 'f', chunks }, FOREVER), (error) => error === failure);
+  }
+});
+
+test('stops reading a line that does not end', async () => {
+  for (const [start, reason] of [
+    ['1', /the line has more than/],
+    ['[', /the JSON has more than/],
+  ] as const) {
+    const chunks = (function* () {
+      yield Buffer.alloc(MAX_JSON + 1, start);
+      assert.fail('it reads on');
+    })();
+    await assert.rejects(parseList({ name: 'f', chunks }, FOREVER), reason);
+  }
+});
+
 const WRONG: [string | Buffer, RegExp][] = [
   ['192.0.2.7\r\n\r\n192.0.2.256\r\n', /^f, line 3: "192.0.2.256" is not an address/],
   ['192.0.2.7\nip', /line 2: "ip"/],
@@ -82,6 +132,19 @@ const WRONG: [string | Buffer, RegExp][] = [
   ['["192.0.2.7", "192.0.2.300"]', /line 1: "192.0.2.300"/],
   ['192.0.2.0\t192.0.2.255\t25', /is followed by "192.0.2.255"/],
   ['192.0.2.0 255.255.255.0', /is followed by/],
+  ['x', /line 1: "x" .*write 192/],
+  ['x'.repeat(51), /"x{50}\.{3}" is not/],
+  ['192.0.2.1-x', /is not an address/],
+  ['["192.0.2.1-192.0.2.2-192.0.2.3"]', /is not an address/],
+  ['x-192.0.2.1', /is not an address/],
+  ['192.0.2.7\n[\n192.0.2.8\n]', /line 4: the JSON is incomplete/],
+  [`${'['.repeat(40)}"192.0.2.7"${']'.repeat(40)}`, /the JSON has no address/],
+  ['["192.0.2.7", "bot"]', /"bot" is not/],
+  ['name,ip\n192.0.2.7', /line 2: ""/],
+  ['2001:db8::\t2001:db8::ff\t120', /is followed by/],
+  ['192.0.2.0/24 192.0.2.255 24', /is followed by/],
+  ['192.0.2.0 192.0.2.0/24 24', /is followed by/],
+  [',192.0.2.7', /",192.0.2.7" is not/],
   ['start,end,ip\n1,2,', /line 2: ""/],
   ...[
     '192.0.2.0/33',
