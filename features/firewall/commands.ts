@@ -35,13 +35,17 @@ const ANSWER_MS = 3_000;
 
 const PROTOCOLS: Record<UsedPort['protocol'], number> = { TCP: 6, UDP: 17, SCTP: 132 };
 
+/** What the commands read from the kernel. */
+const KERNEL = { usedPorts, readChains, sshConnections };
+
 interface Sources extends PublishedSources {
-  policy: PolicyRepository;
-  rollback: Rollback;
+  kernel: typeof KERNEL;
+  policy: Pick<PolicyRepository, 'select' | 'import' | 'delete'>;
+  rollback: Pick<Rollback, 'waiting'>;
   hostFirewall: HostFirewall;
-  lockout: Lockout;
+  lockout: Pick<Lockout, 'checkEnforce'>;
   audited: AuditedChange;
-  questions: Questions;
+  questions: Pick<Questions, 'others' | 'ask'>;
   /** Returns the hosts that hold a floating address. */
   floatingHolders: (address: string) => readonly string[];
 }
@@ -52,7 +56,8 @@ type RuleOptions = Call<'setFirewallRule'>['query'];
  * Returns the routes of the firewall. Each change throws UserError HOST_LOCKOUT if it would cut an SSH connection,
  * unless it is forced.
  */
-export function firewallRoutes(parts: Sources): Routes {
+export function firewallRoutes(sources: Omit<Sources, 'kernel'>, kernel = KERNEL): Routes {
+  const parts = { ...sources, kernel };
   const { hostFirewall, lockout, audited } = parts;
   return {
     getFirewall: () => describeFirewall(parts),
@@ -76,7 +81,7 @@ export function firewallRoutes(parts: Sources): Routes {
 
 async function describeFirewall(parts: Sources): Promise<api.FirewallStatus> {
   const { notes, ...sources } = await publishedOn(parts);
-  const ports = await usedPorts(sources);
+  const ports = await parts.kernel.usedPorts(sources);
   const {
     hostFirewall,
     rollback: { waiting },
@@ -89,7 +94,7 @@ async function describeFirewall(parts: Sources): Promise<api.FirewallStatus> {
     hasRules: policy.isEnforced,
     ...(waiting && { pending: waiting }),
     ports: views.flat(),
-    notes: [...failure, ...notes, ...otherFirewalls(readChains())],
+    notes: [...failure, ...notes, ...otherFirewalls(parts.kernel.readChains())],
   };
 }
 
@@ -176,7 +181,7 @@ async function describeEffect(
 ): Promise<Omit<api.FirewallChange, 'revision'>> {
   const { mode, policy, host } = parts.hostFirewall;
   const { notes, ...sources } = await publishedOn(parts);
-  const ports = await usedPorts(sources);
+  const ports = await parts.kernel.usedPorts(sources);
   const [before, after] = [exposureCheck(former), exposureCheck(policy)];
   const changed = ports.filter((port) => !needsNoRule(port) && !isDeepStrictEqual(before(port), after(port)));
   const own = firewallLabel(allHosts ? undefined : host.name);
@@ -188,7 +193,7 @@ async function describeEffect(
     changed: changed
       .filter((port) => decidingHosts(parts, port).includes(host.name))
       .map((port) => ({ ...port, ...after(port) })),
-    ssh: sshPortsAmong(ports).map((port) => ({
+    ssh: sshPortsAmong(parts, ports).map((port) => ({
       port,
       ...after({ port, protocol: 'TCP', addresses: ['0.0.0.0', '::'], kind: 'process' }),
     })),
@@ -201,14 +206,14 @@ async function describeEffect(
 }
 
 /** Returns the ports of SSH servers; 22 if none is found. */
-function sshPortsAmong(ports: readonly UsedPort[]): number[] {
+function sshPortsAmong({ kernel }: Sources, ports: readonly UsedPort[]): number[] {
   const servers = ports.filter(
     ({ port, protocol, addresses, owner }) =>
       protocol === 'TCP' &&
       !addresses.every(isLoopback) &&
       (port === SSH_PORT || SSH_SERVERS.includes(owner)),
   );
-  const found = new Set([...servers, ...sshConnections()].map(({ port }) => port));
+  const found = new Set([...servers, ...kernel.sshConnections()].map(({ port }) => port));
   return found.size === 0 ? [SSH_PORT] : [...found];
 }
 

@@ -206,7 +206,7 @@ export const firewallCommandsSubsystem = defineSubsystem({
 
 /** Imports the `saved` rules of the host firewall if the store has been replaced by an empty one. */
 export async function rescueHostRules(
-  policy: PolicyRepository,
+  policy: Pick<PolicyRepository, 'revision' | 'import'>,
   saved: readonly NumberedRule[],
   log: Log,
 ): Promise<void> {

@@ -15,6 +15,8 @@ import {
   writeSaved,
 } from './saved-firewall.ts';
 
+type Table = Pick<FirewallTable, 'guard' | 'write' | 'exists' | 'counters' | 'close'>;
+
 export interface HostFirewallOptions {
   host: Host;
   stateDir: string;
@@ -29,6 +31,8 @@ export interface HostFirewallOptions {
   applyMode: (mode: FirewallMode, host: Host) => void;
   supervisor: Supervisor;
   log: Log;
+  /** Default: the one in the kernel. */
+  table?: Table;
 }
 
 export class HostFirewall {
@@ -36,7 +40,7 @@ export class HostFirewall {
   readonly onChanged = new Listeners();
   readonly host: Host;
   readonly #options: HostFirewallOptions;
-  readonly #table = new FirewallTable();
+  readonly #table: Table;
   readonly #lock = new KeyedLock();
   #state: SavedFirewall;
   #policy: HostPolicy;
@@ -52,6 +56,7 @@ export class HostFirewall {
   /** Writes the saved table at once, in case nothing has done so since the boot. Does not throw. */
   constructor(options: HostFirewallOptions) {
     this.#options = options;
+    this.#table = options.table ?? new FirewallTable();
     this.#saved = this.#read();
     const formerName = this.#saved?.name ?? options.host.name;
     this.host = formerName === options.host.name ? options.host : { ...options.host, formerName };

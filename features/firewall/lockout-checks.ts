@@ -11,7 +11,7 @@ import {
 } from '../../base/kernel/index.ts';
 import type { Store } from '../../base/kvstore/index.ts';
 import { HOSTS, type Questions } from '../../cluster/index.ts';
-import { type Datapath, type HostFacts, masqueradeRanges } from '../../network/datapath/index.ts';
+import { type HostFacts, masqueradeRanges } from '../../network/datapath/index.ts';
 import { POLICY_KEY, readState } from '../../network/index.ts';
 import type { NetworkConfig } from '../../network/settings.ts';
 import {
@@ -38,17 +38,22 @@ const HINT = 'allow this client, or add --force';
 interface Sources {
   config: Pick<NetworkConfig, 'masqueradePorts'>;
   log: Log;
-  datapath: Pick<Datapath, 'endpoints'>;
+  datapath: {
+    endpoints: { list(): { addresses: readonly string[]; owner?: { identity: number } | undefined }[] };
+  };
   hostFirewall: HostFirewall;
-  questions: Questions;
+  questions: Pick<Questions, 'others' | 'ask'>;
   labelsOf: (identity: number) => string[];
   blockLists: Pick<BlockLists, 'checkNetworks'>;
 }
 
 export class Lockout {
   readonly #parts: Sources;
+  readonly #sessions: () => SshConnection[];
 
-  constructor(parts: Sources) {
+  /** `sessions` returns the connections that a change must not cut. */
+  constructor(parts: Sources, sessions = sessionConnections) {
+    this.#sessions = sessions;
     this.#parts = parts;
   }
 
@@ -153,7 +158,7 @@ export class Lockout {
     if (!after.policy.isEnforced) return [];
     const { config, hostFirewall } = this.#parts;
     return cutConnections(
-      sessionConnections(),
+      this.#sessions(),
       { before, after },
       {
         host: hostFirewall.host,

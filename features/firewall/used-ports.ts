@@ -4,20 +4,37 @@ import { hasIpv6, listeningSockets, type SocketOwner, socketOwners } from '../..
 import type { DockerClient } from '../../driver/index.ts';
 import type { Datapath } from '../../network/datapath/index.ts';
 import type { Endpoints } from '../../network/endpoint/index.ts';
-import type { Extensions } from '../../network/index.ts';
-import type { ServiceRegistry } from '../../network/service/index.ts';
 
 /** Docker's programs, whose sockets only reserve or relay a published port. */
 const DOCKER_PROGRAMS: ReadonlySet<string> = new Set(['dockerd', 'docker-proxy']);
 
 const HEARS_MDNS: ReadonlySet<string> = new Set(['0.0.0.0', '::', '224.0.0.251', 'ff02::fb']);
 
+/** The fields that are needed of the items of a `list`. */
+interface Listing<
+  Of extends { list(): readonly unknown[] },
+  Key extends keyof ReturnType<Of['list']>[number],
+> {
+  list: () => readonly Pick<ReturnType<Of['list']>[number], Key>[];
+}
+
+interface Services {
+  list: () => readonly {
+    name: string;
+    protocol: string;
+    hostPorts: readonly number[];
+    floating?: readonly { address: string; port: number }[];
+  }[];
+}
+
 export interface PublishedSources {
-  datapath: Datapath;
-  endpoints: Endpoints;
-  services: ServiceRegistry;
-  extensions: Extensions;
-  docker: DockerClient;
+  datapath: {
+    services: Listing<Datapath['services'], 'key' | 'protocol' | 'address' | 'hostAddress' | 'hostPort'>;
+  };
+  endpoints: Listing<Endpoints, 'key' | 'containerName'>;
+  services: Services;
+  extensions: { otherServices: readonly (Services & { isOfOtherHosts?: boolean })[] };
+  docker: Pick<DockerClient, 'runningContainers'>;
   hasDocker: () => boolean;
 }
 
@@ -119,11 +136,14 @@ export function needsNoRule(used: UsedPort): boolean {
 }
 
 /** Returns one item for each port and owner, sorted by port. Loopback addresses have items of their own. */
-export async function usedPorts({ published, containers }: PortSources): Promise<UsedPort[]> {
+export async function usedPorts(
+  { published, containers }: PortSources,
+  kernel = { listeningSockets, socketOwners },
+): Promise<UsedPort[]> {
   const sockets = (['TCP', 'UDP'] as const).flatMap((protocol) =>
-    listeningSockets(protocol === 'TCP' ? 'tcp' : 'udp').map((socket) => ({ ...socket, protocol })),
+    kernel.listeningSockets(protocol === 'TCP' ? 'tcp' : 'udp').map((socket) => ({ ...socket, protocol })),
   );
-  const owners = await socketOwners(sockets.map(({ inode }) => inode));
+  const owners = await kernel.socketOwners(sockets.map(({ inode }) => inode));
   const taken = new Set(published.map(({ port, protocol }) => `${port} ${protocol}`));
   const listening = sockets.flatMap(
     ({ local: { address, port }, protocol, inode, isIpv6Only }): UsedPort[] => {

@@ -41,7 +41,7 @@ export const OUTSIDE = [
   '2001:db8:200::9',
 ];
 /** The addresses of the host's sets. */
-const SETS: Record<string, string[]> = {
+export const SETS: Record<string, string[]> = {
   office: ['198.51.100.128/25', '2001:db8:100::/48'],
   home: ['203.0.113.5/32'],
 };

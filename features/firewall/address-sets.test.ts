@@ -1,0 +1,37 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { entriesOf } from '../block/host.test-support.ts';
+import { kernelSet, setMembership } from './address-sets.ts';
+
+const OFFICE = entriesOf('10.0.0.0/8', '10.0.0.5', '11.0.0.0/8', '13.0.0.1', '255.0.0.0/8', '2001:db8::/32');
+
+test('an address is in a set if an entry contains it', () => {
+  const inSet = setMembership((name) => (name === 'office' ? OFFICE : undefined));
+  const addresses = ['10.9.9.9', '13.0.0.1', '2001:db8::1', '13.0.0.2', '2001:db9::1', 'host'];
+  assert.deepEqual(
+    addresses.filter((address) => inSet('office', address)),
+    addresses.slice(0, 3),
+  );
+  assert.equal(inSet('home', '10.9.9.9'), false);
+});
+
+test('the kernel gets the joined entries of one family, and no bound after the last address', () => {
+  const boundsOf = (family: 4 | 6, entries = OFFICE): string[] =>
+    Array.from(
+      kernelSet('office', entries, family).bounds?.() ?? [],
+      ({ key, isEnd }) =>
+        `${isEnd ? 'to' : 'from'} ${Buffer.from(key)
+          .toString('hex')
+          .replace(/(00)+$/, '')}`,
+    );
+  assert.deepEqual(boundsOf(4), ['from 0a', 'to 0c', 'from 0d000001', 'to 0d000002', 'from ff']);
+  assert.deepEqual(boundsOf(6), ['from 20010db8', 'to 20010db9']);
+  assert.deepEqual(boundsOf(6, entriesOf('10.0.0.1')), []);
+});
+
+test('the name of a set in the kernel follows from its addresses', () => {
+  const [one, same, other] = ['10.0.0.1', '10.0.0.1', '10.0.0.2'].map(
+    (each) => kernelSet('a', entriesOf(each), 4).name,
+  );
+  assert.deepEqual([one === same, one === other], [true, false]);
+});
