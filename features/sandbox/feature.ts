@@ -75,7 +75,7 @@ export const allowsSubsystem = defineSubsystem({
     allowTableSubsystem,
   ],
   open: (inputs) => {
-    const allows = new Allows(inputs, inputs.allowTable);
+    const allows = new Allows({ ...inputs, trace: (query) => traceHere(inputs, query) }, inputs.allowTable);
     const review = {
       name: 'end expired allows',
       everyMs: REVIEW_MS,

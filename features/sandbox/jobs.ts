@@ -8,6 +8,7 @@ import { peerCredentials, processBirth } from '../../base/kernel/index.ts';
 import type { DockerClient } from '../../driver/index.ts';
 import type { Endpoints, Records } from '../../network/endpoint/index.ts';
 import { ENDED_LABEL } from '../../policy/index.ts';
+import type { ContainerEndpoint, ContainerEndpoints } from './allow/running-container.ts';
 
 const PREFIX = 'jobs/';
 /** Docker may still start a container whose command has just been killed. */
@@ -32,7 +33,7 @@ interface WatchedJob extends Job {
 }
 
 interface Sources {
-  endpoints: Pick<Endpoints, 'list' | 'sandboxOf' | 'updateSandbox'>;
+  endpoints: ContainerEndpoints & Pick<Endpoints, 'updateSandbox'>;
   docker: Pick<DockerClient, 'kill'>;
 }
 
@@ -136,7 +137,7 @@ export class Jobs {
     for (const result of results) if (result.status === 'rejected') throw result.reason;
   }
 
-  #endpointsOf(job: WatchedJob): ReturnType<Endpoints['list']> {
+  #endpointsOf(job: WatchedJob): ContainerEndpoint[] {
     const all = this.#parts.endpoints.list().filter(({ containerId }) => containerId !== '');
     const named = all.find(
       ({ containerName, containerId }) => containerName === job.name && containerId !== job.other,

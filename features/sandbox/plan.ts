@@ -3,7 +3,7 @@ import { type api, countsFromImage, splitList, UserError } from '../../base/core
 import { type DockerClient, type DockerImage, driverName } from '../../driver/index.ts';
 import type { DockerConfig } from '../../driver/settings.ts';
 import type { Datapath } from '../../network/datapath/index.ts';
-import type { Networks, PolicyLabels } from '../../network/endpoint/index.ts';
+import type { PolicyLabels } from '../../network/endpoint/index.ts';
 import type { HostPresets } from '../../network/index.ts';
 import {
   allowedProxyWarnings,
@@ -39,14 +39,17 @@ const PLACEHOLDER = 'set-by-weir';
 const JAVA = 'JAVA_TOOL_OPTIONS';
 
 interface Sources {
-  config: ProxyConfig & DockerConfig;
-  secrets: Secrets;
-  datapath: Datapath;
-  networks: Networks;
+  config: Pick<
+    ProxyConfig & DockerConfig,
+    'policyLabels' | 'policyMode' | 'scope' | 'upstreamProxy' | 'runDir'
+  >;
+  secrets: Pick<Secrets, 'require'>;
+  datapath: Pick<Datapath, 'audit'>;
+  networks: { list(): readonly { id: string; name?: string | undefined }[] };
   policyLabels: PolicyLabels;
-  presets: HostPresets;
-  docker: DockerClient;
-  authority: Authority;
+  presets: Pick<HostPresets, 'current' | 'refresh'>;
+  docker: Pick<DockerClient, 'image' | 'imageFiles'>;
+  authority: Pick<Authority, 'trustFolderWith'>;
 }
 
 export async function planSandbox(parts: Sources, spec: api.SandboxSpec): Promise<api.SandboxPlan> {

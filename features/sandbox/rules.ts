@@ -25,7 +25,7 @@ import type { Secret } from '../secrets/index.ts';
 
 interface Sources {
   policyLabels: PolicyLabels;
-  presets: HostPresets;
+  presets: Pick<HostPresets, 'current'>;
 }
 
 type EgressItem = NonNullable<Rule['egress']>[number];

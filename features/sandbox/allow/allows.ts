@@ -6,44 +6,39 @@
  * A set that other containers have too cannot change: connections from before keep it by the former identity.
  */
 import { type api, describeError, KeyedLock, Listeners, UserError } from '../../../base/core/index.ts';
-import type { Questions } from '../../../cluster/index.ts';
-import type { DockerFiles } from '../../../driver/index.ts';
-import type { Datapath, Owner } from '../../../network/datapath/index.ts';
-import type { Endpoints, Networks, PolicyLabels, Runtime } from '../../../network/endpoint/index.ts';
-import type { HostPresets, PolicyRepository } from '../../../network/index.ts';
-import type { ServiceRegistry } from '../../../network/service/index.ts';
-import type { NetworkConfig } from '../../../network/settings.ts';
+import type { Endpoints } from '../../../network/endpoint/index.ts';
 import type { Requests } from '../../l7/index.ts';
-import type { LearnedNames } from '../../names/index.ts';
-import type { Secrets } from '../../secrets/index.ts';
-import type { ClusterContainers } from '../../span/index.ts';
-import type { EdgeSources } from '../../trace/index.ts';
 import { type Allow, type AllowRecord, type AllowTable, isExpired, allowLabelValue } from './allow-table.ts';
-import { checkedItems, expanded, itemsIn, requireAddable, warningsAbout } from './checks.ts';
-import { OpenRequests } from './open-requests.ts';
+import {
+  checkedItems,
+  expanded,
+  itemsIn,
+  requireAddable,
+  type Sources as CheckSources,
+  warningsAbout,
+} from './checks.ts';
+import { OpenRequests, type Sources as RequestSources } from './open-requests.ts';
 import { ownersIn, type RunningContainer, runningContainer } from './running-container.ts';
 
 /** @limit policy | entries of `weir allow` for one container | The command fails (ALLOW_REFUSED). */
 const MAX_ALLOWS = 200;
 
-interface Sources extends EdgeSources {
-  config: NetworkConfig;
-  secrets: Secrets;
-  datapath: Datapath;
-  policy: PolicyRepository;
-  policyLabels: PolicyLabels;
-  presets: HostPresets;
-  learnedNames: LearnedNames;
-  networks: Networks;
-  questions: Questions;
-  services: ServiceRegistry;
-  endpoints: Endpoints;
-  runtime: Runtime;
-  files: DockerFiles;
-  requests: Requests;
-  labelsOf: (identity: number) => string[];
-  containers: ClusterContainers | undefined;
+interface Owner {
+  containerId: string;
+  identity: number;
+  former?: { identity: number } | undefined;
 }
+
+interface OwnSources {
+  datapath: {
+    endpoints: { list(): { owner?: Owner | undefined }[] };
+    enforcement: { redeclare(): void; requests: { setsOf(identity: number): number[] } };
+  };
+  endpoints: Pick<Endpoints, 'updateSandbox'>;
+  requests: Pick<Requests, 'settled'>;
+}
+
+type Sources = CheckSources & RequestSources & OwnSources;
 
 /** Changes resolve to the allows that they have added or removed, when that is in effect. */
 export class Allows {

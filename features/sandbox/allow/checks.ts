@@ -1,11 +1,8 @@
 /** Refuses an allow that is wrong, and warns about one that other rules cancel. */
-import { UserError } from '../../../base/core/index.ts';
-import type { Questions } from '../../../cluster/index.ts';
+import { type api, UserError } from '../../../base/core/index.ts';
 import type { DockerFiles } from '../../../driver/index.ts';
-import type { Datapath } from '../../../network/datapath/index.ts';
-import type { Endpoints, Networks, PolicyLabels } from '../../../network/endpoint/index.ts';
-import type { HostPresets, PolicyRepository } from '../../../network/index.ts';
-import type { ServiceRegistry } from '../../../network/service/index.ts';
+import type { Endpoints, PolicyLabels } from '../../../network/endpoint/index.ts';
+import type { HostPresets } from '../../../network/index.ts';
 import type { NetworkConfig } from '../../../network/settings.ts';
 import {
   allowedProxyWarnings,
@@ -15,30 +12,21 @@ import {
   ruleMistake,
   splitItems,
 } from '../../../policy/index.ts';
-import type { Requests } from '../../l7/index.ts';
-import type { LearnedNames } from '../../names/index.ts';
-import type { Secrets } from '../../secrets/index.ts';
-import type { ClusterContainers } from '../../span/index.ts';
-import { type EdgeSources, traceHere } from '../../trace/index.ts';
+import type { traceHere } from '../../trace/index.ts';
 import { isLocalhostItem } from '../rules.ts';
 import type { RunningContainer } from './running-container.ts';
 
-interface Sources extends EdgeSources {
-  config: NetworkConfig;
-  secrets: Secrets;
-  datapath: Datapath;
-  policy: PolicyRepository;
+/** Decides on a connection or a request with the rules of this host. */
+export type Trace = (query: Parameters<typeof traceHere>[1]) => Pick<api.TraceResult, 'verdict' | 'reason'>;
+
+export interface Sources {
+  config: Pick<NetworkConfig, 'policyLabels'>;
+  datapath: { enforcement: { enforced(identity: number): { egress: boolean } } };
   policyLabels: PolicyLabels;
-  presets: HostPresets;
-  learnedNames: LearnedNames;
-  networks: Networks;
-  questions: Questions;
-  services: ServiceRegistry;
-  endpoints: Endpoints;
-  files: DockerFiles;
-  requests: Requests;
-  labelsOf: (identity: number) => string[];
-  containers: ClusterContainers | undefined;
+  presets: Pick<HostPresets, 'current' | 'refresh'>;
+  endpoints: Pick<Endpoints, 'containers'>;
+  files: Pick<DockerFiles, 'proxyVariables'>;
+  trace: Trace;
 }
 
 /**
@@ -119,7 +107,7 @@ export function warningsAbout(parts: Sources, { containerId }: RunningContainer,
     try {
       const { destination, port, request } = exampleOfItem(item);
       const source = { endpoint: `container-id:${containerId}` };
-      const { verdict, reason } = traceHere(parts, {
+      const { verdict, reason } = parts.trace({
         source,
         destination,
         dports: [port],

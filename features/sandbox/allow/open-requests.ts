@@ -8,40 +8,32 @@ import {
   inNetworkNamespace,
   selectConnections,
 } from '../../../base/kernel/index.ts';
-import type { Questions } from '../../../cluster/index.ts';
-import type { Datapath } from '../../../network/datapath/index.ts';
-import type { Endpoints, Networks, Runtime } from '../../../network/endpoint/index.ts';
-import type { PolicyRepository } from '../../../network/index.ts';
-import type { ServiceRegistry } from '../../../network/service/index.ts';
-import type { NetworkConfig } from '../../../network/settings.ts';
+import type { Runtime } from '../../../network/endpoint/index.ts';
 import { cachedForBatch } from '../../../observe/index.ts';
 import { mayCover } from '../../../policy/index.ts';
 import type { RequestRecord, Requests } from '../../l7/index.ts';
-import type { LearnedNames } from '../../names/index.ts';
-import type { Secrets } from '../../secrets/index.ts';
-import type { ClusterContainers } from '../../span/index.ts';
-import { type EdgeSources, traceHere } from '../../trace/index.ts';
 import type { AllowRecord } from './allow-table.ts';
-import { ownersIn } from './running-container.ts';
+import type { Trace } from './checks.ts';
+import { type ContainerEndpoints, ownersIn } from './running-container.ts';
 
 const MAX_CONNECTIONS = 10_000;
 /** Of one HTTP/2 connection, any of which may still be in progress. */
 const MAX_REQUESTS = 32;
 
-interface Sources extends EdgeSources {
-  config: NetworkConfig;
-  secrets: Secrets;
-  datapath: Datapath;
-  policy: PolicyRepository;
-  learnedNames: LearnedNames;
-  networks: Networks;
-  questions: Questions;
-  services: ServiceRegistry;
-  endpoints: Endpoints;
-  runtime: Runtime;
-  requests: Requests;
-  labelsOf: (identity: number) => string[];
-  containers: ClusterContainers | undefined;
+export interface Sources {
+  datapath: { redirect: { readonly path: string | undefined } };
+  learnedNames: { list(): readonly { address: string; name: string }[] };
+  endpoints: ContainerEndpoints;
+  runtime: Pick<Runtime, 'namespaceOf'>;
+  requests: Pick<Requests, 'onRequest'>;
+  trace: Trace;
+  /** Default: those of the kernel. */
+  endConnections?: typeof endConnectionsIn;
+}
+
+/** Visits the TCP connections of a network namespace, and ends those for which `shouldEnd` says so. */
+function endConnectionsIn(namespace: string, shouldEnd: (local: End, remote: End) => boolean): void {
+  inNetworkNamespace(namespace, () => selectConnections(shouldEnd));
 }
 
 /** What a connection may be busy with. Undefined if that is not known. */
@@ -145,7 +137,7 @@ export class OpenRequests {
     try {
       const ends = { source: { endpoint: `container-id:${containerId}` }, destination: { address } };
       return (
-        traceHere(this.#parts, { ...ends, dports: [{ port, protocol: 'TCP' }], request }).verdict === 'denied'
+        this.#parts.trace({ ...ends, dports: [{ port, protocol: 'TCP' }], request }).verdict === 'denied'
       );
     } catch (error) {
       if (error instanceof UserError) return true;
@@ -155,15 +147,14 @@ export class OpenRequests {
 
   /** Also ends the container's own socket, because the datapath may drop the proxy's reset. */
   #endWhere({ sandbox }: AllowRecord, shouldEnd: (key: string, server: End) => boolean): void {
-    const { datapath, runtime } = this.#parts;
+    const { datapath, runtime, endConnections = endConnectionsIn } = this.#parts;
     const [proxy, own] = [datapath.redirect.path, runtime.namespaceOf(sandbox)];
     if (proxy === undefined) return;
     const addresses = new Set(ownersIn(this.#parts, sandbox).flatMap(({ ipv4, ipv6 }) => [ipv4, ipv6]));
     const open: [client: End, server: End][] = [];
-    inNetworkNamespace(proxy, () =>
-      selectConnections(
-        (server, client) => (addresses.has(client.address) && open.push([client, server]), false),
-      ),
+    endConnections(
+      proxy,
+      (server, client) => (addresses.has(client.address) && open.push([client, server]), false),
     );
     const ended = new Set(
       open.flatMap(([client, server]) =>
@@ -171,8 +162,7 @@ export class OpenRequests {
       ),
     );
     if (ended.size === 0) return;
-    inNetworkNamespace(proxy, () => selectConnections((server, client) => ended.has(endKey(client, server))));
-    if (own !== undefined)
-      inNetworkNamespace(own, () => selectConnections((client, server) => ended.has(endKey(client, server))));
+    endConnections(proxy, (server, client) => ended.has(endKey(client, server)));
+    if (own !== undefined) endConnections(own, (client, server) => ended.has(endKey(client, server)));
   }
 }

@@ -9,18 +9,28 @@ export interface RunningContainer {
   identity: number;
 }
 
+export type ContainerEndpoint = Pick<
+  EndpointView,
+  'containerId' | 'containerName' | 'ipv4' | 'ipv6' | 'state' | 'identity'
+>;
+
+/** What sandboxes read of the endpoints of this host. */
+export interface ContainerEndpoints extends Pick<Endpoints, 'sandboxOf'> {
+  list(): ContainerEndpoint[];
+}
+
 interface Sources {
-  endpoints: Endpoints;
+  endpoints: ContainerEndpoints;
 }
 
 const SHORTEST_ID = 4;
 
-function findSandbox({ endpoints }: Sources, { ipv4, ipv6, state }: EndpointView): string | undefined {
+function findSandbox({ endpoints }: Sources, { ipv4, ipv6, state }: ContainerEndpoint): string | undefined {
   return state === 'creating' || state === 'disconnecting' ? undefined : endpoints.sandboxOf(ipv4 || ipv6);
 }
 
 /** Returns the endpoints that have joined a network namespace. */
-export function ownersIn(parts: Sources, sandbox: string): EndpointView[] {
+export function ownersIn(parts: Sources, sandbox: string): ContainerEndpoint[] {
   return parts.endpoints.list().filter((endpoint) => findSandbox(parts, endpoint) === sandbox);
 }
 

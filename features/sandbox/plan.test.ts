@@ -1,0 +1,244 @@
+/** The labels, variables and warnings that `weir run` gets for its options. */
+import assert from 'node:assert/strict';
+import { randomUUID } from 'node:crypto';
+import { test } from 'node:test';
+import { rootCertificates } from 'node:tls';
+import { type api, UserError } from '../../base/core/index.ts';
+import type { DockerImage } from '../../driver/index.ts';
+import { type Secret, TRUST_TARGET } from '../secrets/index.ts';
+import { labelRules } from './host.test-support.ts';
+import { trustFolderFor } from './image-trust.ts';
+import { parseLocalhostPorts } from './localhost.ts';
+import { planSandbox, proxyPlan, secretPlaceholders } from './plan.ts';
+
+type Sources = Parameters<typeof planSandbox>[0];
+
+const BEARER = { name: 'Authorization', template: 'Bearer {}' };
+const TWO = { names: ['a.example', 'b.example'], header: BEARER };
+const SECRETS: Secret[] = [
+  { name: 'two', ...TWO },
+  { name: 'recipe', ...TWO, bindings: [TWO], variables: ['TOKEN', 'USER=me'] },
+  { name: 'wide', names: ['*.a.example'], header: BEARER },
+];
+const CONFIG = {
+  policyLabels: 'on',
+  policyMode: 'default',
+  scope: 'local',
+  upstreamProxy: undefined,
+  runDir: '/run/weir',
+} as const;
+const SANDBOX = { 'weir.inspect': 'all', 'weir.deny-response': 'icmp', 'weir.only-labels': 'true' };
+
+function plan(spec: api.SandboxSpec, sources: Partial<Sources> = {}): Promise<api.SandboxPlan> {
+  return planSandbox(
+    {
+      ...{ ...labelRules(), config: CONFIG, datapath: { audit: false } },
+      secrets: { require: (name) => SECRETS.find((secret) => secret.name === name)! },
+      networks: { list: () => [{ id: 'n1', name: 'own' }] },
+      docker: { image: () => Promise.reject(new Error('Docker does not run')), imageFiles: async () => [] },
+      authority: { trustFolderWith: () => '/of-image' },
+      ...sources,
+    },
+    spec,
+  );
+}
+
+function withImage(fields: Partial<DockerImage> = {}): Pick<Sources, 'docker'> {
+  const image = { id: randomUUID(), labels: {}, environment: [], ...fields };
+  return { docker: { image: async () => image, imageFiles: async () => [] } };
+}
+
+test('a sandbox without options reaches nothing, also if Docker does not know its image', async () => {
+  const { variables, ...rest } = await plan({ image: 'alpine' });
+  assert.deepEqual(rest, {
+    ...{ network: { name: 'weir-sandbox', driver: 'weir' }, warnings: [], hasImage: false },
+    labels: { 'weir.ingress': 'none', 'weir.egress': 'none', ...SANDBOX },
+    mounts: [`/run/weir/ca:${TRUST_TARGET}:ro`],
+  });
+  assert.equal(variables['SSL_CERT_FILE'], `${TRUST_TARGET}/bundle.crt`);
+  assert.equal((await plan({}, withImage())).hasImage, false);
+});
+
+test('options and files of rules become labels', async () => {
+  const { labels, network } = await plan({
+    ...{ network: 'own', ingress: ['host:80', 'none'], secrets: ['two, two'], noInspect: ['c.example'] },
+    ruleFiles: [{ path: 'rules', text: '# a comment\r\nc.example:443\n' }],
+    ...{ allow: ['@npm, c.example:443', 'none'], deny: ['localhost:22, d.example'] },
+  });
+  assert.deepEqual(labels, {
+    ...{ ...SANDBOX, 'weir.ingress': 'host:80', 'weir.secrets': 'two', 'weir.no-inspect': 'c.example' },
+    'weir.egress': 'c.example:443, @npm, a.example:443, b.example:443',
+    'weir.egress-deny': 'host:22, d.example',
+  });
+  assert.equal(network.id, 'n1');
+});
+
+test('a wrong rule is refused with the option or the line that has it', async () => {
+  const cases: [api.SandboxSpec, RegExp][] = [
+    [{ allow: ['a.example:99999'] }, /^--allow "a.example:99999"/],
+    [{ ingress: ['host:0x'] }, /^--ingress /],
+    [{ allow: ['GET'] }, /^--allow "GET": it is read as the name/],
+    [{ ruleFiles: [{ path: 'rules', text: '\na.example:99999' }] }, /^rules:2 /],
+    [{ deny: ['a.example:99999'] }, /^--deny/],
+    [{ allow: ['a.example:443', 'world'], deny: ['a.example'] }, /^with --allow world, a program can reach/],
+    [{ allow: ['localhost'] }, /localhost takes one TCP port/],
+    [{ allow: ['localhost:80 GET /a:80'] }, /localhost takes one TCP port/],
+    [{ allow: Array.from({ length: 17 }, (_, at) => `localhost:${at + 1}`) }, /more than 16 ports/],
+  ];
+  for (const [spec, message] of cases)
+    await assert.rejects(plan(spec), { code: 'POLICY_LABEL_INVALID', message, hint: /./ });
+  await plan({ allow: ['world'], deny: ['10.0.0.0/8'] });
+});
+
+test('a refusal of interception names the option, not the label', async () => {
+  for (const spec of [{ allow: ['a.example:443 GET /a'] }, { deny: ['a.example:443 GET /a'] }])
+    await assert.rejects(plan({ ...spec, noInspect: ['a.example'] }), {
+      ...{ message: /^--no-inspect exempts a.example/, hint: /^remove the name from --no-inspect/ },
+    });
+  const failing = (error: Error) => labelRules(() => assert.fail(error));
+  await assert.rejects(plan({}, failing(new UserError('POLICY_INVALID', 'no proxy'))), {
+    message: '--inspect',
+  });
+  await assert.rejects(plan({}, failing(new RangeError('a bug'))), RangeError);
+});
+
+test('a host that would not enforce the rules starts no sandbox', async () => {
+  const swarm = { config: { ...CONFIG, scope: 'global' } } as const;
+  for (const sources of [
+    { config: { ...CONFIG, policyLabels: 'off' } },
+    { config: { ...CONFIG, policyMode: 'never' } },
+    { datapath: { audit: true } },
+    swarm,
+  ] as const)
+    await assert.rejects(plan({}, sources), { code: 'SANDBOX_OPEN' });
+  await plan({ network: 'other' }, swarm);
+  await plan({}, { ...swarm, networks: { list: () => [{ id: 'n1' }, { id: 'n2', name: 'weir-sandbox' }] } });
+  const narrow = { config: { ...CONFIG, policyLabels: 'narrow' } } as const;
+  await plan({}, narrow);
+  await assert.rejects(plan({ allow: ['localhost:80'] }, narrow), /with policy-labels narrow/);
+});
+
+test("ports of localhost lead to the host's loopback device, and then Docker's name for the host does too", async () => {
+  const summary = async (...allow: string[]): Promise<unknown[]> => {
+    const { labels, hosts, warnings } = await plan({ allow });
+    return [
+      labels['weir.egress'],
+      labels['weir.localhost'],
+      hosts,
+      warnings.map((line) => line.replace(/.* /, '')),
+    ];
+  };
+  assert.deepEqual(await summary('host.docker.internal:80', 'host:22'), [
+    ...['host.docker.internal:80, host:22', undefined, ['host.docker.internal:host-gateway'], []],
+  ]);
+  assert.deepEqual(await summary('localhost:81/tcp', 'host.docker.internal:80', 'host:22'), [
+    ...['host:81/tcp, host:80/tcp, host:22', '81,80', ['host.docker.internal:127.0.0.1'], ['host:22']],
+  ]);
+});
+
+test('the label weir.localhost has only numbers of ports', () => {
+  assert.deepEqual(parseLocalhostPorts('80, 65535,80'), [80, 65_535]);
+  for (const text of ['0', '65536', '80/tcp'])
+    assert.throws(() => parseLocalhostPorts(`80,${text}`), /is not a port/);
+});
+
+test('a secret opens its sites unless a rule names one of them', async () => {
+  const [SITES, SOME] = [
+    'a.example:443, b.example:443',
+    /^rules name only some sites .* --allow 'b.example:443'$/,
+  ];
+  const cases: [secret: string, allow: string, added: string, warnings: RegExp][] = [
+    ['two', 'c.example:443, a.example:80, 10.0.0.0/8', SITES, /^$/],
+    ['two', 'c.example:443, a.example:443 GET /a', '', SOME],
+    ['two', 'a.example', '', SOME],
+    ['two', '*.example:443', '', /^$/],
+    ['recipe', 'a.example:443', '', /^$/],
+    ['wide', 'api.a.example:443', '', /^$/],
+    ['two', '*', SITES, /^$/],
+    ['two', 'c.example:22, *:443 GET', SITES, /^the secret two allows every request to a.example, b.example/],
+    ['recipe', '*:443 GET, a.example:443', '', /^$/],
+  ];
+  for (const [secret, allow, added, expected] of cases) {
+    const { labels, warnings } = await plan({ allow: [allow], secrets: [secret] });
+    assert.equal(labels['weir.egress'], [allow, added].filter(Boolean).join(', '));
+    assert.match(warnings.join(), expected, allow);
+  }
+});
+
+test("a secret sets the variables of its recipe, or those of its vendor's clients", () => {
+  const openai = { name: 'key', names: ['a.example', 'api.openai.com'], header: BEARER };
+  assert.deepEqual(secretPlaceholders([openai, ...SECRETS]), {
+    ...{ OPENAI_API_KEY: 'set-by-weir', CODEX_API_KEY: 'set-by-weir', TOKEN: 'set-by-weir', USER: 'me' },
+  });
+  assert.deepEqual(secretPlaceholders([{ ...openai, bindings: [openai] }]), {});
+  assert.deepEqual(secretPlaceholders([{ ...openai, header: { ...BEARER, name: 'X-Other' } }]), {});
+});
+
+test('a sandbox trusts the roots of its image only if TLS passes to a server without interception', async () => {
+  const trusts = async (spec: api.SandboxSpec): Promise<boolean> =>
+    (await plan({ image: 'a', ...spec }, withImage())).variables['SSL_CERT_FILE'] === '/of-image/bundle.crt';
+  for (const allow of ['none', 'a.example:443, b.example:80', 'a.example:8080 GET /a'])
+    assert.equal(await trusts({ allow: [allow] }), false, allow);
+  for (const allow of ['a.example:443, a.example:8443', '10.0.0.0/8', 'host:80', 'db:5432'])
+    assert.equal(await trusts({ allow: [allow] }), true, allow);
+  assert.equal(await trusts({ noInspect: ['a.example'] }), true);
+});
+
+test('the roots of an image are read once, from its stores and from the files that its variables name', async () => {
+  const read: string[][] = [];
+  const sources = {
+    docker: {
+      imageFiles: async (_: string, paths: readonly string[]) => (
+        read.push(paths.slice(3)),
+        [Buffer.from(rootCertificates[0]!)]
+      ),
+    },
+    authority: { trustFolderWith: ({ length }: readonly string[]) => `with ${length}` },
+  };
+  const image = {
+    id: randomUUID(),
+    labels: {},
+    environment: ['JAVA_HOME=/jdk', 'PIP_CERT=/pip.pem', 'HOME=/root'],
+  };
+  const folders = [];
+  for (const each of [image, image, undefined]) folders.push(await trustFolderFor(sources, each));
+  assert.deepEqual(
+    [folders, read],
+    [['with 1', 'with 1', TRUST_TARGET], [['/jdk/lib/security/cacerts', '/pip.pem']]],
+  );
+});
+
+test('the labels and variables of a committed sandbox do not change the next one', async () => {
+  const image = withImage({
+    labels: { ...SANDBOX, 'weir.egress': 'a.example:443', 'weir.ingress': 'world' },
+    environment: ['A=1', 'JAVA_TOOL_OPTIONS=-Xmx1g -Djavax.net.ssl.trustStore=/run/weir/ca/old/bundle.p12'],
+  });
+  const { labels, variables, warnings } = await plan({ image: 'a', allow: ['a.example:443'] }, image);
+  assert.deepEqual(
+    [labels['weir.egress'], labels['weir.ingress'], labels['weir.inspect'], warnings],
+    ['a.example:443,', 'none', 'all', []],
+  );
+  assert.equal(
+    variables['JAVA_TOOL_OPTIONS'],
+    `-Xmx1g -Djavax.net.ssl.trustStore=${TRUST_TARGET}/bundle.p12`,
+  );
+  const spec = { image: 'a', noInspect: ['all'] };
+  assert.match((await plan(spec, image)).warnings.join(), /--no-inspect all has no effect/);
+  assert.deepEqual((await plan(spec, withImage())).warnings, []);
+});
+
+test("the image's proxy is emptied unless a rule allows it, and the user's own gets a warning", async () => {
+  const [PROXY, ofImage] = ['http://proxy.example:3128', ['HTTP_PROXY=http://proxy.example:3128']];
+  const { variables, warnings } = await plan({ image: 'a' }, withImage({ environment: ofImage }));
+  assert.deepEqual(
+    [variables['HTTP_PROXY'], warnings],
+    [...['', ["the image's HTTP_PROXY is ignored; to use that proxy, set upstream-proxy for the agent"]]],
+  );
+  const sources = { own: {}, ofImage, hasUpstreamProxy: true };
+  assert.deepEqual(proxyPlan('none', sources), { variables: { HTTP_PROXY: '' }, warnings: [] });
+  assert.deepEqual(proxyPlan('none', { ...sources, own: { HTTP_PROXY: PROXY } }), {
+    ...{ variables: {}, warnings: ['HTTP_PROXY names a proxy that no rule allows: leave it out'] },
+  });
+  const allowed = proxyPlan('proxy.example:3128', sources);
+  assert.deepEqual([allowed.variables, allowed.warnings.length], [{}, 1]);
+});
