@@ -22,6 +22,14 @@ const RULES = ['alone', 'twin'].map((app) => ({
   ],
 }));
 
+/** One set of rules for all peers. */
+const WIDE = {
+  endpointSelector: { matchLabels: { app: 'wide' } },
+  egress: [
+    { toEndpoints: [{}], toPorts: [{ ports: [{ port: '80' }], rules: { http: [{ path: '/wide' }] } }] },
+  ],
+};
+
 const allowOf = (path: string): string => `app=server:80 GET ${path}`;
 const statusOf = async (client: Client, path: string): Promise<string> =>
   (await client.get(path)).split(' ')[0]!;
@@ -38,7 +46,7 @@ describe('requests through the proxy of an agent', needsNetfilter(), () => {
     await crowd.createNetwork();
     [server, box] = [await crowd.run(0, { app: 'server' }), await crowd.run(1, { app: 'alone' })];
     mirror = new Mirror(server.sandbox, 80, ['0.0.0.0']);
-    await crowd.setPolicy(RULES);
+    await crowd.setPolicy([...RULES, WIDE]);
   });
   after(async () => {
     mirror?.[Symbol.dispose]();
@@ -91,6 +99,26 @@ describe('requests through the proxy of an agent', needsNetfilter(), () => {
       await statusOf(ofTwin, '/new'),
     ];
     assert.deepEqual(statuses, ['200', '200', '403']);
+  });
+
+  test('an allow for one of several peers with the same rules resets the connections to it, and further changes of its rules do not', async () => {
+    const [wide, other] = [await crowd.run(4, { app: 'wide' }), await crowd.run(5, { app: 'other' })];
+    using _ = new Mirror(other.sandbox, 80, ['0.0.0.0']);
+    using earlier = connect(wide);
+    using toOther = new Client(wide.sandbox, other.address, 80);
+    for (const client of [earlier, toOther]) assert.equal(await statusOf(client, '/wide'), '200');
+    await allow(wide, '/first');
+    assert.match(await statusOf(earlier, '/wide'), /^(closed|E[A-Z]+)$/);
+
+    using later = connect(wide);
+    const flows = await crowd.monitor();
+    assert.equal(await statusOf(later, '/wide'), '200');
+    await until('the agent knows the request', () => flows().some((line) => line.includes('/wide')));
+    await allow(wide, '/second');
+    await crowd.client.call('removeAllows', { id: wide.name, query: { rule: [allowOf('/first')] } });
+    assert.equal(await statusOf(later, '/wide'), '200');
+    await crowd.client.call('removeAllows', { id: wide.name });
+    assert.equal(await statusOf(toOther, '/wide'), '200');
   });
 
   test('flows do not show the value of a secret that a container sends', async () => {
