@@ -64,6 +64,9 @@ export interface Footprint {
 
 export class Crowd implements AsyncDisposable {
   readonly networkId = idOf(NAME);
+  /** The names of the containers that the agent has killed. Docker allows that only with `canKill`. */
+  readonly killed: string[] = [];
+  canKill = false;
   readonly #bpffs = loadedBpffs();
   readonly #folder = createAgentFolder();
   readonly #members = new Map<string, Member>();
@@ -168,15 +171,23 @@ export class Crowd implements AsyncDisposable {
   }
 
   get client(): Client {
-    return new Client(this.#api);
+    return new Client(this.apiSocket);
   }
 
   /** Returns a function that returns the lines of all flows from now on. */
   async monitor(): Promise<() => string[]> {
     let lines = '';
-    const stream = await getFrom(this.#api, '/v1/monitor');
+    const stream = await getFrom(this.apiSocket, '/v1/monitor');
     stream.on('error', () => {}).on('data', (bytes: Buffer) => (lines += bytes.toString()));
     return () => lines.split('\n').slice(0, -1);
+  }
+
+  /** Returns the lines of the audit log whose event starts with this text. */
+  audited(start: string): Record<string, unknown>[] {
+    const lines = readFileSync(join(this.#folder, 'state', 'audit.log'), 'utf8')
+      .split('\n')
+      .slice(0, -1);
+    return lines.map((line) => JSON.parse(line)).filter(({ event }) => event.startsWith(start));
   }
 
   /** Replaces all imported rules. */
@@ -188,7 +199,7 @@ export class Crowd implements AsyncDisposable {
 
   /** Calls the agent's API. */
   callApi<T>(path: string, body?: unknown, method = body === undefined ? 'GET' : 'PUT'): Promise<T> {
-    return this.#call(this.#api, path, { method, body }) as Promise<T>;
+    return this.#call(this.apiSocket, path, { method, body }) as Promise<T>;
   }
 
   /** Returns the number of endpoints that have both of their links pinned. */
@@ -232,7 +243,7 @@ export class Crowd implements AsyncDisposable {
     removeAgentFolder(this.#folder);
   }
 
-  get #api(): string {
+  get apiSocket(): string {
     return join(this.#folder, 'run', 'weir.sock');
   }
 
@@ -259,13 +270,21 @@ export class Crowd implements AsyncDisposable {
     return JSON.parse(await text(response));
   }
 
+  #serveContainer({ containerId: Id, name, labels: Labels }: Member, path: string): object {
+    if (path.endsWith('/kill')) this.killed.push(name);
+    return { Id, Name: `/${name}`, Config: { Labels }, State: { Running: !this.killed.includes(name) } };
+  }
+
   /** Serves the requests of the agent to the Docker API. */
   #serveDocker({ url = '' }: IncomingMessage, response: ServerResponse): void {
     const path = url.replace(/^\/v[\d.]+/, '').replace(/\?.*$/, '');
     const members = [...this.#members.values()];
     const send = (body: unknown): void => void response.end(JSON.stringify(body));
     response.setHeader('content-type', 'application/json');
+    const named = this.canKill && members.find(({ containerId }) => path.includes(containerId));
     if (path === '/events') response.flushHeaders();
+    else if (path.startsWith('/images/')) send({ Config: {} });
+    else if (named) send(this.#serveContainer(named, path));
     else if (path === '/networks') send([{ Id: this.networkId, Name: NAME }]);
     else if (path === '/containers/json') {
       const { id = [] } = JSON.parse(new URL(url, 'http://docker').searchParams.get('filters') ?? '{}') as {
@@ -275,7 +294,13 @@ export class Crowd implements AsyncDisposable {
         id.length === 0 ? members : members.filter(({ containerId }) => id.includes(containerId));
       send(
         wanted.map(({ containerId: Id, name, labels: Labels }) => {
-          return { Id, Names: [`/${name}`], Labels, NetworkSettings: { Networks: { [NAME]: {} } } };
+          return {
+            Id,
+            ImageID: `sha256:${idOf('image')}`,
+            Names: [`/${name}`],
+            Labels,
+            NetworkSettings: { Networks: { [NAME]: {} } },
+          };
         }),
       );
     } else if (path === `/networks/${this.networkId}`) {
