@@ -1,10 +1,9 @@
 /** Finds out why the connections of a slot would not reach its proxy. It asks the kernel, not the agent's memory. */
 import { readFileSync } from 'node:fs';
-import type { Datapath } from '../../network/datapath/index.ts';
 import { inNetworkNamespace, listeningPorts } from '../../base/kernel/index.ts';
 import { FIRST_PORT } from './engine.ts';
 import { isServing, type ProcessRecord, readRecords } from './process-record.ts';
-import { lacksSlot } from './slot-map.ts';
+import { lacksSlot, type SlotDatapath } from './slot-map.ts';
 import type { Assigned } from './slots.ts';
 
 export interface UsedProxy {
@@ -17,13 +16,22 @@ export interface UsedProxy {
   assigned: readonly Assigned[];
 }
 
+/** Returns the TCP ports that listen in the namespace with this path; undefined if the kernel cannot tell. */
+export type PortsIn = (namespace: string) => ReadonlySet<number> | undefined;
+
+const listeningIn: PortsIn = (namespace) => inNetworkNamespace(namespace, listeningPorts);
+
 /** Returns a line for the device, or for each proxy with slots, that does not work. */
-export function findDatapathFaults(datapath: Datapath, proxies: readonly UsedProxy[]): string[] {
+export function findDatapathFaults(
+  datapath: SlotDatapath,
+  proxies: readonly UsedProxy[],
+  portsIn = listeningIn,
+): string[] {
   const used = proxies.filter(({ assigned }) => assigned.length > 0);
   if (used.length === 0) return [];
   const { path } = datapath.redirect;
   if (path === undefined) return ['the proxies have no network namespace'];
-  const ports = inNetworkNamespace(path, listeningPorts);
+  const ports = portsIn(path);
   const ofProxies = used.flatMap(({ name, folder, problem, assigned }) => {
     const fault = processFault(folder) ?? listenerFault(ports, assigned);
     if (fault !== undefined) return `${name} ${fault}${problem === undefined ? '' : ` (${problem})`}`;
@@ -34,12 +42,13 @@ export function findDatapathFaults(datapath: Datapath, proxies: readonly UsedPro
 
 /** Returns the processes that should serve slots, but do not listen for them. */
 export function withoutListeners(
-  { redirect: { path } }: Datapath,
+  { redirect: { path } }: SlotDatapath,
   proxies: readonly UsedProxy[],
+  portsIn = listeningIn,
 ): ProcessRecord[] {
   const used = proxies.filter(({ assigned }) => assigned.length > 0);
   if (path === undefined || used.length === 0) return [];
-  const ports = inNetworkNamespace(path, listeningPorts);
+  const ports = portsIn(path);
   return used.flatMap(({ folder, assigned }) => (listenerFault(ports, assigned) && servingIn(folder)) || []);
 }
 

@@ -59,6 +59,9 @@ export interface ProxyProcessOptions extends SpawnOptions {
   supervisor: Supervisor;
 }
 
+/** The working folder of a proxy, and the process that uses it. */
+export type ProxyFiles = Pick<ProxyProcess, 'pid' | 'path' | 'write'>;
+
 interface Probe {
   record: ProcessRecord;
   verdict: Promise<boolean>;

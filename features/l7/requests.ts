@@ -12,11 +12,10 @@ import {
   type Supervisor,
   type Task,
 } from '../../base/core/index.ts';
-import type { Datapath } from '../../network/datapath/index.ts';
 import { type ProxyLimits, type RequestKind, secretBindings } from '../../policy/index.ts';
 import { proxyComparisons } from './comparisons.ts';
 import { type Engine, type EngineOptions, type RequestRecord, type Slot, SLOTS } from './engine.ts';
-import { findDatapathFaults, type UsedProxy, withoutListeners } from './faults.ts';
+import { findDatapathFaults, type PortsIn, type UsedProxy, withoutListeners } from './faults.ts';
 import type { Program } from './find-program.ts';
 import { openHaproxy } from './haproxy/index.ts';
 import { openKafka } from './kafka/engine.ts';
@@ -27,6 +26,7 @@ import { asLimited } from './sites/limited.ts';
 import { Sites } from './sites/sites.ts';
 import type { SiteSources } from './sites/sources.ts';
 import { deleteLeakedSlots, keepSlots, lacksSlot, listSlotKeys, readSlots, writeSlots } from './slot-map.ts';
+import type { SlotDatapath } from './slot-map.ts';
 import { type Assigned, type Plan, slotKeyText, Slots } from './slots.ts';
 
 const NAMES = ['http', 'kafka'] as const;
@@ -54,9 +54,13 @@ export interface HttpEngine {
 }
 
 export interface RequestsOptions extends SiteSources {
-  datapath: Datapath;
+  datapath: SlotDatapath;
   /** The engine for HTTP, gRPC and TLS. Default: HAProxy. */
   http?: HttpEngine;
+  /** Default: `openKafka`. */
+  kafka?: HttpEngine['open'];
+  /** Default: asks the kernel. */
+  portsIn?: PortsIn;
   /** It outlasts the agent, but not a reboot. */
   folder: string;
   /** Whether records contain the values of headers and queries. */
@@ -101,8 +105,8 @@ export class Requests {
     this.#options = options;
     this.#sites = new Sites(options);
     deleteLeakedSlots(options.datapath);
-    const { folder, http = { name: 'haproxy', open: openHaproxy } } = options;
-    this.#proxies = { http: this.#proxy(http.name, http.open), kafka: this.#proxy('kafka', openKafka) };
+    const { folder, http = { name: 'haproxy', open: openHaproxy }, kafka = openKafka } = options;
+    this.#proxies = { http: this.#proxy(http.name, http.open), kafka: this.#proxy('kafka', kafka) };
     this.#others = HTTP_ENGINES.filter((name) => name !== http.name).map((name) => join(folder, name));
     const [running] = foldersIn(folder).flatMap((each) => readRecords(each));
     if (running !== undefined) options.datapath.redirect.adopt(running.pid);
@@ -222,7 +226,10 @@ export class Requests {
   #faults(): string[] {
     const failures = NAMES.flatMap((name) => this.#proxies[name].failure ?? []);
     if (this.#failure !== undefined) return [this.#failure, ...failures];
-    return [...failures, ...findDatapathFaults(this.#options.datapath, this.#loaded())];
+    return [
+      ...failures,
+      ...findDatapathFaults(this.#options.datapath, this.#loaded(), this.#options.portsIn),
+    ];
   }
 
   /** Returns the proxies that have accepted their rules. */
@@ -241,10 +248,10 @@ export class Requests {
 
   /** HAProxy closes its listeners at SIGUSR1, and then runs for a day. Its engine replaces it only when it has ended. */
   #repair(): void {
-    const { datapath, log } = this.#options;
+    const { datapath, log, portsIn } = this.#options;
     this.#reviewedAt = monotonicClock.now();
     this.#reviewSlots();
-    const found = withoutListeners(datapath, this.#loaded());
+    const found = withoutListeners(datapath, this.#loaded(), portsIn);
     for (const record of found.filter(({ pid }) => this.#unreachable.includes(pid))) {
       log.warn('ending a proxy that does not listen', { pid: record.pid });
       signal(record, 'SIGKILL');
@@ -388,7 +395,7 @@ async function allOf<T>(tasks: Promise<T>[]): Promise<T[]> {
 }
 
 /** Unlike its number, the labels of an identity never pass to another one. */
-function labelsAt({ endpoints }: Datapath, address: string): string | undefined {
+function labelsAt({ endpoints }: SlotDatapath, address: string): string | undefined {
   const owner = endpoints.list().find(({ addresses }) => addresses.includes(address))?.owner;
   return owner && JSON.stringify(owner.labels);
 }

@@ -1,23 +1,31 @@
 /** The datapath's map of slots. Its values are their listeners. */
-import type { SlotKey } from '../../bpf/index.ts';
-import type { Datapath } from '../../network/datapath/index.ts';
+import type { Maps, SlotKey } from '../../bpf/index.ts';
+import type { Datapath, Endpoint, RequestSets } from '../../network/datapath/index.ts';
 import { TERMINATING } from './engine.ts';
 import { type Assigned, slotKeyText } from './slots.ts';
 
+/** The parts of the datapath that slots need. */
+export interface SlotDatapath extends Pick<Datapath, 'audit' | 'onActivated'> {
+  object: { maps: Pick<Maps, 'slot' | 'request' | 'released'> };
+  enforcement: { requests: RequestSets };
+  endpoints: { list(): readonly Pick<Endpoint, 'owner' | 'addresses'>[] };
+  redirect: Pick<Datapath['redirect'], 'path' | 'loading' | 'adopt' | 'open' | 'shut' | 'faults'>;
+}
+
 /** Returns the keys with the numbers of their slots. */
-export function readSlots({ object }: Datapath): [SlotKey, number][] {
+export function readSlots({ object }: SlotDatapath): [SlotKey, number][] {
   return Array.from(object.maps.slot.entries(), ([key, listener]) => [key, listener % TERMINATING.offset]);
 }
 
 /** Returns whether the datapath lacks one of these slots. */
-export function lacksSlot({ object }: Datapath, assigned: readonly Assigned[]): boolean {
+export function lacksSlot({ object }: SlotDatapath, assigned: readonly Assigned[]): boolean {
   return assigned.some(
     ({ key, slot }) => (object.maps.slot.get(key) ?? 0) % TERMINATING.offset !== slot.number,
   );
 }
 
 export function writeSlots(
-  { object: { maps } }: Datapath,
+  { object: { maps } }: SlotDatapath,
   assigned: readonly Assigned[],
   listenerOf: (slot: number) => number,
 ): void {
@@ -26,14 +34,14 @@ export function writeSlots(
 }
 
 /** Deletes all other slots. */
-export function keepSlots(datapath: Datapath, assigned: readonly Assigned[]): void {
+export function keepSlots(datapath: SlotDatapath, assigned: readonly Assigned[]): void {
   const kept = new Map(assigned.map(({ key, slot }) => [slotKeyText(key), slot.number]));
   const others = readSlots(datapath).filter(([key, number]) => kept.get(slotKeyText(key)) !== number);
   if (others.length > 0) datapath.object.maps.slot.deleteAll(others.map(([key]) => key));
 }
 
 /** Returns the pairs of sets in force, in the audit modes of the containers that have them. */
-export function listSlotKeys(datapath: Datapath): SlotKey[] {
+export function listSlotKeys(datapath: SlotDatapath): SlotKey[] {
   const { requests } = datapath.enforcement;
   const pairs = requests.pairs();
   if (pairs.length === 0) return [];
@@ -54,7 +62,7 @@ export function listSlotKeys(datapath: Datapath): SlotKey[] {
  * Deletes the slots of sets that an earlier agent has removed just before its end. Their numbers are given out again, and
  * the proxy still has their rules and secrets.
  */
-export function deleteLeakedSlots({ object: { maps } }: Datapath): void {
+export function deleteLeakedSlots({ object: { maps } }: SlotDatapath): void {
   const used = new Set([0, ...[...maps.released.entries()].map(([set]) => set)]);
   for (const [, { far, near }] of maps.request.entries()) used.add(far).add(near);
   const keys = [...maps.slot.entries()].map(([key]) => key);

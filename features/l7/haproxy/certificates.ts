@@ -1,6 +1,6 @@
 /** Keeps certificates in files, for the next start of HAProxy, and those of lists also in the running process. */
 import { readdirSync, rmSync } from 'node:fs';
-import { type ProxyProcess, SHARED } from '../process.ts';
+import { type ProxyFiles, SHARED } from '../process.ts';
 import type { Control } from './control.ts';
 import type { PemFile } from './pem.ts';
 import type { SitePlan } from './site-plan.ts';
@@ -38,7 +38,7 @@ export class Certificates {
     this.#written.clear();
   }
 
-  write(process: ProxyProcess, plan: SitePlan, setup: TlsSetup): void {
+  write(process: ProxyFiles, plan: SitePlan, setup: TlsSetup): void {
     this.#files ??= new Set(readdirSync(process.path('')).filter((name) => name.endsWith('.pem')));
     this.#kept = new Set(filesIn(setup));
     const origins = [...plan.origins, ...plan.spareOrigins].flatMap(({ authority, client }) => [
@@ -55,7 +55,7 @@ export class Certificates {
     this.#writeLists(process);
   }
 
-  async add(process: ProxyProcess, control: Control): Promise<void> {
+  async add(process: ProxyFiles, control: Control): Promise<void> {
     await this.#change(process, control, async (lists) => {
       for (const [list, loaded] of lists) {
         for (const [name, entry] of this.#wanted.get(list) ?? []) {
@@ -72,7 +72,7 @@ export class Certificates {
   }
 
   /** Deletes the certificates that are no longer needed, and their files. */
-  async removeOthers(process: ProxyProcess, control: Control): Promise<void> {
+  async removeOthers(process: ProxyFiles, control: Control): Promise<void> {
     await this.#change(process, control, async (lists) => {
       for (const [list, loaded] of lists) {
         for (const name of loaded) {
@@ -91,7 +91,7 @@ export class Certificates {
     }
   }
 
-  #writeLists(process: ProxyProcess): void {
+  #writeLists(process: ProxyFiles): void {
     const first = this.#wanted.get(listName(0))?.get(FIRST.file)?.file.text;
     if (first !== undefined && first !== this.#first) this.#files?.delete(FIRST.file);
     this.#first = first;
@@ -103,16 +103,12 @@ export class Certificates {
     }
   }
 
-  #save(process: ProxyProcess, { name, text }: PemFile): void {
+  #save(process: ProxyFiles, { name, text }: PemFile): void {
     if (this.#files?.has(name) !== true) process.write(name, text);
     this.#files?.add(name);
   }
 
-  async #change(
-    { pid }: ProxyProcess,
-    control: Control,
-    run: (lists: Loaded) => Promise<void>,
-  ): Promise<void> {
+  async #change({ pid }: ProxyFiles, control: Control, run: (lists: Loaded) => Promise<void>): Promise<void> {
     const known = this.#loaded?.pid === pid ? this.#loaded?.lists : undefined;
     const lists: Loaded = new Map();
     this.#loaded = undefined; // after an error, the process is asked again

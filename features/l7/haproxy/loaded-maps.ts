@@ -1,6 +1,6 @@
 /** Keeps maps in files, for the next start of HAProxy, and in the running process. */
 import { existsSync, readFileSync } from 'node:fs';
-import { type ProxyProcess, SHARED } from '../process.ts';
+import { type ProxyFiles, SHARED } from '../process.ts';
 import type { Control } from './control.ts';
 import { SLOTS_MAP } from './maps.ts';
 import { NAMES_MAP, PATTERNS_MAP } from './site-maps.ts';
@@ -28,7 +28,7 @@ export class LoadedMaps {
 
   /** Writes the files that change. `load` then changes the process, and may be repeated. */
   write(
-    process: ProxyProcess,
+    process: ProxyFiles,
     maps: ReadonlyMap<string, readonly string[]>,
   ): { load(control: Control): Promise<void> } {
     const changes: Change[] = [];

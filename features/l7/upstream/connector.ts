@@ -6,11 +6,10 @@ import { readFileSync, readlinkSync, rmSync } from 'node:fs';
 import { createServer, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { type ConnectorSettings, controlSocket, INHERITED, NAMES_FOLDER, SETTINGS_FILE } from './control.ts';
+import { Outcomes } from './outcomes.ts';
 import { servePlainHttp } from './plain-http.ts';
 import type { Target } from './proxy-request.ts';
 import { reset, tunnel } from './tunnel.ts';
-import { monotonicClock } from '../../../base/core/index.ts';
-import type { Failure, Report } from './control.ts';
 
 const HTTP_PORT = 80;
 /**
@@ -19,46 +18,6 @@ const HTTP_PORT = 80;
  */
 const MAX_PER_CLIENT = 4_096;
 const BACKLOG = 4_096;
-const MAX_FAILURES = 1_000;
-const MAX_LASTING = 20;
-/** How long the status shows a failure. */
-const LASTING_MS = 300_000;
-
-/** Keeps the connector's failures for the agent, which may not be running. */
-export class Outcomes {
-  #failures: Failure[] = [];
-  #lost = 0;
-  /** By name and port, the oldest first. */
-  readonly #lasting = new Map<string, { failure: Failure; until: number }>();
-
-  fail(failure: Failure): void {
-    if (this.#failures.length < MAX_FAILURES) this.#failures.push(failure);
-    else this.#lost++;
-    const key = `${failure.name}:${failure.server.port}`;
-    this.#lasting.delete(key);
-    this.#lasting.set(key, { failure, until: monotonicClock.now() + LASTING_MS });
-    if (this.#lasting.size > MAX_LASTING) this.#lasting.delete([...this.#lasting.keys()][0] ?? '');
-  }
-
-  /** Ends the failure of this site, and those of the proxy itself. */
-  succeed(name: string, port: number): void {
-    this.#lasting.delete(`${name}:${port}`);
-    for (const [key, { failure }] of this.#lasting) if (failure.cause !== 'site') this.#lasting.delete(key);
-  }
-
-  /** Clears the failures. Call it when the proxy or its credentials have changed. */
-  forget(): void {
-    this.#lasting.clear();
-  }
-
-  take(): Report {
-    const recent = [...this.#lasting.values()].filter(({ until }) => until > monotonicClock.now());
-    const lasting = recent.map(({ failure }) => failure).toReversed();
-    const report = { failures: this.#failures, lost: this.#lost, lasting };
-    [this.#failures, this.#lost] = [[], 0];
-    return report;
-  }
-}
 
 const outcomes = new Outcomes();
 const connections = new Map<string, number>();
