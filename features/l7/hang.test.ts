@@ -1,6 +1,8 @@
 import assert from 'node:assert/strict';
+import { getEventListeners } from 'node:events';
 import { test } from 'node:test';
-import { hangDetector, type Sample } from './hang.ts';
+import { hangDetector, hangs, type Sample } from './hang.ts';
+import { idleProcess, temporaryFolder } from './process.test-support.ts';
 
 /** Returns the number of the first of 10,000 samples at which the process counts as hung, or 0. */
 function hungAt(sampleAt: (at: number) => Sample): number {
@@ -39,5 +41,23 @@ test('a process that waits for a disk hangs only after a minute without progress
   assert.equal(
     hungAt(() => ({ states: 'D', ticks: 0 })),
     241,
+  );
+});
+
+test('a process does not hang if its request ends, the caller gives up, or the process is gone', async (context) => {
+  const { record, kill, ended } = idleProcess(context, temporaryFolder(context));
+  const [caller, signals] = [new AbortController(), [] as AbortSignal[]];
+  const unanswered = (signal: AbortSignal): Promise<void> => new Promise(() => signals.push(signal));
+  assert.equal(await hangs(record.pid, () => Promise.reject(new Error('refused')), caller.signal), false);
+  assert.deepEqual(getEventListeners(caller.signal, 'abort'), []);
+  const verdict = hangs(record.pid, unanswered, caller.signal);
+  caller.abort();
+  assert.equal(await verdict, false);
+  kill();
+  await ended;
+  assert.equal(await hangs(record.pid, unanswered), false);
+  assert.deepEqual(
+    signals.map(({ aborted }) => aborted),
+    [true, true],
   );
 });

@@ -12,7 +12,7 @@ after(() => rmSync(folder, { recursive: true }));
 
 /** Returns the check for a program that only prints a version. */
 function withEnvoy(version: string, mode = 0o755): ProxyCheck {
-  const envoyPath = join(folder, `${version}-${mode}`);
+  const envoyPath = join(folder, `${version}-${mode.toString(8)}`);
   writeFileSync(envoyPath, `#!/bin/sh\necho envoy version: 0a/${version}/Clean`);
   chmodSync(envoyPath, mode);
   return new ProxyCheck({ proxyEngine: 'envoy', envoyPath });
@@ -61,4 +61,32 @@ test('says what to do if Envoy is missing, too old, another program, or only for
     assert.equal(check.checksServerNames, false);
     check.require(rulesOf(80, {}));
   }
+});
+
+test('warns while the names of labels restrict no server names, and says whether a restart is enough', () => {
+  const [names, others] = [
+    rulesOf(443, {}),
+    parsePolicy('[{"endpointSelector":{},"egress":[{"toEntities":["host"]}]}]', 'f'),
+  ];
+  const mixed = [...others, { ...others[0]!, egress: [...others[0]!.egress!, ...names[0]!.egress!] }];
+  const check = new ProxyCheck({ proxyEngine: 'envoy', envoyPath: join(folder, '1.40.3-755') });
+  assert.equal(check.warningFor([], others), undefined);
+  assert.match(
+    check.warningFor([], mixed) ?? '',
+    /allows other sites on its addresses: .* is not a file.*, then restart weir$/,
+  );
+  const restarted = withEnvoy('1.40.3');
+  assert.match(check.warningFor([], names) ?? '', /addresses: restart weir to use Envoy$/);
+  assert.deepEqual([restarted.warningFor([], names), restarted.checksServerNames], [undefined, true]);
+});
+
+test('rules on server names need the program too, and HAProxy has no limits', () => {
+  assert.throws(() => withEnvoy('1.39.9').require(rulesOf(443, { serverNames: ['a'] })), {
+    code: 'PROXY_MISSING',
+  });
+  const check = new ProxyCheck({ proxyEngine: 'haproxy' });
+  assert.deepEqual(
+    [check.engine.limits, check.warningFor(rulesOf(443, { rules: { http: [{}] } }), [])],
+    [undefined, undefined],
+  );
 });

@@ -49,3 +49,24 @@ test('a container with ever new names gets one line in each period, and no use i
     10_000,
   );
 });
+
+test('each period has its own count, and clients without a container are counted by their addresses', () => {
+  const { lines, uses } = setUp();
+  const use = (address: string, time: number): void =>
+    uses.add({ secret: 'key', client: { address }, name: 'a', time });
+  for (const address of ['10.0.0.1', '10.0.0.2']) use(address, 1);
+  for (const time of [2, 3]) {
+    use('10.0.0.1', time);
+    uses.flush();
+  }
+  uses.flush();
+  assert.deepEqual(
+    lines.map(({ address, requests, first }) => [address, requests, first]),
+    [
+      ['10.0.0.1', { a: 1 }, at(1)],
+      ['10.0.0.2', { a: 1 }, at(1)],
+      ['10.0.0.1', { a: 1 }, at(2)],
+      ['10.0.0.1', { a: 1 }, at(3)],
+    ],
+  );
+});

@@ -3,8 +3,9 @@ import { test } from 'node:test';
 import type { Slot } from '../engine.ts';
 import { produceFrame, requestFrame, responseTo, side, slotOf } from '../kafka.test-support.ts';
 import type { Structure } from './decode.ts';
+import { messageSchema } from './messages.ts';
 import { planRequest } from './plan.ts';
-import { inspect } from './request.ts';
+import { encodeRequest, inspect } from './request.ts';
 import { encodeResponse } from './response.ts';
 
 const CONSUMER = slotOf([{ role: 'consume', topic: 'a' }]);
@@ -122,4 +123,163 @@ test('SASL with raw tokens is refused unless the rules allow everything', () => 
   const handshake = requestFrame(17, 0, {});
   assert.equal(responseTo(handshake, planRequest(CONSUMER, handshake).answer!)['error'], 35);
   assert.equal(planRequest(OPEN, handshake).next, 'tunnel');
+});
+
+test('SASL with version 1 of its handshake needs no tunnel, and a refused version 0 has a reason', () => {
+  const handshake = requestFrame(17, 1, {});
+  const { outcome: _, ...plan } = planRequest(OPEN, handshake);
+  assert.deepEqual(plan, { forward: handshake, expected: { correlation: 7 } });
+  const { status, reason, request } = planRequest(CONSUMER, requestFrame(17, 0, {})).outcome;
+  assert.deepEqual([status, request.apiKey], [35, 17]);
+  assert.match(reason ?? '', /needs version 1 of SaslHandshake/);
+});
+
+test('a slot without rules on Kafka denies every request', () => {
+  const http = { filter: { kind: 'http' as const, layers: [] }, isAudited: false };
+  for (const sides of [{}, { egress: http }])
+    assert.equal(
+      planRequest({ number: 1, kind: 'kafka', ...sides }, produceFrame('a')).outcome.verdict,
+      'denied',
+    );
+});
+
+test('a denied request gets an error for each partition, without its tagged fields, or nothing if it has acks=0', () => {
+  const tags = Buffer.from('010001aa', 'hex');
+  const request = requestFrame(0, 9, {
+    acks: 1,
+    topics: [
+      { topic: 'b', partitions: [{ index: 3 }], tags },
+      { topic: 'c', partitions: null },
+    ],
+  });
+  const { outcome, answer } = planRequest(CONSUMER, request);
+  const topics = responseTo(request, answer!)['topics'] as {
+    topic: string;
+    tags?: Buffer;
+    partitions: Structure[];
+  }[];
+  assert.deepEqual(
+    topics.map((each) => [each.topic, each.tags, each.partitions.map(({ index, error }) => [index, error])]),
+    [
+      ['b', undefined, [[3, 29]]],
+      ['c', undefined, []],
+    ],
+  );
+  assert.deepEqual([outcome.status, 'reason' in outcome], [29, false]);
+  assert.deepEqual(Object.keys(planRequest(CONSUMER, produceFrame('b', { acks: 0 }))), ['outcome']);
+});
+
+test('a request that cannot be read ends its connection with a reason, which an allowed one does not have', () => {
+  const cases: [Buffer, RegExp, next: string | undefined][] = [
+    [Buffer.from('0000000100', 'hex'), /no Kafka request/, 'close'],
+    [produceFrame('a').subarray(0, 30), /malformed: it ends too early/, 'close'],
+    ...[-1, 13].map((version): [Buffer, RegExp, string] => [
+      withVersion(requestFrame(1, 12, {}), version),
+      /cannot tell the topics/,
+      'close',
+    ]),
+    [
+      encodeRequest({ key: 46, version: 0 }, { fields: [], isFlexible: true }, {}),
+      /cannot tell the topics/,
+      undefined,
+    ],
+  ];
+  for (const [frame, reason, next] of cases) {
+    const [denied, allowed] = [planRequest(CONSUMER, frame), planRequest(OPEN, frame)];
+    assert.match(denied.outcome.reason ?? '', reason);
+    assert.deepEqual(
+      [denied.next, denied.forward, allowed.forward, allowed.outcome.reason],
+      [next, undefined, frame, undefined],
+    );
+  }
+});
+
+test('a version of Metadata or Fetch that the proxy does not know passes unchanged in audit mode', () => {
+  const audited: Slot = { number: 1, kind: 'kafka', ingress: side([{ topic: 'a' }], true) };
+  for (const frame of [3, 1, 999].map((key) =>
+    encodeRequest({ key, version: 99, correlation: 7 }, { fields: [], isFlexible: false }, {}),
+  )) {
+    const { outcome, ...plan } = planRequest(audited, frame);
+    assert.deepEqual([outcome.verdict, plan], ['audited', { forward: frame, expected: { correlation: 7 } }]);
+  }
+});
+
+test('Metadata passes unread if all topics are allowed, and is answered by the proxy if none is', () => {
+  const request = requestFrame(3, 12, { topics: null });
+  assert.deepEqual(planRequest(OPEN, request).expected, { correlation: 7 });
+  assert.equal(inspect(planRequest(CONSUMER, request).forward!)!.body['topics'], null);
+  const named = requestFrame(3, 12, { topics: [{ topic: 'a' }] });
+  const { forward, answer } = planRequest(slotOf([{ apiKey: 'produce' }]), named);
+  assert.deepEqual([forward, topicsOf(responseTo(named, answer!))], [undefined, [['a', 29]]]);
+});
+
+test('Metadata keeps the error for an unknown ID, and takes the ID of a request by name for none', () => {
+  const [id, zero] = [Buffer.alloc(16).fill(1, 15), Buffer.alloc(16)];
+  const byId = (version: number): Buffer =>
+    requestFrame(3, version, {
+      topics: [
+        { topic: null, id },
+        { topic: 'a', id: zero },
+      ],
+    });
+  const topics = [
+    { topic: null, error: 100, id },
+    { topic: 'secret', id },
+    { topic: 'other', id: zero },
+  ];
+  assert.deepEqual(topicsOf(relayed(CONSUMER, byId(12), { topics })), [
+    [null, 100],
+    [null, 29],
+  ]);
+  assert.deepEqual(topicsOf(relayed(CONSUMER, byId(11), { topics: topics.slice(1) })), [['', 29]]);
+  assert.deepEqual(
+    inspect(planRequest(CONSUMER, byId(12)).forward!)!.body['topics'],
+    inspect(byId(12))!.body['topics'],
+  );
+});
+
+test('a Fetch without a session passes unchanged, also in a version that has none', () => {
+  for (const version of [6, 12]) {
+    const fetch = (): Buffer => requestFrame(1, version, { epoch: -1, topics: [{ topic: 'a' }] });
+    assert.deepEqual(planRequest(CONSUMER, fetch()).forward, fetch());
+  }
+});
+
+test('a response to ApiVersions has no tags in its header, and keeps its own, an error, and versions that are all newer', () => {
+  const request = requestFrame(18, 3, {});
+  const { rewrite } = planRequest(OPEN, request).expected!;
+  const frame = (hex: string): Buffer => Buffer.from(hex.replaceAll(' ', ''), 'hex');
+  for (const hex of [
+    '00000016 00000007 0000 02 0000000d000e00 00000000 010001aa',
+    '0000000a 00000007 0023 00000000',
+  ]) {
+    const response = frame(hex);
+    response.writeInt32BE(response.length - 4);
+    assert.deepEqual(rewrite!(response), response);
+  }
+  assert.deepEqual(
+    encodeResponse(inspect(requestFrame(12, 4, {}))!, {}),
+    frame('0000000c 00000007 00 00000000 0000 00'),
+  );
+  assert.deepEqual(
+    encodeResponse(inspect(requestFrame(12, 3, {}))!, {}),
+    frame('0000000a 00000007 00000000 0000'),
+  );
+});
+
+test('a request has the topics that it names, any topic for a name that is missing or too long, and its client in UTF-8', () => {
+  const cases: [Buffer, string[]][] = [
+    [requestFrame(20, 5, { topics: ['a', 'b', 'a'].map((topic) => ({ topic })) }), ['a', 'b']],
+    [requestFrame(20, 5, { topics: [{ topic: null }] }), ['*']],
+    [requestFrame(20, 5, { topics: [{ topic: 'a'.repeat(256) }] }), ['*']],
+    [requestFrame(32, 4, { resources: [{ resourceType: 2, resource: 'a' }] }), ['a']],
+    [requestFrame(30, 3, { resources: [{ resourceType: 2, resource: 'a', pattern: 3 }] }), ['a']],
+    [requestFrame(75, 0, { described: [{ topic: 'a' }] }), ['a']],
+    [requestFrame(68, 1, { subscribed: [{ topic: 'a' }], regex: '' }), ['a']],
+    [requestFrame(3, 12, { topics: [{ topic: null }, { topic: 'a' }] }), ['a']],
+    [requestFrame(12, 4, {}), []],
+  ];
+  for (const [frame, topics] of cases) assert.deepEqual(inspect(frame)?.request.topics, topics);
+  const header = { key: 12, version: 0, correlation: 7, client: Buffer.from('é').toString('latin1') };
+  assert.equal(inspect(encodeRequest(header, messageSchema(12, 0)!.request!, {}))?.request.clientID, 'é');
 });

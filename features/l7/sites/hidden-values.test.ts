@@ -28,3 +28,15 @@ test('hides present and former values in all texts of a request, also encoded or
     serverName: '[secret].example',
   });
 });
+
+test('leaves values of fewer than four characters, and forgets a value after a hundred later ones', () => {
+  const values = new HiddenValues();
+  const hide = (serverName: string): Request =>
+    values.hide({ ...RECORD, request: { kind: 'tls', serverName } }).request;
+  values.set(['oldest', 'former']);
+  for (let round = 0; round < 200; round++) values.set(['abc', 'abcd']);
+  assert.deepEqual(hide('abc.abcd.oldest'), { kind: 'tls', serverName: 'abc.[secret].[secret]' });
+  values.set(Array.from({ length: 98 }, (_, at) => `value-${at}`));
+  values.set([]);
+  assert.deepEqual(hide('oldest.former'), { kind: 'tls', serverName: 'oldest.[secret]' });
+});

@@ -26,3 +26,11 @@ test('inside TLS, only the names whose requests a limit restricts are limited', 
   const filter: RequestFilter = { kind: 'tls', layers: [own, limit], limits: 1 };
   assert.deepEqual([isLimited(filter, 'a.test'), isLimited(filter, 'b.test')], [true, false]);
 });
+
+test('inside TLS, a limit that opens a name but allows all its requests does not limit it', () => {
+  const inside = { http: [{}], isResolved: true, hasOrigin: true };
+  assert.equal(
+    isLimited({ kind: 'tls', layers: [[{ rule: 1, match: 'a.test', inside }]], limits: 1 }, 'a.test'),
+    false,
+  );
+});

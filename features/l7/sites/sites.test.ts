@@ -1,57 +1,21 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Listeners } from '../../../base/core/index.ts';
-import type { HttpRule, TlsFilter } from '../../../policy/index.ts';
-import type { Secret } from '../../secrets/index.ts';
-import { type RequestRecord, type Slot, UNTRUSTED } from '../engine.ts';
-import { Sites } from './sites.ts';
-
-type NameClause = TlsFilter['layers'][number][number];
-
-const GET = [{ method: 'GET' }];
-const KEY: Secret = {
-  name: 'key',
-  value: '$&1',
-  names: ['a.example'],
-  header: { name: 'X-Key', template: 'K {}' },
-};
-const SITE: Secret = { name: 'site', certificate: 'CERT', key: 'KEY' };
-const ENDS = { isResolved: false, hasOrigin: false, terminatingTLS: { name: 'site' } };
-
-function sitesOf(resolved: Record<string, string[]>, secrets = [KEY, SITE]): Sites {
-  return new Sites({
-    bundle: '/bundle.crt',
-    names: {
-      onAnswer: new Listeners(),
-      addressesOf: (name) => resolved[name] ?? [],
-      list: () => Object.keys(resolved).map((name) => ({ name, expires: 0 })),
-    },
-    secrets: {
-      onChanged: new Listeners(),
-      get: ({ name }) => secrets.find((secret) => secret.name === name),
-      list: () => secrets.map((secret) => ({ ...secret, setAt: '' })),
-    },
-    authority: { onChanged: new Listeners(), roots: () => '', certificateFor: async (name) => `for ${name}` },
-  });
-}
-
-function https(match: string, http: HttpRule[] = GET, isHttps = true): NameClause {
-  return { rule: 1, match, inside: { http, isResolved: true, hasOrigin: true, ...(isHttps && { isHttps }) } };
-}
-
-function slotOf(filter: Omit<TlsFilter, 'kind'>, isAudited = false): Slot {
-  return { number: 513, kind: 'tls', egress: { filter: { kind: 'tls', ...filter }, isAudited } };
-}
-
-async function complete(sites: Sites, slot: Slot): Promise<Slot> {
-  sites.review();
-  const { slots, onLoaded } = await sites.complete([slot]);
-  onLoaded();
-  return slots[0]!;
-}
-
-const namesIn = ({ sites = [] }: Slot): string[][] => sites.map(({ names }) => names.map(({ name }) => name));
-const ALL = { 'a.example': ['192.0.2.1'], 'b.example': ['192.0.2.1'], 'c.example': ['192.0.2.2'] };
+import type { TlsFilter } from '../../../policy/index.ts';
+import { type RequestRecord, UNTRUSTED } from '../engine.ts';
+import {
+  ALL,
+  complete,
+  ENDS,
+  GET,
+  https,
+  KEY,
+  type NameClause,
+  namesIn,
+  recordOf,
+  sitesOf,
+  slotOf,
+} from './sites.test-support.ts';
+import type { Sites } from './sites.ts';
 
 test('names with equal rules share a site, and only the name of a secret gets it', async () => {
   const slot = await complete(sitesOf(ALL), slotOf({ layers: [[https('*.example')]], secrets: ['key'] }));
@@ -168,20 +132,6 @@ test('a name that is no longer opened drains only where it may pass unopened', a
 });
 
 const VALUE = 'sk-1234';
-
-function recordOf(request: RequestRecord['request'], more: Partial<RequestRecord> = {}): RequestRecord {
-  const end = { address: '192.0.2.1', port: 443 };
-  return {
-    time: 0,
-    client: end,
-    server: end,
-    request,
-    verdict: 'denied',
-    direction: 'egress',
-    rule: 0,
-    ...more,
-  };
-}
 
 function recordsWith(text: string): RequestRecord[] {
   const http = { kind: 'http' as const, method: 'GET', host: 'a.example', path: '/', headers: [] };

@@ -3,7 +3,9 @@ import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, type Server } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { test } from 'node:test';
+import { End, settled } from '../sockets.test-support.ts';
 import { servePlainHttp } from './plain-http.ts';
+import { connectionTo } from './target.test-support.ts';
 
 const HOST = 'Host: a.example\r\n';
 const GET = `GET /a HTTP/1.1\r\n${HOST}`;
@@ -82,4 +84,65 @@ test('a WebSocket gets a tunnel, in which its request is unchanged', async () =>
   const { sent, answer } = await exchange(head, 'HTTP/1.1 200 OK\r\n\r\nof the site');
   assert.ok(sent.startsWith('CONNECT a.example:80 ') && sent.endsWith(`\r\n\r\n${head}\r\n`), sent);
   assert.equal(answer, 'of the site');
+});
+
+test('the host may have another case, a final dot or port 80, or be absent, and the target must be a path', async () => {
+  const lines = {
+    'GET http://a.example HTTP/1.0\r\n': 'GET http://a.example/ HTTP/1.1',
+    'GET /?a HTTP/1.1\r\nHost: A.example.:80\r\n': 'GET http://a.example/?a HTTP/1.1',
+    'GET / HTTP/1.1\r\nHost: a.example:81\r\n': '',
+    [`OPTIONS * HTTP/1.1\r\n${HOST}`]: '',
+    'GET / HTTP/1.1\r\nHost: b.example\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n': '',
+  };
+  for (const [head, line] of Object.entries(lines))
+    assert.equal((await exchange(head, 'HTTP/1.1 204 No Content\r\n\r\n')).sent.split('\r\n')[0], line);
+});
+
+test("only the proxy's own errors and a switch of the protocol are replaced", async () => {
+  const statuses = {
+    '200 OK\r\nServer: squid': [200, false],
+    '403 No\r\nServer: nginx': [403, false],
+    '403 No\r\nServer: tinyproxy/1.11': [403, true],
+    '503 No\r\nServer: squid': [502, true],
+    '101 Other': [502, true],
+    '101 Other\r\nConnection: Upgrade\r\nUpgrade: other': [502, true],
+  };
+  for (const [reply, expected] of Object.entries(statuses)) {
+    const { answer, failure } = await exchange(GET, `HTTP/1.1 ${reply}\r\nContent-Length: 0\r\n\r\n`);
+    assert.deepEqual([Number(answer.slice(9, 12)), failure !== ''], expected, reply);
+  }
+});
+
+test('both bodies are passed on as they arrive, and an answer that breaks off does not look complete', async (context) => {
+  const { client, socket, proxy, target, outcomes } = await connectionTo(context);
+  servePlainHttp(socket, target);
+  client.socket.write(`POST / HTTP/1.1\r\n${HOST}Content-Length: 4\r\n\r\nbody`);
+  const server = new End(await proxy.next());
+  assert.doesNotMatch(await server.matching(/body$/), /Proxy-Authorization/);
+  server.socket.write('HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n');
+  await client.matching(/^HTTP\/1.1 200/);
+  server.socket.write('4\r\npart\r\n');
+  await client.matching(/part\r\n$/);
+  server.socket.resetAndDestroy();
+  await client.outcome;
+  assert.deepEqual([client.text.endsWith('part\r\n'), outcomes], [true, ['success']]);
+});
+
+test('a client that gives up ends its request to the proxy, which is no failure', async (context) => {
+  const { client, socket, proxy, target, outcomes } = await connectionTo(context);
+  servePlainHttp(socket, target);
+  client.socket.write(`${GET}\r\n`);
+  const server = new End(await proxy.next());
+  client.socket.resetAndDestroy();
+  await server.outcome;
+  await settled();
+  assert.deepEqual(outcomes, []);
+});
+
+test('a request for which Node.js throws ends only its connection', async (context) => {
+  const { client, socket, target } = await connectionTo(context);
+  servePlainHttp(socket, { ...target, name: 'not valid' });
+  client.socket.write('GET / HTTP/1.0\r\n\r\n');
+  await client.outcome;
+  assert.equal(client.text, '');
 });

@@ -1,8 +1,9 @@
 import assert from 'node:assert/strict';
-import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
+import { mkdtempSync, readdirSync, rmSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import { temporaryFolder } from '../process.test-support.ts';
 import { SyntheticAddresses } from './upstream-proxy.ts';
 
 test('each name has its own address, which survives a restart and is freed only when it is unused', (context) => {
@@ -22,4 +23,16 @@ test('each name has its own address, which survives a restart and is freed only 
   assert.equal(next.of('new.example'), addresses[7]);
   assert.match(new SyntheticAddresses(folder, '198.19.0.0/24').of('new.example') ?? '', /^198\.19\./);
   assert.equal(readdirSync(folder).length, 1);
+});
+
+test('addresses stay while half of the range is free, and a freed name gets an address again', (context) => {
+  const folder = temporaryFolder(context);
+  const addresses = new SyntheticAddresses(folder, '198.18.0.0/29');
+  const first = ['a', 'b', 'c', 'a'].map((name) => addresses.of(name));
+  addresses.collect(() => false);
+  assert.deepEqual([first[3], readdirSync(folder).length], [first[0], 3]);
+  addresses.of('d');
+  addresses.collect(() => false);
+  assert.deepEqual([addresses.of('a')], readdirSync(folder));
+  assert.equal(statSync(folder).mode & 0o777, 0o755, 'the connector has a user of its own');
 });
