@@ -11,7 +11,6 @@ import {
 } from '../../features/l7/kafka.test-support.ts';
 import { until } from '../lab/run.ts';
 import type { Result } from '../lab/run.ts';
-import { longTest } from '../support/long.ts';
 import { BROKER, CLIENT6, CLIENTS, KafkaRig, PORT } from './kafka-rig.ts';
 
 const PRODUCER = slotOf([{ role: 'produce', topic: 'topic1' }], 0);
@@ -125,7 +124,7 @@ test('the Kafka proxy applies new rules to open connections, outlives its engine
   assert.match(rig.engine.problem ?? '', /restarted/);
 });
 
-longTest('a Kafka proxy that is stopped relays the response to a request in progress', async () => {
+test('a Kafka proxy that is stopped relays the response to a request in progress', async () => {
   await using rig = await KafkaRig.start();
   let release = (): void => undefined;
   const seen = await startBroker(rig, { ready: new Promise((resolve) => (release = resolve)) });
@@ -169,6 +168,42 @@ test('a Kafka client that uses up its connections and its memory does not affect
   await once(rig.connect().resume(), 'end');
   assert.equal(await produce(new Peer(rig.connect('client1')), 'topic1', 1 << 20), 'passed');
   await until('the refusal is recorded', async () =>
-    rig.records.some(({ reason }) => reason?.includes('too many')),
+    rig.records.some(({ reason, direction }) => reason?.includes('too many') && direction === 'ingress'),
   );
+});
+
+test('the requests that the Kafka proxy has served without an agent are counted as lost', async () => {
+  await using rig = await KafkaRig.start();
+  await startBroker(rig);
+  await rig.engine.apply([PRODUCER]);
+  await rig.engine.close();
+  const client = new Peer(rig.connect());
+  for (let count = 0; count < 256; count++) await produce(client, 'topic2');
+  await rig.openEngine().apply([PRODUCER]);
+  await until('each request is counted or recorded', async () => rig.lost + rig.records.length === 256);
+  assert.ok(rig.lost >= 128);
+});
+
+test('a Kafka client may open further connections after it has closed others, and a removed slot no longer listens', async () => {
+  await using rig = await KafkaRig.start();
+  await startBroker(rig);
+  await rig.engine.apply([PRODUCER]);
+  for (let count = 0; count < CONNECTIONS_PER_CLIENT + 1; count++) {
+    const client = new Peer(rig.connect());
+    assert.equal(await produce(client, 'topic1'), 'passed');
+    client.socket.end();
+  }
+  await rig.engine.apply([]);
+  assert.equal(await rig.proxyPid(), Number.NaN);
+  await rig.engine.apply([PRODUCER]);
+  assert.equal(await produce(new Peer(rig.connect()), 'topic1'), 'passed');
+});
+
+test('a Kafka proxy that hangs with its old rules is replaced before new ones count as applied', async () => {
+  await using rig = await KafkaRig.start();
+  await startBroker(rig);
+  await rig.engine.apply([PRODUCER]);
+  process.kill(await rig.proxyPid(), 'SIGSTOP');
+  await rig.engine.apply([slotOf([{ topic: 'topic2' }])]);
+  assert.equal(await produce(new Peer(rig.connect()), 'topic2'), 'passed');
 });
