@@ -45,6 +45,7 @@ test('a name is closed, spanned or has rules if any network with it does, and is
 test('a new name returns the networks that have changed, and the same name changes none', async () => {
   const host = fakeHost();
   await add(host, 'a', 'shop', { isolation: 'none' });
+  assert.equal(host.networks.groupOf('shop'), 1);
   assert.deepEqual(await add(host, 'b', 'shop'), ['b', 'a']);
   assert.deepEqual(await add(host, 'c', 'shop'), ['c']);
   assert.deepEqual(

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { PortRequest } from '../datapath/index.ts';
-import { type FakeHost, fakeHost } from './host.test-support.ts';
+import { appHost, type FakeHost, fakeHost } from './host.test-support.ts';
 
 const web: PortRequest = { protocol: 'tcp', port: 80, hostAddress: '', hostPort: 8080, hostPortEnd: 8080 };
 const ids = { networkId: 'n-app', endpointId: 'e1' };
@@ -115,4 +115,15 @@ test('a container takes its ports from the endpoint of its last start, but not f
   await host.run('e3', 'n-app', '10.210.0.6', '/ns/after-reboot');
   await host.endpoints.publish({ ...ids, endpointId: 'e3', ports: [web] });
   assert.deepEqual([...host.datapath.ports.keys()], ['e3']);
+});
+
+test('a container that publishes a port takes none from another container', async () => {
+  const host = await appHost();
+  for (const [at, name] of ['a', 'b'].entries()) {
+    host.runtime.addEndpoint(name, 'app', name);
+    await host.run(name, 'n-app', `10.210.0.${at + 2}`, `/ns/${name}`);
+    const port = { protocol: 'tcp', port: 80, hostAddress: '', hostPort: 8080 + at, hostPortEnd: 0 } as const;
+    await host.endpoints.publish({ networkId: 'n-app', endpointId: name, ports: [port] });
+  }
+  assert.deepEqual([...host.datapath.ports.keys()], ['a', 'b']);
 });

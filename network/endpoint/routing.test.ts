@@ -226,3 +226,19 @@ test('a failed Join gives the routes back to the network that had them', async (
     { address: '10.9.0.2', gateway: '169.254.1.1', destinations: ['10.9.0.0/29'] },
   ]);
 });
+
+test('a container with an on-link subnet needs a route to a gateway outside of it', async () => {
+  const { host } = await setUp();
+  const { routing } = await host.run('e', 'old', { ipv4: '10.9.0.2', onLink: '10.9.0.0/29' }, 'web');
+  assert.equal(routing[0]?.needsGatewayRoute, true);
+});
+
+test('a later network with an on-link subnet leaves the routes to the network of an earlier version', async () => {
+  const { host, join, routing } = await setUp();
+  await join('web', 'old', { configured: ['old', 'bridge'] });
+  await join('web', 'app');
+  await host.run('six', 'db', { ipv6: 'fd01::9', onLink6: 'fd01::/64' }, 'web');
+  assert.deepEqual(routing.take()['web']?.set, [
+    { address: '10.9.0.2', gateway: '169.254.1.1', destinations: ['10.9.0.0/29'] },
+  ]);
+});

@@ -59,6 +59,8 @@ test('Docker that arrives lacks the earlier networks, and gets the new ones', as
   assert.equal(specs.isMissingInDocker(id), true);
   assert.equal(await specs.create(specOf('next')), 'of-docker');
   assert.deepEqual(await specs.overlapping(['10.210.0.0/16']), ['wide', 'bridge']);
+  await specs.remove(id);
+  assert.deepEqual([host.networks.list(), docker.removed], [[], []]);
 });
 
 test("Docker's network is removed through Docker, unless another runtime uses it", async () => {

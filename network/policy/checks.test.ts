@@ -67,3 +67,11 @@ test('a stored policy keeps its former meaning as long as it has any corrected r
     assert.deepEqual((await local.get('policy/rules'))?.value, { ...host.policy.state, meaning: MEANING });
   }
 });
+
+test('a client that waits for a revision gets its answer with the change, not at its timeout', async (t) => {
+  const [host, waiting] = [await Host.start(), new AbortController()];
+  t.after(() => waiting.abort());
+  const answer = host.policy.wait(2, 3_600_000, waiting.signal);
+  await host.add('a');
+  assert.deepEqual(await Promise.race([answer, new Promise(setImmediate)]), { revision: 2, reached: true });
+});

@@ -114,7 +114,10 @@ test('a host publishes its policy to a store without one, unless it has no rules
 test('a new cluster gets the policy of its first host even if that is empty, and a joining host counts what it loses', async () => {
   const [first, second, shared] = [await Host.start(), await Host.start(), memoryStore()];
   await second.add('a');
-  assert.equal(await second.policy.countReplaced(shared), 0);
+  assert.deepEqual(
+    [await second.policy.countReplaced(shared), await second.policy.hasFollowed(0)],
+    [0, false],
+  );
   await first.policy.initialize(shared);
   await second.policy.initialize(shared);
   assert.equal(await second.policy.countReplaced(shared), 1);
@@ -145,4 +148,14 @@ test('a shared entry needs a revision and a list of rules', () => {
   for (const value of [undefined, null, 'text', { revision: '2', rules: [] }, { revision: 2, rules: {} }])
     assert.equal(readState(value), undefined);
   assert.deepEqual(readState({ revision: 2, rules: [], rollbackTo: 'x' }), { revision: 2, rules: [] });
+});
+
+test('a damaged entry is a problem that says what to do, until the entry is gone', async () => {
+  const { shared, policy } = await setUp();
+  await shared.put(POLICY_KEY, 'text');
+  await policy.catchUp();
+  assert.match(policy.problem ?? '', /damaged: import the policy again/);
+  await shared.delete(POLICY_KEY);
+  await policy.repair();
+  assert.equal(policy.problem, undefined);
 });

@@ -275,3 +275,48 @@ test('the rule for all public names opens no private address, and a rule with th
   enforcement.addNames('db.test', ['192.168.1.2']);
   assert.deepEqual([...ipcache.named], ['93.184.216.34', '192.168.1.2']);
 });
+
+test('an address gets the entries of its remaining name, which no address has had alone', (t) => {
+  const { enforcement, ipcache, hasPeer } = committed(t);
+  enforcement.addIdentity(300, withEgress('a.test, b.test'));
+  for (const name of ['a.test', 'b.test']) enforcement.addNames(name, ['198.51.100.1']);
+  enforcement.removeNames([{ name: 'a.test', address: '198.51.100.1' }]);
+  assert.equal(hasPeer(300, ipcache.identityOf('198.51.100.1')), true);
+});
+
+test('an answer that has no space leaves the names that its addresses already had', (t) => {
+  const { enforcement, fake } = committed(t);
+  enforcement.addIdentity(300, withEgress('a.test'));
+  enforcement.addNames('a.test', ['198.51.100.1']);
+  fake.raw('weir_ipcache').maxEntries = 1;
+  assert.throws(() => enforcement.addNames('a.test', ['198.51.100.1', '198.51.100.2']), {
+    name: 'MapFullError',
+  });
+  assert.deepEqual(
+    [enforcement.namesOf('198.51.100.1'), enforcement.namesOf('198.51.100.2')],
+    [['a.test'], []],
+  );
+});
+
+test('after a restart, no address keeps an identity that it has shared with one that the rules now treat differently', (t) => {
+  const addresses = ['198.51.100.1', '198.51.100.2'];
+  const start = (names: string[], fake?: Parameters<typeof restoring>[2]) => {
+    const rig = restoring(t, {}, fake);
+    rig.enforcement.addIdentity(300, withEgress('a.test, b.test'));
+    for (const [at, name] of names.entries()) rig.enforcement.addNames(name, [addresses[at]!]);
+    rig.enforcement.commit();
+    return rig;
+  };
+  const first = start(['a.test', 'a.test']);
+  const { ipcache } = start(['a.test', 'b.test'], first.fake);
+  assert.equal(new Set([...first.ipcache.namedIdentities, ...ipcache.namedIdentities]).size, 3);
+});
+
+test('the peers of this cluster may use more than half of the policy map', (t) => {
+  const { enforcement, fake, hasPeer } = committed(t);
+  fake.raw('weir_policy').maxEntries = 200;
+  enforcement.apply(parsed({ ...FROM_DB, ingress: [{ ...FROM_DB.ingress[0], toPorts: manyPorts(60) }] }));
+  enforcement.addIdentity(300, WEB);
+  enforcement.addPeer(700, DB);
+  assert.equal(hasPeer(300, 700), true);
+});

@@ -71,8 +71,10 @@ test("a removed address that a host has becomes that host's again", () => {
   for (const address of addresses) ipcache.addRemote(address, REMOTE);
   ipcache.update({ host: ['192.0.2.1'], nodes });
   assert.deepEqual(identities(), [700, 700, 700]);
-  for (const address of addresses) ipcache.remove(address);
-  assert.deepEqual(identities(), [RESERVED.host, RESERVED['remote-node'], undefined]);
+  assert.deepEqual(
+    addresses.map((address, at) => (ipcache.remove(address), identities()[at])),
+    [RESERVED.host, RESERVED['remote-node'], undefined],
+  );
 });
 
 test('the next process finds each kind of address, and only real ranges as those of the policy', () => {
@@ -84,6 +86,7 @@ test('the next process finds each kind of address, and only real ranges as those
     floating: ['192.0.2.9'],
     host: ['192.0.2.1'],
   });
+  ipcache.update({ cluster: ['172.16.3.0/24'] });
   ipcache.addService('10.210.0.254');
   ipcache.addRemote('10.210.1.2', REMOTE);
   ipcache.addNamed(new Map([['198.51.100.1', { id: RANGE + 1 }]]));

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { silentLog, Supervisor } from '../../../base/core/index.ts';
-import { ConnectionKind, EMPTY_CONFIG } from '../../../bpf/index.ts';
+import { ConnectionKind, EMPTY_CONFIG, PolicyVerdict } from '../../../bpf/index.ts';
 import type { PolicyKey } from '../../../bpf/index.ts';
 import { CONNECTIONS, type PolicyEntry } from '../../../policy/index.ts';
 import { fakeMaps } from '../fake-maps.test-support.ts';
@@ -230,4 +230,14 @@ test('close stops the deletion of old entries', (context) => {
   map.close();
   context.mock.timers.tick(1000);
   assert.equal(present(fake).length, 2);
+});
+
+test('an allow for some connections is written with the kinds that it applies to', () => {
+  const { fake, map } = setUp();
+  const { published, near } = CONNECTIONS;
+  map.add(256, [entry(300), entry(301, 0, { only: published }), entry(302, 0, { only: near })]);
+  assert.deepEqual(
+    Array.from(fake.maps.policy.entries(), ([, { verdict }]) => verdict),
+    [PolicyVerdict.VERDICT_ALLOW, PolicyVerdict.VERDICT_PUBLISHED, PolicyVerdict.VERDICT_SOME | near],
+  );
 });

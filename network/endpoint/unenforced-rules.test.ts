@@ -1,0 +1,26 @@
+/** The cases that need no namespace of their own. test/kernel/unenforced-rules.test.ts has the others. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import type { Container } from './contract.ts';
+import { containerOf } from './host.test-support.ts';
+import { type EnforcementSources, unenforcedRules } from './unenforced-rules.ts';
+
+/** Reports on a container with rules, beside one sandbox with this namespace and owner. */
+function report(pid: number, namespace: string, owner?: Container): string[] {
+  const sources: Partial<EnforcementSources> = {
+    endpoints: { containers: () => [], sandboxes: () => new Map([['sandbox', owner]]) },
+    runtime: { namespaceOf: () => namespace },
+    guests: { all: () => [] },
+  };
+  const job = { id: 'id-of-job', name: 'job', labels: { 'weir.egress': 'none' }, pid };
+  return unenforcedRules('Docker', [job], sources as EnforcementSources);
+}
+
+test("a guest is reported only when its owner's labels are known, because everything is denied before", () => {
+  assert.deepEqual(report(process.pid, '/proc/self/ns/net'), []);
+  assert.match(report(process.pid, '/proc/self/ns/net', containerOf('web')).join(), /namespace of web/);
+});
+
+test('a container that has ended is no guest of a sandbox that is gone', () => {
+  assert.deepEqual(report(0, '/proc/0/ns/net', containerOf('web')), []);
+});
