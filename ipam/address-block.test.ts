@@ -30,7 +30,7 @@ test('a block counts the usable, allocated and quarantined addresses of a small 
   for (const number of [0n, 1n, 2n, 3n, 50n, 51n]) block.remember(number, { order: 0, freedAt: 0 });
   for (const number of [2n, 4n, 60n, 61n, 62n]) block.hold(number, 'local', 'pool');
   assert.deepEqual(block.count({ first: 1n, last: 4n }), { capacity: 4, held: 2, quarantined: 2 });
-  assert.deepEqual(block.count({ first: 3n, last: 60n }), { capacity: 58, held: 2, quarantined: 3 });
+  assert.deepEqual(block.count({ first: 2n, last: 60n }), { capacity: 59, held: 3, quarantined: 3 });
   assert.equal(block.lastRelease(2n), undefined, 'it is being allocated again');
   assert.equal(block.choose([{ first: 0n, last: 1n }], ANY), 1n, 'a reserved address is not used again');
 });

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { parseCidr } from '../base/core/index.ts';
-import { DUAL, next, pool, pool6, setUp } from './ipam.test-support.ts';
+import { DUAL, next, pool, pool6, setUp, take } from './ipam.test-support.ts';
 import type { HostRoute, RouteConflict } from './pool-registry.ts';
 
 test('each overlap with a route is one conflict, except the default route and the route of the subnet itself', async () => {
@@ -82,4 +82,17 @@ test('the host takes another address if a network of an earlier configuration ha
 test('automatic subnets leave out those of other hosts', async () => {
   await using at = await setUp({ elsewhere: () => ['10.210.1.0/24', 'fd00::/8'] });
   assert.equal((await pool(at.ipam)).cidr, '10.210.2.0/24');
+});
+
+test('a full pool is listed as full only if it cannot grow, which that of a swarm manager never can', async () => {
+  await using at = await setUp({ clusters: [{ cidr: '10.210.0.0/24', subnetLength: 30 }] });
+  const [local, global] = [await pool(at.ipam), await pool(at.ipam, '', '', 'global')];
+  for (const { id } of [local, global]) await take(at.ipam, id, 2);
+  const areFull = (): boolean[] => at.ipam.list().map(({ isFull }) => isFull);
+  assert.deepEqual(areFull(), [false, true]);
+  await next(at.ipam, local.id);
+  at.routes.push(parseCidr('10.210.0.0/24'));
+  assert.deepEqual(areFull(), [false, false, true]);
+  await next(at.ipam, local.id);
+  assert.deepEqual(areFull(), [true, true, true]);
 });

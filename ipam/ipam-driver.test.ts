@@ -21,12 +21,16 @@ interface TestIpam extends AsyncDisposable {
 }
 
 /** Creates a driver with Express. `call` sends requests in dockerd's format. */
-async function driver(): Promise<TestIpam> {
+async function driver(legacySubnets: string[] = []): Promise<TestIpam> {
   const store = await openEmbeddedStore({
     file: path.join(root, String(++made), 'store.json'),
     log: silentLog,
   });
-  const ipam = await Ipam.open({ store, clusters: [{ cidr: '10.210.0.0/16', subnetLength: 24 }] });
+  const ipam = await Ipam.open({
+    store,
+    legacySubnets,
+    clusters: [{ cidr: '10.210.0.0/16', subnetLength: 24 }],
+  });
   const app = pluginListener(createIpamDriver(ipam, { log: silentLog }));
   const call: Call = async (method, body) => {
     const sent = request(app)
@@ -98,4 +102,10 @@ test('returns another subnet for a repeated request, so that dockerd can reject 
   await using at = await driver();
   const [first, second] = [await at.call('RequestPool', POOL), await at.call('RequestPool', POOL)];
   assert.deepEqual([first['Pool'], second['Pool']], ['10.210.1.0/24', '10.210.2.0/24']);
+});
+
+test('the answer for a shared subnet has its gateway, so that Docker requests none', async () => {
+  await using at = await driver(['10.77.0.0/24']);
+  const { Data } = await at.call('RequestPool', { AddressSpace: 'local', Pool: '10.77.0.0/24' });
+  assert.deepEqual(Data, { 'com.docker.network.gateway': '10.77.0.1/32' });
 });

@@ -1,7 +1,7 @@
 /** Requests that overlap, and writes that fail halfway through a request. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { exact, gateway, next, pool, setUp } from './ipam.test-support.ts';
+import { exact, gateway, next, pool, setUp, take } from './ipam.test-support.ts';
 
 const SUBNET = '10.77.0.0/24';
 const diskFull = (): Promise<never> => Promise.reject(new Error('disk full'));
@@ -73,4 +73,20 @@ test('a damaged record stops the start', async () => {
     await at.store.put(key, value);
     await assert.rejects(at.restart(), /of the store is not/);
   }
+});
+
+test('a subnet that is added to a pool during its release is free for other networks afterwards', async (t) => {
+  await using at = await setUp({ clusters: [{ cidr: '10.210.0.0/24', subnetLength: 30 }] });
+  const { id } = await pool(at.ipam);
+  await take(at.ipam, id, 2);
+  const put = at.store.put.bind(at.store);
+  t.mock.method(at.store, 'put').mock.mockImplementationOnce(async (key, value) => {
+    const revision = await put(key, value);
+    await at.ipam.releasePool(id);
+    return revision;
+  });
+  await assert.rejects(next(at.ipam, id), { code: 'POOL_UNKNOWN' });
+  const again = await pool(at.ipam, '10.210.0.8/30');
+  await take(at.ipam, again.id, 2);
+  await assert.rejects(next(at.ipam, again.id), { code: 'POOL_EXHAUSTED' });
 });

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Ipam } from './ipam.ts';
-import { setUp, exact } from './ipam.test-support.ts';
+import { setUp, exact, next, pool } from './ipam.test-support.ts';
 
 const SUBNET = '10.88.0.0/24';
 
@@ -63,4 +63,27 @@ test('a subnet that swarm uses in both address spaces is listed once', async () 
   await globalPool(at.ipam, SUBNET);
   await at.ipam.requestPool({ addressSpace: 'local', subnet: SUBNET, range: '', ipv6: false });
   assert.equal(at.ipam.list().filter((row) => row.cidr === SUBNET).length, 1);
+});
+
+test('a repeated request gets the pool with the same subnet and range, and no other one', async () => {
+  await using at = await setUp();
+  const ids = [await globalPool(at.ipam, SUBNET), await globalPool(at.ipam, '10.89.0.0/24')];
+  await exact(at.ipam, ids[0]!, '10.88.0.5');
+  at.ipam.expectReplay();
+  await assert.rejects(pool(at.ipam, SUBNET, '10.88.0.0/25', 'global'), { code: 'POOL_OVERLAP' });
+  assert.notEqual((await pool(at.ipam, SUBNET)).id, ids[0]);
+  assert.deepEqual(
+    [await globalPool(at.ipam, '10.89.0.0/24'), await globalPool(at.ipam, SUBNET)],
+    ids.toReversed(),
+  );
+});
+
+test("a local pool in a manager's subnet keeps the manager's addresses, and can be replaced while it has none", async () => {
+  await using at = await setUp();
+  const id = await globalPool(at.ipam, SUBNET);
+  await exact(at.ipam, id, '10.88.0.1');
+  await pool(at.ipam, SUBNET);
+  const local = await pool(at.ipam, SUBNET);
+  assert.deepEqual(at.ipam.addresses(), [{ address: '10.88.0.1', poolId: id }]);
+  assert.equal(await next(at.ipam, local.id), '10.88.0.2/24');
 });

@@ -190,3 +190,10 @@ test('totals that are counted during a write that fails are kept with the others
   host.now += MINUTE;
   assert.equal((await host.edges(DAY))[0]?.sentBytes, sent);
 });
+
+test('an edge that was last used before the time asked for is left out, although its period reaches into it', async (t) => {
+  const host = await new Host(t).start();
+  host.count({ sent: 1 });
+  await host.pass(MINUTE);
+  assert.deepEqual([(await host.edges(MINUTE)).length, await host.edges(MINUTE / 2)], [1, []]);
+});

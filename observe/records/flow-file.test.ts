@@ -119,9 +119,8 @@ test('flows are written without a call of flush, also those that arrive during a
 test('closing writes the flows that have arrived during the last write, and no timer writes afterwards', async (t) => {
   t.mock.timers.enable({ apis: ['setTimeout'] });
   const { path, file, add, lines } = setUp(t);
-  add(1);
   void file.flush();
-  add(1);
+  add(2);
   await file.close();
   assert.deepEqual(lines(), [lineAt(0), lineAt(1)]);
   const flush = t.mock.method(file, 'flush');

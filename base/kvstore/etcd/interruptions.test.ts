@@ -143,3 +143,16 @@ test('a watch repeats a start that fails, and lists all entries after three atte
   for (let round = 0; round < 3; round++) await interrupt();
   assert.deepEqual(types, ['resync', 'resync']);
 });
+
+test('a watch that has missed entries gets them, although together they are larger than one message', async (t) => {
+  const store = open(t, '/pages/');
+  const [first, value] = [await store.put('first', 1), 'x'.repeat(1_450_000)];
+  for (let number = 0; number < 24; number++) await store.put(`large/${number}`, value);
+  const keys = new Set<string>();
+  const onEvent = (event: WatchEvent): void => {
+    if (event.type === 'delete') return;
+    for (const { key } of event.type === 'put' ? [event.entry] : event.entries) keys.add(key);
+  };
+  store.watch('large/', onEvent, first);
+  await until('the watch has all entries', () => keys.size === 24);
+});

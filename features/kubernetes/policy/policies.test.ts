@@ -278,6 +278,8 @@ test("the cluster's DNS server admits other agents while a pod has names in its 
   assert.equal(isAdmitted(), false);
   node.addPod({ namespace: 'shop', address: '10.1.0.8', labels: { app: 'named' } });
   assert.equal(isAdmitted(), true);
+  node.policies.retry();
+  assert.equal(isAdmitted(), true);
   node.addPod({ namespace: 'shop', address: '10.1.0.8' });
   node.policies.retry();
   assert.equal(isAdmitted(), false);
