@@ -163,3 +163,13 @@ test('a list of a guest that would need many policy entries denies its direction
   assert.equal(new Container([`weir:guest-egress=${list(2)}`]).reached('11.0.0.1:80'), '11.0.0.1:80');
   assert.equal(new Container([`weir:guest-egress=${list(10)}`]).reached('11.0.0.1:80'), '');
 });
+
+test('an allow repeats the label of a container, and leaves the same list of its image in force', () => {
+  const labels = [egress('a.io:443'), 'weir:image-egress=a.io:443', 'weir:allow=b'];
+  const container = withAllow(labels, { checksServerNames: true });
+  assert.equal(container.reached(ALL), 'a.io:443 b.io:443');
+  assert.deepEqual(
+    container.filter('a.io:443')?.layers[0]?.map(({ match }) => match),
+    ['a.io', 'b.io'],
+  );
+});
