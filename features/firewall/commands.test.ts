@@ -26,6 +26,12 @@ test('names ufw only while it is enabled, firewalld, and other chains that drop 
   assert.deepEqual(namesIn({ ...input, drops: true }, chain('ufw-before-input', {}, 'ufw-user-input')), [
     'ufw',
   ]);
+  const enabled = chain('ufw-before-input', {}, 'ufw-user-input');
+  assert.deepEqual(namesIn(chain('INPUT', { hook: 'input' }, 'f2b-sshd', 'ufw-before-input'), enabled), [
+    'ufw',
+  ]);
+  assert.deepEqual(namesIn(chain('INPUT', { hook: 'input' }, 'f2b-sshd'), enabled), []);
+  assert.deepEqual(namesIn(chain('FORWARD', { hook: 'forward', drops: true })), []);
   assert.deepEqual(namesIn(chain('filter_INPUT', { table: 'firewalld', hook: 'input' })), ['firewalld']);
   assert.deepEqual(namesIn(chain('input', { hook: 'input', drops: true })), [
     'the chain input of the table filter',

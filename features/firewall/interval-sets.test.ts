@@ -39,3 +39,8 @@ test('the last port has no end after it', () => {
     '0) [80 81) [1024',
   );
 });
+
+test('a bound of IPv6 is written as an address of IPv6, also where those of IPv4 are mapped', () => {
+  const { elements = [] } = sourceSet(6, [{ cidr: '::fffe:0:0/96', except: [] }]) ?? {};
+  assert.deepEqual([...new Map(elements).keys()], ['::', '::fffe:0:0', '::ffff:0.0.0.0']);
+});

@@ -1,6 +1,8 @@
 /** How a real agent connects the host firewall and the block lists with its policy, its flows and its status. */
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
+import { readdirSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
 import { after, afterEach, before, describe, test } from 'node:test';
 import { eventually, until } from '../../base/core/wait.test-support.ts';
 import { Netlink, readChains } from '../../base/kernel/index.ts';
@@ -54,7 +56,7 @@ describe('the firewall and the block lists of an agent', needsNetfilter(), () =>
     for (const each of [crowd, world]) await each[Symbol.asyncDispose]();
   });
 
-  test('a list closes the other ports, and what it drops is in the flows, also after a restart', async () => {
+  test('a list closes the other ports, and what it drops is in the flows, also after a restart without the store', async () => {
     assert.equal(await statusOf('host-firewall'), '');
     const { changed } = await setList('world:80');
     assert.deepEqual(
@@ -63,6 +65,8 @@ describe('the firewall and the block lists of an agent', needsNetfilter(), () =>
     );
     await assertFlow(8080);
     await crowd.stop('SIGTERM');
+    for (const name of readdirSync(crowd.stateDir))
+      if (name !== 'firewall.json') rmSync(join(crowd.stateDir, name), { recursive: true });
     await crowd.start();
     await assertFlow(8081);
     await crowd.client.call('deleteFirewallRule');

@@ -182,11 +182,13 @@ export class Crowd implements AsyncDisposable {
     return () => lines.split('\n').slice(0, -1);
   }
 
+  get stateDir(): string {
+    return join(this.#folder, 'state');
+  }
+
   /** Returns the lines of the audit log whose event starts with this text. */
   audited(start: string): Record<string, unknown>[] {
-    const lines = readFileSync(join(this.#folder, 'state', 'audit.log'), 'utf8')
-      .split('\n')
-      .slice(0, -1);
+    const lines = readFileSync(join(this.stateDir, 'audit.log'), 'utf8').split('\n').slice(0, -1);
     return lines.map((line) => JSON.parse(line)).filter(({ event }) => event.startsWith(start));
   }
 
