@@ -1,10 +1,16 @@
 /** Rules that HAProxy cannot enforce as they are written must deny more, never less. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { HeaderMatch, HttpRule, RequestFilter } from '../../../policy/index.ts';
+import {
+  AMBIGUOUS_PATH,
+  type HeaderMatch,
+  type HttpRule,
+  type RequestFilter,
+} from '../../../policy/index.ts';
 import type { SecretHeader, Slot, SlotSide } from '../engine.ts';
-import { serverNameBranch } from './branch.ts';
-import { changeLines, refusal, REFUSALS } from './changes.ts';
+import { httpBranch, serverNameBranch } from './branch.ts';
+import { changeLines, refusal, REFUSALS, SINGLE, token, TOKEN } from './changes.ts';
+import { denialPatterns } from './denials.ts';
 import { joinMaps, slotLines } from './maps.ts';
 
 const GET = { method: 'GET' };
@@ -153,4 +159,62 @@ test('requests are refused if the changes of their headers are too many or too l
 test('a request is refused if the new value of its header has a line break', () => {
   for (const value of ['a\r\nb: c', 'a\0'])
     assert.equal(changesOf([], [{ ...KEY, value }]).lines.at(-1), String.raw`\Ars1\z .${refusal('value')}`);
+});
+
+test('a request takes the short way only if one header is replaced and nothing else can change', () => {
+  const replacing = (name: string): HeaderMatch => ({ name, value: 'v', mismatch: 'REPLACE' });
+  const isShort = (headerMatches: HeaderMatch[], headers: SecretHeader[] = []): boolean =>
+    changesOf([{ headerMatches }], headers).lines.some((line) => line.includes(` /${SINGLE}`));
+  assert.deepEqual(
+    [isShort([replacing('a')]), isShort([], [KEY]), isShort([replacing('x-key')], [KEY])],
+    [true, true, true],
+  );
+  assert.deepEqual(
+    [
+      isShort([adding('a')]),
+      isShort([replacing('a'), replacing('b')]),
+      isShort([], [KEY, { ...KEY, name: 'b' }]),
+    ],
+    [false, false, false],
+  );
+});
+
+test("the label's secret takes the place of a rule's change of its header, but not of a note in the log", () => {
+  const linesWith = (mismatch: 'DELETE' | 'LOG'): string[] =>
+    changesOf([{ headerMatches: [{ name: 'X-Key', value: 'own', mismatch }] }], [KEY]).lines;
+  assert.deepEqual(linesWith('DELETE'), changesOf([], [KEY]).lines);
+  assert.ok(linesWith('LOG').some((line) => line.includes(token(TOKEN.log, 'x-key'))));
+});
+
+test('a secret for some paths is set whatever the client has sent, but only for a path that is unambiguous', () => {
+  const [pattern = ''] = changesOf([], [{ ...KEY, paths: [{ path: '/v1' }] }]).lines;
+  assert.deepEqual([pattern.includes(`(?!${AMBIGUOUS_PATH})`), /x.*key/.test(pattern)], [true, false]);
+});
+
+test('an entry allows nothing if its secret has no value, and one that is too large is reported', () => {
+  const branch = httpBranch({
+    rule: 1,
+    match: { headerMatches: [{ name: 'x', secret: { name: 'key' }, mismatch: 'ADD' }] },
+  });
+  assert.equal(branch.conditions, '(?!)');
+  assert.deepEqual(
+    resultsOf({ ingress: http([[{ headerMatches: [{ name: 'x', value: 'v'.repeat(40_000) }] }]]) }),
+    ['Ddi1', 'an entry of rule 1 allows nothing, because its patterns are too large together'],
+  );
+});
+
+test('a handshake passes the denials only if none has its name, also one for some of its requests', () => {
+  const { denied } = denying({ name: 'a.example' }, { name: '*.test', ...GET });
+  const { none = '', entries } = denialPatterns(denied, false);
+  const matching = (pattern: string): string[] =>
+    ['a.example', 'b.example', 'a.test'].filter((name) => new RegExp(`^${pattern}`).test(`${name}\n`));
+  assert.deepEqual([none, ...entries.map(({ pattern }) => pattern)].map(matching), [
+    ['b.example'],
+    ['a.example'],
+    ['a.test'],
+  ]);
+  assert.deepEqual(
+    entries.map(({ note }) => note),
+    ['', ''],
+  );
 });

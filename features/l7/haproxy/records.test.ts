@@ -181,3 +181,8 @@ test('a connection in a TLS slot has a record if a rule has decided, or if it wa
   ];
   for (const [fields, expected] of cases) assert.deepEqual(parsed('tls', { ...TLS, ...fields }), expected);
 });
+
+test('a denied request is reported from its time on, without the values of its query', () => {
+  const record = recordParser(() => 'ingress')(line(1000, 'Ddi2', [0, 403], '/a?key=hush'), 1000);
+  assert.deepEqual(record?.request, { ...REQUEST, path: '/a?' });
+});
