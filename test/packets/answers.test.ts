@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { after, beforeEach, test } from 'node:test';
 import { answerSize, decodeAnswer } from '../../bpf/index.ts';
-import { RingBuffer } from '../../base/kernel/index.ts';
+import { RingBuffer, testRun } from '../../base/kernel/index.ts';
 import { CASTS } from '../support/cast.ts';
 import { Packet } from '../support/packet.ts';
 import { balance, serviceAddress } from './balanced.ts';
@@ -130,3 +130,14 @@ for (const cast of CASTS) {
     assert.deepEqual(copies(), []);
   });
 }
+
+test('counts the copies for which the ring has no room', () => {
+  const { web, world } = CASTS[0];
+  const lost = (): bigint => rig.metric(255, 0).packets;
+  const [repeat, before] = [2000, lost()];
+  rig.policy([]);
+  const data = packetFrom(web, world.ip).udp(ASKING).payload(Buffer.alloc(271)).bytes();
+  testRun(rig.programFd('from_container'), { data, context: { ifindex: rig.ifindex(web.name) }, repeat });
+  assert.ok(lost() > before);
+  assert.equal(copies().length + Number(lost() - before), repeat);
+});

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { CASTS } from '../support/cast.ts';
 import { NO_MAC, Packet } from '../support/packet.ts';
+import { balance } from './balanced.ts';
 import { arriving, delivered, leaving, packetFrom, packetTo, pass, runCases } from './case.ts';
 import type { Where } from './case.ts';
 import { inputOn, PORT, publish } from './published.ts';
@@ -77,6 +78,26 @@ for (const way of WAYS) {
           const links = [...rig.maps.ct.entries()].map(([, { link }]) => link);
           assert.deepEqual(links, [rig.ifindex(uplink.name)]);
         },
+      },
+      {
+        name: 'drops a second client if no masquerade port is free',
+        where: outside,
+        given: published([outside, call.udp({ destinationPort: 5353 })]),
+        packet: call.udp({ sourcePort: 40001, destinationPort: 5353 }),
+        verdict: 'DROP_NO_MASQUERADE_PORT',
+      },
+      {
+        name: 'a client gets no backend of another host',
+        way: 'direct',
+        where: outside,
+        given: (rig) =>
+          balance(rig, CASTS[1], [{ address: 'fd00:210:9::5', port: 80 }], {
+            address: '::',
+            port: PORT,
+            far: 1,
+          }),
+        packet: call,
+        verdict: 'untouched',
       },
       {
         name: 'drops a reply whose connection entry is gone',

@@ -46,6 +46,8 @@ for (const [cast, way] of CASTS_ON_WAYS) {
   const relays = (name: string, segment: Packet, becomes = segment, more = after()): Case =>
     caseOf(name, [outside, segment], relayed(becomes), { tunnel, ...more });
   const mss = 1450 - headerSize - 20;
+  const inFragments = (segment: Packet): Packet =>
+    segment.payload(Buffer.concat([segment.bytes().subarray(-4)], 44)).fragment(0, 32);
   const largeSyn = withMss(syn, 1460);
 
   const requests = [
@@ -67,6 +69,16 @@ for (const [cast, way] of CASTS_ON_WAYS) {
       withMss(syn, mss - headerSize - 30),
       after(join({ flags: NodeFlag.NODE_NATIVE })),
     ),
+    caseOf(
+      'a relayed SYN in fragments keeps its segment size',
+      [outside, inFragments(largeSyn)],
+      inFragments(relayed(largeSyn)),
+      after(),
+    ),
+    caseOf('drops a relayed client while there is no VXLAN device', [outside, syn], 'DROP_WRITE_ERROR', {
+      ...after((rig) => rig.configure({ overlay: 0 })),
+      way: 'stack',
+    }),
     caseOf(
       'later fragments of a client are relayed',
       [outside, query.fragment(32, 32)],

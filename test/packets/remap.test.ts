@@ -260,6 +260,22 @@ for (const cast of CASTS) {
     assert.deepEqual([endsOf(bytes).source, readFrame(bytes)['tcp']?.['flags']], [virtual, 'RA']);
   });
 
+  for (const [what, change] of Object.entries({
+    expired: { expires: 0 },
+    finished: { initiatorClosed: 1, responderClosed: 1 },
+  }))
+    test(`${family}: the only other port is free again when its connection has ${what}`, () => {
+      prepare();
+      rig.configure({ natLow: OWN, natHigh: OWN + 1 });
+      exchange(direct, 'tcp', 'S');
+      assert.equal(exchange(service, 'tcp', 'S').sourcePort, OWN + 1);
+      const third = requestOf(ofContainer('another port', virtual, 81), 'tcp', 'S');
+      assert.deepEqual(dropsOf(send(service.where, third)), [DropReason.DROP_PORT_CLASH]);
+      for (const [key, entry] of [...rig.maps.ct.entries()])
+        if (entry.clientPort !== 0) rig.maps.ct.set(key, { ...entry, ...change });
+      assert.equal(forward(service.where, third).sourcePort, OWN + 1);
+    });
+
   test(`${family}: a new policy stops a remapped connection in both directions`, () => {
     const seen = remapped('tcp');
     exchange(service, 'tcp', 'A');

@@ -120,10 +120,11 @@ for (const cast of CASTS) {
     counted(ACCEPTED);
   });
 
-  it('does not count the errors for a large packet and for a missing host as refusals', () => {
+  it('does not count the errors for a large packet, for a missing host and of unknown codes as refusals', () => {
     pass(rig, leaving(web), datagram);
     pass(rig, leaving(db), error(family === 'IPv4' ? { type: 3, code: 4 } : { type: 2, code: 0 }));
     pass(rig, leaving(db), error(family === 'IPv4' ? { type: 3, code: 1 } : { type: 1, code: 3 }));
+    pass(rig, leaving(db), error(family === 'IPv4' ? { type: 3, code: 32 + 3 } : { type: 1, code: 32 + 4 }));
     counted({ opened: 1, accepted: 0, refused: 0 });
   });
 

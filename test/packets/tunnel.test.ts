@@ -1,11 +1,12 @@
 /**
- * Packets from a tunnel, after they got an Ethernet header. BPF_PROG_TEST_RUN cannot test packets without one;
- * test/lab/tunnel.variants.test.ts does that with real tunnels.
+ * Packets from a tunnel, mostly after they got an Ethernet header. BPF_PROG_TEST_RUN takes one without it only with a special
+ * source address; test/lab/tunnel.variants.test.ts has real tunnels.
  */
 import { CASTS } from '../support/cast.ts';
 import { Packet } from '../support/packet.ts';
-import { delivered, leaving, packetFrom, packetTo, pass, runCases } from './case.ts';
+import { caseOf, delivered, leaving, packetFrom, packetTo, pass, runCases } from './case.ts';
 import type { Where } from './case.ts';
+import { publish } from './published.ts';
 import type { Rig } from './rig.ts';
 import { onePort, OUTSIDE_PORT } from './translation.ts';
 
@@ -62,3 +63,21 @@ for (const { family, web, uplink, world } of CASTS) {
     'direct',
   );
 }
+
+/** Its first two bytes are where a test run reads the EtherType. */
+const LIKE_ETHERTYPE = '8.0.0.7';
+const { web, uplink } = CASTS[0];
+const headless = packetTo(web, LIKE_ETHERTYPE).ip({ destination: uplink.ip }).tcp({ destinationPort: PORT });
+runCases([
+  caseOf(
+    'a packet from a tunnel gets an Ethernet header',
+    [arriving, headless.datagram()],
+    delivered(packetTo(web, LIKE_ETHERTYPE).tcp(), web),
+    {
+      way: 'direct',
+      given: (rig) => publish(rig, web),
+      counted: headless.bytes().length,
+      isTrimmed: true,
+    },
+  ),
+]);
