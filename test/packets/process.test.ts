@@ -1,7 +1,7 @@
 /** The process in events. This process takes the place of a container: it has the other end of the veth pair. */
 import assert from 'node:assert/strict';
 import { createSocket } from 'node:dgram';
-import { readFileSync } from 'node:fs';
+import { readFileSync, readlinkSync } from 'node:fs';
 import { connect } from 'node:net';
 import { after, before, test } from 'node:test';
 import { setTimeout } from 'node:timers/promises';
@@ -12,6 +12,8 @@ import { CASTS } from '../support/cast.ts';
 import { packetFrom } from './case.ts';
 import { Rig } from './rig.ts';
 
+/** PROC_PID_INIT_INO of Linux. */
+const FIRST_PID_NAMESPACE = 'pid:[4026531836]';
 const rig = new Rig();
 const command = readFileSync('/proc/self/comm', 'latin1').trimEnd();
 
@@ -20,6 +22,13 @@ before(async () => {
   await rig.attach('from_container', CASTS[0].web.name);
 });
 after(() => rig.close());
+
+/** Events have the number from the first PID namespace, which a process in another one cannot know. */
+function assertIsOfThisProcess(event: Event): void {
+  assert.equal(event.command, command);
+  if (readlinkSync('/proc/self/ns/pid') === FIRST_PID_NAMESPACE) assert.equal(event.pid, process.pid);
+  else assert.notEqual(event.pid, 0);
+}
 
 /** Waits for an event of a packet to a port. */
 async function eventOf(type: number, port: number): Promise<Event> {
@@ -44,14 +53,14 @@ for (const { family, web, db } of CASTS) {
     const stream = connect(7001, db.ip).on('error', () => {});
     const verdict = await eventOf(EventType.EVENT_POLICY_VERDICT, 7001);
     stream.destroy();
-    assert.deepEqual([verdict.pid, verdict.command], [process.pid, command]);
+    assertIsOfThisProcess(verdict);
 
     rig.policy([]);
     const datagrams = createSocket(is6 ? 'udp6' : 'udp4');
     datagrams.send('x', 7002, db.ip);
     const drop = await eventOf(EventType.EVENT_DROP, 7002);
     datagrams.close();
-    assert.deepEqual([drop.pid, drop.command], [process.pid, command]);
+    assertIsOfThisProcess(drop);
   });
 
   test(`${family}: a packet of an unknown socket has no process`, () => {
