@@ -23,7 +23,7 @@ has() {
 
 # need_root [ARGUMENT…]: fails unless the script runs as root. The arguments are those of the script.
 need_root() {
-  [[ $EUID == 0 ]] || fail "$(basename "$0") must run as root" "run it again: sudo $0 $*"
+  [[ $EUID == 0 ]] || fail "$(basename "$0") must run as root" "run it again: sudo $(env | grep '^WEIR_' | tr '\n' ' ')$0 $*"
 }
 
 # need_node: fails unless Node 20.17 or newer is installed.

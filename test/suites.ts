@@ -184,7 +184,7 @@ const LONG_LAB: Omit<Suite, 'part' | 'folder'>[] = [
   {
     name: 'services',
     files: 'relay service-load',
-    concerns: 'network/service network/datapath/service bpf/lib/service',
+    concerns: 'network/service network/datapath/service bpf',
   },
   {
     name: 'floating addresses',
@@ -209,7 +209,7 @@ const LONG_LAB: Omit<Suite, 'part' | 'folder'>[] = [
     files: `accept-rule closed-by-host firewalls gateway-modes host-network host-redirect host-stack host-stack-* ipv6-client
       network-managers tunnel`,
     peers: 'connman dhcpcd firewalls',
-    concerns: `network/datapath/stack network/datapath/uplink bpf/lib/stack bpf/lib/gateway base/kernel/firewall
+    concerns: `network/datapath/stack network/datapath/uplink bpf base/kernel/firewall
       base/kernel/netlink`,
   },
   {
@@ -236,7 +236,11 @@ const LONG_LAB: Omit<Suite, 'part' | 'folder'>[] = [
     files: 'https https-* inspect requests-* slow-proxy updated-programs upstream-proxy',
     concerns: PROXY,
   },
-  { name: 'secrets', files: 'secret-* secrets', concerns: 'features/secrets features/l7/sites' },
+  {
+    name: 'secrets',
+    files: 'secret-* secrets',
+    concerns: 'features/secrets features/l7/sites network/endpoint/image-labels.ts',
+  },
   {
     name: 'coding agents',
     files: 'coding-agents',
@@ -258,7 +262,8 @@ const LONG_LAB: Omit<Suite, 'part' | 'folder'>[] = [
   {
     name: 'policy',
     files: 'deny-response guests matrix multicast routers rule-mistakes suggest',
-    concerns: `policy network/policy network/datapath/policy bpf/lib/policy bpf/lib/router features/suggest features/trace`,
+    concerns:
+      'base/identity bpf policy network/policy network/datapath/policy features/suggest features/trace',
   },
   {
     name: 'observation',
@@ -269,7 +274,7 @@ const LONG_LAB: Omit<Suite, 'part' | 'folder'>[] = [
   {
     name: 'installation',
     files: 'cleanup npm-install plugin quickstart tutorial',
-    concerns: `${DELIVERY} plugin-config examples`,
+    concerns: `${DELIVERY} base/command cli plugin-config examples`,
   },
   { name: 'Compose 5', files: 'compose-hooks', peers: 'compose', concerns: 'driver network/endpoint' },
   {

@@ -102,7 +102,11 @@ export class Judge {
     const limitSeconds = (this.#options.isQuick ? 15 : 60) + 4 * records.find(test)!.seconds;
     const copy = await workspace();
     const warm = this.#isWarm(fault, test) ? await copy.tryWarm(fault, test, limitSeconds) : null;
-    const failure = warm ?? (await copy.tryFault(fault, test, limitSeconds)).failure ?? '';
+    let failure = warm ?? (await copy.tryFault(fault, test, limitSeconds)).failure;
+    // A test with real processes can fail by chance, which must not count as a catch.
+    if (failure !== undefined && !this.#options.isQuick && test.suite.part !== 'unit')
+      failure = (await copy.tryFault(fault, test, limitSeconds)).failure;
+    failure ??= '';
     appendFileSync(TRIALS, `${JSON.stringify([key, failure])}\n`);
     return failure;
   }

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { test } from 'node:test';
-import { filesOfShard, findChanges, findConcern, orderForRotation } from './changes.ts';
+import { filesOfShard, findChanges, findConcern, findLatestChanges, orderForRotation } from './changes.ts';
 import { Checkout } from './checkout.ts';
 import { exampleCheckout, writeFiles } from './example.test-support.ts';
 import { findTestFiles, type TestFile } from './test-files.ts';
@@ -20,13 +20,14 @@ function commit(root: string, day: number, edits: Record<string, string>): void 
   execFileSync('sh', ['-c', script], { cwd: root, env, stdio: 'pipe' });
 }
 
-test('the changes are those since a base or since main, and in a clean clone those of the last day', (context) => {
+test('the changes are those since a base or since main, and the latest of a clean clone those of a day', (context) => {
   const root = exampleCheckout(context, {});
   commit(root, 10, { first: '' });
   commit(root, 12, { old: '' });
   commit(root, 20, { recent: '' });
   commit(root, 20, { 'with space/é': '' });
-  assert.deepEqual(findChanges(root).paths, ['recent', 'with space/é']);
+  assert.deepEqual(findChanges(root).paths, []);
+  assert.deepEqual(findLatestChanges(root).paths, ['recent', 'with space/é']);
   writeFiles(root, { first: 'edited', untracked: '' });
   assert.deepEqual(findChanges(root).paths, ['first', 'untracked']);
   assert.deepEqual(findChanges(root, 'HEAD~1').paths, ['first', 'with space/é', 'untracked']);
@@ -44,6 +45,7 @@ test('a change of a test, of its support code or of a page that it follows conce
   assert.deepEqual(concernedBy('test/lab/swarm.long.test.ts'), ['test/lab/swarm.long.test.ts']);
   assert.ok(concernedBy('test/lab/ssh-lab.ts').includes('test/lab/firewall-commands.long.test.ts'));
   assert.ok(!concernedBy('test/lab/ssh-lab.ts').includes('test/lab/swarm.long.test.ts'));
+  assert.ok(concernedBy('test/peers.txt').includes('test/lab/kubernetes.long.test.ts'));
   assert.ok(concernedBy('test/lab/talk.c').includes('test/lab/churn.long.test.ts'));
   assert.ok(concernedBy('test/api/ipam-store-writer.ts').includes('test/api/ipam-store-crash.test.ts'));
   assert.ok(concernedBy('docs/tutorial.md').includes('test/lab/tutorial.variants.test.ts'));

@@ -27,17 +27,23 @@ function changedSince(root: string, base: string): string[] {
   return `${edited}\n${added}`.split('\n').filter(Boolean);
 }
 
-/**
- * Returns the paths that differ from `base`, also uncommitted ones. The default is the main branch of the origin. If nothing
- * differs from that, as in a fresh clone, the commits of the last day before HEAD count.
- */
-export function findChanges(root: string, base?: string): { base: string; paths: string[] } {
-  if (base !== undefined) return { base, paths: changedSince(root, base) };
-  const main = ['origin/main', 'main', 'HEAD'].find((name) => git(root, 'merge-base', name, 'HEAD'));
+export interface Changes {
+  base: string;
+  paths: string[];
+}
+
+/** Returns the paths that differ from `base`, also uncommitted ones. The default is the main branch of the origin. */
+export function findChanges(root: string, base?: string): Changes {
+  const main = base ?? ['origin/main', 'main', 'HEAD'].find((name) => git(root, 'merge-base', name, 'HEAD'));
   if (main === undefined)
     throw new Error(`${root} is not a clone with git's history, so its changes are unknown`);
-  const paths = changedSince(root, main);
-  if (paths.length > 0) return { base: main, paths };
+  return { base: main, paths: changedSince(root, main) };
+}
+
+/** Like `findChanges`. If nothing differs from main, as in CI after a merge, the day of commits before HEAD counts. */
+export function findLatestChanges(root: string): Changes {
+  const own = findChanges(root);
+  if (own.paths.length > 0) return own;
   const dayBefore = Number(git(root, 'log', '-1', '--format=%ct')) - DAY_SECONDS;
   const older = git(root, 'rev-list', '-1', '--abbrev-commit', `--before=@${dayBefore} +0000`, 'HEAD');
   return findChanges(
@@ -56,6 +62,7 @@ export function findConcern(
   checkout: Checkout,
 ): string | undefined {
   const inputs = new Set(checkout.inputsOf(file.path));
+  if (file.suite.peers !== undefined) inputs.add('test/peers.txt');
   const folders = file.suite.part === 'unit' ? [dirname(file.path)] : words(file.suite.concerns);
   const isInFolders = (path: string): boolean =>
     !/\.(test\.ts|md)$/.test(path) && folders.some((folder) => `${path}/`.startsWith(`${folder}/`));
@@ -76,9 +83,13 @@ export function orderForRotation(files: readonly TestFile[], rotation: Rotation)
     file,
     rank: rotation.isConcerned(file) ? 0 : 1,
     time: rotation.lastTime(file.path),
+    // Among those that have never run, the default run has tried most of a file without `.long` already.
+    length: file.extent === 'default' ? 1 : 0,
     lot: digest(rotation.commit, file.path),
   }));
-  ranked.sort((a, b) => a.rank - b.rank || a.time - b.time || a.lot.localeCompare(b.lot));
+  ranked.sort(
+    (a, b) => a.rank - b.rank || a.time - b.time || a.length - b.length || a.lot.localeCompare(b.lot),
+  );
   return ranked.map(({ file }) => file);
 }
 

@@ -35,7 +35,7 @@ function listFiles(root: string, folder = ''): string[] {
     });
 }
 
-/** A view of the checkout that reads each file once. Create a new one to see later changes. */
+/** A view of the checkout that reads each file once, when it is first needed. Create a new one to see later changes. */
 export class Checkout {
   readonly root: string;
   readonly files: readonly string[];
@@ -71,6 +71,12 @@ export class Checkout {
     for (const path of this.#testCode)
       if (folder !== undefined && path.startsWith(folder) && !path.endsWith('.ts')) inputs.add(path);
     return [...inputs].sort();
+  }
+
+  /** Reads all files now, so that this view does not see later edits. */
+  freeze(): void {
+    for (const path of this.files) this.#digestOfFile(path);
+    for (const path of this.#testCode) if (/\.tsx?$/.test(path)) this.#namedBy(path);
   }
 
   digestOf(paths: readonly string[]): string {

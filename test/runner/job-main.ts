@@ -18,6 +18,8 @@ import { compiledPath } from './test-files.ts';
 
 /** The lines of an error that the summary repeats. */
 const ERROR_LINES = 12;
+/** Long enough for the hooks that remove a file's hosts on a busy machine. */
+const IDLE_MS = 120_000;
 
 /** Replaces a position in dist/ by that in the source. `--enable-source-maps` would slow down the start of each file. */
 function inSource(position: string, path: string, line: string, column: string): string {
@@ -42,7 +44,7 @@ function writeSharedModule(paths: readonly string[]): string {
     `process.env.WEIR_TEST_MORE_FILES = '${at < paths.length - 1 ? 'yes' : 'no'}';`,
     `await suite(${JSON.stringify(path)}, () => import(${JSON.stringify(resolve(compiledPath(path)))}));`,
   ]);
-  // A test that has failed may leave something open.
+  // What one file has left open must not keep the results of the others waiting.
   const end = 'setTimeout(() => process.exit(), 30_000).unref();';
   const module = join(folder, 'shared.mjs');
   writeFileSync(module, ["import { suite } from 'node:test';", ...suites, end].join('\n'));
@@ -53,13 +55,31 @@ const [limitMinutes = '', title = '', ...paths] = process.argv.slice(2);
 const isShared = paths.length > 1;
 const entry = isShared ? writeSharedModule(paths) : resolve(compiledPath(paths[0]!));
 const results = paths.map(emptyResult);
-const unfinished = new Set(isShared ? results : []);
+/** Node.js 20 does not report the end of a file, and `--title` may select nothing of one. */
+const expectsEnd = isShared || (Number.parseInt(process.versions.node, 10) >= 24 && title === '');
+/** The files whose end has not been reported. A process that exits early with 0 would otherwise pass. */
+const unfinished = new Set(expectsEnd ? results : []);
+const running = new Set<string>();
 let current = results[0]!;
 
 const stop = new AbortController();
 process.on('SIGTERM', () => stop.abort());
-const overdue = new Error(`the job has taken more than ${limitMinutes} minutes`);
-setTimeout(() => stop.abort(overdue), Number(limitMinutes) * 60_000).unref();
+setTimeout(
+  () => {
+    const where =
+      [...running].filter((name) => name !== entry).join(' > ') || 'no test, so something is left open';
+    stop.abort(new Error(`the job has taken more than ${limitMinutes} minutes, in ${where}`));
+  },
+  Number(limitMinutes) * 60_000,
+).unref();
+
+/** Ends a process that has a failure and runs no further test, because that test has left something open. */
+const idle = setTimeout(() => {
+  const isTesting = [...running].some((name) => name !== entry);
+  if (!isTesting && current.failed.length > 0)
+    stop.abort(new Error('the process does not end after its failure'));
+  else idle.refresh();
+}, IDLE_MS).unref();
 
 /** Notes the end of a test or suite. Returns false if it only stands for a whole file. */
 function noteEnd(name: string, milliseconds: number): boolean {
@@ -74,6 +94,15 @@ const tests = run({
   files: [entry],
   signal: stop.signal,
   ...(title === '' ? {} : { testNamePatterns: [title] }),
+});
+tests.on('test:dequeue', ({ name }) => running.add(name));
+tests.on('test:complete', ({ name }) => {
+  running.delete(name);
+  idle.refresh();
+});
+// The types are those of Node.js 20, which lacks this event.
+(tests as NodeJS.EventEmitter).on('test:summary', ({ file }: { file?: string }) => {
+  if (!isShared && file !== undefined) unfinished.clear();
 });
 tests.on('test:start', ({ name }) => (current = results.find(({ path }) => path === name) ?? current));
 tests.on('test:pass', ({ name, skip, details }) => {
@@ -96,6 +125,8 @@ report.pipe(process.stdout);
 await finished(report);
 
 if (!isShared) current.seconds = (performance.now() - started) / 1000;
-for (const { failed } of unfinished)
-  failed.push({ title: 'outside its tests', error: 'the shared process has ended before this file has' });
+for (const { failed } of unfinished) {
+  const error = 'the process has ended before the tests of this file, or it has none';
+  if (failed.length === 0) failed.push({ title: 'outside its tests', error });
+}
 for (const result of results) console.log(`\n${RESULT_MARK}${JSON.stringify(result)}`);

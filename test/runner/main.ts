@@ -40,10 +40,12 @@ function environmentOf(command: CommandLine, work: string): NodeJS.ProcessEnv {
   };
 }
 
-function explainNoFile({ word }: CommandLine, files: readonly TestFile[]): string {
+function explainNoFile({ word, shard, mode }: CommandLine, files: readonly TestFile[]): string {
+  const where = shard === undefined ? '' : ' of this shard';
   if (files.length === 0)
-    return `no test file has "${word}" in its path; scripts/test --long --list prints them all`;
-  return `${files.map(({ path }) => path).join(', ')}: not in this run; try scripts/test --long ${word}`;
+    return `no test file${where} has "${word}" in its path; scripts/test --long --list prints all`;
+  if (word === '') return `--${mode} runs no file of that part`;
+  return `${files.map(({ path }) => path).join(', ')}: not in this run; try sudo scripts/test --long ${word}`;
 }
 
 async function main(command: CommandLine, work: string): Promise<number> {
@@ -55,16 +57,20 @@ async function main(command: CommandLine, work: string): Promise<number> {
   const { mode, title, resumes, lists } = command;
   const soaks = ['long', 'release'].includes(mode) && env['WEIR_SOAK'] !== 'off';
   const options = { root: checkout.root, env, passes, title, resumes, lists, soaks, print: console.log };
-  const runner = new Runner({ ...options, isStrict: mode === 'release' });
+  const runner = new Runner({
+    ...options,
+    isStrict: mode === 'release',
+    seed: process.env['WEIR_MODEL_SEED'],
+  });
   await (mode === 'release' ? runRelease : MODES[mode])({ command, checkout, runner, passes, files, work });
 
   const { summary } = runner;
-  if (command.word !== '' && !runner.hadFiles && summary.failures === 0 && mode !== 'changed') {
+  if (!runner.hadFiles && summary.isEmpty && mode !== 'changed') {
     console.error(explainNoFile(command, files));
     return EXIT.noFile;
   }
   if (lists) return EXIT.ok;
-  if (title !== undefined && summary.isEmpty) summary.addStep(`no test has the title ${title}`, false);
+  if (runner.hadFiles && summary.isEmpty) summary.addStep('these files have no such test; try --long', false);
   const seed = env['WEIR_MODEL_SEED'];
   if (seed !== undefined) summary.addNote(`WEIR_MODEL_SEED=${seed} repeats the random cases`);
   const spent = `${Math.round((Date.now() - before.time) / 1000)} s and ${Math.round(cpuSeconds() - before.cpu)} CPU-seconds`;

@@ -3,7 +3,14 @@ import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { unprovenEntries } from '../evidence/evidence.ts';
 import type { Part } from '../suites.ts';
-import { findChanges, findConcern, git, orderForRotation } from './changes.ts';
+import {
+  type Changes,
+  findChanges,
+  findConcern,
+  findLatestChanges,
+  git,
+  orderForRotation,
+} from './changes.ts';
 import type { Checkout } from './checkout.ts';
 import type { CommandLine, Mode } from './command-line.ts';
 import type { Passes } from './passes.ts';
@@ -100,16 +107,15 @@ async function runDefault(context: Context): Promise<void> {
   if (part === undefined) checkEvidence(context);
 }
 
-function concernsOf({ checkout, runner }: Context, base: string | undefined): (file: TestFile) => boolean {
-  const changes = findChanges(checkout.root, base);
-  runner.summary.addNote(`${changes.paths.length} files have changed since ${changes.base}`);
-  return (file) => findConcern(file, changes.paths, checkout) !== undefined;
+function concernsOf({ checkout, runner }: Context, { base, paths }: Changes): (file: TestFile) => boolean {
+  runner.note(`${paths.length} files have changed since ${base}`);
+  return (file) => findConcern(file, paths, checkout) !== undefined;
 }
 
 async function runRotation(context: Context): Promise<void> {
   const { checkout, command, passes, runner } = context;
   const files = orderForRotation(context.files, {
-    isConcerned: concernsOf(context, undefined),
+    isConcerned: concernsOf(context, findLatestChanges(checkout.root)),
     lastTime: (path) => passes.lastTime(path),
     commit: git(checkout.root, 'rev-parse', 'HEAD') ?? '',
   });
@@ -146,7 +152,7 @@ export async function runWithDockerd(
 export async function runWithPlugin(context: Context, extent: Extent = 'variants'): Promise<void> {
   const files = filesOf(context, 'lab', extent).filter((file) => !isNamed(file, ...NOT_WITH_PLUGIN));
   const folder = join(context.work, `plugin-${extent}`);
-  if (await context.runner.step('managed plugin', ['scripts/plugin-build', folder]))
+  if (files.length > 0 && (await context.runner.step('managed plugin', ['scripts/plugin-build', folder])))
     await context.runner.run({
       ...labRun('the managed plugin', files, extent, { WEIR_TEST_PLUGIN: folder }),
       lanes: 2,
@@ -188,7 +194,10 @@ export const MODES: Record<Exclude<Mode, 'release'>, (context: Context) => Promi
   default: runDefault,
   long: (context) => runParts(context, 'long', context.command.part === 'gate'),
   changed: (context) => {
-    const files = context.files.filter(concernsOf(context, context.command.value));
+    const changes = findChanges(context.checkout.root, context.command.value);
+    const files = context.files.filter(concernsOf(context, changes));
+    if (files.length === 0)
+      context.runner.note('no test concerns them; --changed BASE compares with an earlier commit');
     return runParts({ ...context, files }, 'long', false);
   },
   rotation: runRotation,

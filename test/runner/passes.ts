@@ -2,14 +2,23 @@
  * Records which test files have passed. A pass is valid as long as the product and the inputs of that test are unchanged, so
  * a run of many hours can continue after an edit of a document or of another test.
  */
-import { existsSync, mkdirSync, readFileSync, renameSync, statSync, writeFileSync } from 'node:fs';
+import {
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs';
 import { join } from 'node:path';
 import { CACHE, Checkout, digest } from './checkout.ts';
 import type { FileResult } from './job.ts';
 
 export interface Pass extends FileResult {
-  /** Whether the file has passed only when it was run again. */
-  isFlaky: boolean;
+  /** What has failed before the file was run again, and passed. */
+  flaky: FileResult['failed'];
 }
 
 export class Passes {
@@ -18,6 +27,7 @@ export class Passes {
 
   /** `checkout` is the state that was built. */
   constructor(checkout: Checkout, folder: string = join(CACHE, 'passes')) {
+    checkout.freeze();
     this.#checkout = checkout;
     this.#folder = folder;
   }
@@ -40,13 +50,24 @@ export class Passes {
     }
   }
 
+  /** Removes the passes of a file that has failed, also those with another seed or setting. */
+  forget(path: string): void {
+    const folder = join(this.#folder, path);
+    const version = this.#versionOf(this.#checkout, path);
+    for (const name of existsSync(folder) ? readdirSync(folder) : [])
+      if (name.startsWith(version)) rmSync(join(folder, name), { force: true });
+  }
+
   /** Returns when any version of a file has last passed on this machine, in milliseconds since 1970, or 0. */
   lastTime(path: string): number {
     return statSync(join(this.#folder, path), { throwIfNoEntry: false })?.mtimeMs ?? 0;
   }
 
   #fileOf(checkout: Checkout, path: string, setting: string): string {
-    const key = digest(setting, checkout.productDigest, checkout.digestOf(checkout.inputsOf(path)));
-    return join(this.#folder, path, `${key}.json`);
+    return join(this.#folder, path, `${this.#versionOf(checkout, path)}-${digest(setting)}.json`);
+  }
+
+  #versionOf(checkout: Checkout, path: string): string {
+    return digest(checkout.productDigest, checkout.digestOf(checkout.inputsOf(path)));
   }
 }

@@ -13,7 +13,7 @@ function only(context: Context, name: string): Context {
 async function runScriptOnce({ passes, runner, command }: Context, path: string): Promise<void> {
   if (passes.find(path, '') !== undefined) runner.summary.addStep(`${path}, which had passed before`, true);
   else if ((await runner.step(path, [path])) && !command.lists)
-    passes.record([{ path, passed: [], skipped: [], failed: [], seconds: 0, isFlaky: false }], '');
+    passes.record([{ path, passed: [], skipped: [], failed: [], seconds: 0, flaky: [] }], '');
 }
 
 const STEPS: Record<string, (context: Context) => Promise<unknown>> = {
@@ -44,11 +44,12 @@ export async function runRelease(context: Context): Promise<void> {
   const { value: wanted } = context.command;
   if (wanted !== undefined && !Object.hasOwn(STEPS, wanted))
     throw new Error(`unknown step ${wanted}; the steps are ${Object.keys(STEPS).join(', ')}`);
+  const { root } = context.checkout;
+  if (git(root, 'cat-file', '-t', LAST_RELEASE) === undefined)
+    throw new Error(`this clone lacks the last release, ${LAST_RELEASE}: run git fetch --unshallow`);
   // The version rises once after the last release, for the next one.
   const range = [`${LAST_RELEASE}..HEAD`, '--', 'package.json'];
-  if (
-    git(context.checkout.root, 'log', '--oneline', '-G', '^  "version"', ...range)?.includes('\n') !== false
-  )
+  if (git(root, 'log', '--oneline', '-G', '^  "version"', ...range)?.includes('\n') !== false)
     throw new Error(
       `${LAST_RELEASE} is not the last release: set LAST_RELEASE in test/runner/release.ts to its commit`,
     );

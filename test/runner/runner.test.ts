@@ -49,6 +49,7 @@ async function runAll(
     env: process.env,
     passes,
     title: undefined,
+    seed: undefined,
     print() {},
     ...flags,
     ...options,
@@ -89,7 +90,7 @@ test(
 test('a file that exits with 0 does not hide the later files of its process', sharing, async (context) => {
   const root = example(context, { 'shared/a': 'process.exit(0);', 'shared/b': "test('t', () => {});" });
   const { outcomes } = await runAll(root);
-  assert.match(outcomes[1]!.failed[0]!.error, /has ended before/);
+  assert.match(outcomes[1]!.failed[0]!.error, /has ended before the tests/);
 });
 
 test('a file fails if it cannot be loaded, or if it does not end within the limit', async (context) => {
@@ -107,7 +108,7 @@ test('a long run repeats a failed file once: it is flaky if it then passes, and 
   const summary = await runAll(root, { extent: 'long' });
   assert.equal(startsIn(root), 'a b a b');
   assert.deepEqual(summary.toString().match(/^(flaky|failed): \S+/gm), [
-    'flaky: a.test.ts',
+    'flaky: a.test.ts:',
     'failed: b.test.ts:',
   ]);
   assert.equal(summary.failures, 1);
@@ -131,10 +132,35 @@ test('a resumed run leaves out a file until it, the product or the setting chang
   assert.equal(await runsAfter({ 'a.test.ts': 'new' }), true);
 });
 
-test('no pass is recorded for a file during whose run the product has changed', async (context) => {
-  const root = example(context, { a: "test('t', () => fs.writeFileSync('product.ts', ''));" });
+test('no pass is recorded for a file during whose run the product was edited', async (context) => {
+  const root = example(context, { a: "test('t', () => fs.writeFileSync('product.ts', 'edited'));" });
+  writeFiles(root, { 'product.ts': 'built' });
   await runAll(root, { extent: 'long' });
   assert.equal(existsSync(join(root, '.passes')), false);
+});
+
+test(
+  'a file alone in its process fails if it exits with 0 before its last test',
+  sharing,
+  async (context) => {
+    const root = example(context, { a: "test('t', () => process.exit(0)); test('u', () => {});" });
+    assert.equal((await runAll(root)).failures, 1);
+  },
+);
+
+test('a test that fails, and is skipped in the repetition, is a failure', async (context) => {
+  const root = example(context, { a: FAILS_ONCE.replace('()', '(t)').replace('return', 'return t.skip()') });
+  assert.equal((await runAll(root, { extent: 'long' })).failures, 1);
+});
+
+test('a failure with another seed ends the pass of a file', async (context) => {
+  const root = example(context, {
+    a: "test('t', () => { if (fs.existsSync('.broken')) throw new Error('no'); });",
+  });
+  await runAll(root, { extent: 'long' });
+  writeFiles(root, { '.broken': '' });
+  assert.equal((await runAll(root, { extent: 'long' }, { resumes: true, seed: '7' })).failures, 1);
+  assert.equal((await runAll(root, { extent: 'long' }, { resumes: true })).failures, 1);
 });
 
 test('a missing peer skips its suite with advice, records no pass, and fails a release', async (context) => {

@@ -34,6 +34,8 @@ export interface RunnerOptions {
   /** Whether runs with the extent `long` use the sizes of soak tests. */
   soaks: boolean;
   title: string | undefined;
+  /** The seed that the user has chosen. A pass with another one does not count. */
+  seed: string | undefined;
   /** Whether runs only print their files. */
   lists: boolean;
   print: (text: string) => void;
@@ -41,7 +43,7 @@ export interface RunnerOptions {
 
 /** Starts the reason of a test that is skipped for a missing peer or program. */
 const MISSING = 'missing: ';
-const LIMIT_MINUTES = { default: 30, variants: 120, long: 120, soak: 360 };
+const LIMIT_MINUTES = { default: 30, variants: 120, long: 45, soak: 360 };
 /** The variables that change what a test runs on. */
 const OVERRIDES = /^(KUBE_BIN|WEIR_TEST_(DOCKERD|ENVOY|HAPROXIES|NFTABLES|PLUGIN))$/;
 /** The peers in whose place a variable can name other programs. */
@@ -72,6 +74,12 @@ export class Runner {
 
   constructor(options: RunnerOptions) {
     this.#options = options;
+  }
+
+  /** Prints a line at once, and again in the summary. */
+  note(line: string): void {
+    this.#options.print(line);
+    this.summary.addNote(line);
   }
 
   /** Runs a command that is not a test, and adds it to the summary. Returns whether it has succeeded. */
@@ -105,18 +113,22 @@ export class Runner {
       for (const { path, suite } of open) print(`${path.padEnd(60)} ${suite.name}`);
       return;
     }
-    const execute = async (job: TestFile[], isRepetition: boolean): Promise<void> => {
-      const results = await this.#execute(job, run, isRepetition);
+    const execute = async (job: TestFile[]): Promise<void> => {
+      const results = await this.#execute(
+        job,
+        run,
+        job.map((file) => outcomes.get(file)?.failed ?? []),
+      );
       for (const [at, file] of job.entries()) outcomes.set(file, results[at]!);
     };
     await inLanes(this.#jobsOf(open, run), run.lanes, async (job) => {
-      if (Date.now() < (run.deadline ?? Infinity)) await execute(job, false);
+      if (Date.now() < (run.deadline ?? Infinity)) await execute(job);
     });
     // The default run has to pass at once. A long file gets a second chance, when the machine is less busy.
     const failed = [...outcomes].filter(([, outcome]) => hasFailed(outcome)).map(([file]) => file);
     if (run.extent !== 'default' && failed.length > 0) {
       print(`\x1b[1m==> ${run.name}: once more, the ${failed.length} files that have failed\x1b[0m`);
-      await inLanes(this.#jobsOf(failed, run), Math.min(run.lanes, 2), (job) => execute(job, true));
+      await inLanes(this.#jobsOf(failed, run), Math.min(run.lanes, 2), execute);
     }
     this.summary.addRun(run.name, [...outcomes.values()]);
     const left = run.files.length - outcomes.size;
@@ -128,13 +140,20 @@ export class Runner {
     return canShare ? groupIntoJobs(files, run.extent) : files.map((file) => [file]);
   }
 
-  async #execute(job: readonly TestFile[], run: Run, isRepetition: boolean): Promise<Outcome[]> {
+  /** `earlier` has the failures of each file in the first attempt, if this is the second. */
+  async #execute(job: readonly TestFile[], run: Run, earlier: FileResult['failed'][]): Promise<Outcome[]> {
     const { passes, isStrict, title } = this.#options;
-    const outcomes = (await this.#resultsOf(job, run)).map((result) => {
+    const outcomes = (await this.#resultsOf(job, run)).map((result, at) => {
       const missing = result.skipped.filter(({ reason }) => reason.startsWith(MISSING));
-      if (isStrict) result.failed.push(...missing.map((skip) => ({ title: skip.title, error: skip.reason })));
+      // A test that has failed, and is skipped now, has not passed.
+      const unproven = earlier[at]!.filter((failure) =>
+        result.skipped.some((skip) => skip.title === failure.title),
+      );
+      const lacking = missing.map((skip) => ({ title: skip.title, error: skip.reason }));
+      result.failed.push(...(isStrict && lacking.length > 0 ? lacking : unproven));
+      if (hasFailed(result)) passes.forget(result.path);
       const isComplete = missing.length === 0 && title === undefined && !hasFailed(result);
-      return { ...result, isFlaky: isRepetition && !hasFailed(result), isRecorded: false, isComplete };
+      return { ...result, flaky: hasFailed(result) ? [] : earlier[at]!, isRecorded: false, isComplete };
     });
     if (run.extent !== 'default' || this.#options.resumes)
       passes.record(
@@ -180,7 +199,13 @@ export class Runner {
 
   #settingOf(run: Run): string {
     const overrides = Object.entries(this.#options.env).filter(([name]) => OVERRIDES.test(name));
-    return JSON.stringify([this.#sizeOf(run), run.setting, process.version, overrides.sort()]);
+    return JSON.stringify([
+      this.#sizeOf(run),
+      run.setting,
+      this.#options.seed,
+      process.version,
+      overrides.sort(),
+    ]);
   }
 
   async #fetch(peer: string): Promise<string | undefined> {

@@ -1,12 +1,12 @@
 /** Collects the results of all steps and runs, and prints them at the end. */
 import type { FileResult } from './job.ts';
+import type { Pass } from './passes.ts';
 
 const SLOWEST_SHOWN = 10;
 /** A reason for skipping is printed with at most this many files. */
 const FILES_SHOWN = 6;
 
-export interface Outcome extends FileResult {
-  isFlaky: boolean;
+export interface Outcome extends Pass {
   /** Whether this is a recorded pass of an earlier run. */
   isRecorded: boolean;
 }
@@ -14,22 +14,32 @@ export interface Outcome extends FileResult {
 const count = (outcomes: readonly Outcome[], list: 'passed' | 'failed' | 'skipped'): number =>
   outcomes.reduce((sum, outcome) => sum + outcome[list].length, 0);
 
+function describeFailures(word: string, path: string, failures: FileResult['failed']): string[] {
+  return failures.map(
+    ({ title, error }) => `${word}: ${path}: ${title}\n${error.replace(/^/gm, `${word}:   `)}`,
+  );
+}
+
 export class Summary {
   readonly outcomes: Outcome[] = [];
   readonly #lines: string[] = [];
+  #steps = 0;
   #failedSteps = 0;
 
   get failures(): number {
     return this.#failedSteps + count(this.outcomes, 'failed');
   }
 
+  /** Whether nothing has run, not even a step. */
   get isEmpty(): boolean {
-    return this.failures + count(this.outcomes, 'passed') + count(this.outcomes, 'skipped') === 0;
+    const tests = count(this.outcomes, 'passed') + count(this.outcomes, 'skipped');
+    return this.#steps + this.failures + tests === 0;
   }
 
   /** Adds a step that is not a test. Its failure counts as one failed test. */
   addStep(name: string, isOk: boolean): boolean {
     this.#lines.push(`${isOk ? 'ok  ' : 'FAIL'}  ${name}`);
+    this.#steps++;
     if (!isOk) this.#failedSteps++;
     return isOk;
   }
@@ -56,12 +66,8 @@ export class Summary {
       ...this.#slowest(),
       ...this.#skipped(),
       ...this.#lines,
-      ...this.outcomes
-        .filter(({ isFlaky }) => isFlaky)
-        .map(({ path }) => `flaky: ${path} has failed, and then passed`),
-      ...this.outcomes.flatMap(({ path, failed }) =>
-        failed.map(({ title, error }) => `failed: ${path}: ${title}\n${error.replace(/^/gm, 'failed:   ')}`),
-      ),
+      ...this.outcomes.flatMap(({ path, flaky }) => describeFailures('flaky', path, flaky)),
+      ...this.outcomes.flatMap(({ path, failed }) => describeFailures('failed', path, failed)),
       `${count(this.outcomes, 'passed')} passed, ${this.failures} failed`,
     ].join('\n');
   }
