@@ -35,7 +35,10 @@ for (const [pattern, matching, others] of CASES) {
 }
 
 test('random patterns match as in JavaScript, also after they are written again', () => {
-  const value = fc.string({ unit: fc.constantFrom(...'abAzZ09_-/.;: \t\v!~\x7fä'), maxLength: 2 });
+  const value = fc.string({
+    unit: fc.constantFrom(...Array.from('abAzZ09_-/.;: \t\v!~\x7fä')),
+    maxLength: 2,
+  });
   const property = fc.property(random.pattern, fc.array(value), ({ text, matches, examples }, others) => {
     const automaton = compileAutomaton(parsePattern(text));
     const written = new RegExp(`^${patternToPcre(text)}$`);

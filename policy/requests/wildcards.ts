@@ -85,11 +85,12 @@ function semicolonSpellings(run: Run): Spelling[] {
 
 /** `/.+` would match `//`, `/[^/]*` with `/a` behind it `//a`, and `/a.{2,}` would count both slashes of `/a//`. */
 function emptySpellings({ part, min, before, after }: Run): Spelling[] {
-  if (part.set === SLASH) return has(before, SLASH) ? [SPELLINGS.emptySegment] : [];
+  // A wildcard that must repeat is next to itself, as in `..+`.
+  const own = min > 1 && part.set !== SLASH ? part.set & SLASH : 0n;
+  if (!has(before | own, SLASH)) return [];
+  if (part.set === SLASH) return [SPELLINGS.emptySegment];
   const takesSlash = has(part.set, SLASH) && min > 0;
-  const isCounted = takesSlash && min > 1;
-  if (!has(before, SLASH) && !isCounted) return [];
-  const isInner = takesSlash ? isCounted || has(after, ~END) : has(after, SLASH) && min === 0;
+  const isInner = takesSlash ? has(after | own, ~END) : has(after, SLASH) && min === 0;
   return [
     ...(isInner ? [SPELLINGS.emptySegment] : []),
     ...(takesSlash && has(after, END) ? [SPELLINGS.emptyEnd] : []),
