@@ -11,12 +11,13 @@ import {
   type NetworkOwners,
   noteReservedPorts,
 } from '../datapath/index.ts';
-import { isOfDocker } from '../endpoint/index.ts';
+import { isOfDocker, type PolicyLabels } from '../endpoint/index.ts';
 import { extensionsSubsystem } from '../extensions.ts';
 import { addressOfNode } from '../node-address.ts';
 import { tunnelSources } from '../node.ts';
 import { followMesh } from '../policy/follow-mesh.ts';
 import { clusterRanges } from '../prefixes.ts';
+import type { HostPresets } from '../presets/host-presets.ts';
 import { describeService } from '../service/index.ts';
 import { parseMapSizes } from '../settings.ts';
 import { policyLabelsSubsystem, presetsSubsystem } from './declared-rules.ts';
@@ -51,7 +52,7 @@ export const datapathSubsystem = defineSubsystem({
   ],
   open: async (inputs) => {
     const { config, log, supervisor, enlargedMaps, loading } = inputs;
-    const { cluster, policyLabels, networks, ipam, presets, meshSettings } = inputs;
+    const { cluster, policyLabels, networks, ipam, meshSettings } = inputs;
     const clusterCidrs = clusterRanges(config).map(({ cidr }) => cidr);
     const subnetsInUse = (): string[] => networks.list().flatMap((network) => network.pools);
     const early = await loading;
@@ -91,20 +92,34 @@ export const datapathSubsystem = defineSubsystem({
       });
     const datapath: Datapath = await afterPredecessor(open);
     noteReservedPorts(config.masqueradePorts, config.runDir);
-    networks.onChange.add(() => datapath.updateNetworks());
-    followMesh(datapath, inputs);
-
-    presets.onChanged.add(() => {
-      datapath.enforcement.redeclare();
-      void policyLabels.follow(datapath.enforcement.declared);
-    });
+    followChanges(datapath, inputs);
     const status = datapathChecks(datapath, enlargedMaps);
     const comparisons = [hostRulesComparison(datapath.hostRouting)];
     return { datapath, status, comparisons, restore: () => datapath.start(), close: () => datapath.close() };
   },
 });
 
-function networkOwners(networks: Parameters<typeof isOfDocker>[0][], datapath: Datapath): NetworkOwners {
+type Followed = Parameters<typeof followMesh>[1] & {
+  presets: Pick<HostPresets, 'onChanged'>;
+  policyLabels: Pick<PolicyLabels, 'follow'>;
+};
+
+/** Updates the datapath after each change of the networks, the mesh or the presets. */
+export function followChanges(datapath: Datapath, sources: Followed): void {
+  const { networks, presets, policyLabels } = sources;
+  networks.onChange.add(() => datapath.updateNetworks());
+  followMesh(datapath, sources);
+  presets.onChanged.add(() => {
+    datapath.enforcement.redeclare();
+    void policyLabels.follow(datapath.enforcement.declared);
+  });
+}
+
+/** Returns which runtimes have networks on this host. */
+export function networkOwners(
+  networks: Parameters<typeof isOfDocker>[0][],
+  datapath: Datapath,
+): NetworkOwners {
   return {
     docker: networks.some(isOfDocker),
     others: !networks.every(isOfDocker),
