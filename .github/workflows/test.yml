@@ -17,5 +17,5 @@ jobs:
   test:
     uses: ./.github/workflows/in-lab.yml
     with:
-      command: .ci/run
+      command: scripts/test && scripts/test --rotation 30
       minutes: 90

@@ -1,6 +1,7 @@
 /** Executes runs: fetches their peers, starts their jobs in lanes, repeats failed long files, and records the passes. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
+import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { emptyResult, type FileResult, runJob } from './job.ts';
 import type { Passes } from './passes.ts';
@@ -211,7 +212,11 @@ export class Runner {
   async #fetch(peer: string): Promise<string | undefined> {
     const { root: cwd, env, lists } = this.#options;
     if (lists) return '';
-    const child = spawn('scripts/fetch', [peer], { cwd, env, stdio: ['ignore', 'pipe', 'inherit'] });
+    const child = spawn(join(cwd, 'scripts/fetch'), [peer], {
+      cwd,
+      env,
+      stdio: ['ignore', 'pipe', 'inherit'],
+    });
     const [folder, [code]] = await Promise.all([
       text(child.stdout),
       once(child, 'close') as Promise<[number | null]>,
