@@ -6,6 +6,7 @@ import type { EgressItem, LabelExpression, LabelSelector, PortSpec } from '../ru
 import { clusterDnsSelectors, isClusterDns, itemDnsPorts } from './cluster-dns.ts';
 import { Container } from './container.test-support.ts';
 import { type NameQuery, resolvableNames, verdictWithoutSecrets } from './decide-name.ts';
+import { decide, type Query } from './decide.ts';
 
 const QUERY = { server: { id: RESERVED.world, labels: [] }, sameNetwork: false, protocol: 6 };
 const egress = (text: string): string => `container:weir.egress=${text}`;
@@ -146,5 +147,27 @@ test('exactly port 5353 of that server stands for port 53 of the same protocol',
   assert.deepEqual(
     items.map((item) => itemDnsPorts(item).map(({ protocol }) => protocol)),
     [[6, 17], [17], [], [17]],
+  );
+});
+
+test('the agent handles only the queries that a container sends with TCP or UDP', () => {
+  const { entries } = new Container([egress('a.io')]).resolve();
+  const query = {
+    direction: 'egress',
+    peer: QUERY.server,
+    sameNetwork: false,
+    protocol: 17,
+    port: 53,
+  } as const;
+  const changes: Partial<Query>[] = [
+    {},
+    { protocol: 6 },
+    { protocol: 132 },
+    { direction: 'ingress' },
+    { port: 54 },
+  ];
+  assert.deepEqual(
+    changes.map((change) => decide(entries, { ...query, ...change }).verdict),
+    ['allow', 'allow', 'deny', 'deny', 'deny'],
   );
 });
