@@ -370,3 +370,21 @@ test('the latest 1,000 refusals are listed while they are valid and their contai
     ],
   );
 });
+
+test('an address that is only renewed does not take the last free place of a container', (t) => {
+  const names = rig(t).open();
+  const addresses = Array.from({ length: 8191 }, (_, at) => `198.18.${at >> 8}.${at & 0xff}`);
+  names.add('bucket.example', addresses, 60, 'bot');
+  assert.deepEqual(names.add('bucket.example', ['198.18.0.0', '198.19.0.0'], 7200, 'bot'), []);
+});
+
+test('a single address that was removed does not come back after a restart', async (t) => {
+  const { state, allowed, open } = rig(t);
+  const names = open();
+  names.add('long.example', ['198.51.100.1'], 7200, 'bot');
+  names.add('short.example', ['198.51.100.2'], 60, 'bot');
+  state.now = HOUR_MS;
+  await names.collect();
+  open().load();
+  assert.deepEqual([...allowed], ['long.example 198.51.100.1']);
+});

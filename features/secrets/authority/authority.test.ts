@@ -20,7 +20,7 @@ import { setImmediate } from 'node:timers/promises';
 import { createSecureContext, rootCertificates } from 'node:tls';
 import { createLog, describeError } from '../../../base/core/index.ts';
 import { loadSigning } from '../../../cluster/index.ts';
-import { Authority, trustFolderPath } from './authority.ts';
+import { Authority, requireRoot, trustFolderPath, writeMountedFile } from './authority.ts';
 import type { AuthorityOptions } from './authority.ts';
 import { ServerIssuer } from './server-issuer.ts';
 import { TRUST_TARGET } from './trust.ts';
@@ -319,4 +319,38 @@ test('a root with another kind of key signs nothing', () => {
 test("containers mount the folder by the host's path, also with the managed plugin", () => {
   for (const runDir of ['/run/weir', '/host/run/weir'])
     assert.equal(trustFolderPath({ runDir }), '/run/weir/ca');
+});
+
+test('one root, or one certificate that a root of the host has issued, is enough for upstream-ca', async () => {
+  const { RootIssuer } = await loadSigning();
+  const period = { notBefore: new Date(), notAfter: new Date(Date.now() + DAY_MS) };
+  const [root, unknown] = [
+    await RootIssuer.createRoot('company', period),
+    await RootIssuer.createRoot('unknown', period),
+  ];
+  const [issued, stray] = [root, unknown].map(
+    (each) => new ServerIssuer(each).createPair('a.test', period).certificate,
+  ) as [string, string];
+  requireRoot('file', stray + root.certificate, '');
+  requireRoot('file', stray + issued, FIRST + root.certificate);
+  assert.throws(() => requireRoot('file', stray + issued, FIRST), { code: 'CONFIG_INVALID' });
+});
+
+test('a certificate has the encodings that strict clients require: short lengths, and two digits for years before 2050', async () => {
+  const period = { notBefore: new Date('2049-12-31T23:59:59Z'), notAfter: new Date('2050-01-01T00:00:00Z') };
+  const root = await (await loadSigning()).RootIssuer.createRoot('root', period);
+  const { raw } = new X509Certificate(new ServerIssuer(root).createPair('a.test', period).certificate);
+  assert.ok(raw.includes('\x30\x20\x17\x0d491231235959Z\x18\x0f20500101000000Z', 0, 'latin1'));
+});
+
+test('writing a file for containers leaves no descriptor open', (t) => {
+  const file = hostOf(t).path('roots');
+  writeMountedFile(file, 'text');
+  const links = readdirSync('/proc/self/fd').map((fd) => `/proc/self/fd/${fd}`);
+  const { ino, dev } = statSync(file);
+  const opened = links.map((link) => statSync(link, { throwIfNoEntry: false }));
+  assert.deepEqual(
+    opened.filter((each) => each?.ino === ino && each.dev === dev),
+    [],
+  );
 });

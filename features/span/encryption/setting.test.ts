@@ -55,3 +55,10 @@ test('a stored value is a setting only if each of its fields is valid', () => {
     [],
   );
 });
+
+test('turning encryption off during a rotation keeps both keys until no host sends with them', () => {
+  assert.deepEqual(
+    run(commanded(ON, 'rotate')!, 'off').map(({ generations }) => generations),
+    [[1, 2], [1, 2], []],
+  );
+});

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
+import { setImmediate } from 'node:timers/promises';
 import type { Store, WatchEvent } from '../../../base/kvstore/index.ts';
 import { memoryStore } from '../../../base/kvstore/memory-store.test-support.ts';
 import { OFF } from './setting.ts';
@@ -127,4 +128,26 @@ test('no phase follows a missing, damaged or final setting', async () => {
     await new SharedSetting({ shared, local: memoryStore() }).advance();
     assert.deepEqual((await shared.get(KEY))?.value, value);
   }
+});
+
+test('a new host waits for a shared store that answers a moment later', async () => {
+  const shared = memoryStore();
+  shared.get = async (key) => setImmediate({ key, value: ON, revision: 1 });
+  const setting = new SharedSetting({ shared, local: memoryStore() });
+  await setting.restore();
+  assert.deepEqual(setting.current, ON);
+});
+
+test('one command for a rotation begins one rotation, also if other hosts complete it at once', async () => {
+  const shared = memoryStore();
+  await shared.put(KEY, ON);
+  const swap = shared.compareAndSwap.bind(shared);
+  shared.compareAndSwap = async (...given) => {
+    shared.compareAndSwap = swap;
+    const isSwapped = await swap(...given);
+    await new SharedSetting({ shared, local: memoryStore() }).advance();
+    return isSwapped;
+  };
+  await new SharedSetting({ shared, local: memoryStore() }).change('rotate');
+  assert.deepEqual((await shared.get(KEY))?.value, { phase: 'on', step: 4, generations: [2] });
 });
