@@ -33,6 +33,7 @@ test('only gateways, subnets and routes of the devices to the outside are exempt
   const addresses = [
     ...[ownAddress('10.1.0.1/24'), ownAddress('10.2.0.1/24', { scope: 'link' })],
     ownAddress('172.17.0.1/16', { ifindex: 3 }),
+    ownAddress('10.4.0.1/24'),
   ];
   const routes = [
     ...VIEW.routes,
@@ -46,7 +47,7 @@ test('only gateways, subnets and routes of the devices to the outside are exempt
   ];
   assert.deepEqual(exemptionsOf({ addresses, routes }).saved, {
     sources: ['10.1.0.254', ...OF_THE_LINK].toSorted(),
-    subnets: ['10.1.0.0/24'],
+    subnets: ['10.1.0.0/24', '10.4.0.0/24'],
     spared: ['10.1.0.0/23', '10.1.0.0/25', '10.3.0.0/24', '11.0.0.0/8', 'fc00::/7'],
   });
 });

@@ -46,6 +46,14 @@ test('without lists there are no files, no tasks and no status', async (context)
   assert.deepEqual([host.supervisor.waiting.size, host.inForce], [0, [A]]);
 });
 
+test('the end of the agent waits for a change in progress', async (context) => {
+  const { host, lists } = await startHost(context);
+  const change = lists.add('a', [A]);
+  await lists.store.close();
+  assert.deepEqual([host.inForce, host.supervisor.waiting.size], [[A], 0]);
+  await change;
+});
+
 test('a start lifts the entries whose files are gone', async (context) => {
   const { host, lists } = await startHost(context);
   await lists.add('a', [A]);

@@ -54,7 +54,7 @@ test('the prefixes of a range, and those around holes, cross the words of an add
   assert.deepEqual(prefixesOfRange(prefixOf('1::ffff:ffff'), prefixOf('1::1:0:2')).map(prefixText), [
     ...['1::ffff:ffff', '1::1:0:0/127', '1::1:0:2'],
   ]);
-  const holes = ['2001:db8::/33', '2001:db9::/32', '2002::/16'].map(prefixOf);
+  const holes = ['2001:db8::/33', '2001:db9::/32', '2001:db9::1', '2002::/16'].map(prefixOf);
   assert.deepEqual(prefixesAround(prefixOf('2001:db8::/30'), holes).map(prefixText), [
     ...['2001:db8:8000::/33', '2001:dba::/31'],
   ]);

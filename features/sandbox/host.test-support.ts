@@ -7,7 +7,8 @@ import type { ContainerEndpoint } from './allow/running-container.ts';
 /** The namespace of a container is called after its address. */
 export class Containers {
   all: ContainerEndpoint[] = [];
-  labels: Record<string, string> = {};
+  /** By the name of a container. */
+  labels: Record<string, Record<string, string>> = {};
   readonly #sandboxes = new Map<string, string>();
   onUpdate = (_sandbox: string): void => {};
 
@@ -33,8 +34,12 @@ export class Containers {
   }
 
   containers(): Container[] {
-    const { labels } = this;
-    return this.all.map(({ containerId: id, containerName: name }) => ({ id, name, labels, networks: [] }));
+    return this.all.map(({ containerId: id, containerName: name }) => ({
+      id,
+      name,
+      labels: this.labels[name] ?? {},
+      networks: [],
+    }));
   }
 
   async updateSandbox(sandbox: string): Promise<void> {

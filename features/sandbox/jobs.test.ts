@@ -77,6 +77,7 @@ test('a container whose process has ended loses its network first, and is killed
   await new JobTable(records).add({ name: 'box', ...ENDED });
   await table.load();
   await table.add({ name: 'other', ...RUNNING });
+  endpoints.run('other', 3);
   endpoints.run('box', 2, { ipv6: 'fd00::2' });
   endpoints.onUpdate = (sandbox) => {
     const labels = [['10.210.0.2'], ['10.210.0.3']].map((addresses) => table.labelsFor(addresses).join());

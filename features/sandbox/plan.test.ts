@@ -5,9 +5,10 @@ import { test } from 'node:test';
 import { rootCertificates } from 'node:tls';
 import { type api, UserError } from '../../base/core/index.ts';
 import type { DockerImage } from '../../driver/index.ts';
+import { parsePolicy } from '../../policy/index.ts';
 import { type Secret, TRUST_TARGET } from '../secrets/index.ts';
 import { labelRules } from './host.test-support.ts';
-import { trustFolderFor } from './image-trust.ts';
+import { passesTls, trustFolderFor } from './image-trust.ts';
 import { parseLocalhostPorts } from './localhost.ts';
 import { planSandbox, proxyPlan, secretPlaceholders } from './plan.ts';
 
@@ -182,6 +183,20 @@ test('a sandbox trusts the roots of its image only if TLS passes to a server wit
   for (const allow of ['a.example:443, a.example:8443', '10.0.0.0/8', 'host:80', 'db:5432'])
     assert.equal(await trusts({ allow: [allow] }), true, allow);
   assert.equal(await trusts({ noInspect: ['a.example'] }), true);
+});
+
+test('one peer or port without interception among others lets TLS pass', () => {
+  const [site, toFQDNs] = [{ matchLabels: { 'weir:name': 'a.example' } }, [{ matchName: 'a.example' }]];
+  const ports = (...numbers: string[]): object => ({ ports: numbers.map((port) => ({ port })) });
+  for (const item of [
+    { toEntities: ['none', 'host'] },
+    { toEndpoints: [site, { matchLabels: { app: 'db' } }] },
+    { toFQDNs, toPorts: [ports('443'), ports('80', '8443')] },
+  ])
+    assert.ok(
+      passesTls(parsePolicy(JSON.stringify([{ endpointSelector: {}, egress: [item] }]), 'rules')),
+      JSON.stringify(item),
+    );
 });
 
 test('the roots of an image are read once, from its stores and from the files that its variables name', async () => {

@@ -245,7 +245,8 @@ test('wrong items, too many, and those that could have no effect are refused', a
   await assert.rejects(add(...Array.from({ length: 201 }, (_, at) => `10.0.0.${at}:80`)), REFUSED);
   host.containers.run('open', 9);
   await assert.rejects(host.allows.add('open', { rules: [A] }), { ...REFUSED, message: /no egress rules/ });
-  host.containers.labels = { 'weir.inspect': 'all', 'weir.no-inspect': 'a.example' };
+  host.containers.labels = { box: { 'weir.inspect': 'all', 'weir.no-inspect': 'a.example' } };
+  host.containers.all.reverse();
   await assert.rejects(add(`${A} GET /a`), /exempts a.example/);
   host.requireProxy = (rules) => assert.ok(!rules.includes('/b'), 'no proxy');
   await assert.rejects(add(`${B} GET /b`), /no proxy/);
