@@ -69,9 +69,11 @@ function sitesOfNode(node: Node, text: string): Site[] {
   return node.type === 'ExpressionStatement' ? sitesOfStatement(node.expression) : [];
 }
 
-/** Whether a node has no effect but a message or an assertion. */
+/** Whether a node is no code of weir, or has no effect but a message or an assertion. */
 function isIgnored(node: Node, text: string): boolean {
   const textOf = ({ start, end }: Node): string => text.slice(start, Math.min(end, start + 80));
+  // The compiler adds such helpers, as for `using`.
+  if (node.type === 'VariableDeclaration') return textOf(node).startsWith('var __');
   if (node.type === 'IfStatement' && node.alternate === null) {
     const consequent = textOf(node.consequent);
     return ASSERTION.test(consequent) || (MESSAGE.test(consequent) && !consequent.startsWith('throw '));

@@ -30,6 +30,9 @@ const OPTIONS = {
   help: { type: 'boolean' },
 } as const;
 
+/** These suites do not run the copy's product. The package would be built anew, without the fault. */
+const NOT_FOR_FAULTS = ['test tools', 'Debian package'];
+
 function countOf(option: string, text: string): number {
   if (!/^[1-9]\d*$/.test(text)) throw new Error(`--${option} ${text}: write a number of 1 or more`);
   return Number(text);
@@ -133,7 +136,7 @@ async function main(): Promise<boolean> {
   const { sample, seed, quick: isQuick } = values;
   const faults = sample === undefined ? selected : drawSample(selected, countOf('sample', sample), seed);
   const tests = findTestFiles(checkout.files).filter(
-    ({ extent, suite }) => extent === 'default' && suite.name !== 'test tools',
+    ({ extent, suite }) => extent === 'default' && !NOT_FOR_FAULTS.includes(suite.name),
   );
   const records = new ReachRecords(checkout, all);
   const lanes = new Lanes(countOf('lanes', values.lanes), checkout.root, sources);
