@@ -322,3 +322,22 @@ test('closing kills a proxy that has no rules and still finishes its requests', 
   await requests.close();
   assert.equal(isRunning(record), false);
 });
+
+test('the device of a namespace that was taken over is checked once, and not before each update', async (context) => {
+  const rig = new RequestsRig(context);
+  rig.http.child = rig.leftover('haproxy');
+  const { mock } = context.mock.method(rig.datapath.redirect, 'open');
+  await rig.start();
+  await rig.datapath.enforce({ 1: HTTP });
+  assert.deepEqual([rig.http.applies, mock.callCount()], [2, 1]);
+});
+
+test('the namespace stays while a proxy that rules need has no process', async (context) => {
+  const rig = new RequestsRig(context);
+  await rig.start();
+  await rig.datapath.enforce({ 1: HTTP });
+  rig.http.child!.kill();
+  await rig.http.child!.ended;
+  await rig.after(60_000);
+  assert.equal(rig.datapath.redirect.path, 'new namespace');
+});

@@ -43,6 +43,7 @@ test('a container with ever new names gets one line in each period, and no use i
     uses.flush();
   }
   assert.equal(lines.length, 16 + 10);
+  assert.deepEqual(lines.at(-1)?.['requests'], { '*': 1000 });
   const counts = lines.flatMap((line) => Object.values(line['requests'] as Record<string, number>));
   assert.equal(
     counts.reduce((sum, count) => sum + count),

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { describeError } from '../../base/core/index.ts';
-import { parseCredentials, proxyExceptions, proxyUrl, syntheticRange } from './settings.ts';
+import { parseCredentials, proxyExceptions, proxySettings, proxyUrl, syntheticRange } from './settings.ts';
 
 function errorOf(work: () => unknown): string {
   try {
@@ -51,4 +51,20 @@ test('an exception may be a star for all names, and one with a port has an error
     errorOf(() => proxyExceptions('a*.example')),
     /is not a name/,
   );
+});
+
+test('the number of threads is automatic, or at most 64', () => {
+  const { read } = proxySettings.topics['L7 proxy']!['proxyThreads']!;
+  assert.deepEqual([read('auto'), read('64')], ['auto', 64]);
+  assert.throws(() => read('65'), { code: 'CONFIG_INVALID' });
+});
+
+test("the range may overlap the cluster's without an upstream proxy, which may have a file of credentials", () => {
+  const ranges = { upstreamProxyRange: '198.18.0.0/16', clusterCidr: '198.18.0.0/15' };
+  const withFile = { upstreamProxy: proxyUrl('proxy:1'), upstreamProxyCredentials: '/login' };
+  const resultOf = (config: object): string =>
+    errorOf(() => proxySettings.check?.(config as never, () => ''));
+  for (const config of [ranges, { ...ranges, ...withFile, clusterCidr: '10.0.0.0/8' }])
+    assert.match(resultOf(config), /^accepted/);
+  assert.match(resultOf({ ...ranges, ...withFile }), /overlaps --cluster-cidr/);
 });

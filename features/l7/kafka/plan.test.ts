@@ -283,3 +283,7 @@ test('a request has the topics that it names, any topic for a name that is missi
   const header = { key: 12, version: 0, correlation: 7, client: Buffer.from('é').toString('latin1') };
   assert.equal(inspect(encodeRequest(header, messageSchema(12, 0)!.request!, {}))?.request.clientID, 'é');
 });
+
+test('the response to a version of ApiVersions that does not exist passes unread', () => {
+  assert.deepEqual(planRequest(OPEN, withVersion(requestFrame(18, 0, {}), -1)).expected, { correlation: 7 });
+});

@@ -40,3 +40,16 @@ test('leaves values of fewer than four characters, and forgets a value after a h
   values.set([]);
   assert.deepEqual(hide('oldest.former'), { kind: 'tls', serverName: 'oldest.[secret]' });
 });
+
+test('hides a value that only one of several headers has', () => {
+  const values = new HiddenValues();
+  values.set(['hush']);
+  const requestWith = (value: string): Request => ({
+    ...{ kind: 'http', method: 'GET', host: 'a', path: '/' },
+    headers: [
+      ['a', 'b'],
+      ['c', value],
+    ],
+  });
+  assert.deepEqual(values.hide({ ...RECORD, request: requestWith('hush') }).request, requestWith('[secret]'));
+});

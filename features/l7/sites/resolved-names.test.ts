@@ -94,6 +94,7 @@ test('a name loses its certificate when its pattern goes, or when it is no longe
   const resolved = new Set([...NAMES, 'a.test', 'b.test', 'new.example']);
   names.follow(new Set(['*.example', '*.test', 'unresolved.test']), resolved, () => true);
   for (const name of NAMES) names.use(name);
+  assert.deepEqual([names.use('n0.example'), names.full], [true, []]);
   assert.deepEqual(
     [names.use('new.example'), names.full, names.all.length],
     [false, ['*.example'], MAX_NAMES + 2],

@@ -136,6 +136,8 @@ test('a pattern is refused without a site, unless a plain clause or an exception
 test('a resolved name is refused by itself only if no refused pattern covers it', async () => {
   const slot = await completed({ egress: tls([https('*.example'), https('a.test')]) });
   assert.deepEqual(slot.opened, ['*.example', 'a.test']);
+  const lifted = await completed({ egress: tls([https('*.example'), plain('b.example'), https('a.test')]) });
+  assert.deepEqual(lifted.opened, ['a.test', 'a.example', 'c.example']);
 });
 
 test('a name that only the pattern for public names allows is opened only at its public addresses', async () => {
