@@ -26,8 +26,15 @@ function fakeDatapath() {
   return { state, datapath };
 }
 
+/** Returns a folder for the history. Until the test ends, the clock advances by a millisecond at each reading. */
+function newHost(t: TestContext): Host {
+  const host = new Host(t);
+  t.mock.method(Date, 'now', () => host.now++);
+  return host;
+}
+
 /** Opens the subsystem on the host `one`. The host `two` has the same totals, and `three` does not answer. */
-async function open(t: TestContext, host = new Host(t)) {
+async function open(t: TestContext, host = newHost(t)) {
   const { state, datapath } = fakeDatapath();
   const tasks = new Map<string, TaskOptions>();
   const answerers: ((seconds: number) => unknown)[] = [];
@@ -97,7 +104,7 @@ test('DNS answers are read before new connections are counted, and counts that a
 });
 
 test('totals are saved when they are due, and at the end of an agent that has served', async (t) => {
-  const host = new Host(t);
+  const host = newHost(t);
   const savedConnections = async (): Promise<number> => {
     const { edges } = await (await open(t, host)).ask();
     return (edges[0]?.connections ?? 0) / 2;

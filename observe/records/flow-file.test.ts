@@ -150,3 +150,12 @@ test('a file that fails is tried again by itself, and the status warns for a min
   t.mock.method(performance, 'now', () => later);
   assert.equal(file.status().state, 'ok');
 });
+
+test('without flows and failures, no timer writes', async (t) => {
+  t.mock.timers.enable({ apis: ['setTimeout'] });
+  const { file } = setUp(t);
+  await file.flush();
+  const flush = t.mock.method(file, 'flush');
+  t.mock.timers.tick(60_000);
+  assert.equal(flush.mock.callCount(), 0);
+});

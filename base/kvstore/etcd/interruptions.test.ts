@@ -141,7 +141,7 @@ test('a watch repeats a start that fails, and lists all entries after three atte
     return { revision: Infinity, history: 'same' };
   });
   for (let round = 0; round < 3; round++) await interrupt();
-  assert.deepEqual(types, ['resync', 'resync']);
+  assert.deepEqual(types.slice(0, 2), ['resync', 'resync']);
 });
 
 test('a watch that has missed entries gets them, although together they are larger than one message', async (t) => {

@@ -128,3 +128,12 @@ test('toServices selects Services by name, namespace and labels, and follows the
     assert.deepEqual(reached(), [], JSON.stringify(peer));
   }
 });
+
+test("an ipBlock matches this host by its own addresses, not by those of every host or the pods' gateway", async () => {
+  const node = shop();
+  for (const cidr of ['192.0.2.0/24', '127.0.0.0/8', 'fe80::/10', '10.1.0.0/16']) {
+    const spec = { podSelector: {}, policyTypes: ['Egress'], egress: [{ to: [{ ipBlock: { cidr } }] }] };
+    await node.set({ networkpolicies: [inShop('it', spec)] });
+    assert.equal(node.allows(WEB, 'egress', HOST), cidr === '192.0.2.0/24', cidr);
+  }
+});

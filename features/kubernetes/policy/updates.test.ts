@@ -244,3 +244,12 @@ test('an object stays closed through retries while the proxy is missing', async 
     [changes, [], 'warning'],
   );
 });
+
+test('identities get the labels that the selector of a later Service names', async () => {
+  let named = '';
+  const node = shop({ useLabels: async (rules) => void (named += JSON.stringify(rules)) });
+  const egress = [{ toServices: [{ k8sService: { serviceName: 'db', namespace: 'shop' } }] }];
+  await node.set({ ciliumnetworkpolicies: [inShop('it', { endpointSelector: {}, egress })] });
+  await node.set({ services: [inShop('db', { selector: { 'job-name': 'nightly' } })] });
+  assert.match(named, /job-name/);
+});
