@@ -11,7 +11,7 @@ import {
 import { isFirewallRule, parseFirewallRule } from './firewall-rule.ts';
 import { respellItem } from './item-spelling.ts';
 import { isPeerName, parseItem } from './peer-text.ts';
-import { Presets } from './presets.ts';
+import { Presets, presetsIn } from './presets.ts';
 import { assertRefusals, refusalOf } from './refusal.test-support.ts';
 import { mistakesIn } from './rule-mistake.ts';
 import { labelledSecrets } from './secret-label.ts';
@@ -169,4 +169,8 @@ test('a set of the firewall can have ports, and only its own rule is that of the
 
 test('the secrets of a label are its valid names, each once', () => {
   assert.deepEqual(labelledSecrets({ 'weir.secrets': 'a, shop/b, a, c d, -e' }), ['a', 'shop/b']);
+});
+
+test('only an item that starts with @ is a preset', () => {
+  assert.deepEqual(presetsIn('a.io, @npm, db@shop'), ['npm']);
 });

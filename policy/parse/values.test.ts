@@ -282,3 +282,20 @@ test('an alias means the latest anchor of its name, and own keys win over merged
     { endpointSelector: { matchLabels: { a: 'one', b: 'own' } }, ingress: [{}], egress: [{}] },
   ]);
 });
+
+test('rules or labels that would be ignored are refused, also if they look like accepted ones', () => {
+  const namespaceSelector = '{namespaceSelector: {matchLabels: {name: shop}}}';
+  assertRefused({
+    '{services: {a: {x-weir-a: &a {}, b: *a}}}': 'is not allowed here',
+    '{x-weir-a: &a {}, b: &b {}, c: *b}': 'is not allowed here',
+    '{services: [{x-weir-policy: []}]}': 'is not allowed here',
+    [inRule('cluster: a')]: '$.cluster: is an unknown field',
+    [`{apiVersion: networking.k8s.io/v1, kind: NetworkPolicy, metadata: {name: a},
+      spec: {podSelector: {}, egress: [{to: [${namespaceSelector}]}]}}`]: 'is a namespace label',
+  });
+});
+
+test('a tag of YAML is accepted, and so is disabled authentication in an empty item', () => {
+  assert.equal(parsePolicy(inRule('description: !!str 1'), 'f')[0]?.description, '1');
+  assert.deepEqual(itemOf(inItem('authentication: {mode: disabled}')), {});
+});

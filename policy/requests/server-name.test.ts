@@ -170,3 +170,8 @@ test('the content of a filter has all but the numbers of its rules', () => {
   ];
   assert.equal(new Set([one, ...others].map(filterContent)).size, 5);
 });
+
+test('the handshake for an opened name passes, and its requests are decided later', () => {
+  const handshake = { kind: 'tls', serverName: 'a.io' } as const;
+  assert.deepEqual(decideRequest(tls([opening('a.io')]), handshake), { isAllowed: true, rule: 2 });
+});

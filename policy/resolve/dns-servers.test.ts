@@ -171,3 +171,8 @@ test('the agent handles only the queries that a container sends with TCP or UDP'
     ['allow', 'allow', 'deny', 'deny', 'deny'],
   );
 });
+
+test('a rule for DNS at the metadata address opens none of its other ports', () => {
+  const container = new Container([egress('world, 169.254.169.254:53')], { deniesMetadata: true });
+  assert.equal(container.reached('169.254.169.254:53 169.254.169.254:123'), '169.254.169.254:53');
+});
