@@ -134,6 +134,19 @@ test('a class that excludes a letter, a digit or one of -._~ excludes its escape
   ]);
 });
 
+test('a wildcard neither splits the escape of a letter, a digit or one of -._~, nor counts it as three', () => {
+  check([
+    ['/.*css', '/a.css /%7Ea.css /%41.css', '/a%6css /a%4css'],
+    ['/.*(css|[^/]*\\.png)', '/a.css /%7E.png', '/a%6css'],
+    ['/.*61', '/a61 /%7E61', '/a%61'],
+    ['/a/[^/]{3}', '/a/abc', '/a/%61'],
+    ['/a/...', '/a/abc', '/a/%61'],
+    ['/a/..+', '/a/ab', '/a/%61'],
+    ['/[^_].*', '/%61 /%7E', '/%5F'],
+    ['/.*\\.png', '/%6c.png /%7E.png', '/a.css'],
+  ]);
+});
+
 test('no escape of a letter, a digit or one of -._~ passes a class that excludes the character', () => {
   for (const character of '-._~09AZaz') {
     const escape = `%${Buffer.from(character).toString('hex')}`;

@@ -41,11 +41,11 @@ export function guardWildcards(pattern: Pattern, text: string): { guarded: Patte
   const guarded = mapRuns(pattern, 0n, END, (run) => (runs.push(run), guardParameters(run)));
   const literals = literalText(text);
   const isSpelled = (spelling: Spelling): boolean => hasSpelling(literals, spelling);
-  const negated = runs.filter(({ part }) => (part.set & NEGATED) === NEGATED);
+  const negated = runs.filter(({ part }) => isNegated(part.set));
   const common = negated.reduce((set, { part }) => set & part.set, -1n);
-  const excluded = UNRESERVED.filter(
-    (each) => !has(common, toByteSet(each)) && !isSpelled(escapedSpelling([each])),
-  );
+  const splittable = splittableEscapes(pattern, runs);
+  const isExcluded = (each: string): boolean => !has(common, toByteSet(each)) || splittable.includes(each);
+  const excluded = UNRESERVED.filter((each) => isExcluded(each) && !isSpelled(escapedSpelling([each])));
   const refused = [
     ...new Set([...runs.flatMap(emptySpellings), ...negated.flatMap(semicolonSpellings)]),
   ].filter((spelling) => spelling === SPELLINGS.emptyEnd || !isSpelled(spelling));
@@ -54,6 +54,33 @@ export function guardWildcards(pattern: Pattern, text: string): { guarded: Patte
 
 function has(set: ByteSet, bytes: ByteSet): boolean {
   return (set & bytes) !== 0n;
+}
+
+function isNegated(set: ByteSet): boolean {
+  return (set & NEGATED) === NEGATED;
+}
+
+/**
+ * Returns the characters whose escape a wildcard could take for something else than one character. `[^/]{3}` and `...` would
+ * count `%61` as three, and in `.*css` the wildcard would take only the `%6` of `%6css`.
+ */
+function splittableEscapes(pattern: Pattern, runs: readonly Run[]): string[] {
+  const counts = ({ part, min, before }: Run): boolean =>
+    isNegated(part.set) && min > (isNegated(before) ? 0 : 1);
+  if (runs.some(counts)) return UNRESERVED;
+  // With empty sets in place of the wildcards, `after` has only the bytes that the pattern names.
+  const named = mapRuns(pattern, 0n, END, ({ part, min, max }) =>
+    repeated(isNegated(part.set) ? { ...part, set: 0n } : part, min, max),
+  );
+  let following = 0n;
+  mapRuns(named, 0n, END, ({ part, after }) => {
+    if (part.set === 0n) following |= after;
+    return part;
+  });
+  return UNRESERVED.filter((character) => {
+    const digits = Buffer.from(character).toString('hex');
+    return Array.from(digits + digits.toUpperCase()).some((digit) => has(following, toByteSet(digit)));
+  });
 }
 
 /** Only the optional repeats at the end of a segment can be removed from a path without changing the verdict. */
