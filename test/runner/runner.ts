@@ -205,7 +205,7 @@ export class Runner {
       run.setting,
       this.#options.seed,
       process.version,
-      overrides.sort(),
+      overrides.map((entry) => entry.join('=')).sort(),
     ]);
   }
 
