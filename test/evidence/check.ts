@@ -8,7 +8,7 @@ export type Read = (path: string) => string | undefined;
 /** Each item and each row in these chapters of SECURITY.md is a claim. */
 const CHAPTERS = ['Guarantees', 'Attacks and defences'];
 /** The entries of these sections of the page state their claims themselves. */
-const OWN_SECTIONS = ['Limits', 'Invariants'];
+const OWN_SECTIONS = ['Defences that the limits mention', 'Invariants'];
 
 function withoutMarkup(text: string): string {
   return text.replace(/\[([^\]]*)\]\([^)]*\)/g, '$1').replaceAll('**', '');

@@ -101,11 +101,15 @@ test('a job that has ended keeps its edges, its suggestion and its denial throug
   await until('the denial is counted', async () => (await edgesByName(host, 'backup')).has('db:81 denied'));
   await expectBackup(host);
   if (PLUGIN_FOLDER !== '') return;
+  const stoppedAt = performance.now();
   await restart(host);
   await expectBackup(host);
   const { hosts } = await callApi<api.History>(host, '/v1/history');
+  // Other files of the scene may have left earlier gaps. Both times of a gap are rounded to seconds.
+  const secondsSinceStop = (performance.now() - stoppedAt) / 1000 + 1;
+  const isNew = ({ secondsAgo, seconds }: api.Gap): boolean => secondsAgo - seconds <= secondsSinceStop;
   assert.deepEqual(
-    hosts.map(({ reason, gaps }) => [reason, gaps?.map((gap) => gap.reason)]),
+    hosts.map(({ reason, gaps }) => [reason, gaps?.filter(isNew).map((gap) => gap.reason)]),
     [['started', ['stopped']]],
   );
 });
