@@ -197,6 +197,7 @@ test(
     await first.attach('from_container', named('eth0.100'), 'ingress');
     assert.deepEqual(first.attached(), ['eth0.100']);
     first.rename('eth0.100', 'lan');
+    assert.deepEqual(first.attached(), ['lan']);
     await first.attach('to_container', named('lan'), 'egress');
     await first.attach('from_container', { ...host.uplink, name: 'before' }, 'ingress');
     await first.attach('from_container', { ...host.uplink, name: 'crash' }, 'egress');
