@@ -1,5 +1,14 @@
 import assert from 'node:assert/strict';
-import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import {
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
@@ -26,6 +35,15 @@ function install(script: string): void {
   writeFileSync(join(folder, 'etcd'), `#!/bin/sh\n${script}\n`, { mode: 0o755 });
 }
 
+/** Starts a member that keeps running. Waits until its shell has read the script, which the next test replaces. */
+async function startLastingMember(): Promise<void> {
+  const mark = join(folder, 'running');
+  rmSync(mark, { force: true });
+  install(`touch ${mark}; while :; do sleep 0.1; done`);
+  await etcd.start(membership);
+  await eventually(() => assert.ok(existsSync(mark)));
+}
+
 /** Returns the processes that run the script. */
 function processes(): string[] {
   return readdirSync('/proc').filter((pid) => {
@@ -49,8 +67,7 @@ test('reports why the member has ended, until it runs', async () => {
   install('echo "2026-12-24 12:00:00 C | listen tcp: address already in use" >&2; exit 1');
   await etcd.start(membership);
   await eventually(() => assert.ok(etcd.problem === 'listen tcp: address already in use'));
-  install('while :; do sleep 0.1; done');
-  await etcd.start(membership);
+  await startLastingMember();
   assert.equal(etcd.problem, undefined);
 });
 
@@ -67,8 +84,7 @@ for (const [output, reason, isDamaged] of [
       await etcd.start(membership);
       await eventually(() => assert.ok(etcd.problem !== undefined));
     }
-    install('while :; do sleep 0.1; done');
-    await etcd.start(membership);
+    await startLastingMember();
     assert.deepEqual([etcd.lastingProblem, etcd.isDamaged], [reason, isDamaged]);
   });
 

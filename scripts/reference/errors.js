@@ -9,7 +9,9 @@ const TAG = /@error (\w+) ([^]*?)(?=@error |@limit |\*\/)/g;
 /** The first argument of an error class, `new UserError('POLICY_INVALID', …`, or a constant named CODE. */
 const THROWN = /\b\w*(?:Error|[cC]ode)\w*(?:\(|:|\s*=)\s*'([A-Z][A-Z0-9_]{2,})'/g;
 
-const sources = files.filter((path) => /(?<!\.(test|test-support|gen))\.ts$/.test(path) && !/^(test|bench)\//.test(path));
+const sources = files.filter(
+  (path) => /(?<!\.(test|test-support|gen))\.ts$/.test(path) && !/^(test|bench)\//.test(path),
+);
 const texts = new Map(sources.map((path) => [path, read(path)]));
 const explanations = new Map();
 const all = [...texts.values()].join('');
