@@ -1,4 +1,4 @@
-/** What each request of the join protocol returns, and whom a new host believes. */
+/** What each request of the join protocol returns, and which answers a new host accepts. */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';

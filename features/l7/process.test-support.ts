@@ -32,7 +32,7 @@ export function stoppedClock(context: TestContext): (ms: number) => void {
   return (ms) => void (now += ms);
 }
 
-/** Runs its tasks only when the test says so. */
+/** Runs its tasks only when the test starts them. */
 export class ManualSupervisor extends Supervisor {
   readonly tasks = new Set<TaskOptions>();
   wakes = 0;

@@ -21,7 +21,7 @@ const peersOf = (node: TestNode, direction: Direction, port?: string): string[] 
   PEERS.filter((peer) => node.allows(WEB, direction, peer, port));
 const allBut = (...denied: string[]): string[] => PEERS.filter((peer) => !denied.includes(peer));
 
-/** A peer without its prefix `from` or `to`, whom it allows, and whom it denies if those are others. */
+/** A peer without its prefix `from` or `to`, the peers that it allows, and those that it denies if they differ. */
 const KINDS: [string, unknown, string[], string[]?][] = [
   ['CIDRSet', [{ cidr: '10.0.0.0/8' }, { cidr: '198.51.100.0/24' }], [WORLD]],
   ['Endpoints', [app('db')], [DB]],

@@ -1,4 +1,4 @@
-/** Who answers a container's query in a datagram, and what happens while servers are slow or labels unknown. */
+/** Which server answers a container's UDP query, and what happens while servers are slow or labels unknown. */
 import assert from 'node:assert/strict';
 import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
