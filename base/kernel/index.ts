@@ -42,7 +42,12 @@ export type { Neighbour } from './netlink/neighbour.ts';
 export * from './netlink/netlink.ts';
 export type { Chain, FirewallRule, NewFirewallRule } from './firewall/chain.ts';
 export { removeNftTable } from './firewall/nftables-write.ts';
-export { clearLabels, openTrackedConnections, TrackedConnections } from './firewall/connections.ts';
+export {
+  clearLabels,
+  openTrackedConnections,
+  TrackedConnections,
+  trackedConnectionsOf,
+} from './firewall/connections.ts';
 export type { AddressAndPort, Among, TrackedConnection } from './firewall/connections.ts';
 export * as nft from './firewall/expressions.ts';
 export { type Counter, readCounters } from './firewall/nftables.ts';

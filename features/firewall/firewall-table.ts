@@ -14,6 +14,7 @@
  * transaction then switches the rules to it. The same serves if another program has deleted or changed a large set: the
  * guard enforces the rules alone, while the table is "rebuilt" from nothing but staged sets.
  */
+import type { Steps } from '../../base/core/index.ts';
 import { HOST_FIREWALL_TABLE } from '../../network/datapath/index.ts';
 import {
   HeldTable,
@@ -29,6 +30,7 @@ import {
 import type { Chain, Counter, NftSet, TableContent } from '../../base/kernel/index.ts';
 import { guardTable } from './table-content.ts';
 import type { COUNTING_CHAINS, FirewallContent } from './table-content.ts';
+import { recallUdpClients } from './udp-clients.ts';
 
 export type FirewallCounters = Record<(typeof COUNTING_CHAINS)[number], Counter>;
 
@@ -81,6 +83,8 @@ export class FirewallTable {
   /** The large sets of the content that was last written or resumed. Only these can be rebuilt in parts. */
   #large: NftSet[] = [];
   #isRebuilding = false;
+  /** The rest of the work that fills new sets of UDP clients. */
+  #recalling: Steps<void> | undefined;
 
   /** Whether the ordinary table has no rules until `catchUp` has written its large sets. */
   get isRebuilding(): boolean {
@@ -89,7 +93,8 @@ export class FirewallTable {
 
   /** Whether `catchUp` has work left. */
   get isBehind(): boolean {
-    return this.#isRebuilding || this.#resumed !== undefined || this.#table?.hasPostponed === true;
+    const isUnfinished = (this.#resumed ?? this.#recalling) !== undefined;
+    return this.#isRebuilding || isUnfinished || this.#table?.hasPostponed === true;
   }
 
   /**
@@ -111,6 +116,7 @@ export class FirewallTable {
    * next `write` can finish the rest quickly.
    */
   catchUp(): boolean {
+    if (this.#recallPart()) return true;
     if (this.#isRebuilding && this.#large.some((set) => this.#table?.writePart(set))) return true;
     if (this.#resumed?.sets.some((set) => this.#guard.writePart(set)) === true) return true;
     if (this.#table?.comparePart() === true) return true;
@@ -133,7 +139,10 @@ export class FirewallTable {
       removeNftTable(NAME);
     this.#writeGuard(content, chains);
     this.#large = large;
-    if (own === undefined) this.close();
+    if (own === undefined) return this.close();
+    const areNew = [this.#table, this.#guard.table].map((table) => table?.takeNewDynamicSet());
+    if (areNew.includes(true)) this.#beginRecalling();
+    this.#recallPart(); // for most hosts, this is all of it
   }
 
   /**
@@ -173,9 +182,27 @@ export class FirewallTable {
 
   /** Releases this process's handles. The tables stay in force. */
   close(): void {
+    this.#recalling?.return();
+    this.#recalling = undefined;
     this.#guard.close();
     this.#table?.close();
     this.#table = undefined;
+  }
+
+  #beginRecalling(): void {
+    this.#recalling?.return();
+    this.#recalling = recallUdpClients(() => [this.#table ?? [], this.#guard.table ?? []].flat());
+  }
+
+  /** Fills a part of the new sets of UDP clients, and returns whether more are left. After a failure, it begins again. */
+  #recallPart(): boolean {
+    try {
+      if (this.#recalling?.next().done === true) this.#recalling = undefined;
+    } catch (error) {
+      this.#beginRecalling();
+      throw error;
+    }
+    return this.#recalling !== undefined;
   }
 
   /** Returns what the ordinary table gets now: the content, or only staged sets while it is rebuilt. */

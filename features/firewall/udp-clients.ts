@@ -8,11 +8,15 @@
  * Example: 203.0.113.5 port 4000 subscribes to a stream on port 5000, and then stays silent for an hour. Its request
  * adds "203.0.113.5 . 4000 . 5000" to `udp-clients-ipv4`, and each datagram of the stream renews that entry.
  *
+ * New sets are empty, although there may be clients: when the first rule is set, after `nft flush ruleset`, and in the
+ * guard of each new agent. `recallUdpClients` fills them from conntrack.
+ *
  * If a set is full, the server's port is added to `udp-crowded-ports` instead. Every peer of such a port counts as a
  * client, so a full set opens nothing.
  */
-import { UDP } from '../../base/core/index.ts';
-import { nft, type NftChain, type NftSet, type TableContent } from '../../base/kernel/index.ts';
+import { ipFamily, type Steps, UDP } from '../../base/core/index.ts';
+import { nft, trackedConnectionsOf } from '../../base/kernel/index.ts';
+import type { NftChain, NftSet, NftTable, TableContent, TrackedConnection } from '../../base/kernel/index.ts';
 import { OWN_DEVICES, RESUMED } from '../../network/datapath/index.ts';
 import { HAS_ANY_STAMP } from './decided-connections.ts';
 import { DOCKER_BRIDGES } from './docker-bridges.ts';
@@ -21,6 +25,7 @@ import { DOCKER_BRIDGES } from './docker-bridges.ts';
 const SECONDS = { exchange: 30, stream: 180 } as const;
 /** @limit policy | UDP clients of each IP version that the host firewall remembers | [All peers of a port](host-firewall.md#after-conntrack--f) then count as its clients. */
 const MOST_CLIENTS = 262_144;
+const FLOWS_PER_STEP = 1000;
 const FAMILIES = [4, 6] as const;
 const isUdp = nft.protocol(UDP);
 /** Matches a flow that a server has begun to its client, because conntrack had lost the client's own. */
@@ -120,8 +125,8 @@ export const UDP_CLIENTS: TableContent = {
 
 /** The rules that record a datagram, for each place in the table. None drops a packet. */
 export const RECORD_UDP = {
-  /** For a datagram that the rules are about to check. It may be denied, so it only renews a flow that has answers. */
-  beforeVerdict: [isUdp, nft.state('established'), nft.jump(FROM_CLIENT.chain)],
+  /** For a datagram that the rules are about to check. It may be denied, so it only counts if conntrack has kept its flow. */
+  beforeVerdict: [isUdp, nft.status('confirmed'), nft.jump(FROM_CLIENT.chain)],
   /** For a stamped client's datagram to the host. It saves the lookup of a route, which `input` needs. */
   stampedInput: [HAS_ANY_STAMP, fromClient],
   /** Ends a rule for clients' packets to the host's addresses that the rules have allowed. The packet then passes. */
@@ -137,3 +142,35 @@ export const IS_TO_UDP_CLIENT: readonly nft.Term[] = [
   ...keysOf(TO_CLIENT).clients.map(({ isOfFamily, set }) => [...isOfFamily, ...nft.inSet(set)]),
   [...isUdp, ...nft.inSet(keysOf(TO_CLIENT).crowdedPorts)],
 ];
+
+type RecordingTable = Pick<NftTable, 'remember'>;
+
+/**
+ * Adds the clients of the UDP flows that conntrack has to the sets of the tables, and pauses after each batch. It also
+ * adds the host's own outgoing flows, which is harmless: no datagram for another machine matches their entries. Throws
+ * KernelError.
+ */
+export function* recallUdpClients(tables: () => readonly RecordingTable[]): Steps<void> {
+  const batch: TrackedConnection[] = [];
+  for (const flow of trackedConnectionsOf(UDP, RESUMED)) {
+    if (batch.push(flow) < FLOWS_PER_STEP) continue;
+    record(batch.splice(0), tables());
+    yield;
+  }
+  record(batch, tables());
+}
+
+function record(flows: readonly TrackedConnection[], tables: readonly RecordingTable[]): void {
+  const ends = flows.map(({ source, destination, newDestination, hasLabel: isTurnedAround }) =>
+    isTurnedAround
+      ? { client: destination, serverPort: source.port }
+      : { client: source, serverPort: (newDestination ?? destination).port },
+  );
+  for (const [at, set] of CLIENTS.entries()) {
+    const ofFamily = ends.filter(({ client }) => ipFamily(client.address) === FAMILIES[at]);
+    const keys = ofFamily.map(({ client, serverPort }) => `${client.address} ${client.port} ${serverPort}`);
+    const ports = [...new Set(ofFamily.map(({ serverPort }) => String(serverPort)))];
+    for (const table of tables)
+      if (!table.remember(set, keys, SECONDS.stream)) table.remember(CROWDED_PORTS, ports, SECONDS.stream);
+  }
+}

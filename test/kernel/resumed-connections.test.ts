@@ -1,5 +1,5 @@
 /**
- * A denied client stays cut when conntrack has lost its connection and the server sends first. The tests write the
+ * A denied client stays cut when conntrack has lost its connection and the server sends first. Most tests write the
  * firewall's table without its guard, so that they can empty its sets as the passing of time would.
  */
 import assert from 'node:assert/strict';
@@ -7,10 +7,19 @@ import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
 import { createServer, type Socket } from 'node:net';
 import { after, before, describe, test, type TestContext } from 'node:test';
+import { UDP } from '../../base/core/index.ts';
 import { until } from '../../base/core/wait.test-support.ts';
-import { Netlink, NftTable, openServer, readCounters, writeSysctl } from '../../base/kernel/index.ts';
+import {
+  Netlink,
+  NftTable,
+  openServer,
+  readChains,
+  readCounters,
+  TrackedConnections,
+  writeSysctl,
+} from '../../base/kernel/index.ts';
 import { MASQUERADE_PORTS, ruleOf } from '../../features/firewall/firewall.test-support.ts';
-import { savedContent } from '../../features/firewall/index.ts';
+import { FirewallTable, savedContent } from '../../features/firewall/index.ts';
 import { dial, flushConntrack, inside, type Place } from '../lab/sockets.ts';
 import { needsNetfilter } from '../support/needs.ts';
 import { enterEmptyNamespace } from './empty-namespace.ts';
@@ -22,7 +31,10 @@ await enterEmptyNamespace();
 
 const NAME = { family: 'inet', table: 'weir-firewall' } as const;
 const [BEHIND_NAT, ROUTED] = ['198.51.100.2', '198.51.101.2'];
-const dropped = (): number => readCounters(NAME).get('dropped')?.packets ?? 0;
+const dropped = (): number =>
+  readChains()
+    .filter(({ name }) => name === 'dropped')
+    .reduce((sum, table) => sum + (readCounters(table).get('dropped')?.packets ?? 0), 0);
 const forgetClients = (): string => nft('flush set inet weir-firewall udp-clients-ipv4');
 
 /** Creates a machine with this address behind a device of the host. */
@@ -43,21 +55,37 @@ describe('after conntrack has lost a connection', needsNetfilter(), () => {
   let world: Sandbox, behindNat: Sandbox, routed: Sandbox, table: NftTable;
   let [lastPort, capacity] = [7000, undefined as number | undefined];
 
+  /** If this is set, it writes the table and its guard, as in an agent. */
+  let guarded: FirewallTable | undefined;
+
   const setList = (list: string): void => {
     const rules = [{ number: 1, rule: ruleOf(list) }];
     const host = { name: 'one', clusterHosts: [], ownBridges: [], storePorts: [] };
     const ports = { ownPorts: { cluster: [], world: [] }, masqueradePorts: MASQUERADE_PORTS };
-    const { sets, chains } = savedContent({ mode: 'enforce', rules, ...host, ...ports }, () => undefined)!;
-    table.update({
-      chains,
-      sets: sets.map((set) => (set.capacity && capacity ? { ...set, capacity } : set)),
-    });
+    const content = savedContent({ mode: 'enforce', rules, ...host, ...ports }, () => undefined)!;
+    const sets = content.sets.map((set) => (set.capacity && capacity ? { ...set, capacity } : set));
+    if (guarded) guarded.write({ ...content, sets });
+    else table.update({ ...content, sets });
   };
   /** Begins a new table, whose sets hold this many clients. */
   const replaceTable = (clients?: number): void => {
     table.close();
-    nft('delete table inet weir-firewall');
+    nft('add table inet weir-firewall; delete table inet weir-firewall');
     [table, capacity] = [new NftTable(NAME), clients];
+  };
+
+  const restart = (): void => {
+    guarded?.close();
+    guarded = new FirewallTable();
+  };
+  /** Lets the test use a table with a guard. There is none until the next `setList`. */
+  const beginGuarded = (context: TestContext, clients?: number): void => {
+    replaceTable(clients);
+    restart();
+    context.after(() => {
+      guarded!.write(undefined);
+      [guarded, capacity] = [undefined, undefined];
+    });
   };
 
   before(async () => {
@@ -127,6 +155,11 @@ describe('after conntrack has lost a connection', needsNetfilter(), () => {
   /** What has happened before the loss. Each story ends with the only datagram that the table can remember. */
   const STORIES: Record<string, ((client: Peer) => unknown)[]> = {
     'it has had no answer yet': [(client) => client.sends()],
+    'it has sent for a long time without an answer': [
+      (client) => client.sends(),
+      forgetClients,
+      (client) => client.sends(),
+    ],
     'it has only listened for a long time': [
       (client) => client.sends(),
       forgetClients,
@@ -154,7 +187,46 @@ describe('after conntrack has lost a connection', needsNetfilter(), () => {
     ],
   };
 
+  const deny = (): void => setList('all:22');
+  /** In these stories, no set has the client at the end, unless it is filled from conntrack. */
+  const NEW_SETS: Record<string, ((client: Peer) => unknown)[]> = {
+    'it came before the first rule': [(client) => client.sends(), deny],
+    'only the guard of the former agent has seen it lately': [
+      (client) => client.sends(),
+      deny,
+      forgetClients,
+      (client) => client.sends(),
+      restart,
+      deny,
+    ],
+    'the table was deleted before and after a restart': [
+      (client) => client.sends(),
+      deny,
+      () => nft('delete table inet weir-firewall'),
+      restart,
+      deny,
+      () => nft('delete table inet weir-firewall'),
+    ],
+    'its flow was turned around before a restart': [
+      (client) => client.sends(),
+      deny,
+      () => flushConntrack(),
+      (client) => client.receives(),
+      forgetClients,
+      restart,
+      deny,
+    ],
+  };
+
   for (const [kind, server] of Object.entries(SERVERS)) {
+    for (const [story, steps] of Object.entries(NEW_SETS))
+      test(`a UDP client of a ${kind} can be cut if ${story}`, async (context) => {
+        const client = serve(context, server)();
+        beginGuarded(context);
+        for (const step of steps) await step(client);
+        await assertStaysCut(client);
+      });
+
     for (const [story, steps] of Object.entries(STORIES))
       test(`a UDP client of a ${kind} can be cut if ${story}`, async (context) => {
         const client = serve(context, server)();
@@ -184,6 +256,44 @@ describe('after conntrack has lost a connection', needsNetfilter(), () => {
       await assertStaysCut(second);
     });
   }
+
+  test('clients from before the first rule can be cut if they do not fit into the set', async (context) => {
+    const peer = serve(context, SERVERS.process);
+    const clients = [peer(), peer()];
+    beginGuarded(context, 1);
+    flushConntrack();
+    for (const client of clients) await client.sends();
+    deny();
+    for (const client of clients) await assertStaysCut(client);
+  });
+
+  test('new sets get thousands of clients in parts, of both IP versions, with the port behind NAT', async (context) => {
+    beginGuarded(context);
+    flushConntrack();
+    const tracked = new TrackedConnections(0);
+    context.after(() => (tracked.close(), flushConntrack()));
+    for (const address of ['203.0.113.9', '2001:db8::9'])
+      for (let port = 1; port <= 1200; port++) {
+        const [published, server] = [address.replace(/9$/, '1'), address.replace(/9$/, '2')];
+        const ends = {
+          source: { address, port },
+          destination: { address: published, port: 5300 },
+          newDestination: { address: server, port: 53 },
+        };
+        tracked.replace({ ...ends, protocol: UDP, hasLabel: false }, 600);
+      }
+    const counts = (): number[] =>
+      [4, 6].map(
+        (family) => nft(`list set inet weir-firewall udp-clients-ipv${family}`).split(' . 53 ').length - 1,
+      );
+    deny();
+    assert.deepEqual([counts(), guarded!.isBehind], [[1000, 0], true]);
+    while (guarded!.catchUp());
+    assert.deepEqual([counts(), guarded!.isBehind], [[1200, 1200], false]);
+    nft('delete table inet weir-firewall');
+    deny();
+    assert.deepEqual(counts(), [1000, 0], 'a restored table begins again');
+  });
 
   test('a datagram in either direction renews a client whose connection has a stamp', async (context) => {
     nft(`table inet stamping {

@@ -22,7 +22,7 @@ import {
 import type { Attributes } from '../netlink/attribute.ts';
 import { FLAG } from '../netlink/message.ts';
 import { NetlinkSocket } from '../netlink/socket.ts';
-import { dump, isUnsupported } from './dump.ts';
+import { dump, dumpInParts, isUnsupported } from './dump.ts';
 import { labelBytes } from './expressions.ts';
 import { closeSoon } from './late-closing.ts';
 import { NETFILTER } from './nftables.ts';
@@ -177,6 +177,21 @@ export function openTrackedConnections(): Omit<TrackedConnection, 'hasLabel'>[] 
       .map((message) => decodeAttributes(message.subarray(body.length)))
       .flatMap((entry) => (isOpen(entry) ? decode(entry, family) : []));
   });
+}
+
+/**
+ * Yields all connections of a protocol, and reads from the kernel only as far as the caller iterates. `label` is the
+ * conntrack label that `hasLabel` reports. Throws KernelError.
+ */
+export function* trackedConnectionsOf(protocol: number, label: number): Generator<TrackedConnection> {
+  for (const family of askedFamilies('all')) {
+    const body = Buffer.concat([encodeHeader(family), ...encodeFilter({ protocol })]);
+    const request = { type: MESSAGE.get, body, action: 'list the connections of netfilter' };
+    for (const message of dumpInParts(NETFILTER.protocol, request)) {
+      const connection = decode(decodeAttributes(message.subarray(HEADER)), family, label);
+      if (connection.protocol === protocol) yield connection; // before Linux 5.8, the kernel ignores the filter
+    }
+  }
 }
 
 /**

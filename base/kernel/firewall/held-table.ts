@@ -55,6 +55,11 @@ export class HeldTable {
     return this.#held?.name;
   }
 
+  /** The table, if this object has written one. Use it only for its dynamic sets. */
+  get table(): Pick<NftTable, 'takeNewDynamicSet' | 'remember'> | undefined {
+    return this.#held?.table;
+  }
+
   /** Whether the table would end with this process. The next write starts another holder. */
   get lacksHolder(): boolean {
     const { pid, exitCode, signalCode } = this.#held?.holder ?? {};

@@ -11,6 +11,7 @@ import {
   readText,
   text,
   u32be,
+  u64be,
 } from '../netlink/attribute.ts';
 import { FLAG } from '../netlink/message.ts';
 import { lengthOf } from './expressions.ts';
@@ -66,7 +67,7 @@ const IS_END = 1;
 /** Number of elements that rules can add to a set. */
 export const DYNAMIC_SIZE = 65_535;
 const ELEMENTS = 3;
-const ELEMENT = { key: 1, data: 2, flags: 3 } as const;
+const ELEMENT = { key: 1, data: 2, flags: 3, timeout: 4 } as const;
 /** Elements are split over messages, because a netlink attribute has at most 64 KB. */
 const ELEMENTS_PER_MESSAGE = 500;
 
@@ -102,20 +103,25 @@ function decode(fields: readonly Field[], all: Buffer | undefined): string {
   return values.join(' ');
 }
 
+/** Whether the rules add the elements of a set, each with a timeout. */
+export function isDynamic({ elements, bounds }: NftSet): boolean {
+  return elements === undefined && bounds === undefined;
+}
+
 /** Returns the step that creates a set. `id` must be unique in the transaction. */
 export function createSet(set: NftSet, id: number): Step {
-  const { name, key, data, elements, hasIntervals, bounds, capacity = DYNAMIC_SIZE } = set;
-  const isDynamic = elements === undefined && bounds === undefined;
+  const { name, key, data, hasIntervals, capacity = DYNAMIC_SIZE } = set;
+  const flags = (data ? IS_MAP : 0) | (isDynamic(set) ? IS_DYNAMIC : 0) | (hasIntervals ? HAS_INTERVALS : 0);
   return [
     'newSet',
     FLAG.create,
     text(SET.name, name),
-    u32be(SET.flags, (data ? IS_MAP : 0) | (isDynamic ? IS_DYNAMIC : 0) | (hasIntervals ? HAS_INTERVALS : 0)),
+    u32be(SET.flags, flags),
     u32be(SET.keyType, concatenatedType(key)),
     u32be(SET.keyLength, totalSize(key)),
     u32be(SET.id, id),
     ...(data ? [u32be(SET.dataType, concatenatedType(data)), u32be(SET.dataLength, totalSize(data))] : []),
-    ...(isDynamic ? [nested(SET.limits, u32be(1, capacity))] : []),
+    ...(isDynamic(set) ? [nested(SET.limits, u32be(1, capacity))] : []),
   ];
 }
 
@@ -136,6 +142,13 @@ export function* addBounds(set: NftSet, onBound?: (bound: Bound) => void): Gener
     [count, size] = [0, 0];
   }
   if (count > 0) yield* inMessages('newElements', set, [elements.subarray(0, size)]);
+}
+
+/** Returns the steps that add keys to a dynamic set for some seconds, as a rule would. */
+export function addExpiring(set: NftSet, keys: readonly string[], seconds: number): Step[] {
+  const timeout = u64be(ELEMENT.timeout, BigInt(seconds * 1000));
+  const elements = keys.map((key) => nested(1, nested(ELEMENT.key, bytes(1, encode(set.key, key))), timeout));
+  return inMessages('newElements', set, elements);
 }
 
 export function deleteSet(name: string): Step {

@@ -28,9 +28,11 @@ import { FAMILY_NUMBER, NETFILTER } from './nftables.ts';
 import { matchesKernel, SetSummary, summarize } from './set-summary.ts';
 import {
   addBounds,
+  addExpiring,
   changeElements,
   createSet,
   deleteSet,
+  isDynamic,
   readElements,
   selectElements,
   setNames,
@@ -98,7 +100,7 @@ function describeRules({ rules }: Chain): string {
  * KernelError.
  */
 export class NftTable {
-  /** The number of transactions with which this process has only added elements to a set that no rule uses yet. */
+  /** The number of transactions with which this process has only added elements to a dynamic or a staged set. */
   static parts = 0;
   /** The number of transactions so far. */
   commits = 0;
@@ -124,6 +126,7 @@ export class NftTable {
   readonly #postponed = new Map<string, Steps<void>>();
   /** The sets that the next `repair` has to replace. */
   readonly #differing = new Set<string>();
+  #hasNewDynamicSet = false;
 
   constructor(name: TableName, socket?: NetlinkSocket) {
     this.#name = name;
@@ -244,6 +247,26 @@ export class NftTable {
    */
   expectDeletion(sets: readonly string[] = [...this.#sets.keys()]): void {
     if (sets.some((name) => this.#summaries.get(name)?.isLarge)) postponeClosing();
+  }
+
+  /** Returns whether a dynamic set has been created since the last call. Such a set begins empty. */
+  takeNewDynamicSet(): boolean {
+    const hasNew = this.#hasNewDynamicSet;
+    this.#hasNewDynamicSet = false;
+    return hasNew;
+  }
+
+  /** Adds keys to a dynamic set for some seconds, if the table has that set. Adds none and returns false if they do not fit. */
+  remember(set: NftSet, keys: readonly string[], seconds: number): boolean {
+    if (keys.length === 0 || !this.#sets.has(set.name)) return true;
+    try {
+      this.#write(...addExpiring(set, keys, seconds));
+    } catch (error) {
+      if (error instanceof KernelError && error.errno === 'ENFILE') return false;
+      throw error;
+    }
+    NftTable.parts++;
+    return true;
   }
 
   /** Returns the keys that a set has in the kernel; none if it does not exist. */
@@ -431,6 +454,7 @@ export class NftTable {
     });
     const formerChains = missingIn(chains, this.#chains);
     for (const name of [...changed.map((chain) => chain.name), ...formerChains]) this.#seen.delete(name);
+    this.#hasNewDynamicSet ||= sets.some((set) => isDynamic(set) && !this.#sets.has(set.name));
     return [
       ...sets.flatMap((set, id) => (this.#sets.has(set.name) ? [] : [createSet(set, id), ...addBounds(set)])),
       ...sets.flatMap((set) => changeElements(set, this.#sets.get(set.name) ?? NOTHING)),
