@@ -43,14 +43,7 @@ export {
   storedPolicyRevision,
   takeReserved,
 } from './managed/recovery.ts';
-export {
-  admit,
-  CHOOSE_NODE_NAME,
-  createToken,
-  extend,
-  keepAuthority,
-  revokeTokens,
-} from './managed/admission.ts';
+export { admit, createToken, extend, keepAuthority, revokeTokens } from './managed/admission.ts';
 export { keepAuthorityKey, renewExpired } from './managed/expiry.ts';
 export { validityProblem } from './certificates/validity.ts';
 export { ManagedCluster } from './managed/managed-cluster.ts';

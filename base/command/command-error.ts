@@ -3,6 +3,8 @@ export const FAILED = 1;
 export const USAGE = 2;
 
 export class CommandError extends Error {
+  /** The message without its hint. */
+  readonly problem: string;
   readonly exitCode: number;
   /** Code of the agent's error, see docs/reference/errors.md. */
   readonly code: string | undefined;
@@ -12,6 +14,7 @@ export class CommandError extends Error {
     options: { hint?: string | undefined; exitCode?: number; cause?: unknown; code?: string } = {},
   ) {
     super(options.hint === undefined ? message : `${message} (${options.hint})`, { cause: options.cause });
+    this.problem = message;
     this.exitCode = options.exitCode ?? FAILED;
     this.code = options.code;
   }

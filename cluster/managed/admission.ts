@@ -75,11 +75,11 @@ export async function requireToken(store: Store, secret: string): Promise<void> 
     );
 }
 
-/** The remedy in the error of `nameIsTaken`. The pod of the Helm chart replaces it with its own. */
-export const CHOOSE_NODE_NAME = 'start the agent with --node-name';
-
 export function nameIsTaken(name: string): UserError {
-  return new UserError('JOIN_REFUSED', `the cluster has a host ${name} already; ${CHOOSE_NODE_NAME}`);
+  return new UserError(
+    'JOIN_REFUSED',
+    `the cluster has a host ${name} already; start the agent with --node-name`,
+  );
 }
 
 /**

@@ -7,7 +7,7 @@ import { once } from 'node:events';
 import { existsSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Client, CommandError, NotRunning, usage } from '../../../base/command/index.ts';
-import { type api, describeError } from '../../../base/core/index.ts';
+import { type api } from '../../../base/core/index.ts';
 import { clusterAnswers, JOIN_PORT, probePort } from '../../../cluster/index.ts';
 import { ApiClient } from '../client/api.ts';
 import { NODES } from '../install/nodes.ts';
@@ -160,8 +160,7 @@ class Pod {
       shareToken();
       return await this.#step();
     } catch (error) {
-      if (!(error instanceof NotRunning))
-        return this.#report(adviceForChart(describeError(error)), EVERY_MS.failing);
+      if (!(error instanceof NotRunning)) return this.#report(adviceForChart(error), EVERY_MS.failing);
       rmSync(READY, { force: true });
       if (
         this.#agent === undefined &&

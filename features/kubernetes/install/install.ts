@@ -203,7 +203,10 @@ export function credentialsIn({
   if (kubeconfig !== undefined) return readKubeconfig(kubeconfig);
   const url = URL.canParse(server) ? new URL(server) : undefined;
   if (url?.protocol !== 'https:' || url.username + url.password + url.search + url.hash !== '')
-    throw invalid('--server is no plain https:// URL', 'write one such as https://192.0.2.1:6443');
+    throw invalid(
+      'the address of the API server is no plain https:// URL',
+      'give --server one such as https://192.0.2.1:6443',
+    );
   if (!isCertificate(ca)) throw invalid('--ca-file has no certificate', 'give a PEM file such as ca.crt');
   if (!isToken(token.trim())) throw invalid('--token-file has no token', 'give a file with one line');
   return {
