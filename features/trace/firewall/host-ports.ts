@@ -11,11 +11,7 @@ export const isWildcard = (address: string): boolean => address === '0.0.0.0' ||
 export const isLoopback = (address: string): boolean => /^(127\.|::1$)/.test(address);
 
 export function listFrontends({ datapath }: Pick<TraceSources, 'datapath'>): Frontend[] {
-  return [
-    ...datapath.services.frontends(),
-    ...datapath.balancer.frontends(),
-    ...datapath.balancer.nodePorts(),
-  ];
+  return [...datapath.ports.frontends(), ...datapath.balancer.frontends(), ...datapath.balancer.nodePorts()];
 }
 
 export function hasPort(
@@ -25,8 +21,9 @@ export function hasPort(
   return own.port === port && PROTOCOLS[protocol].includes(own.protocol);
 }
 
-export function toTracePort({ protocol }: Frontend, port: number): api.TracePort {
-  return { port, protocol: protocol === PROTOCOLS.TCP[0] ? 'TCP' : 'UDP' };
+export function toTracePort({ protocol }: Pick<Frontend, 'protocol'>, port: number): api.TracePort {
+  const name = (['TCP', 'SCTP'] as const).find((each) => PROTOCOLS[each].includes(protocol));
+  return { port, protocol: name ?? 'UDP' };
 }
 
 /** Returns the CIDR of a party that is given as an address or a range. */
