@@ -31,7 +31,7 @@ export const EXAMPLES: readonly Example[] = [
   ['weir block add 203.0.113.7 --for 4h', 'block an address for four hours'],
   ['weir allow box example.com:443 --for 1h', 'let the container box reach example.com for an hour'],
   ['weir report box', 'show what the container box has reached, and what was denied'],
-  ['weir secret set openai --for @openai <key.txt', 'store an API key for the domains of the preset @openai'],
+  ['weir secret set openai --for @openai <key.txt', 'store an API key for the domains of the recipe @openai'],
   ['weir preset show npm', 'show what @npm allows'],
   ['weir top --since 7d --project shop', 'show the clients and servers of the project shop in the last week'],
   ['weir cluster init --encrypt', 'create a cluster whose hosts encrypt the traffic of containers'],

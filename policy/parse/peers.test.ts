@@ -39,6 +39,11 @@ rejects([
     says: 'has no prefix length; write',
   },
   {
+    name: 'IPv6 address without prefix length in a CIDR set',
+    text: rule({ fromCIDRSet: [{ cidr: '2001:db8::1' }] }),
+    says: '2001:db8::1/128',
+  },
+  {
     name: 'exception outside of the CIDR',
     text: rule({ fromCIDRSet: [{ cidr: '10.0.0.0/8', except: ['11.0.0.0/16'] }] }),
     says: '.except[0]: 11.0.0.0/16 is not within 10.0.0.0/8',

@@ -80,8 +80,9 @@ function parseExcept(field: Field, cidr: string, read: (field: Field) => string)
 
 function withLength(field: Field): Field {
   const text = field.text();
+  const single = `${text}/${text.includes(':') ? 128 : 32}`;
   if (!text.includes('/'))
-    field.fail(`${quote(text)} has no prefix length`, `write ${quote(`${text}/32`)}, address/length`);
+    field.fail(`${quote(text)} has no prefix length`, `write ${quote(single)}, address/length`);
   return field;
 }
 
