@@ -11,7 +11,7 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
-import { Changes, isSameJson, KeyedLock, monotonicClock } from '../base/core/index.ts';
+import { Changes, isSameJson, KeyedLock, Listeners, monotonicClock } from '../base/core/index.ts';
 import type { Entry, Operation, Store, Watch, WatchEvent } from '../base/kvstore/index.ts';
 
 /** Largest number of operations in one transaction; etcd's default limit is 128. */
@@ -70,8 +70,8 @@ export class SharedRecords<T> {
   /** The revision of the last change that the watch has delivered. */
   #followed = 0;
   readonly #changes = new Changes();
-  /** Counts the changes of all hosts' records. */
-  changes = 0;
+  /** Called after the shared store has delivered a change of any host's records, and when `publish` may work again. */
+  readonly onUpdate = new Listeners();
 
   constructor(options: RecordsOptions<T>) {
     this.#options = options;
@@ -223,7 +223,7 @@ export class SharedRecords<T> {
   /** Allows `publish` again, after this host could not leave the cluster. */
   resume(): void {
     this.#isWithdrawn = false;
-    this.changes++;
+    this.onUpdate.emit();
   }
 
   close(): void {
@@ -236,7 +236,6 @@ export class SharedRecords<T> {
   }
 
   #follow(event: WatchEvent): void {
-    this.changes++;
     const changed =
       event.type === 'resync'
         ? undefined
@@ -247,6 +246,7 @@ export class SharedRecords<T> {
     else if (event.type === 'put') this.#set(event.entry);
     else this.#setNamed(this.#nameInKey(event.key), undefined, event.revision);
     if (changed !== undefined && !isOwn) this.#uncopied.add(changed);
+    this.onUpdate.emit();
     this.#options.onChange(this.#others, changed);
     if (!isOwn && event.type !== 'delete') this.#options.onFollowed?.(this.#followed);
     this.#changes.notify();

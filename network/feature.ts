@@ -31,6 +31,7 @@ import { policySubsystem, rollbackSubsystem } from './subsystems/policy.ts';
 import { servicesSubsystem } from './subsystems/services.ts';
 
 export { datapathSubsystem, identityLabelsSubsystem, earlyLoadSubsystem } from './subsystems/datapath.ts';
+export { nameMapSubsystem, redirectSubsystem, trafficSubsystem } from './subsystems/datapath-parts.ts';
 export { endpointsSubsystem, runtimeSubsystem } from './subsystems/endpoints.ts';
 export { guestsSubsystem, policyLabelsSubsystem, presetsSubsystem } from './subsystems/declared-rules.ts';
 export { networksSubsystem } from './subsystems/networks.ts';

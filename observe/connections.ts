@@ -90,6 +90,8 @@ export class ConnectionLog {
   readonly requests: RequestLog;
   readonly resolved: ResolvedNames;
   readonly hostClients = new HostClients();
+  /** Called when a connection, a request or a client of the host was recorded or removed. */
+  readonly onChange = new Listeners();
   /** The latest TCP connections of containers that their server has refused, or has not answered so far. */
   readonly #unanswered = new Set<Sockets>();
   readonly #options: ConnectionLogOptions;
@@ -101,7 +103,6 @@ export class ConnectionLog {
   readonly #refused = new Map<string, number>();
   readonly #awaited: AwaitedAnswers;
   #evictedUntil = 0;
-  #changes = 0;
   #interval = 0;
   #size = 0;
   #second = 0;
@@ -112,6 +113,7 @@ export class ConnectionLog {
     this.#options = options;
     this.requests = new RequestLog(options);
     this.#awaited = new AwaitedAnswers(options.answerOf);
+    for (const part of [this.requests, this.hostClients]) part.onChange.add(() => void this.onChange.emit());
   }
 
   /** Time of the last connection or request that was removed for lack of room. */
@@ -121,11 +123,6 @@ export class ConnectionLog {
 
   get size(): number {
     return this.#size + this.requests.size;
-  }
-
-  /** A number that grows with each change, by which the history sees whether it has to save the log. */
-  get changes(): number {
-    return this.#changes + this.requests.changes + this.hostClients.changes;
   }
 
   /**
@@ -210,7 +207,7 @@ export class ConnectionLog {
     own.set(key, seen);
     this.#seen.delete(subject);
     this.#seen.set(subject, own);
-    this.#changes++;
+    this.onChange.emit();
     if (this.#size > (this.#options.capacity ?? CAPACITY)) this.#evict(subject);
   }
 
@@ -294,7 +291,7 @@ export class ConnectionLog {
     own.delete(key);
     if (own.size === 0) this.#seen.delete(subject);
     this.#size--;
-    this.#changes++;
+    this.onChange.emit();
   }
 
   #describe(event: FlowEvent, isEgress: boolean): SeenConnection | undefined {

@@ -2,7 +2,7 @@
  * Remembers the outside clients that a port of the host has answered, so that a rule can be suggested for it. The host
  * firewall reports them while it is in audit mode, and `weir policy suggest --firewall` reads them.
  */
-import { cidrContains, parseCidr } from '../base/core/index.ts';
+import { cidrContains, Listeners, parseCidr } from '../base/core/index.ts';
 
 export interface HostClient {
   address: string;
@@ -38,8 +38,8 @@ export function privateRangeAround(address: string): string | undefined {
  * neither the clients of other ports nor those from private ranges.
  */
 export class HostClients {
-  /** A counter that increases with each change. */
-  changes = 0;
+  /** Called when a client was recorded or has expired. */
+  readonly onChange = new Listeners();
   /** Time of the last client of a port that was forgotten for lack of room. */
   evictedUntil = 0;
   /** The clients by port and range, then by address. Both levels have the oldest first. */
@@ -56,7 +56,7 @@ export class HostClients {
     this.#size += group.size;
     this.#groups.delete(key);
     this.#groups.set(key, group);
-    this.changes++;
+    this.onChange.emit();
     if (this.#size > CAPACITY) this.#evict();
   }
 
@@ -74,7 +74,7 @@ export class HostClients {
         if (lastSeen >= before) continue;
         group.delete(address);
         this.#size--;
-        this.changes++;
+        this.onChange.emit();
       }
       if (group.size === 0) this.#groups.delete(key);
     }

@@ -157,7 +157,7 @@ function sampleParts(record: (...call: unknown[]) => void): never {
       audit: false,
       enforcement: { enforced: () => ({ ingress: true, egress: false }), declared: [], context: {} },
       overlay: { list: () => new Map() },
-      services: { list: () => [{ ...PORT, key: views[0]?.key }] },
+      ports: { list: () => [{ ...PORT, key: views[0]?.key }] },
       policyMap: { generation: 1 },
       object: { maps: { policy: { entries } } },
     },

@@ -102,7 +102,7 @@ const parts: Sources = sketchOf<Sources>({
     },
     uplinks: { current: [] },
     balancer: { frontends: () => [] },
-    services: {
+    ports: {
       frontends: () => [],
       list: () => [
         {

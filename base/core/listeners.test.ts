@@ -9,3 +9,11 @@ test('calls all listeners in order, and returns their results', () => {
   event.add((value) => value * 2);
   assert.deepEqual(event.emit(3), [4, 6]);
 });
+
+test('counts its occurrences, with or without listeners', () => {
+  const event = new Listeners();
+  event.emit();
+  event.add(() => assert.equal(event.count, 2));
+  event.emit();
+  assert.equal(event.count, 2);
+});

@@ -27,7 +27,7 @@ export interface TaskOptions {
    */
   everyMs?: number;
   /**
-   * Returns the values that a run depends on, such as change counters, or undefined if the task has work in any case.
+   * Returns the values that a run depends on, such as the `count` of an event, or undefined if the task has work in any case.
    * While they are identical to those before the last successful run, nine of ten runs are skipped, except after
    * `wake`. Needs `everyMs`.
    */

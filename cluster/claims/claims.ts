@@ -10,7 +10,7 @@
  * For example, a host claims the slice 10.77.0.32/27 of the subnet 10.77.0.0/16 by creating the key
  * "claims/10.77.0.0/16 10.77.0.32/27" with its ID and name. If another host was faster, it tries another slice.
  */
-import { KeyedLock } from '../../base/core/index.ts';
+import { KeyedLock, Listeners } from '../../base/core/index.ts';
 import type { Log } from '../../base/core/index.ts';
 import type { Store } from '../../base/kvstore/index.ts';
 
@@ -46,8 +46,8 @@ export class Claims {
   isConfirmed = false;
   /** Number of shared ranges that `confirm` has removed, because other hosts have them with another value. */
   lostShares = 0;
-  /** Counts the operations that may have changed the parts or `isConfirmed`. */
-  changes = 0;
+  /** Called after each operation that may have changed the parts or `isConfirmed`. */
+  readonly onChange = new Listeners();
   /** Whether this host is leaving the cluster. `share` and `reserve` then claim nothing. */
   #isLeaving = false;
 
@@ -251,7 +251,7 @@ export class Claims {
 
   /** Runs one change after the other, because each depends on the result of the previous one. */
   #change<T>(task: () => Promise<T>): Promise<T> {
-    return this.#lock.run('', () => task().finally(() => this.changes++));
+    return this.#lock.run('', () => task().finally(() => this.onChange.emit()));
   }
 
   #create(range: string, part: string): Promise<boolean> {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { monotonicClock, silentLog } from '../../base/core/index.ts';
+import { Listeners, monotonicClock, silentLog } from '../../base/core/index.ts';
 import { sketchOf } from '../../base/core/sketch.test-support.ts';
 import { installEtcd } from './installed-etcd.test-support.ts';
 import type { Membership } from './membership.ts';
@@ -180,7 +180,7 @@ test('complete members are listed at every fifth check, and at each one while a 
   const membership = { node: 'd', address: 'd', urls: [] };
   const calls = { lists: 0, starts: 0 };
   const nodes = {
-    changes: 0,
+    onChange: new Listeners(),
     list: () => ['a', 'b', 'c', 'd'].map((name) => ({ name, address: name })),
     isPresent: (_: string): boolean => true,
     isLost: () => false,
@@ -201,9 +201,9 @@ test('complete members are listed at every fifth check, and at each one while a 
     return calls;
   };
   assert.deepEqual(await check(7), { lists: 2, starts: 7 });
-  nodes.changes++;
+  nodes.onChange.emit();
   assert.deepEqual(await check(2), { lists: 1, starts: 2 });
-  nodes.changes++;
+  nodes.onChange.emit();
   nodes.isPresent = (name) => name !== 'b';
   assert.deepEqual(await check(3), { lists: 3, starts: 3 });
 });

@@ -103,7 +103,7 @@ export class ClusterMembers {
   async check(): Promise<void> {
     const { managed, nodes, address } = this.#options;
     const inputs = JSON.stringify([
-      nodes.changes,
+      nodes.onChange.count,
       address(),
       managed.membership,
       managed.failure,

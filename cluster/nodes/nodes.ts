@@ -64,8 +64,8 @@ export class Nodes {
   #watch: Watch | undefined;
   /** Called when hosts may have appeared or disappeared. */
   readonly onPresence = new Listeners();
-  /** Counts the changes of all hosts' entries. */
-  changes = 0;
+  /** Called after the entry of any host has changed. */
+  readonly onChange = new Listeners();
 
   constructor(options: NodesOptions) {
     this.#options = options;
@@ -107,7 +107,7 @@ export class Nodes {
 
   resume(): void {
     this.#isWithdrawn = false;
-    this.changes++; // so that the task that publishes runs again
+    this.onChange.emit(); // so that the task that publishes runs again
   }
 
   /**
@@ -211,7 +211,6 @@ export class Nodes {
   }
 
   #follow(event: WatchEvent): void {
-    this.changes++;
     const count = this.#others.size;
     if (event.type === 'put') this.#set(event.entry);
     else if (event.type === 'delete') this.#remove(nameInKey(event.key));
@@ -223,6 +222,7 @@ export class Nodes {
     }
     // Publish again if another host had this name, or etcd has lost its data.
     if (this.#others.get(this.#options.name)?.id !== this.#options.id) this.#published = '';
+    this.onChange.emit();
     if (event.type === 'resync' || this.#others.size !== count) this.onPresence.emit();
   }
 

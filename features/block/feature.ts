@@ -163,7 +163,7 @@ function openDropper({ config, datapath }: Inputs): Dropper {
     uplinks: () => datapath.uplinks.current.map(({ ifindex }) => ifindex),
     cluster: () => ({ hosts: new Map(addressesOfHosts()), ranges: datapath.ipcache.sources.cluster }),
     frontends: () => [
-      ...datapath.services.frontends(),
+      ...datapath.ports.frontends(),
       ...datapath.balancer.frontends(),
       ...datapath.balancer.nodePorts(),
     ],

@@ -13,7 +13,7 @@ import type { PublishedSources } from './used-ports.ts';
 export const MASQUERADE_PORTS = { first: 61_000, last: 61_999 };
 
 export const NOTHING_PUBLISHED: PublishedSources = {
-  datapath: { services: { list: () => [] } },
+  datapath: { ports: { list: () => [] } },
   endpoints: { list: () => [] },
   services: { list: () => [] },
   extensions: { otherServices: [] },

@@ -38,7 +38,7 @@ test("the published ports are those of containers, of this host's services and o
   const { published, containers, notes } = await publishedOn({
     ...NOTHING_PUBLISHED,
     datapath: {
-      services: {
+      ports: {
         list: () => [
           { ...port, key: 'a' },
           { ...port, key: 'b', hostAddress: port.address },

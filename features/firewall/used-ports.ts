@@ -33,7 +33,7 @@ interface Services {
 
 export interface PublishedSources {
   datapath: {
-    services: Listing<Datapath['services'], 'key' | 'protocol' | 'address' | 'hostAddress' | 'hostPort'>;
+    ports: Listing<Datapath['ports'], 'key' | 'protocol' | 'address' | 'hostAddress' | 'hostPort'>;
   };
   endpoints: Listing<Endpoints, 'key' | 'containerName'>;
   services: Services;
@@ -63,7 +63,7 @@ export async function publishedOn(parts: PublishedSources): Promise<PortSources 
 
 /** Returns a note about containers whose gateway mode opens a port on their own address. */
 function onOwnAddresses({ datapath, endpoints }: PublishedSources): string[] {
-  const open = datapath.services.list().filter(({ address, hostAddress }) => address === hostAddress);
+  const open = datapath.ports.list().filter(({ address, hostAddress }) => address === hostAddress);
   const names = endpoints
     .list()
     .filter(({ key }) => open.some((each) => each.key === key))
@@ -77,7 +77,7 @@ function onOwnAddresses({ datapath, endpoints }: PublishedSources): string[] {
 /** Returns the published ports of containers. Skips those on a container's own address, which are not ports of the host. */
 function ofContainers({ datapath, endpoints }: PublishedSources): UsedPort[] {
   const names = new Map(endpoints.list().map(({ key, containerName }) => [key, containerName]));
-  return datapath.services
+  return datapath.ports
     .list()
     .filter(({ address, hostAddress }) => address !== hostAddress)
     .map(({ key, hostAddress, hostPort: port, protocol }) =>

@@ -5,6 +5,7 @@
  */
 import { readFileSync } from 'node:fs';
 import { inNetworkNamespace, listeningPorts } from '../../base/kernel/index.ts';
+import type { RequestRedirect } from '../../network/datapath/index.ts';
 import type { RequestKind } from '../../policy/index.ts';
 import { FIRST_PORT, SLOTS } from './engine.ts';
 import { isServing, type ProcessRecord, readRecords } from './process-record.ts';
@@ -35,13 +36,13 @@ const listeningIn: PortsIn = (namespace) => inNetworkNamespace(namespace, listen
  * has accepted its rules but does not work.
  */
 export function findDatapathFaults(
-  datapath: SlotDatapath,
+  { datapath, redirect }: { datapath: SlotDatapath; redirect: Pick<RequestRedirect, 'path' | 'faults'> },
   proxies: readonly UsedProxy[],
   portsIn = listeningIn,
 ): string[] {
   const used = proxies.filter(({ assigned, hasFailed }) => assigned.length > 0 && !hasFailed);
   if (used.length === 0) return [];
-  const { path } = datapath.redirect;
+  const { path } = redirect;
   if (path === undefined) return ['the proxies have no network namespace'];
   const ports = portsIn(path);
   const ofProxies = used.flatMap(({ name, folder, problem, assigned }) => {
@@ -49,7 +50,7 @@ export function findDatapathFaults(
     if (fault !== undefined) return `${name} ${fault}${problem === undefined ? '' : ` (${problem})`}`;
     return lacksSlot(datapath, assigned) ? `the datapath does not have all rules of ${name}` : [];
   });
-  return [...datapath.redirect.faults(), ...ofProxies];
+  return [...redirect.faults(), ...ofProxies];
 }
 
 /**
@@ -59,7 +60,7 @@ export function findDatapathFaults(
  * that is returned twice in a row.
  */
 export function withoutListeners(
-  { redirect: { path } }: SlotDatapath,
+  { path }: Pick<RequestRedirect, 'path'>,
   proxies: readonly UsedProxy[],
   portsIn = listeningIn,
 ): ProcessRecord[] {

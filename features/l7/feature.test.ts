@@ -49,6 +49,7 @@ async function openRequests(context: TestContext, settings: object = {}) {
       ...rig.sources,
       learnedNames: rig.sources.names,
       datapath: rig.datapath,
+      redirect: rig.datapath.redirect,
       log: rig.log,
       supervisor: rig.supervisor,
     },

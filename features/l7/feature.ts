@@ -11,6 +11,7 @@ import {
   extensionsSubsystem,
   policyLabelsSubsystem,
   policySubsystem,
+  redirectSubsystem,
 } from '../../network/feature.ts';
 import { metricsSubsystem, monitorSubsystem } from '../../observe/feature.ts';
 import { ProxyMetrics } from '../../observe/index.ts';
@@ -46,6 +47,7 @@ const NEEDS = [
   secretsSubsystem,
   proxyCheckSubsystem,
   datapathSubsystem,
+  redirectSubsystem,
   learnedNamesSubsystem,
   policySubsystem,
   enforcementSubsystem, // The proxies get the rules that are in force.
@@ -76,6 +78,7 @@ export const requestsSubsystem = defineSubsystem({
     const { policy, proxyCheck, secrets, authority } = inputs;
     const requests = new Requests({
       datapath,
+      redirect: inputs.redirect,
       names,
       secrets,
       authority,

@@ -37,6 +37,8 @@ export function ownerOf(identity: number, more: Partial<Owner> = {}): Owner {
   };
 }
 
+type Redirect = RequestsOptions['redirect'];
+
 /** Each set is that of the egress of the identity with its number. */
 export class MemoryDatapath implements SlotDatapath {
   audit = false;
@@ -57,7 +59,7 @@ export class MemoryDatapath implements SlotDatapath {
       forget: (set: number) => void this.released.delete(set),
     },
   };
-  readonly redirect: { -readonly [Key in keyof SlotDatapath['redirect']]: SlotDatapath['redirect'][Key] } = {
+  readonly redirect: { -readonly [Key in keyof Redirect]: Redirect[Key] } = {
     path: undefined,
     loading: undefined,
     adopt: (pid) => void (this.redirect.path = `namespace of ${pid}`),
@@ -157,7 +159,7 @@ export class RequestsRig {
     const { datapath, supervisor, log, folder } = this;
     const requests = new Requests({
       ...this.sources,
-      ...{ datapath, supervisor, log, folder, recordsValues: false, threads: 1 },
+      ...{ datapath, redirect: datapath.redirect, supervisor, log, folder, recordsValues: false, threads: 1 },
       http: { name: 'haproxy', open: this.http.open, ...http },
       kafka: this.kafka.open,
       portsIn: () => {

@@ -26,6 +26,7 @@ import {
   type Supervisor,
   type Task,
 } from '../../base/core/index.ts';
+import { type RequestRedirect } from '../../network/datapath/index.ts';
 import { type ProxyLimits, type RequestKind, secretBindings } from '../../policy/index.ts';
 import { proxyComparisons } from './comparisons.ts';
 import { type Engine, type EngineOptions, type RequestRecord, type Slot, SLOTS } from './engine.ts';
@@ -74,6 +75,7 @@ export interface HttpEngine {
 
 export interface RequestsOptions extends InterceptionSources {
   datapath: SlotDatapath;
+  redirect: Pick<RequestRedirect, 'path' | 'loading' | 'adopt' | 'open' | 'shut' | 'faults'>;
   /** The engine for HTTP, gRPC and TLS. Default: HAProxy. */
   http?: HttpEngine;
   /** Opens the engine for Kafka. Default: `openKafka`. */
@@ -144,12 +146,12 @@ export class Requests {
     this.#proxies = { http: this.#proxy(http.name, http.open), kafka: this.#proxy('kafka', kafka) };
     this.#others = HTTP_ENGINES.filter((name) => name !== http.name).map((name) => join(folder, name));
     const [running] = foldersIn(folder).flatMap((each) => readRecords(each));
-    if (running !== undefined) options.datapath.redirect.adopt(running.pid);
+    if (running !== undefined) options.redirect.adopt(running.pid);
   }
 
   /** Starts to follow the policy. Call it after the datapath's `commit`. */
   async start(): Promise<void> {
-    const { datapath, supervisor, names, secrets, authority } = this.#options;
+    const { datapath, redirect, supervisor, names, secrets, authority } = this.#options;
     // Stop the engine that is not chosen first, because both listen on the same ports.
     await Promise.all(this.#others.map((folder) => stopProxyProcess(folder)));
     this.#task = supervisor.start({
@@ -168,9 +170,9 @@ export class Requests {
     // DNS answers wait for `redirect.loading`, because connections under the new rules are dropped until it resolves.
     datapath.enforcement.requests.onChanged.add(() => {
       const loading: Promise<void> = this.#review().then(() => {
-        if (datapath.redirect.loading === loading) datapath.redirect.loading = undefined;
+        if (redirect.loading === loading) redirect.loading = undefined;
       });
-      datapath.redirect.loading = loading;
+      redirect.loading = loading;
     });
     secrets.onChanged.add(() => this.#review());
     authority.onChanged.add(() => {
@@ -275,7 +277,7 @@ export class Requests {
   #faults(): string[] {
     const failures = NAMES.flatMap((name) => this.#proxies[name].failure ?? []);
     if (this.#failure !== undefined) return [this.#failure, ...failures];
-    return [...failures, ...findDatapathFaults(this.#options.datapath, this.#used(), this.#options.portsIn)];
+    return [...failures, ...findDatapathFaults(this.#options, this.#used(), this.#options.portsIn)];
   }
 
   #used(): UsedProxy[] {
@@ -296,10 +298,10 @@ export class Requests {
    * then run for a day, and its engine replaces it only when it has ended.
    */
   #repair(): void {
-    const { datapath, log, portsIn } = this.#options;
+    const { redirect, log, portsIn } = this.#options;
     this.#reviewedAt = monotonicClock.now();
     this.#reviewSlots();
-    const found = withoutListeners(datapath, this.#used(), portsIn);
+    const found = withoutListeners(redirect, this.#used(), portsIn);
     for (const record of found.filter(({ pid }) => this.#unreachable.includes(pid))) {
       log.warn('ending a proxy that does not listen', { pid: record.pid });
       signal(record, 'SIGKILL');
@@ -424,13 +426,13 @@ export class Requests {
    * that is not open yet; after that, the datapath repairs the device itself.
    */
   async #apply(name: EngineName, completed: readonly Slot[]): Promise<Assigned[]> {
-    const { datapath } = this.#options;
+    const { datapath, redirect } = this.#options;
     const proxy = this.#proxies[name];
     if (!this.#isNeeded(name) && !proxy.isOpen && proxy.pid === undefined) return [];
     this.#usedAt[name] = monotonicClock.now();
     const slots = completed.filter(({ kind }) => ENGINE_OF[kind] === name);
-    const known = proxy.isOpen ? datapath.redirect.path : undefined;
-    if (!(await proxy.apply(known ?? (await datapath.redirect.open()), slots))) {
+    const known = proxy.isOpen ? redirect.path : undefined;
+    if (!(await proxy.apply(known ?? (await redirect.open()), slots))) {
       if (!this.#isNeeded(name)) this.#stop(name);
       return [];
     }
@@ -454,17 +456,17 @@ export class Requests {
 
   /** Stops the proxies that no rule needs, and removes the namespace after the last one. */
   async #retire(): Promise<void> {
-    const { datapath } = this.#options;
+    const { datapath, redirect } = this.#options;
     for (const name of NAMES) {
       const isIdle = !this.#isNeeded(name) && monotonicClock.now() - this.#usedAt[name] > LINGER_MS;
       if (isIdle && this.#proxies[name].isOpen) this.#stop(name);
     }
     const isGone = ({ isOpen, pid }: Proxy): boolean => !isOpen && pid === undefined;
-    if (datapath.redirect.path === undefined || !Object.values(this.#proxies).every(isGone)) return;
+    if (redirect.path === undefined || !Object.values(this.#proxies).every(isGone)) return;
     // Released sets were kept only for their open connections, which have ended with the proxies.
     const { requests } = datapath.enforcement;
     for (const set of Array.from(requests.released)) requests.forget(set);
-    await datapath.redirect.shut();
+    await redirect.shut();
   }
 }
 

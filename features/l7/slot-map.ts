@@ -15,7 +15,6 @@ export interface SlotDatapath extends Pick<Datapath, 'audit' | 'onActivated'> {
   object: { maps: Pick<Maps, 'slot' | 'request' | 'released'> };
   enforcement: { requests: RequestSets };
   endpoints: { list(): readonly Pick<Endpoint, 'owner' | 'addresses'>[] };
-  redirect: Pick<Datapath['redirect'], 'path' | 'loading' | 'adopt' | 'open' | 'shut' | 'faults'>;
 }
 
 /** Returns the keys with the numbers of their slots. */

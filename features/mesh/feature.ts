@@ -14,6 +14,7 @@ import {
   datapathSubsystem,
   endpointsSubsystem,
   enforcementSubsystem,
+  nameMapSubsystem,
   networksSubsystem,
   policyLabelsSubsystem,
   servicesSubsystem,
@@ -60,6 +61,7 @@ export const meshSubsystem = defineSubsystem({
     networksSubsystem,
     policyLabelsSubsystem,
     datapathSubsystem,
+    nameMapSubsystem,
     servicesSubsystem,
     multiHostSubsystem,
     endpointsSubsystem, // so that the names of this host's containers are restored too

@@ -3,7 +3,7 @@
  * of containers. The datapath answers the names that fit into its map, and the agent answers the rest with `resolve`.
  */
 import { describeError, ipFamily } from '../../base/core/index.ts';
-import type { Names } from '../../network/datapath/index.ts';
+import type { NameMap } from '../../network/datapath/index.ts';
 import { listShortNames } from '../multi-host/index.ts';
 import { readDeclaration } from './declaration.ts';
 import type { PeerContainer } from './peer-view.ts';
@@ -22,7 +22,7 @@ export interface ClusterNamesOptions {
   cluster: string;
   /** True for another cluster, and false for this host's own. */
   isOfPeer: boolean;
-  names: Pick<Names, 'setMesh'>;
+  names: Pick<NameMap, 'setMesh'>;
 }
 
 export interface Named {

@@ -1,6 +1,6 @@
 import type { Log, Supervisor } from '../../base/core/index.ts';
 import type { Cluster, MeshSettings } from '../../cluster/index.ts';
-import type { Datapath } from '../../network/datapath/index.ts';
+import type { Datapath, NameMap } from '../../network/datapath/index.ts';
 import type { Networks, PolicyLabels } from '../../network/endpoint/index.ts';
 import type { Store } from '../../base/kvstore/index.ts';
 import type { ServiceRegistry } from '../../network/service/index.ts';
@@ -14,6 +14,7 @@ export interface MeshOptions {
   /** The store of this host. */
   store: Store;
   datapath: Datapath;
+  nameMap: NameMap;
   networks: Networks;
   /** Reports which names of containers the rules refer to. */
   policyLabels: Pick<PolicyLabels, 'hasName' | 'onNames'>;

@@ -186,12 +186,12 @@ export class Paths {
   get isDue(): boolean {
     const [now, { at, hostChanges }] = [monotonicClock.now(), this.#checked];
     const isCurrent = this.#hasPeers && this.#writtenFor !== undefined && now < this.device.dueAt;
-    return !isCurrent || hostChanges !== this.#datapath.uplinks.refreshes || now >= at + CHECK_MS;
+    return !isCurrent || hostChanges !== this.#datapath.uplinks.onRefresh.count || now >= at + CHECK_MS;
   }
 
   /** Brings the device and the maps up to date. Sets `problem` if that fails. */
   async apply(hasClusters: boolean): Promise<void> {
-    this.#checked = { at: monotonicClock.now(), hostChanges: this.#datapath.uplinks.refreshes };
+    this.#checked = { at: monotonicClock.now(), hostChanges: this.#datapath.uplinks.onRefresh.count };
     try {
       await (hasClusters ? this.device.open() : this.device.remove()).finally(() => this.#writePaths());
       if (hasClusters && (!this.#hasPeers || monotonicClock.now() >= this.device.dueAt)) {
@@ -242,7 +242,7 @@ export class Paths {
 
   /** Returns a function for the MTU of the path to an address. */
   #readMtus(): (address: string) => number {
-    const hostChanges = this.#datapath.uplinks.refreshes;
+    const hostChanges = this.#datapath.uplinks.onRefresh.count;
     if (this.#links?.hostChanges !== hostChanges)
       this.#links = {
         hostChanges,

@@ -3,7 +3,7 @@ import { setImmediate } from 'node:timers/promises';
 import { Listeners } from '../../base/core/index.ts';
 import type { MeshPeer } from '../../cluster/index.ts';
 import { fakeMaps } from '../../network/datapath/fake-maps.test-support.ts';
-import { Names } from '../../network/datapath/index.ts';
+import { NameMap } from '../../network/datapath/index.ts';
 import { type Host, serviceHost } from '../../network/service/service.test-support.ts';
 import type { SharedContainer } from '../multi-host/index.ts';
 import type { PeerContainer, PeerView } from './peer-view.ts';
@@ -26,7 +26,7 @@ export class Site {
   readonly local = new Map<string, SharedContainer>();
   readonly others = new Map<string, SharedContainer>();
   readonly events = { onOthers: new Listeners<[string | undefined]>(), onPublishing: new Listeners() };
-  names = new Names(this.fake.maps.name);
+  names = new NameMap(this.fake.maps.name);
   host!: Host;
   view!: PeerView;
   services!: PeerServices;
@@ -40,7 +40,7 @@ export class Site {
 
   /** Starts a new agent without containers of its own, in the order of the subsystems. */
   async restart(): Promise<void> {
-    this.names = new Names(this.fake.maps.name);
+    this.names = new NameMap(this.fake.maps.name);
     this.names.pause();
     await this.host.restart([], () => this.#open());
   }
@@ -105,7 +105,7 @@ export class Site {
       settings: { self: { name: 'eu', cidr: '10.1.0.0/16' }, peers: this.peers },
       networks: { list, onChange: new Listeners() },
       services: this.host.registry,
-      datapath: { names: this.names },
+      nameMap: this.names,
       containers: { ...this.events, others: this.others, isAbsent, ownRecords: () => new Map(this.local) },
     };
     this.services = openPeerServices(options, this.view);

@@ -26,7 +26,7 @@ test('a service uses a peer only while it has no healthy backend, and keeps its 
   const site = await usedSite();
   const { registry, balancer } = site.host;
   const status = (): string =>
-    servicesStatus(registry, { services: { count: 0 }, socketsRefused: undefined }).message;
+    servicesStatus(registry, { ports: { count: 0 }, socketsRefused: undefined }).message;
   await run(site.host, local);
   await site.serve('10.222.0.2', 'web:80:8080');
   assert.deepEqual(balancer.backends(WEB), ['10.1.0.2:80']);

@@ -11,7 +11,7 @@ import {
   monotonicClock,
   UserError,
 } from '../../base/core/index.ts';
-import type { Names } from '../../network/datapath/index.ts';
+import type { NameMap } from '../../network/datapath/index.ts';
 import type { Network } from '../../network/endpoint/index.ts';
 import type { ServiceRef } from '../../network/service/index.ts';
 import type { ClusterContainers, SharedContainer } from '../multi-host/index.ts';
@@ -57,7 +57,7 @@ export interface PeerServicesOptions {
     'onChange'
   >;
   services: Pick<MeshOptions['services'], 'peers'>;
-  datapath: { names: Names };
+  nameMap: NameMap;
   containers: OwnNamesOptions['containers'];
 }
 
@@ -87,9 +87,9 @@ class MeshServices implements PeerServices {
   constructor(options: PeerServicesOptions, view: PeerView) {
     this.#options = options;
     this.#view = view;
-    const { settings, containers, datapath, networks } = options;
+    const { settings, containers, nameMap, networks } = options;
     const cluster = settings.self?.name ?? '';
-    const names = new ClusterNames({ cluster, isOfPeer: false, names: datapath.names });
+    const names = new ClusterNames({ cluster, isOfPeer: false, names: nameMap });
     const groupOf = (network: string): number | undefined => this.#networks.get(network)?.group;
     this.#own = { cluster, names, containers: new OwnNames({ containers, names, groupOf }) };
     this.#readNetworks();
@@ -99,7 +99,7 @@ class MeshServices implements PeerServices {
       this.#update(this.#behind.splice(0, HEALTH_BATCH));
     });
     networks.onChange.add(() => this.#readNetworks() && this.#refresh());
-    datapath.names.onMeshQuery.add((name, group) => this.#resolve(name, group));
+    nameMap.onMeshQuery.add((name, group) => this.#resolve(name, group));
   }
 
   get isBehind(): boolean {
@@ -121,19 +121,19 @@ class MeshServices implements PeerServices {
     this.#reviewed -= REVIEWED;
     this.#flush();
     if (this.#reviewed <= 0) this.#createSoon();
-    const { settings, datapath } = this.#options;
+    const { settings, nameMap } = this.#options;
     for (const [cluster, { backends, names }] of this.#peers)
       if (!settings.peers.has(cluster) && backends.services.length === 0 && names.isEmpty)
         this.#peers.delete(cluster);
     try {
-      datapath.names.complete();
+      nameMap.complete();
     } catch {
       // the status of the datapath has the reason
     }
   }
 
   problems(): { cluster: string; message: string }[] {
-    const { omitted } = this.#options.datapath.names;
+    const { omitted } = this.#options.nameMap;
     const full = `the map of names has no room for ${omitted} names of the mesh: they resolve only for containers of Docker, while the agent runs`;
     const all = [...this.#peers].map(([cluster, { names, backends, failure }]) => ({
       cluster,
@@ -211,9 +211,9 @@ class MeshServices implements PeerServices {
   #findPeer(cluster: string): Peer {
     const known = this.#peers.get(cluster);
     if (known !== undefined) return known;
-    const { datapath, services } = this.#options;
+    const { nameMap, services } = this.#options;
     const peer = {
-      names: new ClusterNames({ cluster, isOfPeer: true, names: datapath.names }),
+      names: new ClusterNames({ cluster, isOfPeer: true, names: nameMap }),
       backends: new PeerBackends({
         cluster,
         write: (service, ports) => services.peers.set(service, cluster, ports),

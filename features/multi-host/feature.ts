@@ -20,6 +20,7 @@ import {
   endpointsSubsystem,
   extensionsSubsystem,
   identitiesSubsystem,
+  nameMapSubsystem,
   networkApiSubsystem,
   networksSubsystem,
   policyLabelsSubsystem,
@@ -105,6 +106,7 @@ export const multiHostSubsystem = defineSubsystem({
     policyLabelsSubsystem,
     networksSubsystem,
     datapathSubsystem,
+    nameMapSubsystem,
     policySubsystem,
     servicesSubsystem,
     hostHealthSubsystem,
@@ -120,6 +122,7 @@ export const multiHostSubsystem = defineSubsystem({
         : openTraffic({
             ...multiHostOptions(inputs, inputs, cluster),
             health,
+            nameMap: inputs.nameMap,
             routing: config.routing,
             aliasesOf: (container, network) => runtime.aliasesOf(container, network),
             hasPolicy: () => policy.isCaughtUp,

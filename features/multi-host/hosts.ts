@@ -14,7 +14,7 @@ export interface ClusterHostsOptions {
   local: Store;
   node: string;
   datapath: Pick<Datapath, 'ownAddresses'> & {
-    uplinks: Pick<Datapath['uplinks'], 'refreshes'>;
+    uplinks: Pick<Datapath['uplinks'], 'onRefresh'>;
     hosts: Pick<Datapath['hosts'], 'set' | 'links' | 'ownEncryption'>;
   };
   /** Returns the address of this host. */
@@ -92,8 +92,8 @@ export class ClusterHosts {
   inputs(): unknown[] {
     const { uplinks, hosts } = this.#options.datapath;
     return [
-      this.#records.changes,
-      uplinks.refreshes,
+      this.#records.onUpdate.count,
+      uplinks.onRefresh.count,
       JSON.stringify(hosts.ownEncryption),
       this.ownMesh,
       this.channel,
@@ -115,7 +115,7 @@ export class ClusterHosts {
    */
   #readLinks(): Pick<HostFacts, 'links' | 'addresses'> {
     const { datapath } = this.#options;
-    const [changes, at] = [datapath.uplinks.refreshes, monotonicClock.now()];
+    const [changes, at] = [datapath.uplinks.onRefresh.count, monotonicClock.now()];
     if (this.#read?.changes !== changes || at >= this.#read.at + READ_MS)
       this.#read = {
         changes,

@@ -4,7 +4,7 @@
  * service.
  */
 import type { Subsystem } from '../../base/core/index.ts';
-import type { Datapath, Routing } from '../../network/datapath/index.ts';
+import type { Datapath, NameMap, Routing } from '../../network/datapath/index.ts';
 import type { Runtime } from '../../network/endpoint/index.ts';
 import type { MultiHostOptions } from './options.ts';
 import { ClusterBackends } from './containers/backends.ts';
@@ -15,6 +15,7 @@ import { ClusterHosts } from './hosts.ts';
 import { localAddresses } from './containers/local-addresses.ts';
 
 interface Options extends MultiHostOptions {
+  nameMap: NameMap;
   routing: Routing;
   health: HostHealth;
   aliasesOf: Runtime['aliasesOf'];
@@ -50,6 +51,7 @@ export function openTraffic(
   const containers = new ClusterContainers({
     ...common,
     cluster,
+    nameMap: options.nameMap,
     backends,
     backendOf: (containerId, endpoint) => backendField(options, containerId, endpoint),
     aliasesOf,

@@ -23,7 +23,9 @@ const TASK = 'answer and forward DNS queries';
 const DNS_PORT = 53;
 
 interface Options
-  extends NamesOptions, Pick<DnsRulesOptions, 'learnedNames' | 'onUsed' | 'policyLabels' | 'proxiedNames'> {
+  extends
+    NamesOptions,
+    Pick<DnsRulesOptions, 'learnedNames' | 'onUsed' | 'policyLabels' | 'proxiedNames' | 'redirect'> {
   /** Shows a denial in the monitor. */
   publish: (event: Omit<FlowEvent, 'revision'>) => void;
   /** Gets each answer, so that the query appears as a flow. */
@@ -35,8 +37,8 @@ interface Options
  * with DNS rules wait for it.
  */
 export function openDnsProxy(options: Options): Subsystem & { dnsRules: DnsRules; gateways: GatewayDns } {
-  const { datapath, endpoints, runtime, seen } = options;
-  const { names, object } = datapath;
+  const { datapath, endpoints, nameMap, runtime, seen } = options;
+  const { object } = datapath;
   let redirect: DnsRedirect | undefined;
   const rules = openRules(options);
   const gateways = new GatewayDns({ ...options, dnsRules: rules });
@@ -57,7 +59,7 @@ export function openDnsProxy(options: Options): Subsystem & { dnsRules: DnsRules
     gatewayOf: (client, server) => gateways.of(client, server),
     resolverOf: (client) => {
       const { groups = [], flags = 0 } = object.maps.endpoint.get(client) ?? {};
-      return (name) => names.resolve(name, groups, flags);
+      return (name) => nameMap.resolve(name, groups, flags);
     },
     connect: (client, server) => {
       const sandbox = endpoints.sandboxOf(client);

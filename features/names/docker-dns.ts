@@ -114,13 +114,13 @@ class DockerDns {
 
   /** Returns the preferred endpoint of each container among `due`, by `clientKey`. */
   #wanted(due: readonly Endpoint[]): Map<string, Client> {
-    const { datapath, endpoints, replicas } = this.#options;
+    const { datapath, nameMap, endpoints, replicas } = this.#options;
     const clients = new Map<string, Client>();
     const inCluster = replicas.clients(due);
     // The results are cached, because this runs several times while a container starts, and most containers share an
     // identity or a network with others.
     const allowsDns = remembering((identity: number) => datapath.enforcement.allowsDns(identity));
-    const usesNames = remembering((group: number) => datapath.names.isUsedBy([group]));
+    const usesNames = remembering((group: number) => nameMap.isUsedBy([group]));
     for (const { addresses, endpointId, owner } of due) {
       if (owner === undefined || owner.lacksResolver === true) continue;
       const [address = ''] = addresses;
@@ -251,7 +251,7 @@ function clientKey({ sandbox, endpointId }: Pick<Client, 'sandbox' | 'endpointId
 export function openDockerDns(
   options: Omit<DockerDnsOptions, 'replicas' | 'resolvers'>,
 ): Subsystem & { prepare: () => void } {
-  const { datapath, networks, supervisor } = options;
+  const { datapath, nameMap, networks, supervisor } = options;
   const resolvers = new DockerResolvers(datapath.object.maps, datapath.object.resolverPins);
   const dockerDns = new DockerDns({ ...options, resolvers, replicas: new Replicas(options) });
   let task: Task | undefined;
@@ -264,7 +264,7 @@ export function openDockerDns(
   datapath.onLinkChange.add((ofEndpoints) => (ofEndpoints === undefined ? wake() : task?.wake()));
   datapath.onRemoving.add(() => queueMicrotask(wake));
   datapath.enforcement.onApplied.add(wake);
-  datapath.names.onChange.add(wake);
+  nameMap.onChange.add(wake);
   // `docker run` causes the following events too. They wake the task only if it is idle, to avoid a further update.
   const wakeIfQuiet = (): void => void (scope.isQuiet && task?.wake());
   datapath.onActivated.add(async () => wakeIfQuiet());

@@ -8,9 +8,11 @@ import {
   datapathSubsystem,
   endpointsSubsystem,
   extensionsSubsystem,
+  nameMapSubsystem,
   networksSubsystem,
   policyLabelsSubsystem,
   policySubsystem,
+  redirectSubsystem,
   runtimeSubsystem,
 } from '../../network/feature.ts';
 import { monitorSubsystem } from '../../observe/feature.ts';
@@ -54,6 +56,8 @@ export const dnsSubsystem = defineSubsystem({
     policyLabelsSubsystem,
     networksSubsystem,
     datapathSubsystem,
+    nameMapSubsystem,
+    redirectSubsystem,
     learnedNamesSubsystem,
     policySubsystem,
     dockerSubsystem,
@@ -127,6 +131,7 @@ export const dockerDnsSubsystem = defineSubsystem({
   needs: [
     networksSubsystem,
     datapathSubsystem,
+    nameMapSubsystem,
     dockerSubsystem,
     runtimeSubsystem,
     endpointsSubsystem,
@@ -142,7 +147,7 @@ export const dockerDnsSubsystem = defineSubsystem({
 /** The names of this host's containers, on networks with containers of other runtimes than Docker. */
 export const localNamesSubsystem = defineSubsystem({
   name: 'names of containers',
-  needs: [networksSubsystem, datapathSubsystem, runtimeSubsystem],
+  needs: [networksSubsystem, datapathSubsystem, nameMapSubsystem, runtimeSubsystem],
   open: (inputs) => openLocalNames(inputs),
 });
 

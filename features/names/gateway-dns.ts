@@ -18,7 +18,7 @@ const DEFAULT_SERVER = '127.0.0.1';
 /** How long the host's resolv.conf is cached. */
 const MAX_AGE_MS = 1000;
 
-interface GatewayDnsOptions extends Pick<NamesOptions, 'datapath' | 'networks' | 'runtime'> {
+interface GatewayDnsOptions extends Pick<NamesOptions, 'datapath' | 'nameMap' | 'networks' | 'runtime'> {
   dnsRules: Pick<DnsRules, 'ofForwarded'>;
   seen: Pick<SeenQueries, 'report'>;
 }
@@ -112,10 +112,10 @@ export class GatewayDns {
   }
 
   #open(endpoint: Endpoint, client: string, gateway: string): ContainerDns {
-    const { datapath, seen } = this.#options;
+    const { nameMap, seen } = this.#options;
     return new ContainerDns({
       port: PORT,
-      resolve: (name) => datapath.names.resolve(name, endpoint.owner?.groups ?? []),
+      resolve: (name) => nameMap.resolve(name, endpoint.owner?.groups ?? []),
       routesOf: (protocol) => this.#dnsRoutes(endpoint, { client, gateway, protocol }),
       connect: (host) => connect({ host, port: PORT }),
       onResponse: (response, { port, protocol }) =>

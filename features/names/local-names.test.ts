@@ -19,12 +19,12 @@ function setUp() {
           list: () => ((state.visits += all.size), [...all.values()]),
           get: (key) => (state.visits++, all.get(key)),
         },
-        names: {
-          setPodGroups: (groups) => void (state.pods = groups.join()),
-          setSearchGroups: (groups) => void (state.searching = groups.join()),
-          setLocal: ({ name, addresses }) =>
-            void (addresses.length > 0 ? state.names.set(name, addresses.join()) : state.names.delete(name)),
-        },
+      },
+      nameMap: {
+        setPodGroups: (groups) => void (state.pods = groups.join()),
+        setSearchGroups: (groups) => void (state.searching = groups.join()),
+        setLocal: ({ name, addresses }) =>
+          void (addresses.length > 0 ? state.names.set(name, addresses.join()) : state.names.delete(name)),
       },
       networks: { find: () => network, list: () => [network] },
       runtime: { aliasesOf: () => (state.hasAliases ? [] : undefined), searchDomainsOf: () => ['weir'] },

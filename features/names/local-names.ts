@@ -15,7 +15,7 @@ import type { NamesOptions } from './options.ts';
 const STARTING_MS = 100;
 const MAX_ATTEMPTS = 100;
 
-export type LocalNamesOptions = Pick<NamesOptions, 'datapath' | 'networks' | 'runtime'>;
+export type LocalNamesOptions = Pick<NamesOptions, 'datapath' | 'nameMap' | 'networks' | 'runtime'>;
 
 /** What the names of one endpoint are made of. `group` is the network group in which they resolve. */
 interface Named {
@@ -66,7 +66,7 @@ export class LocalNames {
    * next call continues.
    */
   update(): boolean {
-    const { datapath } = this.#options;
+    const { nameMap } = this.#options;
     const networks = this.#namedNetworks();
     for (const endpoint of this.#due) {
       const isWanted = this.#exists(endpoint) && networks.has(endpoint.networkId ?? '');
@@ -74,10 +74,10 @@ export class LocalNames {
       this.#replace(endpoint, named);
       if (named === undefined || !isDue(named)) this.#due.delete(endpoint);
     }
-    datapath.names.setPodGroups(this.#pods.keys().toSorted((a, b) => a - b));
-    datapath.names.setSearchGroups(this.#searching.keys().toSorted((a, b) => a - b));
+    nameMap.setPodGroups(this.#pods.keys().toSorted((a, b) => a - b));
+    nameMap.setSearchGroups(this.#searching.keys().toSorted((a, b) => a - b));
     for (const [key, name] of this.#changed) {
-      this.#options.datapath.names.setLocal(name);
+      nameMap.setLocal(name);
       this.#changed.delete(key);
     }
     return this.#due.size > 0;
@@ -183,11 +183,11 @@ function containerNames({ container, aliases = [], network }: Named): Set<string
  * restored.
  */
 export function openLocalNames(options: LocalNamesOptions & Pick<NamesOptions, 'supervisor'>): Subsystem {
-  const { datapath, supervisor } = options;
+  const { datapath, nameMap, supervisor } = options;
   const names = new LocalNames(options);
   let task: Task | undefined;
   // Keep the names that the previous agent has written, until these are restored.
-  datapath.names.pause();
+  nameMap.pause();
   datapath.onActivated.add(async () => {
     try {
       if (names.update()) task?.wake();

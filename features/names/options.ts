@@ -1,6 +1,6 @@
 /** What the DNS servers of this folder need from the rest of the agent. */
 import type { Supervisor } from '../../base/core/index.ts';
-import type { Datapath } from '../../network/datapath/index.ts';
+import type { Datapath, NameMap } from '../../network/datapath/index.ts';
 import type { Endpoints, Networks, Runtime } from '../../network/endpoint/index.ts';
 
 /** The DNS server that the container runtime has in each container. */
@@ -29,6 +29,7 @@ export interface NamesOptions {
   endpoints: Pick<Endpoints, 'isMixed' | 'keysIn' | 'sandboxOf'>;
   /** What Docker's files on disk say about the DNS of its containers. */
   files: Resolvers;
+  nameMap: NameMap;
   networks: Pick<Networks, 'find' | 'list' | 'onChange'>;
   runtime: Runtime;
   supervisor: Supervisor;

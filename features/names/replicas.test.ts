@@ -30,12 +30,12 @@ function open({ services = [] as string[], outside = [] as string[] } = {}): Rep
     sketchOf<ReplicasOptions>({
       datapath: {
         endpoints: { list: () => endpoints },
-        names: {
-          replicasOf: (name: string) => REMOTE[name],
-          hasService: (name: string) => services.includes(name),
-          isUsedBy: () => true,
-          ofMesh: () => undefined,
-        },
+      },
+      nameMap: {
+        replicasOf: (name: string) => REMOTE[name],
+        hasService: (name: string) => services.includes(name),
+        isUsedBy: () => true,
+        ofMesh: () => undefined,
       },
       runtime: { aliasesOf: (id: string) => (id.startsWith('api') ? ['API'] : []) },
       files: {

@@ -12,7 +12,7 @@ interface ClusterNetwork {
   group: number;
 }
 
-export type ReplicasOptions = Pick<NamesOptions, 'datapath' | 'files' | 'networks' | 'runtime'>;
+export type ReplicasOptions = Pick<NamesOptions, 'datapath' | 'nameMap' | 'files' | 'networks' | 'runtime'>;
 
 export class Replicas {
   readonly #options: ReplicasOptions;
@@ -25,7 +25,7 @@ export class Replicas {
 
   /** Returns the IDs of the containers that may resolve names of other hosts through one of these endpoints. */
   clients(endpoints: readonly Endpoint[]): Set<string> {
-    const { names } = this.#options.datapath;
+    const { nameMap: names } = this.#options;
     const clients = new Set<string>();
     for (const endpoint of endpoints) {
       const { containerId = '' } = endpoint.owner ?? {};
@@ -49,8 +49,8 @@ export class Replicas {
       const addresses = this.#on(network, client, name);
       if (addresses !== undefined) return addresses;
     }
-    const { datapath, files } = this.#options;
-    const ofMesh = datapath.names.ofMesh(
+    const { nameMap, files } = this.#options;
+    const ofMesh = nameMap.ofMesh(
       name,
       networks.map(({ group }) => group),
     );
@@ -62,18 +62,18 @@ export class Replicas {
    * precedence.
    */
   #on(network: ClusterNetwork, client: Owner, name: string): readonly string[] | undefined {
-    const { datapath, files } = this.#options;
+    const { datapath, nameMap, files } = this.#options;
     const suffix = `.${network.name.toLowerCase()}`;
     // `web.net` may be a container's whole name, or the container `web` on the network `net`.
     const shorts = name.endsWith(suffix) ? [name, name.slice(0, -suffix.length)] : [name];
-    const remote = shorts.map((short) => datapath.names.replicasOf(short + suffix, network.group));
+    const remote = shorts.map((short) => nameMap.replicasOf(short + suffix, network.group));
     if (remote.every((addresses) => addresses === undefined)) return undefined;
     const local = datapath.endpoints
       .list()
       .filter((endpoint) => endpoint.networkId === network.id)
       .filter((endpoint) => this.#replicaNames(endpoint, network).some((each) => shorts.includes(each)))
       .flatMap(({ addresses }) => addresses);
-    if (local.length === 0 && datapath.names.hasService(name, client.groups)) return undefined;
+    if (local.length === 0 && nameMap.hasService(name, client.groups)) return undefined;
     if (files.resolvesOutside(client.containerId, name, network.name)) return undefined;
     return [...new Set([...local, ...remote.flatMap((addresses) => addresses ?? [])])];
   }

@@ -26,7 +26,7 @@ const PORT = 53;
  */
 const HANDOVER_MS = 5000;
 
-export interface ServingParts extends Pick<NamesOptions, 'datapath' | 'files'> {
+export interface ServingParts extends Pick<NamesOptions, 'datapath' | 'nameMap' | 'files'> {
   dnsRules: DnsRules;
   seen: SeenQueries;
   replicas: Pick<Replicas, 'of'>;
@@ -135,7 +135,7 @@ export class ServedContainer {
   }
 
   #serve(sockets: NonNullable<ContainerDnsOptions['sockets']>): ContainerDns {
-    const { datapath, dnsRules, files, replicas, resolvers, seen } = this.#parts;
+    const { datapath, nameMap, dnsRules, files, replicas, resolvers, seen } = this.#parts;
     const { endpoint } = datapath.object.maps;
     const [{ path }, { address }] = [this, this.#client];
     const groups = (): number[] => endpoint.get(address)?.groups ?? [];
@@ -146,7 +146,7 @@ export class ServedContainer {
       isWaiting: () => this.#client.isWaiting && !this.#isForwardedInside,
       isForwardedInside: () => this.#isForwardedInside,
       replicasOf: (name) => (this.#client.hasReplicas ? replicas.of(this.#client.owner, name) : undefined),
-      resolve: (name) => datapath.names.resolve(name, groups()),
+      resolve: (name) => nameMap.resolve(name, groups()),
       routesOf: (protocol) =>
         (this.#client.hasRules ? (this.servers ?? []) : []).flatMap((server) => {
           const rules = dnsRules.ofForwarded(address, server, protocol);

@@ -23,6 +23,7 @@ import {
   extensionsSubsystem,
   policyLabelsSubsystem,
   presetsSubsystem,
+  redirectSubsystem,
   runtimeSubsystem,
 } from '../../network/feature.ts';
 import { monitorSubsystem } from '../../observe/feature.ts';
@@ -73,6 +74,7 @@ export const allowsSubsystem = defineSubsystem({
     auditLogSubsystem,
     policyLabelsSubsystem,
     presetsSubsystem,
+    redirectSubsystem,
     runtimeSubsystem,
     dockerSubsystem,
     monitorSubsystem,

@@ -58,7 +58,7 @@ function sourcesWith(connections: Connection[]): PreviewSources {
     endpoints: { list: () => endpoints },
     datapath: {
       endpoints: { list: () => owned },
-      services: { list: () => [{ key: 'web', protocol: 'tcp', port: 8080 }] },
+      ports: { list: () => [{ key: 'web', protocol: 'tcp', port: 8080 }] },
       conntrack: { list: () => Promise.resolve(connections) },
       overlay: { list: () => new Map() },
       object: { maps: { endpoint: new Map(), ipcache: new Map(), node: new Map() } },

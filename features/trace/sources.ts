@@ -41,13 +41,13 @@ export interface ReportSources {
 }
 
 export interface SnapshotSources {
-  datapath: Pick<Datapath, 'endpoints' | 'ipcache' | 'overlay' | 'services'>;
+  datapath: Pick<Datapath, 'endpoints' | 'ipcache' | 'overlay' | 'ports'>;
   endpoints: Pick<Endpoints, 'list'>;
   labelsOf: (identity: number) => string[];
 }
 
 export interface PreviewSources extends ReportSources, SnapshotSources {
-  datapath: ReportSources['datapath'] & Pick<Datapath, 'conntrack' | 'services'>;
+  datapath: ReportSources['datapath'] & Pick<Datapath, 'conntrack' | 'ports'>;
   learnedNames: Pick<LearnedNames, 'list'>;
   config: ReportSources['config'] & { masqueradePorts: { first: number; last: number } };
   hostFirewall: Pick<HostFirewall, 'host' | 'isClusterHost' | 'policyOf'>;
@@ -84,7 +84,7 @@ export interface TraceSources extends EndpointSources, EdgeSources {
     | 'ipcache'
     | 'object'
     | 'overlay'
-    | 'services'
+    | 'ports'
     | 'uplinks'
   >;
   learnedNames: Pick<LearnedNames, 'list' | 'refused'>;

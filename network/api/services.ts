@@ -82,7 +82,7 @@ export function publishedPorts({
   datapath,
 }: Pick<Sources, 'config' | 'endpoints' | 'datapath'>): api.Service[] {
   const owners = new Map(endpoints.list().map((endpoint) => [endpoint.key, endpoint]));
-  return datapath.services.list().map(({ id, protocol: name, hostAddress, hostPort, address, port, key }) => {
+  return datapath.ports.list().map(({ id, protocol: name, hostAddress, hostPort, address, port, key }) => {
     const owner = owners.get(key) ?? NO_OWNER;
     const { network, containerId, containerName, project, service, endpointId = 0 } = owner;
     const protocol = name === 'tcp' ? 'TCP' : 'UDP';

@@ -2,6 +2,10 @@
  * The datapath of this host: devices, uplinks, endpoints, policy, published ports and connection tracking. This class
  * creates the parts and connects them. The agent calls `start`, restores its endpoints and its policy, and then calls
  * `commit`. Until then, the state that the previous agent left in the kernel stays in force.
+ *
+ * The parts in this class need each other in cycles. For example, the host's firewall rules depend on the published
+ * ports, which depend on the endpoints, whose devices depend on those rules. Parts outside these cycles are subsystems
+ * of their own (network/subsystems/datapath-parts.ts).
  */
 import { join } from 'node:path';
 import { cidrContains, Listeners, parseCidr } from '../../base/core/index.ts';
@@ -21,7 +25,6 @@ import { EndpointDevices } from './endpoint/device.ts';
 import { EndpointTable } from './endpoint/table.ts';
 import type { Attachment, EndpointSpec, Owner } from './endpoint/table.ts';
 import { FloatingAddresses } from './floating/addresses.ts';
-import { ChecksumGuard } from './policy/checksum-guard.ts';
 import { Enforcement } from './policy/enforcement.ts';
 import { HostTunnels } from './network/host-tunnels.ts';
 import { isForeign, withMeshRanges } from './network/mesh-ranges.ts';
@@ -38,41 +41,36 @@ import { HostProblems } from './uplink/host-problems.ts';
 import { ownerIdentities, writeFormer } from './policy/former-identities.ts';
 import { Ipcache } from './policy/ipcache.ts';
 import { PolicyMap } from './policy/map.ts';
-import { RequestRedirect } from './proxy/request-redirect.ts';
 import { type Part, type Repair, Repairs } from './repairs.ts';
-import { Names } from './service/names.ts';
 import { localPorts, reservePorts } from './service/reserved-ports.ts';
 import type { PortRange } from './service/reserved-ports.ts';
 import { Balancer } from './service/balancer.ts';
 import { ConnectedSockets } from './service/connected-sockets.ts';
-import { Services } from './service/services.ts';
-import type { PortOwner, PortRequest } from './service/services.ts';
+import { PublishedPorts } from './service/published-ports.ts';
+import type { PortOwner, PortRequest } from './service/published-ports.ts';
 import type { PublishedPort } from './service/port-table.ts';
-import { Traffic } from './traffic.ts';
 import { uniqueAddresses } from './uplink/choice.ts';
 import { removeFormerRoutes } from './uplink/own-routes.ts';
 import { Uplinks } from './uplink/uplinks.ts';
 
 /** The datapath. Owns the loaded programs and a netlink socket. Traffic continues after `close` and after a crash. */
 export class Datapath {
+  /** The loaded programs and their maps. */
   readonly object: DatapathObject;
+  readonly netlink: Netlink;
   readonly endpoints: EndpointTable;
   readonly enforcement: Enforcement;
   readonly policyMap: PolicyMap;
-  readonly checksumGuard: ChecksumGuard;
   readonly ipcache: Ipcache;
   readonly conntrack: Conntrack;
   readonly connectionLimits: ConnectionLimits;
-  readonly traffic: Traffic;
   /** Called before an endpoint is removed, while it still has its rules and connections. A listener must not throw. */
-  readonly onRemoving = new Listeners();
+  readonly onRemoving = new Listeners<[addresses: readonly string[]]>();
   readonly uplinks: Uplinks;
   /** Published ports of containers. */
-  readonly services: Services;
+  readonly ports: PublishedPorts;
   readonly balancer: Balancer;
   readonly floating: FloatingAddresses;
-  /** The DNS names of services and containers, which the datapath answers. */
-  readonly names: Names;
   /** Containers of other hosts. */
   readonly overlay: Overlay;
   /** Other hosts of the cluster. */
@@ -80,8 +78,6 @@ export class Datapath {
   readonly hostRouting: HostRouting;
   /** The failed attempts to configure the host, which do not stop the agent. */
   readonly problems: HostProblems;
-  /** The network namespace of the L7 proxies, and the device that leads there. */
-  readonly redirect: RequestRedirect;
   readonly repairs: Repairs;
   /** Whether containers of this host use larger TCP segments with each other. */
   readonly localSegments: boolean;
@@ -93,7 +89,6 @@ export class Datapath {
   /** Called after an endpoint was activated or the audit mode has changed. Activation waits for the listeners. */
   readonly onActivated = new Listeners<[], Promise<void>>();
   readonly #options: DatapathOptions;
-  readonly #netlink: Netlink;
   readonly #devices: EndpointDevices;
   readonly #host: HostDevice;
   readonly #sweeps: ConnectionSweeps;
@@ -119,15 +114,13 @@ export class Datapath {
     const { mapSizes: maxEntries = {}, early } = options;
     this.object = new DatapathObject({ bpffs, tcx, maxEntries, loaded: early?.object });
     const [object, maps] = [this.object, this.object.maps];
-    const netlink = (this.#netlink = Netlink.open());
+    const netlink = (this.netlink = Netlink.open());
     this.#formerPorts = configure(maps.config, options);
     const policyMap = (this.policyMap = new PolicyMap(maps, supervisor));
     const ipcache = (this.ipcache = new Ipcache(maps.ipcache));
     const cidrs = new CidrIdentities(ipcache.sources.policy, ipcache.namedIdentities);
     this.enforcement = new Enforcement({ policyMap, ipcache, cidrs, context, declaredRules });
-    this.checksumGuard = new ChecksumGuard(object, netlink);
     this.conntrack = new Conntrack(maps);
-    this.traffic = new Traffic(object);
     this.floating = new FloatingAddresses({ ipcache, writeTables: () => this.hostRouting.writeTables() });
     const uplinks = (this.uplinks = this.#openUplinks(tcx));
     this.hosts = new Hosts({ ...options, netlink, maps, ipcache, uplinks, routing, tunnel: options.tunnel });
@@ -151,24 +144,21 @@ export class Datapath {
     this.endpoints = new EndpointTable({ devices: this.#devices, maps, mtu, log });
     const limits = (this.connectionLimits = new ConnectionLimits({ object, endpoints: this.endpoints, log }));
     this.#sweeps = new ConnectionSweeps({ conntrack: this.conntrack, limits, supervisor, log });
-    this.services = this.#openServices();
+    this.ports = this.#openPublishedPorts();
     this.balancer = this.#openBalancer();
-    this.names = new Names(maps.name);
-    this.redirect = new RequestRedirect(object, netlink);
     this.overlay = new Overlay({
       netlink,
       object,
       ipcache,
       enforcement: this.enforcement,
-      onChange: () => this.updateNetworks(),
-      onRemove: (address) => this.redirect.endConnectionsOf(address),
+      onDevice: () => this.updateNetworks(),
     });
   }
 
   #openUplinks(tcx: boolean): Uplinks {
     const { log, uplinks: names } = this.#options;
     const ownOf = this.floating.exclude.bind(this.floating);
-    return new Uplinks({ netlink: this.#netlink, object: this.object, tcx, log, names, ownOf });
+    return new Uplinks({ netlink: this.netlink, object: this.object, tcx, log, names, ownOf });
   }
 
   #openBalancer(): Balancer {
@@ -176,7 +166,7 @@ export class Datapath {
       sockets: new ConnectedSockets({ ...this.#options, maps: this.object.maps }),
       maps: this.object.maps,
       ipcache: this.ipcache,
-      reserve: (port, service) => this.services.reserve(port, service),
+      reserve: (port, service) => this.ports.reserve(port, service),
       hasIpv6: hasIpv6(),
       skipsStack: this.#options.hostRouting === 'direct',
       isContainer: (address) => this.#isOurs(address),
@@ -185,9 +175,9 @@ export class Datapath {
     return balancer;
   }
 
-  #openServices(): Services {
+  #openPublishedPorts(): PublishedPorts {
     const { maps } = this.object;
-    return new Services({
+    return new PublishedPorts({
       map: maps.service,
       frontends: maps.frontend,
       ownerOf: (key) => this.#portOwner(key),
@@ -209,16 +199,16 @@ export class Datapath {
     // An endpoint has the identity `init` while the labels of its container are not known.
     this.enforcement.addIdentity(RESERVED.init, ['reserved:init']);
     this.#setUpHost();
-    this.#hostTunnels = new HostTunnels(this.object.maps.hostTunnel, this.#netlink, this.#options.supervisor);
+    this.#hostTunnels = new HostTunnels(this.object.maps.hostTunnel, this.netlink, this.#options.supervisor);
     await this.#startRepairs();
     const changes = (this.#changes = new HostChanges({
-      netlink: this.#netlink,
+      netlink: this.netlink,
       checkAll: () => this.repairs.noteChange(),
       repairEndpoints: (links) => this.endpoints.repairDevices(links),
       onLink: (ofEndpoints) => this.onLinkChange.emit(ofEndpoints),
     }));
     this.hostRouting.onRedirects.add(() => changes.note());
-    this.services.onChange.add(() => this.hostRouting.notePorts());
+    this.ports.onChange.add(() => this.hostRouting.notePorts());
     this.balancer.onPublished.add(() => this.hostRouting.notePorts());
     this.floating.onChange.add(() => {
       this.hostRouting.noteDevices();
@@ -242,9 +232,9 @@ export class Datapath {
     await this.endpoints.sweep();
     configureFlag(this.object.maps.config, ConfigFlag.CONFIG_REPLACING, false);
     this.problems.attempt('remove routing table 210', () => {
-      this.#isUpgraded = removeFormerRoutes(this.#netlink);
+      this.#isUpgraded = removeFormerRoutes(this.netlink);
     });
-    this.services.sweep();
+    this.ports.sweep();
     this.balancer.sweep();
     // Each address is looked up during the sweep, so that the connections of endpoints created meanwhile stay.
     const isLive = (address: string): boolean =>
@@ -317,24 +307,23 @@ export class Datapath {
    * Publishes all ports or none. Throws UserError if a port is in use; the message names the container or process.
    */
   async publishPorts(key: string, requests: readonly PortRequest[]): Promise<PublishedPort[]> {
-    return this.services.publish(key, requests);
+    return this.ports.publish(key, requests);
   }
 
   async restorePorts(key: string, ports: readonly PublishedPort[]): Promise<void> {
-    this.services.restore(key, ports);
+    this.ports.restore(key, ports);
   }
 
   async unpublishPorts(key: string): Promise<void> {
-    this.services.unpublish(key);
+    this.ports.unpublish(key);
   }
 
   /**
    * Removes an endpoint. When this returns, all its traffic is dropped; `close` waits until its device is deleted.
    */
   async removeEndpoint(key: string): Promise<void> {
-    this.onRemoving.emit();
-    for (const address of this.endpoints.get(key)?.addresses ?? []) this.redirect.endConnectionsOf(address);
-    this.services.unpublish(key);
+    this.onRemoving.emit(this.endpoints.get(key)?.addresses ?? []);
+    this.ports.unpublish(key);
     const endpoint = this.endpoints.remove(key);
     if (endpoint === undefined) return;
     for (const identity of ownerIdentities(endpoint.owner)) this.#release(identity);
@@ -350,9 +339,8 @@ export class Datapath {
     this.hosts.close();
     this.conntrack.close();
     this.policyMap.close();
-    this.services.close();
+    this.ports.close();
     this.balancer.close();
-    this.redirect.close();
     await Promise.allSettled([
       this.#sweeps.close(),
       this.#hostTunnels?.close(),
@@ -361,7 +349,7 @@ export class Datapath {
       this.endpoints.settled(),
       this.#devices.close(),
     ]);
-    this.#netlink.close();
+    this.netlink.close();
     this.object.close();
     this.#lock[Symbol.dispose]();
   }
@@ -372,13 +360,13 @@ export class Datapath {
     return new HostRouting({
       ...this.#options,
       skipsStack: hostRouting === 'direct',
-      netlink: this.#netlink,
+      netlink: this.netlink,
       maps,
       uplinks: this.uplinks,
       namedUplinks,
       conntrack: this.conntrack,
       subnets,
-      frontends: () => [...this.services.frontends(), ...this.balancer.frontends()],
+      frontends: () => [...this.ports.frontends(), ...this.balancer.frontends()],
       floating: () => this.floating.list(),
       isOurs: (address) => this.#isOurs(address),
       isLive: (address) => maps.endpoint.get(address) !== undefined || this.overlay.list().has(address),
@@ -413,12 +401,12 @@ export class Datapath {
     const addresses = this.endpoints.list().flatMap((endpoint) => endpoint.addresses);
     const subnets = (this.#options.subnets?.() ?? []).map(({ cidr }) => cidr);
     const uplink = this.#options.hostRouting === 'direct' ? undefined : this.uplinks.current[0]?.ifindex;
-    return divertedRoutes(this.#netlink, addresses, subnets, uplink);
+    return divertedRoutes(this.netlink, addresses, subnets, uplink);
   }
 
   /** Sets up the uplinks. From then on, repairs what other programs change. */
   async #startRepairs(): Promise<void> {
-    const { repairs, endpoints, uplinks, overlay, redirect } = this;
+    const { repairs, endpoints, uplinks, overlay } = this;
     const isSetUp = await this.#updateUplinks().then(
       () => true,
       () => false,
@@ -429,7 +417,6 @@ export class Datapath {
       this.#setUpHost();
       return endpoints.repair();
     });
-    add('repair the device to the proxies', redirect, () => redirect.repair());
     add('repair the device to other hosts', overlay, () => overlay.open());
     const ofUplinks = add('update the uplinks', uplinks, () => this.#updateUplinks());
     if (!isSetUp) ofUplinks.request(); // The repair task tries again, and reports the error.
@@ -460,8 +447,8 @@ export class Datapath {
   #setUpHost(): void {
     const networks = this.#networks();
     this.#host.setUp();
-    configureHostDevice(this.object.maps.config, this.#netlink.link(HOST_DEVICE), this.#options);
-    writeSubnetOptions(this.object.maps.subnet, this.#options.subnets?.() ?? [], this.#netlink);
+    configureHostDevice(this.object.maps.config, this.netlink.link(HOST_DEVICE), this.#options);
+    writeSubnetOptions(this.object.maps.subnet, this.#options.subnets?.() ?? [], this.netlink);
     this.#updateAddresses();
     this.#configuredNetworks = networks;
     this.hostRouting.noteDevices();
@@ -473,7 +460,7 @@ export class Datapath {
     this.ipcache.update({
       ...withMeshRanges({ cluster, external }, this.#options.mesh),
       native: this.#options.nativeCidrs,
-      host: uniqueAddresses(this.floating.exclude(this.#netlink.addresses())),
+      host: uniqueAddresses(this.floating.exclude(this.netlink.addresses())),
     });
   }
 }

@@ -3,6 +3,7 @@ import { test, type TestContext } from 'node:test';
 import { Listeners, silentLog } from '../../base/core/index.ts';
 import type { Datapath } from './datapath.ts';
 import type { Endpoint, Owner } from './endpoint/table.ts';
+import type { ChecksumGuard } from './policy/checksum-guard.ts';
 import type { ContainerInterfaces } from './policy/container-interfaces.ts';
 import { committed, parsed } from './policy/enforcement.test-support.ts';
 import { protectEgressRules } from './protect-egress-rules.ts';
@@ -46,14 +47,18 @@ function setUp(
   const withIdentity = (wanted: number[]): Endpoint[] =>
     endpoints.filter(({ owner }) => owner !== undefined && wanted.includes(owner.identity));
   const datapath: object = {
-    ...{ enforcement, problems, checksumGuard: guard, ...events },
+    ...{ enforcement, problems, ...events },
     ...{ endpoints: { list, withIdentity }, repairs: { add: (part: Part) => parts.push(part) } },
   };
   const restoreOffload = ({ ifindex }: Endpoint): void => {
     if (stuck.has(ifindex)) throw new Error(`stuck ${ifindex}`);
     offloaded.push(ifindex);
   };
-  protectEgressRules(datapath as Datapath, { restoreOffload } as ContainerInterfaces);
+  protectEgressRules(
+    datapath as Datapath,
+    guard as object as ChecksumGuard,
+    { restoreOffload } as ContainerInterfaces,
+  );
   const activate = (...added: number[]): Promise<unknown> => (
     added.forEach(add),
     Promise.all(events.onActivated.emit())

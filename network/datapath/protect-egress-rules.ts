@@ -5,11 +5,16 @@
  */
 import type { Datapath } from './datapath.ts';
 import type { Endpoint } from './endpoint/table.ts';
+import type { ChecksumGuard } from './policy/checksum-guard.ts';
 import { changeEach, type ContainerInterfaces } from './policy/container-interfaces.ts';
 
 /** Protects egress rules against raw sockets. The datapath must be committed. */
-export function protectEgressRules(datapath: Datapath, interfaces: ContainerInterfaces): void {
-  const { checksumGuard, endpoints, enforcement, problems, repairs } = datapath;
+export function protectEgressRules(
+  datapath: Datapath,
+  checksumGuard: ChecksumGuard,
+  interfaces: ContainerInterfaces,
+): void {
+  const { endpoints, enforcement, problems, repairs } = datapath;
   const restricted = (): Endpoint[] => endpoints.withIdentity(enforcement.restricted());
   const isGuarded = ({ ifindex }: Endpoint): boolean => checksumGuard.has(ifindex);
   const guard = (): void => checksumGuard.guard(restricted().map(({ ifindex }) => ifindex));

@@ -26,8 +26,6 @@ function programs(datapath: Datapath): api.Component {
   const { generation, size, capacity } = datapath.policyMap;
   const warnings = datapath.problems.list();
   const faults = [...datapath.repairs.faults(), ...datapath.divertedRoutes()];
-  const { problem } = datapath.names;
-  if (problem !== undefined) warnings.push(`cannot update the names of services and containers: ${problem}`);
   if (size > capacity * NEARLY_FULL) warnings.push(`policy uses ${size} of ${capacity} entries`);
   const details = { generation, policyEntries: size, policyCapacity: capacity };
   if (faults.length > 0) return { state: 'failure', message: [...faults, ...warnings].join('; '), details };

@@ -67,8 +67,8 @@ export class ServiceRegistry {
   readonly onNewBackends = new Listeners<[containerIds: readonly string[]], Promise<void>>();
   /** Called after a definition or the state of a container of this host has changed. */
   readonly onChange = new Listeners();
-  /** Counts the containers that have joined or left. */
-  memberChanges = 0;
+  /** Called when a container has joined or left. */
+  readonly onMembers = new Listeners();
   /** The backends and services of other clusters. */
   readonly peers: PeerServices;
   readonly #options: RegistryOptions;
@@ -171,7 +171,7 @@ export class ServiceRegistry {
       const isRestart = others.some(({ networkId }) => networkId === member.networkId);
       const isStart = before === undefined && (others.length === 0 || isRestart);
       this.#declared.add(member);
-      this.memberChanges++;
+      this.onMembers.emit();
       if (!this.#isOpen) return; // `open` writes all services at once.
       const services = this.#declared.servicesOf(member);
       if ((isStart || !isBackend) && services.length > 0) this.#states.set(member.containerId, 'starting');
@@ -193,7 +193,7 @@ export class ServiceRegistry {
       if (member === undefined) return;
       const services = this.#declared.servicesOf(member);
       this.#remove(member);
-      this.memberChanges++;
+      this.onMembers.emit();
       for (const service of services) this.#writer.update(service);
       await this.#store.setPorts(services);
       await this.#removals.ended();

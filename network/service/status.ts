@@ -4,7 +4,7 @@ import type { ServiceView } from './view.ts';
 
 /** The published ports of single containers. */
 interface Ports {
-  services: { readonly count: number };
+  ports: { readonly count: number };
   /** Why the host's own processes do not reach published ports; undefined if they do. */
   socketsRefused: string | undefined;
 }
@@ -37,7 +37,7 @@ export function servicesStatus(services: ServiceRegistry, datapath: Ports): api.
   const ofServices = found.reduce((sum, { hostPorts }) => sum + hostPorts.length, 0);
   return {
     state: warnings.length > 0 ? 'warning' : 'ok',
-    message: [`${datapath.services.count + ofServices} ports published`, ...onPeers(found), ...warnings].join(
+    message: [`${datapath.ports.count + ofServices} ports published`, ...onPeers(found), ...warnings].join(
       ', ',
     ),
   };

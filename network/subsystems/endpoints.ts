@@ -89,7 +89,7 @@ export const endpointsSubsystem = defineSubsystem({
 });
 
 /** Compares the endpoints with the BPF maps. `HostRouting` does the same for netfilter at each change there. */
-function compareMaps({ services, endpoints }: Datapath): Comparison[] {
+function compareMaps({ ports, endpoints }: Datapath): Comparison[] {
   const identities = (): string[] =>
     endpoints
       .misidentified()
@@ -97,8 +97,8 @@ function compareMaps({ services, endpoints }: Datapath): Comparison[] {
   return [
     {
       name: 'published ports',
-      differences: () => services.differences(),
-      repair: () => services.repair(),
+      differences: () => ports.differences(),
+      repair: () => ports.repair(),
       isVital: true,
     },
     { name: 'the identities of endpoints', differences: identities, repair: () => endpoints.rewrite() },

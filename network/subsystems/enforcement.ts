@@ -11,6 +11,7 @@ import {
   protectEgressRules,
 } from '../datapath/index.ts';
 import { extensionsSubsystem } from '../extensions.ts';
+import { checksumGuardSubsystem } from './datapath-parts.ts';
 import { datapathSubsystem } from './datapath.ts';
 import { policyLabelsSubsystem } from './declared-rules.ts';
 import { endpointsSubsystem, runtimeSubsystem } from './endpoints.ts';
@@ -23,6 +24,7 @@ export const enforcementSubsystem = defineSubsystem({
     extensionsSubsystem,
     policyLabelsSubsystem,
     datapathSubsystem,
+    checksumGuardSubsystem,
     policySubsystem,
     servicesSubsystem,
     runtimeSubsystem,
@@ -41,7 +43,7 @@ export const enforcementSubsystem = defineSubsystem({
         const sandbox = endpoints.sandboxOf(address);
         return sandbox === undefined ? undefined : runtime.namespaceOf(sandbox);
       });
-      protectEgressRules(datapath, interfaces);
+      protectEgressRules(datapath, inputs.checksumGuard, interfaces);
       renewNeighbours(datapath, interfaces);
       revisions.add(datapath.policyMap.generation, policy.revision, datapath.enforcement.rules);
 

@@ -61,7 +61,6 @@ function standInDatapath(rig: ReturnType<typeof restoring>, steps: string[]) {
       withIdentity: (identities: readonly number[]) =>
         list().filter(({ owner }) => owner !== undefined && identities.includes(owner.identity)),
     },
-    checksumGuard: { has: () => true, guard: () => steps.push('guard checksums') },
     commit: async () => (steps.push('commit'), rig.enforcement.commit()),
   });
 }
@@ -88,7 +87,8 @@ export async function openNode(t: TestContext, store = memoryStore(), extensions
   const { policyLabels } = await open(policyLabelsSubsystem);
   const rig = restoring(t, { declaredRules: (labels) => policyLabels.rulesOf(labels) });
   const datapath = standInDatapath(rig, steps);
-  Object.assign(inputs, { datapath });
+  const checksumGuard = { has: () => true, guard: () => steps.push('guard checksums') };
+  Object.assign(inputs, { datapath, checksumGuard });
   const { guests } = await open(guestsSubsystem);
   const { policy, revisions } = await open(policySubsystem);
   const { endpoints } = await open(endpointsSubsystem);

@@ -30,7 +30,8 @@ async function setUp(options: Partial<NetworkOptions> = {}, sliced?: string[]) {
       reserveService: async (subnet: string) => subnet.replace(/0?\/\d+$/, '200'),
       releaseService: async () => {},
     },
-    datapath: { balancer, names: { set() {} }, services: { onWanted } },
+    datapath: { balancer, ports: { onWanted } },
+    nameMap: { set() {} },
   });
   await restore?.();
   await services.open();

@@ -13,6 +13,7 @@ import {
   ServiceRegistry,
   servicesStatus,
 } from '../service/index.ts';
+import { nameMapSubsystem } from './datapath-parts.ts';
 import { datapathSubsystem } from './datapath.ts';
 import { networksSubsystem } from './networks.ts';
 
@@ -29,26 +30,32 @@ const NO_FLOATING: FloatingAddresses = {
 /** The registry of services. `enforcementSubsystem` writes them to the datapath. */
 export const servicesSubsystem = defineSubsystem({
   name: 'services',
-  needs: [storeSubsystem, clusterSubsystem, networksSubsystem, datapathSubsystem, extensionsSubsystem],
-  open: ({ log, store, cluster, networks, ipam, addressEvents, datapath, extensions }) => {
+  needs: [
+    storeSubsystem,
+    clusterSubsystem,
+    networksSubsystem,
+    datapathSubsystem,
+    nameMapSubsystem,
+    extensionsSubsystem,
+  ],
+  open: ({ log, store, cluster, networks, ipam, addressEvents, datapath, nameMap, extensions }) => {
     const addresses = {
       reserve: (subnet: string, service: string) => ipam.reserveService(subnet, service),
       release: (address: string) => ipam.releaseService(address),
     };
-    const { balancer, names } = datapath;
     const services = new ServiceRegistry({
       records: store,
       networks,
       addresses,
-      balancer,
-      names,
+      balancer: datapath.balancer,
+      names: nameMap,
       floating: extensions.floatingAddresses.value ?? NO_FLOATING,
       ...(cluster && { hasSubnets: (id) => hasSubnets({ cluster, networks }, id) }),
       log: log.child('service'),
     });
     networks.onChange.add(() => services.networksChanged());
     addressEvents.onFull.add((subnet) => services.reclaim(subnet));
-    datapath.services.onWanted.add((port, protocol) => services.releasePort(port, protocol));
+    datapath.ports.onWanted.add((port, protocol) => services.releasePort(port, protocol));
     const serviceCommands = new ServiceCommands(services, networks);
     const status: Checks = { services: () => servicesStatus(services, datapath) };
     return { services, serviceCommands, status, restore: () => services.load() };

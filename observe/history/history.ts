@@ -292,7 +292,7 @@ export class History {
   async #saveConnections(now: number, isLast: boolean): Promise<boolean> {
     const { connections, withNames } = this.#options;
     const saved = this.#saved.connections;
-    const { changes, size } = connections;
+    const [changes, size] = [connections.onChange.count, connections.size];
     if (changes === saved.changes) saved.at = now;
     const pauseMs = Math.min(IDLE_MS, Math.floor(size / CONNECTIONS_A_MINUTE) * MINUTE);
     if (changes === saved.changes || (!isLast && Math.abs(now - saved.at) < pauseMs)) return false;
@@ -302,7 +302,7 @@ export class History {
   }
 
   async #saveTimeline(now: number, isDue: boolean): Promise<void> {
-    const [{ changes }, saved] = [this.#timeline, this.#saved.timeline];
+    const [changes, saved] = [this.#timeline.onChange.count, this.#saved.timeline];
     if (!isDue && changes === saved.changes && Math.abs(now - saved.at) < IDLE_MS) return;
     const until = Math.min(this.#saved.connections.at, this.#allowed.writtenUntil);
     await writeHistoryFile(this.#filePath('timeline'), this.#timeline.saved(until));

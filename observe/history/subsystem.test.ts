@@ -18,15 +18,18 @@ const OPEN = { ...named('client'), peer: 'a.example', direction: 'egress', proto
 
 function fakeDatapath() {
   const state = { counts: [] as Traffic[], missed: 0, missing: 0, local: ['a'], remote: [] as string[][] };
-  const datapath = {
-    traffic: {
-      missed: () => state.missed,
-      take: () => ((state.missed += state.missing), state.counts.splice(0)),
-    },
-    endpoints: { list: () => state.local.map((containerName) => ({ owner: { containerName } })) },
-    overlay: { changes: 0, list: () => state.remote.map(([name, ...labels]) => ({ name, labels })) },
+  const traffic = {
+    missed: () => state.missed,
+    take: () => ((state.missed += state.missing), state.counts.splice(0)),
   };
-  return { state, datapath };
+  const datapath = {
+    endpoints: { list: () => state.local.map((containerName) => ({ owner: { containerName } })) },
+    overlay: {
+      onChange: new Listeners(),
+      list: () => state.remote.map(([name, ...labels]) => ({ name, labels })),
+    },
+  };
+  return { state, datapath, traffic };
 }
 
 /** Returns a folder for the history. Until the test ends, the clock advances by a millisecond at each reading. */
@@ -38,7 +41,7 @@ function newHost(t: TestContext): Host {
 
 /** Opens the subsystem on the host `one`. The host `two` has the same totals, and `three` does not answer. */
 async function open(t: TestContext, host = newHost(t)) {
-  const { state, datapath } = fakeDatapath();
+  const { state, datapath, traffic } = fakeDatapath();
   const tasks = new Map<string, TaskOptions>();
   const answerers: ((seconds: number) => unknown)[] = [];
   const [onFlow, onBatch] = [new Listeners<[FlowKind, Occurrence]>(), new Listeners()];
@@ -51,6 +54,7 @@ async function open(t: TestContext, host = newHost(t)) {
     config: { stateDir: dirname(host.folder), historyDays: 30, historySize: 100, nodeName: 'one' },
     connections,
     datapath,
+    traffic,
     namer: {
       value: {
         withNames: () => (seen: unknown) => [seen],
@@ -149,6 +153,6 @@ test('the names of running containers are those of this host and of all others, 
   const found = (): string[] => ['a', 'b', 'c'].filter((name) => running().has(name));
   assert.deepEqual(found(), ['a']);
   [state.local, state.remote] = [['c'], [['b']]];
-  datapath.overlay.changes++;
+  datapath.overlay.onChange.emit();
   assert.deepEqual(found(), ['b', 'c']);
 });

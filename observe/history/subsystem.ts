@@ -18,7 +18,7 @@ import { labelledCluster } from '../../base/identity/index.ts';
 import { clusterSubsystem, questionsSubsystem } from '../../cluster/feature.ts';
 import type { Questions } from '../../cluster/index.ts';
 import type { Datapath, TrafficCount } from '../../network/datapath/index.ts';
-import { datapathSubsystem, enforcementSubsystem } from '../../network/feature.ts';
+import { datapathSubsystem, enforcementSubsystem, trafficSubsystem } from '../../network/feature.ts';
 import { monitorSubsystem } from '../monitor/subsystem.ts';
 import { inCluster } from '../peer-names.ts';
 import { History, HISTORY_FOLDER } from './history.ts';
@@ -39,15 +39,22 @@ const OPEN_MS = 600_000;
 
 export const historySubsystem = defineSubsystem({
   name: 'history',
-  needs: [clusterSubsystem, datapathSubsystem, questionsSubsystem, enforcementSubsystem, monitorSubsystem],
+  needs: [
+    clusterSubsystem,
+    datapathSubsystem,
+    trafficSubsystem,
+    questionsSubsystem,
+    enforcementSubsystem,
+    monitorSubsystem,
+  ],
   open: (inputs) => {
-    const { config, connections, datapath, namer } = inputs;
+    const { config, connections, namer, traffic } = inputs;
     const takeTraffic = (): TrafficCount[] => {
-      const missed = datapath.traffic.missed();
-      const counts = datapath.traffic.take();
+      const missed = traffic.missed();
+      const counts = traffic.take();
       // Read the pending DNS answers first. Otherwise a new connection would get a second edge, to its bare address.
       if (counts.length > 0) inputs.monitor.onBatch.emit();
-      if (datapath.traffic.missed() > missed) history.missed();
+      if (traffic.missed() > missed) history.missed();
       return counts;
     };
     const history = new History({
@@ -154,7 +161,7 @@ export function followContainerNames({
 }: Pick<Sources, 'datapath'>): () => Pick<ReadonlySet<string>, 'has'> {
   let remote: { changes: number; names: Set<string> } | undefined;
   const isRemote = (name: string): boolean => {
-    const { changes } = datapath.overlay;
+    const changes = datapath.overlay.onChange.count;
     if (remote?.changes !== changes) remote = { changes, names: new Set(remoteNames(datapath)) };
     return remote.names.has(name);
   };

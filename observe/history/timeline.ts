@@ -3,6 +3,7 @@
  * in which the agent was stopped, events were missed, or whose file is damaged. Queries report the gaps, so that a user
  * can tell missing data from no traffic.
  */
+import { Listeners } from '../../base/core/index.ts';
 import type { api } from '../../base/core/index.ts';
 import type { Coverage } from '../seen-connection.ts';
 import type { Span } from './period-files.ts';
@@ -29,8 +30,8 @@ export interface SavedTimeline {
 export class Timeline {
   started: number;
   evictedUntil = 0;
-  /** A counter that increases with each change of the gaps. */
-  changes = 0;
+  /** Called when the gaps have changed. */
+  readonly onChange = new Listeners();
   /** The gaps, the oldest first. */
   #gaps: Gap[] = [];
 
@@ -58,7 +59,7 @@ export class Timeline {
     if (near !== undefined) [near.start, near.end] = [Math.min(near.start, start), Math.max(near.end, end)];
     else this.#gaps = [...this.#gaps, { start, end, reason }].toSorted((a, b) => a.start - b.start);
     if (this.#gaps.length > MAX_GAPS) this.#joinClosest();
-    this.changes++;
+    this.onChange.emit();
   }
 
   expire(before: number): void {

@@ -11,7 +11,7 @@ import {
   type Subsystem,
 } from '../../base/core/index.ts';
 import { defineSubsystem, type InputsOf, collectStatus } from '../../base/feature/index.ts';
-import { datapathSubsystem } from '../../network/feature.ts';
+import { datapathSubsystem, trafficSubsystem } from '../../network/feature.ts';
 import { lostEvents } from '../../network/index.ts';
 import { followContainerNames } from '../history/subsystem.ts';
 import { monitorSubsystem } from '../monitor/subsystem.ts';
@@ -23,7 +23,7 @@ import { MetricsServer } from './server.ts';
 const EXPIRE_MS = 5_000;
 const RETRY_MS = 2_000;
 
-const NEEDS = [datapathSubsystem, monitorSubsystem] as const;
+const NEEDS = [datapathSubsystem, trafficSubsystem, monitorSubsystem] as const;
 type Inputs = InputsOf<typeof NEEDS>;
 
 export const metricsSubsystem = defineSubsystem({
@@ -37,7 +37,7 @@ export const metricsSubsystem = defineSubsystem({
     const lostSources = new Map([['ring_buffer', () => lostEvents(inputs.datapath)]]);
     const [flows, delay] = [new FlowMetrics(), new EventLoopDelay()];
     inputs.flowLog.onFlow.add((kind, { latencyMs }) => flows.add(kind, latencyMs));
-    inputs.datapath.traffic.onCounts.add((counts) => flows.addTraffic(counts, inputs.monitor.names));
+    inputs.traffic.onCounts.add((counts) => flows.addTraffic(counts, inputs.monitor.names));
     const read = async (): Promise<Metric[]> => [
       ...(await Promise.all(all.metrics.map(async (readSome) => readSome()))).flat(),
       ...lossMetrics(inputs, lostSources),
@@ -75,12 +75,12 @@ export const metricsSubsystem = defineSubsystem({
   },
 });
 
-function lossMetrics({ datapath }: Inputs, sources: ReadonlyMap<string, () => number>): Metric[] {
+function lossMetrics({ traffic }: Inputs, sources: ReadonlyMap<string, () => number>): Metric[] {
   return [
     counter(
       'weir_traffic_missed_packets_total',
       'Packets that were not counted for lack of room',
-      datapath.traffic.missed(),
+      traffic.missed(),
     ),
     counter(
       'hubble_lost_events_total',

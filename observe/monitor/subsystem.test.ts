@@ -25,7 +25,7 @@ test('a query has the DNS answers and connections that still waited in their rin
       port,
       lastSeen: 1,
     });
-  const [onBatch, onRemoving] = [new Listeners(), new Listeners()];
+  const [onBatch, onRemoving] = [new Listeners(), new Listeners<[readonly string[]]>()];
   onBatch.add(() => store(53));
   const sources = sketchOf<Parameters<typeof readOnDemand>[0]>({
     datapath: { onRemoving, overlay: { onRemoving } },
@@ -43,7 +43,7 @@ test('the events that wait in the kernel are published before a batch of request
   const order: string[] = [];
   const add = (event: object): void => void order.push('request' in event ? 'request' : 'packet');
   const monitor = new Monitor(sampleNames, sketchOf<FlowRecorder>({ add }));
-  const onRemoving = new Listeners();
+  const onRemoving = new Listeners<[readonly string[]]>();
   const sources = sketchOf<Parameters<typeof readOnDemand>[0]>({
     datapath: { onRemoving, overlay: { onRemoving } },
     monitor,

@@ -3,7 +3,7 @@
  * requests of one client to one port of a server, as patterns of paths or as Kafka topics (seen-requests.ts). A proxy may
  * report tens of thousands of requests a second, so similar requests within a short interval are added only once.
  */
-import { TCP } from '../../base/core/index.ts';
+import { Listeners, TCP } from '../../base/core/index.ts';
 import { isEndpointIdentity } from '../../base/identity/index.ts';
 import { isOutside, pathProblem } from '../../policy/index.ts';
 import type { Direction, HttpRequest, KafkaRequest } from '../../policy/index.ts';
@@ -110,8 +110,8 @@ function isAllowable({ method, path }: HttpRequest): boolean {
 export class RequestLog {
   /** Time of the last request that was removed for lack of room. */
   evictedUntil = 0;
-  /** A counter that increases with each change. */
-  changes = 0;
+  /** Called when a request was recorded or removed. */
+  readonly onChange = new Listeners();
   readonly #options: RequestLogOptions;
   /** The groups, ordered by their last request, oldest first. */
   readonly #groups = new Map<string, Group>();
@@ -245,13 +245,13 @@ export class RequestLog {
     const group = this.#groups.get(key);
     if (group !== undefined) this.#size -= group.seen.size + 1;
     this.#groups.delete(key);
-    this.changes++;
+    this.onChange.emit();
   }
 
   /** Adds to the size, and removes the groups that have been idle the longest while it exceeds the capacity. */
   #grow(count: number): void {
     this.#size += count;
-    this.changes++;
+    this.onChange.emit();
     while (this.#size > CAPACITY) {
       const [oldest = ''] = this.#groups.keys();
       this.evictedUntil = this.#groups.get(oldest)!.lastSeen;

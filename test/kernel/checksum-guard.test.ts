@@ -34,7 +34,7 @@ const program = lateChecksum();
 const bpffs = loadedBpffs();
 const netlink = Netlink.open();
 const arrived: string[] = [];
-let datapath: Datapath, box: Sandbox, server: Sandbox, endpoint: Endpoint;
+let datapath: Datapath, checksumGuard: ChecksumGuard, box: Sandbox, server: Sandbox, endpoint: Endpoint;
 
 async function open(index: number): Promise<Sandbox> {
   const made = await datapath.createEndpoint(rig.specOf(index));
@@ -69,6 +69,7 @@ function received(): string | undefined {
 
 before(async () => {
   datapath = await rig.startDatapath(bpffs.path);
+  checksumGuard = new ChecksumGuard(datapath.object, netlink);
   [box, server] = [await open(BOX), await open(SERVER)];
   endpoint = datapath.endpoints.get(`endpoint-${BOX}`)!;
   datapath.enforcement.apply(parsePolicy(JSON.stringify([RULE]), 'policy.json'));
@@ -92,14 +93,14 @@ for (const [device, how] of [
   ['lo', 'that has lost its packet socket by forwarding'],
 ] as const)
   test(`policy sees the final port of a datagram ${how}, also on an open connection`, async () => {
-    datapath.checksumGuard.guard([]);
+    checksumGuard.guard([]);
     assert.equal(await isDenied(device), false, 'without the guard');
-    datapath.checksumGuard.guard([endpoint.ifindex]);
+    checksumGuard.guard([endpoint.ifindex]);
     assert.equal(await isDenied(device), true);
   });
 
 test('ARP and the segments of a TCP socket take no detour', () => {
-  datapath.checksumGuard.guard([endpoint.ifindex]);
+  checksumGuard.guard([endpoint.ifindex]);
   const earlier = execFileSync('bash', ['-c', DETOURS], { encoding: 'utf8' });
   run(box, 'ip', 'neigh', 'flush', 'all');
   // counts while the connection is open: its last ACK may have no socket
@@ -108,7 +109,6 @@ test('ARP and the segments of a TCP socket take no detour', () => {
 });
 
 test('a damaged detour is a fault, lets no datagram pass, and can be repaired', async () => {
-  const { checksumGuard } = datapath;
   checksumGuard.guard([endpoint.ifindex]);
   const damages: [RegExp, () => unknown][] = [
     [/weirsum has checksum offload/, () => setChecksumOffload('weirsum', true)],
@@ -131,7 +131,7 @@ test('a damaged detour is a fault, lets no datagram pass, and can be repaired', 
 });
 
 test('the map has exactly the guarded devices after each change', () => {
-  const { checksumGuard, object } = datapath;
+  const { object } = datapath;
   for (const devices of [[901, 902], [901, 903], [901], []]) {
     checksumGuard.guard(devices);
     assert.deepEqual(
@@ -142,7 +142,7 @@ test('the map has exactly the guarded devices after each change', () => {
 });
 
 test('the detour is set up for the first guarded device, without IPv6, and must be that of this process', async () => {
-  datapath.checksumGuard.guard([]);
+  checksumGuard.guard([]);
   await netlink.deleteLink(netlink.link('weirsum')!.index);
   const next = new ChecksumGuard(datapath.object, netlink);
   next.guard([]);

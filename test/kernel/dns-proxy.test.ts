@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { text } from 'node:stream/consumers';
 import test from 'node:test';
-import { DnsRedirect } from '../../network/datapath/index.ts';
+import { DnsRedirect, NameMap } from '../../network/datapath/index.ts';
 import type { Datapath } from '../../network/datapath/index.ts';
 import { Netlink } from '../../base/kernel/index.ts';
 import { parsePolicy } from '../../policy/index.ts';
@@ -46,10 +46,14 @@ async function ask(from: Sandbox, server: string, name: string): Promise<string>
   return received.equals(response(message, WEB)) ? 'web' : received.toString('hex');
 }
 
-async function withProxy(datapath: Datapath, sandbox: string, work: () => Promise<void>): Promise<void> {
+async function withProxy(
+  { datapath, nameMap }: { datapath: Datapath; nameMap: NameMap },
+  sandbox: string,
+  work: () => Promise<void>,
+): Promise<void> {
   const redirect = await DnsRedirect.open(datapath.object);
   const proxy = new DnsProxy({
-    resolverOf: () => (name) => datapath.names.resolve(name, rig.ownerOf(1).groups),
+    resolverOf: () => (name) => nameMap.resolve(name, rig.ownerOf(1).groups),
     connect: (client, server) => redirect.connect(sandbox, client, server),
     redirect: (client, isOn) => redirect.set(client, isOn),
   });
@@ -73,10 +77,11 @@ test('the agent answers names of services over TCP while it runs, and policy app
   client.ip('address', 'add', `${rig.specOf(1).ipv6}/128`, 'dev', 'eth0', 'nodad');
   client.ip('-6', 'route', 'add', 'default', 'via', 'fe80::1', 'dev', 'eth0');
   await rig.until('the server answers', () => client.send(WORLD, 53) === 'hello');
-  datapath.names.set([{ name: 'web.weir', group: rig.ownerOf(1).network, addresses: [WEB] }]);
+  const nameMap = new NameMap(datapath.object.maps.name);
+  nameMap.set([{ name: 'web.weir', group: rig.ownerOf(1).network, addresses: [WEB] }]);
   for (let round = 0; round < 2; round++) {
     assert.equal(await ask(client, WORLD, 'web.weir'), 'echo', `without the agent, round ${round}`);
-    await withProxy(datapath, client.namespace, async () => {
+    await withProxy({ datapath, nameMap }, client.namespace, async () => {
       for (const server of [WORLD, WORLD6]) {
         assert.equal(await ask(client, server, 'web.weir'), 'web', server);
         assert.equal(await ask(client, server, 'example.org'), 'echo', server);

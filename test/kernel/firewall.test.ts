@@ -59,14 +59,14 @@ test('the stack is the default, and the tables follow the published ports', asyn
     details: { hostRouting: 'kernel' },
   });
   await rig.populate(datapath, 2);
-  datapath.services.publish('endpoint-1', [
+  datapath.ports.publish('endpoint-1', [
     { ...REQUEST, hostPort: 8080, port: 80 },
     { ...REQUEST, hostAddress: '192.0.2.7', protocol: 'udp', hostPort: 5353, port: 53 },
     { ...REQUEST, hostAddress: '127.0.0.1', hostPort: 5432, port: 5432 },
   ]);
-  datapath.services.publish('endpoint-2', [{ ...REQUEST, hostPort: 8081, port: 80 }]);
+  datapath.ports.publish('endpoint-2', [{ ...REQUEST, hostPort: 8081, port: 80 }]);
   assert.match(listed('map ip weir ports'), /tcp \. 8081 : 10\.210\.0\.11 \. 80/);
-  datapath.services.unpublish('endpoint-2');
+  datapath.ports.unpublish('endpoint-2');
   assert.match(listed('map ip weir ports'), /elements = \{ tcp \. 8080 : 10\.210\.0\.10 \. 80 \}/);
   assert.match(listed('map ip6 weir ports'), /elements = \{ tcp \. 8080 : fd00:210::10 \. 80 \}/);
   assert.match(
@@ -101,7 +101,7 @@ test('a saved rule set loads before any device exists, with every kind of rule',
     nativeCidrs: ['198.18.0.0/15'],
   });
   await rig.populate(datapath, 1);
-  datapath.services.publish('endpoint-1', [{ ...REQUEST, hostPort: 8080, port: 80 }]);
+  datapath.ports.publish('endpoint-1', [{ ...REQUEST, hostPort: 8080, port: 80 }]);
   const backends = ['10.210.0.10', '10.210.0.11', 'fd00:210::10'].map((address) => ({
     address,
     port: 80,
@@ -132,8 +132,8 @@ test('a saved rule set loads before any device exists, with every kind of rule',
 
 test('repairs tables that were flushed, changed, or replaced by an older copy', async () => {
   const older = listed('ruleset');
-  datapath.services.unpublish('endpoint-1');
-  datapath.services.publish('endpoint-1', [{ ...REQUEST, hostPort: 8080, port: 81 }]);
+  datapath.ports.unpublish('endpoint-1');
+  datapath.ports.publish('endpoint-1', [{ ...REQUEST, hostPort: 8080, port: 81 }]);
   datapath.balancer.remove('web');
   const lines = () => listed('ruleset').split('\n').toSorted().join('\n');
   const expected = lines();
@@ -331,7 +331,7 @@ test('the setting direct says that the firewall does not apply, and netfilter ge
   await datapath.close();
   datapath = await rig.startDatapath(bpffs.path, { hostRouting: 'direct' });
   await rig.populate(datapath, 1);
-  datapath.services.publish('endpoint-1', [{ ...REQUEST, hostPort: 8080, port: 80 }]);
+  datapath.ports.publish('endpoint-1', [{ ...REQUEST, hostPort: 8080, port: 80 }]);
   assert.ok(!usesStack());
   assert.doesNotMatch(listed('map ip weir ports'), /8080/);
   assert.match((await status())?.message ?? '', /the host's firewall and IPsec policies do not apply/);

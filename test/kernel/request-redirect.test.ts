@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { statSync } from 'node:fs';
 import test from 'node:test';
 import { Netlink } from '../../base/kernel/index.ts';
+import { RequestRedirect } from '../../network/datapath/index.ts';
 import { startDatapath } from './datapath-rig.ts';
 import { enterEmptyNamespace } from './empty-namespace.ts';
 import { loadedBpffs } from './loaded-bpffs.ts';
@@ -22,7 +23,8 @@ test('proxies that start at the same time get one namespace, to which the device
   using bpffs = loadedBpffs();
   const datapath = await startDatapath(bpffs.path);
   await using _ = { [Symbol.asyncDispose]: () => datapath.close() };
-  const paths = await Promise.all([datapath.redirect.open(), datapath.redirect.open()]);
+  const redirect = new RequestRedirect(datapath.object, datapath.netlink);
+  const paths = await Promise.all([redirect.open(), redirect.open()]);
   assert.equal(new Set(paths.map((path) => statSync(path).ino)).size, 1);
   assert.ok(linksIn(paths[0]).includes('weirl7p'));
 });

@@ -9,7 +9,7 @@ const [FRONT, BACK, OTHER] = [2, 3, 4];
 const [ADDRESS4, ADDRESS6] = ['10.210.0.80', 'fd00:210::80'];
 const LONG = `${'x'.repeat(63)}.weir`;
 
-/** Writes a name as network/datapath/service/names.ts does. */
+/** Writes a name as network/datapath/service/name-map.ts does. */
 function add(rig: Rig, name: string, group: number, [ip4, ip6] = [ADDRESS4, ADDRESS6]): void {
   const labels = name.split('.').map((label) => String.fromCharCode(label.length) + label);
   rig.maps.name.set({ group, name: labels.join('') }, { ip4, ip6 });

@@ -11,7 +11,6 @@ import type { HostsOptions } from '../../network/datapath/overlay/hosts.ts';
 import type { OverlayOptions } from '../../network/datapath/overlay/overlay.ts';
 import { Enforcement } from '../../network/datapath/policy/enforcement.ts';
 import { PolicyMap } from '../../network/datapath/policy/map.ts';
-import { Names } from '../../network/datapath/service/names.ts';
 import { CidrIdentities, RESERVED } from '../../base/identity/index.ts';
 import type { Supervisor } from '../../base/core/index.ts';
 import type { PolicyContext } from '../../policy/index.ts';
@@ -64,7 +63,7 @@ export function simulateDatapath({
     ...{ ipcache, enforcement },
     netlink: { link: () => undefined, createVxlan: () => 1, setLinkUp: () => {} },
     object: { attach: async () => {}, maps },
-    onChange: () => {},
+    onDevice: () => {},
   } as object as OverlayOptions);
   const add = overlay.add.bind(overlay);
   overlay.add = (at, remote) => {
@@ -75,7 +74,10 @@ export function simulateDatapath({
     ...{ maps, ipcache, hasIpv6: false, isContainer: () => true },
     reserve: () => ({ [Symbol.dispose]: () => {} }),
   });
-  const uplinks = { current: [{ ipv4: address }] } as object as HostsOptions['uplinks'];
+  const uplinks = {
+    current: [{ ipv4: address }],
+    onRefresh: new Listeners(),
+  } as object as HostsOptions['uplinks'];
   const netlink = {
     ...{ link: () => undefined, addresses: () => [], neighbours: () => [] },
     ...{ routeTo: () => undefined, resolveNeighbour: () => {} },
@@ -93,8 +95,14 @@ export function simulateDatapath({
     if (identity !== 0 && !endpoints.hasIdentity(identity)) enforcement.removeIdentity(identity);
   };
   const datapath: Partial<Record<keyof Datapath, unknown>> = {
-    ...{ policyMap, ipcache, enforcement, endpoints, overlay, balancer, names: new Names(maps.name) },
-    ...{ uplinks, hosts, services: { onWanted: new Listeners() }, object: { isMigrating: false } },
+    ...{ policyMap, ipcache, enforcement, endpoints, overlay, balancer },
+    ...{
+      uplinks,
+      hosts,
+      ports: { onWanted: new Listeners() },
+      object: { isMigrating: false, maps },
+      problems: { watch: () => {} },
+    },
     hostRouting: { onChains: new Listeners(), onNotified: new Listeners() },
     createEndpoint: (spec: EndpointSpec) => endpoints.create(spec),
     activateEndpoint: async (key: string, owner: Owner) => {

@@ -180,7 +180,7 @@ function bridgeSubnets({ datapath, floatingRanges: { netlink } }: Inputs): strin
 function portChecks({ datapath, endpoints }: Inputs): Pick<ServicesOptions, 'isFree' | 'isBound'> {
   const isOfPod = (address: string, port: number, protocol: string): boolean => {
     const any = ipFamily(address) === 4 ? '0.0.0.0' : '::';
-    const published = datapath.services
+    const published = datapath.ports
       .list()
       .find((each) => each.hostAddress === any && each.hostPort === port && each.protocol === protocol);
     const id = published && datapath.endpoints.get(published.key)?.owner?.containerId;

@@ -20,9 +20,15 @@ test('a task that waits for a lost etcd does not keep the others running when th
   const parts = sketchOf<Environment & Parameters<typeof openClusterSync>[1]>({
     ...{ config: { nodeName: 'host1' }, log: silentLog, supervisor: { start }, store, docker: {} },
     hosts: { health: { onChange: event } },
-    cluster: { store, nodes: { open: () => {} }, confirmations: { onReport: event, report: () => {} } },
+    cluster: {
+      store,
+      claims: {},
+      nodes: { open: () => {} },
+      confirmations: { onReport: event, report: () => {} },
+    },
     containers: { beforeStart: [] },
     managed: {},
+    datapath: { endpoints: {}, uplinks: {} },
     networks: { onChange: event, onSpanRequest: event, onCopyCheck: event },
     policy: { onChange: event },
     services: { onChange: event },

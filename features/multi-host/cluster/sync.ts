@@ -140,17 +140,16 @@ export function openClusterSync(environment: Environment, parts: Sources): Subsy
  */
 function countChanges(parts: Sources, { nodes, claims }: Cluster): () => number {
   const { datapath, networks, services, containers, hosts } = parts;
-  let events = 0;
-  for (const event of [networks.onChange, services.onChange, hosts!.health.onChange])
-    event.add(() => void events++);
-  return () =>
-    events +
-    datapath.uplinks.refreshes +
-    datapath.endpoints.changes +
-    services.memberChanges +
-    nodes.changes +
-    claims.changes +
-    containers!.changes;
+  const local = [
+    networks.onChange,
+    services.onChange,
+    services.onMembers,
+    datapath.endpoints.onChange,
+    datapath.uplinks.onRefresh,
+  ];
+  const shared = [nodes.onChange, claims.onChange, containers!.onUpdate, hosts!.health.onChange];
+  const events = [...local, ...shared];
+  return () => events.reduce((sum, { count }) => sum + count, 0);
 }
 
 function etcdOperator({ membership }: ManagedCluster): EtcdOperator {
@@ -221,7 +220,7 @@ function syncTasks(parts: Sources, { nodes }: Cluster, changes: () => number): T
     {
       ...retry,
       name: 'publish the addresses of this host',
-      inputs: () => [nodes.changes, ...hosts.inputs()],
+      inputs: () => [nodes.onChange.count, ...hosts.inputs()],
       run: publishAddresses,
     },
     {

@@ -39,8 +39,8 @@ async function openHost(context: TestContext) {
       datapath: {
         endpoints: { list: () => [endpoint], get: () => endpoint },
         overlay: { add: (address) => void connected.add(address) },
-        names: { setContainer: () => {} },
       },
+      nameMap: { setContainer: () => {} },
       networks: { list: () => [NETWORK], find: () => NETWORK, groupOf: () => 7 },
       backends: { update: async () => {} },
       health: { onChange: new Listeners(), isLost: () => false },

@@ -201,9 +201,9 @@ export class ClusterContainers {
     }
   }
 
-  /** Counts the changes of all hosts' records. */
-  get changes(): number {
-    return this.#records.changes;
+  /** The event for a change of any host's records in the shared store. */
+  get onUpdate(): Listeners {
+    return this.#records.onUpdate;
   }
 
   /** Whether `keepPublished` has work even if nothing changes. */

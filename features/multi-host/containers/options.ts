@@ -1,6 +1,6 @@
 import type { Log } from '../../../base/core/index.ts';
 import type { Cluster } from '../../../cluster/index.ts';
-import type { Datapath } from '../../../network/datapath/index.ts';
+import type { Datapath, NameMap } from '../../../network/datapath/index.ts';
 import type { Networks, Runtime } from '../../../network/endpoint/index.ts';
 import type { Store } from '../../../base/kvstore/index.ts';
 import type { HostHealth } from '../health/host-health.ts';
@@ -15,7 +15,8 @@ export interface ClusterContainersOptions {
   local: Store;
   /** Name of this host. */
   node: string;
-  datapath: Pick<Datapath, 'endpoints' | 'overlay' | 'names'>;
+  datapath: Pick<Datapath, 'endpoints' | 'overlay'>;
+  nameMap: Pick<NameMap, 'setContainer'>;
   networks: Networks;
   /** Returns how a container of this host declares services. */
   backendOf: (containerId: string, endpoint: string) => Pick<SharedContainer, 'backend'>;

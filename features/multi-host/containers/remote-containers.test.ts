@@ -28,7 +28,6 @@ function open() {
         },
         remove: (address) => void calls.push(`remove ${address}`),
       },
-      names: { setContainer: () => {} },
     },
     networks: { list: () => [{ name: 'shop', isSpanned: true }, { name: 'own' }], groupOf: () => 7 },
   });
@@ -40,6 +39,7 @@ function open() {
   /** Addresses that this host uses otherwise. */
   const local = new Set<string>();
   const remote = new RemoteContainers({
+    nameMap: { setContainer: () => {} },
     address: () => '192.0.2.9',
     isLocal: (address) => local.has(address),
     datapath,

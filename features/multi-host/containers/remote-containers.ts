@@ -14,7 +14,7 @@ const COMPOSE_SERVICE = 'container:com.docker.compose.service=';
 
 type RemoteOptions = Pick<
   ClusterContainersOptions,
-  'datapath' | 'networks' | 'backends' | 'onLabels' | 'address' | 'isLocal' | 'log'
+  'datapath' | 'nameMap' | 'networks' | 'backends' | 'onLabels' | 'address' | 'isLocal' | 'log'
 > & {
   /** Whether a host is unreachable, or has rebooted since `boot`. */
   isAbsent: (node: string, boot?: number) => boolean;
@@ -203,7 +203,7 @@ interface Name extends Pick<ServiceName, 'name' | 'group'> {
  * Names of containers on other hosts: their own, their aliases and their Compose service, each also as NAME.NETWORK.
  */
 export class RemoteNames {
-  readonly #options: Pick<ClusterContainersOptions, 'datapath' | 'log'>;
+  readonly #options: Pick<ClusterContainersOptions, 'nameMap' | 'log'>;
   /** The names, by "GROUP NAME", where GROUP is the number of the network group. */
   readonly #names = new Map<string, Name>();
   /** The names of each address. */
@@ -217,7 +217,7 @@ export class RemoteNames {
 
   /** `isAbsent` returns whether the host of an address is unreachable. */
   constructor(
-    options: Pick<ClusterContainersOptions, 'datapath' | 'log'>,
+    options: Pick<ClusterContainersOptions, 'nameMap' | 'log'>,
     isAbsent: (address: string) => boolean,
   ) {
     this.#options = options;
@@ -262,7 +262,7 @@ export class RemoteNames {
     const addresses = [...all].filter((address) => !this.#isAbsent(address));
     const isUnreachable = all.size > 0 && addresses.length === 0;
     try {
-      this.#options.datapath.names.setContainer({ name, group, addresses, isUnreachable, isQualified });
+      this.#options.nameMap.setContainer({ name, group, addresses, isUnreachable, isQualified });
     } catch (error) {
       const reason = describeError(error);
       this.#options.log.error('cannot update the name of a container on another host', { name, reason });

@@ -2,12 +2,9 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { silentLog } from '../../../base/core/index.ts';
-import { sketchOf } from '../../../base/core/sketch.test-support.ts';
-import type { MultiHostOptions } from '../options.ts';
+import type { NameMap } from '../../../network/datapath/index.ts';
 import type { SharedContainer } from './shared-container.ts';
 import { RemoteNames } from './remote-containers.ts';
-
-type Names = MultiHostOptions['datapath']['names'];
 
 const GROUPS = new Map([['shop', 7]]);
 
@@ -19,18 +16,17 @@ function container(name: string, service?: string): SharedContainer {
 function open() {
   const map = new Map<string, string>();
   const qualified = new Map<string, string>();
-  const setContainer: Names['setContainer'] = ({ name, group, addresses, isUnreachable, isQualified }) => {
+  const setContainer: NameMap['setContainer'] = ({ name, group, addresses, isUnreachable, isQualified }) => {
     const to = isQualified === true ? qualified : map;
     if (addresses.length === 0 && isUnreachable !== true) to.delete(`${group} ${name}`);
     else to.set(`${group} ${name}`, addresses.join());
   };
-  const { datapath } = sketchOf<MultiHostOptions>({ datapath: { names: { setContainer } } });
   const absent = new Set<string>();
   return {
     map,
     qualified,
     absent,
-    names: new RemoteNames({ datapath, log: silentLog }, (address) => absent.has(address)),
+    names: new RemoteNames({ nameMap: { setContainer }, log: silentLog }, (address) => absent.has(address)),
   };
 }
 

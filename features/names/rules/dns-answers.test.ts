@@ -62,14 +62,14 @@ test('the target of an allowed alias can be resolved, and its addresses count fo
 });
 
 test('an answer waits while the proxy loads rules, or the site of its name or alias', async () => {
-  const { at, onAnswer, datapath } = rig({ rule });
+  const { at, onAnswer, redirect } = rig({ rule });
   let load = (): void => {};
   const loading = new Promise<void>((resolve) => void (load = resolve));
   onAnswer.add((name) => (name === 'api.example' ? loading : undefined));
   at(OUTSIDE).onAlias?.('api.example', [{ name: 'cdn.test', ttl: 600 }]);
   assert.equal(at(OUTSIDE).pending?.('listed.test'), undefined);
   const waiting = [at(OUTSIDE).pending?.('cdn.test')];
-  Object.assign(datapath.redirect, { loading });
+  Object.assign(redirect, { loading });
   waiting.push(at(OUTSIDE).pending?.('listed.test'));
   let done = 0;
   for (const each of waiting) void each?.then(() => done++);

@@ -53,7 +53,7 @@ function hostWith({ rule, ingress, noWorld, audit, hasSecret, labels: more = [] 
     datapath: {
       endpoints: { list: () => endpoints, get: (key) => endpoints.find((each) => each.key === key) },
       overlay: { list: () => new Map([[REMOTE, { ...server, name: 'far', host: '192.0.2.2' }]]) },
-      services: {
+      ports: {
         list: () => [{ protocol: 'udp', hostAddress: '0.0.0.0', hostPort: 53, address: LOCAL, port: 5353 }],
       },
       balancer: {
@@ -70,10 +70,10 @@ function hostWith({ rule, ingress, noWorld, audit, hasSecret, labels: more = [] 
       object: { maps: { endpoint: new Map([[LOCAL, {}]]), ipcache: new Map(), node: new Map() } },
       ipcache: { sources: { host: [HOST], nodes: [] } },
       uplinks: { leadsInside: (address) => address === INSIDE },
-      redirect: {},
       audit: false,
       enforcement: { ranges: [], context: { mode: 'default', groupOf: () => 1 } },
     },
+    redirect: {},
     endpoints: { isMixed: () => false },
     runtime: { dnsServersOf: () => [...SERVERS, OUTSIDE], searchDomainsOf: () => ['lan', 'corp.example'] },
     files: { dnsServers: { movedServer: (_container, server) => `in place of ${server}` } },
@@ -105,5 +105,16 @@ export function rig(setup: Setup) {
       used.push(`${from.endpointId} ${address} ${port} ${protocol}`),
   });
   const at = (address: string, protocol = UDP): NameRules => rules.ofForwarded(CLIENT, address, protocol)!;
-  return { at, denied, used, rules, learned, limited, onAnswer, endpoints, datapath: parts.datapath };
+  return {
+    at,
+    denied,
+    used,
+    rules,
+    learned,
+    limited,
+    onAnswer,
+    endpoints,
+    datapath: parts.datapath,
+    redirect: parts.redirect,
+  };
 }

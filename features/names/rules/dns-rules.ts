@@ -12,7 +12,7 @@
  */
 import { monotonicClock, pairText } from '../../../base/core/index.ts';
 import { isMeshIdentity } from '../../../base/identity/index.ts';
-import type { Datapath, Endpoint, Owner } from '../../../network/datapath/index.ts';
+import type { Datapath, Endpoint, Owner, RequestRedirect } from '../../../network/datapath/index.ts';
 import type { Endpoints, PolicyLabels, Runtime } from '../../../network/endpoint/index.ts';
 import {
   acceptsQuery,
@@ -48,6 +48,7 @@ const COLLECT_MS = 60_000;
 
 export interface DnsRulesOptions {
   datapath: Datapath;
+  redirect: Pick<RequestRedirect, 'loading'>;
   runtime: Pick<Runtime, 'dnsServersOf' | 'searchDomainsOf'>;
   files: Pick<Resolvers, 'dnsServers'>;
   endpoints: Pick<Endpoints, 'isMixed'>;
@@ -240,8 +241,8 @@ export class DnsRules {
    * its aliases.
    */
   #pending(name: string, aliases: readonly string[]): Promise<void> | undefined {
-    const { datapath, learnedNames } = this.#options;
-    const { loading } = datapath.redirect;
+    const { redirect, learnedNames } = this.#options;
+    const { loading } = redirect;
     const ofNames = learnedNames.onAnswer.emit(name);
     for (const alias of aliases) ofNames.push(...learnedNames.onAnswer.emit(alias));
     if (loading === undefined && ofNames.every((each) => each === undefined)) return undefined;

@@ -5,7 +5,7 @@ import { RESERVED } from '../../../base/identity/index.ts';
 import type { Datapath } from '../../../network/datapath/index.ts';
 import { serversAt } from './dns-server.ts';
 
-type Published = Sketch<ReturnType<Datapath['services']['list']>[number]>;
+type Published = Sketch<ReturnType<Datapath['ports']['list']>[number]>;
 type Balanced = Sketch<ReturnType<Datapath['balancer']['forDns']>[number]>;
 
 const [TCP, UDP] = [6, 17];
@@ -27,7 +27,7 @@ const BALANCED: Balanced = {
 
 function datapathWith(ports: Published[], balanced: Balanced[], cidrs: string[] = []): Datapath {
   return sketchOf<Datapath>({
-    ...{ services: { list: () => ports }, balancer: { forDns: () => balanced } },
+    ...{ ports: { list: () => ports }, balancer: { forDns: () => balanced } },
     ...{ endpoints: { list: () => [] }, overlay: { list: () => new Map() } },
     object: { maps: { endpoint: new Map(), ipcache: new Map(), node: new Map() } },
     ipcache: { sources: { host: [HOST], nodes: [{ address: '192.0.2.3' }, { address: NODE }] } },

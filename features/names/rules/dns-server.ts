@@ -42,12 +42,12 @@ export function serversAt(datapath: Datapath, address: string, protocol: number)
 
 /** Returns the backends to which port 53 of the address `to` is forwarded; none if it is an ordinary address. */
 function serverTargets(
-  { balancer, ipcache, services }: Datapath,
+  { balancer, ipcache, ports: publishedPorts }: Datapath,
   to: string,
   protocol: 'tcp' | 'udp',
 ): Target[] {
   const published = THIS_HOST.test(to) || ipcache.sources.host.includes(to);
-  const ports = (published ? services.list() : []).filter(
+  const ports = (published ? publishedPorts.list() : []).filter(
     (each) =>
       each.protocol === protocol &&
       each.hostPort === DNS_PORT &&

@@ -96,7 +96,8 @@ class Host {
           endpoints: this.containers,
           trace: (query) => this.trace(query),
         },
-        datapath: { enforcement, endpoints: { list }, redirect: this.redirect },
+        datapath: { enforcement, endpoints: { list } },
+        redirect: this.redirect,
         requests: { onRequest: this.onRequest, settled: async () => void (this.ofProxy = this.inForce) },
         files: {
           proxyVariables: () =>

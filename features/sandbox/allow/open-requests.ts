@@ -28,7 +28,7 @@ const MAX_CONNECTIONS = 10_000;
 const MAX_REQUESTS = 32;
 
 export interface Sources {
-  datapath: { redirect: { readonly path: string | undefined } };
+  redirect: { readonly path: string | undefined };
   learnedNames: { list(): readonly { address: string; name: string }[] };
   endpoints: ContainerEndpoints;
   runtime: Pick<Runtime, 'namespaceOf'>;
@@ -172,8 +172,8 @@ export class OpenRequests {
    * container's own, because the datapath may drop the proxy's reset.
    */
   #endWhere({ sandbox }: AllowRecord, shouldEnd: (key: string, server: End) => boolean): void {
-    const { datapath, runtime, endConnections = endConnectionsIn } = this.#parts;
-    const [proxy, own] = [datapath.redirect.path, runtime.namespaceOf(sandbox)];
+    const { redirect, runtime, endConnections = endConnectionsIn } = this.#parts;
+    const [proxy, own] = [redirect.path, runtime.namespaceOf(sandbox)];
     if (proxy === undefined) return;
     const addresses = new Set(ownersIn(this.#parts, sandbox).flatMap(({ ipv4, ipv6 }) => [ipv4, ipv6]));
     const open: [client: End, server: End][] = [];

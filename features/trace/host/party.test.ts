@@ -18,7 +18,7 @@ const sources = sketchOf<TraceSources>({
   },
   datapath: {
     endpoints: { list: () => [] },
-    services: { list: () => [] },
+    ports: { list: () => [] },
     enforcement: { namesOf: (address: string) => (address === '198.51.100.80' ? ['api.example'] : []) },
     overlay: { list: () => new Map() },
     ipcache: {

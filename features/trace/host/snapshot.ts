@@ -65,10 +65,10 @@ export class HostSnapshot {
 
   #readPorts(
     endpoints: readonly { key: string; identity: number }[],
-    { services }: SnapshotSources['datapath'],
+    { ports: published }: SnapshotSources['datapath'],
   ): void {
     const identities = new Map(endpoints.map(({ key, identity }) => [key, identity]));
-    for (const { key, protocol, port } of services.list()) {
+    for (const { key, protocol, port } of published.list()) {
       const identity = identities.get(key);
       if (identity === undefined) continue;
       const ports = this.published.get(identity) ?? [];

@@ -135,7 +135,7 @@ function listPublishedPorts(sources: TraceSources, { endpoint, address }: api.Tr
       : selectEndpoints(endpoints, endpoint);
   const containers = new Set(named.map(({ containerId }) => containerId));
   const owners = new Map(endpoints.map(({ endpointId, containerId }) => [endpointId, containerId]));
-  const own = sources.datapath.services
+  const own = sources.datapath.ports
     .list()
     .filter(({ key }) => containers.has(owners.get(key) ?? ''))
     .map(({ port, protocol }): api.TracePort => ({ port, protocol: protocol === 'tcp' ? 'TCP' : 'UDP' }));

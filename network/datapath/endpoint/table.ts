@@ -177,8 +177,7 @@ export class EndpointTable {
   readonly #byIdentity = new Groups<number, Endpoint>();
   /** Numbers that give the order of `list`. */
   readonly #order = new WeakMap<Endpoint, number>();
-  /** Counts the changes of endpoints and their owners. */
-  changes = 0;
+  #inserted = 0;
   readonly #ids = new Set<number>();
   /** The deletions of devices that are in progress. */
   readonly #leaving = new Set<Promise<void>>();
@@ -257,7 +256,6 @@ export class EndpointTable {
     for (const identity of ownerIdentities(endpoint.owner)) this.#byIdentity.delete(identity, endpoint);
     for (const identity of ownerIdentities(owner)) this.#byIdentity.add(identity, endpoint);
     endpoint.owner = owner;
-    this.changes++;
     this.onChange.emit(endpoint);
     const changed = this.#rings.add(endpoint);
     this.#write(endpoint);
@@ -332,7 +330,6 @@ export class EndpointTable {
     this.#byDevice.delete(endpoint.hostInterface);
     for (const address of endpoint.addresses) this.#byAddress.delete(address, endpoint);
     for (const identity of ownerIdentities(endpoint.owner)) this.#byIdentity.delete(identity, endpoint);
-    this.changes++;
     this.onChange.emit(endpoint);
     for (const other of this.#rings.remove(endpoint)) this.#writeDevice(other);
     this.#writeRings();
@@ -427,7 +424,7 @@ export class EndpointTable {
     this.#byKey.set(endpoint.key, endpoint);
     this.#byDevice.set(endpoint.hostInterface, endpoint);
     for (const address of endpoint.addresses) this.#byAddress.add(address, endpoint);
-    this.#order.set(endpoint, ++this.changes);
+    this.#order.set(endpoint, ++this.#inserted);
   }
 
   #newEndpoint(

@@ -18,9 +18,7 @@ export interface OverlayOptions {
   ipcache: Ipcache;
   enforcement: Pick<Enforcement, 'addPeer' | 'removePeer'>;
   /** Called after the device was created or removed. */
-  onChange: () => void;
-  /** Called before a container is removed. */
-  onRemove?: (address: string) => void;
+  onDevice: () => void;
 }
 
 /** A container of another host, with the labels of its identity. */
@@ -30,10 +28,10 @@ export interface Remote extends RemoteContainer {
 }
 
 export class Overlay {
-  /** Called before a container is removed. A listener must not throw. */
-  readonly onRemoving = new Listeners();
-  /** Counts the changes of `list`. */
-  changes = 0;
+  /** Called before a container is removed, with its address unless that is gone already. A listener must not throw. */
+  readonly onRemoving = new Listeners<[addresses: readonly string[]]>();
+  /** Called when `list` has changed. */
+  readonly onChange = new Listeners();
   readonly #options: OverlayOptions;
   /** Containers by address. */
   readonly #remotes = new Map<string, Remote>();
@@ -140,7 +138,7 @@ export class Overlay {
     this.#options.enforcement.addPeer(remote.identity, remote.labels, () => this.#removeAll(remote.identity));
     this.#options.ipcache.addRemote(address, remote);
     this.#remotes.set(address, remote);
-    this.changes++;
+    this.onChange.emit();
     const { labels, identity } = remote;
     this.#identities.set(identity, { labels, count: (this.#identities.get(identity)?.count ?? 0) + 1 });
     if (before !== undefined) this.#release(before.identity);
@@ -148,12 +146,11 @@ export class Overlay {
 
   /** Removes the container that has an address. Idempotent. */
   remove(address: string): void {
-    this.onRemoving.emit();
     const remote = this.#remotes.get(address);
-    if (remote !== undefined) this.#options.onRemove?.(address);
+    this.onRemoving.emit(remote === undefined ? [] : [address]);
     this.#options.ipcache.remove(address);
     this.#remotes.delete(address);
-    this.changes++;
+    this.onChange.emit();
     if (remote !== undefined) this.#release(remote.identity);
   }
 
@@ -186,7 +183,7 @@ export class Overlay {
     const { config } = this.#options.object.maps;
     const current = config.get(0);
     if (current !== undefined && current.overlay !== overlay) config.set(0, { ...current, overlay });
-    this.#options.onChange();
+    this.#options.onDevice();
   }
 
   #release(identity: number): void {

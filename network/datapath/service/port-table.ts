@@ -19,14 +19,14 @@ export interface PublishedPort {
   except?: string[];
 }
 
-/** A container's published port with its endpoint. Despite the name, it is no load-balanced service. */
-export interface Service extends PublishedPort {
+/** A container's published port with its endpoint. */
+export interface EndpointPort extends PublishedPort {
   /** Docker's endpoint id. */
   key: string;
 }
 
 /** A published port, and the socket that keeps other processes from binding it. */
-export interface Entry extends Service {
+export interface Entry extends EndpointPort {
   held: Disposable | undefined;
 }
 

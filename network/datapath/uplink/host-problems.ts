@@ -8,6 +8,7 @@ import type { Log } from '../../../base/core/index.ts';
 export class HostProblems {
   readonly #log: Log;
   readonly #reasons = new Map<string, string>();
+  readonly #watched = new Map<string, () => string | undefined>();
 
   constructor(log: Log) {
     this.#log = log;
@@ -25,8 +26,16 @@ export class HostProblems {
     }
   }
 
+  /** Adds a task that another part runs itself. `reason` returns why it has failed, or undefined if it has not. */
+  watch(what: string, reason: () => string | undefined): void {
+    this.#watched.set(what, reason);
+  }
+
   /** Returns one line for each task whose last attempt failed. */
   list(): string[] {
-    return Array.from(this.#reasons, ([what, reason]) => `cannot ${what}: ${reason}`);
+    const watched = Array.from(this.#watched, ([what, reason]) => [what, reason()] as const);
+    return [...this.#reasons, ...watched].flatMap(([what, reason]) =>
+      reason === undefined ? [] : `cannot ${what}: ${reason}`,
+    );
   }
 }

@@ -8,6 +8,7 @@ import {
   cidrContains,
   type Family,
   ipFamily,
+  Listeners,
   type Log,
   parseCidr,
   prefixAround,
@@ -74,8 +75,8 @@ function isExit(kind: Kind | undefined, { name }: Uplink): boolean {
 }
 
 export class Uplinks {
-  /** Counts the calls of `refresh`, which follows each change of this host's links, addresses and routes. */
-  refreshes = 0;
+  /** Called after `refresh`, which follows each change of this host's links, addresses and routes. */
+  readonly onRefresh = new Listeners();
   readonly #options: UplinkOptions;
   #current: Uplink[] = [];
   /** All devices with a program: uplinks, bridges and the loopback device. */
@@ -175,7 +176,7 @@ export class Uplinks {
       ]);
       writeSources(this.#options.object.maps.source, sources);
     });
-    this.refreshes++;
+    this.onRefresh.emit();
     tasks.throwFirstError();
   }
 

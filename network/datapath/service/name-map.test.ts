@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { fakeMaps } from '../fake-maps.test-support.ts';
-import { Names } from './names.ts';
-import type { ServiceName } from './names.ts';
+import { NameMap } from './name-map.ts';
+import type { ServiceName } from './name-map.ts';
 
 const WEB = { name: 'web.weir', group: 3, addresses: ['10.210.0.9', 'fd00::9'] };
 const SHORT = { ...WEB, name: 'web' };
@@ -18,7 +18,7 @@ function setup() {
       .filter(([key]) => key.name !== '')
       .map(([key, { ip4, ip6 }]) => `${key.group} ${key.name} ${ip4} ${ip6}`)
       .toSorted();
-  return { map: maps.name, raw: raw('weir_name'), names: new Names(maps.name), writes, entries };
+  return { map: maps.name, raw: raw('weir_name'), names: new NameMap(maps.name), writes, entries };
 }
 
 test('writes names in the format of DNS messages, with an unspecified address for a missing family', () => {
@@ -43,7 +43,7 @@ test('the first call deletes names of an earlier process', () => {
   const { map, names, writes, entries } = setup();
   names.set([WEB, DB]);
   writes.length = 0;
-  new Names(map).set([WEB]);
+  new NameMap(map).set([WEB]);
   assert.deepEqual(writes, ['delete 1']);
   assert.equal(entries().length, 1);
 });
@@ -174,14 +174,14 @@ test('containers are also NAME.weir while their network group has local names', 
 
 test('after a pause, names that are restored in any order are never deleted', () => {
   const { map, names, writes } = setup();
-  const restore = (each: Names): void => {
+  const restore = (each: NameMap): void => {
     each.setContainer({ name: 'far', group: 3, addresses: ['10.0.1.1'] });
     each.setLocal({ name: 'db', group: 3, addresses: ['10.0.0.1'] });
     each.set([WEB]);
   };
   restore(names);
   writes.length = 0;
-  const next = new Names(map);
+  const next = new NameMap(map);
   next.pause();
   restore(next);
   assert.deepEqual(writes, []);

@@ -9,7 +9,7 @@
  * For example, `-p 8080:80` on a host with IPv6 gives two entries, for 0.0.0.0:8080 and [::]:8080, and one socket
  * reserves both. If nginx already listens there, nothing is published, and the error PORT_IN_USE names that process.
  *
- * Despite its name, `Services` handles no load-balanced services; balancer.ts does. To hold a port means to bind that
+ * The ports of load-balanced services are in balancer.ts. To hold a port means to bind that
  * socket. A `key` parameter is Docker's id of an endpoint.
  */
 import { describeError, ipFamily, Listeners, TCP, UDP, UserError } from '../../../base/core/index.ts';
@@ -20,7 +20,7 @@ import type { HostPort } from '../../../base/kernel/index.ts';
 import { isBalanced } from './backend-numbers.ts';
 import type { Frontend } from './frontend.ts';
 import { ANY, isOnOwnAddress, isWildcard, PortTable } from './port-table.ts';
-import type { Entry, PublishedPort, Service } from './port-table.ts';
+import type { EndpointPort, Entry, PublishedPort } from './port-table.ts';
 
 /** A port that `docker run -p` requests. */
 export interface PortRequest {
@@ -50,7 +50,7 @@ export interface PortOwner {
   addresses: readonly string[];
 }
 
-export interface ServicesOptions {
+export interface PublishedPortsOptions {
   map: Maps['service'];
   /** The reverse map: from a container's address and port to the published ones. */
   frontends: Maps['frontend'];
@@ -135,23 +135,23 @@ class PortTaken extends Error {
   }
 }
 
-export class Services {
+export class PublishedPorts {
   /** Called before a container gets a fixed port that a service has. A listener may release it. */
   readonly onWanted = new Listeners<[port: number, protocol: PortRequest['protocol']]>();
   /** Called after the map has changed. */
   readonly onChange = new Listeners();
-  readonly #options: ServicesOptions;
+  readonly #options: PublishedPortsOptions;
   readonly #table = new PortTable();
   /** The key of the service port that has reserved each port, by `hostPortName`, such as "port 80/tcp". */
   readonly #reserved = new Map<string, string>();
   /** Where the search for any free port continues. */
   #next = 0;
 
-  constructor(options: ServicesOptions) {
+  constructor(options: PublishedPortsOptions) {
     this.#options = options;
   }
 
-  list(): Service[] {
+  list(): EndpointPort[] {
     return this.#table.all().map(({ held: _held, isHeld: _isHeld, ...service }) => service);
   }
 

@@ -5,8 +5,8 @@ import { sized } from '../../../base/core/long.test-support.ts';
 import { KernelError } from '../../../base/kernel/index.ts';
 import type { HostPort } from '../../../base/kernel/index.ts';
 import { fakeMaps } from '../fake-maps.test-support.ts';
-import { Services } from './services.ts';
-import type { PortOwner, PortRequest } from './services.ts';
+import { PublishedPorts } from './published-ports.ts';
+import type { PortOwner, PortRequest } from './published-ports.ts';
 
 const EADDRINUSE = 98;
 const EADDRNOTAVAIL = 99;
@@ -26,7 +26,7 @@ function name({ address, port, protocol }: HostPort): string {
   return `${address}:${port}/${protocol}`;
 }
 
-/** Services with in-memory maps, on a host where some ports are in use. */
+/** Published ports with in-memory maps, on a host where some ports are in use. */
 function host(taken: string[] = [], hasIpv6 = true) {
   const maps = fakeMaps();
   const held = new Set<string>();
@@ -58,12 +58,12 @@ function host(taken: string[] = [], hasIpv6 = true) {
     log: silentLog,
   };
   return {
-    services: new Services(options),
+    published: new PublishedPorts(options),
     maps,
     held,
     bound,
     userOfCalls,
-    again: () => new Services(options),
+    again: () => new PublishedPorts(options),
   };
 }
 
@@ -74,23 +74,23 @@ function frontends(maps: ReturnType<typeof fakeMaps>): string[] {
 }
 
 test('publishes a port on all addresses of the host', () => {
-  const { services, maps, held } = host();
-  services.publish('api', [request({ protocol: 'udp', port: 53 })]);
+  const { published, maps, held } = host();
+  published.publish('api', [request({ protocol: 'udp', port: 53 })]);
   assert.deepEqual(frontends(maps), ['0.0.0.0:8080/17 10.210.0.3:53', ':::8080/17 fd00::3:53']);
-  services.publish('web', [request()]);
+  published.publish('web', [request()]);
   assert.deepEqual(frontends(maps).slice(2), ['0.0.0.0:8080/6 10.210.0.2:80', ':::8080/6 10.210.0.2:80']);
   assert.deepEqual([...held], ['0.0.0.0:8080/udp', ':::8080/udp', '0.0.0.0:8080/tcp', ':::8080/tcp']);
   assert.deepEqual(
-    services.list().map(({ id }) => id),
+    published.list().map(({ id }) => id),
     [1, 2, 3, 4],
   );
 });
 
 test('publishes a port on one address of the host, in either family', () => {
-  const { services, maps } = host();
-  for (const hostAddress of ['::1', '127.0.0.1']) services.publish('web', [request({ hostAddress })]);
-  services.publish('web', [request({ hostAddress: '0.0.0.0', hostPort: 81, hostPortEnd: 81 })]);
-  services.publish('web', [request({ hostAddress: '::', hostPort: 82, hostPortEnd: 82 })]);
+  const { published, maps } = host();
+  for (const hostAddress of ['::1', '127.0.0.1']) published.publish('web', [request({ hostAddress })]);
+  published.publish('web', [request({ hostAddress: '0.0.0.0', hostPort: 81, hostPortEnd: 81 })]);
+  published.publish('web', [request({ hostAddress: '::', hostPort: 82, hostPortEnd: 82 })]);
   assert.deepEqual(
     frontends(maps).map((text) => text.split(' ')[0]),
     ['::1:8080/6', '127.0.0.1:8080/6', '0.0.0.0:81/6', ':::82/6'],
@@ -98,69 +98,69 @@ test('publishes a port on one address of the host, in either family', () => {
 });
 
 test('a host without IPv6 publishes ports only on IPv4 addresses', () => {
-  const { services, maps, held } = host([], false);
-  services.publish('web', [request()]);
+  const { published, maps, held } = host([], false);
+  published.publish('web', [request()]);
   assert.deepEqual(frontends(maps), ['0.0.0.0:8080/6 10.210.0.2:80']);
   assert.deepEqual([...held], ['0.0.0.0:8080/tcp']);
 });
 
 test('refuses a port that a process uses only on IPv6', () => {
-  const { services, held } = host([':::8080/tcp']);
-  assert.throws(() => services.publish('web', [request()]), { code: 'PORT_IN_USE' });
+  const { published, held } = host([':::8080/tcp']);
+  assert.throws(() => published.publish('web', [request()]), { code: 'PORT_IN_USE' });
   assert.equal(held.size, 0);
 });
 
 test('unpublish removes entry and socket, and frees the id', () => {
-  const { services, maps, held } = host();
-  services.publish('web', [request()]);
-  services.unpublish('web');
-  services.unpublish('web');
-  assert.deepEqual([frontends(maps), [...held], services.list()], [[], [], []]);
-  assert.equal(services.publish('api', [request({ hostAddress: '127.0.0.1' })])[0]?.id, 1);
+  const { published, maps, held } = host();
+  published.publish('web', [request()]);
+  published.unpublish('web');
+  published.unpublish('web');
+  assert.deepEqual([frontends(maps), [...held], published.list()], [[], [], []]);
+  assert.equal(published.publish('api', [request({ hostAddress: '127.0.0.1' })])[0]?.id, 1);
 });
 
 test('the error for a port in use names the process, and no port is published', () => {
-  const { services, maps, held } = host(['0.0.0.0:8081/tcp']);
+  const { published, maps, held } = host(['0.0.0.0:8081/tcp']);
   const two = [request(), request({ port: 81, hostPort: 8081, hostPortEnd: 8081 })];
-  assert.throws(() => services.publish('web', two), {
+  assert.throws(() => published.publish('web', two), {
     code: 'PORT_IN_USE',
     message: 'port 8081/tcp is in use by nginx (pid 812)',
   });
-  assert.deepEqual([frontends(maps), [...held], services.list()], [[], [], []]);
+  assert.deepEqual([frontends(maps), [...held], published.list()], [[], [], []]);
 });
 
 test('the error for a port of a service names the service and its network', () => {
-  const { services } = host();
-  services.reserve({ address: '0.0.0.0', port: 8080, protocol: 'tcp', hasBothFamilies: true }, 'web');
+  const { published } = host();
+  published.reserve({ address: '0.0.0.0', port: 8080, protocol: 'tcp', hasBothFamilies: true }, 'web');
   for (const hostAddress of ['', '0.0.0.0'])
-    assert.throws(() => services.publish('api', [request({ hostAddress })]), {
+    assert.throws(() => published.publish('api', [request({ hostAddress })]), {
       message: 'port 8080/tcp is in use by service web on network shop',
     });
 });
 
 test('the error for a published port names the container, for one address and for all', () => {
-  const { services } = host();
-  services.publish('web', [request()]);
+  const { published } = host();
+  published.publish('web', [request()]);
   const message = /^port 8080\/tcp.* is published for container web already$/;
-  assert.throws(() => services.publish('api', [request()]), { code: 'PORT_IN_USE', message });
-  assert.throws(() => services.publish('api', [request({ hostAddress: '127.0.0.1' })]), { message });
-  services.publish('api', [request({ protocol: 'udp' })]);
+  assert.throws(() => published.publish('api', [request()]), { code: 'PORT_IN_USE', message });
+  assert.throws(() => published.publish('api', [request({ hostAddress: '127.0.0.1' })]), { message });
+  published.publish('api', [request({ protocol: 'udp' })]);
 });
 
 test('uses the first free port of a range, and refuses a full range', () => {
-  const { services } = host(['0.0.0.0:8080/tcp']);
+  const { published } = host(['0.0.0.0:8080/tcp']);
   const range = request({ hostPortEnd: 8081 });
-  assert.equal(services.publish('web', [range])[0]?.hostPort, 8081);
-  assert.throws(() => services.publish('web', [range]), {
+  assert.equal(published.publish('web', [range])[0]?.hostPort, 8081);
+  assert.throws(() => published.publish('web', [range]), {
     code: 'PORT_IN_USE',
     message: 'no port in 8080-8081/tcp is free',
   });
 });
 
 test('chooses a port that is free in both families, and a different one each time', () => {
-  const { services } = host([':::40000/tcp']);
+  const { published } = host([':::40000/tcp']);
   const any = request({ hostPort: 0, hostPortEnd: 0 });
-  const ports = services.publish('api', [any, { ...any, port: 81 }]);
+  const ports = published.publish('api', [any, { ...any, port: 81 }]);
   assert.deepEqual(
     ports.map(({ hostAddress, hostPort, port }) => [hostAddress, hostPort, port]),
     [
@@ -171,76 +171,76 @@ test('chooses a port that is free in both families, and a different one each tim
     ],
   );
   const any4 = { ...any, hostAddress: '0.0.0.0' };
-  assert.equal(services.publish('web', [any4])[0]?.hostPort, 40000, 'free in the requested family');
-  assert.throws(() => services.publish('api', [any]), { code: 'PORTS_EXHAUSTED' });
+  assert.equal(published.publish('web', [any4])[0]?.hostPort, 40000, 'free in the requested family');
+  assert.throws(() => published.publish('api', [any]), { code: 'PORTS_EXHAUSTED' });
 });
 
 test('searches for the process that uses a port only for an error message', () => {
-  const { services, userOfCalls } = host([':::40000/tcp', '0.0.0.0:8080/tcp', '0.0.0.0:8081/tcp']);
-  services.publish('api', [request({ hostPort: 0, hostPortEnd: 0 })]);
-  services.publish('web', [request({ hostPortEnd: 8082 })]);
+  const { published, userOfCalls } = host([':::40000/tcp', '0.0.0.0:8080/tcp', '0.0.0.0:8081/tcp']);
+  published.publish('api', [request({ hostPort: 0, hostPortEnd: 0 })]);
+  published.publish('web', [request({ hostPortEnd: 8082 })]);
   assert.deepEqual(userOfCalls, []);
-  assert.throws(() => services.publish('web', [request({ hostPortEnd: 8081 })]), {
+  assert.throws(() => published.publish('web', [request({ hostPortEnd: 8081 })]), {
     message: 'no port in 8080-8081/tcp is free',
   });
   assert.deepEqual(userOfCalls, [8081]);
 });
 
 test('refuses an unknown host address, and an IPv4 address for a container without IPv4', () => {
-  const { services, held } = host();
-  assert.throws(() => services.publish('web', [request({ hostAddress: '192.0.2.1' })]), {
+  const { published, held } = host();
+  assert.throws(() => published.publish('web', [request({ hostAddress: '192.0.2.1' })]), {
     code: 'HOST_ADDRESS_UNKNOWN',
     message: 'cannot publish port 8080/tcp of 192.0.2.1',
   });
   const hostAddress = '127.0.0.1';
-  assert.throws(() => services.publish('api6', [request({ hostAddress })]), { code: 'PORT_FAMILY' });
+  assert.throws(() => published.publish('api6', [request({ hostAddress })]), { code: 'PORT_FAMILY' });
   assert.equal(held.size, 0);
 });
 
 test('the error names the limit of open files if it prevents publishing', () => {
-  const { services } = host();
-  assert.throws(() => services.publish('web', [request({ hostPort: 24, hostPortEnd: 24 })]), {
+  const { published } = host();
+  assert.throws(() => published.publish('web', [request({ hostPort: 24, hostPortEnd: 24 })]), {
     code: 'PORTS_EXHAUSTED',
     hint: /LimitNOFILE=/,
   });
 });
 
 test('endpoints of one container share a port, each for its own family', () => {
-  const { services, maps } = host();
-  services.publish('api', [request()]);
-  assert.deepEqual(services.publish('api6', [request()]), []);
+  const { published, maps } = host();
+  published.publish('api', [request()]);
+  assert.deepEqual(published.publish('api6', [request()]), []);
   assert.equal(frontends(maps).length, 2);
-  assert.throws(() => services.publish('api6', [request({ port: 81 })]), { code: 'PORT_IN_USE' });
+  assert.throws(() => published.publish('api6', [request({ port: 81 })]), { code: 'PORT_IN_USE' });
 });
 
 test('restores published ports after a restart, also if another process has bound one', () => {
-  const { services, maps, held, again } = host();
-  const ports = services.publish('web', [request(), request({ port: 81, hostPort: 0 })]);
-  services.close();
+  const { published, maps, held, again } = host();
+  const ports = published.publish('web', [request(), request({ port: 81, hostPort: 0 })]);
+  published.close();
   assert.equal(held.size, 0);
   held.add('0.0.0.0:8080/tcp'); // by another process
   const later = again();
   later.restore('web', ports);
-  assert.deepEqual(later.list(), services.list());
+  assert.deepEqual(later.list(), published.list());
   assert.equal(frontends(maps).length, 4);
 });
 
 test('the first published port of a container port is the source of what the container sends from it', () => {
-  const { services, maps } = host();
+  const { published, maps } = host();
   const sources = (): string[] =>
     [...maps.maps.frontend.entries()].map(
       ([target, { address, port }]) => `${target.address}:${target.port} ${address}:${port}`,
     );
-  services.publish('api', [request({ hostAddress: '127.0.0.1', hostPort: 8079, hostPortEnd: 8079 })]);
-  services.publish('api', [request(), request({ hostPort: 8081, hostPortEnd: 8081 })]);
+  published.publish('api', [request({ hostAddress: '127.0.0.1', hostPort: 8079, hostPortEnd: 8079 })]);
+  published.publish('api', [request(), request({ hostPort: 8081, hostPortEnd: 8081 })]);
   assert.deepEqual(sources().toSorted(), ['10.210.0.3:80 0.0.0.0:8080', 'fd00::3:80 :::8080']);
-  services.unpublish('api');
+  published.unpublish('api');
   assert.deepEqual(sources(), []);
 });
 
 test('a sweep deletes leaked entries', () => {
-  const { services, maps } = host();
-  services.publish('web', [request()]);
+  const { published, maps } = host();
+  published.publish('web', [request()]);
   maps.maps.service.set(
     { address: '0.0.0.0', port: 9, protocol: 6 },
     { address: '10.0.0.1', port: 9, flags: 0, id: 7, slots: 0, affinity: 0 },
@@ -249,19 +249,19 @@ test('a sweep deletes leaked entries', () => {
     { address: '10.0.0.1', port: 9, protocol: 6 },
     { address: '0.0.0.0', port: 9, flags: 0, id: 7, slots: 0, affinity: 0 },
   );
-  services.sweep();
+  published.sweep();
   assert.equal([...maps.maps.frontend.entries()].length, 1);
   assert.deepEqual(frontends(maps), ['0.0.0.0:8080/6 10.210.0.2:80', ':::8080/6 10.210.0.2:80']);
 });
 
 test('publishes, restores and sweeps thousands of ports without a linear search for each', () => {
-  const { services, maps, held, again } = host();
+  const { published, maps, held, again } = host();
   const requests = Array.from({ length: sized(2_048, 16_384) }, (_, index) => {
     const port = 10_000 + index;
     return request({ port, hostPort: port, hostPortEnd: port });
   });
-  const ports = services.publish('web', requests);
-  services.close();
+  const ports = published.publish('web', requests);
+  published.close();
   const later = again();
   later.restore('web', ports);
   later.sweep();
@@ -271,14 +271,14 @@ test('publishes, restores and sweeps thousands of ports without a linear search 
 });
 
 test('a port that spares loopback leaves its addresses to their processes, also after a restart', () => {
-  const { services, maps, held, bound, again } = host(['0.0.0.0:8080/tcp']);
+  const { published, maps, held, bound, again } = host(['0.0.0.0:8080/tcp']);
   const sparing = [request({ sparesLoopback: true })];
   bound.push('127.0.0.53', '192.0.2.7');
-  assert.throws(() => services.publish('api', sparing), /in use by nginx/);
+  assert.throws(() => published.publish('api', sparing), /in use by nginx/);
   bound.pop();
-  assert.throws(() => services.publish('api', [request()]), /in use by nginx/);
-  const ports = services.publish('api', sparing);
-  assert.throws(() => services.publish('web', sparing), /published for container api/);
+  assert.throws(() => published.publish('api', [request()]), /in use by nginx/);
+  const ports = published.publish('api', sparing);
+  assert.throws(() => published.publish('web', sparing), /published for container api/);
   const restarted = again();
   restarted.restore('api', ports);
   restarted.sweep();

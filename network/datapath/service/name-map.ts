@@ -104,7 +104,7 @@ function byKey(entries: readonly Entry[]): Map<string, Entry> {
   return new Map(entries.toReversed().map((entry) => [entryText(entry), entry]));
 }
 
-export class Names {
+export class NameMap {
   /** Called after names were added or removed. */
   readonly onChange = new Listeners();
   /**
