@@ -1,4 +1,8 @@
-/** weir kvstore: the entries of the store that the hosts of a cluster share, or of this host. */
+/**
+ * Defines `weir kvstore list`, `get` and `watch`, with which an operator inspects weir's stored state. The commands
+ * only read. In a cluster, they show the shared store (etcd), or with `--local` this host's own store. The agent's side
+ * is `storeRoutes` in feature.ts.
+ */
 import type { Command } from 'commander';
 import {
   type ApiRequest,

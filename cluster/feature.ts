@@ -1,4 +1,9 @@
-/** The subsystems that give all others access to the cluster: its store, its mesh settings, and requests to other hosts. */
+/**
+ * Connects the agent to its cluster. A subsystem is a part of the agent that is opened at its start, and whose results
+ * other subsystems can list in `needs`. The three here provide the shared store (etcd), the settings of the mesh, and
+ * remote calls to other hosts. This file also has the API behind `weir kvstore`, and the cluster's part of
+ * `weir cleanup`.
+ */
 import { createLog, type Subsystem, type Task } from '../base/core/index.ts';
 import { defineSubsystem, type Feature, storeSubsystem } from '../base/feature/index.ts';
 import { ManagedCluster } from './managed/managed-cluster.ts';
@@ -58,8 +63,8 @@ export const questionsSubsystem = defineSubsystem({
 });
 
 /**
- * Ends etcd on this host, and removes its data and certificates. Other hosts still list this one. This is the feature's
- * part of `weir cleanup`, and returns the lines that the command prints.
+ * Stops etcd on this host, and removes its data and certificates. The other hosts are not notified, so the user must
+ * evict this host there. This is the feature's part of `weir cleanup`, and returns the lines that the command prints.
  */
 async function leaveCluster({
   stateDir,

@@ -1,8 +1,10 @@
 /**
- * The name and range of this cluster in a mesh, and the clusters that it is connected with. The local store has a copy,
- * for a start while the shared store is not reachable. A mesh is a set of connected clusters, and a "peer" here is
- * another cluster. The settings are in this cluster's shared store. They are outside features/mesh, because that code is
- * loaded only after `weir mesh init`.
+ * Keeps this cluster's mesh settings in memory: its name and address range, and the clusters that it is connected with.
+ * A mesh is a set of connected clusters, and a "peer" here is another cluster.
+ *
+ * The settings are in this cluster's shared store. The local store has a copy, so that the agent can start while the
+ * shared store is not reachable. This file is outside features/mesh, because that code is loaded only after
+ * `weir mesh init`.
  */
 import { createHash } from 'node:crypto';
 import { isDeepStrictEqual } from 'node:util';

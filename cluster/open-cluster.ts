@@ -1,6 +1,8 @@
 /**
- * Opens the shared store of the cluster, and the claims of this host in it. A single host has neither. A claim is a key
- * in the shared store that reserves identity numbers or a slice of a subnet for a host (cluster/claims/claims.ts).
+ * Connects the agent to its cluster when it starts. `openCluster` finds out how to reach the shared store (etcd),
+ * starts this host's member of etcd if it has one, and loads the host's ID and claims. A host that is in no cluster
+ * skips all that. `prepare` makes the first claims of a host that enters a cluster. A claim is a key in the shared
+ * store that reserves identity numbers or a slice of a subnet for a host (cluster/claims/claims.ts).
  */
 import { randomUUID } from 'node:crypto';
 import { readFileSync } from 'node:fs';
@@ -37,7 +39,9 @@ const FORMAT_MS = 1_000;
 
 /**
  * Throws HostError ETCD_CERTIFICATES if a file cannot be read.
- * @error ETCD_CERTIFICATES The folder `etcd-certificates` needs readable files `ca.crt`, `client.crt` and `client.key`.
+ * @error ETCD_CERTIFICATES The agent cannot read one of the files `ca.crt`, `client.crt` and `client.key`, with which
+ * it connects to etcd. With [your own etcd](cluster.md#with-your-own-etcd), they must be in the folder of the setting
+ * `etcd-certificates`. If weir runs etcd, they are in `/var/lib/weir/cluster`.
  */
 function certificatesIn(folder: string): Certificates {
   const read = (name: string): Buffer => {
@@ -101,8 +105,9 @@ export async function repeated<T>(call: () => Promise<T>, ms = START_MS): Promis
 }
 
 /**
- * Returns the ID of this host. The host gets a new ID if it enters a cluster under another name than before, because
- * its disk may be a copy. Under the same name, it keeps the ID, and so gets back the claims that it kept when it left.
+ * Returns the ID of this host. The host gets a new ID if it enters a cluster under another name than before, because it
+ * may be a clone of another host, with a copy of that host's ID. Under the same name, it keeps the ID, and so gets back
+ * the claims that it kept when it left.
  */
 async function loadNodeId(local: Store, name: string): Promise<string> {
   const id = (await local.get(ID))?.value as string | undefined;

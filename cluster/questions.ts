@@ -5,8 +5,8 @@
 import { PEER_CHANNEL_PORT, type PeerChannel } from './nodes/peer-channel.ts';
 
 /**
- * A question in its wire format. An older agent without questions reads it as a query for the connections of the last 0
- * seconds, and its reply has no `answer`.
+ * A question in its wire format. `seconds` is for an older agent, which knows only one remote call: the query for the
+ * connections of the last `seconds`. It reads a question as that query, and its reply has no `answer`.
  */
 export interface Question {
   question: string;

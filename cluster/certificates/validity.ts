@@ -1,4 +1,7 @@
-/** Explains why etcd, or this host, refuses a certificate for its dates. */
+/**
+ * Finds out whether this host cannot reach etcd because a certificate has expired or is not valid yet, and builds the
+ * message with the remedy. A wrong clock has the same effect, so the message shows this host's time.
+ */
 import { X509Certificate } from 'node:crypto';
 import type { Certificates } from '../cluster.ts';
 

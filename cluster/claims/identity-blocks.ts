@@ -1,9 +1,15 @@
 /**
- * Blocks of 256 identity numbers, each of which belongs to one host. An identity number stands for a set of container
- * labels, and must not mean other labels on another host. A host first tries the "common" number of a label set, which
- * all hosts derive from its hash (see `CommonIdentities`). If it cannot claim that number, it takes one from its own
- * blocks. A claim is a key in the shared store that reserves identity numbers or a slice of a subnet for a host
- * (claims.ts).
+ * Assigns identity numbers in a cluster. An identity number stands for a set of container labels, and must not mean
+ * other labels on another host. So a host claims a number before it uses it: it reserves the number with a key in the
+ * shared store (claims.ts). There are two kinds of numbers:
+ *
+ * - A "common" number is derived from a hash of the labels, and all hosts with these labels use it
+ *   (`CommonIdentities`). A host tries this first, because replicas on many hosts then add no policy entries.
+ * - Each host also has its own blocks of 256 numbers, which it claims in advance (`IdentityBlocks`). It uses one of
+ *   these numbers if it cannot claim the common one, so containers also start while the shared store is down.
+ *
+ * Every host has at least one block, and keeps it while it is switched off. So the blocks are also the list of the
+ * cluster's hosts, in which `hasBlock` and `firstWithName` look up a name.
  */
 import { createHash } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -12,18 +18,21 @@ import type { Store } from '../../base/kvstore/index.ts';
 import { type Claim, type Claims, SHARED } from './claims.ts';
 
 /** The name under which blocks are claimed. Block 3, with the numbers 768 to 1023, has the key "claims/identities 3". */
-const RANGE = 'identities';
+const BLOCKS_NAME = 'identities';
 const SIZE = 256;
-/** The prefix of the range for one common number, as in "identity 8388608". */
-const COMMON_RANGE = 'identity ';
+/**
+ * Each common number is claimed under its own name: this prefix, with its space, and the number, as in "identity
+ * 8388608".
+ */
+const COMMON_PREFIX = 'identity ';
 /** The common numbers are the upper half of the 24-bit numbers. The lower half is divided into blocks. */
 export const COMMON_NUMBERS = { first: 0x80_0000, last: 0xff_ffff };
 /** How many numbers are tried for a label set, because another label set may hash to the same number. */
 const ATTEMPTS = 4;
 const TIMEOUT_MS = 1_000;
 /**
- * The first and last block. Block 0 has the reserved identities. Numbers have 24 bits, as the VNI of a tunnel's
- * packets.
+ * The first and last block. Block 0 has the reserved identities. Numbers have only 24 bits, because packets between
+ * hosts carry them in the VNI field of the VXLAN header.
  */
 const [FIRST, LAST] = [1, COMMON_NUMBERS.first / SIZE - 1];
 
@@ -43,12 +52,14 @@ export class IdentityBlocks {
 
   /** Whether this host may use a number for these labels. */
   has(id: number, labels: readonly string[]): boolean {
-    return this.#claims.of(RANGE).includes(String(Math.floor(id / SIZE))) || this.common.has(id, labels);
+    return (
+      this.#claims.of(BLOCKS_NAME).includes(String(Math.floor(id / SIZE))) || this.common.has(id, labels)
+    );
   }
 
   /** Returns the numbers in each block of this host. */
   list(): NumberRange[] {
-    return this.#claims.of(RANGE).map((block) => {
+    return this.#claims.of(BLOCKS_NAME).map((block) => {
       const first = Number(block) * SIZE;
       return { first, last: first + SIZE - 1 };
     });
@@ -56,12 +67,12 @@ export class IdentityBlocks {
 
   /** Whether the cluster has other hosts, also if they are switched off: each of them has a block. */
   async hasOtherHosts(): Promise<boolean> {
-    return (await this.#claims.otherOwners(RANGE)).length > 0;
+    return (await this.#claims.otherOwners(BLOCKS_NAME)).length > 0;
   }
 
   /** Claims a further block. Resolves to false if none is free. Rejects if the shared store is not reachable. */
   async extend(): Promise<boolean> {
-    return (await this.#claims.claim(RANGE, blocks())) !== undefined;
+    return (await this.#claims.claim(BLOCKS_NAME, blocks())) !== undefined;
   }
 
   /**
@@ -69,13 +80,17 @@ export class IdentityBlocks {
    * counts the numbers of this host's blocks that are in use.
    */
   async reserve(used: number): Promise<void> {
-    await this.#claims.reserve(RANGE, blocks(), () => this.#claims.of(RANGE).length * SIZE - used < SIZE / 2);
+    await this.#claims.reserve(
+      BLOCKS_NAME,
+      blocks(),
+      () => this.#claims.of(BLOCKS_NAME).length * SIZE - used < SIZE / 2,
+    );
   }
 }
 
 /** Whether a host of this name belongs to the cluster, also if it is switched off. */
 export async function hasBlock(store: Store, name: string): Promise<boolean> {
-  return (await store.list(`${SHARED}${RANGE} `)).some(({ value }) => (value as Claim).name === name);
+  return (await store.list(`${SHARED}${BLOCKS_NAME} `)).some(({ value }) => (value as Claim).name === name);
 }
 
 /**
@@ -83,7 +98,7 @@ export async function hasBlock(store: Store, name: string): Promise<boolean> {
  * name, only that one may keep it.
  */
 export async function firstWithName(store: Store, name: string): Promise<string | undefined> {
-  const entries = (await store.list(`${SHARED}${RANGE} `)).toSorted((a, b) => a.revision - b.revision);
+  const entries = (await store.list(`${SHARED}${BLOCKS_NAME} `)).toSorted((a, b) => a.revision - b.revision);
   return entries.map(({ value }) => value as Claim).find((claim) => claim.name === name)?.id;
 }
 
@@ -99,12 +114,12 @@ function* blocks(): Generator<string> {
 export class CommonIdentities {
   readonly #claims: Claims;
   readonly #numbers: typeof COMMON_NUMBERS;
-  readonly #turns = new KeyedLock();
+  readonly #lock = new KeyedLock();
   /**
    * Whether the last call to the shared store failed or timed out. Then `claim` gives up at once, so that no container
    * waits.
    */
-  #isStoreLate = false;
+  #isStoreUnavailable = false;
 
   constructor(claims: Claims, numbers = COMMON_NUMBERS) {
     this.#claims = claims;
@@ -113,7 +128,7 @@ export class CommonIdentities {
 
   /** Whether this host has claimed the number for these labels. */
   has(id: number, labels: readonly string[]): boolean {
-    return this.#claims.isShared(COMMON_RANGE + id, labelDigest(labels));
+    return this.#claims.isShared(COMMON_PREFIX + id, labelDigest(labels));
   }
 
   /**
@@ -121,21 +136,24 @@ export class CommonIdentities {
    * Resolves to undefined if that fails or takes more than a second.
    */
   claim(labels: readonly string[]): Promise<number | undefined> {
-    return this.#turns.run('', async () =>
-      this.#isStoreLate ? undefined : this.#inTime(this.#claimFirst(labelDigest(labels))),
+    return this.#lock.run('', async () =>
+      this.#isStoreUnavailable ? undefined : this.#inTime(this.#claimFirst(labelDigest(labels))),
     );
   }
 
-  /** Lets `claim` use the shared store again if it answers. Never rejects. */
+  /**
+   * After a failure of the shared store, probes whether it answers again, so that `claim` can use it. A background task
+   * calls this. Never rejects.
+   */
   async review(): Promise<void> {
     // Any read would do: only whether it returns in time matters.
-    if (this.#isStoreLate) await this.#inTime(this.#claims.ownerOf(COMMON_RANGE, ''));
+    if (this.#isStoreUnavailable) await this.#inTime(this.#claims.ownerOf(COMMON_PREFIX, ''));
   }
 
   /** Releases the numbers for which `isUnused` returns true. Rejects if the shared store is not reachable. */
   async release(isUnused: (id: number) => boolean): Promise<void> {
-    for (const range of this.#claims.ranges(COMMON_RANGE)) {
-      const id = Number(range.slice(COMMON_RANGE.length));
+    for (const range of this.#claims.ranges(COMMON_PREFIX)) {
+      const id = Number(range.slice(COMMON_PREFIX.length));
       if (isUnused(id)) await this.#claims.release(range, () => isUnused(id));
     }
   }
@@ -145,18 +163,21 @@ export class CommonIdentities {
     for (let attempt = 0; attempt < ATTEMPTS; attempt++) {
       // Each attempt takes the next 4 of the digest's 16 bytes, so all hosts try the same numbers in the same order.
       const id = first + (Buffer.from(digest, 'hex').readUInt32BE(4 * attempt) % (last - first + 1));
-      if (await this.#claims.share(COMMON_RANGE + id, digest)) return id;
+      if (await this.#claims.share(COMMON_PREFIX + id, digest)) return id;
     }
     return undefined;
   }
 
-  /** Resolves to the result of a call to the shared store, or to undefined if it fails or times out. Sets `#isStoreLate`. */
+  /**
+   * Resolves to the result of a call to the shared store, or to undefined if it fails or times out. Sets
+   * `#isStoreUnavailable`.
+   */
   async #inTime<T>(call: Promise<T>): Promise<T | undefined> {
     const answer = await Promise.race([
       call.then((value) => ({ value })).catch(() => undefined),
       sleep(TIMEOUT_MS, undefined, { ref: false }),
     ]);
-    this.#isStoreLate = answer === undefined;
+    this.#isStoreUnavailable = answer === undefined;
     return answer?.value;
   }
 }

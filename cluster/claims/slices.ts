@@ -1,7 +1,8 @@
 /**
  * Divides subnets that several hosts use into slices. Containers of a host get addresses from its own slices. So two
  * hosts never assign the same address, and need not communicate when a container starts. For example, a host may have
- * 10.77.0.32/27 of 10.77.0.0/16. `Claims` (claims.ts) reserves each slice in the shared store.
+ * 10.77.0.32/27 of 10.77.0.0/16. `Claims` (claims.ts) reserves each slice in the shared store. The manual calls a slice
+ * an "address block".
  */
 import {
   addressBits,
@@ -94,8 +95,8 @@ export class Slices {
   }
 
   /**
-   * Claims a further slice with addresses of `range`. Concurrent calls share one claim. Resolves to false if no slice
-   * is free. Rejects if the shared store is not reachable.
+   * Claims a further slice with addresses of `range`, the network's `--ip-range`. Concurrent calls share one claim.
+   * Resolves to false if no slice is free. Rejects if the shared store is not reachable.
    */
   async extend(subnet: string, range = subnet): Promise<boolean> {
     const claim =
@@ -108,9 +109,12 @@ export class Slices {
   }
 
   /**
-   * Claims the slice that contains an address, if no host has it. Rejects with UserError ADDRESS_ELSEWHERE if another host
-   * has it.
-   * @error ADDRESS_ELSEWHERE The address of `--ip` is in another host's address block of a cluster-wide network.
+   * Claims the slice that contains an address, if no host has it. Rejects with UserError ADDRESS_ELSEWHERE if another
+   * host has it.
+   * @error ADDRESS_ELSEWHERE The address of `--ip` belongs to another host. The subnet of a [cluster-wide
+   * network](cluster.md#cluster-wide-networks) is divided into blocks of 32 IPv4 addresses, and a block belongs to one
+   * host. Use an address from the blocks that the message lists or from an unused block, or start the container on the
+   * other host.
    */
   async extendTo(subnet: string, address: string): Promise<void> {
     if (this.has(subnet, address)) return;

@@ -70,7 +70,10 @@ export class Prober {
   #round = 0;
   /** Whether the last round went to all hosts. */
   #hasProbedAll = false;
-  /** Whether the next round is an alert. The first one is, because this host may have rebooted. */
+  /**
+   * Whether the next round sends an alert. The first round does, so that all hosts probe this one and notice at once if
+   * it has rebooted.
+   */
   #mustAlert = true;
 
   /** `node` is the name of this host. */
@@ -230,7 +233,10 @@ export interface ProbeReply {
   latencyMs: number;
   /** A number that changes when the host reboots. */
   boot: number;
-  /** The time since the agent of the replying host last sent a probe. */
+  /**
+   * The time since the agent of the replying host last sent a probe. The kernel replies even without an agent, so a
+   * large value shows that the agent is stopped.
+   */
   idleSeconds: number;
 }
 

@@ -1,6 +1,8 @@
 /**
- * What the hosts of a cluster do for others: they create tokens, admit new hosts, and extend expired certificates. The
- * join server (join-protocol.ts) calls `admit` and `extend`. A token is the text that `weir cluster join` takes.
+ * The cluster's side of `weir cluster join`: creates tokens, admits new hosts, and extends expired certificates. A
+ * token is the text that `weir cluster token` prints and `join` takes. A host that presents a valid one gets a
+ * certificate from the cluster's certificate authority, with which it can use etcd. The authority's key is in the
+ * shared store, so any host can do this. The join server (join-protocol.ts) calls `admit` and `extend`.
  */
 import { randomBytes, X509Certificate } from 'node:crypto';
 import { UserError } from '../../base/core/index.ts';
@@ -57,8 +59,9 @@ export async function revokeTokens(store: Store): Promise<void> {
 
 /**
  * Rejects with UserError JOIN_REFUSED unless a secret is that of a valid token.
- * @error JOIN_REFUSED The token is older than 24 hours or than the last eviction, or another host has this name. A host
- * that is switched off keeps its name until it is evicted.
+ * @error JOIN_REFUSED The cluster does not admit this host. A token is valid for 24 hours, and only until a host is
+ * evicted; run `weir cluster token` in the cluster for a new one. If another host has the same name, set `node-name` on
+ * this one. A host that is switched off keeps its name; if it is lost for good, run `weir cluster evict` for it.
  */
 export async function requireToken(store: Store, secret: string): Promise<void> {
   const found = await store.get(SECRETS + certificateFingerprint(secret));

@@ -1,6 +1,8 @@
 /**
- * Runs a member of etcd on this host, independently of any etcd service of the distribution. The process keeps running
- * while the agent restarts.
+ * Starts, watches and stops the etcd server on this host, if the host is one of the members of etcd in a cluster that
+ * `weir cluster init` has created. It has its own ports and data, so it is independent of any etcd service of the
+ * distribution. The process keeps running while the agent restarts, and the next agent finds it by its PID file. If
+ * etcd exits, this file reads the reason from its log, for `weir status`.
  */
 import { spawn } from 'node:child_process';
 import { closeSync, copyFileSync, existsSync, openSync, readFileSync, statSync, truncateSync } from 'node:fs';
@@ -41,10 +43,10 @@ const FATAL = / C \| |^panic: |^fatal error: |"level":"(?:fatal|panic)"/;
  * Matches the exit reasons that come from the host's ports, addresses or resources, for which replacing the member's data
  * would not help.
  */
-const OF_HOST =
+const HOST_PROBLEM =
   /address already in use|cannot assign requested address|no space left|read-only file system|too many open files/;
 /** A member counts as damaged if it has exited this many times in a row, each within this time after its start. */
-const [DAMAGED_ENDS, STABLE_MS] = [3, 15_000];
+const [DAMAGED_EXITS, STABLE_MS] = [3, 15_000];
 
 export function etcdUrl(address: string, port: number): string {
   return `https://${address.includes(':') ? `[${address}]` : address}:${port}`;
@@ -130,7 +132,7 @@ export class EtcdProcess {
   #startedAt = 0;
   #isFirstStart = true;
   /** The number of exits in a row, and the reason of the last one. */
-  #ends: { count: number; reason: string } | undefined;
+  #exits: { count: number; reason: string } | undefined;
 
   constructor(folder: string, log: Log) {
     this.#folder = folder;
@@ -142,22 +144,26 @@ export class EtcdProcess {
     return this.#problem;
   }
 
-  /** Why the installed etcd was not started, with the remedy. */
+  /**
+   * Why the installed etcd was not started, with the remedy. It is set if that version is too new for the data on this
+   * host.
+   */
   get refusal(): string | undefined {
     return this.#refusal;
   }
 
   /** The reason why the member keeps exiting. After repeated exits, it stays set until a new start has lasted 15 seconds. */
   get lastingProblem(): string | undefined {
-    const isRepeated = (this.#ends?.count ?? 0) > 1 && !this.#hasLasted();
-    return this.#problem ?? (isRepeated ? this.#ends?.reason : undefined);
+    const isRepeated = (this.#exits?.count ?? 0) > 1 && !this.#hasLasted();
+    return this.#problem ?? (isRepeated ? this.#exits?.reason : undefined);
   }
 
   /** Whether the member exits after each start, for a reason that may be in its data. */
   get isDamaged(): boolean {
     const problem = this.lastingProblem;
-    if (problem === undefined || OF_HOST.test(problem) || versionRemedy(problem) !== undefined) return false;
-    return (this.#ends?.count ?? 0) >= DAMAGED_ENDS;
+    if (problem === undefined || HOST_PROBLEM.test(problem) || versionRemedy(problem) !== undefined)
+      return false;
+    return (this.#exits?.count ?? 0) >= DAMAGED_EXITS;
   }
 
   /**
@@ -211,8 +217,9 @@ export class EtcdProcess {
   }
 
   /**
-   * Starts the member if it does not run, or sets `refusal`. The first call also replaces one whose program has been
-   * patched. Throws HostError ETCD_MISSING if etcd is not installed.
+   * Starts the member if it does not run. If the installed version must not open the data, it sets `refusal` instead.
+   * The first call after the agent's start also restarts a running member whose program has had a patch update, as from
+   * 3.5.16 to 3.5.26. Throws HostError ETCD_MISSING if etcd is not installed.
    */
   async start(membership: Membership): Promise<void> {
     this.#limitLog();
@@ -229,11 +236,12 @@ export class EtcdProcess {
   }
 
   /**
-   * @error ETCD_MISSING This host has to run an etcd member, but etcd is not installed: `apt-get install etcd-server`.
-   * Hosts that only join do not need it.
+   * @error ETCD_MISSING This host has to run an [etcd member](cluster.md#etcd-members), for example for
+   * `weir cluster init`, but etcd is not installed. Run `apt-get install etcd-server`. A host that only joins a cluster
+   * does not need etcd.
    */
   async #spawn(membership: Membership): Promise<void> {
-    if (this.#problem === undefined) this.#ends = undefined;
+    if (this.#problem === undefined) this.#exits = undefined;
     this.#problem = undefined;
     const log = join(this.#folder, LOG_FILE);
     const output = openSync(log, 'a', 0o600);
@@ -257,8 +265,8 @@ export class EtcdProcess {
     child.once('exit', (code) => {
       if (code === null || code === 0) return;
       this.#problem = reasonIn(log, offset);
-      const before = this.#hasLasted() ? 0 : (this.#ends?.count ?? 0);
-      this.#ends = { count: before + 1, reason: this.#problem };
+      const before = this.#hasLasted() ? 0 : (this.#exits?.count ?? 0);
+      this.#exits = { count: before + 1, reason: this.#problem };
     });
     try {
       await writeFile(join(this.#folder, 'etcd.pid'), String(child.pid));
@@ -288,7 +296,7 @@ export class EtcdProcess {
   async stop(): Promise<void> {
     for (let waited = 0; ; waited += RETRY_MS) {
       const running = runningIn(this.#folder);
-      this.#problem = this.#ends = this.#refusal = undefined;
+      this.#problem = this.#exits = this.#refusal = undefined;
       if (running === undefined) return;
       try {
         process.kill(running.pid, waited < STOP_MS ? 'SIGTERM' : 'SIGKILL');

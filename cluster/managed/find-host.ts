@@ -1,7 +1,7 @@
 /**
- * Finds a host that can admit this one. Addresses are only hints: the host has to prove that it belongs to the cluster.
- * This is the first step of `weir cluster join`. The proof is a certificate from the CA whose fingerprint is in the
- * token.
+ * Finds a host that can admit this one, as the first step of `weir cluster join`. It tries the addresses from the
+ * command line, the setting `join`, the token and mDNS. Any machine could answer at such an address, so a host counts
+ * only if its certificate is from the cluster's CA, whose fingerprint is in the token.
  */
 import { HostError } from '../../base/core/index.ts';
 import type { Log } from '../../base/core/index.ts';
@@ -38,8 +38,9 @@ export interface Found {
 
 /**
  * Returns the first host that answers. Rejects with HostError CLUSTER_UNREACHABLE.
- * @error CLUSTER_UNREACHABLE A host or etcd does not answer. Joining needs the TCP ports 2481 and 2479; `weir policy
- * suggest` and `trace` need 2482. If the hosts' addresses have changed, use a new token.
+ * @error CLUSTER_UNREACHABLE Another host of the cluster, or its etcd, does not answer. Check that the host runs, and
+ * that no firewall blocks it: `weir cluster join` connects to the TCP ports 2481 and 2479, and `weir policy suggest`
+ * and `weir policy trace` to 2482. A token contains the addresses of hosts, so create a new one if they have changed.
  */
 export async function findHost(token: Token, hints: Hints, log: Log): Promise<Found> {
   const { preferred, seeds, addresses } = hints;

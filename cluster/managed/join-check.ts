@@ -27,7 +27,7 @@ import { Arrivals, listenOn, probePort, sendDatagrams, UDP_PORTS } from './ports
 interface Side {
   address: string;
   mtu: number;
-  /** Whether it uses the ports of etcd. */
+  /** Whether this end may run a member of etcd, so that etcd's ports must be open too. */
   hasEtcd: boolean;
   /** Whether the cluster encrypts packets of containers. */
   isEncrypted: boolean;
@@ -122,8 +122,10 @@ export async function answerCheck(
 /**
  * Checks the paths to the host that has admitted this one, and to the members of etcd. Skips hosts that do not run.
  * Rejects with HostError CLUSTER_PATH.
- * @error CLUSTER_PATH `weir cluster join` has found a blocked [port](../guides/cluster.md#prepare-the-hosts), lost
- * packets of full size, hosts that use different networks, or [NAT](cluster.md#hosts-behind-nat) between them.
+ * @error CLUSTER_PATH `weir cluster join` has tested the network between this host and the cluster, and has found a
+ * problem that would break their traffic. A [port](../guides/cluster.md#prepare-the-hosts) is blocked, full-size
+ * packets are lost, the hosts use different networks, or there is [NAT](cluster.md#hosts-behind-nat) between them. The
+ * message has the remedy. `--skip-check` joins anyway.
  */
 export async function checkPaths(contact: Contact, own: Applicant): Promise<void> {
   const members = own.urls.map(addressIn);

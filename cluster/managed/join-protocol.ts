@@ -27,7 +27,10 @@ const WARNING_MS = 10_000;
 
 const POST = { method: 'POST', headers: { 'content-type': 'application/json' } };
 
-/** Keeps the packets of TLS below 1,280 bytes, so that a path that drops large ones can still be checked. */
+/**
+ * TLS options that keep the packets of the handshake below 1,280 bytes. If the path drops large packets, the request to
+ * /check then still gets through, and can report that problem.
+ */
 const SMALL = { ecdhCurve: 'X25519:P-256', secureOptions: constants.SSL_OP_NO_TICKET };
 
 /** The error for status 404, with which an older version of weir answers a request that it does not have. */
@@ -155,7 +158,8 @@ function limitedWarning(log: Log): (address: string, error: unknown) => void {
 /**
  * Returns the certificate of the cluster's authority from a host. Rejects if the host does not answer, or if the
  * fingerprint is another one.
- * @error FOREIGN_CLUSTER A host at an address of the token belongs to another cluster. Use a new token.
+ * @error FOREIGN_CLUSTER `weir cluster join` has reached a host that does not belong to the cluster of the token. For
+ * example, the cluster was created again or recovered after the token was made. Run `weir cluster token` for a new one.
  */
 export async function fetchAuthority(host: string, fingerprint: string): Promise<string> {
   const authority = await call(host, { path: '/authority', rejectUnauthorized: false });

@@ -128,7 +128,7 @@ export class ManagedCluster {
     if (!this.isLeaving) await this.start();
   }
 
-  /** Stores the version with which the member of this host works. */
+  /** Records the version of etcd that runs with this host's data, so that a later unsafe upgrade is refused. */
   keepVersion(version: string): Promise<void> {
     return this.#etcd.keepVersion(version);
   }
@@ -200,7 +200,9 @@ export class ManagedCluster {
   /**
    * Creates a cluster with this host as the only member. Returns its authority, which must be stored with
    * `keepAuthority`.
-   * @error ETCD_FAILED etcd has ended right after its start, usually because TCP port 2479 or 2480 is in use.
+   * @error ETCD_FAILED weir has started etcd for a new cluster, and etcd has exited at once. Usually another program
+   * uses TCP port 2479 or 2480. etcd also fails if no interface of this host has the host's address, as [behind
+   * NAT](cluster.md#hosts-behind-nat).
    */
   async init(
     cluster: string,
@@ -248,7 +250,10 @@ export class ManagedCluster {
     return { ...(await findHost(token, hints, this.#options.log)), token };
   }
 
-  /** Requests admission to a cluster. Pass the result to `enter`. */
+  /**
+   * Applies for admission to a cluster: sends the token's secret and a certificate signing request. It stores nothing,
+   * so pass the result to `enter`.
+   */
   async apply({ host, authority, token }: Contact, { address, card }: AdvertisedAddress): Promise<Admitted> {
     const { node: name } = this.#options;
     const { cluster, secret } = token;
@@ -308,7 +313,10 @@ export class ManagedCluster {
     this.folder.removeData();
   }
 
-  /** Lets a host reach the ports of a cluster through the host firewall, for as long as a check of the paths takes. */
+  /**
+   * Opens the cluster's ports in the host firewall to `address` for 30 s. Before a join, the two hosts test the network
+   * between them (join-check.ts), and the firewall does not know the other host yet.
+   */
   welcome(address: string): void {
     this.visitors.push(address);
     this.onChange.emit();
@@ -376,8 +384,10 @@ export class ManagedCluster {
   }
 
   /**
-   * @error CLUSTER_EXISTS This host belongs to a cluster already. To [restore only the
-   * policy](../guides/operate-cluster.md#back-up-and-restore) from a backup, use `weir policy import --replace-all`.
+   * @error CLUSTER_EXISTS This host belongs to a cluster already, so it cannot create, join or restore one. Run
+   * `weir cluster leave` first. If you only want to [restore the
+   * policy](../guides/operate-cluster.md#back-up-and-restore) from a backup, stay in the cluster and use
+   * `weir policy import --replace-all`.
    */
   #requireNone(): void {
     const { membership } = this;

@@ -1,4 +1,9 @@
-/** Checks whether this host reaches the members of etcd, and whether it can become one. */
+/**
+ * Diagnoses problems with the members of etcd, the hosts that run an etcd server, in a cluster that weir manages.
+ * `closedPorts` finds the ports of etcd that this host cannot reach. `findObstacle` runs before this host becomes a
+ * member itself, and checks its version of etcd and its connections to the other members. Both return messages with a
+ * remedy, for `weir status`.
+ */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { connect } from 'node:tls';
 import type { EtcdMember, EtcdMembership } from '../../base/kvstore/index.ts';

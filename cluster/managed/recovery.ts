@@ -18,7 +18,10 @@ import { decodeToken } from './token.ts';
 
 type Peers = Iterable<readonly [string, Peer]>;
 
-/** The placeholder ID of a claim that is reserved until the host with the claim's name joins again. */
+/**
+ * Stands in for a host's ID in the claims that a recovery creates for the other hosts. When a host with the claim's
+ * name joins again, `takeReserved` replaces it with the real ID.
+ */
 const RESERVED = 'reserved';
 /** Key prefix of the records of other hosts' containers in the local store. "HOST/ADDRESS" follows. */
 const COPIES = `cluster/${CONTAINERS}`;

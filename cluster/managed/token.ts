@@ -27,8 +27,10 @@ export function encodeToken({ cluster, hosts, authority, secret }: Token): strin
 
 /**
  * Throws UserError TOKEN_INVALID.
- * @error TOKEN_INVALID The token is incomplete, or for another command or cluster. That of a mesh ends after 24 hours,
- * or when its cluster evicts a host, changes its name or range, or runs `weir mesh token --rotate`.
+ * @error TOKEN_INVALID `weir cluster join` or `weir mesh connect` cannot use the token. It was copied incompletely, is
+ * meant for the other of these two commands, or is a mesh token of this same cluster. A mesh token also becomes invalid
+ * after 24 hours, and when the cluster that made it evicts a host, changes its name or range, or runs
+ * `weir mesh token --rotate`. Get a new one with `weir cluster token` or `weir mesh token`.
  */
 export function decodeToken(text: string): Token {
   const invalid = new UserError('TOKEN_INVALID', 'this is not a join token', {
@@ -58,7 +60,7 @@ export function certificateFingerprint(text: string): string {
 
 /**
  * Returns why a token has expired, with the current time, because the clock may be wrong. `host` is how the message
- * refers to this host, and `expires` is in ms since 1970. Undefined if it has not.
+ * refers to this host, and `expires` is in ms since 1970. Returns undefined if the token has not expired.
  */
 export function tokenExpiry(expires: number, host: string): string | undefined {
   if (expires > Date.now()) return undefined;

@@ -36,8 +36,8 @@ export interface Awaited {
 
 const PREFIX = 'applied/';
 /**
- * Minimum time between two writes of a host, multiplied by the number of hosts: all hosts together write at most 500
- * times a second.
+ * After a write, a host pauses for this time multiplied by the number of hosts, such as 200 ms with 100 hosts. So all
+ * hosts together write at most 500 times a second.
  */
 const PAUSE_MS = 2;
 /** Interval for checking whether the awaited hosts still exist. */
