@@ -1,4 +1,8 @@
-/** weir floating: addresses that services have in the LAN, whichever host answers for them. */
+/**
+ * Defines `weir floating add`, `list` and `delete`. A floating address belongs to a service instead of a host, so
+ * another host can answer for it when one fails. These commands manage the ranges, the named pools from which services
+ * get such addresses. They only call the agent's API (routes.ts) and print the result.
+ */
 import type { Command } from 'commander';
 import {
   type Context,

@@ -1,6 +1,7 @@
 /**
- * Adds and deletes ranges, and releases addresses, for the API. A range is a named pool of floating addresses. A
- * reservation gives one of them to a service, and stays while the service is stopped.
+ * The agent's side of `weir floating add` and `delete`: checks and stores ranges, and releases addresses. A range is a
+ * named pool of floating addresses. A reservation gives one of them to a service, and stays while the service is
+ * stopped.
  */
 import { type api, tryAddress, UserError } from '../../base/core/index.ts';
 import type { Ask } from './exchange.ts';
@@ -39,7 +40,7 @@ export interface FloatingCommandsOptions {
   check: Pick<RangeCheck, 'inspect'>;
   ask: Ask;
   uses: () => Use[];
-  /** Whether all hosts know all containers of the network with this name. */
+  /** Whether the network with this name is cluster-wide (`weir.span`), so that all hosts know its containers. */
   isSpanned: (network: string) => boolean;
 }
 
@@ -124,10 +125,12 @@ export class FloatingCommands {
   }
 
   /**
-   * Returns the range with the same name, if there is one. Throws if that one has other addresses or another method, or
-   * if any other range overlaps.
-   * @error FLOATING_EXISTS The range overlaps another one, or its name has other addresses, here or in the cluster that
-   * this host joins.
+   * Returns the range with the same name, if there is one. Throws if the existing range has other addresses or another
+   * `--announce` method, or if any other range overlaps.
+   * @error FLOATING_EXISTS The new range of floating addresses overlaps another range, or a range with its name exists
+   * with other addresses or another `--announce`. Choose another name or other addresses, or run `weir floating delete`
+   * first. `weir cluster join` fails with this code if a range of this host conflicts in this way with one of the
+   * cluster, or if the two have reserved one address for different services.
    */
   #requireNoOther(range: Range): Range | undefined {
     const { table } = this.#options;
@@ -153,7 +156,9 @@ export class FloatingCommands {
   }
 
   /**
-   * @error FLOATING_IN_USE A service publishes a port on the range or address.
+   * @error FLOATING_IN_USE `weir floating delete` cannot remove the range or address, because a service still publishes
+   * a port on it. Stop the containers whose label `weir.publish` names it, or run
+   * `weir service update NAME --publish none`.
    */
   #requireUnused(span: Span, what: string, name?: string): void {
     const uses = this.#options
@@ -193,7 +198,8 @@ export class FloatingCommands {
   }
 
   /**
-   * Returns whether a host can announce a range. Rejects if the host refuses the range. A host that does not answer
+   * Returns whether a host can announce a range. Rejects if the host finds a conflict with its own network. With
+   * `probe`, the host also tests by ARP or NDP whether a machine has one of the addresses. A host that does not answer
    * counts as unable, and checks each address later, before it takes it.
    */
   async #canAnnounce(host: string, range: Range, probe: boolean): Promise<boolean> {

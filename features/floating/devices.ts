@@ -1,4 +1,9 @@
-/** Puts floating addresses on devices, so that the kernel answers ARP, NDP and ping for them. */
+/**
+ * Adds floating addresses to this host's network interfaces and removes them, so that the kernel answers ARP, NDP and
+ * ping for them. A floating address is a service's address that moves between hosts; holding.ts decides when this host
+ * has it. The address goes on an uplink, an interface that leads to other machines, or with `--announce route` on the
+ * device `weir-edge`. A special metric marks it, so that a restarted agent can tell it from the host's own addresses.
+ */
 import { addressBits, cidrContains, ipFamily, prefixAround } from '../../base/core/index.ts';
 import type { Cidr } from '../../base/core/index.ts';
 import type { InterfaceAddress, Link, Netlink } from '../../base/kernel/index.ts';
@@ -88,9 +93,9 @@ export class Devices {
    * the host, and an IPv6 address is deprecated. Without `validSeconds`, the address never expires.
    */
   put(address: string, ifindex: number, validSeconds: number | undefined): void {
-    const unused = ipFamily(address) === 4 ? { scope: 'host' as const } : { isDeprecated: true };
+    const notAsSource = ipFamily(address) === 4 ? { scope: 'host' as const } : { isDeprecated: true };
     this.#netlink.addAddress(ifindex, address, {
-      ...unused,
+      ...notAsSource,
       validSeconds,
       metric: MARK,
       noPrefixRoute: true,
@@ -104,7 +109,8 @@ export class Devices {
 
 /**
  * Returns the uplink by which clients can reach an address; undefined if there is none. That is an Ethernet uplink
- * (`framed`) in the address's subnet. Without ARP or NDP, the first uplink will do too.
+ * (`framed`) in the address's subnet. The methods `route` and `hook` need no ARP or NDP, so they fall back to the first
+ * uplink.
  */
 export function uplinkFor(
   address: string,

@@ -31,7 +31,7 @@ export interface ExchangeOptions {
 
 /** The state of the exchange with one other host. */
 interface Contact {
-  /** The sequence number of the last report that the host has received. */
+  /** The sequence number of the last report that the host has received from this one; -1 before the first. */
   sequence: number;
   /** When the last attempt has ended; undefined before the first one. */
   endedAt?: number;
@@ -55,7 +55,7 @@ export class Exchange {
     return this.#live().every((host) => this.#contacts.get(host)?.endedAt !== undefined);
   }
 
-  /** Returns why live hosts have no valid report. */
+  /** Returns a message for `weir status` about each live host from which this one cannot get a valid report. */
   problems(): string[] {
     const reported = this.#options.reports.live();
     return this.#live().flatMap((host) => {

@@ -1,7 +1,9 @@
 /**
- * Runs the floating addresses of a host: holds them, reports to the other hosts, and shows their state. One background
- * task repeats a "step": `Holdings` takes or releases addresses, and `Exchange` sends the result to the other hosts. An
- * "offer" is a host's candidacy for an address (reports.ts), and the "holder" is the host that has it on an interface.
+ * The main loop for floating addresses, the addresses of services that move to another host when one fails. It decides
+ * which of them this host holds, reports that to the other hosts, and provides the state for `weir floating list` and
+ * `weir status`. One background task repeats a "step": `Holdings` takes or releases addresses, and `Exchange` sends the
+ * result to the other hosts. An "offer" is a host's candidacy for an address (reports.ts), and the "holder" is the host
+ * that has it on an interface.
  */
 import {
   type api,
@@ -255,7 +257,10 @@ function offerReason({ obstacle, served }: Offer): string {
   return obstacle ?? (served === 0 ? 'reaches no healthy backend' : 'has not announced it yet');
 }
 
-/** Describes the ports that a holder lacks: those of services on networks that it does not have. */
+/**
+ * Describes a port that another host publishes on the address, but the holder does not. That happens if two services
+ * share the address, and one is on a network that the holder does not have.
+ */
 function missingParts(address: string, holder: string, offers: ReadonlyMap<string, Offer>): string[] {
   const own = offers.get(holder)?.ports ?? [];
   const isServed = ({ port, protocol, service }: OfferedPort): boolean =>

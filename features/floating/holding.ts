@@ -25,11 +25,14 @@ import type { Offer, OfferedPort } from './reports.ts';
  * a backend's start or end at different moments, and waiting for all of them avoids a needless move of the address.
  */
 const SETTLE_MS = 500;
-/** The time for which a host keeps an address after its role has become `yield`. */
+/**
+ * The time for which a host keeps an address after its `Role` has become `yield`: a better host holds the address too,
+ * or no host has a backend.
+ */
 const HAND_BACK_MS = 5_000;
 /**
- * The lifetime of an address in the kernel. It is longer than other hosts wait for a stopped agent, so that the address
- * is never without a holder.
+ * The lifetime of an address in the kernel. If the agent stops, other hosts take over after 20 s (`STOPPED_SECONDS` in
+ * feature.ts). The address must last longer than that, so that it is never without a holder.
  */
 const VALID_SECONDS = 30;
 const RENEW_MS = 5_000;
@@ -59,7 +62,7 @@ export interface Situation {
   others: ReadonlyMap<string, Offer>;
   /** The other live hosts, also those without an offer. */
   hosts: readonly string[];
-  /** Whether `others` is complete. */
+  /** Whether this host has tried to get the report of every live host. Until then, `others` may lack the holder. */
   isInformed: boolean;
 }
 
@@ -113,7 +116,7 @@ export class Holding {
     return this.#failure?.reason ?? announcer?.failureOf(address)?.reason;
   }
 
-  /** Whether something is due in less than a second. */
+  /** Whether a change of the offer is waiting for `SETTLE_MS` to pass, so that the next step should come sooner. */
   isSettling(now: number): boolean {
     return this.#shrunkAt !== undefined || now < this.#grownAt + SETTLE_MS;
   }

@@ -99,7 +99,7 @@ export class Holdings {
     this.#protected = addresses;
   }
 
-  /** Updates only the offers. */
+  /** Updates what this host offers for each address (reports.ts), without taking or releasing any. */
   assess(): void {
     for (const [holding, situation] of this.#situations({ hosts: [], isInformed: false }))
       holding.assess(situation);
@@ -107,8 +107,8 @@ export class Holdings {
   }
 
   /**
-   * Takes, renews and releases addresses. It takes none that the datapath cannot protect, and throws an error in that
-   * case.
+   * Takes, renews and releases addresses. If `protect` fails, it takes no new address, because that would expose all
+   * ports of the host. It still handles the other addresses, and throws afterwards.
    */
   step(cluster: Pick<Situation, 'hosts' | 'isInformed'>): void {
     const { neighbours, hook } = this.#options;

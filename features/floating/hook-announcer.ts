@@ -60,8 +60,8 @@ export class HookAnnouncer implements Announcer {
   }
 
   /**
-   * Returns true from a successful `add` until `remove` has been tried, so that the next holder adds the address again
-   * after that.
+   * Returns true from a successful `add` until `remove` has been tried. Other hosts see this host as a holder for that
+   * long. When that ends, the next holder runs `add` again, in case this host's `remove` has undone its first one.
    */
   isAnnounced(address: string): boolean {
     return this.#all.get(address)?.isAdded === true;

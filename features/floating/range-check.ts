@@ -86,8 +86,9 @@ export class RangeCheck {
   }
 
   /**
-   * Checks a range that overlaps a subnet of this host. It must lie wholly inside, on no bridge other than an uplink, and
-   * not use `route`.
+   * Checks a range against one subnet of this host. If they overlap, the range is refused in these cases: the subnet is
+   * on a bridge that is no uplink, such as docker0; the range has `--announce route`; it is only partly inside the
+   * subnet; or it contains the network or broadcast address.
    */
   #findSubnetConflict(
     range: Range,

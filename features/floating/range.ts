@@ -26,7 +26,8 @@ export type Range = api.FloatingRange;
 const METHODS = ['arp', 'route', 'hook'] as const;
 /**
  * The size is limited, because each address of a new range is probed with ARP or NDP.
- * @limit services | floating addresses in a range with `--announce arp` | The command fails (FLOATING_INVALID).
+ * @limit services | floating addresses in one range with `--announce arp` | `weir floating add` refuses the range
+ * (FLOATING_INVALID). Add several smaller ranges.
  */
 const MAX_ARP_ADDRESSES = 256;
 /** The addresses that no range may contain, by the word for them in the error. */
@@ -38,7 +39,9 @@ const SPECIAL = Object.entries({
 });
 
 /**
- * @error FLOATING_INVALID The range is not well-formed, or would [disturb the network](floating.md#ranges).
+ * @error FLOATING_INVALID `weir floating add` refuses the range. Its name, addresses or options are not valid, its
+ * addresses are already in use in the network, or no host could announce them. The message says which; see [the
+ * conditions for a range](floating.md#ranges).
  */
 export function invalid(message: string, hint: string): UserError {
   return new UserError('FLOATING_INVALID', message, { hint });

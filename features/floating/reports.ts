@@ -33,7 +33,10 @@ export interface Report {
   process: string;
   /** A counter that increases with each change of the report. */
   sequence: number;
-  /** The boot number of the host. The report is invalid once probes show another one. */
+  /**
+   * A number that changes when the host reboots. If its replies to probes have another one, the host has rebooted since
+   * this report, which is then invalid.
+   */
   boot?: number | undefined;
   /** The offers by address. */
   offers: Record<string, Offer>;
@@ -50,8 +53,8 @@ export interface OtherHosts {
 }
 
 /**
- * The time after which a report expires. Reports are repeated much more often. If they stop, two hosts hold an address
- * rather than none.
+ * The time after which a report expires. Reports are repeated every 10 s. If those of the holder stop arriving, this
+ * host takes the address too, because two holders are better than none.
  */
 const VALID_MS = 35_000;
 

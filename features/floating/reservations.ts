@@ -1,7 +1,8 @@
 /**
- * Background tasks that keep the ranges and reservations of this host and of the cluster equal and complete. A
- * reservation records which service has a floating address (table.ts). One task merges the local table with the shared
- * store, and one makes the reservations that are missing.
+ * Two background tasks that keep the table of floating addresses (table.ts) up to date. The table has the ranges, and
+ * the reservations, which record which service has an address. One task merges this host's copy with the shared store
+ * after each change there. The other makes missing reservations, for example for a service that has started with a
+ * fixed floating address while etcd was down.
  */
 import type { Clock, Subsystem, Supervisor, Task } from '../../base/core/index.ts';
 import type { Store, Watch } from '../../base/kvstore/index.ts';
@@ -12,8 +13,8 @@ import { type FloatingTable, PREFIX } from './table.ts';
 
 const CHECK_MS = 1_000;
 /**
- * The delay before a missing reservation is made. If another host has deleted the service and released its address, the
- * service is gone here too by then.
+ * The delay before a missing reservation is made. When another host deletes a service, this host may see the released
+ * address before it sees the deletion. Without the delay, it would reserve the address again.
  */
 const DELAY_MS = 5_000;
 

@@ -1,4 +1,8 @@
-/** The routes and the metrics of floating addresses. */
+/**
+ * The agent's HTTP API for floating addresses, which `weir floating` calls, and their Prometheus metrics. The routes
+ * here are those of the API, not IP routes. This file also extends `weir service delete`, so that it releases the
+ * floating addresses of the service.
+ */
 import { type api, counter, gauge, type Metric, type Routes, UserError } from '../../base/core/index.ts';
 import type { ServiceCommands, ServiceRegistry } from '../../network/service/index.ts';
 import type { NetworkConfig } from '../../network/settings.ts';

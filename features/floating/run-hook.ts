@@ -4,7 +4,10 @@
  */
 import { runProgram } from '../../base/core/index.ts';
 
-/** @limit services | time for `floating-hook` | weir ends the program, warns in `weir status`, and runs it again. */
+/**
+ * @limit services | time for one run of the program in the setting `floating-hook`, which moves a floating address |
+ * weir ends the program, warns in `weir status`, and runs it again.
+ */
 const TIMEOUT_MS = 30_000;
 /** The number of characters of its error output that a message shows. */
 const SHOWN = 200;

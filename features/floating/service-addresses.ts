@@ -1,7 +1,10 @@
 /**
- * Gives services their addresses: one of a range, one that they name, or one of this host. Throughout, `on` is what a
- * published port names before its port numbers: the range in `weir.publish=lan:80:80`, or an address. The first of a
- * service's `networks` is its own, under which its reservation is stored.
+ * Finds and reserves the address on which a service publishes a port. `weir.publish=lan:80:80` gets a free floating
+ * address of the range `lan`. `weir.publish=192.168.1.245:80:80` gets exactly that address, which must be in a range or
+ * be an ordinary address of this host.
+ *
+ * Throughout, `on` is what a published port names before its port numbers: the range in `weir.publish=lan:80:80`, or an
+ * address. The first of a service's `networks` is its own, under which its reservation is stored.
  */
 import {
   cidrContains,
@@ -35,8 +38,11 @@ export interface ServiceAddressesOptions {
 
 export class ServiceAddresses implements FloatingAddresses {
   readonly #options: ServiceAddressesOptions;
-  /** Addresses that services have named, as long as the shared store has not confirmed their reservation. */
-  readonly #named = new Set<string>();
+  /**
+   * Addresses that services have asked for explicitly, and whose reservation the shared store has not confirmed yet.
+   * `#freeIn` does not give them to other services.
+   */
+  readonly #unconfirmed = new Set<string>();
 
   constructor(options: ServiceAddressesOptions) {
     this.#options = options;
@@ -77,7 +83,7 @@ export class ServiceAddresses implements FloatingAddresses {
   async assign(service: FloatingService, on: string): Promise<void> {
     if (this.isReserved(service, on)) return;
     if (RANGE_NAME.test(on)) return this.reserve(service, on);
-    this.#named.add(on);
+    this.#unconfirmed.add(on);
     this.reserve(service, on).catch((error: unknown) =>
       this.#options.log.debug('cannot reserve a floating address yet', { reason: describeError(error) }),
     );
@@ -104,7 +110,7 @@ export class ServiceAddresses implements FloatingAddresses {
     };
     try {
       await this.#options.table.change(decide);
-      this.#named.delete(on);
+      this.#unconfirmed.delete(on);
     } catch (cause) {
       if (!(cause instanceof HostError) || cause.code !== 'STORE_UNREACHABLE') throw cause;
       throw new HostError(
@@ -145,8 +151,10 @@ export class ServiceAddresses implements FloatingAddresses {
   }
 
   /**
-   * @error FLOATING_NOT_FOUND No range has this name, or the address belongs neither to a range nor to this host. See
-   * `weir floating list --ranges`.
+   * @error FLOATING_NOT_FOUND A published port or `weir floating delete` names a range of floating addresses that does
+   * not exist. Or a port is published on an address that is neither in a range nor an address of this host, or the
+   * address to delete is reserved for no service. `weir floating list --ranges` shows the ranges, and
+   * `weir floating add` adds one.
    */
   #rangeNamed(on: string): Range {
     const { table } = this.#options;
@@ -161,13 +169,15 @@ export class ServiceAddresses implements FloatingAddresses {
 
   /**
    * Returns the lowest address that no service has or uses.
-   * @error FLOATING_FULL Each address of the range is reserved, also for stopped services: see `weir floating list`.
+   * @error FLOATING_FULL A service needs a floating address, but all addresses of the range are reserved. A service
+   * keeps its address while it is stopped. `weir floating list` shows the addresses, and `weir floating delete ADDRESS`
+   * releases one that is no longer needed.
    */
   #freeIn(range: Range): string {
     const { table, reports } = this.#options;
     const others = reports.live();
     const isUsed = (address: string): boolean =>
-      this.#named.has(address) ||
+      this.#unconfirmed.has(address) ||
       [...offersFor(address, others).values()].some(({ ports }) => ports.length > 0);
     for (const address of spanAddresses(range))
       if (!table.reservations.has(address) && !isUsed(address)) return address;

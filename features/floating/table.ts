@@ -1,9 +1,10 @@
 /**
- * Stores the ranges, and the service that each address is reserved for. The local store has all of them. In a cluster, it
- * is a copy of the shared store. The keys are "floating/ranges/NAME" and "floating/addresses/ADDRESS".
+ * Stores the ranges of floating addresses, and the service that each address is reserved for. The local store has all
+ * of them. In a cluster, it is a copy of the shared store. The keys are "floating/ranges/NAME" and
+ * "floating/addresses/ADDRESS".
  *
- * In the shared store, a deleted entry stays as `{}`. So a missing entry means that it is new, or that the store has lost
- * it, and any host that has the entry writes it.
+ * In the shared store, a deleted entry stays as the tombstone `{}`. So if a host has an entry whose key the shared
+ * store lacks, that entry was not deleted: it is new, or the store has lost it. The host then writes it there.
  */
 import { isDeepStrictEqual } from 'node:util';
 import { KeyedLock, Listeners, tryAddress } from '../../base/core/index.ts';
@@ -98,7 +99,10 @@ export class FloatingTable {
     return this.#ranges.find((range) => contains(range, address));
   }
 
-  /** Copies the shared store to this host, and writes the entries that it lacks. Rejects if it is not reachable. */
+  /**
+   * Synchronizes both stores: copies the shared store's entries to this host, and writes this host's entries that the
+   * shared store lacks. Rejects if the shared store is not reachable.
+   */
   compare(): Promise<void> {
     return this.change(() => []);
   }
