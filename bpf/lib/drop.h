@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
 /*
- * Drop reasons. Numbers up to 205 are from Cilium's monitor API, numbers from 210 on are weir's own. Numbers are
- * never reused. Functions return 0 or one of these; only entry programs turn them into events and counters.
+ * Drop reasons: why weir has dropped a packet, as `weir observe` and `weir monitor` show it. Numbers up to 205 are from
+ * Cilium's monitor API, numbers from 210 on are weir's own. Numbers are never reused. Functions return 0 or one of
+ * these; only entry programs turn them into events and counters.
  *
  * The comment of a reason has its name for filters and metrics, its text for flows, and its explanation for users.
  * scripts/generate-layout and scripts/generate-reference read them. Links start in docs/reference.
@@ -20,88 +21,103 @@ enum drop_reason {
 	 * denies it. Run `weir policy trace`, then [add a rule](../guides/rules.md) or put both containers on one
 	 * network.
 	 *
-	 * Denied connections time out. With `policy-deny-response: icmp`, containers get an ICMP error for what their
-	 * own host denies; with the label `weir.deny-response=icmp`, for their egress. Connections then fail at once,
-	 * and TCP over IPv6 after a second. Clients outside never get one.
+	 * By default, the client gets no answer, and its connection times out. With the setting `policy-deny-response:
+	 * icmp`, a container gets an ICMP error for each connection that its own host denies. With the label
+	 * `weir.deny-response=icmp`, a container gets an error for the connections that its own egress rules deny. The
+	 * error makes a connection fail at once, except that TCP over IPv6 can take a second. Clients outside never get
+	 * an error.
 	 */
 	DROP_POLICY = 133,
 	/*
 	 * POLICY_DENY: Policy denied by denylist
 	 *
-	 * A rule in `ingressDeny` or `egressDeny` matches, which takes precedence over all allows. `weir policy trace`
-	 * names it.
+	 * A rule in `ingressDeny` or `egressDeny` matches the connection. Such a rule takes precedence over all rules
+	 * that allow it. `weir policy trace` names the rule.
 	 */
 	DROP_POLICY_DENY = 181,
 	/*
 	 * AUTH_REQUIRED: Authentication required: needs cluster encryption
 	 *
-	 * The rule [requires authentication](policy.md), and the peer is neither on this host nor on an encrypted path:
-	 * run `weir cluster encryption on`. Peers outside the cluster are never authenticated: narrow the rule, or add
-	 * an entry with the mode `disabled`.
+	 * A rule [requires authentication](policy.md#require-authentication), and the peer is neither on this host nor
+	 * on an encrypted path. If the peer is a container on another host, run `weir cluster encryption on`. Peers
+	 * outside the cluster are never authenticated. To allow them, narrow the rule so that it does not match them,
+	 * or add an entry for them with `authentication: {mode: disabled}`.
 	 */
 	DROP_AUTHENTICATION_REQUIRED = 189,
 	/*
 	 * NO_DNS_PROXY: DNS rules need the agent
 	 *
-	 * The container has DNS rules, and the agent is not running, or the query is fragmented. Addresses that were
-	 * resolved before stay reachable.
+	 * The container has [rules on DNS names](dns.md), so its DNS queries must pass the agent. The query was dropped
+	 * because the agent is not running, or because the query is fragmented. The container can still connect to the
+	 * addresses that it has resolved before.
 	 */
 	DROP_NO_DNS_PROXY = 221,
 	/*
 	 * DNS_NAME: DNS query denied
 	 *
-	 * No [rule](../guides/egress.md) lets the container resolve the name, or the destination is not a DNS server
-	 * that Docker has configured for it.
+	 * The container has sent a DNS query for a name that no [rule](../guides/egress.md) lets it resolve. Or it has
+	 * sent the query to a DNS server that Docker has not configured for it.
 	 */
 	DROP_DNS_NAME = 222,
 	/*
 	 * NAME_LIMIT: Too many addresses of DNS names
 	 *
-	 * An allowed name has resolved to a new address beyond a [limit](dns.md), which `weir status` names.
-	 * Connections to that address are denied.
+	 * A DNS name that the rules allow has resolved to a new address, but weir cannot allow that address: the
+	 * container or the host has reached its [limit of resolved addresses](dns.md#limits). Connections to the new
+	 * address are denied. `weir status` says which limit is reached.
 	 */
 	DROP_NAME_LIMIT = 223,
 	/*
 	 * NO_REQUEST_PROXY: Rules on requests need the proxy
 	 *
-	 * The proxy for the connection's [L7 rules](l7.md) does not run, or does not have them yet. If this continues,
-	 * `weir status` says why.
+	 * [L7 rules](l7.md) apply to the connection, so it must pass weir's proxy. The proxy is not running, or has not
+	 * loaded these rules yet. If the drops continue, `weir status` says why.
 	 */
 	DROP_NO_REQUEST_PROXY = 224,
 	/*
 	 * LEFT_PROXY: Connection no longer passes the proxy
 	 *
-	 * The connection was opened through the proxy, for an [L7 rule](l7.md) or a [secret](secrets.md) that no longer
-	 * applies. The client gets a reset, and can connect again.
+	 * The connection was opened through weir's proxy, because an [L7 rule](l7.md) or a [secret](secrets.md) applied
+	 * to it. That rule or secret no longer applies, and the open connection cannot continue without the proxy. The
+	 * client gets a TCP reset, and can connect again.
 	 */
 	DROP_LEFT_PROXY = 241,
 	/*
 	 * MOVED: Connection has moved to another host
 	 *
-	 * A client of a [floating address](floating.md) now arrives through another host. Its bare acknowledgements are
-	 * dropped until the server has sent a segment that way, so that the new host keeps the connection. No data is
-	 * lost.
+	 * A client has an open TCP connection to a [floating address](floating.md), and its packets have begun to
+	 * arrive through another host, for example because the address has moved there. That host forgets the
+	 * connection within minutes unless it sees a packet of the server. So weir drops the client's acknowledgements
+	 * that carry no data, which makes the server repeat a segment through the new host. The drops end with that
+	 * segment, and no data is lost.
 	 */
 	DROP_MOVED = 245,
 	/*
 	 * INTERNAL_NETWORK: World denied on internal network
 	 *
-	 * All networks of the container are `--internal`. With the gateway mode `isolated`, connections with the host
-	 * get this reason too.
+	 * All networks of the container are `--internal`, so it can have no connections with machines outside the
+	 * cluster, and cannot connect to other hosts. If the network has the [gateway mode](docker.md#gateway-modes)
+	 * `isolated`, connections with the container's own host are dropped with this reason too.
 	 */
 	DROP_INTERNAL_NETWORK = 211,
 	/*
 	 * HOST_MASQUERADED: Masqueraded as the host
 	 *
-	 * The host has masqueraded the packet, typically for a container on a Docker bridge. Its sender is unknown, so
-	 * no rule can allow it. Use a published port, or connect the sender to a weir network.
+	 * The host has forwarded the packet, and has replaced its source by the host's own address (masquerading). This
+	 * typically happens when a container on a Docker bridge connects to the address of a container on a weir
+	 * network. weir cannot see the real sender, so no rule can allow the packet. Use a published port, or connect
+	 * the sender to a weir network.
 	 */
 	DROP_HOST_MASQUERADED = 214,
 	/*
 	 * INVALID_IDENTITY: Invalid identity
 	 *
-	 * One end has no identity yet, as for a moment while a container starts. If it continues, restart the
-	 * container. Between clusters, a host may have an outdated record: check `weir mesh status` in both.
+	 * Policy cannot decide, because the client or the server has no [identity](../concepts.md#identities) yet. That
+	 * is normal for a moment while a container starts. If the drops continue, restart the container.
+	 *
+	 * A packet from another host also gets this reason if the two hosts disagree about the identity of a container.
+	 * Between [connected clusters](mesh.md), one host may have an outdated record of the container: check `weir
+	 * mesh status` in both clusters.
 	 */
 	DROP_INVALID_IDENTITY = 171,
 
@@ -110,212 +126,265 @@ enum drop_reason {
 	/*
 	 * INVALID_SOURCE_MAC: Invalid source mac
 	 *
-	 * The source MAC address is not the container's own. A bridge, macvlan device or virtual machine inside the
-	 * container needs NAT.
+	 * A container has sent a frame whose source MAC address is not that of its interface. A bridge, a macvlan
+	 * device or a virtual machine inside the container causes this. Route their packets through the container with
+	 * NAT instead.
 	 */
 	DROP_INVALID_SOURCE_MAC = 130,
 	/*
 	 * INVALID_DESTINATION_MAC: Invalid destination mac
 	 *
-	 * The frame is not for a MAC address that weir has announced. Remove static neighbour entries in the container.
+	 * A container has sent a frame to a MAC address that weir has not given it by ARP or neighbour discovery.
+	 * Remove static neighbour entries in the container; `ip neigh` lists them.
 	 */
 	DROP_INVALID_DESTINATION_MAC = 131,
 	/*
 	 * INVALID_SOURCE_IP: Invalid source ip
 	 *
-	 * The source address belongs to another container, a host, a gateway or a subnet of weir. A container that
-	 * forwards packets of others must masquerade them: `iptables -t nat -A POSTROUTING -o eth0 -j MASQUERADE`.
+	 * The sender may not use the packet's source address, because that address belongs to another container, a
+	 * host, a gateway or a subnet of weir. A container that forwards the packets of others must masquerade them:
+	 * `iptables -t nat -A POSTROUTING -o eth0 -j MASQUERADE`.
 	 */
 	DROP_INVALID_SOURCE_IP = 132,
 	/*
 	 * SOURCE_NOT_NAMED: Source address is not in the label weir.sources
 	 *
-	 * A container has sent from an address that Docker did not give it. Name it in
-	 * [`weir.sources`](../guides/routers.md), or masquerade inside the container.
+	 * A container has sent from an address that Docker did not give it, for example because it forwards packets
+	 * from a VPN. Add the address to the container's label [`weir.sources`](../guides/routers.md), or masquerade
+	 * the packets inside the container.
 	 */
 	DROP_SOURCE_NOT_NAMED = 237,
 	/*
 	 * NO_NEIGHBOUR: Next hop is no container of this network and host
 	 *
-	 * A container has routed the packet via an address that no container of its network on this host has: the
-	 * router has stopped, or runs on another host. Or the packet has a [secondary address](../guides/routers.md) as
-	 * its source, and its destination is not such a container; masquerade it inside the sender.
+	 * A container has a route via another container, such as `192.168.7.0/24 via 10.210.0.5`. weir follows such a
+	 * route only to a container of the same network on the same host, and none of these has the address 10.210.0.5.
+	 * The container that acts as the router has stopped, or runs on another host.
+	 *
+	 * The same restriction applies to a packet whose source is a [secondary address](../guides/routers.md), one
+	 * from the label `weir.sources`: it can only go to a container of the same network on the same host. To reach
+	 * other destinations, masquerade the packet inside the container that sends it.
 	 */
 	DROP_NO_NEIGHBOUR = 238,
 	/*
 	 * NOT_ROUTABLE: Cannot be routed through a container
 	 *
-	 * A container has routed a packet via a neighbour, but it is for another container, a service or a host, or
-	 * replies to a client of a published port. Route these via the network's gateway. Or L7 rules or DNS rules
-	 * apply to it, which weir cannot enforce on the way to a [router or a virtual address](../guides/routers.md).
+	 * A container has routed a packet via another container, which acts as a [router](../guides/routers.md). weir
+	 * does not allow that for a packet to a third container, a service or a host, nor for a reply to a client of a
+	 * published port. Route these packets via the network's gateway.
+	 *
+	 * A packet to a router or to a [virtual IP that containers share](../guides/routers.md#share-a-virtual-ip) is
+	 * also dropped if L7 rules or DNS rules apply to it. The proxy and the agent enforce these rules by sending the
+	 * request themselves, which would bypass that container.
 	 */
 	DROP_NOT_ROUTABLE = 239,
 	/*
 	 * UNKNOWN_L3_TARGET_ADDRESS: Unknown L3 target address
 	 *
-	 * The destination is not an address of another machine: for example a loopback or link-local address, or a
-	 * gateway address that the host does not have.
+	 * weir cannot forward packets to this destination address. Examples are a loopback address, a link-local
+	 * address, and the address of a network's gateway if the host does not have that address.
 	 */
 	DROP_UNKNOWN_L3_TARGET = 150,
 	/*
 	 * STALE_OR_UNROUTABLE_IP: no container has this address
 	 *
-	 * The container is stopped, or has another address now. `weir monitor` names it. Resolve its name again, or
-	 * give it a fixed `--ip`.
+	 * The destination is an address for containers, but no running container has it. Usually the container has
+	 * stopped, or was restarted with another address, and the client still uses the old one. `weir monitor` names
+	 * that container. Make the client resolve the container's name again, or give the container a fixed address
+	 * with `--ip`.
 	 */
 	DROP_STALE_OR_UNROUTABLE = 151,
 	/*
 	 * NO_UPLINK: No uplink towards destination
 	 *
-	 * The host has no route to the destination, or it leads through a device that is no uplink, such as a Docker
-	 * bridge. Compare `ip route get ADDRESS` with `weir status`.
+	 * The host has no route to the destination, or the route leads through a device that weir does not use for the
+	 * traffic of containers, such as a Docker bridge. An uplink is a network interface that leads to other
+	 * machines. Compare the device in `ip route get ADDRESS` with the uplinks in `weir status`.
 	 */
 	DROP_NO_UPLINK = 210,
 	/*
 	 * FIB_LOOKUP_FAILED: FIB lookup failed
 	 *
-	 * A `blackhole` or `prohibit` route of the host forbids the destination.
+	 * The lookup in the host's routing table (FIB) has failed, usually because a `blackhole` or `prohibit` route
+	 * forbids the destination.
 	 */
 	DROP_FIB_FAILED = 169,
 	/*
 	 * CT_MISSING_TCP_ACK_FLAG: Fragmentation needed
 	 *
-	 * The packet exceeds the MTU of its route. From Linux 5.12 on, the sender gets the right size in an ICMP error.
-	 * If connections stall, create the network with a smaller `weir.mtu`. The name is Hubble's for this number.
+	 * The packet is larger than the MTU of its route. From Linux 5.12 on, the sender gets an ICMP error with the
+	 * size that fits. If connections stall, create the network with a smaller `weir.mtu`. The name in capitals has
+	 * nothing to do with the cause: it is the name that Cilium's Hubble uses for this number.
 	 */
 	DROP_FRAGMENTATION_NEEDED = 136,
 	/*
 	 * TTL_EXCEEDED: TTL exceeded
 	 *
-	 * The cause is `traceroute`, a routing loop, or a program that sends with TTL 1 to another network. Within a
-	 * network, packets keep their TTL.
+	 * The packet's TTL (in IPv6, its hop limit) has run out. The cause is `traceroute`, a routing loop, or a
+	 * program that sends with TTL 1 to another network. Between containers of one network, packets keep their TTL.
 	 */
 	DROP_TTL_EXCEEDED = 196,
 	/*
 	 * MULTICAST_HANDLED: Multicast handled
 	 *
-	 * No container receives this broadcast or multicast: weir forwards only UDP and VRRP, within the network. Every
-	 * new interface causes some. These drops are only counted.
+	 * No container receives this broadcast or multicast packet. weir forwards only those of UDP and VRRP, and only
+	 * within the sender's network. Every new interface sends a few other ones, so some of these drops are normal.
+	 * They are only counted, and are not shown as flows.
 	 */
 	DROP_MULTICAST = 201,
 
 	/*
 	 * ## Masquerading and published ports
 	 *
-	 * Reasons 167, 168 and 212 are those of weir's own translation, as with [`host-routing:
-	 * direct`](host.md#direct-host-routing). netfilter reports no drops to weir; `conntrack -S` counts them.
+	 * These reasons concern packets whose addresses are translated, and packets between the hosts of a cluster,
+	 * with or without encryption. To masquerade a packet is to replace its source by an address of the host.
+	 *
+	 * By default, Linux's netfilter masquerades the connections of containers to the outside. It does not report
+	 * its drops to weir; `conntrack -S` counts them. Reasons 167, 168 and 212 occur only where weir's own programs
+	 * masquerade. With [`host-routing: direct`](host.md#direct-host-routing), they do that for connections to the
+	 * outside. In every mode, they do it in a few special cases, such as a container that connects to its own
+	 * published port.
 	 */
 
 	/*
 	 * NO_MAPPING_FOR_NAT_MASQUERADE: No mapping for NAT masquerade
 	 *
-	 * The uplink has no address of the packet's family, usually no global IPv6 address.
+	 * weir cannot masquerade the packet, because the host's outgoing interface has no address of the packet's IP
+	 * version. Usually a container has sent IPv6, and the host has no global IPv6 address.
 	 */
 	DROP_NAT_NO_MAPPING = 167,
 	/*
 	 * UNSUPPORTED_PROTOCOL_FOR_NAT_MASQUERADE: Unsupported protocol for NAT masquerade
 	 *
-	 * SCTP, OSPF, VRRP and ICMP other than echo cannot be masqueraded. If the destination has a route back to the
-	 * containers, name it in `native-cidr`, or create the network with `-o
-	 * com.docker.network.bridge.enable_ip_masquerade=false`.
+	 * weir cannot masquerade SCTP, OSPF, VRRP, or ICMP other than echo (ping). If the destination has a route back
+	 * to the containers, it needs no masquerading. In that case, add the destination to the setting `native-cidr`,
+	 * or create the network with `-o com.docker.network.bridge.enable_ip_masquerade=false`.
 	 */
 	DROP_NAT_UNSUPPORTED = 168,
 	/*
 	 * NO_MASQUERADE_PORT: No free masquerade port
 	 *
-	 * Too many connections to one remote address and port are open. Reuse connections, or enlarge
-	 * `masquerade-ports`.
+	 * Each masqueraded connection to the same remote address and port needs its own source port on the host, and
+	 * weir has found no free one. Make the clients reuse their connections, or enlarge the range of ports in the
+	 * setting `masquerade-ports`.
 	 */
 	DROP_NO_MASQUERADE_PORT = 212,
 	/*
 	 * MAPPING_LOST: Masquerade mapping of an established connection lost
 	 *
-	 * The number is reserved; the datapath does not report this reason.
+	 * weir never reports this reason. It is listed only because its number is reserved.
 	 */
 	DROP_MAPPING_LOST = 217,
 	/*
 	 * NOT_PUBLISHED: Relayed to a port that is not published
 	 *
-	 * Another host has forwarded a client of its [published port](services.md) to a container that is no backend
-	 * here, as for a moment after a change. If it continues, compare `weir service list` on both hosts.
+	 * A client has connected to a [published port](services.md) of another host, and that host has forwarded
+	 * (relayed) the connection to a container on this host. But this host does not know the container as a backend
+	 * of a published port. The two hosts can disagree like this for a moment after a service has changed. If the
+	 * drops continue, compare `weir service list` on both hosts.
 	 */
 	DROP_NOT_PUBLISHED = 227,
 	/*
 	 * FOREIGN_SENDER: Source address does not belong to the sending host
 	 *
-	 * The packet is forged, or its container has just started and is not known here yet. With `routing: native`,
-	 * the sender's MAC address must not change on the way.
+	 * A packet has the source address of a container on another host, but has not come from that host. Either the
+	 * packet is forged, or the container has just started and this host does not know it yet. With `routing:
+	 * native`, weir recognizes the sending host by its MAC address, so nothing between the hosts may change that
+	 * address.
 	 *
-	 * Only hosts may send to the tunnel's port (UDP 8472). Containers of any driver and machines behind a host get
-	 * this reason; processes of a host get EPERM. With [encryption](../guides/encryption.md), containers also get
-	 * it for UDP 8473 and 8474 of other hosts.
+	 * This reason also protects the tunnel between the hosts, to whose port (UDP 8472) only weir and the kernel may
+	 * send. A packet to that port of a host is dropped if it comes from a container of any network driver, or from
+	 * a machine that the host routes for. A process of the host gets the error EPERM instead. With
+	 * [encryption](../guides/encryption.md), containers may not send to WireGuard's ports of other hosts either
+	 * (UDP 8473 and 8474). Nor may a container run a masqueraded [tunnel without
+	 * ports](docker.md#tunnels-without-ports), such as GRE, to another host of the cluster.
 	 */
 	DROP_FOREIGN_SENDER = 218,
 	/*
 	 * UNENCRYPTED: Packet of another host is not encrypted
 	 *
-	 * [Encryption](../guides/encryption.md) is on, so the packet is forged, or its host's version of weir cannot
-	 * encrypt. See `weir cluster encryption status`.
+	 * [Encryption](../guides/encryption.md) is on, but a packet from another host or from one of its containers has
+	 * arrived unencrypted. Either the packet is forged, or that host runs a version of weir that cannot encrypt.
+	 * `weir cluster encryption status` shows the state of encryption.
 	 */
 	DROP_UNENCRYPTED = 228,
 	/*
 	 * NO_KEY: No WireGuard device or key for the other host
 	 *
-	 * [Encryption](../guides/encryption.md) is on, but this host has no working device, or the other one has
-	 * published no key. weir never sends in the clear then. See `weir cluster encryption status`.
+	 * [Encryption](../guides/encryption.md) is on, but weir cannot encrypt a packet for another host: this host has
+	 * no working WireGuard device, or the other host has not published its key. weir drops the packet instead of
+	 * sending it unencrypted. `weir cluster encryption status` shows the state of encryption.
 	 */
 	DROP_NO_KEY = 229,
 	/*
 	 * PORT_CLASH: Source port in use by a connection through another address
 	 *
-	 * The packet has the addresses and ports of a connection that uses another address of the container, such as
-	 * another published port, and does not open a new one. A new connection gets [another source
-	 * port](services.md#source-ports), and is only dropped if none is free, or with SCTP. A client that is a
-	 * container gets a refusal after a second then.
+	 * A client uses one source port for two connections that reach the same port of a container through different
+	 * addresses or published ports. For example, the host's ports 8080 and 8081 both lead to port 80 of `web`, and
+	 * the client connects to each from its port 40000. `web` could not tell the two connections apart, so weir
+	 * normally gives the second one [another source port](services.md#source-ports).
+	 *
+	 * The packet is dropped if weir cannot do that: it finds no free port, the protocol is SCTP, or the packet is
+	 * not the first of its connection. If the client is a container that opens a TCP connection, it repeats its SYN
+	 * after a second, and gets "connection refused" if the conflict still exists. Let the client use a different
+	 * source port for each connection.
 	 */
 	DROP_PORT_CLASH = 215,
 	/*
 	 * SERVICE_BACKEND_NOT_FOUND: Service backend not found
 	 *
-	 * The service does not have this port, or none of its backends is running and healthy. See `weir service list`.
+	 * A client has connected to a service, but the service does not have this port, or none of its backends is
+	 * running and healthy. `weir service list` shows the ports and backends.
 	 */
 	DROP_NO_BACKEND = 158,
 	/*
 	 * NOT_TRANSLATED: No translation between IPv6 and IPv4 for this packet
 	 *
-	 * An IPv6 client uses a published port of a container that has only IPv4. weir translates TCP and UDP, but no UDP
-	 * without a checksum, no fragments of TCP, and no ICMP errors except "packet too big". Create the network with
-	 * `--ipv6`.
+	 * An IPv6 client uses a published port of a container that has only IPv4, so weir has to translate each packet
+	 * between the two versions. It translates TCP and UDP. It cannot translate UDP without a checksum, fragments of
+	 * TCP, or ICMP errors other than "packet too big". Create the network with `--ipv6`, so that no translation is
+	 * needed.
 	 */
 	DROP_NOT_TRANSLATED = 216,
 
-	/* ## Connections and fragments */
+	/*
+	 * ## Connections and fragments
+	 *
+	 * weir keeps an entry for each connection in its connection table, so that replies pass without a rule of their
+	 * own. This is called connection tracking, or "CT" in the names that come from Cilium.
+	 */
 
 	/*
 	 * UNKNOWN_CONNECTION_TRACKING_STATE: Unknown connection tracking state
 	 *
-	 * The connection of a reply or an ICMP error is unknown or has expired. Single packets are harmless. If idle
-	 * connections break, enable TCP keep-alive.
+	 * The packet is a reply or an ICMP error, but the connection table has no entry for its connection: the entry
+	 * has expired, or never existed. Occasional drops are harmless. If connections break after they were idle,
+	 * enable TCP keep-alive in the client or the server.
 	 */
 	DROP_NO_CONNECTION = 163,
 	/*
 	 * SHARE_FULL: Too many open connections
 	 *
-	 * A container has used up its [connection quota](scale.md#connections-of-a-host). Its open connections
-	 * continue. Check whether it closes its connections, or [enlarge the table](scale.md#change-the-size).
+	 * A container has so many open connections that it has used up its [connection
+	 * quota](scale.md#connections-of-a-host), the share of the connection table that one container may fill. Its
+	 * new connections are dropped, and its open ones continue. Check whether the container closes its connections,
+	 * or [enlarge the table](scale.md#change-the-size).
 	 */
 	DROP_SHARE_FULL = 230,
 	/*
 	 * CT_MAP_INSERTION_FAILED: CT: Map insertion failed
 	 *
-	 * The connection table is full, or the kernel has no memory for the entry. See `weir status`.
+	 * weir could not store the connection, because the connection table is full or the kernel has no memory for the
+	 * entry. The line `maps` of `weir status` warns if the table is nearly full; in that case, [enlarge
+	 * it](scale.md#change-the-size).
 	 */
 	DROP_CT_INSERT_FAILED = 155,
 	/*
 	 * FIRST_LOGICAL_DATAGRAM_FRAGMENT_NOT_FOUND: First logical datagram fragment not found
 	 *
-	 * The first fragment, which has the ports, was dropped or came later. Look for another drop of the same source,
-	 * or send smaller datagrams.
+	 * The packet is a fragment of a larger IP packet (a datagram). Only the first fragment has the ports, which
+	 * policy needs, and that fragment was dropped or has not arrived yet. Look for another drop with the same
+	 * source, which shows why the first fragment was dropped. Or send smaller datagrams, which need no fragments.
 	 */
 	DROP_FRAGMENT_NOT_FOUND = 175,
 
@@ -324,8 +393,8 @@ enum drop_reason {
 	/*
 	 * INVALID_PACKET_DROPPED: Invalid packet
 	 *
-	 * Header fields contradict each other, as with a wrong length, SYN with FIN, or IPv4 addresses in an IPv6
-	 * header. Port scanners send such packets.
+	 * The packet's headers are malformed or contradict each other. Examples are a wrong length, the TCP flags SYN
+	 * and FIN together, and IPv4 addresses in an IPv6 header. Port scanners send such packets.
 	 */
 	DROP_INVALID = 134,
 	/*
@@ -351,52 +420,60 @@ enum drop_reason {
 	/*
 	 * TUNNEL_IN_USE: Tunnel protocol is in use
 	 *
-	 * GRE, ESP, IP in IP and L2TP have no ports, and another container has such a [tunnel](docker.md) to this
-	 * address, or the host uses the protocol. Use a tunnel over UDP, or a network without masquerading.
+	 * A container runs a [tunnel](docker.md#tunnels-without-ports) with GRE, ESP, IP in IP or L2TP. These protocols
+	 * have no ports, so after masquerading, only the protocol and the remote address show whom a reply is for. The
+	 * packet is dropped because another container already uses this protocol with this remote address, or because
+	 * the host itself uses the protocol. Use a tunnel over UDP, or a network without masquerading.
 	 */
 	DROP_TUNNEL_IN_USE = 236,
 	/*
 	 * UNKNOWN_ICMPV4_TYPE: Unknown ICMPv4 type
 	 *
-	 * An ICMP redirect or router message, which could change the routes of other containers. No rule allows it.
+	 * The packet is an ICMP redirect, router advertisement or router solicitation. Such messages could change the
+	 * routes of other containers, so weir drops them whatever the rules allow.
 	 */
 	DROP_UNKNOWN_ICMP4_TYPE = 144,
 	/*
 	 * UNKNOWN_ICMPV6_TYPE: Unknown ICMPv6 type
 	 *
-	 * An ICMPv6 message of type 0, or an error about a message that is itself never forwarded.
+	 * The packet is an ICMPv6 message of the reserved type 0. Or it is an ICMPv6 error about a message that cannot
+	 * have caused one: another error, or a message that weir never forwards, such as a router advertisement.
 	 */
 	DROP_UNKNOWN_ICMP6_TYPE = 146,
 	/*
 	 * FORBIDDEN_ICMPV6_MESSAGE: Forbidden ICMPv6 message
 	 *
-	 * A router advertisement, a redirect or another message that only the gateway may send. No rule allows it.
+	 * The packet is a router advertisement, a redirect or another ICMPv6 message that only the gateway may send.
+	 * weir drops these whatever the rules allow.
 	 */
 	DROP_FORBIDDEN_ICMP6 = 176,
 	/*
 	 * FOREIGN_PROBE: Probe of an unknown host
 	 *
-	 * A machine outside the cluster has sent a [probe](cluster.md#health-probes), as while it joins or after its
-	 * eviction. These drops are only counted.
+	 * A machine that this host does not know as a host of the cluster has sent a [health
+	 * probe](cluster.md#health-probes). That is normal while the machine joins the cluster, and after `weir cluster
+	 * evict` has removed it. These drops are only counted, and are not shown as flows.
 	 */
 	DROP_FOREIGN_PROBE = 225,
 	/*
 	 * INVALID_IPV6_EXTENSION_HEADER: Invalid IPv6 extension header
 	 *
-	 * Only a fragment header and a jumbo payload pass; routing headers, destination options and IPsec headers do
-	 * not.
+	 * The IPv6 packet has an extension header that weir does not forward, such as a routing header, destination
+	 * options or IPsec's authentication header (AH). Only a fragment header and the header of a jumbo payload pass.
 	 */
 	DROP_INVALID_EXTENSION_HEADER = 156,
 	/*
 	 * IP_OPTIONS: IP options not supported
 	 *
-	 * The IPv4 header has options, such as a source route. Joining a multicast group (IGMP) causes harmless ones.
+	 * The IPv4 header has options, such as a source route, and weir forwards no such packets. A container that
+	 * joins a multicast group sends IGMP messages with an option; these drops are harmless.
 	 */
 	DROP_IP_OPTIONS = 213,
 	/*
 	 * VLAN_FILTERED: VLAN traffic disallowed by VLAN filter
 	 *
-	 * The frame has a VLAN tag. Connect the container to several networks instead.
+	 * A container has sent a frame with a VLAN tag, which weir does not forward. Instead of using VLANs in the
+	 * container, connect it to several networks.
 	 */
 	DROP_VLAN = 182,
 
@@ -405,22 +482,26 @@ enum drop_reason {
 	/*
 	 * REDIRECTED: Redirected to a container by the host
 	 *
-	 * A `DNAT` rule of the host has led the packet to another container, which policy has not allowed. Use that
-	 * container's address or a service.
+	 * A container has sent a packet whose destination a `DNAT` rule in the host's firewall has changed to another
+	 * container. Policy has only decided on the original destination, so weir does not deliver the packet. Connect
+	 * to the other container's own address, or use a service.
 	 */
 	DROP_REDIRECTED = 233,
 	/*
 	 * NOT_FORWARDED: The host does not forward to this container
 	 *
-	 * Another machine has sent a packet to the container's own address, and the host's `FORWARD` chain does not
-	 * accept it. Publish the port, or accept the packet in `DOCKER-USER` and allow it by policy.
+	 * Another machine has sent a packet directly to a container's address instead of to a published port, and no
+	 * rule in the host's `FORWARD` chain accepts it. Publish the port. Or accept the packet in the chain
+	 * `DOCKER-USER`, and also allow it in weir's policy.
 	 */
 	DROP_NOT_FORWARDED = 234,
 	/*
 	 * STRAY_RESET: The host would reset a connection of a container
 	 *
-	 * [weir's nftables tables](host.md) were missing. The connection continues when the agent has restored them.
-	 * These drops are only counted.
+	 * [weir's nftables tables](host.md) were missing, for example after `nft flush ruleset`. Without them, the host
+	 * takes the packets of a container's connection for its own, and answers them with a TCP reset. weir drops that
+	 * reset, so the connection only pauses until the agent has restored the tables. These drops are only counted,
+	 * and are not shown as flows.
 	 */
 	DROP_STRAY_RESET = 240,
 
@@ -429,13 +510,15 @@ enum drop_reason {
 	/*
 	 * HOST_POLICY_DENIED: Denied by the host firewall
 	 *
-	 * A [rule](host-firewall.md) selects this host, and none allows this client on this port.
+	 * A rule of the [host firewall](host-firewall.md) selects this host, so only the clients that a rule allows can
+	 * connect to it. No rule allows this client on this port.
 	 */
 	DROP_HOST_POLICY = 242,
 	/*
 	 * HOST_POLICY_DENY: Denied by a deny rule of the host firewall
 	 *
-	 * An `ingressDeny` for this host matches, which takes precedence over all allows.
+	 * An `ingressDeny` rule of the [host firewall](host-firewall.md) matches the connection. Such a rule takes
+	 * precedence over all rules that allow it.
 	 */
 	DROP_HOST_POLICY_DENY = 243,
 
@@ -444,7 +527,8 @@ enum drop_reason {
 	/*
 	 * BLOCKED: Source is on a block list
 	 *
-	 * `weir block check ADDRESS` names the [list](block.md). These drops are only counted.
+	 * The packet's source address is on a [block list](block.md). `weir block check ADDRESS` names the list. These
+	 * drops are only counted, and are not shown as flows.
 	 */
 	DROP_BLOCKED = 244,
 
@@ -453,8 +537,9 @@ enum drop_reason {
 	/*
 	 * NOT_IN_MESH: Other clusters reach only mesh networks
 	 *
-	 * A container of [another cluster](mesh.md) has a connection with a host, or with an address on a network
-	 * without `weir.span=mesh`.
+	 * Containers of [another cluster](mesh.md) can have connections only with containers on mesh networks, which
+	 * are those with `weir.span=mesh`. The other end of this connection is a host, or a container's address on a
+	 * network without that option.
 	 */
 	DROP_NOT_IN_MESH = 246,
 
