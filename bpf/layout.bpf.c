@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
 /*
- * Never loaded. Refers to every type that user space needs, so that the compiler writes it into BTF (see
- * scripts/generate-layout).
+ * Lists the structs and enums that the agent shares with the programs. This object is never loaded. It only refers to
+ * each type, so that the compiler writes the type's layout into the object's type information (BTF).
+ * scripts/generate-layout reads that, and writes the TypeScript codecs in layout.gen.ts.
  */
 #include "lib/block-scope.h"
 #include "lib/gateway/arp.h"

@@ -31,7 +31,8 @@ struct block_rule {
 
 /*
  * The map has one entry or none. It is a hash, because a hash replaces a value atomically.
- * @map packets that each group of lists drops | agent | with the block lists
+ * @map for each group of block lists, which packets it drops, such as only new connections to TCP port 22 | agent |
+ * with the block lists
  */
 struct {
 	__uint(type, BPF_MAP_TYPE_HASH);
@@ -52,7 +53,8 @@ struct block_flow {
 /*
  * Flows on which the host or a container has sent to a listed address. Only TCP and ICMP show in a packet whether it is
  * a reply, and programs cannot query netfilter's connections before Linux 5.18.
- * @map flow of UDP to a listed address → time of its last packet | programs | with the block lists
+ * @map flow that the host or a container has sent to a blocked address, such as one of UDP → time of its last packet,
+ * so that replies pass | programs | with the block lists
  */
 struct {
 	__uint(type, BPF_MAP_TYPE_LRU_HASH);

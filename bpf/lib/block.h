@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
 /*
- * Block lists: source addresses whose packets the host drops. Lists that drop the same packets form a group, and the maps
- * have the union of each group. Group 0 drops all packets; weir_block_rules describes the others.
+ * Block lists: source addresses whose packets the host drops. Lists that drop the same packets form a group, and the
+ * maps have the union of each group. Group 0 drops all packets; weir_block_rules describes the others. `weir block`
+ * manages the lists, and the agent writes them into the maps of this file. The programs of block.bpf.c and
+ * block-xdp.bpf.c look up each packet's source address there.
  */
 #pragma once
 #include <linux/in.h>
@@ -34,7 +36,7 @@ struct block_entry {
 /*
  * Single IPv4 addresses of group 0. With 100,000 entries, a hash is five times as fast as a trie. Its buckets are
  * allocated at once, so the agent chooses its size, and replaces the map when that no longer fits.
- * @map blocked IPv4 address → its expiry | agent | with the block lists
+ * @map single IPv4 address whose packets are all dropped → time at which the block ends | agent | with the block lists
  */
 struct {
 	__uint(type, BPF_MAP_TYPE_HASH);
@@ -44,7 +46,10 @@ struct {
 	__type(value, struct block_entry);
 } weir_block_address SEC(".maps");
 
-/* @map group and blocked prefix → its expiry | agent | with the block lists */
+/*
+ * @map blocked prefix, and its group (the block lists that drop the same packets) → time at which the block ends |
+ * agent | with the block lists
+ */
 struct {
 	__uint(type, BPF_MAP_TYPE_LPM_TRIE);
 	__uint(map_flags, BPF_F_NO_PREALLOC);
@@ -55,7 +60,7 @@ struct {
 
 /*
  * Sources that no prefix blocks. The agent keeps them out of weir_block_address, which saves a lookup in a flood.
- * @map sources that are never blocked | agent | with the block lists
+ * @map source prefixes that are never blocked, even if a block list contains them | agent | with the block lists
  */
 struct {
 	__uint(type, BPF_MAP_TYPE_LPM_TRIE);

@@ -47,7 +47,10 @@ struct config {
 	__u32 host4; /* the IPv4 address of weir0 that is no gateway, in host byte order */
 };
 
-/* @map policy generation in force, flags, default uplink, masquerade ports | agent | copied */
+/*
+ * @map settings for the programs: the policy generation in force, flags such as audit mode, the default uplink and the
+ * range of masquerade ports | agent | copied
+ */
 struct {
 	__uint(type, BPF_MAP_TYPE_ARRAY);
 	__uint(max_entries, 1);
@@ -80,8 +83,10 @@ static __always_inline bool is_masquerade_port(__be16 port)
 }
 
 /*
- * Counter of changes to endpoints, devices and services. The fast path only uses connection entries of the current epoch.
- * @map counter of changes that end the fast path | agent | pinned
+ * The "epoch", a counter that the agent increases at each change to endpoints, devices and services. The fast path only
+ * uses connection entries that were updated in the current epoch.
+ * @map counter of changes to endpoints, devices and services; after each change, a connection is checked again before
+ * it uses the fast path | agent | pinned
  */
 struct {
 	__uint(type, BPF_MAP_TYPE_ARRAY);
@@ -106,7 +111,7 @@ struct uplink {
 	struct addr ip6;
 };
 
-/* @map uplink → addresses for masquerading | agent | copied */
+/* @map uplink → its IPv4 and IPv6 address, which masqueraded packets get as their source | agent | copied */
 struct {
 	__uint(type, BPF_MAP_TYPE_HASH);
 	__uint(max_entries, 1024);

@@ -1,11 +1,13 @@
 /* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
 /*
- * State of the packet that this CPU is processing. It is in a per-CPU map, so that functions that do not access
- * packet data can be global functions: the verifier checks those once instead of once per call path, and the object
- * loads in milliseconds. Global functions take only numbers here: pointer arguments need BTF or a kernel from 5.12
- * on.
- * Programs on one CPU do not interrupt each other: tc runs with bottom halves disabled, and a redirected packet is
- * processed after the program has returned.
+ * The "context": what the programs have found out about the packet that this CPU is processing, such as its parsed
+ * headers, the identities of both ends, its connection and the verdict. Each step of the slow path reads it and adds to
+ * it.
+ *
+ * The context is in a per-CPU map, so that functions that do not access packet data can be global functions: the
+ * verifier checks those once instead of once per call path, and the object loads in milliseconds. Global functions take
+ * only numbers here, because pointer arguments need BTF or a kernel from 5.12 on. Programs on one CPU do not interrupt
+ * each other: tc runs with bottom halves disabled, and a redirected packet is processed after the program has returned.
  */
 #pragma once
 #include "config.h"
@@ -78,7 +80,7 @@ struct context_config {
 struct context_stack {
 	__u8 way;	       /* enum ct_way */
 	__u8 host_masqueraded; /* forwarded and masqueraded by the host */
-	__u8 is_unwanted;      /* only the rule for all of weir's devices has accepted it (STACK_UNWANTED) */
+	__u8 is_unwanted;      /* the host's own firewall rules have not accepted it (`is_unwanted` in forwarded.h) */
 };
 
 /*
@@ -237,7 +239,10 @@ struct context {
 	struct arrival arrival;
 };
 
-/* @map state of the current packet | programs | one packet */
+/*
+ * @map what the programs have found out about the current packet, such as its addresses, identities and connection |
+ * programs | one packet
+ */
 struct {
 	__uint(type, BPF_MAP_TYPE_PERCPU_ARRAY);
 	__uint(max_entries, 1);
@@ -354,8 +359,9 @@ static __always_inline bool is_container(const struct side *side)
 }
 
 /*
- * Whether a packet has the source address of another host, but did not arrive through the tunnel, which hosts use for
- * all packets to networks of the cluster.
+ * For a packet that did not arrive through the tunnel: whether it should have, because it has the source address of
+ * another host and goes directly to a container on a cluster-wide network. Hosts send all such packets through the
+ * tunnel, so this one may be forged.
  */
 static __always_inline bool is_beside_tunnel(const struct context *context)
 {

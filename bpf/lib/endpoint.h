@@ -13,13 +13,13 @@
 enum endpoint_flag {
 	ENDPOINT_NO_WORLD = 1,	 /* all networks of the container are --internal */
 	ENDPOINT_AUDIT = 2,	 /* log denials of its policy without enforcing them */
-	ENDPOINT_SPANNED = 16,	 /* its network spans several hosts, which accept its packets */
+	ENDPOINT_SPANNED = 16,	 /* its network is cluster-wide (weir.span), so other hosts accept its packets */
 	ENDPOINT_MULTIHOMED = 8, /* the container has endpoints on several networks */
 	ENDPOINT_ROUTED = 4,	 /* not masqueraded: connections to the world keep the container's address */
 	ENDPOINT_REJECTS = 32,	 /* packets that its egress policy denies get a TCP reset or an ICMP error */
 	/* its runtime has no DNS server in the container, so the gateway's address serves DNS */
 	ENDPOINT_NO_RESOLVER = 64,
-	/* a pod of Kubernetes: the cluster's DNS server answers all names but those below "weir" */
+	/* a pod of Kubernetes: the cluster's DNS server answers all names but those that end in ".weir" */
 	ENDPOINT_POD = 128,
 	ENDPOINT_MESH = 256, /* its network is visible to other clusters */
 };
@@ -48,7 +48,10 @@ struct device {
 	__u32 unused;
 };
 
-/* @map host side of a veth pair → its endpoint; ring of the network's devices | agent | copied */
+/*
+ * @map host side of a container's veth pair → its endpoint and addresses, and the next device of the same network, for
+ * copying multicast | agent | copied
+ */
 struct {
 	__uint(type, BPF_MAP_TYPE_HASH);
 	__uint(map_flags, BPF_F_NO_PREALLOC);
@@ -57,7 +60,7 @@ struct {
 	__type(value, struct device);
 } weir_device SEC(".maps");
 
-/* @map local address → endpoint, identity, network groups | agent | copied */
+/* @map address of a container on this host → its endpoint, identity and network groups | agent | copied */
 struct {
 	__uint(type, BPF_MAP_TYPE_HASH);
 	__uint(map_flags, BPF_F_NO_PREALLOC);

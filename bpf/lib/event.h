@@ -52,7 +52,10 @@ struct event {
 	__u8 command[COMMAND_SIZE] __attribute__((aligned(8)));
 };
 
-/* @map ring buffer of flow events | programs | pinned */
+/*
+ * @map ring buffer that gives the agent the events (verdicts, drops and traces) from which it makes flows | programs |
+ * pinned
+ */
 struct {
 	__uint(type, BPF_MAP_TYPE_RINGBUF);
 	__uint(max_entries, 1 << 22);

@@ -17,7 +17,7 @@ struct metric {
 
 /*
  * Index: reason * METRIC_DIRECTIONS + direction. Reason 0 counts forwarded packets.
- * @map packets and bytes by drop reason and direction | programs | copied
+ * @map drop reason and direction → number of packets and bytes; reason 0 counts forwarded packets | programs | copied
  */
 struct {
 	__uint(type, BPF_MAP_TYPE_PERCPU_ARRAY);

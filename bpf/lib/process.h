@@ -19,7 +19,10 @@ struct process {
 	__u8 command[COMMAND_SIZE] __attribute__((aligned(8)));
 };
 
-/* @map hash of a socket → its process | programs for sockets | pinned */
+/*
+ * @map hash of a socket → ID and name of the process that uses it, so that flows can show the process | programs for
+ * sockets | pinned
+ */
 struct {
 	__uint(type, BPF_MAP_TYPE_ARRAY);
 	__uint(max_entries, 1 << PROCESS_BITS);

@@ -1,4 +1,8 @@
-/** Chooses the sizes of the maps for connections from the host's memory, as Linux does for its own table. */
+/**
+ * Chooses the sizes of the BPF maps that the agent loads. A size from the setting `bpf-map-size` comes first. Otherwise
+ * the maps for connections are sized by the host's memory and by `nf_conntrack_max`, much as Linux sizes its own
+ * connection table.
+ */
 import { totalmem } from 'node:os';
 import { join } from 'node:path';
 import { BpfMap, readSysctl } from '../../base/kernel/index.ts';
@@ -16,12 +20,14 @@ export interface HostSize {
 const GB = 2 ** 30;
 /**
  * On a host with up to 4 GB, Linux's default for `nf_conntrack_max` is at most this.
- * @limit connections | open connections, with up to 4 GB of memory | New ones are dropped. | bpf-map-size: ct=N
+ * @limit connections | open connections of all containers, on a host with up to 4 GB of memory | New connections are
+ * dropped, and open ones continue. | bpf-map-size: ct=N
  */
 const SMALL_HOST = 1 << 16;
 /**
  * This equals Linux's default for `nf_conntrack_max` on a host with more than 4 GB.
- * @limit connections | open connections, with more than 4 GB | New ones are dropped. | bpf-map-size: ct=N
+ * @limit connections | open connections of all containers, on a host with more than 4 GB of memory | New connections
+ * are dropped, and open ones continue. | bpf-map-size: ct=N
  */
 const LARGE_HOST = 1 << 18;
 /**

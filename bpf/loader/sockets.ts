@@ -144,8 +144,10 @@ function attach(
 
 /**
  * Returns the cookie of this process's network namespace, which the program for `connect` finds out.
- * @error SOCKETS_UNSEEN The agent runs in another cgroup hierarchy than its programs for sockets. The effect is that of
- * CGROUP_NOT_ROOT.
+ * @error SOCKETS_UNSEEN The agent has attached the BPF programs that lead the host's own connections to published
+ * ports, but they do not see the agent's sockets, because it runs in another cgroup hierarchy. As with
+ * [CGROUP_NOT_ROOT](#cgroup_not_root), the host cannot reach its own published ports, while other machines and
+ * containers can. Run the agent in the host's cgroup namespace.
  */
 function netnsCookie(object: BpfObject): bigint {
   const map = object.map('weir_socket_probe');

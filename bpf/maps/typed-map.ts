@@ -1,4 +1,7 @@
-/** A BPF map with a codec, which converts keys and values between objects and the layouts in C. */
+/**
+ * A BPF map whose keys and values are objects instead of bytes. A codec converts each to and from the layout of its C
+ * struct. maps.ts creates such a map for each map of the datapath, and the agent reads and writes through them.
+ */
 import type { BpfMap } from '../../base/kernel/index.ts';
 
 export interface Codec<T> {

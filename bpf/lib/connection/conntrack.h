@@ -1,11 +1,22 @@
 /* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
 /*
- * Connection tracking. Both directions of a flow share one entry: the key holds both ends in a fixed order, and the
- * entry records which of them is the initiator. An entry admits packets only while the policy generation, both
- * identities and both endpoints are unchanged. Otherwise policy is evaluated again, for the original direction.
+ * Connection tracking: the table weir_ct, with one entry for each connection. The entry lets replies pass, caches the
+ * verdict of policy, and stores what is needed to translate and deliver later packets. This file only defines the
+ * table. policy/verdict.h creates entries, state.h updates them, fast.h forwards packets by them, and table.h deletes
+ * them.
  *
- * Races: two CPUs may write the same entry at the same time. Each writes a complete and valid entry for the same
- * flow. At worst one flag is lost, and the next packet sets it again.
+ * The "initiator" is the end that has opened the connection, and the "responder" is the other end. Both directions
+ * share one entry: the key holds the two ends in a fixed order, and the entry records which of them is the initiator.
+ * An entry admits packets only while the policy generation, both identities and both endpoints are unchanged. Otherwise
+ * policy is evaluated again, from initiator to responder.
+ *
+ * Example: a client outside connects from 198.51.100.7:40000 to the host's port 8080, which is published for the
+ * container 10.210.0.3:80. The key has the two real ends, 198.51.100.7:40000 and 10.210.0.3:80. The published port is
+ * called the "frontend", and the entry has CT_SERVICE because the connection uses one. The container's SYN-ACK finds
+ * the same entry, and sets CT_REPLIED.
+ *
+ * Races: two CPUs may write the same entry at the same time. Each writes a complete and valid entry for the same flow.
+ * At worst one flag is lost, and the next packet sets it again.
  */
 #pragma once
 #include "../packet/packet.h"
@@ -26,40 +37,88 @@
 enum ct_state { CT_NEW = 0, CT_ESTABLISHED = 1, CT_REPLY = 2, CT_RELATED = 3 };
 
 enum ct_flag {
-	CT_INITIATOR_HIGH = 1, /* the second end in the key is the initiator */
-	CT_REPLIED = 2,	       /* the responder has sent a packet */
-	CT_MOVED = 4,	       /* the client now arrives through another host, which has seen no reply yet (move.h) */
-	CT_RESET = 16,	       /* one end has sent a TCP reset */
-	CT_SERVICE = 32,       /* the connection uses a published port or a service */
-	CT_AUDIT_SOURCE = 64,  /* the source's policy denies it, but is in audit mode */
+	/* The initiator is the end `high` of the key. Without this flag, it is the end `low`. */
+	CT_INITIATOR_HIGH = 1,
+	/* The responder has sent a packet. `answered` in struct ct_entry is the next stage. */
+	CT_REPLIED = 2,
+	/*
+	 * A TCP client of a floating address has begun to arrive through another host, and the server has not sent a
+	 * packet through that host yet. Until it has, the client's bare ACKs are dropped to make it retransmit
+	 * (service/move.h).
+	 */
+	CT_MOVED = 4,
+	/* One end has sent a TCP reset. */
+	CT_RESET = 16,
+	/* The connection uses a frontend: a published port or a port of a service. */
+	CT_SERVICE = 32,
+	/* The initiator's egress policy denies the connection, which passes only because of audit mode. */
+	CT_AUDIT_SOURCE = 64,
+	/* The same for the responder's ingress policy. */
 	CT_AUDIT_DESTINATION = 128,
 };
 
 #define CT_AUDITED (CT_AUDIT_SOURCE | CT_AUDIT_DESTINATION)
 
-/* Further flags of an entry, in its field `path`. */
+/*
+ * The flags in the field `path` of an entry. It is a second byte of flags beside `flags`: despite its name, only
+ * CT_ON_LINK, CT_AWAY and CT_STACK describe the path of the packets.
+ */
 enum ct_path {
-	CT_ON_LINK = 1,		   /* both ends are on the same network: packets keep their TTL */
-	CT_AWAY = 2,		   /* one end is on another host */
-	CT_BOTH_WAYS = 4,	   /* the initiator is not known: policy has to allow both directions */
-	CT_CLASHED = 8,		   /* another connection with the same ends was dropped, because it got no other port */
-	CT_REVERSING = 16,	   /* the responder has sent a SYN, which the initiator has not accepted yet */
-	CT_MIDSTREAM = 32,	   /* TCP: the first packet was no SYN, so its sender may be the server */
-	CT_STACK = 64,		   /* one end is the world, and only netfilter translates it */
-	CT_NEEDS_ENCRYPTION = 128, /* policy allows it only while the path to the other host is encrypted */
+	/* Both ends are on the same network, so packets keep their TTL. */
+	CT_ON_LINK = 1,
+	/* One end is a container on another host. The fast path sends its packets to the host in `node`. */
+	CT_AWAY = 2,
+	/*
+	 * It is not certain which end is the initiator (CT_MIDSTREAM, CT_REVERSING), so policy has to allow a
+	 * connection in each direction.
+	 */
+	CT_BOTH_WAYS = 4,
+	/*
+	 * A second connection needed this entry's key, as when a client uses one source port for two published ports of
+	 * the same server. It could not get another source port (remap.h), so its packet was dropped. If a container
+	 * repeats such a SYN, it gets a reset.
+	 */
+	CT_CLASHED = 8,
+	/*
+	 * The responder has sent a SYN, to open a connection in the opposite direction with the same ports. The entry
+	 * keeps its direction until the initiator accepts that with a SYN-ACK.
+	 */
+	CT_REVERSING = 16,
+	/*
+	 * The first TCP packet that this host saw was not a SYN, as when an open connection has lost its entry. Its
+	 * sender is recorded as the initiator, but may really be the server.
+	 */
+	CT_MIDSTREAM = 32,
+	/*
+	 * The fast path may pass the packets unchanged between the container and the host's network stack.
+	 * WAY_NETFILTER is not enough for that: the other end must also be outside the cluster, and the programs must
+	 * have nothing to translate, relay or send to the L7 proxy (`ct_is_stacked` in state.h).
+	 */
+	CT_STACK = 64,
+	/* A rule requires authentication, so the verdict holds only while the path to the other host is encrypted. */
+	CT_NEEDS_ENCRYPTION = 128,
+};
+
+/* Who forwards a connection between a container and a machine outside, and translates its addresses. */
+enum ct_way {
+	/* The programs forward and translate it, and it bypasses the host's network stack (`host-routing: direct`). */
+	WAY_DIRECT = 0,
+	/* The host's network stack forwards it, and netfilter translates it. This is the default. */
+	WAY_NETFILTER = 1,
+	/*
+	 * It passes the host's firewall rules for input, and then the programs translate it. This is for clients of
+	 * published ports that netfilter cannot translate, such as IPv6 clients of a container without IPv6
+	 * (stack/input.h).
+	 */
+	WAY_INPUT = 2,
 };
 
 /*
- * How a connection passes between a container and the world. WAY_DIRECT is direct host routing (`host-routing:
- * direct`).
+ * The traffic counters for the history, `weir top` and metrics count each new connection once as accepted or as refused
+ * (edge.h). ATTEMPT_WAITING means that the server has not answered yet, and ATTEMPT_OVER that nothing is left to count.
+ * ATTEMPT_UNREACHABLE means that an ICMP error was counted as a refusal; if the server still answers, that counts as a
+ * further connection.
  */
-enum ct_way {
-	WAY_DIRECT = 0,	   /* it bypasses the host's stack, and the programs translate it */
-	WAY_NETFILTER = 1, /* the stack forwards it, and netfilter translates it */
-	WAY_INPUT = 2,	   /* it passes the host's rules for input, and the programs translate it (stack/input.h) */
-};
-
-/* Whether the outcome of a new connection is still to be counted (edge.h). */
 enum ct_attempt { ATTEMPT_OVER = 0, ATTEMPT_WAITING = 1, ATTEMPT_UNREACHABLE = 2 };
 
 /* The two ends of a connection. `low` is the one that sorts first (`ct_key_of`), whichever has opened it. */
@@ -81,50 +140,119 @@ struct ct_end {
 	__u8 gateway_mac[6];
 };
 
-/* A connection. Source is the initiator, destination the responder. */
+/* A connection. In the names of fields, the source is the initiator, and the destination is the responder. */
 struct ct_entry {
-	__u32 expires;	  /* in ticks */
-	__u32 generation; /* of the policy that has admitted the connection */
+	/* The time at which the entry expires, in ticks (tick.h). */
+	__u32 expires;
+	/* The version of the policy that has admitted the connection (`generation` in config.h). */
+	__u32 generation;
+	/* The identities for which policy has decided. */
 	__u32 source_identity;
 	__u32 destination_identity;
-	__u16 source_endpoint; /* 0 = not on this host */
+	/* The numbers of the endpoints; 0 for an end that is not a container of this host. */
+	__u16 source_endpoint;
 	__u16 destination_endpoint;
-	__be16 nat_port; /* masquerade port or ICMP echo id, 0 = none */
+	/*
+	 * If the programs masquerade the connection: the source port or ICMP echo id that the other end sees; else 0.
+	 */
+	__be16 nat_port;
+	/* The port that belongs to `frontend`. */
 	__be16 frontend_port;
-	__u32 stamp;	   /* time of the last update, from ct_stamp() */
-	__u32 epoch;	   /* value of weir_epoch (config.h) at the last update */
-	struct ct_end low; /* the ends, in the order of the key */
+	/*
+	 * The coarse time of the last update, from `ct_stamp`. The fast path uses the entry only until that clock
+	 * advances, so a packet takes the slow path and renews the timeout every 32 to 320 ms.
+	 */
+	__u32 stamp;
+	/*
+	 * The value of weir_epoch (config.h) at the last update. The agent increases that counter when an endpoint, a
+	 * device or a service changes, and the fast path then stops using `low` and `high`, which may be outdated.
+	 */
+	__u32 epoch;
+	/* Where the fast path delivers packets for each end, in the order of the key. */
+	struct ct_end low;
 	struct ct_end high;
-	struct addr frontend;	 /* with CT_SERVICE: the address that the client uses, unless it is relayed */
-	struct addr nat_address; /* if it is masqueraded: the source that the other end sees */
-	struct addr node;	 /* with CT_AWAY or is_relayed: the other host */
-	__u32 expected;		 /* TCP: next sequence number of a remote end, as this host's end has acknowledged it */
-	__u32 handshake;	 /* TCP: the number that a client outside has to acknowledge */
-	__u32 replied_at;	 /* tick of the last reply from a frontend, except for TCP */
-	__u32 serial;		 /* serial number of its ticket (see table.h), 0 = it has none */
-	__u32 link;		 /* device of an initiator with a link-local address, else 0 */
-	__u16 backend;		 /* number of the service's backend, 0 = not balanced */
-	__u16 egress_set;	 /* number of the client's set of L7 rules (l7/sets.h); 0 = none */
+	/*
+	 * With CT_SERVICE: the address to which the client has connected, and which replies get as their source. It is
+	 * all zero if netfilter or another host has translated that address.
+	 */
+	struct addr frontend;
+	/* If the programs masquerade the connection: the source address that the other end sees. */
+	struct addr nat_address;
+	/* With CT_AWAY: the host of the remote container. With `is_relayed`: the host that relays the connection. */
+	struct addr node;
+	/*
+	 * TCP: the last sequence number that a container has acknowledged to an end that is not a container of this
+	 * host. A reset from that end closes the entry only if its number is near this one (`ct_is_forged`). 0 = none
+	 * yet.
+	 */
+	__u32 expected;
+	/*
+	 * TCP: the number that acknowledges the server's SYN-ACK. A client outside proves with it that its address is
+	 * not spoofed, which sets `answered`. 0 = none.
+	 */
+	__u32 handshake;
+	/*
+	 * For protocols other than TCP, with CT_SERVICE: the time of the server's last reply, in ticks. If a backend
+	 * takes no new connections and has stopped replying, its client gets another one (service/balance.h).
+	 */
+	__u32 replied_at;
+	/*
+	 * A random number that is also in the entry's struct ticket. It tells that ticket from one for an earlier
+	 * connection with the same key. 0 = the entry has no ticket.
+	 */
+	__u32 serial;
+	/* If the initiator has an IPv6 link-local address: the device on which that address is valid; else 0. */
+	__u32 link;
+	/* The number of the backend that the programs have chosen for a service (service/balance.h); 0 = none. */
+	__u16 backend;
+	/* The numbers of the client's and the server's set of L7 rules (l7/sets.h); 0 = none. */
+	__u16 egress_set;
 	__u16 ingress_set;
-	__u8 flags;    /* enum ct_flag */
-	__u8 path;     /* enum ct_path */
-	__u8 answered; /* the connection has continued after a reply, so the initiator's address is not spoofed */
+	/* Bits of enum ct_flag. */
+	__u8 flags;
+	/* Bits of enum ct_path. */
+	__u8 path;
+	/*
+	 * Whether the connection has continued after the first reply. A SYN with a spoofed source gets a reply too, so
+	 * only this shows that the initiator is real. An answered entry gets the long timeout, and is not evicted while
+	 * it is open (state.h).
+	 */
+	__u8 answered;
 	/*
 	 * Whether each end has sent a FIN. These are separate bytes, not bits of `flags`, because both ends often close
 	 * at the same time on two CPUs.
 	 */
 	__u8 initiator_closed;
 	__u8 responder_closed;
-	__u8 is_virtual; /* the frontend is a service's own address */
-	__u8 is_relayed; /* another host relays it from its published port */
-	__u8 way;	 /* enum ct_way */
-	__u8 attempt;	 /* enum ct_attempt */
+	/* Whether the frontend is a service's own address (its virtual IP), and not a published port of the host. */
+	__u8 is_virtual;
+	/*
+	 * Whether the client has connected to a published port of another host, which forwards its packets to the
+	 * backend on this host (service/relay.h).
+	 */
+	__u8 is_relayed;
+	/* A value of enum ct_way. */
+	__u8 way;
+	/* A value of enum ct_attempt. */
+	__u8 attempt;
 	__u8 unused[7];
-	__be16 client_port; /* the initiator's own port, if the key has another one (remap.h); else 0 */
-	__u32 nat_device;   /* uplink by which the initiator has last sent; 0 = not known */
+	/*
+	 * If the initiator's source port was replaced, because another connection had the same key (remap.h): its
+	 * original port. The key then has the replacement. Else 0.
+	 */
+	__be16 client_port;
+	/*
+	 * With direct host routing: the uplink by which the initiator has last sent; 0 = not known. If the route
+	 * changes to another uplink, the connection gets a new masquerade address.
+	 */
+	__u32 nat_device;
 };
 
-/* @map connections, one entry for both directions | programs; the agent deletes | copied */
+/*
+ * The tag is this map's row in docs/reference/maps.md: purpose, writer and lifetime.
+ * @map both ends of a connection → its state, cached verdict and address translations; one entry serves both directions
+ * | programs; the agent deletes | copied
+ */
 struct {
 	__uint(type, BPF_MAP_TYPE_HASH);
 	__uint(map_flags, BPF_F_NO_PREALLOC);
@@ -133,12 +261,24 @@ struct {
 	__type(value, struct ct_entry);
 } weir_ct SEC(".maps");
 
-/* A reference to a connection in the eviction queues of table.h. */
+/*
+ * A reference to an entry of weir_ct. The kernel evicts nothing from that map, so each new connection puts a ticket
+ * into a queue. The programs later take the oldest tickets, and delete the entries of connections that have ended
+ * (table.h).
+ */
 struct ticket {
 	struct ct_key key;
+	/* Equals `serial` in the entry, unless a newer connection has taken the key. */
 	__u32 serial;
-	__u32 share : 31;  /* index in weir_share */
-	__u32 is_open : 1; /* in weir_old: whether it counts in `open` or in `brief` of its share */
+	/*
+	 * The connection quota that the connection counts against, as an index of weir_share (`share_of` in table.h).
+	 */
+	__u32 share : 31;
+	/*
+	 * Only in the queue weir_old: whether the connection was answered and not closed when it was last checked. It
+	 * is then counted in `open` of its quota (struct share), and otherwise in `brief`.
+	 */
+	__u32 is_open : 1;
 };
 
 /* Fills the key. Returns whether the tuple's source is the second ("high") end. */
@@ -179,7 +319,11 @@ static __always_inline bool ct_is_closed(const struct ct_entry *entry)
 	return (entry->flags & CT_RESET) || ct_is_finished(entry);
 }
 
-/* Whether a TCP packet continues a connection: it is anything but a SYN without ACK. */
+/*
+ * Whether the packet is a TCP segment that cannot open a connection: any segment but a SYN without ACK. So it is true
+ * for nearly all TCP packets, and false for other protocols and for ICMP errors. It reads only the packet, not the
+ * table.
+ */
 static __always_inline bool ct_is_resumed(const struct packet *packet)
 {
 	return packet->tuple.protocol == IPPROTO_TCP && !packet->is_error &&

@@ -10,7 +10,10 @@
 #include "../packet/fragment.h"
 #include "../packet/rewrite.h"
 
-/* @map address that a UDP client of a container with several addresses used | programs | pinned */
+/*
+ * @map UDP client of a container with several addresses → the address to which it has sent, which replies get as their
+ * source | programs | pinned
+ */
 struct {
 	__uint(type, BPF_MAP_TYPE_LRU_HASH);
 	__uint(max_entries, 4096);

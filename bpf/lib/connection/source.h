@@ -21,7 +21,10 @@ struct source_key {
 } __attribute__((packed, aligned(4)));
 _Static_assert(sizeof(struct source_key) == 24, "the trie compares every bit behind prefix_length, padding too");
 
-/* @map destination → source address that the host's route prefers | agent | copied */
+/*
+ * @map output device and destination prefix → source address that the host's route prefers, for masquerading | agent |
+ * copied
+ */
 struct {
 	__uint(type, BPF_MAP_TYPE_LPM_TRIE);
 	__uint(map_flags, BPF_F_NO_PREALLOC);

@@ -5,9 +5,9 @@
  *
  * Each new connection puts a ticket, a reference to its entry, into the queue weir_young. When that queue is full, its
  * oldest tickets are reviewed: most connections are closed by then and are deleted. The other tickets move to weir_old,
- * whose oldest ones are reviewed in turn, as in the clock algorithm for page replacement. A share is an endpoint's
- * quota. weir_share counts the tickets in weir_old, not the entries, so the agent can delete entries without changing a
- * count.
+ * whose oldest ones are reviewed in turn, as in the clock algorithm for page replacement. A "share" is an endpoint's
+ * connection quota, the part of the table that it may fill. weir_share has the usage of each quota. It counts the
+ * tickets in weir_old, not the entries, so the agent can delete entries without changing a count.
  *
  * Example: with 65,536 entries, weir_young has the latest 4,096 connections. Open connections may use 49,152 entries. A
  * container that is alone gets 4/5 of these, about 39,300, and then its new connections are dropped with
@@ -20,14 +20,20 @@
 /* Most tickets of weir_old that are reviewed for one packet. */
 #define TABLE_STEPS 64
 
-/* @map queue of the tickets of the latest connections | programs | pinned */
+/*
+ * @map queue of references (tickets) to the newest connections, which the programs check in order to delete those that
+ * have ended | programs | pinned
+ */
 struct {
 	__uint(type, BPF_MAP_TYPE_QUEUE);
 	__uint(max_entries, CT_SIZE / 16);
 	__uint(value_size, sizeof(struct ticket));
 } weir_young SEC(".maps");
 
-/* @map queue of the tickets of all other connections | programs | pinned */
+/*
+ * @map queue of references (tickets) to the connections that had not ended when they left `weir_young` | programs |
+ * pinned
+ */
 struct {
 	__uint(type, BPF_MAP_TYPE_QUEUE);
 	__uint(max_entries, CT_SIZE);
@@ -42,7 +48,7 @@ struct share {
 
 /*
  * Index 0 has the sum of all others; see `share_of`.
- * @map number of tickets in `weir_old`, for each endpoint | programs | pinned
+ * @map endpoint → number of its connections in `weir_old`, which count against its connection quota | programs | pinned
  */
 struct {
 	__uint(type, BPF_MAP_TYPE_ARRAY);
@@ -53,7 +59,8 @@ struct {
 
 /*
  * max_entries of weir_ct, 0 = CT_SIZE.
- * @map size of `weir_ct` | agent | rebuilt
+ * @map number of entries that `weir_ct` can hold, from which the programs compute the connection quotas | agent |
+ * rebuilt
  */
 struct {
 	__uint(type, BPF_MAP_TYPE_ARRAY);
@@ -82,8 +89,9 @@ static __always_inline __s64 table_size(void)
 }
 
 /*
- * Whether a share may grow. Open connections have 3/4 of the table, and brief ones 1/8. The limit of a share depends on
- * the room that is left, so that it leaves some to others: 1/5 for open connections, and half for brief ones.
+ * Whether a share may take another connection. Open connections may fill 3/4 of the table, and "brief" ones, which are
+ * unanswered or closed, 1/8. The limit of a share depends on the room that is left, so that it leaves some to others:
+ * 1/5 for open connections, and half for brief ones.
  */
 static __always_inline bool share_has_room(__u32 index, bool is_open)
 {

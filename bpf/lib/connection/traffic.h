@@ -13,7 +13,10 @@
 #define TRAFFIC_ROOM (TRAFFIC_SIZE * 3 / 4)
 #define TRAFFIC_CLIENTS 4096
 
-/* @map edge and turn → bytes and connections | programs; the agent deletes | copied */
+/*
+ * @map client, server and port (an edge), and counting interval (turn) → number of bytes and connections, for the
+ * history, `weir top` and metrics | programs; the agent deletes | copied
+ */
 struct {
 	__uint(type, BPF_MAP_TYPE_HASH);
 	__uint(map_flags, BPF_F_NO_PREALLOC);
@@ -22,7 +25,7 @@ struct {
 	__type(value, struct edge_count);
 } weir_traffic SEC(".maps");
 
-/* @map number of the turn in which the programs count | agent | copied */
+/* @map number of the current counting interval (turn) of `weir_traffic` | agent | copied */
 struct {
 	__uint(type, BPF_MAP_TYPE_ARRAY);
 	__uint(max_entries, 1);
@@ -38,7 +41,8 @@ struct edge_share {
 
 /*
  * The index is from `edge_client`. The last index has the sum of all others.
- * @map number of edges in this turn, for each client | programs | pinned
+ * @map client → number of entries that it has added to `weir_traffic` in this turn, which is limited so that a port
+ * scan cannot fill that map | programs | pinned
  */
 struct {
 	__uint(type, BPF_MAP_TYPE_ARRAY);

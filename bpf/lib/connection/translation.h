@@ -42,7 +42,10 @@ static __always_inline __u32 hash_address(const struct addr *address)
 	return address->word[0] * 31 + address->word[1] * 17 + address->word[2] * 7 + address->word[3];
 }
 
-/* @map masquerade address and port → container | programs; the agent deletes | copied */
+/*
+ * @map addresses and ports of a reply to a masqueraded connection → the container's own address and port | programs;
+ * the agent deletes | copied
+ */
 struct {
 	__uint(type, BPF_MAP_TYPE_HASH);
 	__uint(map_flags, BPF_F_NO_PREALLOC);
@@ -51,7 +54,7 @@ struct {
 	__type(value, struct nat_entry);
 } weir_nat SEC(".maps");
 
-/* @map connection to a service → its backend | programs; the agent deletes | copied */
+/* @map client's connection to a service → the backend that was chosen for it | programs; the agent deletes | copied */
 struct {
 	__uint(type, BPF_MAP_TYPE_HASH);
 	__uint(map_flags, BPF_F_NO_PREALLOC);

@@ -29,7 +29,10 @@ struct answer_record {
 	__u8 message[ANSWER_MAX];
 };
 
-/* @map ring buffer of containers' DNS answers and dropped queries | programs | pinned */
+/*
+ * @map ring buffer that gives the agent copies of the DNS answers that containers get, and of their dropped queries, so
+ * that flows can show names | programs | pinned
+ */
 struct {
 	__uint(type, BPF_MAP_TYPE_RINGBUF);
 	__uint(max_entries, 1 << 19);
@@ -37,7 +40,7 @@ struct {
 
 /*
  * Space in the ring can only be reserved with a constant size, and most answers are short.
- * @map buffer for the copy of a DNS answer | programs | one packet
+ * @map buffer in which a DNS message is copied before it goes to `weir_answers` | programs | one packet
  */
 struct {
 	__uint(type, BPF_MAP_TYPE_PERCPU_ARRAY);

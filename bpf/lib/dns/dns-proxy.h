@@ -24,7 +24,9 @@ struct proxy {
 	__u16 unused;
 };
 
-/* @map where to redirect DNS | agent | rebuilt */
+/*
+ * @map device and network namespace of the agent's DNS proxy, to which the programs redirect queries | agent | rebuilt
+ */
 struct {
 	__uint(type, BPF_MAP_TYPE_ARRAY);
 	__uint(max_entries, 1);
@@ -42,9 +44,10 @@ struct client_port {
 _Static_assert(sizeof(struct client_port) == 24, "the hash covers every byte, padding too");
 
 /*
- * Connections that are not redirected to the agent: those that it opens itself from a container, and, as port 0, all
- * new ones of an address that has too many.
- * @map DNS connections that are not redirected | agent | pinned
+ * Connections that are not redirected to the agent: those that the agent itself opens from a container's namespace. An
+ * entry with port 0 stands for all new TCP connections of a client that has too many.
+ * @map clients whose DNS traffic is not redirected to the agent's DNS proxy, such as the agent's own sockets in a
+ * container | agent | pinned
  */
 struct {
 	__uint(type, BPF_MAP_TYPE_HASH);
@@ -57,7 +60,8 @@ struct {
 /*
  * Connections whose handshake with the agent is not complete. The agent may have no socket for them yet (SYN cookies),
  * so the last packet of the handshake is redirected by these entries.
- * @map unfinished TCP handshakes with the DNS proxy | programs | pinned
+ * @map TCP connections to port 53 whose SYN was redirected to the agent's DNS proxy, so that the rest of the handshake
+ * follows it | programs | pinned
  */
 struct {
 	__uint(type, BPF_MAP_TYPE_LRU_HASH);
@@ -68,7 +72,8 @@ struct {
 
 /*
  * Original destinations of redirected UDP queries, which the agent cannot read from its socket.
- * @map original destination of a redirected UDP query | programs | pinned
+ * @map client of a UDP query that was redirected to the agent's DNS proxy → the DNS server to which the client has sent
+ * it | programs | pinned
  */
 struct {
 	__uint(type, BPF_MAP_TYPE_LRU_HASH);

@@ -2,8 +2,8 @@
 /*
  * Answers DNS queries of containers for names of services (RFC 1035). Docker's resolver in a container forwards names
  * that Docker does not know as UDP packets through the container's device. A query for a name in weir_name, and for any
- * name below "weir", becomes the response and returns to the container. All other queries are forwarded unchanged. A
- * response is at most 28 bytes longer than its query.
+ * name that ends in ".weir", becomes the response and returns to the container. All other queries are forwarded
+ * unchanged. A response is at most 28 bytes longer than its query.
  *
  * For example, a query of type A for `web.weir` is rewritten in place: addresses and ports are exchanged, and one
  * record with the address from weir_name is appended. The agent is not involved, so this also works while it is
@@ -85,7 +85,7 @@ struct dns_buffers {
 	struct name_key key __attribute__((aligned(8)));
 };
 
-/* @map buffers for a DNS answer | programs | one packet */
+/* @map buffers in which the programs build their own answer to a DNS query | programs | one packet */
 struct {
 	__uint(type, BPF_MAP_TYPE_PERCPU_ARRAY);
 	__uint(max_entries, 1);

@@ -20,11 +20,18 @@ struct name_entry {
 	struct addr ip6; /* :: if there is none */
 };
 
-/* @map DNS name of a service or container → addresses | agent | copied */
+/*
+ * @map network group and DNS name of a service or container → addresses with which the programs answer queries | agent
+ * | copied
+ */
 struct {
 	__uint(type, BPF_MAP_TYPE_HASH);
 	__uint(map_flags, BPF_F_NO_PREALLOC);
-	/* @limit DNS | names of services, and of containers of other hosts and runtimes | Further names may not resolve. */
+	/*
+	 * @limit DNS | DNS names that weir answers instead of Docker: those of services, of containers on other hosts,
+	 * and of containers on a network that another runtime such as Podman uses | weir cannot store further names, so
+	 * they may not resolve. `weir status` warns.
+	 */
 	__uint(max_entries, 32768);
 	__type(key, struct name_key);
 	__type(value, struct name_entry);

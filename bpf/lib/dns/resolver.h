@@ -35,7 +35,8 @@
 /*
  * The agent's sockets in containers, and the connections that they accept. Only the agent can add one, and the kernel
  * removes it when the socket is closed.
- * @map marks the agent's sockets in containers | agent | until the socket closes
+ * @map marks the agent's own DNS sockets inside containers, so that the programs can tell them from the container's
+ * sockets | agent | until the socket closes
  */
 struct {
 	__uint(type, BPF_MAP_TYPE_SK_STORAGE);

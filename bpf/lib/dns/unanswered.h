@@ -30,7 +30,10 @@ struct unanswered_value {
 	__u8 message[UNANSWERED_MAX];
 };
 
-/* @map UDP queries for the agent that have no answer yet | programs | pinned */
+/*
+ * @map DNS queries over UDP that the agent has not answered yet, so that it can answer them after a restart | programs
+ * | pinned
+ */
 struct {
 	__uint(type, BPF_MAP_TYPE_LRU_HASH);
 	__uint(max_entries, 2048);
@@ -40,7 +43,7 @@ struct {
 
 /*
  * A value is too large for the stack.
- * @map buffer for the copy of a DNS query | programs | one packet
+ * @map buffer in which a DNS query is copied before it goes to `weir_unanswered` | programs | one packet
  */
 struct {
 	__uint(type, BPF_MAP_TYPE_PERCPU_ARRAY);

@@ -18,7 +18,8 @@
 /*
  * The device of the container whose datagram this CPU is copying, else 0. `to_container` runs within the helper that
  * sends the copy, so it cannot mistake another packet for a copy.
- * @map sender of the datagram that is being copied | programs | one packet
+ * @map sender of the broadcast or multicast datagram that is being copied to the containers of a network | programs |
+ * one packet
  */
 struct {
 	__uint(type, BPF_MAP_TYPE_PERCPU_ARRAY);
@@ -83,7 +84,8 @@ static __always_inline int multicast_source(struct __sk_buff *skb, struct contex
 
 /*
  * Each network has several keys: the addresses of its gateways, and its number as an address (::0, ::1 and so on).
- * @map network → its first member | agent | rebuilt
+ * @map network → device of its first container, at which the copying of a broadcast or multicast datagram from the host
+ * starts | agent | rebuilt
  */
 struct {
 	__uint(type, BPF_MAP_TYPE_HASH);

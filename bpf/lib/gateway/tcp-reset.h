@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
 /*
- * TCP resets for new connections to a service without backends, like those of a closed port. A client's kernel handles
- * a reset at once, but an ICMP error during connect() only after a second. Open connections that cannot continue get
- * one too, and so does denied egress of a container with the label weir.deny-response=icmp (ENDPOINT_REJECTS).
+ * Answers a container's dropped TCP segment with a reset, as a closed port would, so that the client fails at once. An
+ * ICMP error is slower: during connect(), the client's kernel handles it only after a second. A reset is sent for a new
+ * connection to a service without backends, for an open connection that cannot continue, and for denied egress of a
+ * container with the label weir.deny-response=icmp (ENDPOINT_REJECTS).
  */
 #pragma once
 #include "reply.h"

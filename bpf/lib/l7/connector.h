@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
 /*
- * Runs in the namespace of the connector for an upstream proxy, and assigns new connections to any port to the
- * connector's single listener. An upstream proxy is a company's HTTP proxy to the internet, and the connector is weir's
- * process that forwards containers' connections to it. The packets keep their destination, so the accepted socket shows
- * which server the client wants.
+ * In some companies, the internet is reachable only through an HTTP proxy, the "upstream proxy". The "connector" is
+ * weir's process that forwards the connections of containers to that proxy. This code runs in the connector's network
+ * namespace, and assigns each new TCP connection, whatever its destination, to the connector's single listener on
+ * 127.0.0.1. The packets keep their destination, so the accepted socket shows which server the client wants.
  */
 #pragma once
 #include "listener.h"
@@ -11,8 +11,9 @@
 #define CONNECTOR_PORT 1 /* same as in connector-device.ts */
 
 /*
- * Assigns a SYN to the listener, and returns the tc action. Linux finds the sockets of open connections itself, and
- * refuses everything else.
+ * Assigns a SYN to the listener, and returns the tc action. All other packets are left to Linux, which delivers those
+ * of open connections to their sockets and refuses the rest. `is_error` means an ICMP error, and `ct_is_resumed` any
+ * TCP segment but an opening SYN.
  */
 static __always_inline int connector_receive(struct __sk_buff *skb)
 {

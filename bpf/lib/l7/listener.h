@@ -26,7 +26,10 @@ struct openings {
 	__u32 count_before;
 };
 
-/* @map client → its recent connections with intercepted TLS | programs | with the programs */
+/*
+ * @map client → number of connections with intercepted TLS that it has opened in the last two seconds, so that separate
+ * threads of the proxy serve a busy client | programs | with the programs
+ */
 struct {
 	__uint(type, BPF_MAP_TYPE_LRU_HASH);
 	__uint(max_entries, 1024);

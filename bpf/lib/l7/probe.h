@@ -24,7 +24,10 @@ struct kept_syn {
 	__u8 frame[L4_OFFSET6 + TCP_HEADER_MAX];
 };
 
-/* @map SYN of a client, while it is sent to the server as a probe | programs | with the programs */
+/*
+ * @map connection to the proxy → the client's SYN, kept while the programs check that the real server accepts
+ * connections | programs | with the programs
+ */
 struct {
 	__uint(type, BPF_MAP_TYPE_LRU_HASH);
 	__uint(max_entries, 1024);
@@ -34,7 +37,8 @@ struct {
 
 /*
  * Client, server and its port -> tick until which no probe is needed.
- * @map servers that have answered the proxy recently | programs | with the programs
+ * @map client, server and port for which that server has recently accepted a connection → time until which the check of
+ * `weir_kept_syn` is skipped | programs | with the programs
  */
 struct {
 	__uint(type, BPF_MAP_TYPE_LRU_HASH);

@@ -2,6 +2,10 @@
 /*
  * Finds the L7 rules that apply to a TCP connection. The agent numbers the rules of each side as a set, and gives each
  * pair of sets a slot: the listener of the proxy that enforces both.
+ *
+ * For example, the client's egress rules for a server are set 3, and the server has no L7 rules, which is set 0.
+ * weir_request gives the 3, and weir_slot leads from the pair (3, 0) to the listener that gets the connection (legs.h).
+ * If both sets are 0, the connection does not pass the proxy.
  */
 #pragma once
 #include "../policy/ipcache.h"
@@ -18,7 +22,7 @@ struct request_entry {
 
 /*
  * This map has the keys and generations of weir_policy. Each port with L7 rules has an entry for PEER_ANY.
- * @map key of `weir_policy` → set of L7 rules | agent | copied
+ * @map same key as in `weir_policy` → number of the set of L7 rules that applies to such connections | agent | copied
  */
 struct {
 	__uint(type, BPF_MAP_TYPE_LPM_TRIE);
@@ -30,7 +34,8 @@ struct {
 
 /*
  * Sets whose rules were removed. Their connections stay with the proxy, which lets all requests pass.
- * @map sets whose rules were removed, while their connections continue | agent | copied
+ * @map sets of L7 rules that were removed from the policy, but whose open connections still pass the proxy | agent |
+ * copied
  */
 struct {
 	__uint(type, BPF_MAP_TYPE_HASH);
@@ -43,7 +48,8 @@ struct {
 /*
  * `weir allow` gives a container a new identity. Its older connections keep the egress sets of the former identity,
  * which allow no more than the new ones.
- * @map identity of a container with allows → its identity before them | agent | copied
+ * @map identity that a container has got through `weir allow` → its identity before, whose L7 rules its older
+ * connections keep | agent | copied
  */
 struct {
 	__uint(type, BPF_MAP_TYPE_HASH);
@@ -63,7 +69,8 @@ struct slot_key {
 
 /*
  * The agent writes a slot when the proxy has its rules.
- * @map sets of client and server → listener of the proxy | agent | copied
+ * @map the client's and the server's set of L7 rules → number of the proxy's listener that enforces both | agent |
+ * copied
  */
 struct {
 	__uint(type, BPF_MAP_TYPE_HASH);

@@ -24,7 +24,10 @@ struct subnet_options {
 	__u32 unused;
 };
 
-/* @map subnet → gateway mode, trusted devices, address for masquerading | agent | rebuilt */
+/*
+ * @map subnet of a network → its options of Docker's bridge driver: gateway mode, trusted host interfaces, and source
+ * address for masquerading | agent | rebuilt
+ */
 struct {
 	__uint(type, BPF_MAP_TYPE_LPM_TRIE);
 	__uint(map_flags, BPF_F_NO_PREALLOC);

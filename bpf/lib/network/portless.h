@@ -8,7 +8,8 @@
 
 /*
  * IP protocol -> 1, if the host itself has such tunnels. Containers would get their packets, and could forge them.
- * @map protocols without ports that the host itself uses | agent | rebuilt
+ * @map tunnel protocols without ports, such as GRE, that the host itself uses, so that masqueraded containers may not
+ * use them | agent | rebuilt
  */
 struct {
 	__uint(type, BPF_MAP_TYPE_HASH);

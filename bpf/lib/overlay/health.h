@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
 /*
- * Probes that show whether other hosts are reachable, and with which latency and packet size. They travel on the path
- * of containers' packets. The agent writes a request to the VXLAN device. The programs of the other host return it with
- * the same size, also while no agent runs there. The agent reads replies from a ring.
+ * Health probes, which show whether other hosts are reachable, and with which latency and packet size. They travel on
+ * the path of containers' packets. The agent writes a request to the VXLAN device. The programs of the other host
+ * return it with the same size, also while no agent runs there. The agent reads the replies from a ring buffer.
  *
  * A probe is accepted only from a host of the cluster, as packets of containers are. In the tunnel it has an identity
  * that no container gets. Without a tunnel, its TTL shows that no host has forwarded it.
@@ -44,7 +44,10 @@ struct health {
 	__u32 unused;
 };
 
-/* @map number of this boot, and time of the agent's last probe | agent, programs | copied */
+/*
+ * @map a random number by which other hosts notice a reboot of this one, and the time of the agent's last health probe
+ * | agent, programs | copied
+ */
 struct {
 	__uint(type, BPF_MAP_TYPE_ARRAY);
 	__uint(max_entries, 1);
@@ -52,7 +55,10 @@ struct {
 	__type(value, struct health);
 } weir_health SEC(".maps");
 
-/* @map ring buffer of replies to probes, and of alerts from other hosts | programs | pinned */
+/*
+ * @map ring buffer that gives the agent the replies to its health probes, and other hosts' requests to probe all hosts
+ * at once | programs | pinned
+ */
 struct {
 	__uint(type, BPF_MAP_TYPE_RINGBUF);
 	__uint(max_entries, 1 << 18);
@@ -60,7 +66,8 @@ struct {
 
 /*
  * Replies of other clusters have their own ring, so that they cannot displace those of this cluster.
- * @map ring buffer of replies from hosts of other clusters | programs | pinned
+ * @map ring buffer that gives the agent the replies to its health probes from hosts of other clusters | programs |
+ * pinned
  */
 struct {
 	__uint(type, BPF_MAP_TYPE_RINGBUF);

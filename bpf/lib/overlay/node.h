@@ -30,17 +30,26 @@ struct node_mac {
 	__u16 unused;
 };
 
-/* @map other host → the path to it | agent | rebuilt */
+/*
+ * @map address of another host → how to send to it: uplink, MAC addresses, MTU, and whether to use a tunnel or
+ * encryption | agent | rebuilt
+ */
 struct {
 	__uint(type, BPF_MAP_TYPE_HASH);
 	__uint(map_flags, BPF_F_NO_PREALLOC);
-	/* @limit cluster | other hosts | Further hosts are not reachable. */
+	/*
+	 * @limit cluster | other hosts to which this host can send the packets of containers | Containers on further
+	 * hosts are not reachable.
+	 */
 	__uint(max_entries, 8192);
 	__type(key, struct addr);
 	__type(value, struct node);
 } weir_node SEC(".maps");
 
-/* @map MAC address → other host, for native routing | agent | rebuilt */
+/*
+ * @map MAC address → the other host that has it, which identifies the sender of a packet without a tunnel (native
+ * routing) | agent | rebuilt
+ */
 struct {
 	__uint(type, BPF_MAP_TYPE_HASH);
 	__uint(map_flags, BPF_F_NO_PREALLOC);

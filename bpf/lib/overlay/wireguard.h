@@ -29,7 +29,10 @@ struct wireguard {
 	__u32 own_number;
 };
 
-/* @map other host → WireGuard device, and the numbers of both keys | agent | rebuilt */
+/*
+ * @map address of another host → the WireGuard device that leads to it, and the numbers that stand for its key and this
+ * host's key | agent | rebuilt
+ */
 struct {
 	__uint(type, BPF_MAP_TYPE_HASH);
 	__uint(map_flags, BPF_F_NO_PREALLOC);
@@ -38,7 +41,7 @@ struct {
 	__type(value, struct wireguard);
 } weir_wireguard SEC(".maps");
 
-/* @map number of a WireGuard key → other host | agent | rebuilt */
+/* @map number that stands for a WireGuard key → the other host that has this key | agent | rebuilt */
 struct {
 	__uint(type, BPF_MAP_TYPE_HASH);
 	__uint(map_flags, BPF_F_NO_PREALLOC);
@@ -63,8 +66,8 @@ struct wireguard_header6 {
 /*
  * Returns the tag of an identity. The tag's low byte is sent as the TTL, and its high byte as the TOS without the ECN
  * bits, or as the end of the flow label: version 0.2.0 ignores these fields, and segmentation copies them. The high
- * byte is never 0, which stands for no tag. A further field would lower the MTU of running containers. The cost: one in
- * 16,128 changes of labels keeps its tag.
+ * byte is never 0, which stands for no tag. The tag is this short because a further header field would lower the MTU of
+ * running containers. So one in 16,128 changes of identity keeps its tag, and is not detected.
  */
 static __always_inline __u32 tag_of(__u32 identity)
 {

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
 /*
- * Fragments. Only the first fragment of a datagram has ports. They are stored here for the other fragments; a
- * fragment that arrives before the first one is dropped.
+ * Gives IP fragments their ports. Policy and connection tracking need the ports of each packet, but only the first
+ * fragment of a datagram has them, and the programs do not reassemble datagrams. So the ports of the first fragment are
+ * stored here for the other ones. A fragment that arrives before the first one is dropped.
  */
 #pragma once
 #include "../context.h"
@@ -39,7 +40,7 @@ struct fragment_entry {
 	__u8 unused;
 };
 
-/* @map ports of a datagram's first fragment | programs | copied */
+/* @map fragmented datagram → the ports in its first fragment, which the later fragments lack | programs | copied */
 struct {
 	__uint(type, BPF_MAP_TYPE_LRU_HASH);
 	__uint(max_entries, 4096);

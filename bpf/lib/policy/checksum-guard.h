@@ -20,7 +20,8 @@
 
 /*
  * Device of a container with egress rules -> device of the detour. If that does not exist, the packet is dropped.
- * @map device of a container with egress rules → device of the checksum guard | agent | copied
+ * @map device of a container with egress rules → device of the checksum guard, on which the kernel completes a packet's
+ * checksum before the rules apply | agent | copied
  */
 struct {
 	__uint(type, BPF_MAP_TYPE_HASH);

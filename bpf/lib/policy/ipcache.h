@@ -2,8 +2,8 @@
 /*
  * IP cache: identities of addresses that are not endpoints of this host, by longest prefix match. They belong to the
  * host, to endpoints of other nodes, to CIDRs of the policy, or to the world. An identity is the number by which policy
- * refers to a peer. Those below are reserved; the agent gives containers a number for each set of labels. Despite the
- * name, the kernel evicts nothing: only the agent adds and removes entries.
+ * refers to a peer. The numbers in enum identity are reserved; the agent gives containers a number for each set of
+ * labels. Despite the name, the kernel evicts nothing: only the agent adds and removes entries.
  */
 #pragma once
 #include "../packet/addr.h"
@@ -50,13 +50,17 @@ struct ipcache_entry {
 	__u16 groups[GROUPS_MAX] __attribute__((aligned(8)));
 };
 
-/* @map prefix → identity and host | agent | rebuilt */
+/*
+ * @map address or prefix that is not a container of this host → its identity and, for a container of another host, that
+ * host | agent | rebuilt
+ */
 struct {
 	__uint(type, BPF_MAP_TYPE_LPM_TRIE);
 	__uint(map_flags, BPF_F_NO_PREALLOC);
 	/*
-	 * @limit policy | CIDRs of rules, addresses of DNS names, and containers of other hosts | The change is refused
-	 * (MAP_FULL). | bpf-map-size: ipcache=N
+	 * @limit policy | addresses and prefixes that have an identity, counted together: CIDRs in rules, addresses to
+	 * which allowed DNS names have resolved, and addresses of containers on other hosts | The change that needs
+	 * another entry is refused (MAP_FULL). | bpf-map-size: ipcache=N
 	 */
 	__uint(max_entries, 65536);
 	__type(key, struct ipcache_key);

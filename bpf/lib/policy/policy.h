@@ -79,8 +79,9 @@ struct {
 	__uint(type, BPF_MAP_TYPE_LPM_TRIE);
 	__uint(map_flags, BPF_F_NO_PREALLOC);
 	/*
-	 * @limit policy | entries of the policy map, for the old and the new policy together | The former policy stays
-	 * in force (POLICY_TOO_LARGE). | bpf-map-size: policy=N
+	 * @limit policy | entries of the BPF map into which the rules are compiled; during a change, it must hold both
+	 * the old and the new policy | The new policy is not applied, and the old one stays in force
+	 * (POLICY_TOO_LARGE). | bpf-map-size: policy=N
 	 */
 	__uint(max_entries, 131072);
 	__type(key, struct policy_key);

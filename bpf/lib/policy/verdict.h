@@ -283,7 +283,8 @@ static __always_inline int flow_reverse(struct context *context, struct ct_entry
 
 /*
  * Drops a packet that has the addresses and ports of another connection, and cannot get another source port (remap.h).
- * Only a repeated SYN gets a reset, because a short connection ends before the client's next attempt.
+ * The first such packet gets no reset: the other connection may be short, and may have ended when the client repeats
+ * its SYN. If the repeated SYN clashes too, it gets a reset.
  */
 static __always_inline int flow_clash(struct context *context, struct ct_entry *entry)
 {

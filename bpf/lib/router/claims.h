@@ -24,7 +24,10 @@ struct claim {
 	__u32 holder;
 };
 
-/* @map device and prefix → further source addresses of a container | agent | rebuilt */
+/*
+ * @map container's device, and a prefix in its label `weir.sources` → permission to send from these addresses | agent |
+ * rebuilt
+ */
 struct {
 	__uint(type, BPF_MAP_TYPE_LPM_TRIE);
 	__uint(map_flags, BPF_F_NO_PREALLOC);
@@ -33,7 +36,10 @@ struct {
 	__type(value, struct claim);
 } weir_claim SEC(".maps");
 
-/* @map virtual address → container that has announced it last | programs | copied */
+/*
+ * @map virtual IP that several containers share → the container that gets its packets, because it has announced the
+ * address last | programs | copied
+ */
 struct {
 	__uint(type, BPF_MAP_TYPE_LRU_HASH);
 	__uint(max_entries, 1024);

@@ -15,7 +15,8 @@
 
 /*
  * The backend of each client of a service with affinity. The keys have no port of the client.
- * @map client of a service with affinity → its backend | programs; the agent deletes | copied
+ * @map client of a service with session affinity → the backend that gets all its connections | programs; the agent
+ * deletes | copied
  */
 struct {
 	__uint(type, BPF_MAP_TYPE_LRU_HASH);

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
 /*
- * Lets containers reach a service on an external address: one that is neither the service's own nor necessarily this
- * host's. It may belong to another host or machine, so it keeps its entry in weir_ipcache, and only the service's ports
- * are translated. Clients outside are translated by netfilter instead.
+ * Lets containers reach a service on an external address: a further address of the service, besides its virtual IP. The
+ * address need not be this host's. It may belong to another host or machine, so it keeps its entry in weir_ipcache, and
+ * only the service's ports are translated. Clients outside are translated by netfilter instead.
  */
 #pragma once
 #include "../connection/nat.h"

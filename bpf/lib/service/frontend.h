@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
 /*
- * Published ports (frontends) of packets. A packet to a published port goes to the container with its source address
- * unchanged. The connection entry stores the frontend, and replies get it as their source. After `frontend_resolve`
- * the context contains the flow between client and container, which policy and events use.
+ * Leads packets for a frontend, which is a published port or a port of a service, to the container behind it. A packet
+ * to a published port goes to the container with its source address unchanged. The connection entry stores the
+ * frontend, and replies get it as their source. After `frontend_resolve` the context contains the flow between client
+ * and container, which policy and events use.
  */
 #pragma once
 #include "../stack/output.h"

@@ -16,7 +16,8 @@ enum relayed_flag {
 
 /*
  * Addresses and ports of this host's backends of published services. The value is enum relayed_flag.
- * @map backends to which other hosts may relay or move their clients | agent | rebuilt
+ * @map addresses and ports of this host's backends to which other hosts may forward the clients of their published
+ * ports and floating addresses | agent | rebuilt
  */
 struct {
 	__uint(type, BPF_MAP_TYPE_HASH);

@@ -2,14 +2,15 @@
 /*
  * Frontends: addresses and ports that lead to containers. They are published ports of the host, or belong to a
  * service, which has an address of its own. A frontend has one container, or several backends (see balance.h).
+ *
+ * This file has the maps that lead from a frontend to its containers, which the agent writes. For example, `-p 8080:80`
+ * gives weir_service the key 0.0.0.0:8080/TCP, whose value has the container's address and port 80. For a service, the
+ * value names a list in weir_backend instead. A position in that list is a "slot", and each new connection picks one.
  */
 #pragma once
 #include "../policy/ipcache.h"
 
-/*
- * stand for all addresses of the host in that family. :: A frontend. The addresses 0.0.0.0 and :: stand for all
- * addresses of the host in that family. :: stand for all addresses of the host in that family.
- */
+/* A frontend. The addresses 0.0.0.0 and :: stand for all addresses of the host in that family. */
 struct service_key {
 	struct addr address;
 	__be16 port; /* with protocol 0: every port of a service's own address */
@@ -34,7 +35,7 @@ struct service {
 	__u32 affinity; /* time for which a client keeps its backend, in ticks; 0 = none */
 };
 
-/* Returns the number of slots for backends of this host. Those on other hosts have the last slots. */
+/* Returns the number of slots for "near" backends, those of this host. Those on other hosts have the last slots. */
 static __always_inline __u32 service_near_slots(const struct service *service)
 {
 	return service->slots - bpf_ntohs(service->port);
@@ -53,14 +54,15 @@ static __always_inline __u32 service_nearest_slots(const struct service *service
 
 /*
  * A published port needs an entry for IPv4 and one for IPv6, so 16,384 ports fit.
- * @map published port or port of a service → its backends | agent | rebuilt
+ * @map published port or port of a service → its container, or the number of its list of backends in `weir_backend` |
+ * agent | rebuilt
  */
 struct {
 	__uint(type, BPF_MAP_TYPE_HASH);
 	__uint(map_flags, BPF_F_NO_PREALLOC);
 	/*
-	 * @limit services | ports of services and published ports, for IPv4 and IPv6 each | The port is refused
-	 * (MAP_FULL). | bpf-map-size: service=N
+	 * @limit services | ports of services and published ports, counted together; a port with both IPv4 and IPv6
+	 * counts twice | A further port is refused (MAP_FULL). | bpf-map-size: service=N
 	 */
 	__uint(max_entries, 32768);
 	__type(key, struct service_key);
@@ -71,7 +73,8 @@ struct {
  * The reverse of weir_service: address and port of a container -> published address and port, both of the same family.
  * If a port is published more than once, this is the first one. 0.0.0.0 and :: stand for the address of the route's
  * uplink.
- * @map container port → published port, for servers that send first | agent | rebuilt
+ * @map port of a container → the port under which it is published, so that with `host-routing: direct` a connection
+ * that the container opens from that port leaves from the published one | agent | rebuilt
  */
 struct {
 	__uint(type, BPF_MAP_TYPE_HASH);
@@ -97,13 +100,17 @@ struct backend {
 	__u16 number; /* identifies the backend on this host, whatever its slots are */
 };
 
-/* @map service and slot → backend | agent | rebuilt */
+/*
+ * @map list of a service's backends, and a position (slot) in that list → address and port of the backend | agent |
+ * rebuilt
+ */
 struct {
 	__uint(type, BPF_MAP_TYPE_HASH);
 	__uint(map_flags, BPF_F_NO_PREALLOC);
 	/*
-	 * @limit services | entries for their backends: one each, and one for each address family and unit of weight |
-	 * The change is refused (MAP_FULL). | bpf-map-size: backend=N
+	 * @limit services | entries for the backends of all services; a backend takes one entry, plus as many as its
+	 * weight for each address family | The change that needs more entries is refused (MAP_FULL). | bpf-map-size:
+	 * backend=N
 	 */
 	__uint(max_entries, 32768);
 	__type(key, struct backend_key);

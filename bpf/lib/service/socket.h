@@ -35,8 +35,8 @@ struct socket_route {
 
 /*
  * The kernel keeps each entry with its socket, so no other socket can displace it.
- * @map socket of the host → its original destination, and the container | programs for sockets | until the socket
- * closes
+ * @map socket of the host that uses a published port or a service → the destination that the process has named, and the
+ * container's address that has replaced it | programs for sockets | until the socket closes
  */
 struct {
 	__uint(type, BPF_MAP_TYPE_SK_STORAGE);
@@ -48,8 +48,8 @@ struct {
 /*
  * Copies for the agent, by the cookie of the socket: the UDP sockets that are connected to a Service of Kubernetes
  * (connected-sockets.ts). Linux does not list the storage of UDP sockets.
- * @map UDP socket that is connected to a Service of Kubernetes → its original destination, and the container | programs
- * for sockets | pinned
+ * @map copy of `weir_socket_route` that the agent can list, for the UDP sockets that are connected to a Service of
+ * Kubernetes | programs for sockets | pinned
  */
 struct {
 	__uint(type, BPF_MAP_TYPE_HASH);
@@ -83,7 +83,10 @@ struct peer {
 #define ONE_SOCKET (1ULL << 62)
 #define SOCKET_TICKS 168
 
-/* @map original destinations of unconnected UDP sockets; affinity of the host | programs for sockets | pinned */
+/*
+ * @map unconnected UDP socket of the host and a container's address → the published address that the process has named;
+ * also the backends that the host's sockets keep, as with session affinity | programs for sockets | pinned
+ */
 struct {
 	__uint(type, BPF_MAP_TYPE_LRU_HASH);
 	__uint(max_entries, 4096);
@@ -100,7 +103,10 @@ struct socket_probe {
 	__u64 netns; /* filled by the program */
 };
 
-/* @map finds the cookie of the host's network namespace | agent, programs for sockets | not pinned */
+/*
+ * @map one socket of the agent → the kernel's number (cookie) for the host's network namespace, by which the programs
+ * recognize the host's sockets | agent, programs for sockets | not pinned
+ */
 struct {
 	__uint(type, BPF_MAP_TYPE_ARRAY);
 	__uint(max_entries, 1);

@@ -9,7 +9,10 @@
 #include "../connection/source.h"
 #include "../packet/fragment.h"
 
-/* Tags that weir's nftables tables write into a packet's priority, after all rules of the host have run (tags.ts). */
+/*
+ * Tags that weir's nftables tables write into a packet's priority, after all rules of the host have run (tags.ts). The
+ * programs cannot see what netfilter has decided, so a tag tells them.
+ */
 enum stack_tag {
 	STACK_PUBLISHED = 0x77000001, /* forwarded to a published port, or expected by a helper of netfilter */
 	STACK_INPUT = 0x77000002,     /* see input.h */
