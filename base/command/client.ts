@@ -1,4 +1,8 @@
-/** A client of the agent's API: HTTP over a unix socket. */
+/**
+ * The client with which the commands of `weir` call the agent's API, which is HTTP over a Unix socket. A command names
+ * an operation of agent/openapi.yaml, and gets its typed result or a stream of records. Failures become a CommandError
+ * that tells the user what to do, such as to start the agent.
+ */
 import { accessSync, constants } from 'node:fs';
 import type { IncomingMessage, RequestOptions } from 'node:http';
 import { basename, dirname, join } from 'node:path';

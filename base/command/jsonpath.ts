@@ -1,4 +1,8 @@
-/** Templates for `-o jsonpath='{…}'`, with the syntax of kubectl: text, {path}, {"text"}, {range path}…{end}. */
+/**
+ * Evaluates the templates of `-o jsonpath='{…}'`, with which scripts pick values from a command's JSON output. The
+ * syntax is that of kubectl: text, {path}, {"text"} and {range path}…{end}. This file parses the template, and the
+ * package jsonpath-plus evaluates each path.
+ */
 import { usage } from './command-error.ts';
 
 type Query = (path: string, json: unknown) => unknown[];

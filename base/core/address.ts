@@ -109,7 +109,8 @@ export class CidrError extends UserError {
 
 /**
  * Parses a CIDR. An address without a length is a CIDR with one address. Throws BAD_CIDR, also if host bits are set.
- * @error BAD_CIDR The text is not an address prefix, or it has host bits set.
+ * @error BAD_CIDR The text is not an address prefix such as `10.0.0.0/8`, or its address has bits set beyond the prefix
+ * length (host bits). For example, write `10.0.0.0/24` instead of `10.0.0.5/24`.
  */
 export function parseCidr(text: string): Cidr {
   return knownCidr(text);

@@ -1,4 +1,7 @@
-/** Lets periodic timers fire together. An idle process spends more CPU time on waking up than on its checks. */
+/**
+ * Lets periodic timers fire together. An idle process spends more CPU time on waking up than on its checks. So the
+ * delays of the agent's background tasks are shortened a little, to end at common moments such as each full second.
+ */
 import { monotonicClock } from './clock.ts';
 
 /** The periods to which timers are aligned, the longest first. */

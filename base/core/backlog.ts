@@ -1,4 +1,7 @@
-/** A queue that handles large batches of items gradually, because thousands at once would stall the agent. */
+/**
+ * A queue that handles large batches of items gradually, because thousands at once would stall the agent's only thread.
+ * The agent uses it for the containers of other hosts and clusters, which can change by the thousand.
+ */
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { inTurns, type Steps } from './steps.ts';
 

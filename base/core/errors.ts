@@ -1,5 +1,7 @@
 /**
- * Errors with a code. Messages are in lower case, name the operation and its object, and have no full stop.
+ * The classes of weir's errors. Each error has a code, such as BAD_CIDR, that users can look up in
+ * docs/reference/errors.md, and may have a hint on what to do. Messages are in lower case, name the operation and its
+ * object, and have no full stop.
  */
 export interface WeirErrorOptions {
   cause?: unknown;

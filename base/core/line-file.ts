@@ -1,4 +1,7 @@
-/** A file of lines with rotation: PATH is the newest, PATH.1 to PATH.4 are older. Only its owner can read it. */
+/**
+ * Appends lines to a log file of limited size, such as the file of saved flows. A full file is rotated: PATH is the
+ * newest, and PATH.1 to PATH.4 are older. Only the owner can read the files.
+ */
 import { constants } from 'node:fs';
 import { type FileHandle, lstat, mkdir, open, rename, rm } from 'node:fs/promises';
 import { dirname } from 'node:path';

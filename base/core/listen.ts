@@ -1,4 +1,8 @@
-/** Serves an app on a Unix socket that only root can open. */
+/**
+ * Listens on Unix sockets that only root can open, such as that of the agent's API. It replaces a socket file that a
+ * dead process has left, refuses one that another agent uses, and can create the socket again if another program
+ * deletes it.
+ */
 import { once } from 'node:events';
 import type { RequestListener } from 'node:http';
 import { connect, type Server } from 'node:net';
@@ -52,7 +56,8 @@ function refuse(_error: Error, socket: Duplex): void {
 
 /**
  * Throws HostError SOCKET_IN_USE if a process listens on the socket.
- * @error SOCKET_IN_USE Another process listens on the socket, most likely another agent on this host. Stop it first.
+ * @error SOCKET_IN_USE The agent cannot listen on one of its Unix sockets, because another process does. That is most
+ * likely another agent on this host. Stop that process first.
  */
 export async function requireUnusedSocket(path: string): Promise<void> {
   if (!(await isListening(path))) return;
@@ -63,7 +68,8 @@ export async function requireUnusedSocket(path: string): Promise<void> {
 
 /**
  * Creates the folder of a socket. Throws HostError SOCKET_FAILED.
- * @error SOCKET_FAILED The socket cannot be created.
+ * @error SOCKET_FAILED The agent cannot create one of its Unix sockets, or the socket's folder. The message has the
+ * path and the system's error.
  */
 export function makeSocketFolder(path: string): void {
   try {
@@ -87,7 +93,10 @@ export async function listenOnSocket(app: RequestListener, path: string): Promis
   };
 }
 
-/** Like `listenOn`. Resolves to a comparison that lets the server listen again if its socket is deleted. */
+/**
+ * Like `listenOn`. Resolves to a `Comparison`, a periodic check for drift (drift.ts), that lets the server listen again
+ * if its socket is deleted.
+ */
 export async function keepListening(server: Server, path: string): Promise<Comparison> {
   await listenOn(server, path);
   return compareSocket(path, () => listenOn(server, path));

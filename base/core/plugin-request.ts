@@ -1,6 +1,8 @@
 /**
- * Docker's plugin protocol over HTTP. Request and response are JSON objects; requests have no Content-Type. Error
- * responses have the text in both `Err` (read by the network driver client) and `Error` (read by the IPAM driver client).
+ * Serves Docker's plugin protocol, with which dockerd calls weir's network driver and its IPAM (address) driver. A call
+ * is an HTTP POST to the method's name, such as /IpamDriver.RequestPool. Request and response are JSON objects;
+ * requests have no Content-Type. Error responses have the text in both `Err` (read by the network driver client) and
+ * `Error` (read by the IPAM driver client).
  */
 import type { IncomingMessage, RequestListener, ServerResponse } from 'node:http';
 import { UserError, WeirError, describeError } from './errors.ts';
@@ -23,7 +25,10 @@ export interface PluginMethod {
 
 export interface PluginContext {
   log: Log;
-  /** Restores the body of retried calls. If absent, calls without a body are rejected. */
+  /**
+   * The saved bodies of the calls that are not answered yet. If the agent dies during a call, Docker repeats the call
+   * without its body, which is then taken from here (unfinished-calls.ts). If this is absent, such calls are rejected.
+   */
   calls?: UnfinishedCalls | undefined;
 }
 
@@ -57,8 +62,9 @@ export function pluginListener(...drivers: PluginDriver[]): RequestListener {
 }
 
 /**
- * Returns the request handler of a method. It reads the raw request body.
- * The status is 200 for a WeirError (Docker then shows its text), 400 or 413 for an invalid body, and 500 for a bug.
+ * Returns the request handler of a method. It reads the raw request body. If the method refuses the call with a
+ * WeirError, such as a UserError, the status is still 200, because Docker then shows the error's text to the user. The
+ * status is 400 or 413 for an invalid body, and 500 for a bug.
  */
 export function pluginHandler(method: PluginMethod, { log, calls }: PluginContext): PluginHandler {
   return async (request, response) => {
@@ -67,7 +73,7 @@ export function pluginHandler(method: PluginMethod, { log, calls }: PluginContex
       respond(
         response,
         200,
-        method.bodyless === true ? await method.run({}) : await run(method, text, calls),
+        method.bodyless === true ? await method.run({}) : await runRecorded(method, text, calls),
       );
     } catch (error) {
       if (!request.complete) return; // the client closed the connection before the method ran
@@ -80,7 +86,7 @@ export function pluginHandler(method: PluginMethod, { log, calls }: PluginContex
 }
 
 /** Runs the method. The call is recorded as unfinished until the method has ended. */
-async function run(method: PluginMethod, text: string, calls?: UnfinishedCalls): Promise<object> {
+async function runRecorded(method: PluginMethod, text: string, calls?: UnfinishedCalls): Promise<object> {
   const json = text === '' ? ((await calls?.bodyOf(method.name)) ?? '') : text;
   const body = parseBody(json);
   const finish = calls?.begin(method.name, json);
@@ -93,7 +99,8 @@ async function run(method: PluginMethod, text: string, calls?: UnfinishedCalls):
 
 /**
  * Reads the body to its end, also beyond the limit, because the client reads the response only after sending it.
- * @error REQUEST_TOO_LARGE A call to the plugin socket is larger than 16 MiB.
+ * @error REQUEST_TOO_LARGE A request to weir's plugin socket, on which Docker calls the network driver, is larger than
+ * the limit of 16 MiB.
  */
 async function readBody(request: IncomingMessage): Promise<string> {
   const chunks: Buffer[] = [];
@@ -120,8 +127,9 @@ function errorStack(error: unknown): string {
 }
 
 /**
- * @error BAD_REQUEST A call to the plugin socket is malformed, or empty because Docker repeats an interrupted one. Run
- * the Docker command again.
+ * @error BAD_REQUEST A request to weir's plugin socket, on which Docker calls the network driver, is malformed or
+ * empty. It is empty if Docker has lost its connection to the agent during the call, because Docker repeats such a call
+ * without its content. Run the Docker command again.
  */
 function parseBody(text: string): PluginBody {
   if (text === '') {
@@ -153,7 +161,7 @@ function respond(response: ServerResponse, status: number, body: object): void {
     .end(text);
 }
 
-/** Whether a value of JSON is an object, and no list. */
+/** Whether a parsed JSON value is an object, and not an array or null. */
 export function isObject(value: unknown): value is Record<string, unknown> {
   return typeof value === 'object' && value !== null && !Array.isArray(value);
 }

@@ -1,4 +1,8 @@
-/** Runs a program that a user has configured, in a process group of its own and for a limited time. */
+/**
+ * Runs a program that a user has configured, such as the hook of a floating address or the command that prints a
+ * secret. The program gets a time limit, and a process group of its own, so that its child processes can be killed with
+ * it.
+ */
 import { spawn } from 'node:child_process';
 
 export interface ProgramOptions {

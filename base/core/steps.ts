@@ -1,4 +1,8 @@
-/** Long computations that let other work run. The agent has one thread, which also answers DNS queries and Docker's calls. */
+/**
+ * Runs long computations in steps, so that other work can run in between. The agent has one thread, which also answers
+ * DNS queries and Docker's calls. A computation is a generator that yields wherever it may be interrupted. `inTurns`
+ * runs it for 10 ms in each turn of the event loop, and `finish` runs it without a pause.
+ */
 import type { ServerResponse } from 'node:http';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { monotonicClock } from './clock.ts';

@@ -1,4 +1,7 @@
-/** The audit log: one JSON line for each change, with its time and who has made it. */
+/**
+ * Writes the audit log, audit.log in the state folder, in which administrators see who has changed what. Each change is
+ * one JSON line with its time and its origin. For a request to the API, the line also has the calling user and process.
+ */
 import {
   closeSync,
   existsSync,

@@ -57,7 +57,8 @@ export function defineSettings<Config>(
 
 /**
  * Calls `read`. If it fails, rethrows the error prefixed with `place`, which says where the value was set.
- * @error CONFIG_INVALID A [setting](settings.md) has an invalid value or an unknown key.
+ * @error CONFIG_INVALID A [setting](settings.md) has an invalid value, or weir does not know its name. The message says
+ * where it was set.
  */
 export function readAt<T>(place: string, read: () => T): T {
   try {

@@ -39,7 +39,8 @@ export const storeSubsystem = defineSubsystem({
 
 /**
  * Locks the folder in the kernel: this needs no disk space, and the lock is released when the process ends.
- * @error STORE_LOCKED Another agent uses the state folder. Stop it, or give this one another `state-dir`.
+ * @error STORE_LOCKED Another agent uses the state folder, `/var/lib/weir` by default. Stop that agent, or start the
+ * new one with another `state-dir`.
  */
 function lockState(folder: string): Disposable {
   const lock = lockFolder(folder);

@@ -1,4 +1,8 @@
-/** Declares a feature of the agent and its subsystems: what each needs, and how it is opened. */
+/**
+ * The types with which the agent is put together. A subsystem is a part of the agent with a life cycle, such as the
+ * store or the audit log. It names the subsystems that it needs, and is opened after them with what they provide. A
+ * feature lists the subsystems of one source folder, and what `weir cleanup` removes for them.
+ */
 import type {
   api,
   Checks,
@@ -31,7 +35,7 @@ export interface CommonInputs extends Environment {
     sharedRoutes: Routes;
     metrics: NonNullable<Subsystem['metrics']>[];
   };
-  /** Runs the comparisons of all subsystems. */
+  /** Runs the `comparisons` of all subsystems: their checks that the host's real state is still the intended one. */
   drift: Drift;
 }
 
@@ -54,7 +58,8 @@ type ConfigOf<Needs> = InputsOf<Needs> extends { config: infer Config } ? Config
  * Declares a subsystem. Its `open` gets what its direct `needs` provide; only `config` also has the settings of
  * indirect ones. `open` returns the subsystem's steps, and provides all other properties of its result to the
  * subsystems that need it. The needs are opened, restored and served before this subsystem, and closed after it.
- * `precedes` names subsystems of lower parts that must be ordered as if they needed this one.
+ * `precedes` names subsystems that must be ordered as if they needed this one. It is for those in lower parts of the
+ * source (ARCHITECTURE.md), which cannot import this one to list it in their `needs`.
  */
 export function defineSubsystem<
   const Needs extends readonly SubsystemDefinition[],

@@ -1,3 +1,7 @@
+/**
+ * Gives identities to addresses outside the cluster. The datapath's policy compares only identity numbers, so each CIDR
+ * that a rule names, such as 192.0.2.0/24, needs a number as a container does.
+ */
 import { BugError, parseCidr } from '../core/index.ts';
 import { FIRST_CIDR_IDENTITY, type Identity, isCidrIdentity } from './identity.ts';
 

@@ -276,8 +276,10 @@ export class IdentityAllocator {
   }
 
   /**
-   * @error IDENTITY_EXHAUSTED All identity numbers are in use. Exclude labels that differ for each container with the
-   * setting `labels`. Unused numbers are freed after an hour.
+   * @error IDENTITY_EXHAUSTED Each different set of container labels needs an [identity](../concepts.md#identities),
+   * and all identity numbers are in use. A label that has another value on each container, such as a build number, uses
+   * them up. [Exclude such labels](policy.md#choose-identity-labels) with the setting `labels`. A number is freed an
+   * hour after its last container is gone.
    */
   #create(labels: string[]): Assignment {
     const id = this.#freeNumber();
@@ -362,8 +364,8 @@ function labelSetKey(labels: string[]): string {
 }
 
 /**
- * @error IDENTITY_RECORD_INVALID The stored identities were changed by another program. Restore a backup of the state
- * folder.
+ * @error IDENTITY_RECORD_INVALID A record of an identity in weir's store is not valid, because another program has
+ * changed it. Restore the state folder, `/var/lib/weir` by default, from a backup.
  */
 function readRecord(key: string, number: string, value: unknown): Identity {
   const labels = (value as { labels?: unknown } | null)?.labels;

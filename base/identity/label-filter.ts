@@ -51,8 +51,8 @@ export class LabelFilter {
   }
 
   /**
-   * Returns the identity labels of a container in canonical form (`container:key=value`). Ignores invalid keys: empty,
-   * or with a space, a control character or `=`.
+   * Returns the identity labels of a container in canonical form (`container:key=value`). Ignores invalid keys: those
+   * that are empty, or have a space, a control character or `=`.
    */
   identityLabels(labels: Record<string, string>): string[] {
     const selected = Object.entries(labels).filter(([key]) => isLabelKey(key) && this.includes(key));
@@ -95,7 +95,8 @@ function parseItem(text: string): Item {
 }
 
 /**
- * @error LABEL_FILTER_INVALID An entry of the setting `labels` is not a regular expression.
+ * @error LABEL_FILTER_INVALID An entry of the setting `labels` is empty or is not a valid regular expression. That
+ * setting [chooses the labels](policy.md#choose-identity-labels) that are part of identities.
  */
 function invalid(item: string, why: string): UserError {
   return new UserError('LABEL_FILTER_INVALID', `label filter item ${JSON.stringify(item)}: ${why}`, {

@@ -1,3 +1,8 @@
+/**
+ * Parses and formats the labels of which identities consist, and by which rules select containers. As in Cilium, a
+ * label has a source, which says where it comes from: the Docker label `role=web` becomes `container:role=web`, and
+ * weir itself adds labels such as `weir:network=shop`.
+ */
 // past the index: the web page loads this file
 import { UserError } from '../core/errors.ts';
 
@@ -42,8 +47,11 @@ const FORBIDDEN_IN_KEY = /[=\s\p{Cc}]/u;
 /**
  * Parses `source:key=value`. A prefix that is not a known source is part of the key: `team:web=1` has the key `team:web`.
  * Without a source the label gets `defaultSource`. Throws LABEL_INVALID.
- * @error LABEL_INVALID The text is neither `key=value` nor `source:key=value`. If Quadlet has cut a rule at a space,
- * put quotes around the whole `Label="KEY=VALUE"`, and run `systemctl daemon-reload`.
+ * @error LABEL_INVALID A label does not have the form `key=value` or `source:key=value`, as in `role=web` and
+ * `container:role=web`. With Podman, the code can also mean that a rule has not reached weir as it was written.
+ * Quadlet, Podman's generator of systemd units, cuts a label at its first space: put quotes around the whole
+ * `Label="KEY=VALUE"`, and run `systemctl daemon-reload`. A rule in an annotation, or a rule with commas in a network's
+ * options, must be written as a label instead.
  */
 export function parseLabel(text: string, defaultSource = 'unspec'): Label {
   const equals = text.indexOf('=');

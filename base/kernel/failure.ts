@@ -1,4 +1,7 @@
-/** Errors of kernel calls, with the name of the errno. */
+/**
+ * The errors that base/kernel throws when a call into the kernel fails. Each names the operation and the errno, such as
+ * "ENODEV", so that callers can handle the errnos that they expect.
+ */
 import { constants } from 'node:os';
 import { getSystemErrorMap } from 'node:util';
 import { HostError } from '../core/index.ts';
@@ -27,7 +30,8 @@ export class KernelError extends HostError {
   readonly #parts: { operation: string; code: number; detail: string | undefined };
 
   /**
-   * @error KERNEL_REFUSED A system call failed.
+   * @error KERNEL_REFUSED The kernel has refused a system call. The message says what weir tried to do, and has the
+   * kernel's error, such as `EPERM`.
    */
   constructor(
     operation: string,
@@ -59,9 +63,10 @@ export class MapFullError extends KernelError {
   readonly size: number;
 
   /**
-   * @error MAP_FULL A BPF map is [full](limits.md), so the request changes nothing. Enlarge the map, as with
-   * `bpf-map-size: ipcache=131072`, and restart the agent; connections stay open. If a size is too small for the stored
-   * state, the agent uses a larger one, which `weir status` shows.
+   * @error MAP_FULL A BPF map, one of weir's tables in the kernel, is [full](limits.md), so the request has changed
+   * nothing. The message names the map. Enlarge it with a setting such as `bpf-map-size: ipcache=131072`, and restart
+   * the agent; connections stay open. If you set a size that is too small for what the agent has stored, it uses a
+   * larger one, which `weir status` shows.
    */
   constructor(map: string, size: number, code: number) {
     super(`update map ${map}`, code, `all ${size} entries are in use`, {

@@ -1,4 +1,8 @@
-/** Runs functions in other network namespaces. */
+/**
+ * Runs functions in another network namespace, such as that of a container or of the proxy, and creates namespaces.
+ * Only the calling thread enters the namespace, and only until the function returns, so the function must be
+ * synchronous.
+ */
 import { closeSync, openSync } from 'node:fs';
 import { KernelError } from './failure.ts';
 import { lastErrno, libc } from './ebpf/libbpf.ts';

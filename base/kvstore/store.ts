@@ -1,4 +1,8 @@
-/** The contract of a store. `store-conformance.test-support.ts` tests it. */
+/**
+ * The interface of the key-value store in which weir keeps its state. It has two implementations: the embedded store,
+ * in files on one host, and etcd, for what a cluster shares. `store-conformance.test-support.ts` tests an
+ * implementation against this contract.
+ */
 
 /** An entry at the time of the read. `value` is a copy, and undefined if it is not readable. */
 export interface Entry {

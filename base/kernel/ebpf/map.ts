@@ -1,4 +1,7 @@
-/** A BPF map with keys and values as bytes. The codecs are in bpf/. */
+/**
+ * Reads and writes a BPF map, a table in the kernel that the agent shares with the BPF programs. Keys and values are
+ * plain bytes here. bpf/maps/typed-map.ts converts them to and from objects.
+ */
 import { closeSync } from 'node:fs';
 import { BugError } from '../../core/index.ts';
 import { ERRNO, expect, MapFullError } from '../failure.ts';

@@ -88,8 +88,8 @@ function differences(wanted: Omit<MapShape, 'name'>, pinned: MapShape): string[]
 /**
  * Checks that a pinned map has the same shape and layout. libbpf only returns EINVAL for other sizes, and ignores a
  * different order of fields. `isKnown` means that this code has used this map before, so only its size can differ.
- * @error MAP_INCOMPATIBLE A pinned BPF map has a layout that the agent has not migrated. Please
- * [report](../troubleshooting.md#report-a-bug) it.
+ * @error MAP_INCOMPATIBLE A BPF map that an earlier agent has left in the kernel has another layout than this agent
+ * needs. The agent should have converted the map, so please [report](../troubleshooting.md#report-a-bug) this as a bug.
  */
 function checkPinned(object: Pointer, map: Pointer, [name, path]: [string, string], isKnown: boolean): void {
   const fd = openPinned(path, 'map');
@@ -364,8 +364,9 @@ export class VerifierError extends KernelError {
   readonly log: string;
 
   /**
-   * @error PROGRAM_REFUSED The kernel's verifier rejected a BPF program. Please report the message; the agent's debug
-   * log contains the full verifier log.
+   * @error PROGRAM_REFUSED The kernel's verifier, which checks each BPF program before it may run, has rejected one of
+   * weir's programs. Please [report](../troubleshooting.md#report-a-bug) the message. With `log-level: debug`, the
+   * agent's log contains the verifier's full output.
    */
   constructor(operation: string, code: number, log: string) {
     super(operation, code, decisiveLines(log).join('; '), { kind: 'PROGRAM_REFUSED' });

@@ -1,4 +1,7 @@
-/** Pins: paths in a bpffs that keep maps, programs and links loaded after the process ends. */
+/**
+ * Creates, opens and removes pins. A pin is a file in the BPF file system (bpffs) that keeps a map, program or link in
+ * the kernel after its process has ended. Pins let the datapath keep working while the agent restarts.
+ */
 import { closeSync, existsSync, mkdirSync, readlinkSync, rmSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { HostError } from '../../core/index.ts';
@@ -29,7 +32,8 @@ export function pinObject(fd: number, path: string): void {
 
 /**
  * Opens a pinned object. Returns undefined if there is no pin. Throws HostError if it is of another kind.
- * @error PIN_OF_ANOTHER_KIND A file in weir's folder of the BPF file system has an unexpected type. Remove it.
+ * @error PIN_OF_ANOTHER_KIND weir keeps its BPF maps, programs and links as files (pins) in the BPF file system. One of
+ * these files is of the wrong kind, such as a program where weir expects a map. Remove the file that the message names.
  */
 export function openPinned(path: string, kind: PinnedKind): number | undefined {
   const fd = libbpf().bpf_obj_get(path);

@@ -1,4 +1,8 @@
-/** Pins the programs of an object, so that the next process need not load them again. */
+/**
+ * Keeps the loaded BPF programs in the kernel for the next agent, so that a restart need not wait for the verifier
+ * again. Each program gets a pin, a file in the BPF file system. object.ts opens these pins if the code and the maps
+ * are unchanged.
+ */
 import { createHash, type Hash } from 'node:crypto';
 import { existsSync, rmSync } from 'node:fs';
 import { join } from 'node:path';

@@ -72,7 +72,7 @@ const STATES = { established: 2, related: 4, new: 8, dnat: 128 } as const;
 /** The size of struct xt_conntrack_mtinfo3 with its padding, and the offsets of two of its fields. */
 const CONNTRACK = { size: 168, conditions: 146, states: 150 } as const;
 
-/** A chain to write, and the position of the only jump to it. */
+/** A chain that weir adds to another program's table, and the position of the only jump to it. */
 export interface Branch {
   name: string;
   rules: readonly NewFirewallRule[];

@@ -1,4 +1,8 @@
-/** Reads the chains and rules of nf_tables, which include those of iptables-nft. */
+/**
+ * Reads the chains and rules of nf_tables, the kernel's firewall, through netlink. They include the rules of
+ * iptables-nft. weir needs to know what the rules of other programs, such as Docker and ufw, do to packets, so each
+ * rule is reduced to the model in chain.ts.
+ */
 import { decodeAttributes, decodeList, readNested, readText, text } from '../netlink/attribute.ts';
 import type { Attributes } from '../netlink/attribute.ts';
 import { HOOKS } from './chain.ts';

@@ -1,4 +1,7 @@
-/** Reads the packets that rules of netfilter send to a group of NFLOG. */
+/**
+ * Reads the packets that firewall rules log to a group of NFLOG, netfilter's channel for sending copies of packets to a
+ * process. The host firewall logs the packets that it denies there, and the agent makes flows of them.
+ */
 import { bytes, decodeAttributes, readText, u32be, u8 } from '../netlink/attribute.ts';
 import type { Message } from '../netlink/message.ts';
 import { NetlinkSocket } from '../netlink/socket.ts';

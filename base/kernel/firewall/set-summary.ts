@@ -1,17 +1,22 @@
 /**
- * Compares a set of intervals (an `NftSet` with `bounds`) with its copy in the kernel, by a summary: count, checksum and
- * sample. Listing a large set takes seconds, and each change of any table starts a comparison. So a large set is listed
- * only if another process has written it. The kernel can drop the notifications of such a write, so at other times a sample
- * of its elements shows whether it was flushed.
+ * Summarizes an nftables set of intervals (an `NftSet` with `bounds`), so that table.ts can notice when another process
+ * has changed or flushed the set in the kernel. A bound is the first value of an interval, or the first value after it.
+ *
+ * A summary allows two checks. `matchesKernel` lists the kernel's whole set, and compares the count and the checksum of
+ * its bounds. That takes seconds for a large set, which is too slow to repeat at each change of any table. So table.ts
+ * lists a large set only if another process has written it. The kernel can drop the notifications of such a write, so
+ * at other times table.ts looks up the few values in `sample`, which shows at least whether the set was flushed.
  */
 import { crc32 } from 'node:zlib';
 import type { Steps } from '../../core/index.ts';
 import type { TableName } from './nftables-write.ts';
 import { type Bound, listElementsInParts, type NftSet } from './sets.ts';
 
-/** Sets with more bounds are large. A range has two. */
+/** A set with more bounds than this is "large": too slow to list at each comparison. An interval has two bounds. */
 const MAX_LISTED = 4_096;
+/** The sample of a large set has between this many values and twice as many. */
 const SAMPLES = 16;
+/** `summarize` lets other work run after this many bounds. */
 const BOUNDS_PER_STEP = 20_000;
 
 function checksumOf({ key, isEnd }: Bound): number {
@@ -23,15 +28,19 @@ export class SetSummary {
   /** A checksum of the bounds that does not depend on their order. */
   checksum = 0;
   #sample: Buffer[] = [];
+  /** The first value of the latest interval. */
   #last: Buffer | undefined;
+  /** The number of intervals so far. */
   #starts = 0;
-  #step = 1;
+  #stride = 1;
 
   get isLarge(): boolean {
     return this.count > MAX_LISTED;
   }
 
-  /** The first values of some intervals, always including the last interval. It is empty unless the set is large. */
+  /**
+   * The first values of some evenly spread intervals, and of the last interval. It is empty unless the set is large.
+   */
   get sample(): Buffer[] {
     return this.isLarge && this.#last ? [...this.#sample, this.#last] : [];
   }
@@ -41,11 +50,14 @@ export class SetSummary {
     this.checksum = (this.checksum + checksumOf(bound)) >>> 0;
     if (bound.isEnd) return;
     (this.#last ??= Buffer.alloc(bound.key.length)).set(bound.key);
-    // Keep every `#step`-th start. When the sample is full, drop every second one and double the step, so that it stays
-    // evenly spread over a set of unknown size.
-    if (this.#starts++ % this.#step !== 0 || this.#sample.push(Buffer.from(this.#last)) < 2 * SAMPLES) return;
+    // Keep every `#stride`-th start. When the sample is full, drop every second one and double the stride, so that
+    // it stays evenly spread over a set of unknown size.
+    const index = this.#starts++;
+    if (index % this.#stride !== 0) return;
+    this.#sample.push(Buffer.from(this.#last));
+    if (this.#sample.length < 2 * SAMPLES) return;
     this.#sample = this.#sample.filter((_, at) => at % 2 === 0);
-    this.#step *= 2;
+    this.#stride *= 2;
   }
 }
 

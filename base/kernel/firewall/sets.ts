@@ -1,4 +1,8 @@
-/** Sets and maps of nf_tables, and their elements. */
+/**
+ * Describes the sets and maps in weir's tables of nf_tables, and encodes the netlink messages that create, read and
+ * change them. A set lets one firewall rule match many addresses or ports, and a map also gives a value for each. A
+ * `Step` is one message of a transaction (nftables-write.ts). table.ts decides which ones to send.
+ */
 import type { Attributes } from '../netlink/attribute.ts';
 import {
   addressText,
@@ -29,7 +33,10 @@ export interface NftSet extends SetKey {
   elements?: Elements;
   /** The number of elements that rules can add to a dynamic set, if it is not `DYNAMIC_SIZE`. */
   capacity?: number;
-  /** If `elements` changes in place: the data that each changed key had at the last write. */
+  /**
+   * Only for a set whose `elements` are changed in place (live-set.ts): the data that each changed key had at the last
+   * write, or undefined if the key is new.
+   */
   former?: ReadonlyMap<string, string | undefined>;
   /**
    * Whether the set contains intervals. Each element then begins one, or has the data INTERVAL_END and is the first

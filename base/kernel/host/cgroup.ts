@@ -1,6 +1,8 @@
 /**
- * Attaches programs to the sockets of a cgroup. The link leaves the programs of other software in place, and applies
- * to all cgroups below. It ends when its last descriptor is closed, so pin it.
+ * Attaches BPF programs to the sockets of a cgroup. The attachment, a link, leaves the programs of other software in
+ * place, and also applies to all nested cgroups. It ends when its last descriptor is closed, so pin it. weir attaches
+ * its programs for sockets (bpf/socket.bpf.c) to the root cgroup, so that they run in the `connect` and `sendmsg` of
+ * every process.
  */
 import { existsSync, mkdtempSync, openSync, readFileSync, rmdirSync, statfsSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -51,8 +53,10 @@ function mounts(): string[] {
 
 /**
  * Opens the root cgroup through a temporary mount.
- * @error CGROUP_NOT_ROOT The agent does not run in the host's cgroup namespace, so the host cannot reach its own
- * published ports. Other machines and containers reach them.
+ * @error CGROUP_NOT_ROOT The agent does not run in the host's cgroup namespace, for example because it runs in a
+ * container. It cannot attach the BPF programs that lead the host's own connections to published ports. So `curl
+ * 127.0.0.1:8080` on the host fails, while other machines and containers still reach the port. Run the agent in the
+ * host's cgroup namespace.
  */
 function openByMount(): number {
   const at = mkdtempSync(join(tmpdir(), 'weir-cgroup-'));

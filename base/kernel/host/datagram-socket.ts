@@ -1,6 +1,7 @@
 /**
  * A UDP socket for IPv4 that receives and sends many datagrams in one system call. It is faster than Node's own socket,
- * which for each datagram makes a system call, allocates 64 KiB, calls into JavaScript, and wakes the receiver.
+ * which for each datagram makes a system call, allocates 64 KiB, calls into JavaScript, and wakes the receiver. The
+ * agent's DNS proxy uses it.
  */
 import { EventEmitter } from 'node:events';
 import { closeSync } from 'node:fs';

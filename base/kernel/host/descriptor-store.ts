@@ -1,6 +1,7 @@
 /**
  * The file descriptors that systemd passes to this process, and its store for those that the next process needs:
- * systemd keeps a stored connection open when this process ends. See sd_listen_fds(3) and sd_notify(3).
+ * systemd keeps a stored connection open when this process ends. See sd_listen_fds(3) and sd_notify(3). The plugin
+ * socket stores its connections there, so that Docker's calls survive a restart of the agent.
  */
 import { lastErrno, libc, writePointer } from '../ebpf/libbpf.ts';
 import { KernelError } from '../failure.ts';

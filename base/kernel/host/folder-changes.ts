@@ -1,6 +1,7 @@
 /**
  * Reports changes in folders on demand (inotify). The kernel queues a change within the system call that makes it, so
- * `take` returns all changes until now. `fs.watch` reports them only in some later turn of the event loop.
+ * `take` returns all changes until now. `fs.watch` reports them only in some later turn of the event loop. The driver
+ * uses this to keep its index of Docker's containers current, without reading all their files again.
  */
 import { closeSync, constants } from 'node:fs';
 import { lastErrno, libc } from '../ebpf/libbpf.ts';

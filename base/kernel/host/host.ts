@@ -1,4 +1,7 @@
-/** Checks the requirements of weir before anything is changed. Each error has a hint. */
+/**
+ * Checks at the agent's start, before anything is changed, that the host can run weir: root, Linux 5.10, BPF with the
+ * required features, and a BPF file system. Each error has a hint on what to do.
+ */
 import { existsSync, statfsSync } from 'node:fs';
 import { release } from 'node:os';
 import { dirname } from 'node:path';
@@ -28,7 +31,7 @@ function running(): HostFacts {
 }
 
 /**
- * @error NOT_ROOT Run the agent as root.
+ * @error NOT_ROOT The agent was started by a user other than root. Start it with `sudo`, or as a system service.
  */
 function requireRoot({ userId }: HostFacts): void {
   if (userId === 0) return;
@@ -48,7 +51,8 @@ function requireKernel({ kernel }: HostFacts): void {
 }
 
 /**
- * @error NO_BPF BPF is not available to this process. An agent in a container needs `--privileged`.
+ * @error NO_BPF The agent cannot use BPF: it lacks the permission, or the kernel was built without
+ * `CONFIG_BPF_SYSCALL`. An agent in a container needs `--privileged`.
  */
 function requireBpf(): void {
   libbpf();
@@ -73,7 +77,8 @@ function requireBpf(): void {
 /**
  * Throws if the kernel lacks a BPF feature. It ignores inconclusive tests: if such a feature is missing, loading the
  * programs fails.
- * @error BPF_FEATURE_MISSING The kernel lacks a BPF feature that weir needs.
+ * @error BPF_FEATURE_MISSING The kernel lacks a BPF feature that weir needs. The message names the feature. Use your
+ * distribution's own kernel.
  */
 function requireFeatures(): void {
   const lacking = probeHost().filter((probe) => probe.required && probe.conclusive && !probe.present);
@@ -92,8 +97,9 @@ function isBpffs(path: string): boolean {
 /**
  * Mounts a bpffs if `path` is not in one. Not in a container, where the new mount and the pins in it would be deleted
  * with the container: there the host must have a bpffs.
- * @error BPFFS_MISSING The agent cannot mount a BPF file system. Run `mount -t bpf bpf /sys/fs/bpf` on the host; the
- * managed plugin never does.
+ * @error BPFFS_MISSING No BPF file system is mounted, and the agent cannot mount one. Run `mount -t bpf bpf
+ * /sys/fs/bpf` on the host. As a [managed plugin](plugin.md), the agent never mounts it, because the mount would end
+ * with the plugin's container.
  */
 export function requireBpffs(path: string, contained = isContained()): void {
   if (isBpffs(path)) return;

@@ -1,4 +1,8 @@
-/** TCP and UDP sockets that Node cannot open. Node can use their descriptors. */
+/**
+ * Opens TCP and UDP sockets with options that Node does not offer, for weir's DNS and L7 proxies. For example, a
+ * transparent socket accepts packets for addresses that the host does not have. The functions return descriptors, which
+ * Node can use.
+ */
 import { closeSync } from 'node:fs';
 import type { Socket } from 'node:net';
 import { ipFamily } from '../../core/index.ts';

@@ -1,4 +1,7 @@
-/** Finds the process that uses a port of the host, through procfs. */
+/**
+ * Finds out through procfs whether a port of the host is in use, and by which process. The error for a port that cannot
+ * be published can then name that process, such as "nginx (pid 812)".
+ */
 import { readdirSync, readFileSync, readlinkSync } from 'node:fs';
 import { addressFromBytes } from '../../core/index.ts';
 

@@ -1,6 +1,10 @@
 /**
- * A socket that the BPF programs for `connect` can recognize by its cookie. The agent connects it once, so that such a
- * program reports the cookie of this network namespace (bpf/loader/sockets.ts).
+ * A UDP socket with which the agent finds out the cookie of the host's network namespace. A cookie is the kernel's
+ * unique number for a namespace or a socket. The BPF programs for sockets run for all processes, and need the
+ * namespace's cookie to tell the host's sockets from those of containers.
+ *
+ * The agent writes this socket's own cookie into a map, and connects the socket. The BPF program for `connect`
+ * recognizes the socket, and writes the cookie of its namespace into that map (bpf/loader/sockets.ts).
  */
 import { closeSync } from 'node:fs';
 import { KernelError } from '../failure.ts';
@@ -20,7 +24,7 @@ export class ProbeSocket implements Disposable {
     this.#fd = libc().socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0);
     if (this.#fd < 0) throw new KernelError('open a socket', lastErrno());
     const value = Buffer.alloc(8);
-    const size = Buffer.from([8, 0, 0, 0]);
+    const size = Buffer.from([8, 0, 0, 0]); // the length of `value`, as a little-endian socklen_t
     if (libc().getsockopt(this.#fd, SOL_SOCKET, SO_COOKIE, value, size) < 0) {
       const error = new KernelError('read the cookie of a socket', lastErrno());
       closeSync(this.#fd);

@@ -1,4 +1,8 @@
-/** Finds the processes that have sockets open, through procfs. Processes may end at any time. */
+/**
+ * Finds the processes that have sockets open, through procfs. The host firewall uses this to name the program behind
+ * each open port, and to find the connections of remote sessions, which it must not cut. A process that ends during the
+ * search is skipped.
+ */
 import { readdirSync, readFileSync, readlinkSync } from 'node:fs';
 import { setImmediate as yieldToLoop } from 'node:timers/promises';
 import { hostProc } from './host-view.ts';
@@ -41,9 +45,9 @@ export function listHolders(): Holder[] {
     .map((pid) => {
       const open = listDescriptors(pid)
         .slice(0, DESCRIPTORS_PER_TURN)
-        .map((fd) => ({ fd, target: tryRead(() => readlinkSync(descriptorPath(pid, `fd/${fd}`))) ?? '' }));
+        .map((fd) => ({ fd, target: tryRead(() => readlinkSync(procPath(pid, `fd/${fd}`))) ?? '' }));
       const info = (fd: number): string =>
-        tryRead(() => readFileSync(descriptorPath(pid, `fdinfo/${fd}`), 'utf8')) ?? '';
+        tryRead(() => readFileSync(procPath(pid, `fdinfo/${fd}`), 'utf8')) ?? '';
       return {
         pid,
         name: readName(pid),
@@ -66,7 +70,7 @@ export function processesNamed(name: string): number[] {
 /** Returns the arguments of each process of this network namespace that has this name. */
 export function argumentsOfProgram(name: string): string[][] {
   return processesNamed(name).map(
-    (pid) => tryRead(() => readFileSync(descriptorPath(pid, 'cmdline'), 'utf8').split('\0')) ?? [],
+    (pid) => tryRead(() => readFileSync(procPath(pid, 'cmdline'), 'utf8').split('\0')) ?? [],
   );
 }
 
@@ -96,11 +100,11 @@ export async function socketOwners(inodes: Iterable<number>): Promise<Map<number
 /** Returns a test for whether a process is in this network namespace. */
 function namespaceTest(): (pid: number) => boolean {
   const namespace = readlinkSync('/proc/thread-self/ns/net');
-  return (pid) => tryRead(() => readlinkSync(descriptorPath(pid, 'ns/net'))) === namespace;
+  return (pid) => tryRead(() => readlinkSync(procPath(pid, 'ns/net'))) === namespace;
 }
 
 function readOwner(pid: number): SocketOwner {
-  const cgroups = tryRead(() => readFileSync(descriptorPath(pid, 'cgroup'), 'utf8')) ?? '';
+  const cgroups = tryRead(() => readFileSync(procPath(pid, 'cgroup'), 'utf8')) ?? '';
   const containerId = cgroups.match(/\b[0-9a-f]{64}\b/g)?.at(-1);
   return { pid, name: readName(pid), ...(containerId !== undefined && { containerId }) };
 }
@@ -110,16 +114,16 @@ function processes(): number[] {
 }
 
 function readName(pid: number): string {
-  return tryRead(() => readFileSync(descriptorPath(pid, 'comm'), 'utf8').trim()) ?? '';
+  return tryRead(() => readFileSync(procPath(pid, 'comm'), 'utf8').trim()) ?? '';
 }
 
 function listDescriptors(pid: number): number[] {
-  const names = tryRead(() => readdirSync(descriptorPath(pid, 'fd'))) ?? [];
+  const names = tryRead(() => readdirSync(procPath(pid, 'fd'))) ?? [];
   return names.map(Number).toSorted((a, b) => a - b);
 }
 
 function socketAt(pid: number, fd: number): number | undefined {
-  return socketInode(tryRead(() => readlinkSync(descriptorPath(pid, `fd/${fd}`))));
+  return socketInode(tryRead(() => readlinkSync(procPath(pid, `fd/${fd}`))));
 }
 
 function socketInode(target: string | undefined): number | undefined {
@@ -129,7 +133,7 @@ function socketInode(target: string | undefined): number | undefined {
 let proc: string | undefined;
 
 /** Returns the path of any file in the procfs folder of a process. */
-function descriptorPath(pid: number, file: string): string {
+function procPath(pid: number, file: string): string {
   proc ??= hostProc();
   return `${proc}/${pid}/${file}`;
 }

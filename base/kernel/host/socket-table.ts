@@ -1,4 +1,7 @@
-/** Lists the TCP and UDP sockets of this network namespace. */
+/**
+ * Lists the TCP and UDP sockets of this network namespace, as `ss` does. The host firewall finds the open ports and the
+ * SSH connections with it. It uses the kernel's socket diagnostics, or procfs if the kernel lacks them.
+ */
 import { existsSync, readFileSync } from 'node:fs';
 import { addressFromBytes, TCP, UDP } from '../../core/index.ts';
 import { KernelError } from '../failure.ts';

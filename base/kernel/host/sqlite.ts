@@ -1,6 +1,6 @@
 /**
- * Reads the SQLite database of another program with the system's library, which takes the same locks as that program. It is
- * loaded on first use.
+ * Reads the SQLite database of another program, such as the one in which Podman keeps its containers' labels. It uses
+ * the system's SQLite library, which takes the same locks as that program. The library is loaded on first use.
  */
 import koffi from 'koffi';
 import { HostError } from '../../core/index.ts';
@@ -37,8 +37,8 @@ interface Sqlite {
 let opened: Sqlite | undefined;
 
 /**
- * @error SQLITE_MISSING `libsqlite3.so.0`, with which weir reads Podman's labels, is not installed: `apt-get install
- * libsqlite3-0`.
+ * @error SQLITE_MISSING weir reads the labels of Podman's containers from Podman's SQLite database, and the library for
+ * that, `libsqlite3.so.0`, is not installed. Run `apt-get install libsqlite3-0`.
  */
 function library(): Sqlite {
   try {

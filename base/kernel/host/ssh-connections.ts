@@ -1,4 +1,7 @@
-/** Finds the SSH connections to this host, which a change of rules must not cut. */
+/**
+ * Finds the open SSH connections to this host. Before the host firewall or a block list changes, weir checks that the
+ * change would not cut one of them and lock the administrator out. If it would, the command fails with HOST_LOCKOUT.
+ */
 import { ipFamily, TCP, UserError } from '../../core/index.ts';
 import { findTrackedConnection } from '../firewall/connections.ts';
 import type { InetSocket } from '../netlink/connection.ts';
@@ -96,9 +99,9 @@ export function isToItself({ client, server }: SshConnection): boolean {
 /**
  * Returns the error HOST_LOCKOUT. `change` is the subject of its message, such as "the block of 192.0.2.0/24". A
  * connection with `host` leads to that other host.
- * @error HOST_LOCKOUT The change would [cut an open SSH connection](host-firewall.md#protection-against-lock-out), or
- * block [what is never blocked](block.md#what-is-never-blocked). Nothing was changed. Add `--force` if that SSH client
- * should lose its access.
+ * @error HOST_LOCKOUT A change of the host firewall or of a block list would [cut an open SSH
+ * connection](host-firewall.md#protection-against-lock-out), or would block an address that weir [exempts from block
+ * lists](block.md#what-is-never-blocked). Nothing was changed. Add `--force` if that SSH client should lose its access.
  */
 export function lockoutError(
   change: string,

@@ -1,4 +1,7 @@
-/** Watches a network namespace for changes of links, addresses, routes, routing rules and settings, through rtnetlink. */
+/**
+ * Watches a network namespace for changes of links, addresses, routes, routing rules and settings, through rtnetlink.
+ * With it, the agent reacts at once when, for example, an uplink gets another address, and need not poll.
+ */
 import { lastErrno, libc, onReadable } from '../ebpf/libbpf.ts';
 import { closeFd } from '../ebpf/pin.ts';
 import { ERRNO } from '../failure.ts';

@@ -1,4 +1,8 @@
-/** Finds listeners and ends connections of other processes, through the kernel's socket diagnostics. */
+/**
+ * Lists sockets and ends the connections of other processes, as `ss` and `ss --kill` do, through the kernel's socket
+ * diagnostics (sock_diag). weir ends a connection that cannot continue, so that its process gets an error at once
+ * instead of a timeout.
+ */
 import { addressBytes, addressFromBytes, ipFamily, TCP, UDP } from '../../core/index.ts';
 import { KernelError } from '../failure.ts';
 import { decodeAttributes } from './attribute.ts';

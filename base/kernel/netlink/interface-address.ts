@@ -1,4 +1,7 @@
-/** Encodes and decodes interface addresses for rtnetlink (struct ifaddrmsg and IFA_*). */
+/**
+ * Encodes and decodes interface addresses for rtnetlink (struct ifaddrmsg and IFA_*). netlink.ts sends these messages
+ * to the kernel, to do what `ip address` does.
+ */
 import { parseAddress, UserError } from '../../core/index.ts';
 import type { Family } from '../../core/index.ts';
 import {

@@ -1,4 +1,7 @@
-/** Encodes and decodes links for rtnetlink (struct ifinfomsg and IFLA_*). */
+/**
+ * Encodes and decodes links, which are network devices, for rtnetlink (struct ifinfomsg and IFLA_*). netlink.ts sends
+ * these messages to the kernel, to do what `ip link` does.
+ */
 import {
   bytes,
   decodeAttributes,

@@ -1,4 +1,7 @@
-/** Encodes and decodes neighbours (ARP and ND entries) for rtnetlink (struct ndmsg and NDA_*). */
+/**
+ * Encodes and decodes neighbours (ARP and ND entries) for rtnetlink (struct ndmsg and NDA_*). netlink.ts sends these
+ * messages to the kernel, to do what `ip neighbour` does.
+ */
 import { ipFamily } from '../../core/index.ts';
 import type { Family } from '../../core/index.ts';
 import { AF, familyFrom } from './interface-address.ts';

@@ -1,4 +1,8 @@
-/** Reads and changes links, addresses, routes, rules and neighbours through rtnetlink. */
+/**
+ * Reads and changes the kernel's network configuration, as the command `ip` does: links (network devices), addresses,
+ * routes, routing rules and neighbours. It uses rtnetlink, the kernel's socket interface for that, so it starts no
+ * process. The files beside this one encode the messages.
+ */
 import type { Family } from '../../core/index.ts';
 import { ERRNO, KernelError } from '../failure.ts';
 import { decodeAddress, encodeAddress, encodeAddressHeader, RTM_ADDRESS } from './interface-address.ts';

@@ -1,4 +1,7 @@
-/** Encodes and decodes routes for rtnetlink (struct rtmsg and RTA_*). */
+/**
+ * Encodes and decodes routes for rtnetlink (struct rtmsg and RTA_*). netlink.ts sends these messages to the kernel, to
+ * do what `ip route` does.
+ */
 import { ipFamily } from '../../core/index.ts';
 import type { Family } from '../../core/index.ts';
 import { AF, familyFrom, SCOPE, scopeFrom, splitPrefix } from './interface-address.ts';

@@ -1,4 +1,7 @@
-/** Encodes and decodes routing rules for rtnetlink (struct fib_rule_hdr and FRA_*). */
+/**
+ * Encodes and decodes routing rules for rtnetlink (struct fib_rule_hdr and FRA_*). netlink.ts sends these messages to
+ * the kernel, to do what `ip rule` does.
+ */
 import type { Family } from '../../core/index.ts';
 import { AF, familyFrom, splitPrefix } from './interface-address.ts';
 import {

@@ -1,4 +1,8 @@
-/** A netlink socket for requests, dumps and change notifications. */
+/**
+ * A socket for netlink, the message protocol with which processes configure the kernel's networking. It sends single
+ * requests, transactions of netfilter and dumps (requests for all objects of a kind), and receives notifications of
+ * changes. The clients for routes and links, nf_tables and socket diagnostics are built on it.
+ */
 import { BugError } from '../../core/index.ts';
 import { ERRNO, KernelError } from '../failure.ts';
 import { callAsync, lastErrno, libc, onReadable } from '../ebpf/libbpf.ts';

@@ -24,8 +24,9 @@ const VERSION = 1;
 
 /**
  * Returns the error for a damaged or missing file.
- * @error STORE_CORRUPT The store's file or journal is damaged or missing, so the agent does not start. Restore both
- * from a backup, or move both away and create the networks again.
+ * @error STORE_CORRUPT The file `store.json` or its journal `store.json.journal` in the state folder is damaged or
+ * missing, so the agent does not start. These files hold weir's networks, addresses and policy. Restore both from a
+ * backup. Or move both away to start with an empty store, and create the networks again.
  */
 export function corrupt(file: string, why: string, cause?: unknown): HostError {
   return new HostError('STORE_CORRUPT', `read store ${file}: ${why}`, {
@@ -56,7 +57,8 @@ export class SnapshotAdapter implements Adapter<State> {
 
   /**
    * Returns null if there is no file. Rejects with STORE_CORRUPT, STORE_VERSION or STORE_UNREADABLE.
-   * @error STORE_UNREADABLE The store's file cannot be read.
+   * @error STORE_UNREADABLE The agent cannot read the file `store.json` in its state folder. The message has the
+   * system's error.
    */
   async read(): Promise<State | null> {
     await removeStaleTemporaries(this.#file);
@@ -109,7 +111,8 @@ export class SnapshotAdapter implements Adapter<State> {
   }
 
   /**
-   * @error STORE_VERSION A newer version of weir wrote the store, the cluster's data or the backup. Run that version.
+   * @error STORE_VERSION This host's store, the cluster's data in etcd, or the backup that you want to restore was
+   * written by a newer version of weir, in a format that this version cannot read. Run the version that wrote it.
    */
   #wrongVersion(version: unknown): HostError {
     return new HostError(

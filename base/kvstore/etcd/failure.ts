@@ -1,4 +1,8 @@
-/** Classifies the failures of etcd's client, and converts them to weir's errors. */
+/**
+ * Classifies the failures of etcd's client library, and converts them to weir's errors. The store of a cluster
+ * (etcd-store.ts) decides by the class whether it may repeat a request: a read if etcd gave no answer, but a write only
+ * if it has certainly had no effect.
+ */
 import { GRPCDeadlineExceededError, GRPCUnavailableError, isRecoverableError } from 'etcd3';
 import { describeError, HostError, UserError } from '../../core/index.ts';
 
@@ -43,9 +47,11 @@ export function isUnanswered(error: unknown): boolean {
 
 /**
  * Returns UserError ENTRY_TOO_LARGE, or HostError STORE_WRITE or STORE_UNREACHABLE.
- * @error ENTRY_TOO_LARGE The policy is larger than etcd accepts, 1.5 MB by default. Nothing was changed.
- * @error STORE_UNREACHABLE etcd does not answer, so the policy stays in force but cannot change. See `weir cluster
- * status` and [Operate a cluster](../guides/operate-cluster.md).
+ * @error ENTRY_TOO_LARGE A cluster keeps its policy in etcd, and the new policy is larger than etcd accepts, 1.5 MB by
+ * default. Nothing was changed. Make the policy smaller, or run your own etcd with a larger `--max-request-bytes`.
+ * @error STORE_UNREACHABLE etcd, the database that the hosts of a cluster share, does not answer. The current policy
+ * stays in force, but cannot be changed. Check with `weir cluster status` that a majority of etcd's members runs, and
+ * see [Operate a cluster](../guides/operate-cluster.md).
  */
 export function storeError(what: string, urls: readonly string[], error: unknown): Error {
   const cause = new Error(describeError(error));

@@ -1,4 +1,8 @@
-/** A lease that survives outages: if it expires, it is granted again, and its keys are written again. */
+/**
+ * A lease of etcd that survives outages. etcd deletes the keys under a lease when its owner stops renewing it, which
+ * shows other hosts that this agent is gone. A lease also expires while etcd is unreachable. This class then gets a new
+ * one, and writes its keys again.
+ */
 import { randomUUID } from 'node:crypto';
 import type { IPutResponse, Lease as Granted, Namespace } from 'etcd3';
 import { describeError } from '../../core/index.ts';
@@ -20,7 +24,7 @@ export class EtcdLease implements Lease {
   readonly id = randomUUID();
   readonly #keys: Namespace;
   readonly #options: LeaseOptions;
-  /** Entries under the lease. */
+  /** The keys under the lease with their values as JSON, kept to write them again after an outage. */
   readonly #entries = new Map<string, string>();
   /** etcd's current lease, which is replaced after it was lost. */
   #granted: Granted;

@@ -1,4 +1,7 @@
-/** Lists, adds and removes the members of an etcd cluster, and maintains their databases. */
+/**
+ * Administers the etcd in which a cluster keeps its shared state. It lists, adds and removes members, which are the
+ * etcd servers, reads their state and alarms, and frees space when their databases are full.
+ */
 import { Etcd3 } from 'etcd3';
 import { describeError, HostError } from '../../core/index.ts';
 import { clientOptions } from './etcd-store.ts';

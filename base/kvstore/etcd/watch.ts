@@ -1,6 +1,7 @@
 /**
- * A watch that survives outages: it continues after the last event, or lists all entries again if etcd cannot
- * deliver the changes since then.
+ * Reports the changes of the keys under a prefix in etcd, so that a host learns what other hosts have written. The
+ * watch survives outages: it continues after the last event. If etcd cannot deliver the changes since then, the watch
+ * lists all entries again, and reports them as one `resync` event.
  */
 import type { Namespace, Watcher } from 'etcd3';
 import { describeError } from '../../core/index.ts';
