@@ -365,8 +365,8 @@ export class VerifierError extends KernelError {
 
   /**
    * @error PROGRAM_REFUSED The kernel's verifier, which checks each BPF program before it may run, has rejected one of
-   * weir's programs. Please [report](../troubleshooting.md#report-a-bug) the message. With `log-level: debug`, the
-   * agent's log contains the verifier's full output.
+   * weir's programs. The message has the last lines of the verifier's log. Please
+   * [report](../troubleshooting.md#report-a-bug) it.
    */
   constructor(operation: string, code: number, log: string) {
     super(operation, code, decisiveLines(log).join('; '), { kind: 'PROGRAM_REFUSED' });
