@@ -1,6 +1,9 @@
 /**
- * Starts and stops the subsystems. The agent restores its state and enforces policy before dockerd can connect to the
- * plugin socket. It never waits for Docker.
+ * The agent, weir's daemon on each host. It consists of subsystems, such as the datapath or Docker's plugin socket
+ * (features.ts lists them), and this file starts and stops them for `weir agent`.
+ *
+ * The agent restores its state and enforces policy before dockerd can connect to the plugin socket. It never waits for
+ * Docker.
  */
 import { type api, makeSocketFolder, requireUnusedSocket } from '../base/core/index.ts';
 import { afterPredecessor, apiSocket, type Environment } from '../base/feature/index.ts';
@@ -86,7 +89,7 @@ export class Agent {
 
 /** Throws HostError SOCKET_IN_USE if another agent listens. Runs before this agent changes anything on the host. */
 async function checkSockets(config: AgentConfig): Promise<void> {
-  // a plugin socket that systemd keeps open always accepts connections, so it shows nothing
+  // a plugin socket that systemd keeps open always accepts connections, so it does not show whether another agent runs
   const sockets = [apiSocket(config), ...(keptSocket() === undefined ? [config.pluginSocket] : [])];
   for (const socket of sockets) {
     makeSocketFolder(socket);
@@ -121,7 +124,10 @@ function enlargeMap(
   };
 }
 
-/** Returns the name of a map that was too small, and a larger size. The next start may need an even larger one. */
+/**
+ * Returns the name of a map that was too small, and a larger size. The next start may need an even larger one. For any
+ * other error, the name is empty.
+ */
 function requiredSize(error: unknown): [map: string, size: number] {
   if (error instanceof PolicyTooLargeError) return ['weir_policy', error.mapSize];
   return error instanceof MapFullError ? [error.map, error.size + 1] : ['', 0];

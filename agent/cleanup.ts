@@ -1,4 +1,8 @@
-/** Removes weir from a host: Docker's networks, devices, routes, rules, BPF pins, sysctls, sockets and state. Idempotent. */
+/**
+ * Implements `weir cleanup`, which removes from a host what weir has created there: its networks in Docker, devices,
+ * routes, rules, BPF pins, sysctls, sockets and state. Each feature removes its own part. The agent must be stopped,
+ * and running the command twice does no harm.
+ */
 import { existsSync, readdirSync, rmdirSync, rmSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { HostError, isListening } from '../base/core/index.ts';
@@ -15,7 +19,7 @@ import { FEATURES } from './features.ts';
 const NOT_REMOVABLE = new Set(['ENOTEMPTY', 'EEXIST', 'EBUSY']);
 
 export interface CleanUpOptions {
-  /** Only lifts the host firewall and the block lists, until the agent starts. */
+  /** Only turns off the host firewall and the block lists. They apply again when the agent starts. */
   firewallOnly: boolean;
   /** Gets one line for each change. */
   print: (line: string) => void;
@@ -69,7 +73,8 @@ function removeOwnFiles(config: AgentConfig): string[] {
 }
 
 /**
- * @error AGENT_RUNNING Stop the agent before you run `weir cleanup`.
+ * @error AGENT_RUNNING `weir cleanup` has removed nothing, because an agent still runs on this host. Stop the agent,
+ * and run the command again.
  */
 function agentRunning(where: string): HostError {
   return new HostError('AGENT_RUNNING', `an agent ${where}`, { hint: 'stop it first' });

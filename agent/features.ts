@@ -1,4 +1,8 @@
-/** The features of the agent, and the subsystems that serve all of them. */
+/**
+ * Lists what the agent consists of. A feature, such as the host firewall, bundles subsystems and the clean-up for `weir
+ * cleanup`. A subsystem is a part that the agent starts and stops (lifecycle.ts). This file also defines the three
+ * subsystems that belong to no feature: the API, the search for drift, and the release of free memory.
+ */
 import { release } from 'node:os';
 import { backgroundTasks, listenOnSocket, readBuild } from '../base/core/index.ts';
 import {
@@ -68,9 +72,11 @@ const build = readBuild();
 const ofFeatures = FEATURES.flatMap(({ subsystems }) => subsystems);
 
 /**
- * Serves the API for `weir` and scripts, and a part of it (`sharedRoutes`) for users of Docker. Clients treat a response as
- * proof that the agent works, so the API starts after all subsystems that do not need `ready`, the step after which
- * containers may start. The API precedes that step, because a container may mount the API's socket.
+ * Serves the API for `weir` and scripts, and a part of it (`sharedRoutes`) for users of Docker.
+ *
+ * `readySubsystem` marks the point of the start after which containers may start. The API opens before that point,
+ * because a container may mount the API's socket. It opens after all subsystems that do not wait for that point,
+ * because clients treat a response as proof that the agent works.
  */
 const apiSubsystem = defineSubsystem({
   name: 'API',

@@ -1,4 +1,8 @@
-/** Opens subsystems after those that they need. Restores and serves them in that order, and closes them in reverse. */
+/**
+ * Runs the agent's subsystems, such as the store or the datapath, through their life. Each subsystem names the others
+ * that it needs, and is opened after them. When all are open, each restores its stored state (`restore`), and then each
+ * starts to answer requests or run tasks (`serve`), in the same order. They are closed in reverse order.
+ */
 import { Drift, type Log, type Subsystem } from '../base/core/index.ts';
 import type { CommonInputs, SubsystemDefinition } from '../base/feature/index.ts';
 import { ShutdownHooks } from './shutdown-hooks.ts';
@@ -36,8 +40,8 @@ export class Lifecycle {
   readonly #hooks: ShutdownHooks;
 
   /**
-   * Opens nothing yet. `subsystems` is the list in which `open` looks for those that name its argument in `precedes`, and
-   * so must be opened first.
+   * Opens nothing yet. A subsystem can name others in `precedes`, to be opened before them although they do not need
+   * it. `open` looks for such subsystems in `subsystems`.
    */
   constructor(log: Log, subsystems: readonly SubsystemDefinition[] = []) {
     this.#subsystems = withNeeds(subsystems);

@@ -1,4 +1,8 @@
-/** Runs the daemon in the foreground until SIGTERM or SIGINT. scripts/bundle makes one script of this and its imports. */
+/**
+ * The process of `weir agent`: loads the configuration, starts the agent, and runs in the foreground until SIGTERM or
+ * SIGINT. scripts/bundle makes one script of this file and its imports, whose compiled code is kept for the next start
+ * (code-cache.ts).
+ */
 import { get } from 'node:http';
 import { createLog, describeError, type Log, readBuild, Supervisor, UserError } from '../base/core/index.ts';
 import { tuneAllocator, requireHost } from '../base/kernel/index.ts';

@@ -1,4 +1,7 @@
-/** Collects the commands of all folders into the program `weir`, grouped by task as `weir --help` lists them. */
+/**
+ * Builds the command-line program `weir`. Each part of the source tree defines its own commands, and this file collects
+ * them, grouped by task as `weir --help` lists them.
+ */
 import type { Command } from 'commander';
 import {
   addHostOption,

@@ -1,4 +1,8 @@
-/** Serves routes as agent/openapi.yaml describes them: checks each request, and turns results and errors into responses. */
+/**
+ * The HTTP side of the agent's API, which the `weir` commands and scripts call on a Unix socket. The subsystems supply
+ * the routes: one function for each operation of agent/openapi.yaml. This file checks each request against that
+ * description, calls the route, and turns its result or error into a response.
+ */
 import express, {
   type ErrorRequestHandler,
   type Express,
@@ -40,7 +44,8 @@ export interface RouterOptions {
 }
 
 /**
- * @error ROOT_ONLY Users of Docker have [a part of the API](sandbox.md#without-root). This command needs root.
+ * @error ROOT_ONLY The command needs root, and was run by another user. Run it as root, for example with `sudo`. Users
+ * who may use Docker can run [some commands without root](sandbox.md#without-root), such as `weir run`.
  */
 const REFUSAL: api.Error = {
   code: 'ROOT_ONLY',
@@ -132,8 +137,8 @@ function httpStatus(error: unknown): number {
 }
 
 /**
- * @error REQUEST_INVALID A request to the API does not match `agent/openapi.yaml`, or is too large. Nothing was
- * changed.
+ * @error REQUEST_INVALID A request to the agent's API is too large, or does not match the API's description in
+ * `agent/openapi.yaml`. Nothing was changed.
  * @error INTERNAL The agent failed unexpectedly. Its log contains the stack trace; please report it.
  */
 function errorBody(error: unknown): api.Error {
@@ -173,7 +178,8 @@ function respondWithError(log: Log): ErrorRequestHandler {
 
 /**
  * Rejects requests whose path has no route.
- * @error PATH_NOT_FOUND `agent/openapi.yaml` does not have this path or method.
+ * @error PATH_NOT_FOUND The agent's API has no operation with the path and method of the request. `agent/openapi.yaml`
+ * lists all operations.
  */
 const rejectUnknownPath: RequestHandler = (request) => {
   throw new UserError('PATH_NOT_FOUND', `${request.method} ${request.path} is not part of the API`, {

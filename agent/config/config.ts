@@ -88,7 +88,8 @@ function helpText(parser: Command, heading: HelpHeading | undefined): string {
 }
 
 /**
- * @error USAGE The command line is wrong. See `--help`.
+ * @error USAGE The command line is wrong, for example because of an unknown option. Run the command with `--help` to
+ * see its options.
  */
 function parseFlags(argv: string[], heading?: HelpHeading): Map<string, string> | { help: string } {
   const parser = command();
@@ -139,8 +140,8 @@ function lookupIn(flags: Map<string, string>, sources: ConfigSources): Lookup {
 }
 
 /**
- * @error NOT_SUPPORTED_YET The agent serves no web page. Remove the setting `ui-listen`, and run `weir ui` to see the
- * map.
+ * @error NOT_SUPPORTED_YET The agent does not start because `ui-listen` is set, and it does not support that setting.
+ * Remove it. To see the web page with the map of the traffic, run `weir ui`.
  */
 function rejectUnsupported(lookup: Lookup): void {
   for (const flag of UNSUPPORTED) {
@@ -151,7 +152,10 @@ function rejectUnsupported(lookup: Lookup): void {
   }
 }
 
-/** Parses every setting. Refuses a value with credentials if it is given as a flag, and hides them in `settings`. */
+/**
+ * Parses every setting. Credentials in a value are hidden in `settings`. A flag that contains credentials is refused,
+ * because every user can read the command line of a process.
+ */
 function collect(lookup: Lookup): Loaded {
   const settings: api.Setting[] = [];
   const values = Object.entries(SETTINGS).map(([name, setting]) => {
