@@ -58,8 +58,9 @@ export function defaultBinding(pools: readonly string[], settings: DockerdSettin
 
 /**
  * Throws if dockerd's defaults are unknown, because a network without them might open what they close.
- * @error DOCKER_CONFIG_INVALID dockerd's configuration file has become invalid since dockerd started. weir reads the
- * [defaults for networks](docker.md#settings-of-dockerd) there, and creates no network until you correct it.
+ * @error DOCKER_CONFIG_INVALID dockerd's configuration file, usually `/etc/docker/daemon.json`, has been changed since
+ * dockerd started and is not valid JSON. weir reads the [defaults for networks](docker.md#settings-of-dockerd) from
+ * that file, so it creates no network until you correct it.
  */
 export function requireKnownDefaults({ invalidFile }: DockerdSettings): void {
   if (invalidFile !== undefined)

@@ -77,7 +77,8 @@ export function compareDockerPorts(sources: DockerSources): Comparison {
       })),
     );
   };
-  // Resolves to the ID if Docker answers for the container, and to '' if it is locked: its ports may be changing then.
+  // Resolves to the ID if Docker answers for the container. Resolves to '' if dockerd has locked the container to start
+  // or stop it, because its ports may be changing.
   const atRest = (id: string, stop: AbortSignal): Promise<string> =>
     withinMs(LOCKED_MS, (signal) => docker.details(id, signal), stop).then(
       () => id,

@@ -64,8 +64,8 @@ export class NetworkCommands {
   }
 
   /**
-   * Creates a network of `createBeforeCluster` again if Docker lacks it and it has no containers. Resolves to whether
-   * it did.
+   * A network from `createBeforeCluster` may exist only in weir, and not in Docker. If it has no containers, this
+   * removes it and creates it again, so that Docker gets it too. Resolves to whether it did.
    */
   offerToDocker(id: string): Promise<boolean> {
     const { networks, networkSpecs, ownNetworks, endpoints } = this.#parts;
@@ -114,7 +114,7 @@ async function create(parts: Sources, request: api.NetworkSpec): Promise<api.Net
   const spec = requestedSpec(request, driverName());
   if (!asksForSpan(spec.Options)) return networkView(parts, await ownNetworks.create(spec));
   await ownNetworks.check(spec);
-  const id = await explained(`create network ${spec.Name}`, networkSpecs.create(spec));
+  const id = await withApiErrors(`create network ${spec.Name}`, networkSpecs.create(spec));
   await endpoints.setNetworkName(id, spec.Name);
   return networkView(parts, networks.get(id));
 }
@@ -134,7 +134,7 @@ async function remove(parts: Sources, text: string): Promise<api.Network> {
   if (isOfDocker(network)) requireNoStopped(parts, view);
   // The check rejects if a cluster-wide network is in use on another host.
   if (network.isSpanned === true) await parts.extensions.networkCheck.value?.(view.name);
-  await explained(`delete network ${text}`, networkSpecs.remove(network.id));
+  await withApiErrors(`delete network ${text}`, networkSpecs.remove(network.id));
   return view;
 }
 
@@ -159,9 +159,10 @@ function requireNoStopped({ networkUsers }: Sources, { id, name }: api.Network):
 
 /**
  * Turns the errors of Docker's client into those of the API.
- * @error DOCKER_REFUSED Docker has refused the change of `weir network create` or `delete`.
+ * @error DOCKER_REFUSED `weir network create` or `weir network delete` has asked Docker to create or remove the
+ * network, and Docker has refused. The message contains Docker's reason.
  */
-async function explained<T>(action: string, call: Promise<T>): Promise<T> {
+async function withApiErrors<T>(action: string, call: Promise<T>): Promise<T> {
   try {
     return await call;
   } catch (error) {

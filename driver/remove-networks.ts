@@ -37,7 +37,7 @@ const RELEASES = [
  * Disconnects the containers and removes the networks. Yields a line for each change, and for networks that stay.
  * Throws HostError DOCKER_NETWORKS_LEFT.
  * @error DOCKER_NETWORKS_LEFT `weir cleanup` could not remove weir's networks from Docker. Repair or restart Docker,
- * and run it again.
+ * and run `weir cleanup` again.
  */
 export async function* removeDockerNetworks(config: DockerConfig): AsyncGenerator<string> {
   const log = createLog({ level: 'error', format: config.logFormat });
@@ -47,7 +47,7 @@ export async function* removeDockerNetworks(config: DockerConfig): AsyncGenerato
   try {
     for (const { Id, Name, Driver, IPAM, Scope, ConfigOnly } of await docker.listNetworks()) {
       if (ConfigOnly || (Driver !== driver && IPAM?.Driver !== driver)) continue;
-      // a manager would remove it from all nodes
+      // on a swarm manager, the call would remove the network from all nodes
       if (Scope !== 'local') yield `Docker network ${Name} stays: it belongs to the swarm`;
       else yield* removeNetwork(docker, Id, Name);
     }

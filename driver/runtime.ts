@@ -37,8 +37,9 @@ export class DockerRuntime implements Runtime {
   }
 
   /**
-   * @error CONTAINER_UNKNOWN weir does not know which container has started. It has the identity `init`, denied by
-   * default, until Docker's API provides its labels.
+   * @error CONTAINER_UNKNOWN A container is joining a network, but Docker cannot tell weir yet which container it is,
+   * so its labels are unknown. Until Docker's API provides them, the container has the identity `init`, whose traffic
+   * is denied by default. The agent keeps asking Docker by itself.
    */
   async identify(networkId: string, endpointId: string): Promise<EndpointFacts> {
     const { docker, lookupMs = LOOKUP_MS } = this.#options;

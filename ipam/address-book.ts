@@ -1,4 +1,8 @@
-/** Stores the addresses of all pools. An address is allocated or free as soon as the store has written it. */
+/**
+ * Records which addresses of all pools are allocated, and for which container, so that this survives a restart of the
+ * agent. A pool is the addresses of one network and address family. address-block.ts chooses addresses in memory, and
+ * this file writes each change to the store. An allocation or release is complete once the store has written it.
+ */
 import { BugError, type Cidr, cidrSize, type Clock, tryAddress, UserError } from '../base/core/index.ts';
 import type { Operation, Store } from '../base/kvstore/index.ts';
 import { AddressBlock, type Claims, type Holders, type Release } from './address-block.ts';
@@ -99,9 +103,10 @@ export class AddressBook {
 
   /**
    * Allocates a specific address. Durable when it resolves. Rejects with UserError ADDRESS_IN_USE or ADDRESS_RESERVED.
-   * @error ADDRESS_IN_USE The address of `--ip`, `--gateway` or `--aux-address` is already in use.
-   * @error ADDRESS_RESERVED The requested address is the network address, the broadcast address or an address of the
-   * host.
+   * @error ADDRESS_IN_USE The address that you have requested with `--ip`, `--gateway` or `--aux-address` is already in
+   * use. The message names its container, if that is known. Choose another address.
+   * @error ADDRESS_RESERVED The requested address cannot be assigned, because it is the subnet's network address, its
+   * broadcast address or an address of the host. In 10.77.0.0/24, for example, 10.77.0.0 and 10.77.0.255 are reserved.
    */
   async hold(block: AddressBlock, address: string, pool: Pool, owner?: AddressOwner): Promise<string> {
     const number = numberOf(address);

@@ -123,13 +123,14 @@ export class Allocator {
   }
 
   /**
-   * Adds addresses to a full pool and takes one of them. A further slice comes from the cluster's store. If that takes
-   * longer than `GROW_MS`, this first tries the existing addresses again, with the weaker claims `fallback`.
+   * Adds addresses to a full pool and takes one of them. A further slice comes from the cluster's store, which may be
+   * slow or down. If that takes longer than `GROW_MS`, this first tries the existing addresses again with the claims
+   * `fallback`, which allow it to take the address of a stopped container.
    */
   async #takeFurther(pool: Pool, claims: Claims, fallback: Claims): Promise<string | undefined> {
     const grown = this.#grow(pool);
-    const isShared = this.#sources.slices.of(pool.cidr.text) !== undefined;
-    const isLate = isShared && (await Promise.race([grown, sleep(GROW_MS)])) === undefined;
+    const isClusterWide = this.#sources.slices.of(pool.cidr.text) !== undefined;
+    const isLate = isClusterWide && (await Promise.race([grown, sleep(GROW_MS)])) === undefined;
     const address = isLate ? await this.#take(pool, fallback) : undefined;
     if (address !== undefined || !(await grown)) return address;
     return (await this.#take(pool, claims)) ?? this.#takeFurther(pool, claims, fallback);
@@ -166,7 +167,8 @@ export class Allocator {
   }
 
   /**
-   * @error ADDRESS_OUTSIDE The requested address is not inside the network's subnet.
+   * @error ADDRESS_OUTSIDE The address that you have requested, for example with `--ip`, is not inside the network's
+   * subnet.
    */
   #inside(pool: Pool, text: string): string {
     const address = parseAddress(text);

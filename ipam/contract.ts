@@ -1,6 +1,7 @@
 /**
- * Requests and responses of the IPAM, and what it needs from other parts of the agent. A slice is a block of addresses
- * in a cluster-wide subnet that belongs to one host (cluster/claims/slices.ts).
+ * The types of IP address management (IPAM, ipam.ts): its requests and responses, and what it needs from other parts of
+ * the agent. A pool is the addresses of one network and address family. A slice is a block of addresses in a
+ * cluster-wide subnet that belongs to one host (cluster/claims/slices.ts).
  */
 import type { Cidr, Clock } from '../base/core/index.ts';
 import type { Store } from '../base/kvstore/index.ts';
@@ -22,7 +23,10 @@ export interface IpamOptions {
   onConflict?: (conflict: RouteConflict) => void;
   /** Subnets of networks that an earlier version created. If they have no pool, several networks share them. */
   legacySubnets?: readonly string[];
-  /** Called for each container address that is not specified in the request. By default, nothing is known about containers. */
+  /**
+   * Finds out which container requests an address, and which containers exist (address-claims.ts). Called for each
+   * request that names no address. By default, nothing is known about containers.
+   */
   claims?: ClaimsSource;
   /** Called when a subnet is full. Resolves to whether it has released an address of a service. */
   reclaim?: (subnet: string) => Promise<boolean>;

@@ -1,4 +1,8 @@
-/** The IpamDriver calls of Docker's plugin protocol. */
+/**
+ * Answers the IpamDriver calls of Docker's plugin protocol, which dockerd sends for networks with `--ipam-driver weir`.
+ * dockerd requests a pool (a subnet) when it creates a network, and an address for the gateway and for each container.
+ * This file only translates the messages; ipam.ts does the work.
+ */
 import {
   UserError,
   bodyBoolean,

@@ -339,9 +339,10 @@ function describePool(registry: PoolRegistry, pool: Pool, cidr: Cidr): PoolStatu
 }
 
 /**
- * Returns the pool that Docker requests, with a free subnet if the request names none, or only its prefix `length`. Throws
- * UserError.
- * @error RANGE_INVALID The `--ip-range` is not inside the network's `--subnet`, or there is no `--subnet`.
+ * Returns the pool that Docker requests, with a free subnet if the request names none, or only its prefix `length`.
+ * Throws UserError.
+ * @error RANGE_INVALID The `--ip-range` is not inside the network's `--subnet`, or was given without a `--subnet`. Give
+ * both, as in `--subnet 10.77.0.0/16 --ip-range 10.77.8.0/24`.
  */
 export function parsePoolRequest(
   { addressSpace, subnet, range, ipv6, use }: PoolRequest,

@@ -1,4 +1,9 @@
-/** Finds pools and addresses that Docker no longer has, but has not released. */
+/**
+ * Finds leaked pools and addresses: those that Docker no longer uses, but that are still allocated in weir. That
+ * happens if a container or network is removed while the agent is not running, or if a release fails, because Docker
+ * does not repeat it. Such allocations are marked as unconfirmed, and `Ipam.reconcile` later compares them with
+ * Docker's.
+ */
 import type { AddressBook } from './address-book.ts';
 import type { InUse } from './contract.ts';
 import { allocationKey } from './pool-id.ts';

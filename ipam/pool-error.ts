@@ -9,8 +9,10 @@ import type { Pool } from './pool-id.ts';
 const MAX_OWNERS = 8;
 
 /**
- * @error POOL_EXHAUSTED All addresses of the network or its `--ip-range` are in use. On a cluster-wide network, stopped
- * containers and lost hosts hold addresses too: remove or evict them.
+ * @error POOL_EXHAUSTED All addresses of the network or its `--ip-range` are in use. Remove containers, or create the
+ * network again with a larger `--subnet` or `--ip-range`. On a cluster-wide network, stopped containers also keep their
+ * addresses, and so does a host that has failed or was switched off for good. Remove such containers, and run `weir
+ * cluster evict` for such a host.
  */
 export async function exhausted(
   { cidr, range }: Pool,
@@ -36,8 +38,8 @@ export async function exhausted(
 }
 
 /**
- * @error POOL_UNKNOWN The agent does not know the network's addresses, as after a lost state folder. Create the network
- * again.
+ * @error POOL_UNKNOWN Docker has asked for an address of a network whose subnet the agent has no record of. This
+ * happens, for example, if weir's state folder was lost. Remove the network and create it again.
  */
 export function unknownPool(poolId: string): UserError {
   return new UserError('POOL_UNKNOWN', `pool ${JSON.stringify(poolId.slice(0, 100))} is unknown`, {

@@ -1,4 +1,9 @@
-/** Manages the pools of a host, one for each network and address family, and finds free subnets. */
+/**
+ * Keeps the pools of a host, and stores them. A pool is the addresses of one network and address family. For a network
+ * without `--subnet`, this file finds a subnet that overlaps no other network and no route of the host, and adds
+ * further subnets when the pool is full. It takes them from the "cluster CIDR" (the setting `cluster-cidr`), or from
+ * dockerd's `default-address-pools` if these are set. address-book.ts stores the single addresses.
+ */
 import { BugError, HostError, UserError, cidrContains, cidrsOverlap, parseCidr } from '../base/core/index.ts';
 import type { Cidr, Family } from '../base/core/index.ts';
 import type { Store } from '../base/kvstore/index.ts';
@@ -168,10 +173,12 @@ export class PoolRegistry {
   }
 
   /**
-   * Returns a free subnet, with this prefix length if one is given. Throws UserError POOL_OVERLAP or POOLS_EXHAUSTED, or
-   * HostError IPV6_UNAVAILABLE.
-   * @error POOLS_EXHAUSTED `cluster-cidr`, or dockerd's `default-address-pools`, has no free subnet. If you enlarge it,
-   * existing networks keep theirs.
+   * Returns a free subnet, with this prefix length if one is given. Throws UserError POOL_OVERLAP or POOLS_EXHAUSTED,
+   * or HostError IPV6_UNAVAILABLE.
+   * @error POOLS_EXHAUSTED There is no free subnet for a new network. A network without `--subnet` gets one from the
+   * setting `cluster-cidr`, from dockerd's `default-address-pools` if these are set, or from the mesh's range if it is
+   * a mesh network. The message says which range is full. Remove unused networks, give a `--subnet`, or enlarge the
+   * range. If you enlarge `cluster-cidr` or dockerd's pools, existing networks keep their subnets.
    */
   freeSubnet(wish: SubnetWish): Cidr {
     const { family, length } = wish;
@@ -258,7 +265,8 @@ export class PoolRegistry {
   }
 
   /**
-   * @error IPV6_UNAVAILABLE `--ipv6` is not possible on a host that has booted with `ipv6.disable=1`.
+   * @error IPV6_UNAVAILABLE `--ipv6` is not possible on a host that has booted with `ipv6.disable=1`. Create the
+   * network without `--ipv6`, or boot the host without that kernel parameter.
    */
   #clusterRange(family: Family): { cidr: Cidr; subnetLength: number } {
     const found = this.#clusters.find(({ cidr }) => cidr.family === family);
@@ -398,8 +406,8 @@ export class PoolRegistry {
 
 /** Returns whether a route is wider than the subnet and is not the subnet of an interface. */
 function isWider(route: HostRoute, subnet: Cidr): boolean {
-  const isLonger = route.length > 0 && route.length < subnet.length;
-  return isLonger && route.isConnected !== true && cidrContains(route, subnet);
+  const isShorterPrefix = route.length > 0 && route.length < subnet.length;
+  return isShorterPrefix && route.isConnected !== true && cidrContains(route, subnet);
 }
 
 function firstAddress(cidr: Cidr): string {

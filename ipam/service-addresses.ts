@@ -13,7 +13,8 @@ export function isOfService(book: AddressBook, address: string): boolean {
 
 /**
  * Returns the address that a service has in a subnet, or allocates one.
- * @error SERVICE_ADDRESS A service needs a network with `--ipam-driver weir`; in Compose, `ipam: { driver: weir }`.
+ * @error SERVICE_ADDRESS A [service](services.md) gets its virtual IP from its network's subnet, and that needs weir's
+ * IPAM driver. Create the network with `--ipam-driver weir`, or in Compose with `ipam: { driver: weir }`.
  */
 export async function reserveForService(
   { book, pools, allocator }: { book: AddressBook; pools: PoolRegistry; allocator: Allocator },

@@ -1,4 +1,7 @@
-/** Validates --subnet and --ip-range. */
+/**
+ * Validates the `--subnet` and `--ip-range` of `docker network create`. It refuses subnets that containers cannot use,
+ * such as loopback or multicast ranges, and those that overlap a prefix that is in use.
+ */
 import { UserError, addressBits, cidrContains, cidrsOverlap, parseCidr } from '../base/core/index.ts';
 import type { Cidr } from '../base/core/index.ts';
 
@@ -64,9 +67,11 @@ export function parseRange(text: string, subnet: Cidr): Cidr | undefined {
 
 /**
  * Throws UserError POOL_OVERLAP if a new subnet overlaps one of the prefixes.
- * @error POOL_OVERLAP The subnet overlaps another weir network, or a route or address of the host. Without `--subnet`,
- * a wider route, as of a VPN, covers the whole `cluster-cidr`: set another one, or give a `--subnet`, which may be
- * inside such a route.
+ * @error POOL_OVERLAP The subnet overlaps another weir network, or a route or address of the host. Choose another
+ * `--subnet`. If you have given no `--subnet`, the cause is a route of the host that covers the whole `cluster-cidr`,
+ * from which weir takes subnets. For example, a VPN routes 10.0.0.0/8, and `cluster-cidr` is 10.210.0.0/16. Set another
+ * `cluster-cidr`, or give a `--subnet`: weir accepts one that lies inside such a wider route, unless that route is the
+ * subnet of one of the host's interfaces.
  */
 export function requireNoOverlap(
   subnet: Cidr,

@@ -22,7 +22,9 @@ export interface ContainerStatesOptions {
   hasEnded: (id: string) => boolean;
   /** Returns the IDs of the containers to track. */
   containers: () => string[];
-  /** Returns false if no tracked container is starting or stopping. */
+  /**
+   * Returns whether any tracked container may be starting or stopping. If not, the periodic task has nothing to check.
+   */
   isChanging: () => boolean;
   /** Returns the last known state of a tracked container; undefined for others. */
   stateOf: (id: string) => ContainerState | undefined;
@@ -42,8 +44,8 @@ const REAL_TIME = 34;
 export class ContainerStates {
   readonly #options: ContainerStatesOptions;
   readonly #clock: Clock;
-  /** The time of the last stop signal, by container ID. */
-  readonly #stopped = new Map<string, number>();
+  /** The time of the last stop signal or exit, by container ID. A container that has ignored the signal still runs. */
+  readonly #stopBeganAt = new Map<string, number>();
   /** The number of each container's stop signal, by container ID. The default is SIGTERM. */
   readonly #stopSignals = new Map<string, number>();
   /** Containers whose events may have been missed. */
@@ -55,20 +57,20 @@ export class ContainerStates {
   }
 
   /**
-   * Returns a task that requests states which no event has reported: of containers that were connected to a network
-   * while they ran, that survived a stop signal, and after Docker did not answer.
+   * Returns a task that asks Docker for the states that no event reports. That concerns containers that were connected
+   * to a network while they ran, those that have survived a stop signal, and those for which an earlier request failed.
    */
   task(): TaskOptions {
     const { containers, isChanging, stateOf, isUsable } = this.#options;
     const run = async (): Promise<void> => {
       if (this.#stale.size === 0 && !isChanging()) return;
       // The stop timeout is only in the details, so 0 stands in for it here. `#request` checks again with the real one.
-      const open = containers().filter(
-        (id) => stateOf(id) === 'starting' || this.#stale.has(id) || this.#hasSurvived(id, 0),
+      const unresolved = containers().filter(
+        (id) => stateOf(id) === 'starting' || this.#stale.has(id) || this.#isPastStopTimeout(id, 0),
       );
-      for (const id of open)
+      for (const id of unresolved)
         if (stateOf(id) === 'starting' && isUsable(id)) this.#options.onState(id, 'healthy');
-      await Promise.all(open.map((id) => this.#request(id)));
+      await Promise.all(unresolved.map((id) => this.#request(id)));
     };
     return { name: 'read the states of containers', everyMs: INTERVAL_MS, run };
   }
@@ -80,8 +82,9 @@ export class ContainerStates {
   }
 
   /**
-   * Marks containers as stopping if their process has ended without an event. Docker's event may come much later:
-   * dockerd first retries the driver call Leave, and answers no request about the container until then.
+   * Marks containers as stopping if their process has ended without an event. When a container ends, dockerd tells the
+   * network driver with the call Leave. If the agent was down at that moment, dockerd keeps retrying the call. Until it
+   * is done, it sends no event and answers no request about the container.
    */
   excludeEnded(): void {
     const { containers, stateOf, hasEnded, onState } = this.#options;
@@ -103,16 +106,18 @@ export class ContainerStates {
     if (action === 'destroy') {
       this.#stopSignals.delete(id);
       this.#stale.delete(id);
-      this.#stopped.delete(id);
+      this.#stopBeganAt.delete(id);
     }
     if (action === 'die' || (action === 'kill' && this.#isStop(id, attributes['signal']))) {
-      this.#stopped.set(id, this.#clock.now());
+      this.#stopBeganAt.set(id, this.#clock.now());
       onState(id, 'stopping');
     } else if (action === 'start') this.#handleRunning(id);
     else this.#handleChange(id, action);
   }
 
-  /** Handles pause and health events. Docker also sends them for a stopping container, which stays unusable. */
+  /**
+   * Handles pause and health events. Docker also sends them for a stopping container, which keeps the state `stopping`.
+   */
   #handleChange(id: string, action: string): void {
     const { onState, stateOf } = this.#options;
     const before = stateOf(id);
@@ -136,10 +141,13 @@ export class ContainerStates {
     return [SIGKILL, this.#stopSignals.get(id) ?? SIGTERM].includes(Number(signal));
   }
 
-  /** Returns whether a container has had enough time to stop. Only Docker knows whether it still runs. */
-  #hasSurvived(id: string, stopSeconds: number): boolean {
+  /**
+   * Returns whether a container has been `stopping` for its stop timeout plus `SURVIVED_MS`. It may then have survived
+   * the signal, but only Docker knows whether it still runs.
+   */
+  #isPastStopTimeout(id: string, stopSeconds: number): boolean {
     if (this.#options.stateOf(id) !== 'stopping') return false;
-    const since = this.#stopped.get(id);
+    const since = this.#stopBeganAt.get(id);
     return since !== undefined && this.#clock.now() - since >= stopSeconds * 1_000 + SURVIVED_MS;
   }
 
@@ -153,23 +161,25 @@ export class ContainerStates {
     } catch {
       return;
     }
-    // If events may have been missed, the container may have been started again, so Docker's answer overrides
-    // `stopping`.
-    const isMissed = this.#stale.delete(id);
+    // The request has succeeded, so the container is not stale any more. If it was, it may have been started again
+    // without a known event, so Docker's answer overrides `stopping`.
+    const wasStale = this.#stale.delete(id);
     if (details === undefined) return;
     this.#stopSignals.set(id, signalNumber(details.stopSignal));
-    // Ignore the response if an event has changed the state meanwhile, or if the container is stopping but still runs.
-    const isStopping = before === 'stopping' && !isMissed && !this.#hasSurvived(id, details.stopSeconds);
-    const isCurrent = stateOf(id) === before && !isStopping;
+    // Ignore the response if an event has changed the state meanwhile, or if the container has got its stop signal and
+    // still has time to stop: Docker reports it as running then.
+    const isWithinStop =
+      before === 'stopping' && !wasStale && !this.#isPastStopTimeout(id, details.stopSeconds);
+    const mayUpdate = stateOf(id) === before && !isWithinStop;
     const isRunning = details.isRunning && !hasEnded(id);
-    if (isRunning && isCurrent) onState(id, containerUsability(details));
+    if (isRunning && mayUpdate) onState(id, stateFromDetails(details));
     // The container's exit was missed. Docker reports that it has left its network only seconds later, when it retries
     // the driver call Leave.
-    if (!isRunning && isCurrent && before === 'healthy') onState(id, 'stopping');
+    if (!isRunning && mayUpdate && before === 'healthy') onState(id, 'stopping');
   }
 }
 
-function containerUsability({ isPaused, health }: ContainerDetails): ContainerState {
+function stateFromDetails({ isPaused, health }: ContainerDetails): ContainerState {
   if (isPaused) return 'paused';
   return health === 'starting' || health === 'unhealthy' ? health : 'healthy';
 }

@@ -113,7 +113,7 @@ const LATER_REQUESTS = 3;
 export const NO_NETWORKS = new Set(['none', 'host']);
 
 /** Until a container is set up, Docker lists its endpoint with this prefix instead of the container's id. */
-const UNSETTLED = 'ep-';
+const NO_CONTAINER_PREFIX = 'ep-';
 
 function isMissing(error: unknown): boolean {
   return error instanceof Error && (error as Error & { statusCode?: number }).statusCode === 404;
@@ -121,8 +121,8 @@ function isMissing(error: unknown): boolean {
 
 function toDockerEndpoints(network: NetworkResponse): DockerEndpoint[] {
   return Object.entries(network.Containers ?? {}).map(([key, { Name = '', EndpointID = '' }]) =>
-    key.startsWith(UNSETTLED)
-      ? { endpointId: EndpointID || key.slice(UNSETTLED.length), containerName: Name }
+    key.startsWith(NO_CONTAINER_PREFIX)
+      ? { endpointId: EndpointID || key.slice(NO_CONTAINER_PREFIX.length), containerName: Name }
       : { endpointId: EndpointID, containerName: Name, containerId: key },
   );
 }
@@ -459,8 +459,8 @@ export class DockerClient {
   }
 
   /**
-   * @error DOCKER_UNREACHABLE Docker's API does not answer. Running containers are not affected. weir reconnects by
-   * itself.
+   * @error DOCKER_UNREACHABLE Docker's API does not answer. Check that dockerd runs, and that the setting
+   * `docker-socket` names its socket. Running containers are not affected, and weir reconnects by itself.
    */
   #failure(path: string, cause: unknown): HostError {
     const text = `Docker API request ${path} failed: ${describeError(cause).trim()}`;

@@ -1,6 +1,7 @@
 /**
- * Records for every Docker container which labels are its own, and not its image's. This happens when the container is
- * created, because its image may be gone when it starts or joins a weir network.
+ * Records for every Docker container which labels are its own, and not its image's. Docker merges both, but an image
+ * must not be able to grant itself access with weir's labels (../labels/own-labels.ts). The record is made when the
+ * container is created, because its image may be gone when it starts or joins a weir network.
  */
 import { describeError, type Log, type Supervisor, type Task } from '../../base/core/index.ts';
 import type { DockerClient, DockerEvent } from './docker-client.ts';

@@ -1,4 +1,8 @@
-/** Reads the published ports in Docker's list of containers. Without the userland proxy, no socket shows them. */
+/**
+ * Reads the ports that Docker itself publishes, from its list of containers, so that `weir firewall` can show them
+ * among the ports of the host. The host's listening sockets are not enough: if dockerd runs without its userland proxy
+ * (docker-proxy), a published port has no socket.
+ */
 
 /** Timeout for the list. */
 export const LIST_MS = 5_000;
@@ -37,7 +41,7 @@ export interface Listed {
 
 const BRIDGE = 'com.docker.network.bridge';
 /** From this version on, Docker drops packets to a container's own address unless an option of its network allows them. */
-const PROTECTING = 28;
+const PROTECTS_ADDRESSES_SINCE = 28;
 
 /** Returns the name of a container. Its further names are those of links, such as "/web/db". */
 export function nameAmong(names: readonly string[] | null | undefined): string {
@@ -47,7 +51,9 @@ export function nameAmong(names: readonly string[] | null | undefined): string {
 export function toRunningContainers({ containers, networks, version }: Listed): RunningContainer[] {
   const bridges = (networks as ListedNetwork[]).filter(({ Driver }) => Driver === 'bridge');
   const isRouted = (id: string | undefined, family: 4 | 6): boolean =>
-    bridges.some((bridge) => bridge.Id === id && (version < PROTECTING || opensAddresses(bridge, family)));
+    bridges.some(
+      (bridge) => bridge.Id === id && (version < PROTECTS_ADDRESSES_SINCE || opensAddresses(bridge, family)),
+    );
   return (containers as ListedContainer[]).map(({ Id, Names, Ports, NetworkSettings }) => {
     const own = Object.values(NetworkSettings?.Networks ?? {}).flatMap((on) => [
       ...(on.IPAddress && isRouted(on.NetworkID, 4) ? [on.IPAddress] : []),

@@ -51,7 +51,10 @@ export class AddressClaimants {
   readonly #containers = new ContainerIndex();
   /** Runs one call at a time, because each result affects the next one. */
   readonly #calls = new KeyedLock();
-  /** The wall time in milliseconds of each container's last stop, and below of the last `docker cp` from it. */
+  /**
+   * The wall time in milliseconds of each container's last stop. The next field has that of the last `docker cp` from
+   * it.
+   */
   readonly #stoppedAt = new Map<string, number>();
   readonly #copiedAt = new Map<string, number>();
   /** Pending containers by network, the oldest first. dockerd creates one endpoint of a network at a time. */

@@ -1,4 +1,8 @@
-/** Reads Docker's files about one container, `config.v2.json` and `hostconfig.json`. */
+/**
+ * Parses the two files in which dockerd stores a container: `config.v2.json` and `hostconfig.json`, in `containers/ID/`
+ * of its data folder. They have the container's name, labels, networks and ports. The agent reads them because Docker's
+ * API does not describe a container while dockerd is starting it, which is when weir needs to know.
+ */
 import { existsSync, readFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import type { WantedPort } from '../../network/endpoint/index.ts';

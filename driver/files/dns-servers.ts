@@ -1,4 +1,9 @@
-/** Finds the DNS servers of containers. Docker stores them when a container starts, and the container keeps them. */
+/**
+ * Finds the DNS servers to which Docker forwards a container's queries, from Docker's files. They come from `docker run
+ * --dns`, or else from dockerd's settings or the host's resolv.conf. Docker stores them when a container starts, and
+ * the container keeps them even if the host's servers change. weir needs them to allow and forward the queries of
+ * containers with egress rules.
+ */
 import { statSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import {
@@ -51,9 +56,11 @@ export class DnsServers {
   }
 
   /**
-   * Returns the servers to which Docker forwards a container's queries from the host's network namespace: none if it
-   * forwards them from that of the container, and undefined while Docker has stored no server, as while the container
-   * starts. `sandbox` is the path of its network namespace, and `containerId` is empty if it is not known yet.
+   * Docker forwards a container's queries either from the host's network namespace or from the container's. In the
+   * first case this returns the servers, and in the second an empty list. It returns undefined while Docker has stored
+   * no server, for example while the container starts.
+   *
+   * `sandbox` is the path of the container's network namespace. `containerId` is empty if it is not known yet.
    */
   hostServersOf(sandbox: string, containerId: string): readonly string[] | undefined {
     const stored = this.#read().get(basename(sandbox));

@@ -204,9 +204,11 @@ export class DockerFiles {
 }
 
 /**
- * @error DOCKER_FILES_UNREADABLE weir cannot read Docker's data folder, which it needs before Docker 29 to recognize a
- * starting container. Containers may change their address at a restart, and have the identity `init` while dockerd
- * starts. The agent retries every 10 seconds.
+ * @error DOCKER_FILES_UNREADABLE weir cannot read Docker's data folder, usually `/var/lib/docker`. With versions before
+ * Docker 29, it needs these files to recognize which container is starting, so a container may get another address when
+ * it restarts. While dockerd itself starts, weir cannot read the labels of containers either. They have the identity
+ * `init` meanwhile, whose traffic is denied by default. The message says whether a permission is missing or the format
+ * of the files is unknown. The agent retries every 10 seconds.
  */
 function unreadable(cause: unknown, hint: string): HostError {
   const effect =

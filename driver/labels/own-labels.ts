@@ -107,8 +107,10 @@ export class OwnLabels {
 
   /**
    * Returns a container's effective labels: those that weir uses under the setting `image-labels` (`mode`). A Compose
-   * hook also gets those of its service. Rejects as `request` does, with UserError LABELS_UNKNOWN if that service is
-   * not found, and with HostError IMAGE_UNKNOWN if all labels of the image are to be ignored but were never known.
+   * hook also gets the labels of its service.
+   *
+   * Rejects if `request` rejects. Rejects with UserError LABELS_UNKNOWN if the service of a hook is not found. Rejects
+   * with HostError IMAGE_UNKNOWN if the image's labels are to be ignored, but the image was gone before they were read.
    */
   async of(container: LabelledContainer, request: ImageRequest): Promise<CountedLabels> {
     const { mode, files } = this.#options;
@@ -125,7 +127,10 @@ export class OwnLabels {
     return hookLabels(ofHook, await this.of(service, request), service.name);
   }
 
-  /** Makes the decision unless there is one. Uses `request` only if the files do not have the image, and rejects as it does. */
+  /**
+   * Decides which labels are the container's own, unless that is known already. Calls `request` only if Docker's files
+   * do not have the image, and rejects if `request` rejects.
+   */
   async decide(container: LabelledContainer, request: ImageRequest): Promise<Decision> {
     const { id } = container;
     const decision = this.#decisions.get(id) ?? (await this.#examine(container, request));
@@ -194,8 +199,10 @@ export class OwnLabels {
 }
 
 /**
- * @error IMAGE_UNKNOWN `image-labels: ignore` needs the container's image, which was removed. The container has the
- * identity `init`, denied by default. Create it again.
+ * @error IMAGE_UNKNOWN With the setting `image-labels: ignore`, weir reads a container's image to tell the image's
+ * labels from the container's own. This container's image was removed before weir could read it. The container
+ * therefore has the identity `init`, which is for unknown labels and whose traffic is denied by default. Remove the
+ * container and create it again.
  */
 function unknown(image: string): HostError {
   return new HostError('IMAGE_UNKNOWN', `Docker no longer has image ${image.slice(0, 19)}`, {

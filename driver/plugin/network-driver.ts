@@ -1,4 +1,11 @@
-/** The NetworkDriver calls of Docker's plugin protocol. */
+/**
+ * Answers the NetworkDriver calls of Docker's plugin protocol, which dockerd sends for networks with `--driver weir`.
+ * `docker network create` causes CreateNetwork. The start of a container causes CreateEndpoint (create its interface),
+ * Join (return the interface and its routes) and ProgramExternalConnectivity (publish its ports). Its stop causes
+ * RevokeExternalConnectivity, Leave and DeleteEndpoint.
+ *
+ * This file only translates between Docker's messages and `Networks` and `Endpoints`, which do the work.
+ */
 import {
   bodyObject,
   bodyString,
@@ -111,7 +118,7 @@ async function createNetwork(options: NetworkDriverOptions, body: PluginBody): P
   await requirePossible(request, options);
   const settings = { ...request, options: readDriverOptions(body) };
   networks.onRequest.emit(settings);
-  // `isSpanned` means cluster-wide. A listener refuses such a network by rejecting.
+  // `isSpanned` means cluster-wide. A listener of `onSpanRequest` can refuse the network by rejecting its promise.
   if (request.options.isSpanned === true && scope === 'local')
     await Promise.all(networks.onSpanRequest.emit(settings));
   // all networks of the global scope belong to the swarm, and the hosts of the cluster connect them
@@ -124,7 +131,8 @@ async function createNetwork(options: NetworkDriverOptions, body: PluginBody): P
 
 /**
  * Rejects with UserError if a network cannot have its options with this scope, host or IPAM driver.
- * @error IPAM_REQUIRED A cluster-wide network needs `--ipam-driver weir`; in Compose, `ipam: { driver: weir }`.
+ * @error IPAM_REQUIRED A cluster-wide network needs weir's IPAM driver, because another one would assign the same
+ * addresses on each host. Create the network with `--ipam-driver weir`, or in Compose with `ipam: { driver: weir }`.
  */
 async function requirePossible(request: NetworkRequest, options: NetworkDriverOptions): Promise<void> {
   const { scope = 'local', hasPool = () => true } = options;

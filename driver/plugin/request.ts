@@ -1,4 +1,7 @@
-/** Parses requests from dockerd. A missing ID or address is an error, and so is a field of the wrong type. */
+/**
+ * Parses the JSON bodies of dockerd's calls CreateNetwork, CreateEndpoint and Join into weir's own requests, for
+ * network-driver.ts. A missing ID or address is an error, and so is a field of the wrong type.
+ */
 import {
   addressBits,
   addressBytes,
@@ -59,8 +62,8 @@ function bareAddress(text: string): string {
 }
 
 /**
- * @error ADDRESSES_REQUIRED A weir network needs addresses. Remove `--ipam-driver null`, or add `--ipv6` to
- * `--ipv4=false`.
+ * @error ADDRESSES_REQUIRED The network would have neither IPv4 nor IPv6 addresses, and a weir network needs at least
+ * one of them. If you have used `--ipam-driver null`, remove it. If you have used `--ipv4=false`, add `--ipv6`.
  */
 function parsePool(text: string, family: Family): string {
   const pool = parseCidr(text);

@@ -1,4 +1,8 @@
-/** The subsystems that read from Docker: its API and files, and its containers' labels, addresses and networks. */
+/**
+ * Defines the subsystems (the parts that the agent starts and stops) that read from Docker. They provide the clients
+ * for Docker's API and files, restore which labels are a container's own, and tell IPAM which container requests an
+ * address. The last one manages networks for other container runtimes, beside those of Docker.
+ */
 import { existsSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { type Checks, describeError, Listeners } from '../../base/core/index.ts';

@@ -1,4 +1,9 @@
-/** Follows Docker's events, for endpoints and for services. */
+/**
+ * Defines the two subsystems (parts that the agent starts and stops) that follow Docker's events. The calls to a
+ * network driver do not say whether a container is healthy or paused, and the agent can miss calls while it is down. So
+ * one subsystem tracks which containers can be backends of services, and the other keeps weir's endpoints and labels in
+ * line with Docker's.
+ */
 import { backgroundTasks } from '../../base/core/index.ts';
 import { defineSubsystem } from '../../base/feature/index.ts';
 import {

@@ -1,4 +1,8 @@
-/** The sockets that the agent serves for Docker and its clients. */
+/**
+ * Defines the subsystems (parts that the agent starts and stops) for two sockets. On the plugin socket, dockerd calls
+ * weir's network driver and IPAM driver. On `docker.sock` in weir's run folder, clients get Docker's API with the
+ * published ports of weir networks added, which Docker itself does not list (../socket/).
+ */
 import { lstatSync, rmdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import {
