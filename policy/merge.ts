@@ -1,3 +1,8 @@
+/**
+ * Computes the new list of imported rules for `weir policy import` and `weir policy delete`. The policy is one ordered
+ * list, and its rules have no names. They are identified by their labels, so that importing a changed file replaces the
+ * rules of its earlier version instead of adding to them.
+ */
 import { type Label, parseLabel } from '../base/identity/index.ts';
 import { isFirewallRule } from './declared/firewall-rule.ts';
 import { originLabels } from './origin.ts';

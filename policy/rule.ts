@@ -206,7 +206,7 @@ export interface Rule {
   /** Canonical labels of the rule itself, used to replace or delete it. They do not select endpoints. */
   labels?: string[];
   description?: string;
-  /** A rule has exactly one of both selectors. */
+  /** Selects the endpoints to which the rule applies. A rule has either this field or `nodeSelector`. */
   endpointSelector?: LabelSelector;
   /** Selects hosts instead of endpoints. Such a rule belongs to the host firewall, and has only ingress items. */
   nodeSelector?: LabelSelector;
@@ -238,7 +238,7 @@ export interface Rule {
    * queries for the name are refused too.
    */
   denies?: { site: DeniedName; ports: PortSpec[]; isWhole: boolean };
-  /** Set on the rules for an `unwanted` entry of a preset, as in `@claude`. */
+  /** Set on the rules for an `unwanted` entry of a preset, to the name of that preset, such as `@claude`. */
   unwantedBy?: string;
   /** Marks the rule for the item `* learn`. It does not apply to names for which the proxy adds a secret. */
   isLearning?: true;

@@ -1,4 +1,8 @@
-/** Checks whether a secret can do what a rule needs it for. No message in this file contains a secret's value. */
+/**
+ * Checks whether a secret of `weir secret` can do what a rule needs it for: give the value of a header, a certificate,
+ * or a CA. It also checks that the rule sends the value only to servers that the secret is meant for. The results are
+ * sentences for the user, and none of them contains a secret's value.
+ */
 import { selectsName } from './resolve/dns-name.ts';
 import type { SecretName } from './rule.ts';
 import { secretTarget } from './secret-target.ts';

@@ -1,4 +1,7 @@
-/** Port numbers of common services, from the IANA service name registry. */
+/**
+ * Port numbers of common services, from the IANA service name registry. With them, a policy file can write a port as a
+ * name, such as `port: https` for 443.
+ */
 const PORTS: Readonly<Record<string, number>> = {
   echo: 7,
   discard: 9,

@@ -1,6 +1,7 @@
 /**
- * Finds the labels by which rules name the peers of a flow. The web page and `weir run` load this folder without
- * index.ts, so it imports nothing that needs Node.js.
+ * Finds the labels by which a rule can select the client or server of a flow, such as its Compose service and project.
+ * The web page and `weir run` use this to advise which rule would allow a denied flow. They load this folder without
+ * policy/index.ts, so it imports nothing that needs Node.js.
  */
 import type { api } from '../../base/core/index.ts';
 

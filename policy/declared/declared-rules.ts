@@ -86,8 +86,8 @@ export type PolicyTexts = Partial<Record<Direction, string>>;
 const DIRECTIONS: readonly Direction[] = ['ingress', 'egress'];
 const NO_PRESETS = new Presets();
 /**
- * The items of a list that allows nothing. `itemsOrNone` returns this very array for an invalid list, and callers compare
- * with it.
+ * The items of a list that allows nothing. `itemsOrNone` returns this same array for an invalid list, so callers
+ * recognize that case with `===`.
  */
 const NONE: PeerItem[] = [{ entity: 'none' }];
 /** Keys of the identity labels for rules that may come from the image of a container. */

@@ -23,11 +23,15 @@ export const DENY_KEY = 'weir.egress-deny' satisfies LabelKey;
 /** The key of the identity label for `weir.egress-deny`. Only the agent writes labels with the source `weir:`. */
 export const DENY_LABEL = 'weir:egress-deny';
 
-/** @limit policy | entries of `weir.egress-deny` | The container does not start (POLICY_LABEL_INVALID). */
+/**
+ * @limit policy | entries in a container's label `weir.egress-deny` | The container does not start
+ * (POLICY_LABEL_INVALID). A pattern such as `**.example.com` covers many names with one entry.
+ */
 const MAX_ENTRIES = 128;
 /**
- * @limit policy | entries of `weir.egress-deny` with a method or a path | The container does not start
- * (POLICY_LABEL_INVALID).
+ * @limit policy | entries in `weir.egress-deny` that have an HTTP method or a path, such as `api.example.com:443 PUT
+ * /a/.*` | The container does not start (POLICY_LABEL_INVALID). A path is a regular expression, so one entry can cover
+ * several paths.
  */
 const MAX_REQUESTS = 16;
 /** On these TCP ports the proxy denies a name. On the others, the datapath denies its addresses. */

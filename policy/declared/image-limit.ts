@@ -1,17 +1,21 @@
-/** Limits the rules of images. All containers share the policy map, and no image may fill it. */
+/**
+ * Limits the size of a `weir.ingress` or `weir.egress` label that comes from an image. All containers of a host share
+ * one policy map in the datapath, and an untrusted image must not be able to fill it.
+ */
 import { cidrContains, parseCidr } from '../../base/core/index.ts';
 import { itemPortSets } from '../resolve/item-ports.ts';
 import type { EgressItem } from '../rule.ts';
 import type { PeerItem } from './peer-text.ts';
 
 /**
- * @limit policy | entries of the policy map for an image's `weir.ingress` or `weir.egress` | The label counts as
- * `none`.
+ * @limit policy | entries of the datapath's policy map that a `weir.ingress` or `weir.egress` label in an image may
+ * need: about one for each peer, protocol and port, and several for a range of ports | The image's label is read as
+ * `none`, so it allows no connection in that direction.
  */
 const MAX_ENTRIES = 256;
 /**
- * The limit after `withListedNames` has added the checks of server names. That takes ports 80 and 443 out of a name without
- * a port, and the remaining port ranges need about 60 entries.
+ * The limit for a list to which `withListedNames` has added the checks of server names. It is higher, because that step
+ * splits a DNS name without a port: ports 80 and 443 get the checks, and the ranges around them need about 60 entries.
  */
 const MAX_SPLIT_ENTRIES = 2560;
 

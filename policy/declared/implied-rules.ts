@@ -1,6 +1,7 @@
 /**
- * The items of `weir.egress` that need rules of their own: `* learn`, and the `unwanted` entries of presets. An unwanted
- * entry is a request that the preset's tool makes but does not need, and that is therefore denied.
+ * Handles two special items of `weir.egress`, which need rules of their own besides the rule for the list. One is `*
+ * learn` (see `LEARN_ITEM`). The other is an `unwanted` entry in a preset, a named list of items such as `@npm`. It
+ * describes a request that the preset's tool makes but does not need, and that is therefore denied.
  */
 import { hasRequest } from '../requests/denials.ts';
 import { selectsName } from '../resolve/dns-name.ts';
@@ -18,8 +19,8 @@ import { isPreset, type Presets, unwantedEntry } from './presets.ts';
 export const LEARN_ITEM = '* learn';
 
 /**
- * Returns the rules for the `unwanted` entries of the presets in a list. `allowing` returns the list's rule with other
- * items.
+ * Returns the rules for the `unwanted` entries of the presets in a list. `allowing` returns a rule for the same
+ * containers as the list, which allows the given entry.
  *
  * An entry with a path gets both a denial and an allow; the denial wins. The allow makes the name resolve even if
  * nothing else allows it, so that the proxy sees the request and can distinguish the unwanted one from others. If the
@@ -37,7 +38,7 @@ export function rulesOfUnwanted(
     return entries.flatMap((entry) => {
       const allowed = allowing(entry);
       const denials = unwantedRules(entry, preset, allowed.endpointSelector ?? {}).filter(
-        ({ denies }) => !own.some((item) => lifts(item, denies?.site)),
+        ({ denies }) => !own.some((item) => overridesUnwanted(item, denies?.site)),
       );
       const site = denials[0]?.denies?.site;
       // An entry with operations gets no allow, which would also allow other requests, such as the start of an MCP session.
@@ -49,7 +50,7 @@ export function rulesOfUnwanted(
 }
 
 /** Whether a user's own item overrides an unwanted entry: it has the same DNS name, and their paths may overlap. */
-function lifts({ name, toPorts = [] }: PeerItem, site: DeniedName | undefined): boolean {
+function overridesUnwanted({ name, toPorts = [] }: PeerItem, site: DeniedName | undefined): boolean {
   if (site === undefined || name?.matchName !== site.name) return false;
   const path = toPorts[0]?.rules?.http?.[0]?.path;
   return path === undefined || site.path === undefined || mayShareAPath(path, site.path);

@@ -1,6 +1,10 @@
 /**
  * Keeps a container from reaching other servers that share an address with a DNS name in its `weir.egress`. The listed
  * names become the only server names (SNI) allowed on port 443, and the only HTTP hosts allowed on port 80.
+ *
+ * The datapath sees only addresses, and many sites share one, for example behind a CDN. So with
+ * `weir.egress=example.com`, the proxy also refuses a TLS handshake that names another site at an address of
+ * example.com.
  */
 import { HTTP, HTTPS, sharesTcpPort, withoutPort } from '../parse/ports.ts';
 import { hostPattern, PUBLIC_NAMES, selectorName } from '../resolve/dns-name.ts';
@@ -15,9 +19,9 @@ const PING: IcmpRule = {
 };
 
 /**
- * Adds the checks of names to egress items. It removes TCP ports 80 and 443 from the items with names, and also UDP port
- * 443, where QUIC would bypass the check. One new item then allows each TCP port for all names together, so that they share
- * one filter, and so take only one of the proxy's limited slots for filters.
+ * Adds the checks of names to egress items. It removes TCP ports 80 and 443 from the items with names, and also UDP
+ * port 443, where QUIC would bypass the check. One new item then allows each TCP port for all names together, so that
+ * they share one set of L7 rules (a filter). The proxy can hold only a limited number of different filters.
  */
 export function withListedNames(items: readonly EgressItem[]): EgressItem[] {
   const itemFor = (port: PortSpec, checksOf: (names: string[]) => Partial<PortRule>): EgressItem[] => {

@@ -1,4 +1,9 @@
-/** Recognizes common mistakes in the items of `weir.ingress` and `weir.egress`. */
+/**
+ * Recognizes common mistakes in the items (list elements) of the labels `weir.ingress` and `weir.egress`, so that the
+ * error or warning can say what to write instead. For example, `https://example.com` is a URL, and gets the hint to
+ * write `example.com:443`. `rejectMistake` refuses items that would parse but select the wrong peers, `explain`
+ * improves the error for an item that does not parse, and `doubtAbout` warns about one that may be intended.
+ */
 import type { UserError } from '../../base/core/index.ts';
 import { invalidItem } from './invalid-item.ts';
 import { ENTITIES } from './peer-text.ts';

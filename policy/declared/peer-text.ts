@@ -1,4 +1,9 @@
-/** Parses one item of the labels `weir.ingress` and `weir.egress`: `PEER[:PORT[-PORT]][/PROTOCOL] [REQUEST]`. */
+/**
+ * Parses one item of the labels `weir.ingress` and `weir.egress`, whose values are lists of what a container may accept
+ * or reach. An item has the form `PEER[:PORT[-PORT]][/PROTOCOL] [REQUEST]`. Examples are `db:5432`, `role=web`,
+ * `10.0.0.0/8:53/udp` and `api.example.com:443 GET /v1/.*`. The kind of peer follows from its form (`parsePeer`), and
+ * request-text.ts parses the request.
+ */
 import { asciiName, parseCidr } from '../../base/core/index.ts';
 import { CLUSTER_LABEL, NAME_LABEL, NETWORK_LABEL, parseLabel } from '../../base/identity/index.ts';
 import { canonicalName } from '../parse/names.ts';
@@ -17,7 +22,10 @@ const EVERY_CLUSTER = '*';
 export interface PeerItem {
   /** The selectors of containers. A container has to match only one of them. */
   endpoints?: LabelSelector[];
-  /** The second meaning of `SERVICE@PROJECT` in a label: this name in the cluster that has the project's name. */
+  /**
+   * `web@shop` can mean the service `web` of the Compose project `shop`, or `web` in a connected cluster named `shop`.
+   * `endpoints` has the first meaning, and this field the second.
+   */
   orInCluster?: LabelSelector[];
   cidr?: string;
   /** Only for the host firewall: `@NAME`. */

@@ -1,6 +1,9 @@
 /**
- * Presets: named lists of items for `weir.egress`, such as `@npm`. A call of one may have arguments (preset-arguments.ts),
- * and only `Presets.expand` resolves it. An entry `unwanted …` is a request that the tool makes, but does not need.
+ * Parses and expands presets. A preset is a named list of items for `weir.egress` that a tool needs, such as `@npm`. It
+ * comes from a built-in file (policy/presets/) or from a file of the user, and may contain other presets.
+ *
+ * A "call" is the use of a preset in a label. It may have arguments (preset-arguments.ts), and only `Presets.expand`
+ * turns it into items. An entry `unwanted …` is a request that the tool makes, but does not need.
  */
 import { createHash } from 'node:crypto';
 import { describeError, UserError } from '../../base/core/index.ts';
@@ -32,8 +35,8 @@ export interface Preset {
 
 export const PRESET_NAME = /^[a-z\d][a-z\d_-]{0,62}$/;
 /**
- * The items of nested presets count too.
- * @limit presets | entries of a preset | The preset allows nothing, and `weir status` warns.
+ * @limit presets | entries of a preset, including those of the presets that it contains | The preset is invalid and
+ * allows nothing, and `weir status` warns. Split it into several presets.
  */
 const MAX_ITEMS = 256;
 /** The most calls whose items are cached. */

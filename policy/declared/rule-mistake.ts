@@ -1,4 +1,8 @@
-/** Finds the items of `weir.egress` and `weir.ingress` that are valid, but cannot do what the user intended. */
+/**
+ * Finds the items of `weir.egress` and `weir.ingress` that are valid, but cannot do what the user intended. For
+ * example, `web:443 GET /a` denies all HTTPS to `web`, because rules on requests apply inside TLS only for DNS names.
+ * Each finding has a message and a corrected item.
+ */
 import { HTTPS, withoutPort } from '../parse/ports.ts';
 import { METHOD, respellItem, validItem } from './item-spelling.ts';
 import { respellPath } from './path-spelling.ts';

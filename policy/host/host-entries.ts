@@ -1,6 +1,7 @@
 /**
- * Computes the policy map entries for the host. The datapath uses them for connections from the host's own containers,
- * and for clients of published ports that bypass netfilter.
+ * Compiles the host firewall's rules into entries for the datapath's policy map. Most clients of the host are filtered
+ * by an nftables table instead (host-policy.ts). The datapath uses these entries for the rest: connections from the
+ * host's own containers, and clients of published ports that bypass netfilter.
  */
 import { RESERVED } from '../../base/identity/index.ts';
 import type { CompiledPolicy, CompiledRule } from '../resolve/compile.ts';
@@ -56,8 +57,9 @@ function ruleEntries(rule: CompiledRule, subject: SubjectPolicy): PolicyEntry[] 
 }
 
 /**
- * Returns entries that keep SSH open. A deny for any of a client's identity and classes would win, so each peer whose
- * deny covers port 22 gets a more specific allow.
+ * Returns entries that keep SSH open. The datapath looks a client up by its identity, by its class and as "any peer",
+ * and a deny in any of these lookups wins. So each peer with a deny that covers port 22 gets a more specific allow for
+ * it.
  */
 function openSsh(entries: readonly PolicyEntry[]): PolicyEntry[] {
   return toPortSets(SSH).flatMap((ssh) => {

@@ -1,4 +1,7 @@
-/** Defines the ports that stay open whatever the rules allow, and functions on port ranges. */
+/**
+ * Defines what the host firewall keeps open without a rule: control messages such as ICMP errors, SSH (unless a rule
+ * names port 22), and the ports that weir itself needs. It also has the functions on the port ranges of that firewall.
+ */
 import { ICMP, ICMP6, TCP } from '../../base/core/index.ts';
 import type { PortSet } from '../resolve/entry.ts';
 

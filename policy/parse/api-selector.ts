@@ -1,6 +1,8 @@
 /**
- * Parses the selectors of objects from the API server. The results use the source `k8s:` and require the namespace
- * label, so that no container of another runtime matches them, whatever its labels are.
+ * Parses the label selectors of policy objects that come from the API server of Kubernetes (api-object.ts). Labels in
+ * weir have a source, written as a prefix: `k8s:` for a pod's labels, `container:` for a Docker container's. A selector
+ * for pods gets the source `k8s:` and requires the namespace label, so that no container of another runtime matches it,
+ * whatever its labels are.
  */
 import {
   NAMESPACE_LABEL_PREFIX,

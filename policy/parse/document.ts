@@ -1,4 +1,8 @@
-/** Turns the text of a policy file into `Field`s, the values that the other parsers of this folder read. */
+/**
+ * Turns the JSON or YAML text of a policy file into `Field`s (field.ts), the values that the other parsers of this
+ * folder read. It reports syntax errors with their position and a hint, and refuses files that would exhaust the agent
+ * by deep nesting or by aliases.
+ */
 import type { CST, Document, YAMLError } from 'yaml';
 import { UserError, yaml } from '../../base/core/index.ts';
 import { MAX_EXPANSION } from './aliases.ts';

@@ -1,3 +1,8 @@
+/**
+ * `Field` is one value of a policy file, together with its position. The parsers of this folder read the file only
+ * through it, so that every error of `weir policy import` has the same form: `file:line:column: path: problem; hint`.
+ * The path names the value, as in `$[0].ingress[0].toPorts`.
+ */
 import type { LineCounter } from 'yaml';
 import { isYamlNode, UserError, yaml } from '../../base/core/index.ts';
 import { Aliases } from './aliases.ts';
@@ -23,7 +28,8 @@ export class Source {
 
   /**
    * Creates a one-line error with the position and path.
-   * @error POLICY_INVALID A [policy file](policy.md) is invalid. Nothing was imported.
+   * @error POLICY_INVALID A [policy file](policy.md) is invalid, so none of its rules was imported. The message gives
+   * the line and column of the first mistake, and how to correct it.
    */
   error(offset: number, path: string, text: string): UserError {
     const { line, col } = this.lines.linePos(offset);

@@ -1,4 +1,8 @@
-/** Parses the conditions of an HTTP rule on headers. */
+/**
+ * Parses the two fields with which an HTTP rule in a policy file checks headers. `headers` has texts such as `"X-Token:
+ * abc"`. `headerMatches` has objects that compare a header with a value, a regular expression or a secret. Their field
+ * `mismatch` makes the proxy add, replace, delete or log a header that does not match, instead of denying the request.
+ */
 import { suggest } from '../nearest-name.ts';
 import { ruleHeaderMatches } from '../requests/http.ts';
 import type { HeaderMatch } from '../rule.ts';

@@ -1,3 +1,4 @@
+/** Parses one element of `rules.http` in a policy file: the method, path, host and headers that a request must have. */
 import { asciiName } from '../../base/core/index.ts';
 import { ruleHeaderMatches } from '../requests/http.ts';
 import { MAX_PATTERN_SIZE, parsePattern, patternSize } from '../requests/pattern.ts';
@@ -8,7 +9,10 @@ import { parseHeader, parseHeaderMatch } from './header-match.ts';
 import { parsePatternText } from './pattern-text.ts';
 import { members } from './shape.ts';
 
-/** @limit L7 | headers in one HTTP rule | The import is refused. */
+/**
+ * @limit L7 | elements of `headers` and `headerMatches` together, in one HTTP rule of a policy file | The file is not
+ * imported (POLICY_INVALID).
+ */
 const MAX_HEADERS = 16;
 /**
  * The longest total of a rule's patterns and values, written for PCRE. The proxy takes a rule as one line of at most 16

@@ -113,7 +113,10 @@ export function parseEgress(
   return withMode(item, parts.authentication);
 }
 
-/** Parses `toEndpoints` or `toServices`. Beside services, an empty `toEndpoints` keeps the item from matching every peer. */
+/**
+ * Parses `toEndpoints` or `toServices`. An item with services also gets an empty `toEndpoints`, because an item without
+ * that field would match every peer.
+ */
 function parseSelected(
   { toEndpoints, toServices }: { toEndpoints?: Field; toServices?: Field },
   peer: SelectorParser,

@@ -1,3 +1,8 @@
+/**
+ * Parses one element of `rules.kafka` in a policy file, such as `{role: produce, topic: orders}`. The format is
+ * Cilium's. A rule names either a role, which stands for all requests that a producer or consumer needs, or one type of
+ * request (`apiKey`).
+ */
 import { nearestName, suggest } from '../nearest-name.ts';
 import { KAFKA_API_KEYS, kafkaApiName } from '../requests/kafka.ts';
 import type { KafkaRule } from '../rule.ts';

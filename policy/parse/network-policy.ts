@@ -32,8 +32,8 @@ export interface NetworkPolicyDialect extends Pick<ItemDialect, 'port' | 'cidr'>
 }
 
 /**
- * Returns the dialect for files, in which a namespace is a network. Without one, the policy applies to each network
- * separately.
+ * Returns the dialect for imported files, in which a namespace stands for a Docker network. If `network` is undefined,
+ * the policy applies to each network separately.
  */
 export function dialectOfFile(network: string | undefined): NetworkPolicyDialect {
   return {

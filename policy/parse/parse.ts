@@ -1,3 +1,8 @@
+/**
+ * The entry point for parsing a policy file, as `weir policy import` gets it. It recognizes the format of each document
+ * and passes it on: plain rules in Cilium's format (rule.ts), Kubernetes objects (kubernetes-object.ts), a Compose file
+ * (compose.ts), or a file of `weir cluster backup`.
+ */
 import { UserError } from '../../base/core/index.ts';
 import type { Rule } from '../rule.ts';
 import { isCompose, parseCompose } from './compose.ts';

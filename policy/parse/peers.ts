@@ -1,4 +1,7 @@
-/** Parses the peers of a policy file that are not containers: entities, sets of addresses, and CIDRs. */
+/**
+ * Parses the peers in a policy file that are not selected by labels: entities (built-in peers such as `world` or
+ * `host`), named sets of addresses (the lists of `weir block`), and CIDRs.
+ */
 import {
   CidrError,
   addressBits,

@@ -1,4 +1,8 @@
-/** Parses an item of `toPorts`: ports, and what may be sent to them. */
+/**
+ * Parses `toPorts` in a policy file. Each element, a "port rule", lists ports and can restrict what is sent to them: by
+ * HTTP, Kafka or DNS rules, or by TLS server names. Combinations that the proxy cannot enforce are refused, such as
+ * HTTP and Kafka rules on one port.
+ */
 import { portRequestKind } from '../requests/kinds.ts';
 import { splitPortRule } from '../requests/port-rule.ts';
 import { DNS_POD_PORT } from '../resolve/cluster-dns.ts';
@@ -15,7 +19,10 @@ import { members } from './shape.ts';
 const UNSUPPORTED = { listener: 'listeners are' };
 const UNSUPPORTED_RULES = { l7: 'rules on other protocols are', l7proto: 'rules on other protocols are' };
 const DNS_PORTS = ['53', 'domain'];
-/** @limit L7 | HTTP rules, Kafka rules or `serverNames` in one list | The import is refused. */
+/**
+ * @limit L7 | elements of one list `http`, `kafka` or `serverNames` in a policy file | The file is not imported
+ * (POLICY_INVALID).
+ */
 const MAX_CLAUSES = 2000;
 
 /** What a port rule needs to know about its item. */

@@ -1,3 +1,7 @@
+/**
+ * Parses the ports of a policy file, such as `{port: "8000", endPort: 8100, protocol: TCP}`, and compares ranges of
+ * ports. A port is a text: a number, or a service name such as `https`. Port "0" means all ports.
+ */
 import { type Field, quote } from './field.ts';
 import { nearestName, suggest } from '../nearest-name.ts';
 import type { PortSpec, Protocol } from '../rule.ts';

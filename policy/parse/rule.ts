@@ -1,6 +1,7 @@
 /**
- * Parses one rule in Cilium's format, and refuses what would have no effect or cannot be enforced. item.ts parses the
- * elements of its `ingress` and `egress` lists.
+ * Parses one rule of a policy file, in Cilium's format. A rule selects containers (`endpointSelector`) or hosts
+ * (`nodeSelector`), and lists the traffic that it allows or denies for them. The parser refuses what would have no
+ * effect or cannot be enforced. item.ts parses the elements of its `ingress` and `egress` lists.
  */
 import { UserError } from '../../base/core/index.ts';
 import {

@@ -1,4 +1,8 @@
-/** Parses label selectors (`matchLabels` and `matchExpressions`), and refuses keys and values that no endpoint can have. */
+/**
+ * Parses the label selectors of a policy file (`matchLabels` and `matchExpressions`), with which a rule chooses
+ * containers. It refuses keys and values that no container can have, because such a selector would silently match
+ * nothing.
+ */
 import {
   CLUSTER_LABEL,
   type Label,

@@ -1,3 +1,8 @@
+/**
+ * Finds likely typing mistakes in the selectors of imported rules, for the warnings of `weir policy import`. A selector
+ * with a misspelt label, network or cluster is valid, but matches nothing. For example, `app=wbe` gets the warning that
+ * no container has this label, with the most similar value in use.
+ */
 import { CLUSTER_LABEL, NETWORK_LABEL } from '../../base/identity/index.ts';
 import { LabelIndex } from '../resolve/label-index.ts';
 import { nearestName } from '../nearest-name.ts';
@@ -10,10 +15,7 @@ import { type Requirement, selectorRequirements } from '../resolve/selector.ts';
  */
 const MAX_SEARCHES = 100;
 
-/**
- * Finds labels and networks in selectors that do not exist on this host. The import's report warns about them, because they
- * are often typing mistakes.
- */
+/** The labels, networks and clusters that this host knows. `check` compares selectors with them. */
 export class KnownLabels {
   readonly #networks: readonly string[];
   readonly #clusters: readonly string[];

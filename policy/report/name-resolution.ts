@@ -1,3 +1,8 @@
+/**
+ * Warns at `weir policy import` if a rule leaves its containers unable to resolve DNS names. Egress rules turn on
+ * default deny, which also blocks DNS queries unless a rule allows them. For example, a rule with only `toFQDNs` allows
+ * the addresses of a name that its containers cannot look up. Each warning comes with a rule that would fix it.
+ */
 import { UDP } from '../../base/core/index.ts';
 import type { CompiledItem, CompiledPolicy, CompiledRule } from '../resolve/compile.ts';
 import { exampleName, selectorName, selectsName } from '../resolve/dns-name.ts';

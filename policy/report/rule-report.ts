@@ -1,6 +1,7 @@
 /**
- * Reports how many endpoints each rule selects, and warns about likely mistakes. Warnings never change a verdict. The
- * subject is the endpoint to which a rule applies; a peer is the other end of its connection.
+ * Builds the report that `weir policy import` prints: how many endpoints each imported rule selects, and warnings about
+ * likely mistakes, such as a label that no container has. Warnings never change a verdict. The subject is the endpoint
+ * to which a rule applies; a peer is the other end of its connection.
  */
 import { cidrContains, parseCidr, TCP } from '../../base/core/index.ts';
 import {

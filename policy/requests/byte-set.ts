@@ -1,4 +1,8 @@
-/** Sets of bytes, as a pattern's classes describe them. Bit N is set if byte N is in the set. */
+/**
+ * Sets of bytes, for the regular expressions in L7 rules (pattern.ts). A character or a class such as `[a-z]` or `\d`
+ * is the set of bytes that it matches. A set is a bigint in which bit N is set if byte N is in the set, so `|` and `&`
+ * give union and intersection.
+ */
 export type ByteSet = bigint;
 
 export function byteRange(first: number, last = first): ByteSet {

@@ -1,6 +1,11 @@
 /**
- * Combines the rules that allow a connection into its filter: the L7 rules of one side of a connection, in layers of
- * clauses (filter.ts).
+ * Combines the L7 rules of all rules that allow a connection into one "filter", which the proxy applies to its requests
+ * (filter.ts). resolve/resolve-requests.ts calls this for each peer and port.
+ *
+ * A "grant" is what one item of a rule allows on the connection. Grants from one source add up, and form a layer of the
+ * filter (`uniteGrants`). A source that only restricts, such as a network's option, adds a layer of its own, and a
+ * request must pass every layer (`intersectFilters`). For example, grants for `GET /a` and for `POST /b` allow both
+ * requests. A third grant for the whole port allows every request, so no filter is needed.
  */
 import type { HttpRule } from '../rule.ts';
 import type { Denials } from './denials.ts';

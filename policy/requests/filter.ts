@@ -67,9 +67,10 @@ export type RequestFilter = Limits &
         /** The other secrets of that label, which this host does not have. */
         missing?: string[];
         /**
-         * Lists of selectors of DNS names. A connection passes if the proxy intercepts a name that has resolved to the
-         * server's address. Otherwise each list must select a name that has resolved to it. Only the datapath's filters
-         * have this field: see `sharedLayer`.
+         * Restricts the connections whose TLS the proxy does not intercept ("unopened"). Each element is a list of DNS
+         * names or patterns. Such a connection passes only if each list matches a name that has resolved to the
+         * server's address. A connection for an intercepted name passes if that name has resolved to the address. Only
+         * the datapath's filters have this field: see `sharedLayer` in resolve/resolve-requests.ts.
          */
         unopenedAt?: string[][];
       }
@@ -78,7 +79,10 @@ export type RequestFilter = Limits &
 interface Limits {
   /** The entries of the client's `weir.egress-deny`. They are checked before all layers. */
   denied?: readonly Clause<DeniedName>[];
-  /** How many of the last layers only restrict, as the rules of a network or an image do. Only egress has it. */
+  /**
+   * How many of the last layers only restrict, as the rules of a network or an image do. Only filters for egress have
+   * this field.
+   */
   limits?: number;
 }
 

@@ -1,6 +1,9 @@
 /**
- * Decides on HTTP requests, as the proxy does. A filter has the L7 rules of one side of a connection, in layers of
- * clauses (filter.ts).
+ * Decides whether HTTP rules allow a request, and which headers they change. The proxy enforces the rules on real
+ * traffic; this file repeats its decision in the agent, for example for `weir policy trace`.
+ *
+ * The rules come in layers, one for each source, such as a label or a network. A clause is one rule in a layer, and a
+ * request must match a clause of every layer (filter.ts).
  */
 import type { HeaderMatch, HttpRule } from '../rule.ts';
 import { compileAutomaton } from './automaton.ts';

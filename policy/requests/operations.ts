@@ -56,7 +56,7 @@ export function operationPattern(verb: string, name: string): string {
   return `${verb} ${hasRefs(verb) && !name.startsWith('refs/') ? BRANCHES : ''}${escaped}`;
 }
 
-/** Returns operations as the end of an entry, as in `push a|b delete c`. */
+/** Formats operations as they are written at the end of an entry of `weir.egress`, as in `push a|b delete c`. */
 export function operationWords(operations: readonly string[]): string {
   const names = new Map<string, string[]>();
   for (const [verb = '', name = ''] of operations.map((each) => each.split(' '))) {

@@ -19,7 +19,10 @@ export type Pattern =
   /** Matches the empty text: anchors are accepted only where they change nothing. */
   | { kind: 'start' | 'end' };
 
-/** @limit L7 | characters of a pattern | The rule is refused. */
+/**
+ * @limit L7 | characters of a regular expression in an HTTP rule, such as its path | The policy file or label with this
+ * rule is refused. Split the expression into several rules.
+ */
 const MAX_LENGTH = 1024;
 const MAX_REPEAT = 1000;
 const MAX_DEPTH = 20;

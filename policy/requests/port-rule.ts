@@ -1,4 +1,8 @@
-/** Finds the L7 rules in a port rule (an element of `toPorts`), and the ports on which they need TLS interception. */
+/**
+ * Finds the L7 rules in a port rule (an element of `toPorts`), and the ports on which they need TLS interception. A
+ * client expects TLS on port 443 of a DNS name, so the proxy has to decrypt that port to apply HTTP rules. For example,
+ * HTTP rules for ports 80 and 443 of `example.com` are split into a plain part for 80 and an intercepted part for 443.
+ */
 import { HTTPS, sharesTcpPort, withoutPort } from '../parse/ports.ts';
 import type { PortRule } from '../rule.ts';
 import type { Inside, NameClause } from './filter.ts';

@@ -1,6 +1,10 @@
 /**
- * Decides what a filter of the kind `tls` does with the server name of a handshake: refuse, pass, or intercept
- * ("open"). A filter has the L7 rules of one side of a connection (filter.ts).
+ * Decides what the proxy does with a TLS connection, by the server name (SNI) in its handshake. It can refuse the
+ * connection, pass it on untouched, or intercept it to see the requests inside; the last action is called `open`. A
+ * name is intercepted if it has HTTP rules, gets a secret, or has denied requests in `weir.egress-deny`.
+ *
+ * The input is a filter of the kind `tls`: the L7 rules of one side of a connection. It has one layer for each source
+ * of rules, and each layer is a list of alternatives, called clauses (filter.ts).
  */
 import { exampleName, selectsName } from '../resolve/dns-name.ts';
 import type { HttpRule, SecretName } from '../rule.ts';

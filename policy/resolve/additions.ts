@@ -5,10 +5,13 @@
 import type { CompiledRule } from './compile.ts';
 
 /**
- * Returns the rules of one endpoint with its additions in effect. An addition to a layer without default deny is dropped:
- * that layer allows everything, so the addition would restrict it. A rule whose items an addition repeats is dropped too,
- * so that all names of the container keep one filter. `isAlwaysEnforced` is true with `policy-mode` `always`, where the
- * rules without a layer have default deny in any case.
+ * Returns the rules of one endpoint with its additions, the rules of `weir allow`, in effect.
+ *
+ * An addition to a layer without default deny is dropped: that layer allows everything, so the addition would restrict
+ * it. An addition can repeat the items of the container's `weir.egress`. The rule for that label is dropped then, so
+ * that all DNS names of the container stay in one rule and keep one filter.
+ *
+ * `isAlwaysEnforced` is true with `policy-mode: always`, where the rules without a layer have default deny in any case.
  */
 export function withAdditions(rules: CompiledRule[], isAlwaysEnforced: boolean): CompiledRule[] {
   const additions = rules.filter(({ rule }) => rule.addition !== undefined);

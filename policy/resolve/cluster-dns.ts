@@ -1,6 +1,8 @@
 /**
- * Recognizes the DNS server of a Kubernetes cluster as a peer. Docker has no such container, so this peer also stands for
- * the DNS servers that Docker has configured for the selected container.
+ * Recognizes selectors for the DNS server of a Kubernetes cluster, so that policies written for Kubernetes work on
+ * Docker. Such policies usually allow DNS by selecting the pods `k8s-app: kube-dns` in the namespace `kube-system`.
+ * Docker has no such container, so the rule would block all name resolution. weir therefore takes this selector to mean
+ * also the DNS servers that Docker has configured for the container.
  */
 import { NETWORK_LABEL } from '../../base/identity/index.ts';
 import type { EgressItem, LabelSelector } from '../rule.ts';

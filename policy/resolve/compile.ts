@@ -1,6 +1,10 @@
 /**
- * Converts rules to the form from which resolve.ts computes map entries. The subject is the endpoint to which a rule
- * applies; a peer is the other end of its connection.
+ * Compiles rules into the form from which resolve.ts computes the entries of the datapath's policy map. It does the
+ * work that does not depend on which containers exist, once for each rule: it numbers the rules, prepares their
+ * selectors, turns entities into identities and port ranges into prefixes, and collects all CIDRs and DNS names.
+ *
+ * The subject is the endpoint to which a rule applies; a peer is the other end of its connection. An item is one
+ * element of a rule's `ingress` or `egress` list.
  */
 import { parseCidr } from '../../base/core/index.ts';
 import { RESERVED } from '../../base/identity/index.ts';

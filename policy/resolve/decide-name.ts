@@ -1,4 +1,8 @@
-/** Decides which DNS names an endpoint, the subject, may resolve. */
+/**
+ * Decides which DNS names a container may resolve, for the agent's DNS proxy. If a container's rules contain DNS names,
+ * the datapath redirects its queries to the agent, which forwards only those for allowed names. The "subject" is the
+ * container's endpoint, to which the rules apply.
+ */
 import { passesOtherProtocols } from '../requests/server-name.ts';
 import { listClaims, highest, satisfies } from './authentication.ts';
 import type { CompiledPolicy } from './compile.ts';
@@ -13,7 +17,7 @@ export interface NameQuery {
   /** The DNS server, and whether it is on a network of the subject. */
   server: Peer;
   sameNetwork: boolean;
-  /** Whether Docker has not configured this server for the subject. */
+  /** Whether this is not one of the DNS servers that Docker has configured for the subject, as with `dig @SERVER`. */
   isForeign?: boolean;
   /** Whether the server is on this host or on an encrypted path. Default: no. */
   isAuthenticated?: boolean;
@@ -58,9 +62,10 @@ export interface SeenQuery extends NameQuery {
 }
 
 /**
- * Returns the verdict that a query would get without the agent, for an endpoint whose queries go to the agent only
- * because it has secrets. `forwarded` means that Docker would send the query from the host, where no rule applies.
- * Returns undefined if `resolvableNames` decides instead.
+ * A container with secrets has its DNS queries sent to the agent even if its rules contain no DNS names, because the
+ * agent must see the answers. That must not change what the container may do, so this returns the verdict that the
+ * query would get without the agent. `forwarded` means that Docker would send the query from the host, where no rule
+ * applies. Returns undefined if `resolvableNames` decides instead.
  */
 export function verdictWithoutSecrets(
   policy: CompiledPolicy,

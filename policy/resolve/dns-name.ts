@@ -1,6 +1,7 @@
 /**
- * Matches DNS names against "selectors": names or patterns as text. `*.example.com` selects one label below the domain,
- * `**.example.com` any number of labels, and `*` every name.
+ * Matches DNS names against the names and patterns in rules, such as those of `toFQDNs` or `weir.egress`. Both are
+ * called "selectors" here. A label is one part of a name between dots. `*.example.com` selects one label below the
+ * domain, `**.example.com` any number of labels, and `*` every name.
  */
 import type { NameSelector } from '../rule.ts';
 

@@ -1,3 +1,8 @@
+/**
+ * An index of container identities by label. To compute the policy of an endpoint, resolve.ts needs all peers that each
+ * selector of its rules matches, and testing every identity against every selector would be slow on a large cluster.
+ * The "endpoints" here are identities of containers, as opposed to those of hosts or address ranges.
+ */
 import { RESERVED, isEndpointIdentity, isMeshIdentity } from '../../base/identity/index.ts';
 import type { Peer } from './isolation.ts';
 import { LabelIndex } from './label-index.ts';

@@ -1,4 +1,8 @@
-/** The metadata services of clouds, and exceptions to the default rules that deny them. */
+/**
+ * Lists the addresses of the clouds' metadata services, such as 169.254.169.254. They give the host's credentials to
+ * any client, so built-in rules deny them to containers. A deny normally overrides every allow. This file makes the
+ * exception: it removes or narrows the built-in rule for a container whose own rules name the address.
+ */
 import { TCP } from '../../base/core/index.ts';
 import { isOfNamespace } from '../origin.ts';
 import type { CompiledItem, CompiledRule } from './compile.ts';

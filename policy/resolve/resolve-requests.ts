@@ -127,7 +127,10 @@ class Allows {
   readonly #named: Allow[] = [];
   /** The filters that were already built, keyed by their allows, so that entries with the same allows share one object. */
   readonly #filters = new Map<string, RequestFilter | undefined>();
-  /** The subject's secrets. A filter has all of them or none, so that the addresses of their names share a proxy slot. */
+  /**
+   * The subject's secrets. A filter has all of them or none, so that the addresses of their names need only one filter.
+   * The proxy can hold a limited number of different filters.
+   */
   readonly #secrets: LabelSecrets;
   #count = 0;
 

@@ -1,6 +1,7 @@
 /**
- * Finds the rules that concern an endpoint. The subject is the endpoint to which a rule applies; a peer is the other
- * end of its connection.
+ * Finds the rules that select an endpoint, the "subject", without testing every rule of a large policy. Rules are
+ * indexed by a label that their selector needs: a rule for `app=web` is tested only for endpoints with that label. The
+ * functions at the end find which subjects a change can affect, so that only their policy has to be computed again.
  */
 import type { CompiledItem, CompiledPolicy, CompiledRule } from './compile.ts';
 import type { Peer } from './isolation.ts';
@@ -104,8 +105,9 @@ export function differsBetween(
 }
 
 /**
- * Returns the rules by which a subject may get entries with the identity of an endpoint of this cluster. A subject that
- * none of them selects has no such entry: it knows the endpoint only by its class.
+ * Returns the rules that can give their subjects a policy map entry for this endpoint's identity. `endpoint` is in this
+ * cluster. A subject that none of these rules selects has no such entry: only entries for a whole class of peers, such
+ * as its network, apply to the endpoint.
  */
 export function rulesNaming(rules: readonly CompiledRule[], endpoint: Peer): CompiledRule[] {
   const names = ({ peers }: CompiledItem): boolean =>
@@ -121,8 +123,8 @@ export function rulesNaming(rules: readonly CompiledRule[], endpoint: Peer): Com
 }
 
 /**
- * Returns the rules by which a subject may get entries with these identities of addresses from DNS answers. A subject that
- * none of them selects knows the addresses only as a part of the world.
+ * Returns the rules that can give their subjects policy map entries for `answers`, the identities of addresses from DNS
+ * answers. For a subject that none of these rules selects, the addresses are just a part of the world.
  */
 export function rulesNamingAnswers(
   { rules, nested }: CompiledPolicy,

@@ -1,4 +1,9 @@
-/** The types of a trace's query and result. */
+/**
+ * The types of the query and result of `weir policy trace` (trace.ts). A trace sends no packet: it computes whether
+ * policy would allow a connection or request, and which rules decide. It evaluates two "sides": the egress policy of
+ * the source, and the ingress policy of the destination. A gateway mode, which some fields mention, is Docker's network
+ * option that says how other machines reach the containers.
+ */
 import type { RequestFilter, RequestKind } from '../requests/filter.ts';
 import type { ProxyLimits } from '../requests/proxy-limits.ts';
 import type { Request, RequestVerdict } from '../requests/request.ts';
@@ -49,7 +54,7 @@ export interface TraceQuery {
   isRouted?: boolean;
   /** Container ports of the destination that are published on the host. */
   publishedPorts?: readonly TracePort[];
-  /** Whether PolicyAuditMode is on for the source: denied traffic is logged and allowed. */
+  /** Whether audit mode (PolicyAuditMode) is on for the source: denied traffic is logged and allowed. */
   sourceAudited?: boolean;
   destinationAudited?: boolean;
   /** The only side to evaluate, because another host decides on the other. Default: both. */

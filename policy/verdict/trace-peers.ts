@@ -1,7 +1,8 @@
 /**
- * Turns the labels in a trace's query into peers. The containers need not exist, so their identities are invented: 256 and
- * 257 for containers, 0x100_0001 for a CIDR, and 0x100_0002 for DNS names. Each number only has to lie in the range for its
- * kind of peer. Numbers below 256 are reserved identities, such as the host's.
+ * Turns the source and destination of `weir policy trace`, which are given as labels, into peers with identities. A
+ * trace is a simulation, and sends no packet. The containers need not exist, so their identities are invented: 256 and
+ * 257 for containers, 0x100_0001 for a CIDR, and 0x100_0002 for DNS names. Each number only has to lie in the range for
+ * its kind of peer. Numbers below 256 are reserved identities, such as the host's.
  */
 import { cidrContains, labelWithoutCredentials, parseCidr, UserError } from '../../base/core/index.ts';
 import {
@@ -139,7 +140,8 @@ export function bothElsewhere(): UserError {
 }
 
 /**
- * @error TRACE_INVALID The source, destination or request of `weir policy trace` is invalid.
+ * @error TRACE_INVALID The source, destination or request that you have given to `weir policy trace` is invalid, for
+ * example an unknown `reserved:` label. The message says what to write instead.
  */
 function invalid(problem: string, hint: string): UserError {
   return new UserError('TRACE_INVALID', `trace: ${problem}`, { hint });
