@@ -1,4 +1,4 @@
-/** Names of protocol numbers, TCP flags and ICMP types. */
+/** Converts the numbers in a packet's headers to the names that flows show: protocols, TCP flags and ICMP types. */
 import { ICMP, ICMP6, SCTP, TCP, UDP } from '../base/core/index.ts';
 
 const PROTOCOLS: Record<number, string> = {

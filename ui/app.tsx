@@ -1,4 +1,7 @@
-/** The frame of the page: navigation, the state of the connection, and the current view. */
+/**
+ * The frame of the web page of `weir ui`: the navigation between its five views, notices about the connection to the
+ * agent, and the current view. All views draw from one `Live` object (live.ts), and keep their filters in the URL.
+ */
 import type { JSX } from 'preact';
 import { useLayoutEffect, useState } from 'preact/hooks';
 import { linkTo, useAddress } from './address.ts';

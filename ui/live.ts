@@ -1,4 +1,8 @@
-/** Keeps the page's copy of the agent's state current, and redraws the page at most a few times a second. */
+/**
+ * The data of the web page of `weir ui`. `Live` keeps a copy of the agent's state in the browser: it reads flows as a
+ * stream, and polls containers, services, rules and hosts. It reconnects when the agent restarts, and redraws the page
+ * at most a few times a second, however many flows arrive.
+ */
 import type { api } from '../base/core/index.ts';
 import { type Answer, HistoryReader } from './history.ts';
 import { openLinks } from './model/open-links.ts';

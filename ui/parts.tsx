@@ -1,4 +1,7 @@
-/** Small parts that several views use. */
+/**
+ * Small components that several views of `weir ui` share: badges for verdicts, snippets with a copy button, inputs that
+ * keep their value in the URL, and the panel for details.
+ */
 import type { ComponentChildren, JSX } from 'preact';
 import { useLayoutEffect, useRef, useState } from 'preact/hooks';
 import type { Address } from './address.ts';

@@ -10,7 +10,10 @@ import type { api } from '../../base/core/index.ts';
 const NAMED_HOSTS = 3;
 const LISTED_GAPS = 3;
 
-/** The reasons why a host's history begins later than requested. The reason `asked` means that it does not. */
+/**
+ * The reasons why a host's history begins later than requested. The reason `asked` is not listed: it means that the
+ * history covers the whole requested time.
+ */
 const LIMITS: Record<string, string> = {
   started: 'the history begins then',
   expired: 'older ones are not kept (history-days)',

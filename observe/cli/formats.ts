@@ -1,4 +1,8 @@
-/** The output formats of `weir observe`, which follow those of `hubble observe`. */
+/**
+ * Formats flows for `weir observe`: as one line each (`compact`), as a block each (`dict`), as a table, or as JSON. A
+ * flow is the record of a connection, dropped packet, DNS query or request. The formats follow those of `hubble
+ * observe`, Cilium's command for flows.
+ */
 import { hostPort, inCluster, isUnmatched } from '../../base/command/index.ts';
 import type { api } from '../../base/core/index.ts';
 import { toHubbleFlow } from '../hubble/flow.ts';

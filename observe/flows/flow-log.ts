@@ -7,9 +7,14 @@ import { type api, HOST_DROP_REASONS, Listeners } from '../../base/core/index.ts
 import type { FlowKind, Occurrence } from '../occurrence.ts';
 import { FlowRing } from './flow-ring.ts';
 
-/** @limit flows | flows that `weir observe` can show | The oldest one is overwritten. */
+/**
+ * @limit flows | recent flows that a host keeps in memory for `weir observe` | Each new flow overwrites the oldest one.
+ */
 const CAPACITY = 16_384;
-/** @limit flows | further flows that the host firewall has denied to outside clients | The oldest one is overwritten. */
+/**
+ * @limit flows | recent flows of outside clients that the host firewall has denied; they are kept separately, so that a
+ * port scan does not displace other flows | Each new flow of this kind overwrites the oldest one.
+ */
 const STRANGERS_CAPACITY = 4_096;
 
 /**

@@ -1,6 +1,8 @@
 /**
- * A fixed number of flows, in which a new one overwrites the oldest. It is the storage of `FlowLog`, which numbers the
- * flows. Each flow is a reference to its `kind`, which similar flows share, and the four values of its `occurrence`.
+ * The storage of `FlowLog`, which keeps the newest flows for `weir observe`: a ring with a fixed number of flows, in
+ * which a new one overwrites the oldest. A flow is stored in two parts (occurrence.ts). Its `kind` has all names and is
+ * shared with similar flows. Its `occurrence` has the four values that differ: time, source port, HTTP path and
+ * latency.
  */
 import type { api } from '../../base/core/index.ts';
 import { type FlowKind, assembleFlow, type Occurrence } from '../occurrence.ts';
@@ -8,7 +10,7 @@ import { timeText } from '../wall-clock.ts';
 
 /** The bytes that are reserved for each text. */
 const CELL_SIZE = 128;
-/** The length that marks a text as not stored in its cell. */
+/** The length that marks a cell without a text. The text is either undefined, or does not fit and is in `#others`. */
 const ELSEWHERE = 255;
 
 /**

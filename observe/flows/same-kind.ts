@@ -29,8 +29,9 @@ export function packetHash(event: FlowEvent): number {
 }
 
 /**
- * Returns the destination port if no rule has allowed a packet to a web port, and else 0. Only then can the flow's
- * `ruleLabels` depend on the port (`proxyDenial` in flow.ts).
+ * Returns the destination port if it is a web port (80, 443 or 8443) and no rule has allowed the packet, and else 0.
+ * Events with different ports normally share a kind. These must not, because the `ruleLabels` of their flows can depend
+ * on the port (`proxyDenial` in flow.ts).
  */
 function deniedWebPort({ reason, destinationPort }: FlowEvent): number {
   return reason === DropReason.DROP_POLICY && WEB_PORTS.includes(destinationPort) ? destinationPort : 0;

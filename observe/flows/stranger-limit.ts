@@ -1,7 +1,10 @@
 /**
- * Limits the flows of external clients ("strangers") that the host firewall denies, because anyone on the internet can
- * cause them at any rate. The firewall's nftables table limits its own reports. This limit is for the denials of the
- * datapath, whose packets bypass netfilter.
+ * Limits how many flows are recorded for "strangers": clients that the host firewall denies, and that are not
+ * containers of this host. Anyone on the internet can cause such records at any rate. The traffic itself is not
+ * affected.
+ *
+ * The host firewall is enforced in two places: by an nftables table, and by the datapath for packets that bypass
+ * netfilter. The table limits its own reports, so this limit is for the denials that the datapath reports.
  */
 import { HOST_DROP_REASONS } from '../../base/core/index.ts';
 import type { FlowEvent } from '../event.ts';

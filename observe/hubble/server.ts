@@ -1,6 +1,7 @@
 /**
- * Accepts the clients of the gRPC API of Hubble, Cilium's tool for flows, and hands their connections to grpc-server.ts.
- * gRPC is loaded only when the first client connects, so an agent without one does not pay for it.
+ * Accepts the clients of the gRPC API of Hubble, Cilium's tool for flows, and hands their connections to
+ * grpc-server.ts. gRPC is loaded only when the first client connects, so an agent that never has such a client spends
+ * no time or memory on it.
  */
 import { once } from 'node:events';
 import { createServer, type Server, type Socket } from 'node:net';
@@ -25,20 +26,24 @@ export class HubbleServer {
   }
 
   /**
-   * Listens on a socket that only root can open. Throws HostError SOCKET_IN_USE or SOCKET_FAILED. Returns the check with
-   * which the agent notices that the socket file is gone.
+   * Listens on a socket that only root can open. Throws HostError SOCKET_IN_USE or SOCKET_FAILED. Returns a
+   * `Comparison` (base/core/drift.ts): a check that the agent runs periodically, here to notice that the socket file
+   * was deleted.
    */
   async listenOnSocket(path: string): Promise<Comparison> {
-    const listener = this.#watch(createServer((socket) => this.#accept(socket)));
+    const listener = this.#limitAndTrack(createServer((socket) => this.#accept(socket)));
     const comparison = await keepListening(listener, path);
     this.#listeners.push(listener);
     return comparison;
   }
 
-  /** Listens on TCP and returns the port. Throws if it cannot listen; the call can then be repeated. */
+  /**
+   * Listens on the TCP address of `hubble-listen`, with TLS if that is configured, and returns the port. Throws if it
+   * cannot listen; the call can then be repeated.
+   */
   async listenOnTcp({ host, port, tls }: TcpAccess): Promise<number> {
     const accept = (socket: Socket): void => this.#accept(socket.setNoDelay().setKeepAlive(true, 60_000));
-    const listener = this.#watch(
+    const listener = this.#limitAndTrack(
       tls ? (await import('node:tls')).createServer(tls, accept) : createServer(accept),
     );
     listener.on('tlsClientError', (_error, socket: Socket) => socket.destroy()); // not automatic after a timeout
@@ -56,7 +61,7 @@ export class HubbleServer {
   }
 
   /** Limits a listener's connections, and tracks them for `close`. */
-  #watch(listener: Server): Server {
+  #limitAndTrack(listener: Server): Server {
     listener.maxConnections = MAX_CONNECTIONS;
     return listener.on('connection', (socket) => {
       this.#connections.add(socket);

@@ -1,6 +1,7 @@
 /**
- * Checks the settings of Hubble's API on TCP: flows show the traffic of all containers, so clients need a certificate,
- * except on loopback.
+ * Checks the settings with which the agent serves the API of Hubble, Cilium's tool for flows, on TCP: `hubble-listen`
+ * and the three `hubble-tls-*` files. Flows show the traffic of all containers. So on any address other than loopback,
+ * the API needs TLS, and clients need a certificate.
  */
 import { readFileSync } from 'node:fs';
 import type { TlsOptions } from 'node:tls';
@@ -14,6 +15,7 @@ export interface TcpSettings {
   hubbleTlsClientCa: string | undefined;
 }
 
+/** Where and how to listen. Without a host, it means all addresses. Without `tls`, the address is a loopback one. */
 export interface TcpAccess {
   host: string | undefined;
   port: number;

@@ -1,6 +1,8 @@
 /**
- * Turns the fields of a flow into Hubble's label values. Text from a container is used only if it is a known value. Each
- * new value of a label creates a series in Prometheus, so a container could otherwise create any number of them.
+ * Turns the fields of a flow into the values of metric labels, spelled as in the metrics of Hubble, Cilium's tool for
+ * flows. Text that a container chooses, such as an HTTP method, is used only if it is a known or valid value, and
+ * becomes `other` otherwise. Each new value of a label creates a series in Prometheus, so a container could otherwise
+ * create any number of them.
  */
 import { type api, DROP_REASONS } from '../../base/core/index.ts';
 import type { FlowKind } from '../occurrence.ts';

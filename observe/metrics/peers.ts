@@ -15,7 +15,10 @@ import { OTHER } from './series.ts';
 const CONTAINER_MS = 60_000;
 /** A DNS name expires after this time without flows. */
 const NAME_MS = 3_600_000;
-/** @limit flows | DNS names in metrics | Further ones count as `world`. */
+/**
+ * @limit flows | different DNS names in the metric labels `source` and `destination` | Traffic with further external
+ * names is counted under the label value `world`. A name frees its place after an hour without flows.
+ */
 export const MAX_NAMES = 200;
 /** The names that may become a label value. Containers choose some of them. */
 const VALID = /^[\w./-]{1,253}$/;
@@ -50,7 +53,10 @@ export class Peers {
   readonly #services = new Map<string, Use>();
   readonly #names = new Map<string, Use>();
 
-  /** Returns PROJECT/SERVICE, the container's name, either with @CLUSTER, a DNS name, `world`, `host`, `remote-node` or `unknown`. */
+  /**
+   * Returns PROJECT/SERVICE, or else the name of the container; for another cluster, with @CLUSTER after it. Any other
+   * peer gets its DNS name, `world`, `host`, `remote-node` or `unknown`.
+   */
   labelOf(peer: api.FlowPeer): string {
     if (peer.containerName) return this.#service(peer, peer.containerName);
     if (peer.cluster !== undefined) return inCluster('unknown', peer.cluster);

@@ -31,8 +31,8 @@ function clusterSuffix(peer: string): string | undefined {
 }
 
 /**
- * Returns whose share of the limit a series uses: normally its source's. Another cluster could invent any number of
- * names, so all of its names have one share.
+ * Returns the name under which a series counts towards the limit for one source (`SOURCE_SHARE`): normally its source.
+ * Another cluster could invent any number of names, so all of its names count as one source.
  */
 function seriesOwner([source = '', destination = '']: readonly string[]): string {
   return clusterSuffix(source) ?? clusterSuffix(destination) ?? source;

@@ -39,7 +39,10 @@ import { Monitor } from './monitor.ts';
 
 /** Interval at which lost events are counted, and containers that have ended are forgotten. */
 const TICK_MS = 1_000;
-/** The interval at which waiting connections are checked. A container's connections are deleted soon after it stops. */
+/**
+ * The interval at which new connections are checked for an answer from their server. It is short, because a container's
+ * connections are deleted soon after it stops.
+ */
 const ANSWERS_MS = 200;
 /** The entries kept for suggestions, for each megabyte of the history's size. They are all in memory. */
 const CONNECTIONS_PER_MB = 200;
@@ -66,7 +69,7 @@ export interface ConnectionNamer {
   describeRequest: ConnectionLogOptions['describeRequest'];
   /** Returns a function that adds the DNS names that an address has now. */
   withNames: () => WithNames;
-  /** Returns one of each kind of the connections that are open. */
+  /** Returns the connections that are open now, one for each client, server and port. */
   listOpen: () => Promise<SeenConnection[]>;
 }
 

@@ -51,7 +51,7 @@ export interface Page {
   missed: number;
   /** Events that the host has lost in this part of the log. */
   lost: number;
-  /** In the first page of a query with `last`: how many flows the host has for it. */
+  /** Only in the first page of a query with `last`: how many matching flows the host will return for that query. */
   found: number;
 }
 

@@ -1,6 +1,8 @@
 /**
- * Bounded sets of the requests from one client to one port, and the rules that allow them. `RequestLog` keeps one for
- * each such pair, and `weir policy suggest` gets the rules from `since`.
+ * Remembers which HTTP and Kafka requests one client has sent to one port of a server, so that `weir policy suggest`
+ * can write L7 rules that allow them. `RequestLog` keeps one `SeenHttp` or `SeenKafka` for each such client and port,
+ * and their method `since` returns the rules. Memory is bounded: beyond a limit, the rules become wider instead of
+ * more.
  */
 import { pathWithoutTokens } from '../../base/core/index.ts';
 import { decideKafka, KAFKA_API_KEYS, kafkaApiName } from '../../policy/index.ts';

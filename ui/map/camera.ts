@@ -1,4 +1,8 @@
-/** Pan and zoom by pointer, wheel and keys. The map fits its frame until the user moves it. */
+/**
+ * Lets the user pan and zoom the map of `weir ui`, with the pointer, the wheel and keys. `useCamera` returns the
+ * current position and scale, and the event handlers for the SVG element. The map fits itself to its frame until the
+ * user moves it.
+ */
 import type { RefObject } from 'preact';
 import { useLayoutEffect, useRef, useState } from 'preact/hooks';
 import type { Drawing } from './layout.ts';

@@ -1,6 +1,7 @@
 /**
- * Routes lines around the boxes, with a shortest-path search on a grid. A line behind a box would seem to start or end
- * there.
+ * Finds routes for the lines on the map of `weir ui`, which go around the boxes: a line behind a box would seem to
+ * start or end there. layout.ts uses it for lines that the library dagre has not routed, such as those between
+ * projects. It is a shortest-path search on a grid, in which turns and crossings cost extra.
  */
 
 export interface Point {

@@ -1,6 +1,9 @@
 /**
- * The traffic from one party to another with one outcome. Its numbers come from the history; flows only explain the
- * verdict. A party is a box of the map: a service, a container, a host or an external server (party.ts).
+ * An edge of the map in `weir ui`: the traffic from one party to another with one outcome (allowed, denied or audited),
+ * on all ports. A party is a box of the map: a service, a container, a host or an external server (party.ts).
+ *
+ * An edge combines three sources. Its numbers come from the history, the totals that the agents keep for each port. Its
+ * flows explain the verdict. Open connections keep it on the map while it is idle.
  */
 import type { api } from '../../base/core/index.ts';
 import { DNS_PORT, type Outcome, flowOutcome, flowPortText, portText, requestText } from './flow-text.ts';

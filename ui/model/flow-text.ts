@@ -1,4 +1,7 @@
-/** Short texts for the parts of a flow. */
+/**
+ * Formats the parts of a flow, and numbers such as rates, bytes and times, as the short texts that the page of `weir
+ * ui` shows.
+ */
 // past the index: the index needs Node.js
 import { isSpecificReason } from '../../base/core/drop-reasons.ts';
 import type { api } from '../../base/core/index.ts';

@@ -1,6 +1,8 @@
 /**
- * Draws the members of a project as one box, and joins their edges. An edge is the line from a client to a server, with
- * its traffic (edge.ts).
+ * Keeps a large map in `weir ui` readable by "folding": all members of a group, such as a Compose project, are drawn as
+ * one box. The user can fold a group, and large ones are folded automatically. An edge is the traffic from a client to
+ * a server (edge.ts). Edges that connect the same two boxes after folding, with the same outcome, are drawn as one
+ * line, a "wire".
  */
 import type { Outcome } from './flow-text.ts';
 import type { Graph } from './graph.ts';

@@ -1,4 +1,8 @@
-/** Computes the label and the width of a line on the map, from the traffic of the edges that it stands for (edge.ts). */
+/**
+ * Computes the label and the width of a line on the map of `weir ui`, such as "12/s" or "idle". A line stands for one
+ * or more edges, each the traffic from a client to a server (edge.ts). The user chooses what is measured: activity,
+ * throughput or total bytes.
+ */
 import type { Edge } from './edge.ts';
 import { bytesText, rateText } from './flow-text.ts';
 import { countEvents, sumTotals } from './totals.ts';

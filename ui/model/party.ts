@@ -1,4 +1,8 @@
-/** A "party" is one end of a flow as the page shows it: a service, a container, a host or an external server. */
+/**
+ * Decides which "party" the client or server of a flow belongs to. A party is what the page of `weir ui` shows as one
+ * box on the map: a service with all its replicas, a container without a service, a host, or an external server. Flows,
+ * the history and open connections describe their ends differently, and must all yield the same party.
+ */
 import type { api } from '../../base/core/index.ts';
 // past the index: the index needs Node.js
 import {

@@ -1,4 +1,7 @@
-/** The containers of all hosts, with their ports and rules. */
+/**
+ * The view "Containers" of `weir ui`: a table of the containers of all hosts, with their addresses, their ports, and
+ * the ingress and egress rules that apply to them.
+ */
 import type { JSX } from 'preact';
 import type { api } from '../../base/core/index.ts';
 import { linkTo } from '../address.ts';

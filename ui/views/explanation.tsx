@@ -1,4 +1,7 @@
-/** Why a flow was allowed or denied, and what would allow it. */
+/**
+ * Shows in `weir ui` why a flow was allowed or denied. For a denied one, it also shows a label or a rule that would
+ * allow it, ready to copy. model/advice.ts computes both.
+ */
 import type { JSX } from 'preact';
 import type { api } from '../../base/core/index.ts';
 import { adviceFor, explainDecisions } from '../model/advice.ts';

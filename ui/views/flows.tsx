@@ -1,4 +1,7 @@
-/** The flow table. Only the visible rows are in the document. */
+/**
+ * The view "Flows" of `weir ui`: a live table of the newest flows, with filters, and a panel that explains the selected
+ * one. Only the visible rows are in the document, so that a long list stays fast.
+ */
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import { counted, detailText, momentText, flowPortText, ruleName } from '../model/flow-text.ts';

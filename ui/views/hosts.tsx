@@ -1,4 +1,7 @@
-/** The hosts of the cluster, and the health of this one. */
+/**
+ * The view "Hosts" of `weir ui`: a table of the hosts of the cluster, and the health of this host as `weir status`
+ * reports it.
+ */
 import type { JSX } from 'preact';
 import type { api } from '../../base/core/index.ts';
 import { Badge, Empty, Head, type ViewProps } from '../parts.tsx';

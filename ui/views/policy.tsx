@@ -1,4 +1,7 @@
-/** The least-privilege policy for what was seen, as `weir policy suggest` writes it. */
+/**
+ * The view "Policy" of `weir ui`: the rules that would allow the observed connections and nothing else, as `weir policy
+ * suggest` writes them. It shows them as labels or as a policy file, ready to copy.
+ */
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import type { api } from '../../base/core/index.ts';

@@ -1,6 +1,6 @@
 /**
- * The columns of `weir top`: their texts, and the order that each gives. An edge is a combination of client, server,
- * port and verdict, for which traffic is summed.
+ * Defines the columns in the table of `weir top`: the text of each cell, and how `--sort` orders the lines by that
+ * column. Each line is an edge: a combination of client, server, port and verdict, for which traffic is summed.
  */
 import { durationText, inCluster, printable } from '../../../base/command/index.ts';
 import type { api } from '../../../base/core/index.ts';

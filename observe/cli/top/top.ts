@@ -1,6 +1,7 @@
 /**
- * weir top: prints the edges once, or keeps them current in a terminal. An edge is a combination of client, server,
- * port and verdict, for which traffic is summed.
+ * Implements `weir top`, which shows who talks to whom, and how much. Each line of its table is an edge: a combination
+ * of client, server, port and verdict, for which the agents sum the traffic. In a terminal, it shows rates and keeps
+ * them current. With `--since` or `--output`, or outside a terminal, it prints the table once.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import {
@@ -24,7 +25,7 @@ const GAP = '  ';
 const NAME_WIDTH = 18;
 const MIN_NAME_WIDTH = 8;
 /** The columns that are omitted in a narrow window, in this order. */
-const SPARE = ['latency', 'requests', 'connections', 'drops', 'unanswered', 'refused', 'errors'];
+const OMITTED_FIRST = ['latency', 'requests', 'connections', 'drops', 'unanswered', 'refused', 'errors'];
 
 export interface TopOptions extends Selection, OutputOptions {
   since?: number;
@@ -167,10 +168,13 @@ function narrowed(columns: readonly Filled[], room: number, least: number): Fill
   return copy;
 }
 
-/** Makes the table fit into `room` characters: omits the columns of `SPARE` as needed, then shortens the names. */
+/**
+ * Makes the table fit into `room` characters: omits the columns of `OMITTED_FIRST` as needed, and then shortens the
+ * names.
+ */
 function fitted(all: readonly Filled[], room: number, sort: string | undefined): Filled[] {
   let columns = all;
-  for (const spare of SPARE.filter((name) => name !== sort))
+  for (const spare of OMITTED_FIRST.filter((name) => name !== sort))
     if (totalWidth(narrowed(columns, room, NAME_WIDTH)) > room)
       columns = columns.filter(({ name }) => name !== spare);
   return narrowed(columns, room, MIN_NAME_WIDTH);
