@@ -25,7 +25,10 @@ import { EXEMPT, NO_LIST, unsavedWarning } from './stored-lists.ts';
 export const CROWDSEC_LIST = 'crowdsec';
 const NAME = /^[a-z\d][\w.-]{0,62}$/i;
 const MAX_WARNINGS = 20;
-/** @limit block lists | exemptions of a host | The change is refused. */
+/**
+ * @limit block lists | addresses and prefixes exempted with `weir block exempt add` | The command fails, and adds none
+ * of its entries (BLOCK_LIST_FULL).
+ */
 const MAX_EXEMPTIONS = 4_096;
 
 /** The flags of `weir block`, such as `--public-only` as `publicOnly`; cli.ts describes each. */
@@ -157,7 +160,8 @@ export class BlockLists {
 
   /**
    * Throws UserError BLOCK_LIST_NOT_FOUND.
-   * @error BLOCK_LIST_NOT_FOUND This host has no list of that name. A list exists only while it has entries.
+   * @error BLOCK_LIST_NOT_FOUND This host has no block list of that name. A list exists only while it has entries, so
+   * it disappears when its last entry is deleted or expires. `weir block list` shows the lists of this host.
    */
   entries(list: string): api.BlockEntry[] {
     const [found, now] = [this.store.lists().get(list), bootSeconds()];

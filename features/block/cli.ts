@@ -21,11 +21,17 @@ import { readError, withRollback } from '../../network/cli.ts';
 import { dropsAll, scopeText } from './scope-text.ts';
 
 const MIB = 1024 * 1024;
-/** @limit block lists | size of the files of an import | The import is refused. */
+/**
+ * @limit block lists | size of all files of one `weir block import` together | The import is refused, and the list is
+ * unchanged.
+ */
 const MAX_BYTES = 64 * MIB;
-/** @limit block lists | lines of the files of an import | The import is refused. */
+/**
+ * @limit block lists | lines in all files of one `weir block import` together | The import is refused, and the list is
+ * unchanged.
+ */
 const MAX_LINES = 2_200_000;
-/** @limit block lists | files of an import | The import is refused. */
+/** @limit block lists | files in one `weir block import` | The import is refused. Join some of the files. */
 const MAX_FILES = 32;
 const LINE_FEED = 0x0a;
 const FORCE = 'also block the client of an open SSH connection';

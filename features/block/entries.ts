@@ -13,7 +13,10 @@ import { ADDRESS_BITS, contains, enclosing, isIpv4, MAPPED, type Prefix, prefixe
 
 /** The expiry time of a permanent entry: BLOCK_FOREVER in block.h. Other expiry times are seconds since boot. */
 export const FOREVER = 0x7fff_ffff;
-/** @limit block lists | single addresses in all lists of a host, and as many prefixes | The change is refused. */
+/**
+ * @limit block lists | single addresses in all block lists of a host together; prefixes have a separate limit of the
+ * same size | The change is refused (BLOCK_LIST_FULL).
+ */
 export const MAX_ENTRIES = 1_048_576;
 
 /** Offsets in an entry, which consists of the five numbers of its prefix and its expiry time. */
@@ -315,7 +318,9 @@ export class EntryCollector {
 
 /**
  * Returns the error for too many entries. `what` begins its message, such as "the file has".
- * @error BLOCK_LIST_FULL The lists of this host would exceed a [limit](limits.md#block-lists). Nothing was changed.
+ * @error BLOCK_LIST_FULL The change would give this host more addresses, prefixes, lists or exemptions than its
+ * [limits](limits.md#block-lists) allow. Nothing was changed. Use fewer or smaller lists; `weir block list` shows their
+ * sizes.
  */
 export function tooMany(what: string, kind: 'addresses' | 'prefixes'): UserError {
   return new UserError('BLOCK_LIST_FULL', `${what} more than ${MAX_ENTRIES} ${kind}, the limit of a host`, {

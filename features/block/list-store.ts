@@ -30,7 +30,10 @@ import { saveSurroundings, surroundingsFile } from './saved-surroundings.ts';
 import { groupNumber, scopeRules } from './scope.ts';
 import { EXEMPT, NO_LIST, type StoredLists } from './stored-lists.ts';
 
-/** @limit block lists | lists of a host | The new list is refused. */
+/**
+ * @limit block lists | lists on a host, including those made with `--set` | A further list is not created
+ * (BLOCK_LIST_FULL).
+ */
 const MAX_LISTS = 64;
 const TIDY_MS = 60_000;
 /** The interval between attempts to write files after a write has failed. */

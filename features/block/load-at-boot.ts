@@ -23,8 +23,9 @@ interface Folders {
  * Resolves to the names of the devices on which the lists are now enforced; undefined if there are no lists, or if an
  * agent or an earlier call has put them into force. Throws HostError BLOCK_LIST_UNREADABLE after it has loaded the
  * other lists.
- * @error BLOCK_LIST_UNREADABLE The file of a list is damaged, so the boot has put only the other lists into force.
- * Import the list again, or delete it.
+ * @error BLOCK_LIST_UNREADABLE While the host was booting, weir could not read the stored file of a block list. The
+ * addresses of that list are not blocked; the other lists are in force. Once the agent runs, import the list again, or
+ * delete it with `weir block delete --all --list NAME`.
  */
 export async function loadAtBoot({ stateDir, bpffs }: Folders): Promise<string[] | undefined> {
   const [folder, pins] = [join(stateDir, BLOCK_FOLDER), join(bpffs, 'weir')];

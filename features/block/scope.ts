@@ -31,7 +31,10 @@ const ALL_PORTS: Ports = { protocol: 0, first: 0, last: 0 };
 const LAST_PORT = 65_535;
 /** The number of rules that fit into the map: BLOCK_RULES in block-scope.h. */
 export const RULE_ROOM = 64;
-/** @limit block lists | ranges in `--ports` of all lists, for each protocol | The change is refused. */
+/**
+ * @limit block lists | ports and port ranges in `--ports`, for all lists together; `22/tcp` counts once, and `22` twice
+ * (TCP and UDP) | The change is refused (BLOCK_LIST_INVALID). Combine ports into ranges such as `80-90`.
+ */
 const MAX_RANGES = 32;
 
 function parsePorts(text: string): Ports[] {

@@ -122,8 +122,9 @@ export class StoredLists {
   /**
    * Keeps a list for a rollback after some seconds. If one is kept already, only its time starts again. Rejects with
    * HostError BLOCK_LIST_UNSAVED.
-   * @error BLOCK_LIST_UNSAVED The former list cannot be written to the state folder, for example because the disk is
-   * full, so a change with `--rollback` is refused. Without that option, it applies and is saved later.
+   * @error BLOCK_LIST_UNSAVED A change with `--rollback` first saves the current list in the state folder, so that weir
+   * can return to it. That write has failed, for example because the disk is full, and the list is unchanged. Free some
+   * space, or leave out `--rollback`: the change then applies at once, and weir saves it when it can.
    */
   async keep(name: string, seconds: number): Promise<void> {
     const list = { ...(this.former.get(name) ?? this.get(name)), returnsAt: bootSeconds() + seconds };

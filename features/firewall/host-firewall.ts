@@ -357,9 +357,9 @@ export class HostFirewall {
   }
 
   /**
-   * @error FIREWALL_FAILED The kernel has refused the table of the [host firewall](host-firewall.md), so the former
-   * rules stay in force. The table needs the modules `nft_ct`, `nft_fib_inet`, `nft_limit`, `nft_log`,
-   * `nft_chain_nat` and `nfnetlink_log`.
+   * @error FIREWALL_FAILED The kernel has refused the nftables table with the rules of the [host
+   * firewall](host-firewall.md), so the previous rules stay in force. Check that the kernel has the modules `nft_ct`,
+   * `nft_fib_inet`, `nft_limit`, `nft_log`, `nft_chain_nat` and `nfnetlink_log`.
    */
   #replace(content: FirewallContent | undefined): void {
     try {

@@ -113,8 +113,10 @@ export class Lockout {
   }
 
   /**
-   * @error FIREWALL_LOST The host would lose its [firewall](host-firewall.md), because no rule of the cluster that it
-   * joins selects it.
+   * @error FIREWALL_LOST This host has a [firewall](host-firewall.md), and was about to join a cluster. A host that
+   * joins takes over the cluster's policy. No rule of that policy selects this host, so all its ports would be open,
+   * and the join is refused. Run `weir firewall set --all-hosts` in the cluster first. Or join with `--force`, and then
+   * run `weir firewall set` on this host again.
    */
   #requireFirewall(rules: readonly Rule[]): void {
     const { hostFirewall } = this.#parts;

@@ -11,9 +11,10 @@ import type { SetLookup } from './address-sets.ts';
 import type { HostFirewall } from './host-firewall.ts';
 
 /**
- * Throws UserError HOST_OUTDATED if a running host could not read the rules. That host would apply no later change of the
- * policy either.
- * @error HOST_OUTDATED A running host has a version of weir that would misread the change. Upgrade it first.
+ * Throws UserError HOST_OUTDATED if a running host could not read the rules. That host would apply no later change of
+ * the policy either.
+ * @error HOST_OUTDATED The change needs a feature that the version of weir on another host lacks, such as the host
+ * firewall, its sets, or a cluster mesh. Upgrade weir on that host, and repeat the command.
  */
 export function requireHostFirewalls(rules: readonly Rule[], nodes: readonly Node[]): void {
   const hasSets = namedSets(rules).length > 0;
@@ -42,8 +43,11 @@ export interface SetFacts {
 
 /**
  * Returns why the sets in the rules of this host do not admit their clients; undefined if they do.
- * @error FIREWALL_SET A rule of the host firewall names a [set](host-firewall.md#sets) that this host lacks or cannot
- * use, or the set to be deleted is in such a rule. Nothing was changed.
+ * @error FIREWALL_SET A rule of the host firewall names a [set](host-firewall.md#sets) of addresses, such as `@office`,
+ * and the change was refused for one of three reasons. If this host lacks the set, create it with
+ * `weir block import FILE --list office --set`. If you tried to delete or empty the set, remove it from the rule first.
+ * If the host has the setting `host-routing: direct`, remove that setting: with it, a set admits no client to the ports
+ * that weir publishes.
  */
 export function findSetProblem({ rules }: HostPolicy, { sets, skipsStack }: SetFacts): UserError | undefined {
   const names = namedSets(rules.map(({ rule }) => rule));

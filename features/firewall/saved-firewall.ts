@@ -55,8 +55,9 @@ export function savedContent(
 
 /**
  * Returns undefined if there is no file. Throws HostError FIREWALL_UNREADABLE.
- * @error FIREWALL_UNREADABLE `firewall.json` in the state folder is damaged, so the host firewall could not be loaded
- * during the boot. The agent writes the file again from the policy, with the mode `enforce`.
+ * @error FIREWALL_UNREADABLE `firewall.json` in the state folder is damaged. weir loads the host firewall from that
+ * file while the host boots, so the firewall is not in force until the agent starts. The agent writes the file again
+ * from the policy. The firewall's mode is lost with the file, and becomes `enforce`.
  */
 export function readSaved(stateDir: string): SavedFirewall | undefined {
   const file = join(stateDir, FIREWALL_FILE);

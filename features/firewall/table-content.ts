@@ -54,7 +54,10 @@ export const COUNTING_CHAINS = ['dropped', 'audited'] as const;
 const TO_DROPPED = nft.goTo(COUNTING_CHAINS[0]);
 /** The priority after connection tracking, and before any destination is translated. */
 const BEFORE_DNAT = -150;
-/** @limit policy | new connections that the host firewall denies and that become flows, each second for each rule | Further ones are only counted. */
+/**
+ * @limit policy | new connections per second that one rule of the host firewall denies and reports to `weir observe` |
+ * Further ones are still denied and counted in the metrics, but not reported as flows.
+ */
 const LOGGED_NEW = 100;
 /** The limit for logging packets of open connections. It is separate, so that one stream does not hide new clients. */
 const LOGGED_OTHERS = 10;

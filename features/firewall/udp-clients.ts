@@ -23,7 +23,11 @@ import { DOCKER_BRIDGES } from './docker-bridges.ts';
 
 /** How long conntrack keeps an idle flow by default: a short exchange, and a stream (120 s in newer kernels). */
 const SECONDS = { exchange: 30, stream: 180 } as const;
-/** @limit policy | UDP clients of each IP version that the host firewall remembers | [All peers of a port](host-firewall.md#after-conntrack--f) then count as its clients. */
+/**
+ * @limit policy | active UDP clients that the host firewall remembers, for IPv4 and for IPv6 each | On a port whose
+ * clients do not fit, the rules also check the replies to flows that the host starts from that port
+ * ([details](host-firewall.md#after-conntrack--f)).
+ */
 const MOST_CLIENTS = 262_144;
 const FLOWS_PER_STEP = 1000;
 const FAMILIES = [4, 6] as const;

@@ -28,9 +28,10 @@ interface Sources {
 
 /**
  * Returns the API routes. The agent restarts after a change. The audit log gets no credentials.
- * @error KUBERNETES_IN_USE `weir kubernetes uninstall` would leave pods without their policy, or the agent restarts
- * after another command. Drain the node; for the pods of DaemonSets, run `kubeadm reset`, or stop kubelet and run
- * `crictl rmp --all --force`.
+ * @error KUBERNETES_IN_USE `weir kubernetes uninstall` is refused while this node has pods, because they would lose
+ * their policy. Drain the node first. Draining leaves the pods of DaemonSets: remove those with `kubeadm reset`, or
+ * stop kubelet and run `crictl rmp --all --force`. The error also occurs while the agent is restarting after an earlier
+ * `install` or `uninstall`; in that case, try again.
  */
 export function kubernetesRoutes(parts: Sources): Routes {
   const changes = new KeyedLock();

@@ -13,7 +13,7 @@ import { exampleName, FRAMING, IN_QUERY, isPeerName, SECRET_PORT } from '../../p
 import { parsePath } from './path.ts';
 import { type Header, invalidSecret, PLACEHOLDER } from './secret.ts';
 
-/** @limit secrets | entries of `--for` | `weir secret set` fails. */
+/** @limit secrets | destinations of one secret in `weir secret set --for` | The command fails (SECRET_INVALID). */
 const MAX_NAMES = 64;
 const MAX_HEADER = 1024;
 /** Matches one entry of a list. A comma in `\,`, `[,]` or `{1,2}` is part of a pattern, not a separator. */

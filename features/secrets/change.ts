@@ -14,7 +14,7 @@ import { invalidSecret, PLACEHOLDER, type Secret } from './secret.ts';
 
 /**
  * With the client's other headers, a value must fit into the 16 KiB that the proxy and most servers accept.
- * @limit secrets | characters of a value | `weir secret set` fails.
+ * @limit secrets | characters of a secret's value | `weir secret set` fails (SECRET_INVALID).
  */
 const MAX_VALUE = 8192;
 /** Spaces, and invisible characters that editors and web pages add. */

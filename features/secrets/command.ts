@@ -8,7 +8,8 @@ import { parseValue } from './change.ts';
 
 /**
  * The command's time limit is below that of the API's clients, so that they get its error.
- * @limit secrets | time for `--from-command` | The former value stays (SECRET_COMMAND_FAILED).
+ * @limit secrets | time that the command of `weir secret set --from-command` may run | The command is ended, and the
+ * secret keeps its previous value (SECRET_COMMAND_FAILED).
  */
 const TIMEOUT_MS = 30_000;
 const MAX_BYTES = 64 * 1024;
@@ -22,8 +23,9 @@ const NOT_FOUND = 127;
 export type CommandRunner = (command: string, signal: AbortSignal) => Promise<string>;
 
 /**
- * @error SECRET_COMMAND_FAILED The command of [`--from-command`](secrets.md) has failed, has printed no valid value, or
- * cannot run in the managed plugin. Nothing was changed.
+ * @error SECRET_COMMAND_FAILED The shell command of [`weir secret set --from-command`](secrets.md#renew-a-token) has
+ * failed, has taken too long, or has printed no valid value. The secret is unchanged. weir shows none of the command's
+ * output, so run it by hand as the message describes. The [managed plugin](plugin.md) cannot run such commands at all.
  */
 export function commandFailed(message: string, hint: string): UserError {
   return new UserError('SECRET_COMMAND_FAILED', message, { hint });

@@ -33,8 +33,9 @@ export function checkSecretsLabel(labels: Labels): void {
 
 /**
  * Returns the secrets of a label. Throws UserError if one is missing, has no header, or conflicts with another.
- * @error SECRET_UNUSABLE A secret of `weir.secrets` has no `--for` and `--header`, or another one sets the same header
- * for the same name.
+ * @error SECRET_UNUSABLE A container's label `weir.secrets` names a secret that weir cannot add to its requests. Either
+ * the secret does not say where it goes: set it again with `--for` and `--header`. Or two secrets in the label would
+ * set the same header in the same request: remove one, or limit them with `--for` to different paths.
  */
 export function usableSecrets(names: readonly string[], secrets: Pick<Secrets, 'require'>): Secret[] {
   const found = names.map((name) => secrets.require(name));

@@ -18,7 +18,10 @@ type Fill = (text: string) => string;
 
 export const BUILT_IN_RECIPES = installedPath('features/secrets/recipes');
 const FILE = /^([a-z\d][\w-]*)\.ya?ml$/;
-/** @limit secrets | size of a recipe | `weir secret set` fails. */
+/**
+ * @limit secrets | size of the YAML file of a [recipe](secrets.md#recipes) | `weir secret set --for @NAME` fails
+ * (SECRET_INVALID).
+ */
 const MAX_BYTES = 16 * 1024;
 /** An argument must be one label of a DNS name, so that it can neither lead to another domain nor be a pattern. */
 const ARGUMENT = /^[a-z\d]([a-z\d-]{0,61}[a-z\d])?$/;

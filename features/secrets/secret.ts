@@ -76,8 +76,8 @@ export const NAME_HINT = 'write up to 63 letters, digits, dots, dashes and under
 
 /**
  * The message must not quote input, which may be a value in the wrong place.
- * @error SECRET_INVALID The name, value, `--for`, `--header` or PEM of a [secret](secrets.md) is not valid. Nothing was
- * changed.
+ * @error SECRET_INVALID An input of `weir secret set` is not valid: the [secret's](secrets.md) name or value, an option
+ * such as `--for` or `--header`, a recipe, or a certificate or key. Nothing was changed.
  */
 export function invalidSecret(message: string, hint: string): UserError {
   return new UserError('SECRET_INVALID', message, { hint });

@@ -149,7 +149,9 @@ export class Secrets {
   }
 
   /**
-   * @error SECRET_DAMAGED The file of a secret cannot be read, and weir does not overwrite it.
+   * @error SECRET_DAMAGED The agent cannot read the file in which a secret is stored, so the secret is not available.
+   * `weir secret set` does not overwrite such a file. Repair the file and restart the agent, or run
+   * `weir secret delete NAME` and set the secret again.
    */
   #damage(name: string): UserError {
     if (this.#folderProblem !== undefined)
@@ -169,7 +171,8 @@ function checkedName(name: string): string {
 }
 
 /**
- * @error SECRET_NOT_FOUND This host has no such secret. Each host needs its own `weir secret set`.
+ * @error SECRET_NOT_FOUND This host has no secret of that name. The hosts of a cluster do not share secrets, so run
+ * `weir secret set` on each host that needs it. `weir secret list` shows the secrets of this host.
  */
 function notFound(name: string, hint: string): UserError {
   return new UserError('SECRET_NOT_FOUND', `no secret ${name} on this host`, { hint });

@@ -9,8 +9,10 @@ export const ADDRESS_TITLE =
   /^(?:(?:src|source|dst)[ _-]?)?(?:ip(?:v[46])?[ _-]?(?:addr(?:ess)?|range|prefix|cidr)?|address|cidr|network|prefix|range|subnet)$/i;
 
 /**
- * @error BLOCK_LIST_INVALID An entry, a line of a [file](block.md#files) or the name of a list is not valid, or the
- * file has no entries. The list is unchanged.
+ * @error BLOCK_LIST_INVALID `weir block` cannot use its input, and the list is unchanged. For example, an entry or a
+ * line of a [file](block.md#files) is not an address, a CIDR or a range, the file has no entries, or the name of the
+ * list is not valid. The error also occurs if options such as `--ports` or `--set` do not match those of the existing
+ * list.
  */
 export function invalidList(message: string, hint: string): UserError {
   return new UserError('BLOCK_LIST_INVALID', message, { hint });

@@ -10,7 +10,10 @@ import { ADDRESS_TITLE, invalidList, parseEntry } from './entry.ts';
 import { entriesOfJson } from './json.ts';
 
 const MAX_LINE = 65_536;
-/** @limit block lists | characters of a JSON document | The import is refused. */
+/**
+ * @limit block lists | characters of one JSON document in a file for `weir block import` | The import is refused
+ * (BLOCK_LIST_INVALID). Use the list as plain text.
+ */
 export const MAX_JSON = 16_000_000;
 const COMMENT = /^(?:[#;]|\/\/|$)/;
 const EMPTY_ROW = /^[\s,;|"]*$/;

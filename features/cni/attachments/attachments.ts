@@ -147,8 +147,9 @@ export class Attachments {
 
   /**
    * Returns the addresses of an attachment that works. Throws UserError ENDPOINT_UNKNOWN or ATTACHMENT_BROKEN.
-   * @error ATTACHMENT_BROKEN CHECK has found that a container's interface is missing, down, or without its address or
-   * weir's programs. Start the container again.
+   * @error ATTACHMENT_BROKEN A container runtime has asked weir to verify a container's interface (the CNI command
+   * CHECK). The interface is missing or down, lacks its address or weir's BPF programs, or has another address than the
+   * runtime expects. Start the container again.
    */
   check(name: AttachmentName): readonly string[] {
     const record = this.#table.find(attachmentKey(name));
@@ -325,8 +326,9 @@ export class Attachments {
 }
 
 /**
- * @error INTERFACE_EXISTS The container has an interface of this name already, from another plugin or from an ADD with
- * other settings.
+ * @error INTERFACE_EXISTS A container runtime has asked weir to create an interface, such as `eth0`, but the container
+ * already has one of that name. Another network plugin has created it, or an earlier call of weir (the CNI command ADD)
+ * with other settings. Remove that interface, or choose another name.
  */
 function taken(request: AttachRequest): UserError {
   return new UserError(
@@ -340,8 +342,9 @@ function taken(request: AttachRequest): UserError {
 
 /**
  * Identifies the network namespace of a container. Throws UserError NAMESPACE_INVALID.
- * @error NAMESPACE_INVALID The agent does not see a container's network namespace at this path. The runtime must run as
- * root, and share its mounts and processes with the agent.
+ * @error NAMESPACE_INVALID A container runtime has passed the path of a container's network namespace, but the agent
+ * cannot open a network namespace at that path. The runtime must run as root, and in the same mount and PID namespaces
+ * as the agent. The error also occurs if the path leads to the host's own network namespace.
  */
 export function containerNamespace(path: string): AttachmentRecord['namespace'] {
   let inode: number;

@@ -94,8 +94,10 @@ export function networkOfName(path: string): string {
 }
 
 /**
- * @error CNI_FILE_CONFLICT `weir cni install` would replace a foreign file, define a network twice, or change the
- * default network without `--default`. Nothing was changed.
+ * @error CNI_FILE_CONFLICT `weir cni install` has changed nothing, because of a file that the message names. Either
+ * weir would overwrite a file that it has not written, or such a file already defines the network. Or the order of the
+ * files is wrong: runtimes take the first file by name as the default network, and weir changes the default only with
+ * `--default`. Remove or rename the file.
  */
 function requireFree({ network, path }: Placement, foreign: readonly string[]): void {
   const other = foreign.find((each) => each === path || networkIn(each) === network);

@@ -112,8 +112,9 @@ export class Installer {
   }
 
   /**
-   * @error CNI_FILE_UNWRITABLE `weir cni install` cannot write a file, as on a read-only `/usr`. If you choose other
-   * folders, configure the runtime to read them.
+   * @error CNI_FILE_UNWRITABLE `weir cni install` cannot write a file, for example because `/usr` is read-only. Choose
+   * other folders with `--bin-dir`, `--netavark-dir` and `--conf-dir`, and configure the container runtime to read
+   * those folders.
    */
   #change<T>(work: (files: InstalledFiles) => Promise<T>): Promise<T> {
     return this.#changes.run('', async () => {
@@ -129,8 +130,9 @@ export class Installer {
   }
 
   /**
-   * @error CNI_NOT_INSTALLABLE The plugin for CNI and Podman needs an agent with the default `run-dir`, and not the
-   * managed plugin.
+   * @error CNI_NOT_INSTALLABLE This agent cannot serve CNI runtimes, Podman or Kubernetes. Either it runs as Docker's
+   * [managed plugin](plugin.md), which serves only Docker: install weir's package instead. Or its setting `run-dir` is
+   * not the default, `/run/weir`, where the CNI plugin looks for the agent.
    */
   #requirePossible(networks: readonly string[]): void {
     const { isManagedPlugin, runDir, hasNetwork } = this.#options;

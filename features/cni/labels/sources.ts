@@ -45,8 +45,10 @@ export async function findWorkload(
 
 /**
  * Throws for Podman 4, which sends the container's name as that of a pod.
- * @error CNI_UNSUPPORTED weir does not support `ipam` or `bandwidth` in the configuration, some [settings of Podman's
- * networks](cni.md#podman), Podman with CNI (version 4), or pods on a host that is no [node](kubernetes.md).
+ * @error CNI_UNSUPPORTED A container runtime has requested something that weir does not support. That is `ipam` or
+ * `bandwidth` in a CNI configuration, one of some [settings of Podman's networks](cni.md#podman), or a container of
+ * Podman 4, which uses CNI (use Podman 5). The error also occurs if kubelet starts a pod on a host where
+ * [`weir kubernetes install`](kubernetes.md#installation) has not made weir the node's network.
  */
 function refuseUnsupported({ args }: CniRequest): void {
   if (args.has('K8S_POD_NAME'))

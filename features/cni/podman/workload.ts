@@ -13,8 +13,9 @@ import type { PodmanStore, StoredContainer } from './store.ts';
 /**
  * Reads a container's name, labels and DNS settings. Rejects with UserError LABEL_INVALID, LABELS_UNKNOWN,
  * LABELS_CONFLICT or LABELS_OF_MEMBER.
- * @error LABELS_OF_MEMBER A container has one of weir's labels that its pod lacks. They share one interface, so give
- * the label to the pod.
+ * @error LABELS_OF_MEMBER A container in a Podman pod has one of weir's labels, such as `weir.egress`, but the pod
+ * itself lacks that label. All containers of a pod share one network interface, so give the label to the pod, with
+ * `podman pod create --label`.
  */
 export async function readWorkload(
   store: PodmanStore,
@@ -104,8 +105,9 @@ async function readLabels(
 
 /**
  * Adds the options of all its networks: a container has one set of labels.
- * @error LABELS_CONFLICT A container of Podman has two values for one key, in its labels or in the options of its
- * networks. Set it once.
+ * @error LABELS_CONFLICT A Podman container has two different values for one label. weir reads labels both from
+ * `--label KEY=VALUE` and from `--network NAME:KEY=VALUE`, and applies them on all networks of the container. Set the
+ * label in only one place.
  */
 function withOptions({ name, networks }: StoredContainer, own: Labels): Labels {
   const labels = new Map(Object.entries(own));

@@ -61,7 +61,9 @@ export class CniCalls {
   }
 
   /**
-   * @error CNI_VERSION The plugin has the versions 0.3.0 to 1.1.0 of CNI. CHECK needs 0.4.0, and GC and STATUS 1.1.0.
+   * @error CNI_VERSION The `cniVersion` in the CNI configuration is not supported, or is too old for the command that
+   * the container runtime has sent. weir supports 0.3.0 to 1.1.0. The command CHECK needs at least 0.4.0, and the
+   * commands GC and STATUS need 1.1.0.
    */
   async #run(command: string, call: Call, config: Field): Promise<object | void> {
     if (command === 'ADD') return this.#add(call, config);
@@ -135,7 +137,9 @@ export class CniCalls {
   }
 
   /**
-   * @error CNI_UNAVAILABLE STATUS has found that no container can start, usually because the network does not exist.
+   * @error CNI_UNAVAILABLE A container runtime has asked whether weir is ready (the CNI command STATUS), and no
+   * container can start on the network of the CNI configuration. Usually that network does not exist: create it with
+   * `weir network create NAME`.
    */
   #status(config: Field): void {
     const network = readNetworkName(config);

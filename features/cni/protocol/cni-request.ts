@@ -37,7 +37,9 @@ export function readNetworkName(config: Field): string {
 }
 
 /**
- * @error CNI_VARIABLE A `CNI_` variable is missing or invalid. A value in `CNI_ARGS` cannot contain a semicolon.
+ * @error CNI_VARIABLE A container runtime has called the CNI plugin with a missing or invalid environment variable,
+ * such as `CNI_IFNAME` or `CNI_ARGS`. `CNI_ARGS` consists of `NAME=VALUE` pairs with semicolons between them, so a
+ * value cannot contain a semicolon.
  */
 function variable({ env }: Call, name: string, form: RegExp, right: string): string {
   const value = env[name] ?? '';

@@ -18,7 +18,8 @@ export class Field {
 
   /**
    * Throws UserError CNI_NOT_JSON.
-   * @error CNI_NOT_JSON The plugin's input is no JSON object. Check the file in `/etc/cni/net.d`.
+   * @error CNI_NOT_JSON The configuration that a container runtime has passed to the CNI plugin is not a JSON object.
+   * Check the network's file in `/etc/cni/net.d`.
    */
   static parse(input: string): Field {
     try {
@@ -75,7 +76,8 @@ export class Field {
   }
 
   /**
-   * @error CNI_CONFIG A value in the call's JSON is missing or has the wrong type.
+   * @error CNI_CONFIG A field is missing or invalid in the JSON that a CNI runtime or Podman has passed to weir's
+   * plugin. The message names the field. For CNI, check the network's file in `/etc/cni/net.d`.
    */
   invalid(right: string): UserError {
     const given = this.value === undefined ? 'is missing' : `is ${JSON.stringify(this.value).slice(0, 80)}`;

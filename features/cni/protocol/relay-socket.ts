@@ -18,7 +18,7 @@ import { type Answer, type Call, decodeCall, encodeAnswer } from './call.ts';
 
 /** The names of the socket and of the spool folder in --run-dir. relay.c has the same names. */
 export const RELAY_FILES = { socket: 'cni.sock', spool: 'cni-calls' } as const;
-/** @limit containers | bytes of a call of CNI or netavark | It is refused. */
+/** @limit containers | bytes that a CNI runtime or Podman passes to weir's plugin in one call | The call fails. */
 const MAX_CALL_BYTES = 1_048_576;
 
 export interface RelaySocketOptions {

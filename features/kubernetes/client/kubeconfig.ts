@@ -18,8 +18,10 @@ type Section = Partial<Record<string, unknown>>;
 /**
  * Reads a kubeconfig and the files that it names, so call it again for a renewed token. Throws UserError
  * KUBECONFIG_INVALID.
- * @error KUBECONFIG_INVALID weir needs the API server's `https://` address, an authority that it can verify, and a
- * token or a client certificate.
+ * @error KUBECONFIG_INVALID weir cannot read or use the credentials for Kubernetes' API server. They need the server's
+ * `https://` address, and a token or a client certificate. weir always verifies the server's certificate, so replace
+ * `insecure-skip-tls-verify` by `certificate-authority`. It runs no program to get credentials (`exec` in a
+ * kubeconfig).
  */
 export function readKubeconfig(path: string): Credentials {
   try {

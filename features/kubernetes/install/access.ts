@@ -61,8 +61,9 @@ async function ask<T>(credentials: Credentials, path: string, body?: object): Pr
 }
 
 /**
- * @error KUBERNETES_FORBIDDEN The credentials of [`weir kubernetes install`](kubernetes.md#installation) are not
- * accepted, or lack a permission.
+ * @error KUBERNETES_FORBIDDEN The API server does not accept the credentials that you gave to
+ * [`weir kubernetes install`](kubernetes.md#installation), they lack a permission, or weir's service account has no
+ * token yet. `sudo weir kubernetes install | kubectl apply -f -` creates that account with its permissions.
  */
 async function leastCredentials(given: Credentials, role: Role): Promise<Credentials> {
   const name = `${ACCOUNT_NAMESPACE}/${ACCOUNTS[role]}`;
@@ -104,8 +105,9 @@ async function requirePermissions(credentials: Credentials, role: Role): Promise
 }
 
 /**
- * @error KUBERNETES_UNREACHABLE The API server does not answer, its certificate does not fit, or its address is a
- * ClusterIP.
+ * @error KUBERNETES_UNREACHABLE `weir kubernetes install` cannot connect to the API server: the server does not answer,
+ * or its certificate cannot be verified for the given address. A ClusterIP is refused as that address, because
+ * ClusterIPs work only after weir has reached the server. Use the address that `kubectl cluster-info` shows.
  */
 function isClusterIp({ origin }: URL): UserError {
   return new UserError(

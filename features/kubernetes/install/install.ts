@@ -83,7 +83,9 @@ export async function install(
 
 /**
  * Throws if the host would become another node, because its pods would lose their policy.
- * @error KUBERNETES_NODE_NAME The name of `weir kubernetes install` is not that of this host in `kubectl get nodes`.
+ * @error KUBERNETES_NODE_NAME `weir kubernetes install` must know which node of Kubernetes this host is, but the name
+ * that it got or guessed is invalid, unknown, or that of another host. Pass this host's name in `kubectl get nodes`
+ * with `--node-name`. If weir is already installed here under another node name, run `weir kubernetes uninstall` first.
  */
 function requireSameNode(before: string | undefined, now: string | undefined): void {
   if (before !== undefined && before !== now)

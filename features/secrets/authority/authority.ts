@@ -173,8 +173,10 @@ export class Authority {
   }
 
   /**
-   * @error AUTHORITY_FAILED The CA for TLS interception cannot be read or stored; the agent retries every ten seconds.
-   * If its file is damaged, run `weir ca rotate`, and restart the containers that use it.
+   * @error AUTHORITY_FAILED The agent cannot read or store the certificate authority (CA) with which it intercepts TLS,
+   * or cannot write the CA certificates that containers mount. It tries again every ten seconds. If the CA's file,
+   * `authority.pem` in the state folder, is damaged, create a new CA with `weir ca rotate`, and restart the containers
+   * that trust the old one.
    */
   #required(): { root: Root; sites: SiteCertificates } {
     if (this.#current !== undefined) return this.#current;

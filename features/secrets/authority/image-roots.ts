@@ -13,7 +13,11 @@ import { certificatesIn } from './pem.ts';
 
 /** The folder in the state folder with one file for each set of roots. */
 export const IMAGE_ROOTS_FOLDER = 'image-roots';
-/** @limit secrets | images with roots of their own | The bundle that `weir run` has not used for longest goes at the next boot. */
+/**
+ * @limit secrets | CA bundles that `weir run` keeps for images which trust other CAs than the host | The bundle that
+ * `weir run` has not used for the longest time is gone after the next boot. `weir run` creates it again when it needs
+ * it.
+ */
 const MAX_KEPT = 32;
 const ID = /^[\da-f]{16}$/;
 /** How a certificate starts in DER: two sequences, each with a length of two bytes. */

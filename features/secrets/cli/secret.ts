@@ -18,7 +18,7 @@ import {
 } from '../../../base/command/index.ts';
 import type { api } from '../../../base/core/index.ts';
 
-/** @limit secrets | size of a file of `--cert`, `--key` or `--ca` | `weir secret set` fails. */
+/** @limit secrets | size of a file for `weir secret set --cert`, `--key` or `--ca` | The command fails. */
 const MAX_BYTES = 1024 * 1024;
 /** The texts for errors of reading a file. Node's own messages quote the path, which could be the secret. */
 const REASONS: Record<string, string> = {
