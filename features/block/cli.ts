@@ -1,4 +1,8 @@
-/** weir block: source addresses whose packets this host drops. */
+/**
+ * `weir block`: manages the lists of source addresses whose packets this host drops, as in
+ * `weir block add 203.0.113.7 --for 4h`. This file defines the subcommands and prints their results. For `import`, it
+ * reads the files and sends them to the agent, which parses and enforces them (block-lists.ts).
+ */
 import { createReadStream } from 'node:fs';
 import type { Command } from 'commander';
 import {

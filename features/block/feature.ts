@@ -1,4 +1,8 @@
-/** Block lists, and the bouncer that fills one of them from CrowdSec. */
+/**
+ * Connects block lists to the agent: the API routes of `weir block`, the status and the metrics. A block list has
+ * source addresses whose packets the host drops. If the setting `crowdsec-url` is given, this file also starts the task
+ * that copies CrowdSec's bans into a list (crowdsec/bouncer.ts).
+ */
 import { join } from 'node:path';
 import {
   type api,
@@ -40,7 +44,10 @@ import { StoredLists } from './stored-lists.ts';
 
 const POLL_MS = 2_000;
 
-/** The lists as they are stored. The host firewall needs its sets before anything else is restored. */
+/**
+ * Reads the stored lists. It is a separate subsystem, because the host firewall starts before block lists are enforced,
+ * and already needs the lists that were made with `--set`.
+ */
 export const storedListsSubsystem = defineSubsystem({
   name: 'files of block lists',
   needs: [storeSubsystem], // locks the state folder
@@ -123,7 +130,10 @@ export const blockSubsystem = defineSubsystem({
   },
 });
 
-/** Returns the host's DNS servers, etcd's members and CrowdSec's API. Those that are given by name are not exempted. */
+/**
+ * Returns the host's DNS servers, etcd's members and CrowdSec's API. No list may block these. A server whose URL has a
+ * DNS name instead of an address is not exempted.
+ */
 function neededServers({ etcd, crowdsecUrl }: Inputs['config']): Needed {
   // `BEHIND_STUB` is the file with the upstream servers of systemd-resolved.
   const dns = [RESOLV_CONF, BEHIND_STUB].flatMap((path) => nameserversIn(readHostFile(path)));

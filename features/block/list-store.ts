@@ -2,9 +2,11 @@
  * Changes the lists of this host, and keeps them in force.
  *
  * `weir block` and CrowdSec's bouncer both change lists through `ListStore`, one change at a time. It passes each
- * change to `StoredLists` (memory and files), and then to the `Dropper` (kernel). The "needs" are the addresses that
- * the host depends on, and the "surroundings" its external interfaces and exemptions. A "group" is the union of the
- * lists that drop the same packets.
+ * change to `StoredLists` (memory and files), and then to the `Dropper` (kernel).
+ *
+ * Three terms recur. The "needs" are the addresses that the host depends on, such as its DNS servers, and that must not
+ * be blocked. The "surroundings" are the host's external interfaces, together with all exemptions. A "group" is the
+ * union of the lists that drop the same packets, such as all lists with `--ports 22`.
  */
 import { isDeepStrictEqual } from 'node:util';
 import {
@@ -38,7 +40,10 @@ const MAX_LISTS = 64;
 const TIDY_MS = 60_000;
 /** The interval between attempts to write files after a write has failed. */
 const SAVE_MS = 10_000;
-/** If the wall clock jumps by more than this, lists that expire are saved again: a reboot needs the correct wall time. */
+/**
+ * If the wall clock is set by more than this, the lists with expiring entries are saved again. Their files record the
+ * wall time, from which the remaining time of each entry is computed after a reboot.
+ */
 const CLOCK_STEP_SECONDS = 5;
 
 export interface ListStoreOptions {
@@ -325,8 +330,8 @@ export class ListStore {
   }
 
   /**
-   * Undoes the changes that were not confirmed in time, removes expired entries, and writes outdated files. Resolves to the
-   * delay of the next run.
+   * Undoes the changes that were not confirmed in time, removes expired entries, and writes outdated files. Resolves to
+   * the milliseconds until the next run, or to undefined if none is needed.
    */
   async #tidy(): Promise<number | undefined> {
     const { former } = this.#options.stored;

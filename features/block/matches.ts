@@ -1,4 +1,8 @@
-/** Finds the entries of lists that contain an address, and those that block it. Pure. */
+/**
+ * Finds the entries of block lists that contain an address, for `weir block check`, for traces, and for the check that
+ * a change cuts no SSH session. For example, the entries 192.0.2.7 and 192.0.2.0/24 both match 192.0.2.7. It has no
+ * side effects.
+ */
 import type { api } from '../../base/core/index.ts';
 import { expiryField } from './boot-time.ts';
 import type { Exemptions } from './exemptions.ts';
@@ -9,6 +13,7 @@ import type { Scope } from './scope-text.ts';
 export interface Match {
   /** The prefix of the entry, which contains the address that was looked up. */
   outer: Prefix;
+  /** Which packets the entry's list drops, as set by `--inbound`, `--ports` and `--set`. */
   scope: Scope;
   entry: api.BlockEntry;
 }
@@ -23,6 +28,7 @@ export interface Blocking {
 export function findMatches(prefix: Prefix, lists: Blocking['lists']): Match[] {
   return enclosing(prefix).flatMap((outer) =>
     [...lists].flatMap(([list, { entries, scope }]) => {
+      // `until` returns the entry's expiry time, or 0 if the list has no entry for exactly this prefix.
       const until = entries.until(outer);
       return until === 0
         ? []
@@ -32,8 +38,9 @@ export function findMatches(prefix: Prefix, lists: Blocking['lists']): Match[] {
 }
 
 /**
- * Returns the matches that actually drop packets of a prefix: not those of lists made with `--set`, or those that an
- * exemption overrides.
+ * Returns the matches that actually drop packets from a prefix. It leaves out two kinds. A list made with `--set` only
+ * names addresses for the host firewall, and drops nothing. And an exemption (exemptions.ts) can override an entry;
+ * `exemptions.explain` returns a text in that case, and undefined otherwise.
  */
 export function findBlockers(prefix: Prefix, { lists, exemptions }: Blocking): Match[] {
   return findMatches(prefix, lists).filter(

@@ -95,8 +95,9 @@ export function prevents(scope: Scope, contact: Contact, frontends: readonly Fro
 }
 
 /**
- * Returns the rules of the programs for these scopes. If the ports of backends do not fit, relayed clients are blocked on
- * all ports. Throws UserError BLOCK_LIST_INVALID.
+ * Returns the rules of the programs for these scopes. A relayed client needs one rule for each container port that the
+ * scope's host ports lead to. If those exceed `RULE_ROOM`, listed clients that are relayed are blocked on all ports
+ * instead. Throws UserError BLOCK_LIST_INVALID.
  */
 export function scopeRules(scopes: readonly Scope[], frontends: readonly Frontend[]): BlockRule[] {
   const groups = new Map(scopes.map((scope) => [groupNumber(scope), scope]));

@@ -1,4 +1,8 @@
-/** The line of block lists in `weir status`. */
+/**
+ * Builds the line `block` of `weir status`: the number of entries and lists, and what is wrong with them. It is a
+ * failure if a list is unreadable or not in force. It is a warning if, for example, a change is not saved or not
+ * confirmed yet, or the lists are nearly full.
+ */
 import { type api, describeError } from '../../base/core/index.ts';
 import { bootSeconds } from './boot-time.ts';
 import type { Dropper } from './dropper/dropper.ts';
@@ -8,7 +12,7 @@ import type { ListStore } from './list-store.ts';
 import { isIpv4, prefixText } from './prefix.ts';
 import { EXEMPT, type StoredLists, unsavedWarning } from './stored-lists.ts';
 
-/** The share of a limit from which the status is a warning. */
+/** The status warns when the lists have reached this fraction of a limit. */
 const NEARLY_FULL = 0.9;
 /** The shortest prefix length that a single organization is likely to own, by family. */
 const WIDEST_NETWORK = { 4: 8, 6: 16 } as const;

@@ -1,6 +1,10 @@
 /**
- * The firewall of this host: its table, its flows and its commands. A stamp marks a connection that the current rules
- * have already allowed (decided-connections.ts).
+ * Connects the host firewall to the agent. The firewall decides which clients can reach this host's own ports
+ * (`weir firewall`), and is enforced by an nftables table.
+ *
+ * There are four subsystems. One writes the table whenever the rules change. One reports denied packets as flows. One
+ * clears outdated "stamps", the conntrack labels that mark a connection as already allowed (decided-connections.ts).
+ * The last serves the commands, and refuses changes that would cut an SSH session.
  */
 import { type api, describeError, type Log, type Task } from '../../base/core/index.ts';
 import { defineSubsystem, type Feature } from '../../base/feature/index.ts';
@@ -146,7 +150,8 @@ export const hostFlowsSubsystem = defineSubsystem({
   ],
   open: ({ hostFirewall, monitor, revisions, connections, datapath, supervisor }) => {
     const publish = (packets: LoggedPacket[]): void => {
-      // A logged packet has no generation of the policy, so it gets the newest revision.
+      // Unlike an event of the datapath, a logged packet does not say which version of the policy has denied it.
+      // `Infinity` selects the newest revision.
       const revision = revisions.revisionOf(Infinity);
       for (const event of packets.flatMap((packet) => toFlowEvent(packet, monitor.names, revision) ?? []))
         monitor.publish(event);

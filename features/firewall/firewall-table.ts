@@ -11,8 +11,9 @@
  * the closed ports closed, and the agent writes the table again.
  *
  * Writing a large address set takes seconds. So it is "staged": written in parts while no rule uses it yet. One short
- * transaction then switches the rules to it. The same serves if another program has deleted or changed a large set: the
- * guard enforces the rules alone, while the table is "rebuilt" from nothing but staged sets.
+ * transaction then switches the rules to it. Staging is also used if another program has deleted or changed a large
+ * set. The ordinary table is then "rebuilt": it has no rules while its sets are written again, and the guard alone
+ * enforces the rules.
  */
 import type { Steps } from '../../base/core/index.ts';
 import { HOST_FIREWALL_TABLE } from '../../network/datapath/index.ts';
@@ -51,7 +52,10 @@ function withStaged(content: TableContent | undefined, sets: readonly NftSet[]):
   return sets.length === 0 ? content : { ...(content ?? NO_RULES), staged: sets.map(({ name }) => name) };
 }
 
-/** Returns the chains of tables without a hook. Such a guard has only staged sets: its process ended while writing them. */
+/**
+ * Returns the chains of the tables that are attached to no hook, and so filter nothing. A guard is in that state if its
+ * process ended while it was still writing the staged sets.
+ */
 function ofUnfinishedGuards(chains: readonly Chain[]): Chain[] {
   const inForce = new Set(chains.flatMap(({ table, hook }) => (hook === undefined ? [] : table)));
   return chains.filter(({ table }) => !inForce.has(table));

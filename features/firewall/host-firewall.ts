@@ -278,8 +278,9 @@ export class HostFirewall {
       const run = async (): Promise<void> => {
         if (this.#isRestoring || !this.#table.stage(later())) return;
         try {
-          // The checks of the change have used this turn of the event loop. If a request has started them, the first call
-          // resolves before any other request is read.
+          // The checks of the change have already taken time in this turn of the event loop, so let other work run
+          // first. That takes two calls: if an API request has started the change, the first one resolves before any
+          // other request is read.
           await nextTurn();
           await nextTurn();
           this.#table.write(this.#content);
@@ -408,8 +409,8 @@ export class HostFirewall {
   }
 
   /**
-   * Returns all that the table depends on. Without rules, the changing facts are left out, so that their changes cause no
-   * write.
+   * Returns all that the table depends on. A host without rules has no table. Its state then leaves out the cluster's
+   * hosts, its bridges and weir's own ports, so that a change of these does not write the file again.
    */
   #stateToSave(mode: FirewallMode, rules: SavedFirewall['rules']): SavedFirewall {
     const { host, masqueradePorts } = this.#options;

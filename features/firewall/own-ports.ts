@@ -58,8 +58,8 @@ interface Sources {
 }
 
 /**
- * Returns the ports that this host needs now. `visitors` are hosts in the check before a join, which may reach all ports
- * of a cluster.
+ * Returns the ports that this host needs now. `visitors` are the addresses of hosts that are about to join, and are
+ * testing whether they can reach this one. They may use all ports that are open to the cluster's hosts.
  */
 export function findOwnPorts({
   cluster,

@@ -1,4 +1,8 @@
-/** The host firewall in `weir status` and in the metrics. */
+/**
+ * Reports the state of the host firewall: the line `host-firewall` of `weir status`, and the metrics. It also defines
+ * two periodic checks with their repairs: that the firewall would survive `nft flush ruleset`, and that its file for
+ * the next boot is intact.
+ */
 import {
   type api,
   changedFileLine,

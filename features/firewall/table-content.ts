@@ -1,7 +1,9 @@
 /**
- * Builds the chains and sets of the table `inet weir-firewall` from the host's policy. Pure functions. A stamp marks a
- * connection that the current rules have already allowed (decided-connections.ts). The guard is a copy of the
- * firewall's table that survives `nft flush ruleset` (firewall-table.ts).
+ * Builds the chains and sets of the table `inet weir-firewall` from the host's policy. Pure functions.
+ *
+ * A "stamp" is a set of conntrack labels that marks a connection that the current rules have already allowed
+ * (decided-connections.ts). The guard is a copy of the firewall's table that survives `nft flush ruleset`
+ * (firewall-table.ts).
  *
  * A port may belong to a process or be forwarded to a container, and a rule must name it as the client sees it. So the
  * table filters in prerouting, before destination NAT. Replies and connections that were already allowed
@@ -132,9 +134,10 @@ const OUTPUT: NftChain = {
 };
 
 /**
- * Returns the chains for containers on Docker's bridges. Docker also opens a published port on the container's own
- * address: in its gateway mode `routed`, and always before version 28. The chains match bridges by name patterns, so
- * that they also cover one that Docker creates while the agent is stopped.
+ * Returns the chains for containers on Docker's bridges. With `-p 8080:80`, Docker may also open port 80 of the
+ * container's own address to other machines: always before Docker 28, and since then on networks with the gateway mode
+ * `routed`. Such packets are forwarded, so they need a check in that hook. The chains match bridges by name patterns,
+ * so that they also cover one that Docker creates while the agent is stopped.
  */
 function bridgeChains({ ownBridges }: TableFacts): NftChain[] {
   const toBridge = nft.goTo('to-docker-bridge');

@@ -12,7 +12,8 @@
  * guard of each new agent. `recallUdpClients` fills them from conntrack.
  *
  * If a set is full, the server's port is added to `udp-crowded-ports` instead. Every peer of such a port counts as a
- * client, so a full set opens nothing.
+ * client, so the rules check all its datagrams, even replies to flows that the host has started. A full set therefore
+ * never lets a denied client pass.
  */
 import { ipFamily, type Steps, UDP } from '../../base/core/index.ts';
 import { nft, trackedConnectionsOf } from '../../base/kernel/index.ts';

@@ -1,6 +1,9 @@
 /**
- * Lists the ports of the host that accept connections: those of sockets, and published ones, which need no socket. `weir
- * firewall status` shows them, and `weir firewall set` reports which of them a change affects.
+ * Lists the ports of the host that accept connections: those of sockets, and published ones, which need no socket.
+ * `weir firewall status` shows them, and `weir firewall set` reports which of them a change affects.
+ *
+ * A published port has one of three kinds: `published` for a container on a weir network, `service` for a load-balanced
+ * service, and `docker` for a container on one of Docker's bridges.
  */
 import { type api, describeError } from '../../base/core/index.ts';
 import { hasIpv6, listeningSockets, type SocketOwner, socketOwners } from '../../base/kernel/index.ts';
@@ -14,7 +17,7 @@ const DOCKER_PROGRAMS: ReadonlySet<string> = new Set(['dockerd', 'docker-proxy']
 /** The addresses at which a socket receives the multicasts of mDNS. */
 const HEARS_MDNS: ReadonlySet<string> = new Set(['0.0.0.0', '::', '224.0.0.251', 'ff02::fb']);
 
-/** The fields that are needed of the items of a `list`. */
+/** An object with the method `list` of `Of`, whose items need to have only the fields `Key`. */
 interface Listing<
   Of extends { list(): readonly unknown[] },
   Key extends keyof ReturnType<Of['list']>[number],
@@ -27,16 +30,23 @@ interface Services {
     name: string;
     protocol: string;
     hostPorts: readonly number[];
+    /** The service's ports on floating addresses, which move between the hosts of a cluster. */
     floating?: readonly { address: string; port: number }[];
   }[];
 }
 
 export interface PublishedSources {
+  /** The published ports of single containers. */
   datapath: {
     ports: Listing<Datapath['ports'], 'key' | 'protocol' | 'address' | 'hostAddress' | 'hostPort'>;
   };
   endpoints: Listing<Endpoints, 'key' | 'containerName'>;
+  /** weir's load-balanced services. */
   services: Services;
+  /**
+   * The services of other features, such as Kubernetes. With `isOfOtherHosts`, a list describes services of other
+   * hosts, whose ports are skipped here.
+   */
   extensions: { otherServices: readonly (Services & { isOfOtherHosts?: boolean })[] };
   docker: Pick<DockerClient, 'runningContainers'>;
   hasDocker: () => boolean;
@@ -44,7 +54,7 @@ export interface PublishedSources {
 
 /** Collects the ports that weir and Docker publish on this host. `notes` says so if Docker does not answer. */
 export async function publishedOn(parts: PublishedSources): Promise<PortSources & { notes: string[] }> {
-  const notes = onOwnAddresses(parts);
+  const notes = notesOnContainerAddresses(parts);
   const running = await parts.docker.runningContainers().catch((error: unknown) => {
     if (parts.hasDocker()) notes.push(`ports of Docker's bridges may be missing: ${describeError(error)}`);
     return [];
@@ -61,8 +71,13 @@ export async function publishedOn(parts: PublishedSources): Promise<PortSources 
   };
 }
 
-/** Returns a note about containers whose gateway mode opens a port on their own address. */
-function onOwnAddresses({ datapath, endpoints }: PublishedSources): string[] {
+/**
+ * Returns a note for the user if containers have ports open on their own addresses instead of the host's. That happens
+ * on a network with Docker's gateway mode `routed` or with `trusted_host_interfaces`, where `-p 8080:80` opens port 80
+ * of the container's address. The datapath lists such a port with the container's address as its `hostAddress`. The
+ * host firewall does not apply to it.
+ */
+function notesOnContainerAddresses({ datapath, endpoints }: PublishedSources): string[] {
   const open = datapath.ports.list().filter(({ address, hostAddress }) => address === hostAddress);
   const names = endpoints
     .list()
@@ -110,7 +125,7 @@ function usedPort(
 export type UsedPort = Pick<api.FirewallPort, 'port' | 'protocol' | 'addresses' | 'kind' | 'owner' | 'pid'>;
 
 export interface PortSources {
-  /** The published ports. weir's come first, because Docker may list the same ones. */
+  /** The published ports of all three kinds. weir's come first, because Docker may list the same ones. */
   published: readonly UsedPort[];
   /** Names of the running containers, by ID. */
   containers: ReadonlyMap<string, string>;
@@ -130,7 +145,10 @@ export function exemptTraffic(used: Omit<UsedPort, 'owner'>): 'dhcp' | 'mdns' | 
   return addresses.some(isDhcpClient) ? 'dhcp' : undefined;
 }
 
-/** Whether a port gets only exempt traffic. Another program on mDNS's port may be a DNS server, which needs a rule. */
+/**
+ * Whether a port gets only traffic that always passes: that of a DHCP client, or of the agent's own mDNS socket.
+ * Another program on port 5353 may be an ordinary DNS server, which needs a rule.
+ */
 export function needsNoRule(used: UsedPort): boolean {
   const exempt = exemptTraffic(used);
   return exempt === 'dhcp' || (exempt === 'mdns' && used.pid === process.pid);

@@ -1,4 +1,8 @@
-/** weir policy trace: shows the policy verdict for a connection without sending a packet. */
+/**
+ * `weir policy trace`: shows the policy verdict for a connection without sending a packet, as in `weir policy trace -s
+ * web -d db --dport 5432/tcp`. This file turns the options into a request to the agent, and prints the result. The
+ * agent computes the verdict (firewall/trace-policy.ts).
+ */
 import { type Command, InvalidArgumentError } from 'commander';
 import {
   collect,
@@ -180,6 +184,7 @@ function containerLines({ source, destination, pairs }: api.TraceResult): string
   ];
 }
 
+/** Formats one L7 rule. The rules of layer 0 allow requests, and those of later layers can only restrict them. */
 function requestRuleLine({ direction, port, kind, layer, rule, match }: api.TraceRequestRule): string {
   const traffic = { http: 'HTTP', kafka: 'Kafka', tls: 'the server name' }[kind];
   return `  ${direction} ${port}/TCP: rule ${rule} ${layer === 0 ? 'allows' : 'limits that to'} ${traffic} ${match}`;

@@ -1,6 +1,7 @@
 /**
- * Serves traces and previews of imports on the API, and answers the trace queries of other hosts for the containers of
- * this one.
+ * The agent's side of `weir policy trace` and `weir policy import --dry-run`. It provides their API routes. It also
+ * answers other hosts of the cluster, which request this host's part of a trace if it involves a container or an
+ * address of this host.
  */
 import { type api, badRequest, type Routes, withoutLabelCredentials } from '../../base/core/index.ts';
 import { defineSubsystem, type Feature } from '../../base/feature/index.ts';
@@ -58,7 +59,8 @@ const traceSubsystem = defineSubsystem({
   open: (inputs) => {
     const { questions, extensions, policy, datapath } = inputs;
     questions.handle(TRACE_QUESTION, (query: HostQuery) => tryAnswer(() => traceHere(inputs, query)));
-    // A host with release 0.3.0 returns this answer to its client as it is.
+    // If the requesting host runs weir 0.3.0, it passes this answer on to its API client unchanged. So the answer must
+    // not have internal fields.
     questions.handle(HOST_TRACE_QUESTION, (query: HostQuery) =>
       tryAnswer(async () => toApiResult(await traceToHost(inputs, query))),
     );

@@ -3,8 +3,9 @@ import type { api } from '../../base/core/index.ts';
 
 export interface Trace extends api.TraceResult {
   /**
-   * `reason` without the parts that only say that a side has no policy. It replaces `reason` when a host firewall, a block
-   * list or a published port adds a reason of its own. Default: `reason`, as in the answer of a host with release 0.3.0.
+   * The reason to show if the host firewall, a block list or a published port adds a reason of its own. It is `reason`
+   * without the parts that only say that a side has no policy. A host that runs weir 0.3.0 does not send this field,
+   * and `reason` is then used instead.
    */
   policyReason?: string;
 }

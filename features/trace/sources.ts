@@ -1,4 +1,7 @@
-/** The parts of a running agent that this folder reads. */
+/**
+ * The parts of a running agent that `weir policy trace` and `weir policy import --dry-run` read, as narrow interfaces.
+ * A parameter named `sources` in this folder is one of these, and has nothing to do with the `source` of a connection.
+ */
 import type { api } from '../../base/core/index.ts';
 import type { IdentityAllocator } from '../../base/identity/index.ts';
 import type { MeshSettings } from '../../cluster/index.ts';
@@ -21,7 +24,10 @@ export interface ParsedTrace extends api.TraceRequest {
   isPublished?: boolean;
   /** With `isPublished`: the host that has that port. */
   relay?: string;
-  /** Set if the host that gets this request holds the floating address of the destination, and so must not pass it on. */
+  /**
+   * Set when a trace for a floating address is forwarded to a host that holds the address. That host must answer
+   * itself, and not forward the trace again.
+   */
   isHeld?: boolean;
   /** Set if the source is a container of another host, which masquerades it with its own address. */
   isMasqueraded?: boolean;

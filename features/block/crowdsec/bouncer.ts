@@ -28,7 +28,10 @@ const FULL_PULL_SECONDS = 900;
 const CATCH_UP_SECONDS = 10;
 /** The number of new bans in one poll from which it counts as part of such a series. */
 const MANY_BANS = 20;
-/** CrowdSec 1.4 answers a catch-up with all bans. Each ban that was not requested adds this much to the interval. */
+/**
+ * CrowdSec 1.4 ignores `id_gt`, and answers a catch-up with all its bans. To limit that load, the time until the next
+ * catch-up is at least this much for each ban in the answer that was not requested.
+ */
 const SECONDS_PER_BAN = 0.005;
 /** The tolerance when expiry times are compared, because CrowdSec and weir round differently. */
 const SLACK_SECONDS = 2;
@@ -46,7 +49,10 @@ export class Bouncer {
   /** The time of the next full pull. */
   #fullPullAt = 0;
   #catchUpAt = 0;
-  /** The highest ban IDs at the last two catch-ups. The next starts at the older one: rows may be stored out of order. */
+  /**
+   * The highest ban IDs at the last two catch-ups. The next catch-up requests the bans above the older ID, because
+   * CrowdSec may store a ban with a lower ID after one with a higher ID. They are Infinity until the first full pull.
+   */
   #ids: readonly [number, number] = [Infinity, Infinity];
   /** Whether the last poll brought at least `MANY_BANS` new bans. */
   #wasBusy = false;

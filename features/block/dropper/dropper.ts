@@ -53,8 +53,9 @@ const TUNNELS: readonly string[] = [OVERLAY_DEVICE, ...WIREGUARD_DEVICES];
 /** The smallest size of the map of addresses. */
 const MIN_ROOM = 4096;
 /**
- * The limits of `mapsDiffer`. Maps with up to `ALWAYS_COMPARED` entries are read back at each call. Larger ones wait a
- * second for every `COMPARED_PER_SECOND` entries, so a million entries are read every 17 minutes.
+ * These limit how often `mapsDiffer` reads the maps back from the kernel. Maps with up to `ALWAYS_COMPARED` entries are
+ * read at each call. For larger ones, the interval is one second for every `COMPARED_PER_SECOND` entries, so a million
+ * entries are read every 17 minutes.
  */
 const [ALWAYS_COMPARED, COMPARED_PER_SECOND] = [10_000, 1_000];
 /** Kinds of devices that aggregate ports. A packet for the host passes the port and then this device too. */

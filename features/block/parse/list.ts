@@ -1,4 +1,8 @@
-/** Reads a list as it arrives, so that a large one neither fills the memory nor delays other work. */
+/**
+ * Parses a file of `weir block import` into entries. It decodes the bytes and splits them into lines as they arrive, so
+ * that a large file neither fills the memory nor delays the agent's other work. line-reader.ts finds the addresses in
+ * each line.
+ */
 import { setImmediate as yieldToOthers } from 'node:timers/promises';
 import { TextDecoder } from 'node:util';
 import { UserError } from '../../../base/core/index.ts';

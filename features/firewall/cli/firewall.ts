@@ -1,4 +1,8 @@
-/** weir firewall: shows and restricts which clients can reach the host's ports. */
+/**
+ * `weir firewall`: shows and restricts which clients can reach the host's ports, as in `weir firewall set
+ * '203.0.113.0/24:22/tcp, all:443'`. This file defines the subcommands and prints their results. The agent's side is in
+ * ../commands.ts.
+ */
 import { Argument, type Command } from 'commander';
 import {
   type Context,

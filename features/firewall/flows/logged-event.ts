@@ -15,7 +15,10 @@ import type { LoggedPacket } from '../../../base/kernel/index.ts';
 import { CtState, EventType, PolicyDirection, PolicyMatch } from '../../../bpf/index.ts';
 import { type FlowEvent, type FlowNames, hasPorts } from '../../../observe/index.ts';
 
-/** Matches the log prefix that the table sets: the action, and the number of the denying rule (nflog-group.ts). */
+/**
+ * Matches the log prefix that the firewall's nftables table sets: the action, and the number of the denying rule
+ * (nflog-group.ts).
+ */
 const PREFIX = /^(drop|audit) (\d+)$/;
 /** The bytes to add to a packet's length, because the datapath reports that of the frame. */
 const ETHERNET_HEADER = 14;
@@ -38,6 +41,7 @@ export function toFlowEvent(
   const [, action, number] = PREFIX.exec(prefix) ?? [];
   const headers = parseHeaders(start);
   if (action === undefined || headers === undefined) return undefined;
+  // `partyAt` returns the identity and the endpoint that have an address.
   const [rule, client] = [Number(number), names.partyAt(headers.source)];
   return {
     ...headers,
@@ -75,7 +79,7 @@ function parseTransport(protocol: number, header: Buffer): Transport {
 }
 
 /** Reads an IPv4 header (RFC 791). A later fragment has no transport header, so its ports are 0. */
-function ofIpv4(start: Buffer): PacketHeaders {
+function parseIpv4(start: Buffer): PacketHeaders {
   const protocol = start.readUInt8(9);
   const isLaterFragment = (start.readUInt16BE(6) & 0x1fff) !== 0;
   const transportAt = isLaterFragment ? start.length : (start.readUInt8(0) & 0xf) * 4;
@@ -89,7 +93,7 @@ function ofIpv4(start: Buffer): PacketHeaders {
 }
 
 /** Reads an IPv6 header, and skips its extension headers. Each begins with the type of the next one and its own length. */
-function ofIpv6(start: Buffer): PacketHeaders {
+function parseIpv6(start: Buffer): PacketHeaders {
   let [protocol, at] = [start.readUInt8(6), IPV6_HEADER];
   while (EXTENSIONS.has(protocol) && at + 8 <= start.length) {
     const isLaterFragment = protocol === FRAGMENT && start.readUInt16BE(at + 2) >> 3 !== 0;
@@ -111,6 +115,6 @@ function ofIpv6(start: Buffer): PacketHeaders {
  */
 export function parseHeaders(start: Buffer): PacketHeaders | undefined {
   const version = (start[0] ?? 0) >> 4;
-  if (version === 4 && start.length >= IPV4_HEADER) return ofIpv4(start);
-  return version === 6 && start.length >= IPV6_HEADER ? ofIpv6(start) : undefined;
+  if (version === 4 && start.length >= IPV4_HEADER) return parseIpv4(start);
+  return version === 6 && start.length >= IPV6_HEADER ? parseIpv6(start) : undefined;
 }

@@ -1,6 +1,8 @@
 /**
- * Finds the containers for which the source or destination of a trace stands, on this host and on others. A "party" is that
- * source or destination as the user gave it: labels, an endpoint, an identity or an address.
+ * Finds the containers that the source or destination of `weir policy trace` refers to, on this host and on the other
+ * hosts of the cluster. A "party" is that source or destination as the user gave it: labels, an endpoint, an identity
+ * or an address. An "end" is one container that it matches. For example, the party `role=web` has three ends if three
+ * containers have that label.
  */
 import { type api, HostError, parseCidr, UserError } from '../../../base/core/index.ts';
 import { labelledCluster, isEndpointIdentity } from '../../../base/identity/index.ts';
@@ -91,8 +93,8 @@ export class EndFinder {
 }
 
 /**
- * Returns the containers that an unavailable host has last published. That is enough to see whether a trace needs the
- * host.
+ * Returns the containers of a host that does not answer, from the records that it has last published to the cluster.
+ * They lack most details, but show whether the trace concerns a container of that host.
  */
 function lastKnown({ containers }: TraceSources, node: string): HostEndpoints {
   const published = [...(containers?.others ?? [])].filter(([key]) => key.startsWith(`${node}/`));

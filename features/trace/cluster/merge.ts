@@ -1,4 +1,8 @@
-/** Merges the traces of two hosts. The source's host has decided on egress, and the destination's host on ingress. */
+/**
+ * Merges two partial results of `weir policy trace` into one. If the source and the destination are containers on
+ * different hosts, the source's host decides on egress, and the destination's host on ingress (trace-policy.ts). The
+ * merged result has the stricter verdict, and names the host with each reason.
+ */
 import type { api } from '../../../base/core/index.ts';
 import { type Trace, withReason } from '../result.ts';
 
@@ -16,11 +20,15 @@ export function strictness({ verdict }: { verdict: Verdict }): number {
   return MILDEST_FIRST.indexOf(verdict);
 }
 
+/** Whether the rules deny the connection. That includes `audited`, where only audit mode lets it pass. */
 export function isRefused({ verdict }: { verdict: Verdict }): boolean {
   return verdict === 'denied' || verdict === 'audited';
 }
 
-/** Returns the strictest verdict, with the reasons of the hosts that refuse, or else of all hosts that give one. */
+/**
+ * Returns the strictest verdict. If the rules of any host deny the connection, the reason names only those hosts.
+ * Otherwise it has the reasons of all hosts.
+ */
 function decided(
   all: readonly { node: string; verdict: Verdict; reason: string }[],
 ): Pick<api.TraceResult, 'verdict' | 'reason'> {
@@ -43,8 +51,8 @@ function mergeNetworks(traces: readonly HostTrace[]): api.NetworkVerdict[] {
 }
 
 /**
- * Returns the lines between the heading and the reason, under the host's name. The heading has three lines, and the reason
- * follows the last empty one.
+ * Returns one host's part of the verbose output, under that host's name. It leaves out the heading, which is the first
+ * three lines, and the reason and verdict, which follow the last empty line.
  */
 function hostSteps({ node, result: { lines = [] } }: HostTrace): string[] {
   return ['', `On host ${node}:`, ...lines.slice(3, lines.lastIndexOf(''))];

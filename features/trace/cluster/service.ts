@@ -1,5 +1,9 @@
 /**
- * Resolves a service as the destination of a trace: `service:web` or, if several networks have it, `service:NETWORK/web`.
+ * Resolves a service that is the destination of `weir policy trace`, written as `service:web` or, if several networks
+ * have one of that name, `service:NETWORK/web`.
+ *
+ * Policy applies to the backend that a connection reaches, not to the service's virtual IP. So if port 80 of `web`
+ * leads to port 8080 of a container, the trace is for port 8080 of that container.
  */
 import { type api, UserError } from '../../../base/core/index.ts';
 import type { ServiceView } from '../../../network/service/index.ts';
@@ -7,9 +11,9 @@ import type { ParsedTrace, TraceSources } from '../sources.ts';
 
 /**
  * Replaces a service by a backend, and ports of the service by ports of the backend: policy is decided on these. Other
- * requests are returned unchanged. Throws UserError SERVICE_NOT_FOUND, SERVICE_AMBIGUOUS, or TRACE_INVALID if the service
- * has no such port, no backend, or backends with different identities on this host. If other hosts have backends,
- * `backends` has all that are containers.
+ * requests are returned unchanged. Throws UserError SERVICE_NOT_FOUND, SERVICE_AMBIGUOUS, or TRACE_INVALID if the
+ * service has no such port, no backend, or backends with different identities on this host. If other hosts have
+ * backends, the result lists all backends that are containers in its field `backends`, so that each is traced.
  */
 export function withBackend(
   sources: Pick<TraceSources, 'services' | 'endpoints' | 'containers'>,
@@ -49,7 +53,7 @@ export function withBackend(
   return { ...request, destination, dports };
 }
 
-/** Replaces the backends by those of other clusters (`peers`), while these are in use. */
+/** Returns the service with its backends in other clusters (`peers`) in place of its own, if any of them is in use. */
 function withPeers(view: ServiceView): ServiceView {
   const used = view.peers?.filter(({ isUsed }) => isUsed) ?? [];
   return used.length === 0 ? view : { ...view, backends: used.map((peer) => ({ ...peer, weight: 1 })) };

@@ -1,4 +1,8 @@
-/** Traces a connection with a container of another cluster. Only this cluster's side is evaluated. */
+/**
+ * Runs `weir policy trace` for a connection between this cluster and a container of another cluster in the mesh, as
+ * with `-s web -d api@us`. Only this cluster's side is evaluated: egress if the source is here, and ingress if the
+ * destination is. The result tells the user to trace the other side in the other cluster.
+ */
 import type { api } from '../../../base/core/index.ts';
 import { NETWORK_LABEL } from '../../../base/identity/index.ts';
 import { bothElsewhere } from '../../../policy/index.ts';
@@ -32,7 +36,8 @@ export async function traceMesh(sources: MeshTraceSources, asked: ParsedTrace): 
   if (from.length > 0 && to.length > 0) throw bothElsewhere();
   if (from.length > 0) return traceEach(sources, await listCases(sources, asked, 'source', from));
   if (to.length === 0) return undefined;
-  // a service can have one port here and another one there
+  // A service may also have backends in this cluster. They are traced too, because their port can differ from that of
+  // the other cluster's backends.
   const own = parties.filter((_, at) => found[at]?.length === 0);
   return traceEach(sources, [
     ...(await listCases(sources, resolved, 'destination', to)),

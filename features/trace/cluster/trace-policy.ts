@@ -141,8 +141,8 @@ class PairTracer {
   }
 
   /**
-   * Translates a party that is not a container for another host. `reserved:host` would mean that host there, so it
-   * becomes the address of this one.
+   * Rewrites a source or destination that is not a container, so that another host understands it. There,
+   * `reserved:host` would mean that other host, so it is replaced by this host's address.
    */
   #fromAfar(party: api.TraceParty): api.TraceParty {
     const labels = party.identity === undefined ? party.labels : labelsOfParty(this.#sources, party, []);
@@ -196,7 +196,11 @@ class PairTracer {
   }
 }
 
-/** Replaces the protocol ANY by one that both hosts allow, or else by TCP. Each host alone might choose another. */
+/**
+ * Chooses the protocol for a port that the user gave without one, as in `--dport 53`: the first that both hosts allow,
+ * or else TCP. If each host chose for itself, one could allow TCP and the other UDP, and the merged verdict would be
+ * "allowed" although neither protocol passes.
+ */
 async function withProtocol(
   dport: api.TracePort,
   trace: (dports: api.TracePort[]) => Promise<Trace>,
@@ -247,8 +251,8 @@ function distinct(ends: readonly End[]): (End | undefined)[] {
 }
 
 /**
- * Returns the pair with the endpoints that can connect: between two hosts, only those on networks of the cluster.
- * Returns none if a side has no such network.
+ * Returns the pair with the endpoints that can connect: between two hosts, only those on networks that span hosts
+ * (`weir.span`). Returns none if a side has no such network.
  */
 function connected(pair: Pair): Pair[] {
   const { source, destination } = pair;

@@ -1,7 +1,11 @@
 /**
- * Adds what this host decides before container policy to a trace: block lists and the host firewall. These checks are
- * called the host's "edge". Each yields a `Step`, which steps.ts merges into the result. A "frontend" is a published
- * address and port, with the containers behind it.
+ * Adds the verdicts of block lists and of the host firewall to a result of `weir policy trace`. The host applies both
+ * to a packet from outside before any container's policy, so they are called the host's "edge". Each check yields a
+ * `Step`, which steps.ts merges into the result. A "frontend" is a published address and port, with the containers
+ * behind it.
+ *
+ * For example, the policy of `web` allows 203.0.113.7 on port 80, which is published as 8080. If that address is on a
+ * block list, or the host firewall closes 8080 to it, the verdict is still "denied".
  */
 import type { api } from '../../../base/core/index.ts';
 import type { Frontend } from '../../../network/datapath/index.ts';
@@ -28,15 +32,24 @@ export interface EdgeQuery {
   dports: readonly api.TracePort[];
   /** The addresses of the destination, if it is a container of this host. */
   addresses: readonly string[];
-  /** Whether clients outside can use these addresses themselves. */
+  /**
+   * Whether external clients can connect to `addresses` directly, without a published port of the host. The network's
+   * gateway mode decides that: `routed` and `nat-unprotected` allow it.
+   */
   isRouted: boolean;
   /** Whether the source is a container of another host, and so arrives with that host's address. */
   isMasqueraded?: boolean | undefined;
-  /** Set if the caller traces the port of the host that leads to the destination. */
+  /**
+   * Set if the connection comes through a published port. The caller (port-trace.ts) then applies the host firewall to
+   * that port itself.
+   */
   isPublished?: boolean | undefined;
   /** With `isPublished`: the name of the host that has that port. */
   relay?: string | undefined;
-  /** Whether the destination is on a network of the cluster, so that other hosts can relay clients to it. */
+  /**
+   * Whether the destination's network spans several hosts. Another host can then relay external clients to it, from a
+   * port that is published there.
+   */
   isSpanned: boolean;
 }
 
@@ -49,10 +62,12 @@ export function readFirewallState({ hostFirewall, datapath }: TraceSources): Fir
 /** Returns the result of container policy with the verdicts of the host firewall and the block lists added. */
 export function withEdge(sources: TraceSources, query: EdgeQuery, result: Trace): Trace {
   const { source, destination, dports, isRouted, relay } = query;
-  // The destination is behind the host if clients reach it only through a published port.
+  // `isBehind` means that clients reach the destination only through a published port. `dports` are then ports of the
+  // container, while a block list's `--ports` names ports of the host.
   const isBehind = destination.join() !== 'reserved:host' && !isRouted;
   const blocks = [
-    // the host with the published port has checked its lists by that port
+    // If the connection came through a published port of this host, port-trace.ts has already checked the source
+    // against this host's block lists, with the published port's number.
     ...(relay === sources.config.nodeName ? [] : sourceBlocks(sources, source, dports, isBehind)),
     ...blockSteps(sources, destination, ['outgoing'], 'its replies are dropped'),
   ];
@@ -120,7 +135,11 @@ function hostSteps(sources: TraceSources, { source, dports, isMasqueraded }: Edg
   return ports.map((dport) => traceFirewall(state, { source, dport, isMasqueraded }));
 }
 
-/** Returns a step for each port of a container whose published ports are all closed to a client outside. */
+/**
+ * Checks an external client's connection to a container's port, such as 80, against the host firewall. The firewall
+ * sees only the host's ports that lead there, such as 8080. Returns a step for each container port for which it closes
+ * all of those.
+ */
 function closedPorts(sources: TraceSources, query: EdgeQuery): Step[] {
   const { source, dports, addresses, isRouted, isPublished } = query;
   if (isPublished === true || isRouted || !/^(cidr:|fqdn:|reserved:world)/.test(source[0] ?? '')) return [];
@@ -149,8 +168,9 @@ function closedPorts(sources: TraceSources, query: EdgeQuery): Step[] {
 }
 
 /**
- * Whether other hosts have this port of a service too. A frontend belongs to a service if it has `affinitySeconds`, even of
- * 0.
+ * Whether other hosts also accept clients on this frontend, and relay them to its backends. That is so for a floating
+ * address that another host holds, and for the port of a service in a cluster. Only a service's frontend has
+ * `affinitySeconds`, which may be 0.
  */
 function isRelayed({ questions, floatingHolders, config }: TraceSources, frontend: Frontend): boolean {
   if (frontend.isFloating) return floatingHolders(frontend.address).some((node) => node !== config.nodeName);

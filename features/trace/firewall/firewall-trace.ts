@@ -1,4 +1,9 @@
-/** Explains the verdict of the host firewall on one port. It has no side effects. */
+/**
+ * Computes the host firewall's part of `weir policy trace`: its verdict for one client on one port of the host, with
+ * the reason, such as "host firewall 22/TCP: rule 3 allows it". host-judge.ts evaluates the rules. This file turns the
+ * trace's source into a client for it, and applies the firewall's mode (`enforce`, `audit` or `off`). It has no side
+ * effects.
+ */
 import { type api, parseCidr } from '../../../base/core/index.ts';
 import { RESERVED } from '../../../base/identity/index.ts';
 import { type HostVerdict, type PolicyContext, PROTOCOLS, resolveTracePeers } from '../../../policy/index.ts';
@@ -15,8 +20,8 @@ export interface FirewallQuery {
   /** Labels, as in `TraceQuery`. */
   source: readonly string[];
   /**
-   * The destination port. If it is absent, the query is for all ports of all protocols. ANY is allowed if TCP, UDP or
-   * SCTP is.
+   * The destination port. If it is absent, the query is for all ports of all protocols. A port with the protocol ANY
+   * counts as allowed if the firewall allows it for TCP, UDP or SCTP.
    */
   dport?: api.TracePort | undefined;
   /** Whether a source with `reserved:remote-node` is a container of that host. */

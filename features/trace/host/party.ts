@@ -1,4 +1,8 @@
-/** Finds the labels of a trace's source or destination, which is given as labels, endpoint, identity or address. */
+/**
+ * Converts the source or destination of `weir policy trace` to the labels that rules select. A "party" is that source
+ * or destination as the user gave it: labels, an endpoint, an identity or an address. For example, the address of a
+ * container becomes the labels of its identity, and the external address 203.0.113.7 becomes `cidr:203.0.113.7/32`.
+ */
 import { type api, cidrContains, ipFamily, parseCidr, UserError } from '../../../base/core/index.ts';
 import { selectEndpoints, selectIdentity } from '../../../network/endpoint/index.ts';
 import { RESERVED } from '../../../base/identity/index.ts';
@@ -47,7 +51,10 @@ export function resolvedParties(
     );
 }
 
-/** Returns an address of the destination's name that the source has resolved, but that a limit has kept from being allowed. */
+/**
+ * Returns an address that the source got in a DNS answer for the destination's name, but that the agent could not
+ * allow, with the reason. That happens at the limit of learned addresses for one container, or if a BPF map is full.
+ */
 export function refusedAddress(
   { learnedNames }: TraceSources,
   { source, destination: { labels = [] } }: api.TraceRequest,
@@ -115,7 +122,7 @@ function labelsAt(sources: TraceSources, text: string): string[] {
   const names = sources.datapath.enforcement.namesOf(cidr.address);
   if (names.length > 0) return [...names.map((name) => `fqdn:${name}`), ADDRESS_LABEL + cidr.text];
   const isHost = host.some((address) => address === cidr.address);
-  // Identity 0 means "not known", so only a container of this host can match then.
+  // With the identity 0 ("not known"), `peerAt` finds only a container of this host, by its address.
   const peer = new HostSnapshot(sources).peerAt(cidr.address, isHost ? RESERVED.host : 0);
   if (peer !== undefined) return [...peer.labels];
   const range = cluster.find((text) => cidrContains(parseCidr(text), cidr));

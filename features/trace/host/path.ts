@@ -1,4 +1,7 @@
-/** Finds out whether the path of a traced connection is encrypted. */
+/**
+ * Finds out whether a connection between two hosts is encrypted. A rule can require authentication, and traffic from
+ * another host satisfies such a rule only on an encrypted path. So traces and previews of imports need this fact.
+ */
 import { parseCidr } from '../../../base/core/index.ts';
 import {
   type Connection,
@@ -20,7 +23,8 @@ export function areAuthenticated(
   { object: { maps } }: Pick<Datapath, 'object'>,
   { source, destination, published }: Connection,
 ): boolean {
-  // A client with another host's own address counts too if the path is encrypted, unless it uses a published port.
+  // The client may be a process of another host instead of a container. It counts as authenticated if the path to that
+  // host is encrypted, and the connection does not use a published port.
   const isClientKnown = isAuthenticated(maps, source) || (!published && isEncryptedPath(maps, source));
   return isClientKnown && isAuthenticated(maps, destination);
 }
@@ -37,7 +41,7 @@ export function findPath(
   const { ipcache, object } = sources.datapath;
   const isFromHost = source[0] === 'reserved:remote-node';
   if (side === undefined && !isFromHost) return {};
-  // other hosts use the encrypted path only for networks of the cluster
+  // Another host sends through the encrypted path only to containers on networks that span hosts.
   if (isFromHost && !isSpanned(sources, destination)) return { path: 'clear' };
   const address = isFromHost ? addressIn(source) : peerAddress;
   const isEncrypted =

@@ -1,4 +1,17 @@
-/** Traces a connection with the rules, settings and endpoints of this host. */
+/**
+ * Computes the verdict of `weir policy trace` with the state of this host. It is a simulation: no packet is sent.
+ *
+ * `trace` of policy/ evaluates the rules, but knows nothing about a host. So `runTrace` has four steps:
+ * - It collects the facts about the source and the destination: labels, networks, published ports and audit mode.
+ * - It calls `trace` with these facts and the rules in force.
+ * - If the connection is denied, it adds the label entry that would allow it (advice.ts).
+ * - It adds the verdicts of this host's block lists and firewall (../firewall/edge.ts).
+ *
+ * For example, `-s 203.0.113.7 -d web --dport 80/tcp` is allowed by the label `weir.ingress=world:80` of `web`. If that
+ * address is on a block list, the last step changes the verdict to "denied".
+ *
+ * The end of this file parses the HTTP, TLS or Kafka request that a trace can include, as with `--method` and `--path`.
+ */
 import { type api, ipFamily, UserError } from '../../../base/core/index.ts';
 import { NETWORK_LABEL } from '../../../base/identity/index.ts';
 import type { GatewayMode } from '../../../network/datapath/index.ts';
@@ -29,6 +42,7 @@ import { findPath } from './path.ts';
 
 const NETWORK_PREFIX = `${NETWORK_LABEL}=`;
 
+/** The connection to trace. Its field `request`, if set, is an HTTP, TLS or Kafka request inside that connection. */
 export interface HostQuery extends ParsedTrace {
   /** The only side that this host decides on. Default: both. */
   side?: 'egress' | 'ingress';
@@ -39,8 +53,8 @@ export interface HostQuery extends ParsedTrace {
 }
 
 /**
- * Returns the trace of a connection. Rules can allow a DNS name and yet deny one of the addresses that it has resolved
- * to. In that case, it returns the trace of the denied address.
+ * Returns the trace of a connection. If the destination is a DNS name that the rules allow, the addresses to which it
+ * has resolved are traced too, because a deny rule may cover one of them. The result is then the trace of that address.
  */
 export function traceHere(sources: TraceSources, request: HostQuery): Trace {
   const result = runTrace(sources, request);
@@ -48,11 +62,18 @@ export function traceHere(sources: TraceSources, request: HostQuery): Trace {
   const results = resolvedParties(sources, request.destination).map((destination) =>
     runTrace(sources, { ...request, destination }),
   );
-  return results.find(({ verdict }) => verdict === 'denied') ?? traceRefused(sources, request) ?? result;
+  return (
+    results.find(({ verdict }) => verdict === 'denied') ?? traceAddressOverLimit(sources, request) ?? result
+  );
 }
 
-/** Returns the trace of an address that is denied only because of a limit, if the destination has one. */
-function traceRefused(sources: TraceSources, request: HostQuery): Trace | undefined {
+/**
+ * Handles a destination whose DNS name the rules allow, but whose newest address the agent could not allow. That
+ * happens if the container has reached its limit of addresses learned from DNS, or if a BPF map is full. Returns the
+ * denial for that address, with the limit as its reason. Returns undefined if there is no such address, or if another
+ * rule allows it anyway.
+ */
+function traceAddressOverLimit(sources: TraceSources, request: HostQuery): Trace | undefined {
   const refused = refusedAddress(sources, request, endpointViews(sources));
   if (refused === undefined) return undefined;
   const result = runTrace(sources, { ...request, destination: { address: refused.address } });
@@ -65,9 +86,13 @@ function runTrace(sources: TraceSources, request: HostQuery): Trace {
   const { datapath, networks } = sources;
   const { compiled, context } = datapath.enforcement;
   const endpoints = endpointViews(sources);
-  const given = labelsOfParty(sources, request.source, endpoints);
-  // A masqueraded container has its host's address, but for container policy it is an outside client, not that host.
-  const source = request.isMasqueraded ? given.filter((label) => label !== 'reserved:remote-node') : given;
+  const sourceLabels = labelsOfParty(sources, request.source, endpoints);
+  // A container of another host that connects to a published port of this one is masqueraded: it arrives with its
+  // host's address. The destination's policy treats it as an external client, so rules for `remote-node` must not match
+  // it. The host firewall still gets all labels, in `edgeQuery`.
+  const source = request.isMasqueraded
+    ? sourceLabels.filter((label) => label !== 'reserved:remote-node')
+    : sourceLabels;
   const destination = labelsOfParty(sources, request.destination, endpoints);
   const internal = new Set(
     networks.list().flatMap(({ name, internal }) => (internal && name !== undefined ? [name] : [])),
@@ -100,16 +125,30 @@ function runTrace(sources: TraceSources, request: HostQuery): Trace {
     sourceAudited: isAudited(sources, request.source, endpoints),
     destinationAudited: isAudited(sources, request.destination, endpoints),
   };
+  // The block lists and the host firewall need to know how external clients reach the destination: through other hosts
+  // too, if its network spans several, and without a published port, if its gateway mode allows that.
   const targets = partyEndpoints(request.destination, endpoints);
   const addresses = targets.flatMap(({ ipv4, ipv6 }) => [ipv4, ipv6]);
   const isSpanned = targets.some(({ network }) => networks.isSpanned(network));
-  const isRouted = query.isRouted === true || query.isUnprotected === true;
-  const edge = { ...request, source: given, destination, addresses, isRouted, isSpanned };
+  const isDirectlyReachable = query.isRouted === true || query.isUnprotected === true;
+  const edgeQuery = {
+    ...request,
+    source: sourceLabels,
+    destination,
+    addresses,
+    isRouted: isDirectlyReachable,
+    isSpanned,
+  };
   const result = advised(sources, request, { query, endpoints }, trace(compiled, query, context));
-  return result.otherCluster === undefined ? withEdge(sources, edge, result) : result;
+  // `otherCluster` is set if one end is a container of another cluster. Only container policy is traced for those.
+  return result.otherCluster === undefined ? withEdge(sources, edgeQuery, result) : result;
 }
 
-/** Adds the advice if the request wants it. It concerns labels, so it needs the mode in which labels can allow traffic. */
+/**
+ * Adds to a denial the entry for `weir.ingress` or `weir.egress` that would allow the connection, if the caller has
+ * requested that. It does so only with the setting `policy-labels: on`, because in the other modes labels can only
+ * restrict traffic, or have no effect.
+ */
 function advised(
   { config, datapath }: TraceSources,
   request: HostQuery,
@@ -153,8 +192,10 @@ function listPublishedPorts(sources: TraceSources, { endpoint, address }: api.Tr
 type GatewayFacts = Pick<TraceQuery, 'isIsolated' | 'isUnprotected' | 'isRouted'>;
 
 /**
- * Returns the effect of Docker's gateway modes on a trace. A container that is given by name is isolated if all its
- * addresses are. It is routed or unprotected if one of them is.
+ * Returns the effect of gateway modes on a trace. A gateway mode is a Docker network's option that decides what other
+ * machines can reach (docs/reference/docker.md#gateway-modes). Each network and address family has its own, so a
+ * container that is given by name can have several. It counts as `isolated` if all its addresses have that mode, and as
+ * `routed` or `nat-unprotected` if one of them has.
  */
 export function findGatewayFacts(
   { networks }: Pick<TraceSources, 'networks'>,

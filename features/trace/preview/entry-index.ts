@@ -1,4 +1,9 @@
-/** Indexes the map entries that one policy gives all endpoints, so that two policies can be compared. */
+/**
+ * Resolves one policy to the entries that the BPF policy map would have for all endpoints, and indexes them.
+ * `weir policy import --dry-run` builds one index for the current policy and one for the new policy, and compares them
+ * (verdict-change.ts). The "subject" of an entry is the identity whose policy has it, and the "peer" is the other end
+ * of the connection.
+ */
 import {
   classifyPeer,
   type CompiledPolicy,

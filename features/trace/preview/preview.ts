@@ -1,6 +1,10 @@
 /**
- * Calculates what an import would change for this host, its containers and their live connections. It compares map
- * entries, not rules, so another order or wording shows no change.
+ * Computes the answer to `weir policy import --dry-run`: what the import would change for this host, its containers and
+ * their open connections. That is the ports that would become allowed or denied, the L7 rules that would change, and
+ * the open connections that would be cut or reset.
+ *
+ * It compares the entries that the rules yield for the BPF maps, not the rules' text, so another order or wording shows
+ * no change. verdict-change.ts does that for containers, and host-change.ts for the host firewall.
  */
 import { setImmediate } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
@@ -272,7 +276,7 @@ async function changedConnections(
   const masqueraded = masqueradeRanges(config.masqueradePorts);
   const ofContainers = new Map(snapshot.peers.map((container) => [container, comparison.of({ container })]));
   return (await hostConnections()).flatMap(({ protocol, source, destination }) => {
-    // Identity 0 means "not known", so only a container of this host can match.
+    // With the identity 0 ("not known"), `peerAt` finds only a container of this host, by its address.
     const container = snapshot.peerAt(source.address, 0);
     const isClusterHost = hostFirewall.isClusterHost(source.address);
     const isMasqueraded = masqueraded.some(({ first, last }) => source.port >= first && source.port <= last);

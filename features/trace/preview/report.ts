@@ -1,4 +1,7 @@
-/** Reports what imported rules select on this host, with warnings about likely mistakes. */
+/**
+ * Reports what each rule of `weir policy import` selects on this host, with warnings about likely mistakes. This file
+ * collects the host's identities, networks and secrets, and `reportRules` of policy/ checks the rules against them.
+ */
 import { setImmediate } from 'node:timers/promises';
 import type { api } from '../../../base/core/index.ts';
 import { clusterNames } from '../../../cluster/index.ts';
