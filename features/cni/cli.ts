@@ -1,4 +1,8 @@
-/** weir cni: the plugin for containerd, nerdctl, Nomad and Podman. */
+/**
+ * `weir cni install`: sets up weir for containerd, nerdctl, Nomad and Podman. These runtimes run a plugin program to
+ * connect each container, so the command installs that program, and a CNI configuration for each given network. The
+ * agent writes the files (install/installer.ts); this file defines the options and prints the result.
+ */
 import { resolve } from 'node:path';
 import { type Command, Option } from 'commander';
 import {

@@ -1,7 +1,11 @@
 /**
- * Other container runtimes than Docker: the plugin for CNI and netavark, and its files. The relay is the small program
- * that runtimes run as the plugin, and that passes each call to the agent (relay.c). A guest is a container that uses
- * another container's network namespace (network/endpoint/guests.ts).
+ * Connects the support for container runtimes other than Docker to the agent. containerd, Nomad and Kubernetes call a
+ * network plugin through CNI, and Podman calls one through netavark, its network tool. The subsystems here store the
+ * interfaces of those containers, install the plugin's files, and answer its calls.
+ *
+ * The "relay" is the small program that runtimes run as the plugin, and that passes each call to the agent (relay.c).
+ * An "attachment" is one interface of a container on a network. A "guest" is a container that uses another container's
+ * network namespace (network/endpoint/guests.ts).
  */
 import { backgroundTasks, type Comparison, type Log, type Routes, type Task } from '../../base/core/index.ts';
 import { defineSubsystem, type Feature, type InputsOf, storeSubsystem } from '../../base/feature/index.ts';

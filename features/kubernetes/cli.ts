@@ -1,4 +1,9 @@
-/** weir kubernetes: makes this host a node of Kubernetes, or lets its containers use Services. */
+/**
+ * `weir kubernetes`: `install` makes weir the network of this Kubernetes node, and `uninstall` removes it. With
+ * `--services-only`, the host does not become a node, and its Docker containers can only use the cluster's Services.
+ * The agent does the work (install/), and restarts afterwards. `pod` is the process that the Helm chart runs on each
+ * node (daemon-set/).
+ */
 import { readFile, stat } from 'node:fs/promises';
 import { resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';

@@ -1,3 +1,4 @@
+/** Builds the line `cni` of `weir status`, about the containers of runtimes other than Docker. */
 import type { api } from '../../../base/core/index.ts';
 import { type Datapath, SandboxLink } from '../../../network/datapath/index.ts';
 import type { Endpoints } from '../../../network/endpoint/index.ts';

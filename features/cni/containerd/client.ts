@@ -1,4 +1,8 @@
-/** The calls of containerd's API that provide a container's labels. This loads gRPC, so import it only when it is needed. */
+/**
+ * A gRPC client for containerd. A CNI call does not contain the container's labels, so the agent reads them, and those
+ * of the image, from containerd. Importing this file loads the gRPC library, so import it only when it is needed, as
+ * connect.ts does.
+ */
 import { Client, credentials, Metadata, type ServiceError, status } from '@grpc/grpc-js';
 import { fromJSON, type ServiceDefinition } from '@grpc/proto-loader';
 import { CRI_STATUS, DEFINITION } from './messages.ts';

@@ -1,4 +1,7 @@
-/** The fields of containerd's messages that weir uses. Their numbers are the same in containerd 1 and 2. */
+/**
+ * The types and the protobuf schema for the calls that client.ts makes to containerd, mainly to read the labels of
+ * containers and images. They have only the fields that weir uses, whose numbers are the same in containerd 1 and 2.
+ */
 import type { fromJSON } from '@grpc/proto-loader';
 import type { Labels } from '../../../network/endpoint/index.ts';
 

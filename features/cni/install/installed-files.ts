@@ -1,4 +1,8 @@
-/** Writes files outside of weir's own folders, and remembers them, so that weir changes and removes no others. */
+/**
+ * Writes the files of `weir cni install`, which lie in folders that weir shares with other programs, such as
+ * /opt/cni/bin and /etc/cni/net.d. It records the path and hash of each. So weir later changes or removes only files
+ * that it has written, and notices if a user has edited one.
+ */
 import { createHash } from 'node:crypto';
 import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmdirSync, rmSync } from 'node:fs';
 import { dirname, join } from 'node:path';

@@ -99,8 +99,8 @@ export async function workloadOfPod(request: CniRequest, pods: PodSource | undef
     name: args.get('K8S_POD_NAME') ?? '',
     uid: args.get('K8S_POD_UID') ?? '',
   });
-  // do not trust the servers that the pod names itself: their answers would allow addresses for the pods of all
-  // namespaces
+  // A pod's author can name any DNS server in `dnsConfig`. weir must not trust the answers of such a server, because
+  // the addresses in them would become allowed for the pods of all namespaces.
   const servers = dns.servers.filter((server) => !nameservers.map(tryAddress).includes(server));
   return {
     runtime: 'kubernetes',

@@ -1,6 +1,9 @@
 /**
- * The commands of netavark's plugin API 1.0.0, by which Podman 5 calls weir. `relay.c` answers `info` itself. The relay
- * is the small program that runtimes run as the plugin, and that passes each call to the agent (features/cni/relay.c).
+ * Answers the calls of Podman 5, which uses the plugin API 1.0.0 of netavark, its network tool, instead of CNI.
+ * `create` defines a network, `setup` connects a container to it, and `teardown` disconnects the container.
+ *
+ * netavark runs a small program as the plugin, the "relay" (../relay.c). It passes these calls to the agent, and
+ * answers `info` itself.
  */
 import { describeError, ipFamily, type Log, UserError } from '../../../base/core/index.ts';
 import type { PortRequest } from '../../../network/datapath/index.ts';
@@ -37,8 +40,9 @@ export class NetavarkCalls {
   }
 
   /**
-   * Answers a call, and never rejects. If `obstacle` is set, a removal that the relay has spooled has failed
-   * (protocol/relay-socket.ts), and `setup` fails with that error.
+   * Answers a call, and never rejects. While the agent is stopped, the relay saves removals in a folder, and the agent
+   * completes them before any new call (../protocol/relay-socket.ts). `obstacle` is the error of such a removal that
+   * has failed. `setup` then fails with that error, because the removal could undo it later.
    */
   async handle(call: Call, obstacle?: unknown): Promise<Answer> {
     const [command] = call.args;
@@ -81,8 +85,8 @@ export class NetavarkCalls {
     const network = await networks.ensure(input.get('network'));
     const ports = network.internal ? [] : readSetupPorts(input);
     const { mac, addresses } = await attachments.add({ ...request, ...workload, ports });
-    // with several networks, list the servers: Podman removes those of a network that the container leaves, and has no
-    // default then
+    // If the container has several networks, name the host's DNS servers explicitly. When a container leaves a network,
+    // Podman removes that network's servers from its resolv.conf, and does not fall back to the host's.
     const { servers, searches } = resolverFor(
       network,
       workload.dns,

@@ -1,4 +1,8 @@
-/** Translates between Podman's definition of a network and weir's settings. Throws UserError. */
+/**
+ * Translates between Podman's definition of a network and weir's settings. At `podman network create -d weir`, Podman
+ * passes the definition to the plugin as JSON, stores the one that the plugin returns, and sends that with each later
+ * call. The functions throw UserError for settings that weir does not support.
+ */
 import {
   addressBits,
   addressNumber,

@@ -1,6 +1,10 @@
 /**
- * The commands of CNI 0.3.0 to 1.1.0. `relay.c` answers VERSION itself. The relay is the small program that runtimes
- * run as the plugin, and that passes each call to the agent (features/cni/relay.c).
+ * Answers the commands of CNI 0.3.0 to 1.1.0, with which containerd, Nomad and Kubernetes connect their containers. ADD
+ * creates an interface, DEL removes it, CHECK verifies it, GC removes leftover ones, and STATUS reports whether
+ * containers can start.
+ *
+ * Runtimes run a small program as the plugin, the "relay" (../relay.c). It passes these calls to the agent, and answers
+ * VERSION itself.
  */
 import { describeError, ipFamily, type Log, UserError } from '../../../base/core/index.ts';
 import type { Attachments } from '../attachments/attachments.ts';
@@ -38,8 +42,9 @@ export class CniCalls {
   }
 
   /**
-   * Answers a call, and never rejects. If `obstacle` is set, a removal that the relay has spooled has failed
-   * (relay-socket.ts), and ADD fails with that error.
+   * Answers a call, and never rejects. While the agent is stopped, the relay saves removals in a folder, and the agent
+   * completes them before any new call (relay-socket.ts). `obstacle` is the error of such a removal that has failed.
+   * ADD then fails with that error, because the removal could undo it later.
    */
   async handle(call: Call, obstacle?: unknown): Promise<Answer> {
     const command = call.env['CNI_COMMAND'] ?? '';

@@ -1,4 +1,8 @@
-/** Parses the variables and the configuration of a CNI call. Throws UserError with a code of `cni-error.ts`. */
+/**
+ * Parses a call of the CNI plugin. A runtime passes the container's ID, interface name and network namespace in `CNI_`
+ * environment variables, and the network's configuration as JSON on standard input. The functions throw UserError,
+ * which cni-error.ts converts to an error of the CNI specification.
+ */
 import { ipFamily, UserError } from '../../../base/core/index.ts';
 import type { PortRequest } from '../../../network/datapath/index.ts';
 import { parseMac } from '../../../network/endpoint/index.ts';

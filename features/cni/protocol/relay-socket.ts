@@ -1,7 +1,8 @@
 /**
- * Receives the calls of `relay.c`: on a socket, and in a spool folder where it leaves removals while the agent is not
- * running. The relay is the small program that runtimes run as the plugin, and that passes each call to the agent
- * (features/cni/relay.c).
+ * Receives the calls that container runtimes make to weir's plugin. The plugin is a small program, the "relay"
+ * (../relay.c), which passes each call to the agent on a Unix socket. While the agent is not running, the relay saves
+ * each removal of an interface as a file in a spool folder instead. The agent completes those before it answers any new
+ * call.
  */
 import { existsSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { createServer, type Socket } from 'node:net';

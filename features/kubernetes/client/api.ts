@@ -1,4 +1,8 @@
-/** An HTTP client for Kubernetes' API server: single requests, and watches. */
+/**
+ * An HTTP client for Kubernetes' API server. It sends single requests, and opens watches: long responses in which the
+ * server sends one line of JSON for each change. The agent uses it to keep its cache of Kubernetes' objects current
+ * (follower.ts), and `weir kubernetes install` to check credentials.
+ */
 import type { IncomingMessage } from 'node:http';
 import { Agent, request } from 'node:https';
 import { text } from 'node:stream/consumers';

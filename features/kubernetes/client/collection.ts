@@ -15,7 +15,7 @@ export interface Kind<T> {
   fieldSelector?: string;
   /** Whether it is a custom resource that the cluster may lack. */
   isOptional?: true;
-  /** Returns the fields that weir uses, as plain JSON. Must not throw. */
+  /** Trims an object from the API server to the fields that weir uses, as plain JSON. Must not throw. */
   reduce(object: unknown): T;
 }
 

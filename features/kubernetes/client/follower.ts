@@ -36,9 +36,12 @@ export class Follower<T> {
   readonly #api: Pick<ApiClient, 'request' | 'watch'>;
   /** The resource version from which the watch continues; undefined if a list is needed. */
   #version: string | undefined;
-  /** Whether the server may have started again since the last watch. */
-  #wasAway = false;
+  /**
+   * Whether the API server may have restarted since the last watch, perhaps from a backup. Any error but 429 sets it.
+   */
+  #mayHaveRestarted = false;
   #failures = 0;
+  /** The backoff. It doubles with each failure, and is reset when a watch delivers an event. */
   #retryMs = FIRST_RETRY_MS;
 
   constructor(objects: Objects<T>, api: Pick<ApiClient, 'request' | 'watch'>, seenAt?: number) {
@@ -47,19 +50,22 @@ export class Follower<T> {
     this.seenAt = seenAt;
   }
 
-  /** Follows the objects until the watch ends. Resolves to the delay of the next call. Never rejects. */
+  /**
+   * Follows the objects until the watch ends. Resolves to the milliseconds to wait before the next call. Never rejects.
+   */
   async run(signal: AbortSignal): Promise<number> {
     try {
-      if (this.#wasAway && (await this.#isAhead(signal))) this.#version = undefined;
-      this.#wasAway = false;
+      if (this.#mayHaveRestarted && (await this.#isAhead(signal))) this.#version = undefined;
+      this.#mayHaveRestarted = false;
       this.#version ??= await this.#list(signal);
       await this.#watch(signal);
       return FIRST_RETRY_MS;
     } catch (error) {
       if (this.#needsList(error)) [this.#version, this.#failures] = [undefined, 0];
-      this.#wasAway ||= !hasStatus(error, 429);
+      this.#mayHaveRestarted ||= !hasStatus(error, 429);
       if (this.objects.kind.isOptional === true && hasStatus(error, 404)) return this.#noteMissing();
-      // An expired version (410) is routine, and counts as a problem only if it follows another failure.
+      // An expired version (410) is routine, and counts as a problem only if it follows another failure, which has
+      // raised `#retryMs`.
       if (!hasStatus(error, 410) || this.#retryMs > FIRST_RETRY_MS) this.problem = describeError(error);
       this.#retryMs = Math.min(2 * this.#retryMs, MAX_RETRY_MS);
       return retryDelay(error, this.#retryMs * (0.5 + Math.random() / 2));
@@ -84,7 +90,10 @@ export class Follower<T> {
     return Number(this.#version) > Number((page as { metadata: Metadata }).metadata.resourceVersion);
   }
 
-  /** Treats a custom resource that the cluster lacks as one without objects. Returns the delay of the next attempt. */
+  /**
+   * Treats a custom resource that the cluster lacks as one without objects. Returns the milliseconds to wait before the
+   * next attempt.
+   */
   #noteMissing(): number {
     this.#noteCurrent();
     this.objects.replace(new Map());

@@ -1,4 +1,8 @@
-/** Reads the address of the API server and the credentials for it from a kubeconfig file. */
+/**
+ * Reads the address of Kubernetes' API server and the credentials for it from a kubeconfig file, the format of kubectl.
+ * It reads both the file that a user gives to `weir kubernetes install`, and the one that this command stores for the
+ * agent.
+ */
 import { readFileSync, statSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
 import { UserError, yaml } from '../../../base/core/index.ts';

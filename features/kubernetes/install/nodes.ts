@@ -1,4 +1,7 @@
-/** The nodes of Kubernetes, and which of them this host is. */
+/**
+ * Reads the Node objects of Kubernetes, and finds out which of them this host is. `weir kubernetes install` needs that
+ * name, because the agent watches only the pods of its own node.
+ */
 import { UserError } from '../../../base/core/index.ts';
 import type { Kind } from '../client/collection.ts';
 

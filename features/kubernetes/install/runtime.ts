@@ -1,4 +1,9 @@
-/** The container runtime that kubelet uses, and whether it finds weir's plugin. */
+/**
+ * Checks that kubelet's container runtime will find weir's CNI plugin. Distributions and k3s keep plugins and their
+ * configurations in different folders. So this file finds the runtime's socket from kubelet's command line, and
+ * requests the folders from the runtime. `weir kubernetes install` installs into them, and `weir status` reports if
+ * they lack the plugin.
+ */
 import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs';
 import { basename, join, resolve } from 'node:path';
 import { yaml } from '../../../base/core/index.ts';

@@ -221,8 +221,9 @@ export class Pods {
   }
 
   /**
-   * Returns the labels and rules of a pod. The rules of its annotations go into `imageRules`, the field for rules that
-   * can only restrict. Missing presets are not checked here, so that a rule applies again when its preset is back.
+   * Returns the labels and rules of a pod. The rules of its annotations may only restrict what policy allows. The same
+   * holds for the rules in a Docker image's labels, so they share the field `imageRules`. Missing presets are not
+   * checked here, so that a rule applies again when its preset is back.
    */
   #podFacts({ namespace: namespaceName, uid }: PodName, pod: Pod, namespace: Namespace): PodFacts {
     return {
@@ -375,7 +376,7 @@ export function describeIdleLabels({ labels }: Pod): string[] {
   );
 }
 
-/** Adds the host to an ingress list, because kubelet's probes come from there. */
+/** Adds the entry `host` to the text of `weir.ingress`, because kubelet's probes come from the host. */
 function withProbes(direction: Direction, text: string): string {
   if (direction === 'egress') return text;
   return text.trim() === 'none' ? 'host' : `${text.trimEnd()}\nhost`;

@@ -22,7 +22,9 @@ import {
 } from '../../../policy/index.ts';
 import { isSameList, type Translation } from './translation.ts';
 
-/** The share of the policy map from which an object is large, and may be closed to make space for others. */
+/**
+ * An object that needs at least this fraction of the policy map is large, and may be closed to make space for others.
+ */
 const LARGE = 1 / 8;
 
 export interface AdmissionOptions {

@@ -1,6 +1,10 @@
 /**
- * Expands the parts of a policy object that depend on the state of Kubernetes: ipBlocks, Services, entities and named
- * ports.
+ * Rewrites the rules of a Kubernetes policy object, such as a NetworkPolicy, into rules that weir's policy engine can
+ * evaluate on its own. Four parts of such an object depend on the cluster's current state (facts.ts): ipBlocks,
+ * `toServices`, the entities `cluster` and `kube-apiserver`, and named ports.
+ *
+ * For example, `toServices` for the Service `shop/db` becomes `toEndpoints` with that Service's pod selector. If the
+ * Service changes, the object is expanded again.
  */
 import { parseCidr } from '../../../base/core/index.ts';
 import { namedPortKey, POD_SOURCE } from '../../../base/identity/index.ts';

@@ -1,4 +1,8 @@
-/** Classifies addresses by their owner, so that a Service cannot take over one that belongs to something else. */
+/**
+ * Finds out to whom an address belongs: a node, a container, a bridge, or nobody that this host knows. The author of a
+ * Kubernetes Service can write any address into it, and would then receive that address's traffic. So frontends.ts uses
+ * this file to refuse, for example, a node's address in `externalIPs`.
+ */
 import { type Cidr, cidrContains, cidrsOverlap, ipFamily, parseCidr } from '../../../base/core/index.ts';
 import { METADATA } from '../../../policy/index.ts';
 

@@ -1,4 +1,8 @@
-/** Finds the backends of a Service's port in its EndpointSlices, and chooses those that take new connections. */
+/**
+ * Finds the backends for one port of a Kubernetes Service in its EndpointSlices, and chooses those that take new
+ * connections. A "candidate" is any endpoint that could be a backend. The ready ones are used, or, if there are none,
+ * the terminating ones that still serve. plan.ts gives the result to the load balancer.
+ */
 import { ipFamily } from '../../../base/core/index.ts';
 import type { Backend } from '../../../network/datapath/index.ts';
 import { type Addresses, type AddressLocation, specialAddressKind } from './addresses.ts';

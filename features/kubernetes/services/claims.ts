@@ -1,6 +1,7 @@
 /**
  * Decides which Service gets an address if several Services list it, as a ClusterIP, an external IP or a load
- * balancer's address. All nodes come to the same result.
+ * balancer's address. Each such listing is a "claim". The decision depends only on the Services, so all nodes come to
+ * the same result.
  */
 import type { Service, ServicePort } from './kinds.ts';
 

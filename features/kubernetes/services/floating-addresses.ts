@@ -39,7 +39,10 @@ export function floatingService(key: string): FloatingService {
   return { name: key, networks: [POD_NETWORK] };
 }
 
-/** Returns the ranges and addresses that a Service requests. The annotation takes precedence over the range of the class. */
+/**
+ * Returns the floating addresses that a Service requests, each as the name of a range or as one address. The annotation
+ * `weir.floating` takes precedence over the range in `loadBalancerClass`.
+ */
 export function wishedAddresses(service: Service | undefined): string[] {
   const { class: given = CLASS_PREFIX, floating } = service?.loadBalancer ?? {};
   if (!given.startsWith(CLASS_PREFIX) || service?.hasOtherProxy) return [];

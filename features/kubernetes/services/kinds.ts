@@ -1,4 +1,8 @@
-/** The fields of Services and EndpointSlices that weir uses. Addresses are in canonical form; invalid ones are left out. */
+/**
+ * The fields of Kubernetes' Services and EndpointSlices that weir uses, and the functions that extract them from the
+ * API server's JSON. Only these fields are cached (../client/collection.ts). Addresses are in canonical form; invalid
+ * ones are left out.
+ */
 import { tryAddress } from '../../../base/core/index.ts';
 import type { Kind } from '../client/collection.ts';
 

@@ -20,6 +20,7 @@ import type { EndpointSlice, Service, ServicePort } from './kinds.ts';
 
 export type PlanSources = BackendSources & FrontendSources;
 
+/** The input for one plan: a Service with its EndpointSlices. */
 export interface Subject {
   /** The Service's NAMESPACE/NAME. */
   key: string;

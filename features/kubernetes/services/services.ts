@@ -1,7 +1,14 @@
 /**
- * Keeps the datapath's load balancer equal to the Services in the cache of the API server (client/view.ts). For each
- * changed Service, plan.ts computes its ports, and balancer-writer.ts writes them. The work for a change does not
- * depend on the number of Services.
+ * Implements Kubernetes' Services, as kube-proxy does: keeps the datapath's load balancer equal to the Services in the
+ * "view", this host's cache of the API server (../client/view.ts). For each changed Service, plan.ts computes its
+ * ports, and balancer-writer.ts writes them. The work for a change does not depend on the number of Services.
+ *
+ * Three more methods write Services without such a change. `restore` writes all of them when the agent starts. `review`
+ * does so again when the addresses of hosts or networks (`AddressFacts`) have changed. `retry` runs periodically, and
+ * writes only those that have failed or may be outdated.
+ *
+ * A Service of the type LoadBalancer can get a floating address, which moves between hosts. floating-addresses.ts
+ * reserves one for it.
  */
 import { type api, describeError, ipFamily, Listeners, type Log } from '../../../base/core/index.ts';
 import { POD_NETWORK } from '../../../base/identity/index.ts';
@@ -29,6 +36,10 @@ import { Problems } from './problems.ts';
 const MAX_RETRIES = 200;
 const PROTOCOLS = { tcp: 'TCP', udp: 'UDP', sctp: 'SCTP' } as const;
 
+/**
+ * The three inherited functions test this host: whether a container has an address (`hasContainer`), and whether a port
+ * of one of the host's addresses is unused (`isFree`) or bound by a process (`isBound`).
+ */
 export interface ServicesOptions extends Pick<PlanSources, 'hasContainer' | 'isFree' | 'isBound'> {
   view: Pick<View, 'watch' | 'event' | 'request'>;
   /** The name of this node. Undefined on a host that is not a node, which serves only ClusterIPs. */
@@ -50,11 +61,13 @@ export class Services {
   readonly #slices: Collection<EndpointSlice>;
   /** The keys of the slices of each Service. */
   readonly #slicesOf = new Map<string, string[]>();
+  /** Decides which Service gets an address that several of them list. */
   readonly #claims = new Claims((key) => this.#services.get(key));
   readonly #writer: BalancerWriter;
   readonly #problems: Record<'ports' | 'floating', Problems>;
   /** The Services that `retry` plans again: they have failed, or depend on this host's containers or sockets. */
   readonly #unsettled = new Set<string>();
+  /** The Services that request a floating address. */
   readonly #withFloating = new Set<string>();
   /** The inputs for planning; undefined before `restore` and after `close`. */
   #sources: PlanSources | undefined;
@@ -92,7 +105,7 @@ export class Services {
     this.health.onChange.add((key) => this.#update([key]));
   }
 
-  /** Writes all Services for the first time. Returns the errors of the balancer. */
+  /** Writes all Services when the agent starts. Returns the errors of the balancer. */
   restore(facts: AddressFacts): unknown[] {
     this.#useFacts(facts);
     return this.#write(this.#allKeys());
@@ -104,7 +117,10 @@ export class Services {
     this.#update(this.#allKeys());
   }
 
-  /** Plans the Services with floating addresses again. Call it after reservations have changed. */
+  /**
+   * Plans the Services with floating addresses again. Call it after a floating address was reserved for a Service, or
+   * released.
+   */
   reviewFloating(): void {
     this.#update(this.#withFloating);
   }
@@ -295,7 +311,8 @@ export function serviceViews(
 
 function backendView(candidate: Candidate, isUsed: boolean): api.ServiceBackend {
   const { address, port, pod = '', node = '', state = 'ready', location, isLocal } = candidate;
-  // The state to show for a backend that the balancer does not use, by the state of its endpoint.
+  // The state to show if the balancer does not use this backend. Even a ready endpoint can be unused, for example one
+  // on another node with `internalTrafficPolicy: Local`. It gets no new connections, so it is shown as `draining`.
   const unused = ({ ready: 'draining', terminating: 'stopping', unready: 'unhealthy' } as const)[state];
   const remote = location === 'container' && !isLocal;
   return {

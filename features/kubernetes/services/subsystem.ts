@@ -1,4 +1,9 @@
-/** Serves the Services of Kubernetes, in place of kube-proxy. They stay in force when the agent stops. */
+/**
+ * Connects Kubernetes' Services (services.ts) to the agent, which serves them in place of kube-proxy. This file
+ * supplies the host's addresses and ports, and runs two tasks: one writes Services again after those have changed or a
+ * write has failed, and one gives LoadBalancers their floating addresses. The Services stay in force when the agent
+ * stops.
+ */
 import { ipFamily, prefixAround, type Subsystem, type Task, UserError } from '../../../base/core/index.ts';
 import { defineSubsystem, type InputsOf } from '../../../base/feature/index.ts';
 import { POD_NETWORK } from '../../../base/identity/index.ts';
@@ -23,8 +28,8 @@ const FLOATING_RETRY_MS = 5_000;
  * Any node can reserve a LoadBalancer's floating address. Each waits this much longer than the previous one in the
  * order of names, so that usually only the first does it.
  */
-const TURN_MS = 500;
-const MAX_TURNS = 10;
+const STAGGER_MS = 500;
+const MAX_STAGGER_STEPS = 10;
 
 const NEEDS = [
   extensionsSubsystem,
@@ -119,7 +124,9 @@ function keepFloating({ config, supervisor, floatingRanges }: Inputs, services: 
     if (pending.length === 0) return (since = undefined);
     const before = hosts.names().filter((name) => name < config.nodeName && hosts.isLive(name));
     const wait =
-      (since ??= performance.now()) + Math.min(before.length, MAX_TURNS) * TURN_MS - performance.now();
+      (since ??= performance.now()) +
+      Math.min(before.length, MAX_STAGGER_STEPS) * STAGGER_MS -
+      performance.now();
     if (wait > 0) return wait;
     for (const key of pending) await services.floating.settle(key);
     return FLOATING_RETRY_MS;
