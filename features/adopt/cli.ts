@@ -1,4 +1,12 @@
-/** weir adopt: moves Compose projects to weir, and back. */
+/**
+ * `weir adopt`: moves Compose projects from Docker's bridge to weir, and back with `--undo`. It writes `driver: weir`
+ * into the project's Compose files, replaces its networks, and restarts its containers. This file only defines the
+ * options; cli/adopt.ts does the work.
+ *
+ * A host's firewall may have rules that name a project's bridge, such as `br-1a2b3c4d5e6f`. They stop matching when the
+ * bridge is gone, so a move that would lift their restrictions needs `--force`. After a move, each published TCP port
+ * that accepted connections before must do so again within `--timeout`, or the move is rolled back.
+ */
 import { type Command, Option } from 'commander';
 import { collect, type Context, parseDuration, usage, withOutput } from '../../base/command/index.ts';
 import type { AdoptOptions } from './cli/adopt.ts';

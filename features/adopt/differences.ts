@@ -24,8 +24,8 @@ export function bridgeDifferences(
   projects: readonly api.AdoptedProject[],
   networks: readonly (Labelled & { driver?: string })[],
 ): string[] {
-  // Names are sorted below: Docker lists networks in a random order, and a difference counts only if its text is
-  // stable.
+  // The names are sorted below, because Docker lists networks in a random order. `weir status` reports a difference
+  // only if consecutive checks return the same text.
   const bridges = networks.filter(({ driver }) => driver === 'bridge');
   return projects.flatMap(({ name, folder, networks: own }) => {
     const names = bridges

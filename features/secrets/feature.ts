@@ -1,6 +1,7 @@
 /**
- * Secrets, and the certificate authority for rules inside TLS. The bundle is the file of CA certificates that
- * containers mount to trust intercepted TLS.
+ * Connects two things to the agent: the secrets of `weir secret`, which the proxy adds to containers' requests, and the
+ * certificate authority (CA) of `weir ca`, with which the proxy intercepts TLS to read those requests. The "bundle" is
+ * the file of CA certificates that containers mount, so that they trust the proxy.
  */
 import { join } from 'node:path';
 import { backgroundTasks, Listeners, type Task } from '../../base/core/index.ts';

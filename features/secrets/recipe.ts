@@ -1,7 +1,19 @@
 /**
- * Reads recipes: files that say to which names and in which headers a service's key is sent, for `--for @NAME`. A
- * secret gets a copy of its recipe when it is set, so a later change of the file cannot send the key elsewhere. A
- * recipe with `takes: [region]` takes one argument, which replaces each `<region>` in it.
+ * Reads recipes. A recipe is a YAML file that says to which servers, and in which header, the API key of a known
+ * service is sent. With it, a user writes `weir secret set gh --for @github` instead of listing each server and header.
+ * The built-in ones are in recipes/. For example:
+ *
+ *     takes: [region]
+ *     variables: [ACME_KEY]
+ *     send:
+ *       - for: '<region>.acme.example'
+ *         header: 'Authorization: Bearer {}'
+ *
+ * `takes` lists the recipe's parameters. `--for '@acme eu'` passes one argument for each, and here `eu` replaces each
+ * `<region>`. `weir run` sets the `variables` in the container's environment, to a placeholder unless they have a
+ * value.
+ *
+ * A secret gets a copy of its recipe when it is set, so a later change of the file cannot send the key elsewhere.
  */
 import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
@@ -10,6 +22,7 @@ import { fieldKey, secretTarget } from '../../policy/index.ts';
 import { parseNames, parseScheme } from './binding.ts';
 import { invalidSecret, type Secret } from './secret.ts';
 
+/** The fields that a recipe gives a secret. `names` has all its destinations, each as NAME[:PORT][/PATH]. */
 export type Recipe = Required<Pick<Secret, 'names' | 'header' | 'bindings' | 'variables'>>;
 /** One element of a recipe's `send`: a header, and the destinations that get it. */
 type Binding = Recipe['bindings'][number];
@@ -79,7 +92,7 @@ function recipeFiles(folder: string): [name: string, path: string][] {
 }
 
 function parseParameters(takes: unknown): string[] {
-  const parameters = texts(takes, 'takes');
+  const parameters = textList(takes, 'takes');
   if (parameters.every((each) => /^[a-z][a-z-]*$/.test(each))) return parameters;
   throw new Error('takes must be a list of words, such as [region]');
 }
@@ -100,38 +113,41 @@ function parseRecipe({ send, variables = [] }: Record<string, unknown>, fill: Fi
   const bindings = (Array.isArray(send) ? send : []).map((item, at) => parseBinding(item, at, fill));
   const [first] = bindings;
   if (first === undefined) throw new Error('send must be a list with at least one item');
-  bindings.forEach((binding, at) => requireApart(binding, bindings.slice(0, at)));
-  const names = texts(variables, 'variables').map(fill);
-  if (!names.every((name) => /^\w{1,200}(=[ -~]{0,1000})?$/.test(name)))
+  bindings.forEach((binding, at) => requireNoOverlap(binding, bindings.slice(0, at)));
+  const environment = textList(variables, 'variables').map(fill);
+  if (!environment.every((name) => /^\w{1,200}(=[ -~]{0,1000})?$/.test(name)))
     throw new Error('variables must be a list of NAME or NAME=VALUE');
   return {
     names: parseNames(bindings.flatMap((each) => each.names)),
+    // `bindings` has every header. This field serves code that needs only one, such as `weir secret list`.
     header: first.header,
     bindings,
-    variables: names,
+    variables: environment,
   };
 }
 
 function parseBinding(item: unknown, at: number, fill: Fill): Binding {
   const where = `item ${at + 1} of send`;
-  const { for: places, ...scheme } = fields(item, where, ['for', 'header', 'basic', 'query']);
+  const { for: destinations, ...scheme } = fields(item, where, ['for', 'header', 'basic', 'query']);
   const wrong = Object.keys(scheme).find((key) => typeof scheme[key] !== 'string');
   if (wrong !== undefined) throw new Error(`${wrong} in ${where} must be one text, in quotes`);
+  // `scheme` is how the key is sent: by `header`, `basic` or `query`. All three are represented as a `Header`.
   const header = parseScheme(scheme);
   if (header === undefined) throw new Error(`${where} needs header, basic or query`);
-  return { names: parseNames(texts(places, `for in ${where}`).map(fill)), header };
+  return { names: parseNames(textList(destinations, `for in ${where}`).map(fill)), header };
 }
 
 /**
- * Throws if two bindings set the same header for one server, unless both have paths. One without a path would hide the
- * other.
+ * Throws if a binding sets the same header for the same server and port as an earlier one, unless both are limited to
+ * paths. A binding without a path matches every request, and would hide the other one. `fieldKey` makes the comparison
+ * of header names ignore case.
  */
-function requireApart({ names, header }: Binding, earlier: readonly Binding[]): void {
-  const rivals = earlier
+function requireNoOverlap({ names, header }: Binding, earlier: readonly Binding[]): void {
+  const withSameHeader = earlier
     .filter((each) => fieldKey(each.header.name) === fieldKey(header.name))
     .flatMap((each) => each.names);
   for (const own of names.map(secretTarget))
-    for (const other of rivals.map(secretTarget))
+    for (const other of withSameHeader.map(secretTarget))
       if (
         own.name === other.name &&
         own.port === other.port &&
@@ -150,7 +166,8 @@ function fields(value: unknown, where: string, known: readonly string[]): Record
   );
 }
 
-function texts(value: unknown, where: string): string[] {
+/** Returns a YAML value that is one string or a list of strings as a list. `where` names it in errors. */
+function textList(value: unknown, where: string): string[] {
   const list: unknown[] = Array.isArray(value) ? value : [value];
   if (list.every((each) => typeof each === 'string')) return list;
   throw new Error(`${where} must be a text or a list of texts`);

@@ -1,4 +1,8 @@
-/** Gets the values of the secrets with `--from-command`: when they are set, and whenever they are due. */
+/**
+ * Keeps short-lived tokens current. With `weir secret set NAME --from-command COMMAND --every 30m`, the agent runs the
+ * command at once and then every 30 minutes, and stores its output as the secret's value. If a renewal fails, the
+ * secret keeps its value, `weir status` warns, and the command is retried with a growing delay.
+ */
 import { type api, describeError, type Log, monotonicClock } from '../../base/core/index.ts';
 import { changedSecret } from './change.ts';
 import type { CommandRunner } from './command.ts';

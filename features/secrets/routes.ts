@@ -1,4 +1,7 @@
-/** The routes of secrets and of the authority. They show what a secret is for and who uses it, never a value or a key. */
+/**
+ * The agent's API routes for `weir secret` and `weir ca`. Their responses show what a secret is for, and which
+ * containers and rules use it, but never a secret's value or a private key.
+ */
 import { X509Certificate } from 'node:crypto';
 import type { IncomingMessage } from 'node:http';
 import { type api, badRequest, type Listeners, type Routes } from '../../base/core/index.ts';

@@ -114,7 +114,8 @@ function findProblems(parts: Sources, owner: Owner, labels: Record<string, strin
       { ...source, destination: [`fqdn:${exampleName(name)}`], dports: [{ port, protocol: 'TCP' }] },
       context,
     );
-  // A pattern never counts as denied, because policy may allow some of its names.
+  // A destination with a wildcard, such as `*.example.com`, never counts as denied, because policy may allow some of
+  // the names that it matches.
   const isDenied = (target: SecretTarget): boolean =>
     !target.name.includes('*') && traced(target).verdict === 'denied';
   const isPlain = (target: SecretTarget): boolean =>

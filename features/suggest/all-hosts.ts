@@ -131,8 +131,8 @@ export function* confirmed(
   return yield* filterInSteps(seen, (each) => {
     // A connection whose peer is no container of this cluster needs no confirmation.
     if (each.other === undefined || each.other.cluster !== undefined) return true;
-    const edge = ofClient(each, each.other);
-    if (each.isUnconfirmed) return hasArrived(...edge) && !isChecked(...edge);
-    return each.requests !== undefined || hasArrived(...edge) || !isChecked(...edge);
+    const ends = ofClient(each, each.other);
+    if (each.isUnconfirmed) return hasArrived(...ends) && !isChecked(...ends);
+    return each.requests !== undefined || hasArrived(...ends) || !isChecked(...ends);
   });
 }

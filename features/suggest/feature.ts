@@ -1,4 +1,9 @@
-/** Suggested rules: names the ends of the connections that the monitor sees, and serves the suggestions. */
+/**
+ * Connects `weir policy suggest` to the agent. That command proposes rules from the connections that observe/ has
+ * recorded. The subsystems here tell observe/ how to name both ends of a connection as a rule would, such as `web` and
+ * `db`. They also record the containers' DNS lookups, which the rules must keep working, and provide the command's API
+ * routes.
+ */
 import { type api, respondInTurns, type Routes, TCP, UDP } from '../../base/core/index.ts';
 import { defineSubsystem, type Feature } from '../../base/feature/index.ts';
 import { isEndpointIdentity, RESERVED } from '../../base/identity/index.ts';

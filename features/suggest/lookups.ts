@@ -1,6 +1,7 @@
 /**
- * Suggests DNS for exactly the containers that need it. In this file, `own` are the recorded connections of one container
- * or service.
+ * Decides which containers get an item for DNS (port 53) in the rules of `weir policy suggest`. A container that looks
+ * up external names must keep DNS. One that does not should lose it, because queries for arbitrary names can carry data
+ * out. In this file, `own` are the recorded connections of one container or service.
  */
 import { type api, TCP, UDP } from '../../base/core/index.ts';
 import type { Named, SeenConnection } from '../../observe/index.ts';

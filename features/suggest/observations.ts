@@ -1,4 +1,8 @@
-/** Collects the connections and containers of this host, for which rules are suggested. */
+/**
+ * Collects this host's input for `weir policy suggest`: the recorded connections of the requested time, those that are
+ * open now, the DNS lookups, and the running containers. all-hosts.ts requests these "observations" from every host of
+ * the cluster, and combines them.
+ */
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { type api, flatMapInSteps, inTurns, SCTP, TCP, UDP } from '../../base/core/index.ts';
 import { type Named, namedBy, type SeenConnection } from '../../observe/index.ts';

@@ -1,4 +1,8 @@
-/** Writes the requests that were seen on one port as rules, and as items of a label. */
+/**
+ * Turns the HTTP or Kafka requests that were seen on one port into L7 rules for `weir policy suggest`, and those into
+ * items of a label. For example, a GET and a POST of `/orders` on port 80 of `web` become the item
+ * `web:80 GET|POST /orders`. If no rule can express the requests, the item allows the whole port.
+ */
 import type { SeenConnection } from '../../observe/index.ts';
 import {
   decideRequest,
@@ -47,8 +51,9 @@ export function toRequestRules(connections: readonly SeenConnection[]): RequestR
 }
 
 /**
- * Whether a rule can express a connection's requests. Without `terminatingTLS`, an L7 rule means TLS on port 443 of a
- * DNS name, and no TLS anywhere else.
+ * Whether a suggested rule can express a connection's requests. Such a rule has no `terminatingTLS`, so it expects TLS
+ * on port 443 of a DNS name, and plain text anywhere else. Requests that were seen otherwise, such as in TLS on port
+ * 8443, would not match it.
  */
 function hasForm({ peer, port, requests, serverName }: SeenConnection): boolean {
   return (

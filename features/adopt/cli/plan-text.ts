@@ -1,4 +1,8 @@
-/** The plan of `weir adopt`, as JSON for scripts and as text for people. */
+/**
+ * Formats the plan that `weir adopt` shows before it changes anything, as JSON for scripts and as text for people. For
+ * each move, it lists the networks that get another driver, the files that are edited, the containers that restart, and
+ * what will behave differently (plan/findings.ts).
+ */
 import { printable } from '../../../base/command/index.ts';
 import { readText } from '../compose/files.ts';
 import { type Container, nameOf } from '../docker.ts';

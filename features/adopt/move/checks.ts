@@ -77,16 +77,16 @@ export async function untilChecked(id: string, { docker, signal }: Waiting): Pro
 }
 
 /**
- * A way in which a container does not work as before. `isFinal` ends the wait at once; `isPending` extends it past the
- * deadline.
+ * A way in which a container does not work as before. With `isFinal`, the move fails at once. With `isPending`, the
+ * container's health check has no result yet, and the wait continues past the deadline.
  */
-interface Lack {
+interface Problem {
   text: string;
   isFinal?: boolean;
   isPending?: boolean;
 }
 
-async function findLack(member: Member, container: Container): Promise<Lack | undefined> {
+async function findProblem(member: Member, container: Container): Promise<Problem | undefined> {
   const { Restarting, StartedAt, Health } = container.State;
   if (Restarting) return { text: 'restarts again and again' };
   if (member.wasHealthy && Health?.Status === 'unhealthy') return { text: 'is unhealthy', isFinal: true };
@@ -115,13 +115,13 @@ export async function untilAsBefore(member: Member, { docker, timeoutMs, signal 
     if (!Running && ExitCode === 0 && !member.wasHealthy && member.ports.length === 0) return;
     if (!Running && starts++ >= MOST_STARTS) throw new Error(`exits with code ${ExitCode}`);
     if (Running) {
-      const lack = await findLack(member, container);
-      if (lack === undefined) return;
-      if (isOver(lack, deadline)) throw new Error(lack.text);
+      const problem = await findProblem(member, container);
+      if (problem === undefined) return;
+      if (isOver(problem, deadline)) throw new Error(problem.text);
     } else await sleep(SETTLE_MS, undefined, { signal }).then(() => docker.change(member.id, 'start'));
   }
 }
 
-function isOver({ isFinal = false, isPending = false }: Lack, deadline: number): boolean {
+function isOver({ isFinal = false, isPending = false }: Problem, deadline: number): boolean {
   return isFinal || (!isPending && Date.now() > deadline);
 }

@@ -77,8 +77,9 @@ const UNSET: Record<string, string> = {
 };
 
 /**
- * Returns a specification that recreates a network with the same subnets, even if Docker has chosen them. A bridge that
- * is older than one of dockerd's `defaults` does not have it, so its replacement must not get it either.
+ * Returns a specification that recreates a network with the same subnets, even if Docker has chosen them. `defaults`
+ * names the options that dockerd gives to new bridge networks. A bridge that was created before such a default lacks
+ * the option, so the specification sets it to its neutral value, and the replacement behaves the same.
  */
 export function specOf(network: Network, defaults: readonly string[]): NetworkSpec {
   const { Name, Driver, EnableIPv4, EnableIPv6, Internal, Attachable, IPAM, Labels } = network;

@@ -1,4 +1,9 @@
-/** Decides which networks of a project move to weir, and which files get the driver. */
+/**
+ * Plans `weir adopt` for one Compose project: which of its bridge networks move to weir, and into which Compose file
+ * `driver: weir` is written for each. Without that line, Compose would create a bridge again after the next
+ * `docker compose down`. If the project uses a network that another project defines, the line goes into that other
+ * project's file.
+ */
 import { isDeepStrictEqual } from 'node:util';
 import { CommandError } from '../../../base/command/index.ts';
 import type { api } from '../../../base/core/index.ts';

@@ -1,4 +1,8 @@
-/** Makes the plan of `weir adopt` for the projects that a user has chosen. */
+/**
+ * Makes the plan of `weir adopt` (plan.ts), without changing anything. It reads Docker's networks and containers, and
+ * selects the Compose projects that the user means. Then it plans each project (adoption.ts, or undo.ts for `--undo`),
+ * groups the projects that must move together, and adds what will behave differently (findings.ts).
+ */
 import { realpathSync } from 'node:fs';
 import { type Client, CommandError } from '../../../base/command/index.ts';
 import type { api } from '../../../base/core/index.ts';

@@ -1,4 +1,9 @@
-/** What `weir adopt` is going to do. */
+/**
+ * The types of the plan of `weir adopt`, which says what the command is going to do. A `Part` is the work for one
+ * Compose project. Parts that share a network, a file or a container form one `Move`, which succeeds or is rolled back
+ * as a whole. For example, two projects on the network `proxy` are one move, because replacing that network restarts
+ * the containers of both.
+ */
 import type { api } from '../../../base/core/index.ts';
 import type { ComposeConfig } from '../compose/program.ts';
 import type { Project } from '../compose/project.ts';

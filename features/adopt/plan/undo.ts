@@ -1,4 +1,8 @@
-/** Decides which networks of adopted projects go back to the bridge, and which lines leave their files. */
+/**
+ * Plans `weir adopt --undo` for one Compose project: which of its networks go back to Docker's bridge, and from which
+ * Compose files `driver: weir` is removed. It works from the record that the agent stored when the project was adopted
+ * (../records.ts).
+ */
 import { CommandError } from '../../../base/command/index.ts';
 import type { api } from '../../../base/core/index.ts';
 import { readText, requireWritable } from '../compose/files.ts';

@@ -1,9 +1,10 @@
 /**
- * Stores the roots that an image has and the host lacks, such as a company's. pip, Java and apt trust only the one file
- * that their variable names, so such an image gets a bundle of its own. The roots are stored on disk, because a
- * container can outlast a reboot.
+ * Stores the roots (certificates of trusted CAs) that an image has and the host lacks, such as a company's CA.
  *
- * Roots are the certificates of trusted CAs. `weir run` reads them from the image, and authority.ts writes the bundle.
+ * `weir run` points a container's programs to weir's bundle of CA certificates, with variables such as SSL_CERT_FILE.
+ * pip, Java and apt then trust only that file, and would no longer trust the image's own CAs. So such an image gets a
+ * bundle of its own: `weir run` reads the roots from the image, and authority.ts writes the bundle. The roots are
+ * stored on disk, because a container can outlast a reboot.
  */
 import { createHash, X509Certificate } from 'node:crypto';
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';

@@ -1,4 +1,9 @@
-/** `weir policy suggest --override`: writes suggested rules into a file that Compose reads for their project. */
+/**
+ * `weir policy suggest --override`: writes the suggested rules, as the labels `weir.ingress` and `weir.egress`, into a
+ * file that the next `docker compose up` reads. That is usually an override file that weir owns, such as
+ * `compose.override.yaml`. If the project is started with `-f` or COMPOSE_FILE, Compose reads no override by itself, so
+ * weir adds the labels to the user's last file instead.
+ */
 import { createHash } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { basename, relative, resolve } from 'node:path';

@@ -1,4 +1,9 @@
-/** weir policy suggest: writes rules for the observed connections. */
+/**
+ * `weir policy suggest`: prints rules that allow the connections that containers have made, so that a user need not
+ * write them by hand. The agent computes the rules (../suggestions.ts). This file defines the options, and formats the
+ * result as labels for Compose and `docker run`, as a policy file (`--policy`), or as a `weir firewall set` command
+ * (`--firewall`).
+ */
 import { type Command, Option } from 'commander';
 import {
   type Client,
