@@ -71,7 +71,7 @@ export {
   openShared,
   keyPrefix,
   prepare,
-  repeated,
+  withRetries,
   SERVER_NAME,
   type JoinedAddress,
 } from './open-cluster.ts';

@@ -95,7 +95,7 @@ export function isUnreadable(error: unknown): boolean {
  * Repeats a call to etcd until it succeeds. Rejects with the last error after `ms`, and at once if the store has an
  * unreadable format.
  */
-export async function repeated<T>(call: () => Promise<T>, ms = START_MS): Promise<T> {
+export async function withRetries<T>(call: () => Promise<T>, ms = START_MS): Promise<T> {
   for (const end = monotonicClock.now() + ms; ; await sleep(RETRY_MS))
     try {
       return await call();
@@ -141,21 +141,21 @@ export async function prepare(
   stores: { local: Store; shared: Store },
   waitMs?: number,
 ): Promise<string> {
-  await repeated(() => stores.shared.probe(), waitMs);
-  await repeated(() => markFormat(stores.shared), waitMs);
+  await withRetries(() => stores.shared.probe(), waitMs);
+  await withRetries(() => markFormat(stores.shared), waitMs);
   const { id, claims, blocks } = await openClaims(environment, stores);
   const { nodeName } = environment.config;
   await claimFirst(blocks);
   // Each host writes its claim before it reads, so the later of two hosts with one name sees the earlier one.
-  const first = await repeated(() => firstWithName(stores.shared, nodeName), waitMs);
+  const first = await withRetries(() => firstWithName(stores.shared, nodeName), waitMs);
   if (first === undefined || first === id) return id;
-  await repeated(() => claims.releaseAll(), waitMs);
+  await withRetries(() => claims.releaseAll(), waitMs);
   throw nameIsTaken(nodeName);
 }
 
 /** Claims this host's first block of identity numbers, unless it has one. A block is what makes it a host of the cluster. */
 async function claimFirst(blocks: IdentityBlocks): Promise<void> {
-  if (blocks.list().length === 0) await repeated(async () => void (await blocks.extend()));
+  if (blocks.list().length === 0) await withRetries(async () => void (await blocks.extend()));
 }
 
 /** Returns the environment with the name that this host has in its cluster. */
@@ -214,7 +214,7 @@ export async function openCluster(
     put: (key, value) => nodes.put(key, value),
     count: () => nodes.list().length,
   });
-  if (blocks.list().length === 0) await repeated(() => markFormat(store));
+  if (blocks.list().length === 0) await withRetries(() => markFormat(store));
   await claimFirst(blocks);
   // If the format changes, the agent restarts, and that start refuses the data.
   const format = watchFormat(store, () => environment.restart?.());

@@ -33,7 +33,7 @@ static __always_inline const struct endpoint *host_port_find(struct context *con
 	struct packet *packet = &context->packet;
 	const bool is_virtual = context->destination.ipcache_flags & IPCACHE_SERVICE;
 	/* A SYN cannot be a reply, so the lookup is skipped for it. Most connections to services use TCP. */
-	const bool is_opening = is_virtual && packet->protocol == IPPROTO_TCP && !ct_is_resumed(packet);
+	const bool is_opening = is_virtual && packet->protocol == IPPROTO_TCP && !is_later_tcp_segment(packet);
 	struct nat_entry *nat = is_opening ? 0 : nat_find(&packet->tuple);
 	const struct endpoint *endpoint;
 

@@ -97,7 +97,7 @@ static __always_inline int receive_request(struct __sk_buff *skb, struct context
 static __always_inline bool is_for_frontend(struct context *context)
 {
 	const struct packet *packet = &context->packet;
-	const bool may_open = !packet->is_error && !ct_is_resumed(packet);
+	const bool may_open = !packet->is_error && !is_later_tcp_segment(packet);
 	const struct ct_entry *entry = may_open && packet->protocol == IPPROTO_TCP ? 0 : connection_find(context);
 
 	if (entry && (!may_open || entry->expires >= context_tick(context)))

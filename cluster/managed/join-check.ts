@@ -20,7 +20,7 @@ import { parseHost, joinHost, JOIN_PORT, requestCheck, sourceTo } from './join-p
 import { requireToken } from './admission.ts';
 import type { Contact } from './managed-cluster.ts';
 import { addressIn } from './member-checks.ts';
-import { findTranslation } from './nat.ts';
+import { describeNatProblem } from './nat.ts';
 import { Arrivals, listenOn, probePort, sendDatagrams, UDP_PORTS } from './ports.ts';
 
 /** One end of the checked path. */
@@ -164,7 +164,7 @@ async function checkHost(
   const closed = await closedPorts(address, ports);
   if (exchanged === undefined) return blocked(closed, [], ['this host', address]);
   const { result, largest } = exchanged;
-  const translation = await findTranslation({ address, source, own: own.address }, result, isReachable);
+  const translation = await describeNatProblem({ address, source, own: own.address }, result, isReachable);
   if (translation !== undefined) return [translation];
   // this is a secondary address of the host, which packets of containers do not use
   if (result.address !== address) return [];

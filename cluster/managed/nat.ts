@@ -31,7 +31,7 @@ interface Report {
 }
 
 /** Returns the problem and its remedy if one end of a connection is behind NAT, and the other cannot reach its address. */
-export async function findTranslation(
+export async function describeNatProblem(
   { address, source, own }: Connection,
   { name, address: actual, source: seen = source, closed }: Report,
   isReachable: (address: string) => Promise<boolean>,

@@ -18,7 +18,7 @@ function follow(details: Record<string, ContainerDetails | 'no answer'>, first: 
   const usable = new Set<string>();
   const ended = new Set<string>();
   const watch = new ContainerStates({
-    isUsable: (id) => usable.has(id),
+    runsWithoutHealthCheck: (id) => usable.has(id),
     hasEnded: (id) => ended.has(id),
     clock,
     docker: {

@@ -17,7 +17,7 @@ export interface ContainerStatesOptions {
    * Returns whether a container runs and has no health check. Avoids Docker's API, which does not answer while Docker
    * boots.
    */
-  isUsable: (id: string) => boolean;
+  runsWithoutHealthCheck: (id: string) => boolean;
   /** Returns whether the process of a container has ended, without Docker's API. */
   hasEnded: (id: string) => boolean;
   /** Returns the IDs of the containers to track. */
@@ -61,7 +61,7 @@ export class ContainerStates {
    * to a network while they ran, those that have survived a stop signal, and those for which an earlier request failed.
    */
   task(): TaskOptions {
-    const { containers, isChanging, stateOf, isUsable } = this.#options;
+    const { containers, isChanging, stateOf, runsWithoutHealthCheck } = this.#options;
     const run = async (): Promise<void> => {
       if (this.#stale.size === 0 && !isChanging()) return;
       // The stop timeout is only in the details, so 0 stands in for it here. `#request` checks again with the real one.
@@ -69,7 +69,7 @@ export class ContainerStates {
         (id) => stateOf(id) === 'starting' || this.#stale.has(id) || this.#isPastStopTimeout(id, 0),
       );
       for (const id of unresolved)
-        if (stateOf(id) === 'starting' && isUsable(id)) this.#options.onState(id, 'healthy');
+        if (stateOf(id) === 'starting' && runsWithoutHealthCheck(id)) this.#options.onState(id, 'healthy');
       await Promise.all(unresolved.map((id) => this.#request(id)));
     };
     return { name: 'read the states of containers', everyMs: INTERVAL_MS, run };

@@ -112,7 +112,7 @@ test('returns undefined for an unknown namespace, without dockerd, or for a remo
 test('a container whose process has ended is not usable, although Docker has not stored its end', (context) => {
   const folder = docker(context);
   const files = filesIn(() => folder);
-  const read = (): boolean[] => [files.isUsable(idOf('web')), files.hasEnded(idOf('web'))];
+  const read = (): boolean[] => [files.runsWithoutHealthCheck(idOf('web')), files.hasEnded(idOf('web'))];
   assert.deepEqual(read(), [false, false], 'it was not started');
   folder.container('web', { isRunning: true, pid: process.pid });
   assert.deepEqual(read(), [true, false]);

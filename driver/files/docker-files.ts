@@ -142,7 +142,7 @@ export class DockerFiles {
   }
 
   /** Returns whether a container runs and has no HEALTHCHECK; false if that is not known. */
-  isUsable(containerId: string): boolean {
+  runsWithoutHealthCheck(containerId: string): boolean {
     const file = this.#file(containerId);
     return file !== undefined && file.isRunning && !file.hasEnded && !file.isChecked;
   }

@@ -44,7 +44,7 @@ export const dockerServicesSubsystem = defineSubsystem({
       ids.filter((id) => extensions.otherRuntime.value?.hasContainer(id) !== true);
     const states = new ContainerStates({
       docker,
-      isUsable: (id) => files.isUsable(id),
+      runsWithoutHealthCheck: (id) => files.runsWithoutHealthCheck(id),
       hasEnded: (id) => files.hasEnded(id),
       containers: () => ofDocker(services.containers()),
       isChanging: () => services.isChanging,

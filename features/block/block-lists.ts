@@ -217,7 +217,7 @@ export class BlockLists {
     if (outer === undefined) return { ...listed, exemption: 'a set blocks nobody' };
     const { exemptions, devices } = this.store.survey();
     const scopes = findBlockers(prefix, { lists, exemptions }).map(({ scope }) => scope);
-    if (scopes.length === 0) return { ...listed, exemption: exemptions.explain(outer, prefix) ?? '' };
+    if (scopes.length === 0) return { ...listed, exemption: exemptions.reasonFor(outer, prefix) ?? '' };
     const inside = this.#options.dropper.explainInside(address, devices);
     if (inside !== undefined) return { ...listed, exemption: `${address} ${inside}` };
     const only = [...new Set(scopes.map(scopeText))].join(', and ');

@@ -99,7 +99,7 @@ test('a wide entry goes around the networks that it spares, and explains that', 
     ['9.0.0.0/8', '9.9.9.9', '9.9.9.9 is a DNS server'],
     ['10.0.0.0/8', '10.9.9.9', '10.0.0.0/8 covers the subnet 10.1.0.0/24 of eth0'],
   ] as const)
-    assert.equal(ALL.explain(prefixOf(entry), prefixOf(part)), expected);
+    assert.equal(ALL.reasonFor(prefixOf(entry), prefixOf(part)), expected);
 });
 
 test('a list gets a warning for each server and network that it contains in vain', () => {

@@ -188,7 +188,7 @@ export class Exemptions {
   }
 
   /** Returns a sentence that says why `entry` does not block `part`, a prefix inside it. Undefined if it blocks it. */
-  explain(entry: Prefix, part: Prefix): string | undefined {
+  reasonFor(entry: Prefix, part: Prefix): string | undefined {
     const [own, spared] = [this.ofSource(part), this.#sparing(entry, part)];
     if (own !== undefined) return `${prefixText(part)} ${own}`;
     if (this.covering.until(entry) > 0) return `${prefixText(entry)} ${this.ofEntry(entry)}`;

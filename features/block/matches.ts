@@ -44,6 +44,6 @@ export function findMatches(prefix: Prefix, lists: Blocking['lists']): Match[] {
  */
 export function findBlockers(prefix: Prefix, { lists, exemptions }: Blocking): Match[] {
   return findMatches(prefix, lists).filter(
-    ({ outer, scope }) => scope.set !== true && exemptions.explain(outer, prefix) === undefined,
+    ({ outer, scope }) => scope.set !== true && exemptions.reasonFor(outer, prefix) === undefined,
   );
 }

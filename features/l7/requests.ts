@@ -41,7 +41,14 @@ import { ExpectedNames } from './interception/expected-names.ts';
 import { asLimited } from './interception/limited.ts';
 import { SlotCompleter } from './interception/slot-completer.ts';
 import type { InterceptionSources } from './interception/sources.ts';
-import { deleteLeakedSlots, keepSlots, lacksSlot, listSlotKeys, readSlots, writeSlots } from './slot-map.ts';
+import {
+  deleteLeakedSlots,
+  deleteOtherSlots,
+  lacksSlot,
+  listSlotKeys,
+  readSlots,
+  writeSlots,
+} from './slot-map.ts';
 import type { SlotDatapath } from './slot-map.ts';
 import { type Assigned, type Demand, type Plan, slotKeyText, Slots } from './slots.ts';
 
@@ -382,7 +389,7 @@ export class Requests {
       onLoaded();
       const inForce = results.flat();
       // Delete from the map the slots of a proxy that has failed.
-      if (next || inForce.length < this.#planned.length) keepSlots(datapath, inForce);
+      if (next || inForce.length < this.#planned.length) deleteOtherSlots(datapath, inForce);
       if (next) this.#keys = next.text;
       this.#failure = undefined;
     } catch (error) {
@@ -412,7 +419,7 @@ export class Requests {
     const { datapath, ignoresItems } = this.#options;
     const { sets, released } = datapath.enforcement.requests;
     this.#plan = this.#slots.plan(readSlots(datapath), { keys, sets, released });
-    keepSlots(datapath, this.#plan.assigned);
+    deleteOtherSlots(datapath, this.#plan.assigned);
     this.#planned = this.#plan.assigned.map(({ slot }) => (ignoresItems === true ? asLimited(slot) : slot));
   }
 

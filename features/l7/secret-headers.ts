@@ -17,7 +17,7 @@ export type Sides = Pick<Slot, 'egress' | 'ingress'>;
 const HIDDEN = '[secret]';
 
 /** Returns all clauses (alternatives of rules) on HTTP, whether or not they have a secret, first those of egress. */
-export function secretClauses({ egress, ingress }: Sides): Clause<HttpRule>[] {
+export function httpClauses({ egress, ingress }: Sides): Clause<HttpRule>[] {
   return [egress, ingress].flatMap((side) => (side?.filter.kind === 'http' ? side.filter.layers.flat() : []));
 }
 
@@ -27,7 +27,7 @@ export function secretClauses({ egress, ingress }: Sides): Clause<HttpRule>[] {
  */
 export function listHeaderUses(slots: readonly Slot[]): HeaderMatch[] {
   const sites = slots.flatMap((slot) => slot.sites ?? []);
-  const clauses = [...slots, ...sites].flatMap(secretClauses);
+  const clauses = [...slots, ...sites].flatMap(httpClauses);
   return [
     ...clauses.flatMap(({ match }) => (match.headerMatches === undefined ? [] : ruleHeaderMatches(match))),
     ...sites

@@ -39,7 +39,7 @@ export function writeSlots(
 }
 
 /** Deletes all entries of the map, except those that have the key and the number of an assigned slot. */
-export function keepSlots(datapath: SlotDatapath, assigned: readonly Assigned[]): void {
+export function deleteOtherSlots(datapath: SlotDatapath, assigned: readonly Assigned[]): void {
   const kept = new Map(assigned.map(({ key, slot }) => [slotKeyText(key), slot.number]));
   const others = readSlots(datapath).filter(([key, number]) => kept.get(slotKeyText(key)) !== number);
   if (others.length > 0) datapath.object.maps.slot.deleteAll(others.map(([key]) => key));

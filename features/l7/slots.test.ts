@@ -4,7 +4,7 @@ import type { SlotKey } from '../../bpf/index.ts';
 import type { RequestFilter } from '../../policy/index.ts';
 import { HTTP, KAFKA, MemoryDatapath, ownerOf, TLS } from './requests.test-support.ts';
 import { ENDS, GET, https } from './interception/slot-completer.test-support.ts';
-import { deleteLeakedSlots, keepSlots, listSlotKeys, readSlots } from './slot-map.ts';
+import { deleteLeakedSlots, deleteOtherSlots, listSlotKeys, readSlots } from './slot-map.ts';
 import { type Plan, slotKeyText, Slots } from './slots.ts';
 
 const OPENING: RequestFilter = { kind: 'tls', layers: [[https('a.example')]] };
@@ -159,7 +159,7 @@ test('a slot is deleted from the datapath if its key has got another number', ()
     [key(1), 1],
     [key(2), 9],
   ]);
-  keepSlots(datapath, plan([key(1), key(2)], [HTTP, HTTP]).assigned);
+  deleteOtherSlots(datapath, plan([key(1), key(2)], [HTTP, HTTP]).assigned);
   assert.deepEqual(readSlots(datapath), [[key(1), 1]]);
 });
 

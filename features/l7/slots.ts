@@ -43,7 +43,7 @@ export function slotKeyText({ egress, ingress, egressAudited, ingressAudited }: 
 }
 
 /** Returns the kind of the slot with this number. */
-function setKind(number: number): RequestKind {
+function kindOfSlot(number: number): RequestKind {
   return number >= SLOTS.kafka.first ? 'kafka' : number >= SLOTS.tls.first ? 'tls' : 'http';
 }
 
@@ -85,7 +85,7 @@ function buildSide(kind: RequestKind, filter: RequestFilter | undefined, audited
 }
 
 function assign(key: SlotKey, number: number, sets: Demand['sets']): Assigned {
-  const kind = setKind(number);
+  const kind = kindOfSlot(number);
   const egress = key.egress !== 0 && { egress: buildSide(kind, sets.get(key.egress), key.egressAudited) };
   const ingress = key.ingress !== 0 && {
     ingress: buildSide(kind, sets.get(key.ingress), key.ingressAudited),
@@ -126,7 +126,7 @@ export class Slots {
       const kept = numbers.get(slotKeyText(key)) ?? former?.[1];
       const ranges = rangesFor(kind, demand.sets.get(key.egress));
       const number =
-        kept !== undefined && setKind(kept) === kind
+        kept !== undefined && kindOfSlot(kept) === kind
           ? kept
           : (this.#free(ranges, taken, avoided) ?? this.#free(ranges, taken));
       if (number === undefined) plan.exhausted.add(kind);

@@ -7,7 +7,7 @@ import { Listeners, silentLog, Supervisor } from '../../base/core/index.ts';
 import { sketchOf } from '../../base/core/sketch.test-support.ts';
 import type { Environment, InputsOf, SubsystemDefinition } from '../../base/feature/subsystem.ts';
 import { networkLabel } from '../../base/identity/index.ts';
-import { repeated } from '../../cluster/open-cluster.ts';
+import { withRetries } from '../../cluster/open-cluster.ts';
 import { dockerPluginSubsystem, ownNetworksSubsystem } from '../../driver/feature.ts';
 import {
   clusterSyncSubsystem,
@@ -118,7 +118,7 @@ export class SimulatedHost {
     const request = { poolId: this.#specs.pool, address: '', isGateway: false };
     let ipv4 = '';
     // many hosts on few CPUs may get no answer from etcd in time
-    await repeated(async () => void (ipv4 = (await ipam.requestAddress(request)).replace(/\/.*/, '')));
+    await withRetries(async () => void (ipv4 = (await ipam.requestAddress(request)).replace(/\/.*/, '')));
     this.#addresses.set(name, ipv4);
     const all = Object.entries(labels).map(([key, value]) => `container:${key}=${value}`);
     const identity = await identities.acquire([...all, networkLabel(NETWORK)], name);

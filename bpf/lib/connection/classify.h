@@ -78,7 +78,7 @@ static __always_inline bool ct_is_mistaken(const struct ct_entry *entry, const s
 {
 	return (entry->path & CT_MIDSTREAM) && !entry->answered && !(entry->flags & CT_SERVICE) &&
 	       context->service.translated && !context->service.frontend_port && !context->service.is_relayed &&
-	       ct_is_resumed(&context->packet);
+	       is_later_tcp_segment(&context->packet);
 }
 
 /* Classifies a packet that has the addresses and ports of this entry. */

@@ -324,7 +324,7 @@ static __always_inline bool ct_is_closed(const struct ct_entry *entry)
  * for nearly all TCP packets, and false for other protocols and for ICMP errors. It reads only the packet, not the
  * table.
  */
-static __always_inline bool ct_is_resumed(const struct packet *packet)
+static __always_inline bool is_later_tcp_segment(const struct packet *packet)
 {
 	return packet->tuple.protocol == IPPROTO_TCP && !packet->is_error &&
 	       (packet->tcp_flags & (TCP_FLAG_SYN_BIT | TCP_FLAG_ACK_BIT)) != TCP_FLAG_SYN_BIT;

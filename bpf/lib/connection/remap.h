@@ -96,7 +96,7 @@ __noinline int remap_try(__u32 try, __u32 is_new)
 		return !entry || entry->expires < context_tick(context) || ct_is_finished(entry);
 	if (!entry || entry->client_port != context->ct.client_port || ct_is_from_responder(entry, context))
 		return false;
-	return ct_frontend_matches(entry, context) || (ct_is_resumed(&context->packet) && connection_move());
+	return ct_frontend_matches(entry, context) || (is_later_tcp_segment(&context->packet) && connection_move());
 }
 
 /*
@@ -135,7 +135,7 @@ static __always_inline struct ct_entry *connection_find(struct context *context)
 	if (entry)
 		may_be_remapped = !ct_is_from_responder(entry, context) && !ct_frontend_matches(entry, context);
 	else /* a remapped connection may outlast the one that had its port */
-		may_be_remapped = packet->protocol != IPPROTO_TCP || ct_is_resumed(packet);
+		may_be_remapped = packet->protocol != IPPROTO_TCP || is_later_tcp_segment(packet);
 	return may_be_remapped && remap_search(/* is_new */ false) ? bpf_map_lookup_elem(&weir_ct, &context->ct.key)
 								   : entry;
 }

@@ -188,7 +188,7 @@ static __always_inline bool proxy_takes(struct __sk_buff *skb, const struct pack
 	/* a new connection may have the port of one that the agent has closed */
 	if (state && state != BPF_TCP_LISTEN && state != BPF_TCP_TIME_WAIT)
 		return true;
-	return ct_is_resumed(packet) ? state && proxy_began(packet) : proxy_takes_new(skb, state);
+	return is_later_tcp_segment(packet) ? state && proxy_began(packet) : proxy_takes_new(skb, state);
 }
 
 /* Whether rules contain DNS names for this container, so that only the agent may forward its queries. */

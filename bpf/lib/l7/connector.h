@@ -12,7 +12,7 @@
 
 /*
  * Assigns a SYN to the listener, and returns the tc action. All other packets are left to Linux, which delivers those
- * of open connections to their sockets and refuses the rest. `is_error` means an ICMP error, and `ct_is_resumed` any
+ * of open connections to their sockets and refuses the rest. `is_error` means an ICMP error, and `is_later_tcp_segment` any
  * TCP segment but an opening SYN.
  */
 static __always_inline int connector_receive(struct __sk_buff *skb)
@@ -25,7 +25,7 @@ static __always_inline int connector_receive(struct __sk_buff *skb)
 	if (!context || parse(skb))
 		return TC_ACT_SHOT;
 	packet = &context->packet;
-	if (packet->is_error || packet->fragment || packet->protocol != IPPROTO_TCP || ct_is_resumed(packet))
+	if (packet->is_error || packet->fragment || packet->protocol != IPPROTO_TCP || is_later_tcp_segment(packet))
 		return TC_ACT_OK;
 	flow.source = packet->source;
 	flow.destination = addr_from4(bpf_htonl(0x7f000001));

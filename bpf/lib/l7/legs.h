@@ -45,7 +45,7 @@ __noinline int leg_find(void)
 
 	if (!context)
 		return false;
-	if (!context->packet.is_error && !ct_is_resumed(&context->packet))
+	if (!context->packet.is_error && !is_later_tcp_segment(&context->packet))
 		return context->l7.from_proxy;
 	high = ct_key_of(&context->packet.tuple, &key);
 	key.upstream = true;
@@ -141,7 +141,7 @@ __noinline int sets_find(void)
 static __always_inline bool leg_is_orphaned(const struct ct_entry *entry, struct context *context)
 {
 	return entry->egress_set && !has_sets(&context->l7.sets) && !responder_of(context)->endpoint &&
-	       ct_is_resumed(&context->packet);
+	       is_later_tcp_segment(&context->packet);
 }
 
 /*

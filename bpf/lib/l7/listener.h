@@ -147,7 +147,7 @@ static __always_inline int listener_assign(struct __sk_buff *skb, struct context
 		return drop(skb, DIRECTION_INGRESS, DROP_NO_REQUEST_PROXY);
 	}
 	skb->mark = slot & SLOT_MASK;
-	if (!ct_is_resumed(&context->packet) && probe_begin(skb, slot))
+	if (!is_later_tcp_segment(&context->packet) && probe_begin(skb, slot))
 		action = frame_return(skb);
 	else if (!bpf_sk_assign(skb, listener, 0))
 		action = TC_ACT_OK;

@@ -108,7 +108,7 @@ static __always_inline void entry_begin(struct context *context, enum flow_kind 
 	entry->client_port = context->ct.client_port;
 	entry->link = context->delivery.link;
 	entry->way = context->stack.way;
-	if (kind == FLOW_NEW && ct_is_resumed(&context->packet))
+	if (kind == FLOW_NEW && is_later_tcp_segment(&context->packet))
 		entry->path = CT_MIDSTREAM;
 	/* The old connection may still be in use and the SYN may be spoofed, so the entry keeps its long timeout. */
 	if (kind == FLOW_REOPENED) {
@@ -301,7 +301,7 @@ static __always_inline bool flow_is_live(struct context *context, struct ct_entr
 {
 	if (fresh || entry->expires >= context_tick(context))
 		return true;
-	if (context->stack.host_masqueraded || !ct_is_resumed(&context->packet))
+	if (context->stack.host_masqueraded || !is_later_tcp_segment(&context->packet))
 		return false;
 	/* If the entry has seen a reset, that was spoofed: after a real one, no more packets would follow. */
 	entry->flags &= ~CT_RESET;
@@ -336,7 +336,7 @@ static __always_inline int flow_admit(struct context *context, __u32 is_reply)
 		return flow_reverse(context, entry);
 	if (entry && kind == FLOW_CLASH) {
 		/* Only a client's new connection can get another source port. */
-		if (from_responder || context->packet.is_error || ct_is_resumed(&context->packet) ||
+		if (from_responder || context->packet.is_error || is_later_tcp_segment(&context->packet) ||
 		    !remap_search(/* is_new */ true))
 			return flow_clash(context, entry);
 		kind = FLOW_NEW;

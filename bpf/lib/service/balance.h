@@ -136,7 +136,7 @@ __noinline int balance_continue(__u32 has_affinity, __u32 flags)
 		return false;
 	packet = &context->packet;
 	key = nat_key_of(&packet->tuple);
-	resumed = packet->is_error || ct_is_resumed(packet);
+	resumed = packet->is_error || is_later_tcp_segment(packet);
 	entry = bpf_map_lookup_elem(&weir_balance, &key);
 	/* a new connection needs a backend that takes new ones; other flows continue while they have an entry */
 	if (entry && !resumed && (entry->expires < tick_now() || !balance_is_open(entry)) &&
@@ -169,7 +169,7 @@ __noinline int balance_try(__u32 service, __u32 slot, __u32 is_required)
 		return FIT_CLASH;
 	fit = balance_fit(context, &backend->address, backend->port);
 	if (fit != FIT_CONNECTED && !is_required &&
-	    (fit == FIT_CLASH || context->packet.is_error || ct_is_resumed(&context->packet)))
+	    (fit == FIT_CLASH || context->packet.is_error || is_later_tcp_segment(&context->packet)))
 		return FIT_CLASH;
 	balance_use(context, &backend->address, backend->port, backend->number);
 	context->ct.stamped = true; /* so that the choice is stored again */

@@ -23,7 +23,7 @@ static __always_inline bool move_fits(const struct ct_entry *entry, const struct
 	if (packet->tuple.protocol != IPPROTO_TCP)
 		return true;
 	/* clients on Docker's bridges of two hosts can have the same address */
-	if (!ct_is_resumed(packet))
+	if (!is_later_tcp_segment(packet))
 		return !entry->answered;
 	return !entry->expected || packet->sequence - entry->expected + MOVE_WINDOW < 2 * MOVE_WINDOW;
 }

@@ -194,7 +194,7 @@ __noinline int relay_is_open(void)
 	ct_key_of(&context->packet.tuple, &key);
 	entry = bpf_map_lookup_elem(&weir_ct, &key);
 	return entry && (entry->flags & CT_SERVICE) &&
-	       (entry->expires >= context_tick(context) || ct_is_resumed(&context->packet));
+	       (entry->expires >= context_tick(context) || is_later_tcp_segment(&context->packet));
 }
 
 /* On the relay: sends an admitted reply of a backend to a client outside. Returns 0 or a drop reason. */

@@ -23,7 +23,7 @@ import {
   ruleHeaderMatches,
 } from '../../../policy/index.ts';
 import type { SecretHeader } from '../engine.ts';
-import { secretClauses, type Sides } from '../secret-headers.ts';
+import { httpClauses, type Sides } from '../secret-headers.ts';
 import { headerCondition, HTTP_OFFSET_GROUP, httpBranch, httpPattern } from './branch.ts';
 import { type Branch, combine, type Combined } from './combine.ts';
 
@@ -158,7 +158,7 @@ function headerActions(
 ): Action[][] {
   const steps = new Map<string, Action[]>();
   const actions: Action[] = [
-    ...secretClauses(sides).flatMap(({ match: clause }) =>
+    ...httpClauses(sides).flatMap(({ match: clause }) =>
       ruleHeaderMatches(clause).map((match) => ({ clause, match })),
     ),
     ...headers.flatMap((header) =>

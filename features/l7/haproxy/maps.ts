@@ -26,7 +26,7 @@ import {
 } from '../../../policy/index.ts';
 import type { Purpose } from '../checker/read-body.ts';
 import type { InterceptedGroup, Slot, SlotSide } from '../engine.ts';
-import { secretClauses, type Sides } from '../secret-headers.ts';
+import { httpClauses, type Sides } from '../secret-headers.ts';
 import { WANTS_BODY } from './body-config.ts';
 import { HTTP_OFFSET_GROUP, httpBranch, httpPattern, serverNameBranch } from './branch.ts';
 import { changeLines } from './changes.ts';
@@ -127,7 +127,7 @@ export function bodyLines(id: string, sides: Sides): string[] {
   const linesFor = (purpose: Purpose): string[] => {
     const isFor = (body: HttpRule['body']): boolean =>
       typeof body === 'object' && (body.kind === 'json') === (purpose === 'fields');
-    const clauses = secretClauses(sides).filter(({ match }) => isFor(match.body));
+    const clauses = httpClauses(sides).filter(({ match }) => isFor(match.body));
     const branches = clauses.map(({ match: { body: _, ...match } }) => httpBranch({ rule: 0, match }));
     const patterns = [
       ...combine(branches).patterns.map(({ pattern }) => httpPattern(pattern)),

@@ -27,7 +27,7 @@ import {
   type AdvertisedAddress,
   keyPrefix,
   prepare,
-  repeated,
+  withRetries,
   revokeCertificates,
   revokeTokens,
   SERVER_NAME,
@@ -194,7 +194,7 @@ export class ClusterCommands {
       const store = await this.#openStore(admitted);
       let replacedRules: number;
       try {
-        await repeated(() => store.probe(), JOIN_MS);
+        await withRetries(() => store.probe(), JOIN_MS);
         if (request.force !== true) for (const guard of hooks.guards) await guard.checkJoin(store);
         for (const data of hooks.data) await data.requireJoinable(local, store);
         const id = await prepare(this.#parts, { local, shared: store }, JOIN_MS);
@@ -340,11 +340,11 @@ export class ClusterCommands {
       () => cluster!.nodes.requireUnique(addressOfNode(this.#parts)),
       () => this.#leaveEtcd(),
       // The steps are retried, because etcd may have to elect a leader first.
-      () => repeated(() => containers!.withdraw()),
-      () => repeated(() => hosts!.withdraw()),
-      () => repeated(() => cluster!.claims.releaseAll(isUnused)),
-      () => repeated(() => cluster!.nodes.withdraw()),
-      () => repeated(async () => void (await revokeCertificates(cluster!.store, config.nodeName))),
+      () => withRetries(() => containers!.withdraw()),
+      () => withRetries(() => hosts!.withdraw()),
+      () => withRetries(() => cluster!.claims.releaseAll(isUnused)),
+      () => withRetries(() => cluster!.nodes.withdraw()),
+      () => withRetries(async () => void (await revokeCertificates(cluster!.store, config.nodeName))),
     ];
     for (const step of steps)
       try {

@@ -17,7 +17,7 @@ import {
   hasEtcd,
   type ManagedCluster,
   openShared,
-  repeated,
+  withRetries,
   revokeCertificates,
   revokeMeshTokens,
   revokeTokens,
@@ -58,7 +58,7 @@ async function takeOver(
   // This flag makes the background task of `ClusterMembers` add this host as a member. The eviction waits for that.
   managed.isTakingOver = true;
   try {
-    await repeated(() => requireOtherVoter(etcd, member), TAKEOVER_MS);
+    await withRetries(() => requireOtherVoter(etcd, member), TAKEOVER_MS);
     // New connections are needed, because those of the agent lead to the member that is being removed.
     const access = { ...cluster.access, urls: [managed.clientUrl(managed.membership!.address)] };
     const [own, store] = [await openEtcdMembership(access), await openShared(access, log)];
@@ -84,17 +84,17 @@ async function removeRecords(
   { isManaged, wasMember }: { isManaged: boolean; wasMember: boolean },
 ): Promise<api.Eviction> {
   // The calls are retried, because etcd may have to elect a leader first.
-  const revoked = await repeated(() => revokeCertificates(store, name));
+  const revoked = await withRetries(() => revokeCertificates(store, name));
   // A host from before `recover` has only reserved addresses, and its certificate is refused already.
-  const hasJoined = revoked > 0 || (await repeated(() => hasBlock(store, name)));
+  const hasJoined = revoked > 0 || (await withRetries(() => hasBlock(store, name)));
   // The evicted host may still have the token with which it has joined.
-  if (hasJoined) await repeated(() => revokeTokens(store));
-  if (!(await repeated(() => evict(store, name))) && !wasMember && revoked === 0)
+  if (hasJoined) await withRetries(() => revokeTokens(store));
+  if (!(await withRetries(() => evict(store, name))) && !wasMember && revoked === 0)
     throw new UserError('NODE_NOT_FOUND', `the cluster has no host ${name}`, {
       hint: '`weir node list` and `weir cluster status` show its hosts',
     });
   const hasValidCertificate = isManaged && hasJoined && revoked === 0;
-  return { name, hasValidCertificate, ...(await repeated(() => revokeMeshTokens(store))) };
+  return { name, hasValidCertificate, ...(await withRetries(() => revokeMeshTokens(store))) };
 }
 
 function hasOtherVoter(members: readonly EtcdMember[], { id }: EtcdMember): boolean {
@@ -116,5 +116,5 @@ async function requireOtherVoter(etcd: EtcdMembership, member: EtcdMember): Prom
 export async function removeMember(etcd: EtcdMembership, member: EtcdMember): Promise<void> {
   await requireOtherVoter(etcd, member);
   // etcd refuses the removal for a few seconds after another member has started.
-  await repeated(() => etcd.remove(member.id));
+  await withRetries(() => etcd.remove(member.id));
 }

@@ -10,7 +10,7 @@ import {
   hostWithData,
   type ManagedCluster,
   meshRemains,
-  repeated,
+  withRetries,
   readReservations,
 } from '../../../cluster/index.ts';
 import type { Networks } from '../../../network/endpoint/index.ts';
@@ -44,7 +44,7 @@ const ASKED = 3;
  */
 export async function requireLost({ cluster, hosts, managed }: Sources): Promise<void> {
   const pair = managed.ownPair();
-  const isConnected = repeated(() => cluster!.store.probe(), ELECTION_MS).then(
+  const isConnected = withRetries(() => cluster!.store.probe(), ELECTION_MS).then(
     () => true,
     () => false,
   );

@@ -19,7 +19,7 @@ const ADDRESS_TYPES = new Set([1, 28, 64, 65, 255]);
 const TTL_SECONDS = 30;
 
 /** The client of a query, and what is needed to answer it. A route is a server with the client's rules for it. */
-export interface Asker<Route> {
+export interface QueryClient<Route> {
   client: ClientPort;
   /** Finds the names that weir answers itself. Default: none. */
   resolve?: Resolve;
@@ -35,7 +35,7 @@ export interface Asker<Route> {
  */
 export function handleQuery<Route extends { rules: NameRules }>(
   query: Buffer,
-  asker: Asker<Route>,
+  asker: QueryClient<Route>,
 ): Buffer | readonly Route[] {
   const known = asker.resolve && answerQuery(query, asker.resolve);
   if (known !== undefined) {

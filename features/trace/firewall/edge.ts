@@ -26,7 +26,7 @@ import {
 import { byStrictness, type Step, withFirewall, withStep } from './steps.ts';
 
 /** A connection whose parties are known by their labels. */
-export interface EdgeQuery {
+export interface HostFilterQuery {
   source: readonly string[];
   destination: readonly string[];
   dports: readonly api.TracePort[];
@@ -60,7 +60,7 @@ export function readFirewallState({ hostFirewall, datapath }: TraceSources): Fir
 }
 
 /** Returns the result of container policy with the verdicts of the host firewall and the block lists added. */
-export function withEdge(sources: TraceSources, query: EdgeQuery, result: Trace): Trace {
+export function withHostFilters(sources: TraceSources, query: HostFilterQuery, result: Trace): Trace {
   const { source, destination, dports, isRouted, relay } = query;
   // `isBehind` means that clients reach the destination only through a published port. `dports` are then ports of the
   // container, while a block list's `--ports` names ports of the host.
@@ -117,7 +117,7 @@ function blockSteps(
   ];
 }
 
-function withHostFirewall(sources: TraceSources, query: EdgeQuery, result: Trace): Trace {
+function withHostFirewall(sources: TraceSources, query: HostFilterQuery, result: Trace): Trace {
   if (!sources.hostFirewall.policy.isEnforced) return result;
   const isToHost = query.destination.join() === 'reserved:host';
   // A redirected DNS query is sent by the agent itself, so the host firewall does not apply to it.
@@ -129,7 +129,7 @@ function withHostFirewall(sources: TraceSources, query: EdgeQuery, result: Trace
   return isToHost ? { ...traced, ingress: traced.firewall?.verdict ?? 'none' } : traced;
 }
 
-function hostSteps(sources: TraceSources, { source, dports, isMasqueraded }: EdgeQuery): Step[] {
+function hostSteps(sources: TraceSources, { source, dports, isMasqueraded }: HostFilterQuery): Step[] {
   const state = readFirewallState(sources);
   const ports = dports.length === 0 ? [undefined] : dports;
   return ports.map((dport) => traceFirewall(state, { source, dport, isMasqueraded }));
@@ -140,7 +140,7 @@ function hostSteps(sources: TraceSources, { source, dports, isMasqueraded }: Edg
  * sees only the host's ports that lead there, such as 8080. Returns a step for each container port for which it closes
  * all of those.
  */
-function closedPorts(sources: TraceSources, query: EdgeQuery): Step[] {
+function closedPorts(sources: TraceSources, query: HostFilterQuery): Step[] {
   const { source, dports, addresses, isRouted, isPublished } = query;
   if (isPublished === true || isRouted || !/^(cidr:|fqdn:|reserved:world)/.test(source[0] ?? '')) return [];
   const [state, family] = [readFirewallState(sources), partyRange({ labels: [...source] })?.family];

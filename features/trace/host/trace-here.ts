@@ -25,7 +25,7 @@ import {
   trace,
   type TraceQuery,
 } from '../../../policy/index.ts';
-import { withEdge } from '../firewall/edge.ts';
+import { withHostFilters } from '../firewall/edge.ts';
 import { toTracePort } from '../firewall/host-ports.ts';
 import { type Trace, withReason } from '../result.ts';
 import type { ParsedTrace, TraceSources } from '../sources.ts';
@@ -141,7 +141,7 @@ function runTrace(sources: TraceSources, request: HostQuery): Trace {
   };
   const result = advised(sources, request, { query, endpoints }, trace(compiled, query, context));
   // `otherCluster` is set if one end is a container of another cluster. Only container policy is traced for those.
-  return result.otherCluster === undefined ? withEdge(sources, edgeQuery, result) : result;
+  return result.otherCluster === undefined ? withHostFilters(sources, edgeQuery, result) : result;
 }
 
 /**

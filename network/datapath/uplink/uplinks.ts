@@ -323,7 +323,7 @@ function addressNear(next: string, ifindex: number, addresses: HostView['address
 }
 
 /** Returns the routes of an uplink, the least specific first. Routes to the same prefix are ordered by metric. */
-function probeTargets({ ifindex }: Uplink, { routes, addresses }: HostView): Target[] {
+function routesOfUplink({ ifindex }: Uplink, { routes, addresses }: HostView): Target[] {
   const own = routes.filter(
     (route) => route.ifindex === ifindex && route.table === MAIN_TABLE && route.type === 'unicast',
   );
@@ -339,7 +339,7 @@ function probeTargets({ ifindex }: Uplink, { routes, addresses }: HostView): Tar
 export function findRouteSources(uplink: Uplink, host: HostView): RouteSource[] {
   const found: RouteSource[] = [];
   const seen = new Set<string>();
-  for (const { destination, family, source: preferred } of probeTargets(uplink, host)) {
+  for (const { destination, family, source: preferred } of routesOfUplink(uplink, host)) {
     const usual = family === 4 ? uplink.ipv4 : uplink.ipv6;
     const source = preferred ?? usual;
     if (source === undefined || seen.has(destination)) continue;
