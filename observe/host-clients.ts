@@ -15,7 +15,11 @@ export interface HostClient {
 
 /** For each port, this many of the newest clients are kept from each private range, and as many from the internet. */
 export const CLIENTS_PER_RANGE = 256;
-/** @limit flows | clients of the host's ports that are kept for suggestions | Those of the port that has been idle the longest are forgotten. */
+/**
+ * @limit flows | client addresses that weir remembers for the host's own ports, from which
+ * `weir policy suggest --firewall` makes rules | weir forgets clients of the port that has been idle the longest: all
+ * those from the internet, or all from one private range.
+ */
 const CAPACITY = 10_000;
 const PRIVATE_RANGES = [
   '10.0.0.0/8',

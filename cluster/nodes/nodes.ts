@@ -114,8 +114,10 @@ export class Nodes {
    * Rejects with UserError NODE_IS_COPY if a host runs at another address with the id of this one. Then one disk is a
    * copy of the other, and both hosts would use the same addresses and identities. `address` is the present address of
    * this host.
-   * @error NODE_IS_COPY Another running host has the ID of this one, as a [clone](cluster.md#cloned-machines) does. If
-   * this host has crashed and changed its address, wait 30 seconds.
+   * @error NODE_IS_COPY A host at another address runs with the same ID as this one. weir keeps the ID on the disk, so
+   * this happens on a [clone](cluster.md#cloned-machines) of a machine that had joined the cluster. On the clone, stop
+   * the agent and run `weir cleanup`. The error also occurs if this host has crashed and come back with another
+   * address, because the cluster still lists the old one. In that case, wait 30 seconds.
    */
   async requireUnique(address = ''): Promise<void> {
     const { store, id } = this.#options;

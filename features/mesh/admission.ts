@@ -36,9 +36,10 @@ export interface OwnHosts {
 }
 
 /**
- * @error MESH_OVERLAP A mesh range overlaps another one, or a `cluster-cidr`, subnet, route or address of a host.
- * Choose one that is free at all sites, with `weir mesh init NAME --cidr RANGE`. For another IPv6 range, choose another
- * name.
+ * @error MESH_OVERLAP The address range of a cluster in a [mesh](mesh.md) is already in use. It overlaps the range of
+ * another cluster, or something on a host: its `cluster-cidr`, a network's subnet, a route or its address. Choose a
+ * range that is free in all clusters, and set it with `weir mesh init NAME --cidr RANGE`. The IPv6 range is derived
+ * from the cluster's name, so if that range overlaps, choose another name.
  */
 function overlapError(message: string, cluster: string): UserError {
   return new UserError('MESH_OVERLAP', message, {
@@ -48,8 +49,10 @@ function overlapError(message: string, cluster: string): UserError {
 
 /**
  * Throws UserError MESH_NAME or MESH_OVERLAP if `peer` conflicts with this cluster or one that it is connected with.
- * @error MESH_NAME The name is not one DNS label, or two clusters have it. If a connection remains from before a
- * restore, end it with `weir mesh disconnect NAME`.
+ * @error MESH_NAME A cluster cannot have this name in a [mesh](mesh.md). The name must be one DNS label, such as `eu`
+ * or `us-east`, and no two clusters may have the same. It is also refused if existing rules use it for a Compose
+ * project that has containers. After a cluster was restored from a backup, the other clusters still have their old
+ * connection under its name: run `weir mesh disconnect NAME` in each of them, and connect again.
  */
 export function requireDistinct(peer: MeshMember, self: MeshMember, peers: Registered['peers']): void {
   if (peer.name === self.name)

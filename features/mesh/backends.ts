@@ -14,16 +14,27 @@ import {
 import { type Declared, readDeclaration } from './declaration.ts';
 import type { PeerContainer } from './peer-view.ts';
 
-/** @limit services | ports of all services of another cluster | Containers with further ones are no backends, and status warns. */
+/**
+ * @limit services | service ports that one other cluster of a [mesh](mesh.md#services) offers, over all its services |
+ * A container there that declares a further port is not used as a backend, and `weir status` warns. With more than 4
+ * connected clusters, the limit is 2,048 divided by their number.
+ */
 const MAX_PORTS = 512;
-/** @limit services | ports of one service of another cluster | Containers with further ones are no backends, and status warns. */
+/**
+ * @limit services | ports of one service that another cluster of a mesh offers | A container there that declares a
+ * further port is not used as a backend, and `weir status` warns.
+ */
 const MAX_SERVICE_PORTS = 32;
 /**
- * @limit services | backends in other clusters, for IPv4 and IPv6 each | Clusters, and their ports, get equal shares. Further
- * backends are used when others fail.
+ * @limit services | backends that a host uses in all other clusters of a mesh together, counted separately for IPv4 and
+ * IPv6 | The limit is divided equally among the clusters, and each cluster's part among its service ports. A further
+ * backend is used only when one of the chosen ones fails.
  */
 const MAX_BACKENDS = 2048;
-/** @limit services | backends of one port in another cluster, for IPv4 and IPv6 each | Further ones are used when others fail. */
+/**
+ * @limit services | backends that a host uses for one service port in one other cluster of a mesh, counted separately
+ * for IPv4 and IPv6 | A further backend is used only when one of the chosen ones fails.
+ */
 const MAX_PORT_BACKENDS = 256;
 
 export interface PeerBackendsOptions {

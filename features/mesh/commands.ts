@@ -34,7 +34,8 @@ export interface CommandsOptions extends ConnectOptions {
 }
 
 /**
- * @error MESH_NOT_FOUND This cluster has not run `weir mesh init`.
+ * @error MESH_NOT_FOUND The command needs a name for this cluster in a [mesh](mesh.md), and the cluster has none. Run
+ * `weir mesh init NAME --cidr RANGE` first.
  */
 function requireSelf({ self }: Registered): MeshMember {
   if (self !== undefined) return { name: self.name, cidr: self.cidr };
@@ -69,8 +70,11 @@ export class MeshCommands {
 
   /**
    * Returns a token. With `rotate`, all earlier ones become invalid.
-   * @error MESH_UNREACHABLE No host in the token answers on TCP port 2483. Open it and UDP port 8475 there, or connect
-   * in the other direction. A host behind NAT needs `mesh-address`, and then a new token.
+   * @error MESH_UNREACHABLE `weir mesh connect` has tried the hosts of the other cluster that the token lists, and none
+   * answers on TCP port 2483. Open that port and UDP port 8475 on those hosts. Or connect in the other direction, since
+   * one is enough: run `weir mesh token` here, and `weir mesh connect` there. If those hosts are behind NAT, set
+   * `mesh-address` on them, and create a new token, which then lists these addresses. `weir mesh token` fails with this
+   * code if no host of its own cluster has an address; set `mesh-address` in that case too.
    */
   async token({ rotate }: { rotate: boolean }): Promise<api.MeshToken> {
     const { registry } = this.#options;
@@ -110,7 +114,8 @@ export class MeshCommands {
   /**
    * Removes the peer with the name `text`, also one that does not answer. `isMutual` in the result is true if the peer
    * has removed this cluster too.
-   * @error MESH_PEER_NOT_FOUND This cluster is not connected with one of that name.
+   * @error MESH_PEER_NOT_FOUND `weir mesh disconnect` has got the name of a cluster that this cluster is not connected
+   * with. `weir mesh status` lists the connected ones.
    */
   async disconnect(text: string): Promise<api.MeshDisconnection> {
     const { registry, started } = this.#options;
@@ -131,7 +136,9 @@ export class MeshCommands {
   }
 
   /**
-   * @error MESH_IN_USE The name and the range cannot change while the cluster has connections or mesh networks.
+   * @error MESH_IN_USE `weir mesh init` cannot change this cluster's name or range while it is connected with other
+   * clusters, or has mesh networks. First run `weir mesh disconnect` for each of these clusters, and
+   * `weir network delete` for each of these networks.
    */
   async #requireUnused({ name, cidr }: MeshMember, peers: Registered['peers']): Promise<void> {
     const steps = [

@@ -163,8 +163,9 @@ function unreached(
 
 /**
  * Returns the new peer from the other cluster's answer. Throws that cluster's refusal, if the answer is one.
- * @error MESH_REFUSED The other cluster has accepted the token and then failed, usually because its etcd does not
- * answer.
+ * @error MESH_REFUSED During `weir mesh connect`, a host of the other cluster has accepted the token, but has then
+ * failed or sent no valid answer. Usually the etcd of that cluster does not answer. See `weir status` and the agent's
+ * log on that host, and try again.
  */
 function readPeer(answer: unknown, token: Token, link: Link): Omit<MeshPeer, 'index'> {
   const { name, cidr } = token;

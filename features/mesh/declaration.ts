@@ -16,7 +16,10 @@ export interface Declared {
   ports: readonly LabelledPort[];
 }
 
-/** @limit services | ports that a container of another cluster declares | It is no backend, and status warns. */
+/**
+ * @limit services | service ports that one container in another cluster of a mesh declares | The container is not used
+ * as a backend of any service here, and `weir status` warns.
+ */
 const MAX_PORTS = 32;
 /** An upper bound for the characters of one entry: the longest name with two ports and a protocol. */
 const MAX_ITEM = 100;

@@ -24,7 +24,10 @@ import { FIRST_ENDPOINT_IDENTITY, meshIdentity } from '../../base/identity/index
  * as a change of the policy.
  */
 const RETRY_MS = 20;
-/** @limit cluster | identities of another cluster | Containers with further ones are not reachable, and status warns. */
+/**
+ * @limit cluster | identities (distinct sets of labels) among the containers of one other cluster of a mesh | A
+ * container there with a further identity is not reachable from this host, and `weir status` warns.
+ */
 const MAX_IDENTITIES = 16_384;
 /** How many of the 24-bit numbers can be identities of containers. */
 const NUMBERS = 0x100_0000 - FIRST_ENDPOINT_IDENTITY;

@@ -16,7 +16,8 @@ interface Indexed {
 /**
  * Returns the first free index after the last assigned one. A freed index is not reused at once, because packets and
  * flows may still carry it.
- * @error MESH_FULL A cluster can be connected with at most 126 others.
+ * @error MESH_FULL A cluster can be connected with at most 126 others, and one of the two clusters has reached that
+ * limit. In the cluster that the message names, end a connection with `weir mesh disconnect NAME`.
  */
 export function nextIndex({ self, peers }: Indexed): number {
   const last = self?.lastIndex ?? 0;

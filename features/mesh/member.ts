@@ -32,8 +32,9 @@ export function parseName(text: unknown): string {
 
 /**
  * Throws UserError BAD_CIDR or MESH_RANGE.
- * @error MESH_RANGE A mesh range is a /24 or larger, inside 10.0.0.0/8, 172.16.0.0/12, 192.168.0.0/16, 100.64.0.0/10 or
- * 198.18.0.0/15.
+ * @error MESH_RANGE The range of `weir mesh init NAME --cidr RANGE` is not IPv4, is too small, or has public addresses.
+ * It must be a /24 or larger, such as 10.221.0.0/16, and lie inside 10.0.0.0/8, 172.16.0.0/12, 192.168.0.0/16,
+ * 100.64.0.0/10 or 198.18.0.0/15.
  */
 function parseRange(text: unknown): string {
   const cidr = parseCidr(typeof text === 'string' ? text.slice(0, 64) : '');

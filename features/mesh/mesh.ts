@@ -44,8 +44,9 @@ import { findOverlaps, peerState } from './state.ts';
 /** The number of runs of the task for the paths between two checks of the routes. */
 const ROUTE_RUNS = 10;
 /**
- * @limit cluster | percent of the ipcache for containers of other clusters | Further ones are not reachable, and status
- * warns. | bpf-map-size: ipcache=N
+ * @limit cluster | percentage of the [BPF map](maps.md) `ipcache` that the addresses of containers in other clusters of
+ * a mesh may fill | Further containers of other clusters are not reachable from this host, and `weir status` warns. |
+ * bpf-map-size: ipcache=N
  */
 const MESH_PERCENT = 50;
 

@@ -9,11 +9,15 @@ import { readDeclaration } from './declaration.ts';
 import type { PeerContainer } from './peer-view.ts';
 
 /**
- * @limit DNS | names below clusters of a mesh in the datapath | Clusters get equal shares. Only the agent answers further
- * names, and only for containers of Docker; status warns.
+ * @limit DNS | [mesh names](mesh.md#names) such as `api.us.weir` that the datapath (weir's BPF programs) can answer |
+ * The limit is divided equally among the clusters of the mesh, including this one. The agent answers a cluster's
+ * further names, so these resolve only for Docker's containers, and only while the agent runs. `weir status` warns.
  */
 const MAX_NAMES = 24_000;
-/** @limit DNS | names of one container below its cluster | Further aliases do not resolve. */
+/**
+ * @limit DNS | mesh names such as `api.us.weir` for one container: one for each of its services, its own name, and each
+ * alias | Its further aliases do not resolve as `ALIAS.CLUSTER.weir`.
+ */
 const MAX_OF_CONTAINER = 64;
 const VALID = /^[\w-]{1,63}(\.[\w-]{1,63})*$/;
 const MAX_LENGTH = 253;

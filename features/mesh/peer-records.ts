@@ -21,11 +21,21 @@ import {
   recordSize,
 } from './records.ts';
 
-/** @limit cluster | hosts of another cluster | Further ones are not reachable, and status warns. */
+/**
+ * @limit cluster | hosts of one other cluster of a [mesh](mesh.md) | Further hosts and their containers are not
+ * reachable from this host, and `weir status` warns.
+ */
 const MAX_HOSTS = 1_024;
-/** @limit cluster | addresses of containers of another cluster | Further ones are not reachable, and status warns. */
+/**
+ * @limit cluster | container addresses in one other cluster of a mesh; a container with IPv4 and IPv6 has two | Further
+ * addresses are not reachable from this host, and `weir status` warns.
+ */
 const MAX_CONTAINERS = 32_768;
-/** @limit cluster | characters of the names and labels of all containers of another cluster | Further ones are not reachable, and status warns. */
+/**
+ * @limit cluster | characters in all container [records](mesh.md#what-another-cluster-learns) (names, labels and
+ * services) that one other cluster of a mesh sends | Further containers of that cluster are not reachable from this
+ * host, and `weir status` warns.
+ */
 const MAX_SIZE = 32_000_000;
 /** The maximum number of refused records whose reasons are kept. */
 const MAX_REFUSED = 1_000;

@@ -18,7 +18,10 @@ import { messageFields } from './member.ts';
 export const HOST = 'host/';
 export const CONTAINER = 'container/';
 
-/** @limit cluster | characters of the names and labels of a container of another cluster | It is not reachable, and status warns. */
+/**
+ * @limit cluster | characters in the record (names, labels and services) of one container in another cluster of a mesh
+ * | That container is not reachable from this cluster, and `weir status` warns.
+ */
 export const MAX_RECORD = 8_192;
 const MAX_NAME = 253;
 const MAX_PROBLEM = 300;

@@ -18,7 +18,10 @@ const LOCKS = 'locks/mesh/';
 const LOCK_TTL_SECONDS = 10;
 const SETTLE_MS = 10_000;
 const POLL_MS = 25;
-/** @limit cluster | time for which a token of a mesh is valid | `weir mesh connect` fails (TOKEN_INVALID). */
+/**
+ * @limit cluster | time for which a token from `weir mesh init` or `weir mesh token` is valid | With an older token,
+ * `weir mesh connect` fails (TOKEN_INVALID). `weir mesh token` prints a new one.
+ */
 const TOKEN_MS = 24 * 3_600_000;
 
 /** The mesh as the shared store has it. `self` is this cluster, with the index that it has last given to a peer. */
@@ -41,7 +44,8 @@ export function newSecret(): string {
 }
 
 /**
- * @error MESH_BUSY Another `weir mesh` command runs in one of the clusters. Try again.
+ * @error MESH_BUSY A cluster runs only one `weir mesh init` or `weir mesh connect` at a time. Another one is running in
+ * this cluster, or in the cluster that you are connecting with. Try again.
  */
 function busy(): HostError {
   return new HostError('MESH_BUSY', 'another `weir mesh` command is running', { hint: 'try again' });

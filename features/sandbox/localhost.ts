@@ -18,9 +18,15 @@ import type { Datapath } from '../../network/datapath/index.ts';
 import type { Endpoints, Runtime } from '../../network/endpoint/index.ts';
 
 export const LOCALHOST_KEY = 'weir.localhost' satisfies LabelKey;
-/** @limit containers | ports of `weir.localhost` | The container does not start (POLICY_LABEL_INVALID). */
+/**
+ * @limit containers | ports in the label `weir.localhost`, which lets a container reach ports on the host's loopback
+ * address | The container does not start (POLICY_LABEL_INVALID).
+ */
 const MAX_PORTS = 16;
-/** @limit containers | connections to one port of `weir.localhost` | Further ones are closed. */
+/**
+ * @limit containers | open connections from one container to one port of its label `weir.localhost` | Further
+ * connections are closed at once.
+ */
 const MAX_CONNECTIONS = 256;
 /** The time between updates while a container has listeners. */
 const REVIEW_MS = 1_000;

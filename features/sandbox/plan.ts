@@ -155,8 +155,10 @@ function planHosts({ egress, localhost }: Egress): Pick<api.SandboxPlan, 'hosts'
 }
 
 /**
- * @error SANDBOX_OPEN `weir run` starts no container, because a setting of this host would leave its rules unenforced.
- * In a swarm, it needs `--network`.
+ * @error SANDBOX_OPEN `weir run` has started no container, because this host would not enforce the sandbox's rules:
+ * `policy-labels` is `off`, `policy-mode` is `never`, or the host is in audit mode. Change that setting. The error also
+ * occurs if weir is set up for Swarm (`scope: global`), where `weir run` cannot create its own network. There, give
+ * `--network` with an attachable network that has a container on this node.
  */
 function requireEnforcement({ config, datapath }: Sources): void {
   const refusal = (state: string, hint: string): UserError =>

@@ -24,8 +24,9 @@ interface Wishes {
 /**
  * Returns the address and the network interface that this host uses in the cluster. Throws NO_ADDRESS if it has no
  * address, or not the given one.
- * @error NO_ADDRESS This host has no address that others could reach, or `--address` is not its own or differs from
- * `node-address`.
+ * @error NO_ADDRESS To create or join a cluster, a host needs an address at which the other hosts reach it. If weir has
+ * found none, set `node-address`. If you have given `--address`, it must equal the setting `node-address`. Without that
+ * setting, it must be on a network interface of this host.
  */
 export function chooseAdvertisedAddress(
   parts: Sources,

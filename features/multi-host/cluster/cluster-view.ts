@@ -15,7 +15,8 @@ interface Sources {
 
 /**
  * Throws UserError CLUSTER_NOT_FOUND.
- * @error CLUSTER_NOT_FOUND This host belongs to no [cluster](../guides/cluster.md).
+ * @error CLUSTER_NOT_FOUND The command needs a [cluster](../guides/cluster.md), and this host belongs to none. Create
+ * one with `weir cluster init`, or join one with `weir cluster join`.
  */
 export function requireCluster({ cluster }: Pick<Sources, 'cluster'>): Cluster {
   if (cluster !== undefined) return cluster;

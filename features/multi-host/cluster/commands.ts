@@ -282,8 +282,10 @@ export class ClusterCommands {
   /**
    * Evicts another host that cannot leave itself. If it starts again, it leaves the cluster. Can be repeated after a
    * failure.
-   * @error NODE_IS_LOCAL A host cannot evict itself. Use `weir cluster leave`.
-   * @error NODE_NOT_FOUND The cluster has no host with this `node-name`.
+   * @error NODE_IS_LOCAL `weir cluster evict` has got the name of the host on which it runs. It removes only other
+   * hosts. To remove this one, use `weir cluster leave`.
+   * @error NODE_NOT_FOUND `weir cluster evict` has got a name that no host of the cluster has. A host's name is its
+   * setting `node-name`, and `weir node list` shows the names.
    */
   async evict(name: string): Promise<api.Eviction> {
     const { config, managed, log } = this.#parts;
@@ -396,7 +398,9 @@ export class ClusterCommands {
   }
 
   /**
-   * @error CLUSTER_NOT_MANAGED This host belongs to no cluster, or uses [your own etcd](cluster.md#with-your-own-etcd).
+   * @error CLUSTER_NOT_MANAGED `weir cluster token`, `leave` and `recover` work only in a cluster whose etcd weir runs,
+   * which `weir cluster init` creates. This host belongs to no cluster, or uses
+   * [your own etcd](cluster.md#with-your-own-etcd).
    */
   #membership(): Membership {
     const { membership } = this.#parts.managed;

@@ -102,8 +102,11 @@ function hasOtherVoter(members: readonly EtcdMember[], { id }: EtcdMember): bool
 }
 
 /**
- * @error CLUSTER_NEEDS_HOST A host cannot leave while it runs the only etcd member for other hosts. To evict it, use a host
- * that has `etcd-server` and reaches its TCP port 2480.
+ * @error CLUSTER_NEEDS_HOST The host that should leave or be evicted runs the only
+ * [etcd member](cluster.md#etcd-members), so the other hosts would lose the cluster's data. Let the other hosts leave
+ * first, or add hosts with the package `etcd-server` until there are three. Or run `weir cluster evict` on a host that
+ * has `etcd-server` and reaches TCP port 2480 of the host to evict. etcd then moves to the host on which you run the
+ * command.
  */
 async function requireOtherVoter(etcd: EtcdMembership, member: EtcdMember): Promise<void> {
   if (!hasOtherVoter(await etcd.list(), member))

@@ -39,8 +39,12 @@ const ENCRYPTION = 'encryption/setting';
 const ASKED = 3;
 
 /**
- * Rejects with UserError CLUSTER_WORKS if this or another host can use etcd, or if another host has recovered the cluster.
- * @error CLUSTER_WORKS `weir cluster recover` is only for a cluster whose etcd has lost its quorum.
+ * Rejects with UserError CLUSTER_WORKS if this or another host can use etcd, or if another host has recovered the
+ * cluster.
+ * @error CLUSTER_WORKS `weir cluster recover` is only for a cluster whose etcd has lost its quorum. It has changed
+ * nothing, because this host or another one can still use etcd, or because another host already belongs to a new
+ * cluster. If etcd works, remove lost hosts with `weir cluster evict`. If another host has recovered the cluster, run
+ * `weir cluster leave --force` here, and join with a token from that host.
  */
 export async function requireLost({ cluster, hosts, managed }: Sources): Promise<void> {
   const pair = managed.ownPair();

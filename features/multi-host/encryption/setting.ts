@@ -63,7 +63,8 @@ export function advanced({ phase, step, generations }: Setting): Setting | undef
 
 /**
  * Returns the setting after a command, or undefined if it changes nothing. Throws UserError ENCRYPTION_NOT_ON.
- * @error ENCRYPTION_NOT_ON Keys can be rotated only while encryption is on for all hosts.
+ * @error ENCRYPTION_NOT_ON `weir cluster encryption rotate` works only while encryption is on for all hosts. Run
+ * `weir cluster encryption on`, and wait until it has finished.
  */
 export function commanded({ phase, step, generations }: Setting, command: Command): Setting | undefined {
   const isWanted = ['starting', 'on', 'rotating'].includes(phase);

@@ -45,9 +45,10 @@ function searchPath(): string {
 /**
  * Resolves to the output of a program. Errors never contain it, because the output of `wg` has the private key. `input`
  * is a file descriptor for its standard input.
- * @error NO_WIREGUARD To [encrypt](../guides/encryption.md), each host needs a version of weir that can,
- * `wireguard-tools`, and `wireguard-go` if its kernel has no WireGuard. Start or evict hosts that do not answer on TCP
- * port 2482.
+ * @error NO_WIREGUARD A host cannot use WireGuard, which [encryption](../guides/encryption.md) and a [mesh](mesh.md)
+ * need on every host. Each host needs a version of weir that supports encryption, the package `wireguard-tools`, and
+ * also `wireguard-go` if its kernel has no WireGuard. `weir cluster encryption on` checks all hosts over TCP port 2482,
+ * so it also fails if one does not answer there. Start that host, or remove it with `weir cluster evict`.
  */
 function run(program: keyof typeof PACKAGES, args: readonly string[], input?: number): Promise<string> {
   // wireguard-go continues in the background, and must not get the signals of the agent's terminal.

@@ -26,7 +26,10 @@ import {
 import { OpenRequests, type Sources as RequestSources } from './open-requests.ts';
 import { ownersIn, type RunningContainer, runningContainer } from './running-container.ts';
 
-/** @limit policy | entries of `weir allow` for one container | The command fails (ALLOW_REFUSED). */
+/**
+ * @limit policy | egress entries that `weir allow` has added to one container | The command that would add more fails
+ * (ALLOW_REFUSED). Remove some, or use a pattern such as `*.example.com:443`.
+ */
 const MAX_ALLOWS = 200;
 
 /** The container of an endpoint. `former` is the identity that its connections from before the first allow keep. */
@@ -254,7 +257,9 @@ function tooMany({ containerName }: RunningContainer): UserError {
 }
 
 /**
- * @error ALLOW_NOT_FOUND The container has no such [allow](allow.md).
+ * @error ALLOW_NOT_FOUND `weir allow --remove` has got an entry that [`weir allow`](allow.md) has not added to this
+ * container. Write the entry as `weir allow --list CONTAINER` shows it. Entries of the container's label `weir.egress`
+ * cannot be removed.
  */
 function notFound({ containerName }: RunningContainer, item: string): UserError {
   return new UserError('ALLOW_NOT_FOUND', `${containerName} has no allow ${JSON.stringify(item)}`, {

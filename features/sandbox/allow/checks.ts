@@ -35,8 +35,10 @@ export interface Sources {
 }
 
 /**
- * @error ALLOW_REFUSED [`weir allow`](allow.md) has changed nothing: the rule has a likely mistake, the container has
- * no egress rules or too many allows, `policy-labels` is off, or the command ran in a container.
+ * @error ALLOW_REFUSED [`weir allow`](allow.md) has changed nothing, and the message says why. The rule may have a
+ * likely mistake, or be one that a running container cannot get, such as `localhost:11434`. The container may have no
+ * egress rules to add to, or would have more than 200 added entries. The command is also refused while the setting
+ * `policy-labels` is `off`, and if it runs inside a container instead of on the host.
  */
 function refused(message: string, hint: string): UserError {
   return new UserError('ALLOW_REFUSED', message, { hint });

@@ -14,7 +14,7 @@ import {
 import { CommandError, usage } from '../../../base/command/index.ts';
 
 const { O_WRONLY, O_CREAT, O_EXCL, O_NOFOLLOW, O_APPEND } = constants;
-/** @limit presets | size of a file of `--rules` | `weir run` fails. */
+/** @limit presets | size of a file that `weir run --rules` reads | `weir run` fails, and starts no container. */
 const MAX_BYTES = 64 * 1024;
 
 /** Reads a file of `--rules`: UTF-8, or UTF-16 with a byte order mark. It may be a pipe. Throws a usage error. */

@@ -39,7 +39,10 @@ export interface Totals {
   omitted: number;
 }
 
-/** @limit flows | entries of each list in the report of `weir run` | Further ones are only counted. */
+/**
+ * @limit flows | entries in each list (such as reached or denied) of the report of `weir run` and `weir report` |
+ * Further flows are counted but not listed, and the report says that it is incomplete.
+ */
 const MAX_ENTRIES = 500;
 /**
  * The limit for one kind of denial, or for the requests to one server, so that a flood of these leaves space for the
