@@ -20,9 +20,12 @@ export interface HostQuery {
 export interface HostAnswer {
   /** The first range that is in use on the host. `used` names what uses it, such as "route 10.0.0.0/8". */
   overlap?: { cluster: string; range: string; used: string };
-  /** Set if the cluster's name would widen existing rules that refer to a Compose project of that name. */
+  /**
+   * Set if a Compose project on the host has the cluster's name, and rules refer to it. These rules would also match
+   * the containers of that cluster.
+   */
   clash?: { message: string; hint: string };
-  /** Why it cannot use WireGuard. */
+  /** Why the host cannot use WireGuard. */
   noWireguard?: string;
 }
 
@@ -91,6 +94,7 @@ export async function checkHosts(hosts: OwnHosts, query: HostQuery): Promise<str
   requireFit(await hosts.check(query), `host ${hosts.node} of cluster ${query.self.name}`);
   const answers = await asked;
   return others.filter((name, at) => {
+    // The filter keeps the hosts that have not answered. A problem in an answer throws.
     const answer = answers[at];
     if (answer?.status !== 'fulfilled') return true;
     requireFit(answer.value as HostAnswer | undefined, `host ${name} of cluster ${query.self.name}`);

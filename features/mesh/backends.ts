@@ -1,7 +1,8 @@
 /**
- * Collects the backends that one other cluster has for the services on mesh networks. The time for a change depends on
- * the limits in this file, and not on the number of containers. services.ts passes in each container that has changed,
- * and `flush` writes the affected services.
+ * Collects the backends that one other cluster has for the services on mesh networks. A service fails over to them
+ * while it has no healthy backend in this cluster. The time that a change takes depends on the limits in this file, and
+ * not on the number of containers. services.ts passes in each container that has changed, and `flush` writes the
+ * affected services.
  */
 import { ipFamily } from '../../base/core/index.ts';
 import {
@@ -73,7 +74,7 @@ export class PeerBackends {
    * For each address, the ports of services for which it is a backend. `id` is the key in `Service.ports`, such as
    * "80/tcp".
    */
-  readonly #places = new Map<string, { service: Service; id: string; port: Port }[]>();
+  readonly #portsOf = new Map<string, { service: Service; id: string; port: Port }[]>();
   /** The containers that declare a service but are no backends, by address. */
   readonly #refused = new Map<string, { candidate: Candidate; reason: string }>();
   /** The addresses that were refused because of a limit. */
@@ -84,7 +85,7 @@ export class PeerBackends {
   /** This cluster's part of `MAX_BACKENDS`. */
   #budget = MAX_BACKENDS;
   /** The number of backends that each port may have in each of its groups: the budget, divided among the ports. */
-  #share = 0;
+  #perPort = 0;
 
   constructor(options: PeerBackendsOptions) {
     this.#options = options;
@@ -127,19 +128,19 @@ export class PeerBackends {
     if (isDue) for (const [address, candidate] of [...this.#waiting]) this.set(address, candidate);
   }
 
-  /** Calls `write` for each service that has changed, or for all if the share of a port has changed. */
+  /** Calls `write` for each service that has changed, or for all services if `#perPort` has changed. */
   flush(): void {
-    // The share of each port is a power of two, so that a new port seldom changes all others.
+    // The limit for each port is rounded down to a power of two, so that a new port seldom changes it for all others.
     const share = 2 ** Math.floor(Math.log2(Math.max(1, this.#budget / Math.max(1, this.#portCount))));
-    const before = this.#share;
-    this.#share = Math.min(share, MAX_PORT_BACKENDS);
-    if (this.#share !== before) for (const service of this.#services.values()) this.#changed.add(service);
+    const before = this.#perPort;
+    this.#perPort = Math.min(share, MAX_PORT_BACKENDS);
+    if (this.#perPort !== before) for (const service of this.#services.values()) this.#changed.add(service);
     for (const service of this.#changed) {
       this.#changed.delete(service);
       if (service.ports.size === 0) this.#services.delete(serviceKey(service.ref));
       this.#options.write(
         service.ref,
-        Array.from(service.ports.values(), (port) => choosePeerPort(port, this.#share)),
+        Array.from(service.ports.values(), (port) => choosePeerPort(port, this.#perPort)),
       );
     }
   }
@@ -170,7 +171,7 @@ export class PeerBackends {
       this.#changed.add(service);
       return { service, id: portId(each), port };
     });
-    this.#places.set(address, places);
+    this.#portsOf.set(address, places);
   }
 
   #findService(ref: ServiceRef): Service {
@@ -193,7 +194,7 @@ export class PeerBackends {
   #remove(address: string): void {
     this.#refused.delete(address);
     this.#waiting.delete(address);
-    for (const { service, id, port } of this.#places.get(address) ?? []) {
+    for (const { service, id, port } of this.#portsOf.get(address) ?? []) {
       const groups = Object.values(port.groups);
       for (const group of groups) group.delete(address);
       this.#changed.add(service);
@@ -202,7 +203,7 @@ export class PeerBackends {
       this.#portCount--;
       this.#hasNewRoom = true;
     }
-    this.#places.delete(address);
+    this.#portsOf.delete(address);
   }
 }
 

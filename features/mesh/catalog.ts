@@ -1,6 +1,8 @@
 /**
- * The records that this cluster exports to others: its hosts, and its containers on mesh networks. Each host has all of
- * them, so another cluster can read them from any host. feed.ts sends a `snapshot`, and then each change.
+ * The records that this cluster exports to the other clusters of a mesh: one for each of its hosts, and one for each
+ * address of a container on a mesh network. The other clusters need them to reach these containers, and to apply rules
+ * to them. Each host has all records, so another cluster can read them from any host. feed.ts sends a `snapshot`, and
+ * then each change.
  */
 import { isDeepStrictEqual } from 'node:util';
 import { Listeners } from '../../base/core/index.ts';
@@ -121,12 +123,12 @@ export class Catalog {
     let record = catalogRecord(node, container);
     // Only the host that has the address can remove it, because another host may have claimed it since.
     if (record === undefined && this.#containers.get(address)?.node !== node) return [];
-    record ??= this.#findClaim(address);
+    record ??= this.#findHolder(address);
     return put(this.#containers, address, record) ? [[CONTAINER + address, record]] : [];
   }
 
   /** Returns the record that any other host has for an address. */
-  #findClaim(address: string): ReturnType<typeof catalogRecord> {
+  #findHolder(address: string): ReturnType<typeof catalogRecord> {
     for (const node of this.#hosts.keys()) {
       const record = catalogRecord(node, this.#options.containers.others.get(`${node}/${address}`));
       if (record !== undefined && node !== this.#options.node) return record;

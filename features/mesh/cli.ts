@@ -1,4 +1,9 @@
-/** weir mesh: connects this cluster with others. */
+/**
+ * The command `weir mesh`, which connects this cluster with others, so that their containers reach each other. Each
+ * cluster first runs `init`. One of them prints a token, and the other passes it to `connect`. `status` shows the
+ * connections, and `disconnect` ends one. This file defines the options and formats the results; the agent does the
+ * work in commands.ts.
+ */
 import type { Command } from 'commander';
 import {
   type Context,

@@ -1,7 +1,7 @@
 /**
- * The commands that change the mesh, and the report on its state. They work on any host of a cluster. A "peer" is a
- * connected cluster. The commands change the shared store (registry.ts), and every host then follows that change
- * (mesh.ts).
+ * The agent's side of `weir mesh init`, `token`, `connect`, `disconnect` and `status`. The commands work on any host of
+ * a cluster. A "peer" is a connected cluster. The commands change the shared store (registry.ts), and every host then
+ * follows that change (mesh.ts).
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type api, HostError, UserError } from '../../base/core/index.ts';
@@ -156,7 +156,8 @@ export class MeshCommands {
   }
 }
 
-// The state of the other clusters, as all hosts of this one see it.
+// The rest of this file builds the report of `weir mesh status`: the state of the other clusters, as all hosts of this
+// one see it.
 
 export interface ReportSources {
   node: string;

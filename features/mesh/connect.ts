@@ -24,7 +24,9 @@ const MAX_TEXT = 400;
 /** Matches a shared secret: at least 32 bytes in base64url. */
 const SECRET = /^[\w-]{43,128}$/;
 /**
- * How a failure is described. A rejection by any host other than this cluster's own is reported as TOKEN_INVALID instead.
+ * The text for each way in which a connection to a host of the token can fail. `rejected` means that the host does not
+ * accept the token. Its text is shown only if the address belongs to a host of this cluster; any other rejection is
+ * reported as TOKEN_INVALID.
  */
 const FAILURES: Record<DialFailure, string> = {
   refused: 'refuses the connection',
@@ -72,9 +74,10 @@ export async function connect(
 }
 
 /**
- * Checks an existing connection. Returns false if the token's cluster lacks the shared secret: it has disconnected, or is
- * another cluster with that name. Returns true if that cluster does not answer. If it has the secret, this stores the
- * token's addresses, because its hosts may have moved.
+ * Checks whether a connection that this cluster has stored still exists in the token's cluster. Returns false if that
+ * cluster lacks the shared secret: it has disconnected, or is another cluster with the same name. Returns true if it
+ * has the secret, or does not answer. If it has the secret, the token's addresses are stored too, because its hosts may
+ * have moved.
  */
 async function mayBeConnected(
   options: ConnectOptions,

@@ -1,7 +1,7 @@
 /**
- * Checks how a container of another cluster declares services. Its published ports and selectors are never read. A
- * declaration lists the ports of services for which the container is a backend. It comes from the other cluster, so it is
- * not trusted.
+ * Checks the services that a container of another cluster declares. A declaration lists the service ports for which the
+ * container is a backend, such as port 80 of `web`. It comes from the other cluster, so it is not trusted. Published
+ * ports and selectors of that cluster are never read.
  */
 import { describeError } from '../../base/core/index.ts';
 import {

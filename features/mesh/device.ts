@@ -2,13 +2,13 @@
  * Maintains the WireGuard device to other clusters, and its peers. When a remote host has lost its sessions, WireGuard
  * recovers slowly: it repeats a handshake after 5 s, and begins a new one only after 15 s without a reply.
  *
- * A peer that is removed and added again begins a handshake at once. So this file "renews" each peer that does not
- * answer probes in that way: every second in a quick phase after the peer is new or has changed, and later every 30 s.
- * A peer with a recent handshake is not renewed.
+ * A peer that is removed and added again begins a handshake at once. This file calls that to "renew" the peer, and
+ * renews each peer that does not answer probes. It does so every second in a "quick phase" of 15 s after the peer was
+ * added or has changed, and later every 30 s. A peer with a recent handshake is not renewed.
  *
- * For example, a host of a cluster that this host has dialled reboots, and publishes a new `session`. For the next 15
- * s, this host renews it in each second in which it neither answers nor has a fresh handshake. After that, the renewals
- * slow down to one in 30 s.
+ * For example, this host has opened a TCP connection to the cluster `us`. Then the host us-1 reboots, and publishes a
+ * new `session`. For the next 15 s, this host renews us-1 in each second in which it neither answers nor has a fresh
+ * handshake. After that, the renewals slow down to one in 30 s.
  */
 import { randomBytes } from 'node:crypto';
 import { monotonicClock } from '../../base/core/index.ts';
@@ -42,7 +42,7 @@ export interface DevicePeer extends WireguardPeer {
 }
 
 interface Known {
-  /** Its endpoint, addresses and session. */
+  /** The peer's endpoint, allowed IPs and session as JSON, to detect a change. */
   facts: string;
   /** The time at which `facts` last changed, by the monotonic clock. */
   newAt: number;
@@ -122,7 +122,8 @@ export class Device {
     for (const [key, peer] of wanted) {
       const [found, state] = [present.get(key), known.get(key)!];
       const isKept =
-        found !== undefined && (!due.has(state) || isProven(found, state) || isUntouched(found, peer, state));
+        found !== undefined &&
+        (!due.has(state) || hasNewHandshake(found, state) || isUntouched(found, peer, state));
       if (isKept && hasAddresses(found, peer)) kept.set(key, { ...peer, endpoint: found.endpoint });
       if (due.has(state)) state.freshAt = monotonicClock.now();
     }
@@ -170,10 +171,11 @@ function hasAddresses(found: Found, peer: DevicePeer): boolean {
 }
 
 /**
- * Returns whether a peer has had a recent handshake. Such a peer is not renewed: if only the other side can reach this
- * host, it would not notice the removal.
+ * Returns whether a peer has had a recent handshake. Such a peer is not renewed, because that would end a session that
+ * works. If only the peer can reach this host, and not the reverse, the peer would not notice that the session has
+ * ended.
  */
-function isProven(found: Found, known: Known): boolean {
+function hasNewHandshake(found: Found, known: Known): boolean {
   const since = isQuick(known)
     ? Math.floor(Date.now() / 1000) - PROOF_SECONDS
     : (Date.now() - SLOW_MS) / 1000;

@@ -1,7 +1,10 @@
 /**
- * Opens links to the hosts of one other cluster. Those hosts may be unable to connect themselves, for example from behind
- * NAT. So each of them is dialled by two hosts of this cluster, and a host without any link dials any of them. A link is
- * a TLS connection between two agents (link.ts), and to dial is to open one.
+ * Opens links to the hosts of one other cluster of the mesh. A link is a TLS connection between two agents (link.ts),
+ * over which they exchange the records of their containers. To "dial" is to open one.
+ *
+ * The hosts of the other cluster may be unable to connect to this one, for example if this cluster is behind NAT. So
+ * two hosts of this cluster dial each of them. In addition, a host of this cluster that has no link at all dials the
+ * other cluster's hosts in turn, until one answers.
  */
 import { createHash } from 'node:crypto';
 import { monotonicClock } from '../../base/core/index.ts';
@@ -26,7 +29,10 @@ export interface DialerOptions {
   node: string;
   /** Returns the hosts of this cluster whose agents run, with this one. */
   ownHosts(): readonly string[];
-  /** Whether an address leads to a host of this cluster, although the other cluster has it too. */
+  /**
+   * Whether an address belongs to a host of this cluster. Two sites can use the same private addresses, so the other
+   * cluster may announce such an address. It is not dialled.
+   */
   isOwnAddress(address: string): boolean;
   /** Returns the addresses that the other cluster had at the last `connect`. */
   addresses(): readonly string[];

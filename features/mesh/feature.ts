@@ -1,4 +1,9 @@
-/** The connections with other clusters. Their code is loaded as soon as this cluster has a name in a mesh. */
+/**
+ * Adds the mesh to the agent. A mesh connects several clusters, so that their containers reach each other
+ * (`weir mesh`). This file defines the subsystems that run it and serve its commands, and builds its line of
+ * `weir status` and its metrics. Most hosts use no mesh, so the rest of the code is loaded only when `weir mesh init`
+ * gives this cluster a name.
+ */
 import { existsSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { KeyedLock, Listeners, type Subsystem, type Task } from '../../base/core/index.ts';
@@ -40,6 +45,7 @@ import type { PeerState } from './peer-view.ts';
 
 /** Folder of the private key, in the state folder. */
 const MESH_FOLDER = 'mesh';
+/** The number of faults that the line of `weir status` lists. Further ones are only counted. */
 const MAX_FAULTS = 3;
 
 export interface MeshAccess {
@@ -47,7 +53,7 @@ export interface MeshAccess {
   current: Mesh | undefined;
   /** Returns the mesh, and waits for its start if `meshSettings` has a name. */
   started(): Promise<Mesh | undefined>;
-  /** Called with the restored mesh. It starts to serve after all listeners have resolved. */
+  /** Called with the restored mesh. The mesh starts to serve after all listeners have resolved. */
   readonly onStart: Listeners<[Mesh], Promise<void>>;
 }
 

@@ -1,5 +1,6 @@
 /**
- * Manages the links of this host with one other cluster. Every host of a cluster has all of its records, so this host
+ * Manages the links of this host with one other cluster. A link is a TLS connection between two agents (link.ts), over
+ * which they exchange records of hosts and containers. Every host of a cluster has all of its records, so this host
  * reads them from only one link, the "source". It sends its own cluster's records on every link that subscribes.
  *
  * The best source is a host that answers and reaches its etcd. After each change of the source, the feed subscribes
@@ -21,8 +22,12 @@ import { type Beat, type Delivery, Session, type SessionOptions } from './sessio
 const MAX_LINKS = 2_048;
 /** The interval between the checks of a link grows by one second for this many links. */
 const LINKS_PER_SECOND = 8;
+/** How long `weir mesh disconnect` waits for the other cluster to confirm that it has removed this one. */
 const FAREWELL_MS = 2_000;
-/** After this many records in one second, further snapshots wait for the next beat. All links may subscribe at once. */
+/**
+ * All links may request a snapshot at once. So after this many records in one second, further snapshots wait for the
+ * next call of `beat`.
+ */
 const SERVED_PER_BEAT = 50_000;
 /** The limit for the bytes in the buffers of all links. Above it, the links with the fullest buffers are closed. */
 const MAX_BUFFERED = 128 << 20;
@@ -32,8 +37,8 @@ export interface FeedOptions extends Pick<SessionOptions, 'beat' | 'onFarewell'>
   /** Where the other cluster's records are stored. `snapshot` above returns those of this cluster. */
   records: PeerRecords;
   /**
-   * Returns whether probes show that a host or its agent is gone. A link without beats detects only a lost host, and
-   * later.
+   * Returns whether probes show that a host or its agent is gone. The link itself may not show that: while it relies on
+   * TCP's keepalive instead of beats, it detects only a lost host, and later than the probes do.
    */
   isSilent(node: string): boolean;
 }
@@ -84,7 +89,10 @@ export class Feed {
     return (this.#linked ??= new Set([...this.#sessions].flatMap(({ other }) => other?.node ?? [])));
   }
 
-  /** Makes the links with a host send a beat soon. If the host has rebooted, that ends these stale links. */
+  /**
+   * Makes the links with a host send a beat soon. If the host has rebooted, it no longer knows these connections, so
+   * the beat ends them.
+   */
   greet(node: string): void {
     this.#greeted.add(node);
   }

@@ -1,7 +1,7 @@
 /**
  * Reacts to changes of the other clusters' ranges: updates the routes in containers, ends the connections with a
  * disconnected cluster, and reports overlaps. Each cluster of a mesh has its own address ranges. `meshPrefixes`
- * (cluster/mesh-prefixes.ts) lists them, and keeps that of a disconnected cluster blocked for a while.
+ * (cluster/mesh-prefixes.ts) lists them, and keeps the ranges of a disconnected cluster blocked for a while.
  */
 import { existsSync } from 'node:fs';
 import {
@@ -90,8 +90,8 @@ function rangeTasks(sources: Sources): TaskOptions[] {
 }
 
 /**
- * Ends the connections to each disconnected range for which that is due. A range stays due while the datapath has
- * containers in it.
+ * Ends the connections to the ranges of disconnected clusters that `meshPrefixes.due` lists. A range stays in that list
+ * while the datapath has containers in it, so this runs again until they are gone.
  */
 async function endDue({ meshPrefixes, datapath, endpoints, runtime }: Sources): Promise<void> {
   for (const range of meshPrefixes.due()) {

@@ -3,8 +3,8 @@
  * own. A container that cannot be added, for example because a map is full, is retried later.
  *
  * Each cluster numbers its identities independently, so the numbers of two clusters collide. The importer adds the
- * label `weir:cluster`, and puts this cluster's index for the other one into the upper bits of the number. The lower 24
- * bits stay as announced, unless other labels have that number here.
+ * label `weir:cluster`, and changes the number: this cluster gives each connected cluster an index (indexes.ts), which
+ * goes into the upper bits. The lower 24 bits stay as announced, unless other labels have that number here.
  *
  * For example, the cluster `us` has index 1 and announces a container with identity 0x800123. On this host it gets the
  * identity 0x2800123, and the label `weir:cluster=us`.
@@ -165,8 +165,8 @@ export class Importer {
     if (isNew) this.#options.admit(address);
     const named = this.#options.hasName(name) ? [`${NAME_LABEL}=${name}`] : [];
     const all = [...labels, ...named, `${CLUSTER_LABEL}=${peer.name}`].toSorted((a, b) => (a < b ? -1 : 1));
-    // The policy of the previous agent process is in force until the commit, so an address keeps the number that it has in
-    // the ipcache.
+    // After a restart of the agent, the datapath enforces the previous process's policy until the restored one is
+    // committed. So an address keeps the identity number that it already has in the ipcache.
     const earlier = isNew ? this.#identities.numberOf(datapath.ipcache.identityOf(address)) : undefined;
     const identity = this.#identities.acquire(all, earlier ?? announced);
     try {
@@ -227,7 +227,7 @@ export class PeerIdentities {
    */
   acquire(labels: readonly string[], wished: number): PeerIdentity {
     const text = labels.join('\n');
-    const identity = this.#byLabels.get(text) ?? { id: this.#free(text, wished), labels, count: 0 };
+    const identity = this.#byLabels.get(text) ?? { id: this.#unusedId(text, wished), labels, count: 0 };
     identity.count++;
     this.#byLabels.set(text, identity);
     this.#ids.add(identity.id);
@@ -240,8 +240,10 @@ export class PeerIdentities {
     this.#ids.delete(identity.id);
   }
 
-  /** Returns an unused identity: that with the number `wished`, or else one from a hash of the labels `text`. */
-  #free(text: string, wished: number): number {
+  /**
+   * Returns an unused identity. It has the number `wished` if that is free, and otherwise a hash of the labels `text`.
+   */
+  #unusedId(text: string, wished: number): number {
     if (this.#ids.size >= MAX_IDENTITIES)
       throw new Error(`that cluster has more than ${MAX_IDENTITIES} identities`);
     let id = meshIdentity(this.#index, wished);

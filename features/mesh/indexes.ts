@@ -32,8 +32,8 @@ export function nextIndex({ self, peers }: Indexed): number {
 
 /**
  * Returns the peers sorted by name, each with a distinct index. Version 0.2.0 gave the same index to clusters that
- * connected at the same time. The first of these keeps it, and the others get the highest free ones, so all hosts agree
- * without the store. A peer is omitted if no index is left.
+ * connected at the same time. Of such clusters, the first by name keeps the index, and the others get the highest free
+ * ones. So all hosts compute the same result, even before it is stored. A peer is omitted if no index is left.
  */
 export function withDistinctIndexes(peers: Iterable<MeshPeer>): MeshPeer[] {
   const sorted = [...peers].toSorted((a, b) => (a.name < b.name ? -1 : 1));
@@ -46,7 +46,10 @@ export function withDistinctIndexes(peers: Iterable<MeshPeer>): MeshPeer[] {
   });
 }
 
-/** Stores the result of `withDistinctIndexes`, for hosts of earlier versions, and so that the indexes stay. */
+/**
+ * Stores the result of `withDistinctIndexes`. Hosts of earlier versions do not compute it themselves, and without
+ * storing, an index could change when another cluster connects or disconnects.
+ */
 export async function repairIndexes(store: Store): Promise<void> {
   const entries = await store.list(MESH_KEYS.peers);
   const stored = entries.map(({ key, value }) => ({ ...(value as MeshPeer), name: key }));

@@ -1,8 +1,10 @@
 /**
- * Accepts a cluster that connects with a token. The caller sends a `Hello`. This side stores the peer and sends a
- * `Welcome`, or a `Refusal`. It keeps the peer only if the caller then confirms that it has stored this cluster too. The
- * caller is the host that runs `weir mesh connect` (connect.ts). The `Welcome` has a new secret, with which the two
- * clusters authenticate all later links.
+ * Accepts another cluster that connects with a token of this one. The "caller" is the host that runs
+ * `weir mesh connect` (connect.ts), and a "peer" is a connected cluster.
+ *
+ * The caller sends a `Hello`. This side stores the caller's cluster as a peer and sends a `Welcome`, or it sends a
+ * `Refusal`. It keeps the peer only if the caller then confirms that it has stored this cluster too. The `Welcome` has
+ * a new secret, with which the two clusters authenticate all later links.
  */
 import { createHash } from 'node:crypto';
 import { describeError, type Log, UserError, WeirError } from '../../base/core/index.ts';
@@ -16,8 +18,9 @@ export const JOIN_VERSION = 1;
 /** The time limit for the whole exchange, so that a slow caller cannot keep the lock. */
 export const JOIN_MS = 30_000;
 /**
- * The times to wait for the lock. If two clusters connect to each other at once, each holds its own lock. They wait for
- * different times, so one gives up first and the other succeeds.
+ * The times to wait for the lock that lets only one `weir mesh` command run in this cluster (`Registry.locked`). If two
+ * clusters connect to each other at once, each holds its own lock. They wait for different times, so one gives up first
+ * and the other succeeds.
  */
 const [SHORT_WAIT_MS, LONG_WAIT_MS] = [8_000, 16_000];
 /** The number of callers that are served at once. Further links are closed. */
@@ -37,7 +40,10 @@ export const REFUSALS: readonly unknown[] = [
 export interface Hello extends MeshMember {
   version: number;
   addresses: string[];
-  /** Fingerprint of the secret, if the caller has this cluster as a peer already. Then nothing is stored. */
+  /**
+   * Fingerprint of the secret, if the caller has this cluster as a peer already. This side then only answers whether it
+   * has the same secret, and stores nothing.
+   */
   known?: string;
 }
 

@@ -41,7 +41,7 @@ import { openPeerServices, type PeerServices } from './services.ts';
 import { BEAT_MS } from './session.ts';
 import { findOverlaps, peerState } from './state.ts';
 
-/** The number of runs of the task for the paths between two checks of the routes. */
+/** The task that maintains the paths runs every second. It checks the kernel's routes again after this many runs. */
 const ROUTE_RUNS = 10;
 /**
  * @limit cluster | percentage of the [BPF map](maps.md) `ipcache` that the addresses of containers in other clusters of
@@ -75,7 +75,7 @@ export class Mesh {
   > = {};
   #server: Server | undefined;
   #listenerProblem: string | undefined;
-  /** The number of runs of the task for the paths until it checks the routes again. */
+  /** The runs that are left until the next check of the kernel's routes. See `ROUTE_RUNS`. */
   #runsLeft = 0;
   /** Whether the paths to remote hosts must be computed again, because a cluster, host or route has changed. */
   #hasOtherPaths = true;
@@ -353,7 +353,7 @@ export interface PeerOptions extends MeshOptions, Pick<ImporterOptions, 'importe
   /** This host's own cluster, as it is presented to others. */
   site: OwnCluster;
   isSilent: FeedOptions['isSilent'];
-  /** Called after its hosts have changed. */
+  /** Called after the hosts of the other cluster have changed. */
   onHosts(): void;
 }
 

@@ -1,6 +1,7 @@
 /**
- * The DNS names NAME.CLUSTER.weir for the containers of one cluster. The time for a change does not depend on the number
- * of containers. The datapath answers the names that fit into its map, and the agent answers the rest with `resolve`.
+ * Maintains the DNS names NAME.CLUSTER.weir for the containers of one cluster of a mesh. For example, `api.us.weir`
+ * resolves to the addresses of `api` in the cluster `us`. The datapath answers the names that fit into its BPF map, and
+ * the agent answers the rest with `resolve`. The time that a change takes does not depend on the number of containers.
  */
 import { describeError, ipFamily } from '../../base/core/index.ts';
 import type { NameMap } from '../../network/datapath/index.ts';
@@ -55,6 +56,7 @@ export class ClusterNames {
   readonly #written = new Set<Name>();
   /** The names that do not fit into this cluster's share of the datapath's map. */
   readonly #omitted = new Set<Name>();
+  /** The number of names that this cluster may have in the datapath's map: its equal part of `MAX_NAMES`. */
   #share = MAX_NAMES;
   #failure: string | undefined;
 
@@ -74,7 +76,10 @@ export class ClusterNames {
     return `cluster ${cluster} has more than ${this.#share} names: ${this.#omitted.size} resolve only for containers of Docker, while the agent runs`;
   }
 
-  /** Returns the addresses of reachable containers: null if the name does not exist, undefined if it is not below the cluster. */
+  /**
+   * Returns the addresses of the reachable containers with this name. Returns null if the name does not exist, and
+   * undefined if it does not end with this cluster's ".CLUSTER.weir".
+   */
   resolve(name: string, group: number): string[] | null | undefined {
     if (!name.endsWith(this.#domain)) return undefined;
     const { addresses } = this.#names.get(`${group} ${name}`) ?? {};

@@ -1,6 +1,7 @@
 /**
- * Maintains what this host reports to other clusters about its own: the catalog with its hosts, and whether its etcd
- * answers.
+ * Maintains what this host reports about its own cluster to the other clusters of a mesh: the records of its hosts and
+ * containers (catalog.ts), and whether its etcd answers. Without etcd, these records may be outdated. So the other
+ * cluster then reads them from another host if it can, and shows a warning otherwise.
  */
 import type { HostMesh } from '../../network/datapath/index.ts';
 import { Catalog } from './catalog.ts';
@@ -8,6 +9,7 @@ import type { MeshOptions } from './options.ts';
 import type { HostRecord } from './records.ts';
 import type { Beat } from './session.ts';
 
+/** The time in which etcd must answer a check. */
 const STORE_MS = 1_500;
 /**
  * The number of failed checks in a row after which etcd counts as not answering. Checks are counted instead of time,
@@ -17,7 +19,7 @@ const MISSES = 2;
 
 /**
  * While etcd answers, only every third call of `check` sends a request, because that costs more than all other work of
- * that second. The watches alone would detect the failure about five seconds later.
+ * that second. Without any request, the watches on etcd would detect the failure about five seconds later.
  */
 const CALLS = 3;
 /** The problem that is reported for a host of this cluster that has published no key for the mesh. */

@@ -1,7 +1,7 @@
 /**
  * The encrypted paths from this host to the hosts of all other clusters, and what probes show about them. A path is a
- * WireGuard peer with its MTU. The datapath identifies a remote host by a number derived from its key, from which its
- * addresses inside the tunnel follow too.
+ * WireGuard peer with its MTU. The datapath identifies a remote host by a number that is derived from the host's public
+ * key. The host's addresses inside the tunnel are computed from that number too.
  */
 import { createHmac } from 'node:crypto';
 import { isDeepStrictEqual } from 'node:util';
@@ -30,16 +30,21 @@ import type { HostRecord } from './records.ts';
 import { IDLE_SECONDS } from './state.ts';
 
 /**
- * Up to this number of hosts, each round probes all of them, because hosts of other clusters do not report failed hosts,
- * as those of one cluster do (cluster/health/prober.ts). With more, they are probed in rotation, and all at once only
- * after a change. It is also the number of routes that one check reads.
+ * Up to this number of remote hosts, each round probes all of them. With more, they are probed in rotation, and all at
+ * once only after a change. Within one cluster, hosts report failed hosts to each other (cluster/health/prober.ts).
+ * Hosts of other clusters do not, so only this host's own probes find a failure there.
+ *
+ * It is also the number of routes that one call of `hasOtherRoutes` reads.
  */
 const FEW_HOSTS = 32;
 /** The interval for checking the device. Linux reports its changes, but not that its program was detached. */
 const CHECK_MS = 5_000;
 /** The smallest MTU that is used, as IPv4 requires it. */
 const MIN_MTU = 576;
-/** Time without an agent after which the states of a host's backends are too old. */
+/**
+ * When a host's agent has been stopped for this long, the health states that it has published are too old, and its
+ * containers are not used as backends.
+ */
 const STOPPED_SECONDS = 30;
 
 interface Path extends MeshPath {
@@ -140,7 +145,10 @@ export class Paths {
     return host?.state === 'unreachable' || (host?.reply?.idleSeconds ?? 0) >= IDLE_SECONDS;
   }
 
-  /** Reads the routes to the next hosts. Returns whether one has another MTU now, so that `set` is due. */
+  /**
+   * Reads the kernel's routes to the next few hosts, in rotation. Returns whether the MTU of a route has changed, so
+   * that `set` must be called again.
+   */
   hasOtherRoutes(): boolean {
     const paths = this.#routeTurns.take(this.#routes, FEW_HOSTS);
     if (paths.length === 0) return false;

@@ -1,7 +1,8 @@
 /**
- * The checked records of one other cluster. The local store has a copy, for a start while that cluster does not answer. A
- * record describes one of its hosts ("host/NAME") or an address of a container ("container/ADDRESS"). feed.ts delivers
- * them, and importer.ts uses them.
+ * Holds the records that one other cluster of the mesh has sent, after checking them. A record describes one of its
+ * hosts ("host/NAME") or an address of a container ("container/ADDRESS"). feed.ts delivers them, and importer.ts writes
+ * the containers to the datapath. The local store has a copy, so that an agent knows these containers even if it starts
+ * while that cluster does not answer.
  */
 import { type Cidr, Listeners, parseCidr } from '../../base/core/index.ts';
 import { type MeshPeer, meshRanges } from '../../cluster/index.ts';

@@ -16,7 +16,9 @@ export interface PeerContainer {
   network: string;
   /** Labels of its identity here, with `weir:cluster`. */
   labels: readonly string[];
-  /** The boot number of its host. The container is gone once probes show another one. */
+  /**
+   * A number that changes when the container's host reboots. If probes report another number, the container is gone.
+   */
   boot?: number;
   /** The services that it declares. This should be a `SharedBackend`, but is not checked yet: see `readDeclaration`. */
   backend?: unknown;

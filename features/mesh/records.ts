@@ -45,7 +45,9 @@ export interface ContainerRecord {
   /** Its identity number in its own cluster. */
   identity: number;
   labels: readonly string[];
-  /** The boot number of its host. The container is gone once probes show another one. */
+  /**
+   * A number that changes when the container's host reboots. If probes report another number, the container is gone.
+   */
   boot?: number;
   /** The services that it declares. declaration.ts checks the content. */
   backend?: unknown;

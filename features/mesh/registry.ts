@@ -1,7 +1,8 @@
 /**
- * Reads and changes the keys of the mesh in the shared store. A change resolves when this host's settings show it. A
- * "peer" is a connected cluster. This host's settings (`MeshSettings`) follow the store through a watch, so they lag
- * behind a write.
+ * Reads and changes the mesh's keys in this cluster's shared store, for the `weir mesh` commands: the cluster's own
+ * name and range, its tokens, and its "peers", which are the connected clusters. This host's copy of these keys
+ * (`MeshSettings`) follows the store through a watch, so it lags behind a write. A change therefore resolves only when
+ * that copy shows it.
  */
 import { randomBytes } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -144,8 +145,8 @@ export class Registry {
   }
 
   /**
-   * Returns the key that holds the lock: the oldest one. A key that was lost in an outage is written again as the
-   * newest.
+   * Returns the key that holds the lock. Each waiting command has written a key, and the oldest one wins. A key that
+   * was lost in an outage is written again as the newest.
    */
   async #holder(): Promise<string | undefined> {
     return (await this.#store.list(LOCKS)).toSorted((a, b) => a.revision - b.revision)[0]?.key;

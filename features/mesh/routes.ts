@@ -1,6 +1,7 @@
 /**
- * Connects the commands of the mesh with the agent. The code of the commands is loaded when the first one runs, or when
- * the mesh starts.
+ * The API routes behind `weir mesh`, and the mesh's lines in the audit log. It also has `checkHost`, which each host of
+ * the cluster runs before the cluster gets a name or connects with another one. The code of the commands (commands.ts)
+ * is loaded when the first one runs, or when the mesh starts.
  */
 import {
   type api,

@@ -28,8 +28,8 @@ const RETRY_MS = 10_000;
 /** The pause after a service was refused because the limit of services is reached. */
 const LIMIT_MS = 500;
 /**
- * The number of services that `retry` checks each second, on average. A change is applied at once, without waiting for
- * that.
+ * The pace of the periodic check for services that this host still has to create, in services per second. With 320
+ * services, it runs every 10 s. A change is applied at once, without waiting for this check.
  */
 const REVIEWED = 32;
 /** The number of containers whose health is updated in one turn of the event loop. A whole cluster can be lost at once. */
@@ -82,7 +82,7 @@ class MeshServices implements PeerServices {
   /** The addresses whose hosts have changed their health since they were last set. */
   #behind: string[] = [];
   /** A countdown to the next review of all services. It starts at their number, and each `retry` subtracts `REVIEWED`. */
-  #reviewed = 0;
+  #untilReview = 0;
 
   constructor(options: PeerServicesOptions, view: PeerView) {
     this.#options = options;
@@ -118,9 +118,9 @@ class MeshServices implements PeerServices {
       this.#update(this.#behind.splice(0, HEALTH_BATCH));
     }
     this.#review();
-    this.#reviewed -= REVIEWED;
+    this.#untilReview -= REVIEWED;
     this.#flush();
-    if (this.#reviewed <= 0) this.#createSoon();
+    if (this.#untilReview <= 0) this.#createSoon();
     const { settings, nameMap } = this.#options;
     for (const [cluster, { backends, names }] of this.#peers)
       if (!settings.peers.has(cluster) && backends.services.length === 0 && names.isEmpty)
@@ -173,8 +173,9 @@ class MeshServices implements PeerServices {
   }
 
   /**
-   * Returns the state of a container's host. A `lost` host loses its names and backends, and a `stopped` one only its
-   * backends.
+   * Returns the state of a container's host. `lost` means that the host does not answer or has rebooted: its containers
+   * are left out of DNS answers, and are not used as backends. `stopped` means that only its agent has been stopped for
+   * a while: the names resolve, but the containers are not used as backends.
    */
   #containerHealth(container: PeerContainer): 'lost' | 'stopped' | 'present' {
     if (this.#view.isLost(container)) return 'lost';
@@ -255,10 +256,10 @@ class MeshServices implements PeerServices {
     const { services, settings } = this.#options;
     // If the store refuses a removal, the next call repeats it.
     await services.peers.removeFormer((cluster) => settings.peers.has(cluster)).catch(() => {});
-    this.#reviewed = 0;
+    this.#untilReview = 0;
     for (const [cluster, peer] of this.#peers) {
       const all = peer.backends.services;
-      this.#reviewed += all.length;
+      this.#untilReview += all.length;
       const due = all.filter((service) => services.peers.isDue(service));
       if (due.length === 0 || monotonicClock.now() >= (peer.failure?.retryAt ?? 0))
         peer.failure = await this.#create(cluster, due);
@@ -297,7 +298,10 @@ export interface OwnNamesOptions {
   groupOf: (network: string) => number | undefined;
 }
 
-/** Gives the containers of this cluster, on all of its hosts, their names below the cluster's own name. */
+/**
+ * Gives the containers of this cluster, on all of its hosts, their DNS names with this cluster's name, such as
+ * `api.eu.weir` in the cluster `eu`.
+ */
 export class OwnNames {
   readonly #options: OwnNamesOptions;
   /** The containers on mesh networks, by address. `key` is "NODE/ADDRESS", or the address for this host. */

@@ -1,11 +1,11 @@
 /**
- * The protocol between two agents of different clusters on a link. It is the same in both directions, so either side
- * can have dialled.
+ * The protocol between two agents of different clusters on a link, which is a TLS connection (link.ts). The protocol is
+ * the same in both directions, so either side can have opened the link.
  *
  * A `beat` is a heartbeat. It has the sender's name and state, and in `everySeconds` the interval of checks that the
- * sender requests. Both sides use the longer interval, or one second if the other's version sends none. At one second,
- * they repeat their beats. At longer intervals, they send only changed beats, and TCP's keepalive checks the link,
- * which wakes neither agent.
+ * sender requests. Both sides use the longer interval, or one second if the other side runs a version that does not
+ * send this field. At one second, they repeat their beats. At longer intervals, they send only changed beats, and TCP's
+ * keepalive checks the link, which wakes neither agent.
  *
  * After `subscribe`, the other side sends `begin`, all its records in `changes` messages, and `end`. Then it sends each
  * change until `unsubscribe`. `farewell` ends the connection of the two clusters, and is answered by `gone`.
@@ -30,8 +30,8 @@ const PART = 25;
 export interface Beat {
   node: string;
   /**
-   * The members of its etcd as "HOST:PORT". They are listed only if they do not answer, so that its records may be
-   * outdated.
+   * Set only while the sender's etcd does not answer, which means that its records may be outdated. It lists the
+   * members of that etcd as "HOST:PORT".
    */
   silentStore?: readonly string[] | undefined;
 }

@@ -1,6 +1,8 @@
 /**
- * The token with which another cluster connects to this one. It is accepted only on the mesh's TCP port. It has the form
- * "weirmesh1-BODY.CHECKSUM", where BODY is a JSON list in base64url. The checksum only detects a damaged copy.
+ * Encodes and decodes the token that `weir mesh token` prints, and that another cluster passes to `weir mesh connect`.
+ * It has this cluster's name and range, a secret, and the addresses of some hosts. It is accepted only on the mesh's
+ * TCP port. It has the form "weirmesh1-BODY.CHECKSUM", where BODY is a JSON list in base64url. The checksum only
+ * detects a damaged copy.
  */
 import { createHash } from 'node:crypto';
 import { UserError } from '../../base/core/index.ts';
