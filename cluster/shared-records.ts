@@ -59,9 +59,12 @@ export class SharedRecords<T> {
   /** This host's records in the store. */
   readonly #own = new Map<string, Written<T>>();
   readonly #writes = new KeyedLock();
-  /** Names of records of other hosts that differ from the copy. */
+  /** The keys ("NODE/NAME") of other hosts' records that `keepCopy` must still write to the local copy. */
   readonly #uncopied = new Set<string>();
-  /** The hosts that have sent their records directly, each with the time at which the precedence of these ends. */
+  /**
+   * The hosts that have sent their records directly. Until the time in the map, these records take precedence over a
+   * listing of the shared store. The time is 0 once the host has written them to the shared store again.
+   */
   readonly #received = new Map<string, number>();
   #isWithdrawn = false;
   #watch: Watch | undefined;
@@ -144,8 +147,9 @@ export class SharedRecords<T> {
   }
 
   /**
-   * Updates a record after a write or an event. Ignores events that are older than the last write. Other hosts delete
-   * the records of a host that they evict.
+   * Notes what the store has for one of this host's records, after a write or a watch event. Events matter because
+   * another host can change these records too: it deletes them when it evicts this host. An event that is older than
+   * the last write is ignored.
    */
   #setOwn(name: string, value: T | undefined, revision: number): void {
     if ((this.#own.get(name)?.revision ?? 0) > revision) return;
@@ -154,9 +158,9 @@ export class SharedRecords<T> {
   }
 
   /**
-   * Replaces the records of a host with those that it has sent directly during an outage. Ignores a record whose name a
-   * third host has published, such as the address of one of its containers. If `records` is undefined, the host has
-   * written them to the shared store again.
+   * Replaces the records of a host with those that it has sent directly during an outage. A record is ignored if a
+   * third host has published one with the same name, so that the sender cannot take over the address of that host's
+   * container. `records` is undefined when the sender has written its records to the shared store again.
    */
   receive(node: string, records: readonly [string, T][] | undefined): void {
     this.#received.set(node, records === undefined ? 0 : monotonicClock.now() + RECEIVED_MS);

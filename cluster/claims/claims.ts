@@ -4,8 +4,9 @@
  * of a subnet. A host claims a part once, and then uses it without any communication.
  *
  * A claim is a key in the shared store that only one host can create. The host also lists its parts in its local store,
- * and `confirm` compares both. A "share" is a second kind of claim, for common identity numbers: several hosts hold a
- * whole range together, as long as all of them claim it with the same value.
+ * and `confirm` compares both. A "share" is a second kind of claim: several hosts hold a whole range together, as long
+ * as all of them claim it with the same value. Hosts use shares to give the same labels the same identity number, and
+ * to record that they have containers on a network.
  *
  * For example, a host claims the slice 10.77.0.32/27 of the subnet 10.77.0.0/16 by creating the key
  * "claims/10.77.0.0/16 10.77.0.32/27" with its ID and name. If another host was faster, it tries another slice.
@@ -42,9 +43,12 @@ export class Claims {
   /** Parts of this host, by range. */
   readonly #own = new Map<string, string[]>();
   readonly #lock = new KeyedLock();
-  /** Whether `confirm` has succeeded. Until then, the parts may be from an old disk, and belong to other hosts. */
+  /**
+   * Whether `confirm` has succeeded. Until then, the local list of parts may be outdated, for example on a disk that
+   * was restored from a backup, and other hosts may have claimed these parts.
+   */
   isConfirmed = false;
-  /** Number of shared ranges that `confirm` has removed, because other hosts have them with another value. */
+  /** The number of shares that `confirm` has given up, because another host holds the same range with another value. */
   lostShares = 0;
   /** Called after each operation that may have changed the parts or `isConfirmed`. */
   readonly onChange = new Listeners();
@@ -73,7 +77,7 @@ export class Claims {
 
   /** Whether this host shares a range with this value. */
   isShared(range: string, value: string): boolean {
-    return this.of(range).includes(this.#claimShare(value));
+    return this.of(range).includes(this.#sharePart(value));
   }
 
   /**
@@ -84,7 +88,7 @@ export class Claims {
     return this.#change(async () => {
       if (this.#isLeaving) return false;
       if (this.of(range).length > 0) return this.isShared(range, value);
-      const part = this.#claimShare(value);
+      const part = this.#sharePart(value);
       if (!(await this.#createShare(range, part))) return false;
       await this.#set(range, [part]);
       return true;
@@ -138,8 +142,9 @@ export class Claims {
   }
 
   /**
-   * Releases the parts of a range for which `isUnused` returns true, the newest first. `of` omits a part from the moment
-   * of that check. Rejects if the shared store is not reachable; this host then keeps the parts that are not released yet.
+   * Releases the parts of a range for which `isUnused` returns true, the newest first. As soon as `isUnused` has
+   * confirmed a part, the method `of` no longer returns it. Rejects if the shared store is not reachable; this host
+   * then keeps the parts that are not released yet.
    */
   release(range: string, isUnused: (part: string) => boolean = () => true): Promise<void> {
     return this.#change(async () => {
@@ -241,12 +246,12 @@ export class Claims {
    * Returns the part that stands for this host's share: the value and the host's ID. So each host has its own key in a
    * shared range, which is released and evicted like any other part.
    */
-  #claimShare(value: string): string {
+  #sharePart(value: string): string {
     return `${value} ${this.#options.id}`;
   }
 
   #isShare(partOrKey: string): boolean {
-    return partOrKey.endsWith(this.#claimShare(''));
+    return partOrKey.endsWith(this.#sharePart(''));
   }
 
   /** Runs one change after the other, because each depends on the result of the previous one. */

@@ -4,9 +4,10 @@
  * step for its own host.
  *
  * All hosts compute the same next member: the first host in alphabetical order that is no member, has etcd installed
- * and publishes no obstacle. That host also replaces a member that is lost, or that has left because its data was
- * damaged. A new member starts as a learner, which does not vote until it has the data. Members restart for an upgrade,
- * or move to another address, one at a time under a lock (`Turn`), so that the majority stays.
+ * and publishes no "obstacle", which is a reason why it cannot run etcd. That host also replaces a member that is lost,
+ * or that has left because its data was damaged. A new member starts as a learner, which does not vote until it has the
+ * data. Members restart for an upgrade, or move to another address, one at a time under a lock (`Turn`), so that the
+ * majority stays.
  *
  * For example, a has created the cluster, and b and c join. b adds itself as a learner, starts etcd and is promoted.
  * Then c does the same. If a is lost later, a fourth host d removes a's member and becomes one itself.
@@ -56,8 +57,8 @@ const WANTED = 3;
  */
 const MOVE_MS = 30_000;
 /**
- * The delay before a move to a configured address. During the delay, the other hosts learn the address, at which they
- * look for etcd afterwards.
+ * The delay before this host moves to an address that the user has configured. The other hosts learn the new address in
+ * that time, so that they can look for etcd there after the move.
  */
 const ANNOUNCE_MS = 4_000;
 /** A new member gives up after this many failed starts, or after this time without getting the data. */
@@ -74,15 +75,15 @@ function works(state: { role: string } | undefined): boolean {
 
 export class ClusterMembers {
   readonly #options: ClusterMembersOptions;
-  /** Whether none of the etcd members that this agent uses has answered. */
-  #isCut = false;
+  /** Whether the last `#list` got no answer from the etcd members in `urls`, so that it had to try the other hosts. */
+  #isCutOff = false;
   /** The time since which this host's address differs from the one that it has in the cluster. */
   #movedSince: number | undefined;
-  /** The attempt of this host to become a member. */
+  /** Set while this host's member is a learner: when that began, and why each start of its etcd has failed. */
   #learning: { since: number; failures: string[] } | undefined;
   /** The reason why the last attempt to become a member has failed, and the time of the next one. */
   #failed: { reason: string; until: number } | undefined;
-  /** Version of the member of this host at the last check. */
+  /** The version of etcd that this host's member ran at the last check. */
   #running: string | undefined;
   /** Whether the installed etcd has another version than the running member. */
   #isOutdated = false;
@@ -92,7 +93,9 @@ export class ClusterMembers {
   known: readonly EtcdMember[] = [];
   /** Why this host cannot become a member, while the cluster needs one. */
   obstacle: string | undefined;
-  /** Why the member of this host does not move or use the installed etcd. */
+  /**
+   * Why this host's member cannot move to the host's new address, or cannot restart with the installed version of etcd.
+   */
   problem: string | undefined;
 
   constructor(options: ClusterMembersOptions) {
@@ -148,9 +151,12 @@ export class ClusterMembers {
     if (address === undefined) await this.#upgrade(members, own);
   }
 
-  /** Returns whether all members that this agent connects to were removed. Then it can change nothing until it restarts. */
+  /**
+   * Returns whether all members that this agent connects to were removed from etcd. The agent can then change nothing
+   * until it restarts with the URLs of the present members.
+   */
   #usesOnlyRemoved(members: readonly EtcdMember[]): boolean {
-    return this.#isCut && !members.some(({ clientUrl }) => this.#options.urls.includes(clientUrl));
+    return this.#isCutOff && !members.some(({ clientUrl }) => this.#options.urls.includes(clientUrl));
   }
 
   /** Starts etcd if it has ended, unless it is a new member that has failed too often. */
@@ -186,16 +192,19 @@ export class ClusterMembers {
     return true;
   }
 
-  /** Updates `obstacle`: checks whether this host can become a member, if it is the next candidate or was skipped before. */
+  /**
+   * Updates `obstacle`, the reason why this host cannot become a member. It checks only while the cluster needs a
+   * further member, and only if this host is next in line or already has an obstacle.
+   */
   async #assess({ node, etcd }: Membership, members: readonly EtcdMember[]): Promise<void> {
     const { nodes, obstacleOf, log } = this.#options;
     const working = members.filter(
       ({ name, isLearner }) => !isLearner && (name === node || !nodes.isLost(name)),
     );
     // A further member is needed if fewer voting members remain than the cluster should have.
-    const hasSeat = working.length < (nodes.list().length >= WANTED ? WANTED : members.length);
+    const needsMember = working.length < (nodes.list().length >= WANTED ? WANTED : members.length);
     const before = this.obstacle;
-    if (etcd !== undefined || !hasSeat) this.obstacle = undefined;
+    if (etcd !== undefined || !needsMember) this.obstacle = undefined;
     else if (monotonicClock.now() < (this.#failed?.until ?? 0)) this.obstacle = this.#failed!.reason;
     else if (before !== undefined || this.#candidate(members) === node)
       this.obstacle = await obstacleOf(members);
@@ -300,11 +309,11 @@ export class ClusterMembers {
   /** Lists the members of etcd. If none of the known ones answers, tries all hosts of the cluster. */
   async #list(): Promise<EtcdMember[]> {
     const { etcd, nodes, peers, managed, openAt } = this.#options;
-    this.#isCut = false;
+    this.#isCutOff = false;
     try {
       return await etcd.list();
     } catch (error) {
-      this.#isCut = true;
+      this.#isCutOff = true;
       const addresses = [
         ...new Set([...nodes.list(), ...peers().values()].flatMap(({ address }) => address || [])),
       ];
@@ -319,8 +328,8 @@ export class ClusterMembers {
   }
 
   /**
-   * Returns another address of this host if the user has chosen it, or if no interface has its address in the cluster any
-   * more. It returns undefined until `ANNOUNCE_MS` or `MOVE_MS` has passed.
+   * Returns the address to which this host should move, or undefined if it stays. It moves `ANNOUNCE_MS` after the user
+   * has configured another address, or `MOVE_MS` after its address in the cluster has disappeared from all interfaces.
    */
   #newAddress({ address: before }: Membership): string | undefined {
     const address = this.#options.address();
@@ -383,8 +392,8 @@ export class ClusterMembers {
   }
 
   /**
-   * Whether this host should add itself to the members now. During the eviction of the only member, it need not be the
-   * candidate.
+   * Whether this host should add itself to the members now. Normally only the host that `#candidate` names does so. But
+   * a host that evicts the only member (`isTakingOver`) adds itself, so that the data is not lost.
    */
   #isNext(membership: Membership, members: readonly EtcdMember[]): boolean {
     if (this.#options.managed.isTakingOver)
@@ -411,7 +420,7 @@ export class ClusterMembers {
     const urls = voting.map(({ clientUrl }) => clientUrl).toSorted();
     if (urls.join() !== membership.urls.toSorted().join()) await managed.setUrls(urls);
     const isNew = urls.join() !== used.toSorted().join();
-    const isUseless = this.#isCut || !used.some((url) => urls.includes(url));
+    const isUseless = this.#isCutOff || !used.some((url) => urls.includes(url));
     if (isNew && !managed.isTakingOver && (urls.length >= WANTED || isUseless)) restart();
   }
 }

@@ -1,6 +1,10 @@
 /**
  * Publishes this host in the shared store, and watches the others. Each agent writes the key "nodes/NAME" with a lease,
  * so the entries show which agents run now. A host that is switched off has no entry, but still belongs to the cluster.
+ *
+ * For example, the host `a` writes "nodes/a" with its address, version and subnets. If `a` loses power, the lease ends
+ * and etcd deletes the key after 30 seconds: `a` is "absent". After 30 more seconds it is "lost". `weir node list`
+ * shows these entries, and the choice of etcd's members depends on them.
  */
 import { describeError, Listeners, monotonicClock, UserError } from '../../base/core/index.ts';
 import type { Clock, Log } from '../../base/core/index.ts';
@@ -30,7 +34,7 @@ export interface Node extends Omit<NodeFacts, 'obstacle'> {
   isLocal: boolean;
 }
 
-/** The entry of a host that disappears is deleted after this time. */
+/** The lifetime of the lease. etcd deletes a host's entry when its agent has not renewed the lease for this long. */
 const TTL_SECONDS = 30;
 export const PREFIX = 'nodes/';
 
@@ -49,7 +53,7 @@ export interface NodesOptions {
 export class Nodes {
   readonly #options: NodesOptions;
   /** The entries of the shared store by host name. They include the entry under this host's own name. */
-  readonly #others = new Map<string, NodeRecord>();
+  readonly #entries = new Map<string, NodeRecord>();
   /** When each missing host has disappeared. */
   readonly #missing = new Map<string, number>();
   /** When this process has read all hosts for the first time. */
@@ -83,11 +87,11 @@ export class Nodes {
     const record: NodeRecord = { ...facts, id };
     const text = JSON.stringify(record);
     const other = this.namesake;
-    if (other !== undefined) throw this.#isTaken(other);
+    if (other !== undefined) throw this.#nameTakenError(other);
     await this.requireUnique(facts.address);
     if (text === this.#published || this.#isWithdrawn) return;
     const present = (await store.get(PREFIX + name))?.value as NodeRecord | undefined;
-    if (present !== undefined && present.id !== id) throw this.#isTaken(present);
+    if (present !== undefined && present.id !== id) throw this.#nameTakenError(present);
     this.#addresses.add(facts.address);
     await this.put(PREFIX + name, record);
     this.#published = text;
@@ -111,9 +115,9 @@ export class Nodes {
   }
 
   /**
-   * Rejects with UserError NODE_IS_COPY if a host runs at another address with the id of this one. Then one disk is a
-   * copy of the other, and both hosts would use the same addresses and identities. `address` is the present address of
-   * this host.
+   * Rejects with UserError NODE_IS_COPY if a host runs at another address with the id of this one. That means that one
+   * disk is a copy of the other, and both hosts would use the same addresses and identities. `address` is the present
+   * address of this host.
    * @error NODE_IS_COPY A host at another address runs with the same ID as this one. weir keeps the ID on the disk, so
    * this happens on a [clone](cluster.md#cloned-machines) of a machine that had joined the cluster. On the clone, stop
    * the agent and run `weir cleanup`. The error also occurs if this host has crashed and come back with another
@@ -121,7 +125,7 @@ export class Nodes {
    */
   async requireUnique(address = ''): Promise<void> {
     const { store, id } = this.#options;
-    const hosts = this.isKnown ? this.#others : await runningHosts(store);
+    const hosts = this.isKnown ? this.#entries : await runningHosts(store);
     for (const [name, other] of hosts)
       if (other.id === id && ![address, '', ...this.#addresses].includes(other.address))
         throw new UserError('NODE_IS_COPY', `host ${name} at ${other.address} has the id of this host`, {
@@ -141,7 +145,7 @@ export class Nodes {
 
   /** Whether a host runs, or has run until less than 30 seconds ago. */
   isPresent(name: string): boolean {
-    return this.#others.has(name);
+    return this.#entries.has(name);
   }
 
   /** Whether the hosts have been read. */
@@ -156,26 +160,26 @@ export class Nodes {
 
   /** Another host with the name of this one, if there is one. */
   get namesake(): NodeFacts | undefined {
-    const found = this.#others.get(this.#options.name);
+    const found = this.#entries.get(this.#options.name);
     return found?.id === this.#options.id ? undefined : found;
   }
 
   /** Whether the entry of a host has been missing for more than 30 seconds. A restart of its agent takes less. */
   isLost(name: string): boolean {
-    if (this.#others.has(name)) return false;
+    if (this.#entries.has(name)) return false;
     const since = this.#missing.get(name) ?? this.#followedSince;
     return since !== undefined && this.#now() - since > TTL_SECONDS * 1000;
   }
 
   /** Returns what other hosts have published. */
   others(): NodeFacts[] {
-    return [...this.#others].filter(([name]) => name !== this.#options.name).map(([, facts]) => facts);
+    return [...this.#entries].filter(([name]) => name !== this.#options.name).map(([, facts]) => facts);
   }
 
   /** Returns this host and the others that have an entry, sorted by name. */
   list(): Node[] {
     const { name } = this.#options;
-    const others = [...this.#others].filter(([other]) => other !== name);
+    const others = [...this.#entries].filter(([other]) => other !== name);
     const all: Node[] = others.map(([other, { id: _id, obstacle: _obstacle, ...facts }]) => ({
       name: other,
       isLocal: false,
@@ -185,9 +189,9 @@ export class Nodes {
     return [...all, { name, isLocal: true, ...own }].toSorted((a, b) => (a.name < b.name ? -1 : 1));
   }
 
-  /** Returns why hosts are skipped as members of etcd. */
+  /** Returns a message for each host that has published why it cannot become a member of etcd. */
   obstacles(): string[] {
-    return [...this.#others].flatMap(([name, { obstacle }]) =>
+    return [...this.#entries].flatMap(([name, { obstacle }]) =>
       obstacle === undefined ? [] : `${name} cannot keep the data of the cluster: ${obstacle}`,
     );
   }
@@ -207,35 +211,35 @@ export class Nodes {
     return (this.#options.clock ?? monotonicClock).now();
   }
 
-  #isTaken({ address }: NodeFacts): Error {
+  #nameTakenError({ address }: NodeFacts): Error {
     const { name } = this.#options;
     return new Error(`the host at ${address} has the name "${name}" too: set --node-name on one of them`);
   }
 
   #follow(event: WatchEvent): void {
-    const count = this.#others.size;
+    const count = this.#entries.size;
     if (event.type === 'put') this.#set(event.entry);
     else if (event.type === 'delete') this.#remove(nameInKey(event.key));
     else {
       this.#followedSince ??= this.#now();
       const present = new Set(event.entries.map(({ key }) => nameInKey(key)));
-      for (const name of [...this.#others.keys()]) if (!present.has(name)) this.#remove(name);
+      for (const name of [...this.#entries.keys()]) if (!present.has(name)) this.#remove(name);
       for (const entry of event.entries) this.#set(entry);
     }
     // Publish again if another host had this name, or etcd has lost its data.
-    if (this.#others.get(this.#options.name)?.id !== this.#options.id) this.#published = '';
+    if (this.#entries.get(this.#options.name)?.id !== this.#options.id) this.#published = '';
     this.onChange.emit();
-    if (event.type === 'resync' || this.#others.size !== count) this.onPresence.emit();
+    if (event.type === 'resync' || this.#entries.size !== count) this.onPresence.emit();
   }
 
   #set({ key, value }: Entry): void {
     if (!isRecord(value)) return;
-    this.#others.set(nameInKey(key), value);
+    this.#entries.set(nameInKey(key), value);
     this.#missing.delete(nameInKey(key));
   }
 
   #remove(name: string): void {
-    this.#others.delete(name);
+    this.#entries.delete(name);
     this.#missing.set(name, this.#now());
   }
 }

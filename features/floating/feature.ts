@@ -1,10 +1,13 @@
 /**
- * Floating addresses: addresses of services in the LAN, and the hosts that announce them. The datapath forwards their
- * packets. This folder decides which service has an address, and which host configures it on an interface.
+ * Floating addresses: addresses in the LAN that belong to a service and not to one host, so that clients still reach
+ * the service when a host fails. The user defines ranges of them with `weir floating`. This folder decides which
+ * service gets which address, and which host "holds" it: that host configures the address on an interface, and
+ * announces it to the network. The datapath forwards the packets. This file defines the agent's subsystems for all
+ * that.
  *
- * Guarantees: an address of a range is reserved for one service. Only changes of ranges and new addresses of a range
- * need the shared store. The kernel gets an address only after the datapath has closed its unpublished ports. If two
- * hosts cannot reach each other, both hold an address rather than neither.
+ * Guarantees: an address of a range is reserved for one service. The shared store is needed only to change a range, or
+ * to reserve a further address. The kernel gets an address only after the datapath has closed its unpublished ports. If
+ * two hosts cannot reach each other, both hold an address rather than neither.
  */
 import { isDeepStrictEqual } from 'node:util';
 import {
@@ -45,14 +48,15 @@ import { floatingSettings } from './settings.ts';
 import { type Change, FloatingTable, isReservation, PREFIX, readChange } from './table.ts';
 
 /**
- * How long other hosts wait for a stopped agent. It is longer than a restart takes, and shorter than the lifetime that
- * its floating addresses have left.
+ * How long an agent may be stopped before other hosts take over its floating addresses. It is longer than a restart
+ * takes. It is shorter than the remaining lifetime of these addresses, after which the kernel of that host removes
+ * them.
  */
 const STOPPED_SECONDS = 20;
 
 /**
- * A source of ports on floating addresses that do not belong to weir's own services. Its subsystem must precede
- * `floatingSubsystem`.
+ * Lists the ports that another feature has on floating addresses, such as those of Kubernetes Services. The subsystem
+ * that adds such a source must be opened before `floatingSubsystem`.
  */
 interface OtherFrontends {
   list: FloatingPorts['list'];
@@ -121,7 +125,8 @@ export const floatingSubsystem = defineSubsystem({
     const { table, reports, netlink } = floatingRanges;
     const ask: Ask = (...question) => questions.askIfKnown(...question);
     const devices = new Devices({ netlink, uplinks: () => datapath.uplinks.current });
-    // An agent that runs in a container, as the managed plugin does, does not run the user's program.
+    // An agent that runs in a container, as the managed plugin does, does not run the user's program from the setting
+    // `floating-hook`.
     const hook = isContained() ? undefined : config.floatingHook;
     const common = {
       ...floatingRanges,

@@ -48,6 +48,7 @@ export class ClusterHosts {
   readonly health: HostHealth;
   readonly #options: ClusterHostsOptions;
   readonly #records: SharedRecords<HostFacts & ProbedPeer>;
+  /** The cache of `#readLinks`, with the count of interface changes and the time at which it was filled. */
   #read: { changes: number; at: number; facts: Pick<HostFacts, 'links' | 'addresses'> } | undefined;
 
   constructor(options: ClusterHostsOptions) {

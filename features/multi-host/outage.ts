@@ -2,9 +2,9 @@
  * Keeps containers working across hosts while etcd is down. Normally a host learns of other hosts' containers from the
  * shared store, so one that starts during an outage would be unreachable.
  *
- * Instead, a host sends all its own containers over the peer channel to each host that may lack them: to all hosts if
- * it cannot write to the store itself, and otherwise to those that cannot read from it. When the store is back, its
- * records replace the sent ones.
+ * Instead, a host sends all its own containers over the "peer channel", a direct TCP connection between agents, to each
+ * host that may lack them: to all hosts if it cannot write to the store itself, and otherwise to those that cannot read
+ * from it. When the store is back, its records replace the sent ones.
  *
  * For example, `web` starts on host a while etcd is down. a sends its containers to b with `isCutOff`, and b sends its
  * own back. a repeats the message every 10 s. Once a has published `web`, it sends an empty message, and b lists the
@@ -26,7 +26,10 @@ import type { ClusterHosts } from './hosts.ts';
 import type { MultiHostOptions } from './options.ts';
 
 const SEND_MS = 1_000;
-/** Interval for unchanged messages. Receivers return to the shared store after three times as long. */
+/**
+ * The interval at which an unchanged message is repeated. A receiver that gets none for three times as long uses the
+ * shared store's records again.
+ */
 const REPEAT_MS = 10_000;
 /**
  * The number of messages per turn of the event loop. Opening a connection takes a millisecond or two, and hundreds of

@@ -1,7 +1,8 @@
 /**
  * Describes errors for the users of the Helm chart, who set the chart's values instead of flags. The agent's hints name
- * flags such as `--subnet`, because its code also serves hosts without Kubernetes. So the pod replaces the hint, which it
- * chooses by the error's code. Messages about the node need none, because the agent builds them from remedies.ts.
+ * flags such as `--subnet`, because its code also serves hosts without Kubernetes. So the pod replaces the hint, which
+ * it chooses by the error's code. Messages about the node's state need no replacement, because the agent builds them
+ * from remedies.ts.
  */
 import { CommandError } from '../../../base/command/index.ts';
 import { describeError } from '../../../base/core/index.ts';

@@ -1,6 +1,8 @@
 /**
- * Chooses the name of a node's host in weir's cluster. Machines may share a host name, but node names are unique. A
- * host that is already in a cluster keeps its name, because its certificate and its addresses belong to that name.
+ * Chooses the name under which a Kubernetes node joins weir's cluster, when the Helm chart's pod starts the agent.
+ * weir's default is the machine's host name. But several machines may have the same one, so the pod uses the node's
+ * name, which is unique. A host that is already in a cluster keeps its name, because its certificate and its addresses
+ * belong to that name.
  */
 import { createHash } from 'node:crypto';
 import { yaml } from '../../../base/core/index.ts';

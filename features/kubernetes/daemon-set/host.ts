@@ -1,7 +1,7 @@
 /**
  * Accesses the node from the DaemonSet's pod. weir runs on the node as if it were installed: from /opt/weir, in the
- * node's mount namespace and outside the pod's cgroup. So the proxies, and the process that holds the firewall's guard,
- * outlive the pod.
+ * node's mount namespace and outside the pod's cgroup. So weir's helper processes outlive the pod: the proxies, and the
+ * process that holds the firewall's guard.
  */
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
 import {
@@ -27,6 +27,7 @@ const OPT = '/host/opt';
 const BUSYBOX = `${TREE}/libexec/busybox`;
 /** The start of a busybox command that runs a program in the node's mount namespace. */
 const ENTER = ['nsenter', '-t', '1', '-m', '--'];
+/** This link exists if weir's systemd service is enabled on the node. */
 const UNIT = '/etc/systemd/system/multi-user.target.wants/weir.service';
 const PATH = '/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin';
 /** The paths of kubelet's kubeconfig with kubeadm, k3s, RKE2 and most other distributions. */

@@ -38,13 +38,16 @@ const HEARTBEAT_MS = 20_000;
  * cluster, which must take less than that.
  */
 const TAKEOVER_MS = { member: 60_000, founder: 180_000 };
-/** A node that registers again within this time keeps its addresses. */
+/**
+ * A node counts as deleted when Kubernetes has not listed it for this long. If it registers again sooner, its host is
+ * not evicted, and keeps its addresses.
+ */
 const DELETED_MS = 20_000;
 /** A worker waits this long for a control plane node to create the cluster and run etcd, because workers come and go. */
 const WORKER_WAIT_MS = 30_000;
 /**
- * After this long without reading the Secret, a node starts timing the heartbeat anew: the keeper may have been cut off
- * too.
+ * If a node could not read the Secret for this long, it measures the age of the heartbeat from zero again. The keeper
+ * may have been cut off from the API server too, and so unable to write one.
  */
 const BLIND_MS = 60_000;
 /** The age at which a token is renewed: half of its lifetime. */
@@ -60,7 +63,9 @@ export interface MembershipOptions {
   agent: Pick<Client, 'call'>;
   roster: Roster;
   listNodes: () => Promise<(KubernetesNode & { isControlPlane: boolean })[]>;
-  /** Whether a host is in a cluster of weir. */
+  /**
+   * Whether the machine at this address accepts hosts that want to join, which shows that it is in a cluster of weir.
+   */
   admitsHosts: (address: string) => Promise<boolean>;
   /** Whether the cluster of a token answers this node, and has a quorum. */
   clusterAnswers: (token: string) => Promise<boolean>;
@@ -124,7 +129,8 @@ export class Membership {
     }
     const facts = await this.#facts(state, await describeNode(this.#options.agent), false);
     const { stale, formers, token, dockerHosts } = state;
-    // A stale node belonged to a cluster that has been replaced. A former host is this node before it lost its state.
+    // This node is in `stale` if it belonged to a cluster that has been replaced. It is in `formers` if it has lost its
+    // state, and the cluster still lists the host that it was before.
     if (stale.has(node)) return (await this.#answers(state)) ? this.#join(token!) : this.#succeed(facts);
     if (hasOtherMember(facts)) {
       if (formers.has(node)) return "another node to evict this node's former host";
@@ -138,16 +144,17 @@ export class Membership {
   }
 
   /**
-   * Does a member's duties: as the keeper, it evicts deleted nodes and renews the token. Call it after the pods'
-   * network exists, which joining nodes copy. Resolves to whether the next call is due soon.
+   * Does the work of a node that is in the cluster: it becomes the keeper if that is due, and as the keeper it evicts
+   * deleted nodes and renews the token. Call it only after the network for pods exists, because joining nodes copy that
+   * network. Resolves to whether the next call is due soon.
    */
   async serve(): Promise<boolean> {
     const [status, { cluster: own }] = [await this.#cluster(), await describeNode(this.#options.agent)];
     const state = await this.#read();
     if (status === undefined || status.state === 'failure') return true;
     if (own !== undefined && own.id !== state.cluster) return true;
-    // Reports in `copies` mean that nodes consider the cluster lost. It works here, so this node takes over at once,
-    // and its heartbeat deletes the reports.
+    // `copies` has entries if other nodes consider the cluster lost, and are choosing one to recover it. But the
+    // cluster works here. So this node becomes the keeper at once, and its heartbeat deletes those entries.
     if (!(await this.#keep(state, state.copies.size > 0 ? 0 : TAKEOVER_MS.member))) return false;
     if (own !== undefined) await this.#recordRoles(own);
     const failures = await this.#evictLost(state);

@@ -1,6 +1,8 @@
 /**
  * The process of the DaemonSet's pod. In a loop, it starts an agent on the node if none runs (host.ts), brings that
- * agent into weir's cluster (membership.ts), and does what `weir kubernetes install` would.
+ * agent into weir's cluster (membership.ts), and does what `weir kubernetes install` would. The Helm chart runs one
+ * such pod on each node, so that weir needs no installation by hand. The pod is ready while the agent is in the cluster
+ * and new pods can start on the node.
  */
 import type { ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
@@ -37,10 +39,16 @@ const [TOKEN, INSTALLED] = [`${FOLDER}/token`, `${FOLDER}/installed.json`];
  * log.
  */
 const [READY, STATE] = ['/tmp/ready', '/tmp/state'];
-/** The delay of the next step in each state. `keeper` is for the node that manages the cluster, and after an obstacle. */
+/**
+ * The delay before the next step, in each state of the pod. `keeper` applies on the node that creates tokens and evicts
+ * deleted nodes (membership.ts). It also applies while the agent reports that new pods cannot start.
+ */
 const EVERY_MS = { starting: 200, waiting: 2_000, keeper: 5_000, member: 15_000, failing: 10_000 };
 
-/** How long an agent that neither systemd nor this pod runs may be down before the pod starts one. */
+/**
+ * The node may have an agent that neither systemd nor this pod has started. If that agent stops answering, the pod
+ * waits this long for it to return, and then starts its own.
+ */
 const RESTART_MS = 60_000;
 
 export interface PodOptions {
@@ -89,10 +97,10 @@ class Pod {
   /** When an agent has last answered. */
   #answered = -Infinity;
   /**
-   * Why new pods could not start at the last step, as the agent has reported it. The same obstacle does not cause
-   * another installation.
+   * The reason why new pods could not start at the last step, as the agent has reported it. The pod repeats the
+   * installation as a repair only if the reason is new.
    */
-  #lasting: string | undefined;
+  #lastObstacle: string | undefined;
 
   constructor(options: PodOptions, parts: Sources) {
     this.#options = options;
@@ -188,8 +196,8 @@ class Pod {
     if (obstacle === undefined) writeFileSync(READY, '');
     else rmSync(READY, { force: true });
     const isBusy = await this.#membership.serve();
-    if (obstacle !== undefined && obstacle !== this.#lasting) await this.#install({ isRepair: true });
-    this.#lasting = obstacle;
+    if (obstacle !== undefined && obstacle !== this.#lastObstacle) await this.#install({ isRepair: true });
+    this.#lastObstacle = obstacle;
     if (obstacle !== undefined) return this.#report(obstacle, EVERY_MS.keeper);
     const ready = this.#agent === undefined ? "ready, with the node's own agent" : 'ready';
     return this.#report(ready, isBusy ? EVERY_MS.keeper : EVERY_MS.member);

@@ -22,17 +22,20 @@ export interface Copy {
 
 export interface RosterState {
   /**
-   * The node that creates tokens and evicts hosts, and a text that this node changes to show that it runs and has a
-   * quorum.
+   * `keeper` is the node that creates tokens and evicts hosts. It regularly writes a new random text to `heartbeat`, to
+   * show that it runs and has a quorum.
    */
   keeper: string | undefined;
   heartbeat: string | undefined;
-  /** The id of the nodes' cluster, and those of the clusters before it. */
+  /** `cluster` is the ID of the nodes' current cluster. `retired` has the IDs of the clusters that it has replaced. */
   cluster: string | undefined;
   retired: string[];
   /** The node that recovers the cluster now. */
   recoverer: string | undefined;
-  /** The hosts that run etcd, and the hosts that are not Kubernetes nodes, as the keeper has last seen them. */
+  /**
+   * `voters` are the hosts that run etcd, and `dockerHosts` those that are not Kubernetes nodes, as the keeper has last
+   * seen them.
+   */
   voters: string[];
   dockerHosts: string[];
   /** The token for `weir cluster join`. */
@@ -78,7 +81,7 @@ export class Roster {
   async read(): Promise<RosterState> {
     const { metadata, data = {} } = (await this.#client.request('GET', this.#path)) as Secret;
     const all = new Map(Object.entries(data).map(([key, value]) => [key, atob(value)]));
-    const below = (prefix: string): Map<string, string> =>
+    const withPrefix = (prefix: string): Map<string, string> =>
       new Map(
         [...all].flatMap(([key, host]) => (key.startsWith(prefix) ? [[key.slice(prefix.length), host]] : [])),
       );
@@ -91,10 +94,10 @@ export class Roster {
       voters: all.get('voters')?.split(',') ?? [],
       dockerHosts: all.get('dockerHosts')?.split(',') ?? [],
       token: all.get('token'),
-      members: below(MEMBER),
-      formers: below(FORMER),
-      stale: below(STALE),
-      copies: new Map([...below(COPY)].map(([node, text]) => [node, JSON.parse(text) as Copy])),
+      members: withPrefix(MEMBER),
+      formers: withPrefix(FORMER),
+      stale: withPrefix(STALE),
+      copies: new Map([...withPrefix(COPY)].map(([node, text]) => [node, JSON.parse(text) as Copy])),
       version: metadata.resourceVersion,
     };
   }

@@ -23,8 +23,12 @@ import type { Copy, RosterChange, RosterState } from './roster.ts';
 
 /** After this long without a heartbeat, no node has a working cluster: such a node would have become the keeper by then. */
 const SILENT_MS = 90_000;
+/** The number of IDs of former clusters that the Secret keeps. */
 const MAX_RETIRED = 10;
-/** Among copies with the same revision, an earlier source in this list wins, because it has more data than the policy. */
+/**
+ * Among copies with the same revision of the policy, an earlier source in this list wins, because more of the cluster's
+ * other data survives with it.
+ */
 const SOURCES: readonly Copy['source'][] = ['quorum', 'etcd', 'agent', 'no cluster'];
 
 /** What one node knows when it decides. */
@@ -172,7 +176,10 @@ export function replaceCluster({ node, own, roster }: Facts): RosterChange {
   };
 }
 
-/** Returns the change that makes a node a member. If it had another name before a recovery, that one is due for eviction. */
+/**
+ * Returns the change that makes a node a member. If its host had another name before a recovery, the old name goes into
+ * `formers`, so that the keeper evicts it.
+ */
 export function registration({ stale }: RosterState, node: string, host: string): RosterChange {
   const before = stale.get(node) ?? host;
   return {

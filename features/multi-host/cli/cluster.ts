@@ -1,6 +1,8 @@
 /**
- * weir cluster: connects several hosts. The commands call the agent's API. After a change of its membership the agent
- * restarts, and they wait for that.
+ * The command `weir cluster`, which joins several hosts into a cluster, so that their containers share networks,
+ * services and one policy. This file defines the options and formats the results; the agent does the work in
+ * ../cluster/commands.ts. The agent restarts after the host has created, joined or left a cluster, and the commands
+ * wait for that.
  */
 import { readFile, writeFile } from 'node:fs/promises';
 import { setTimeout as sleep } from 'node:timers/promises';

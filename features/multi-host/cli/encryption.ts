@@ -1,4 +1,8 @@
-/** weir cluster encryption: encrypts the packets of containers between hosts. */
+/**
+ * The command `weir cluster encryption`, which turns WireGuard for the packets of containers between hosts on or off,
+ * or replaces the keys. The agent only begins a change, and each host completes it in the background. So the command
+ * polls until all hosts are ready, and otherwise reports those that are not.
+ */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Command } from 'commander';
 import {

@@ -1,4 +1,8 @@
-/** weir node and weir health: the paths from this host to the other hosts of the cluster. */
+/**
+ * The commands `weir node list` and `weir health`. The first lists the hosts of the cluster. The second shows the
+ * latency, path MTU and ports from this host to each of the others, so that an operator can find a blocked port or a
+ * wrong MTU.
+ */
 import type { Command } from 'commander';
 import {
   addListCommand,

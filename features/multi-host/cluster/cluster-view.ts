@@ -1,4 +1,7 @@
-/** The state of the cluster, for `weir cluster status`. */
+/**
+ * Builds the answer of `weir cluster status`. It queries each member of etcd, which stores the cluster's shared state,
+ * and reports whether they have a quorum, how many can still fail, and what the operator should do.
+ */
 import { UserError } from '../../../base/core/index.ts';
 import type { api } from '../../../base/core/index.ts';
 import { openEtcdMembership } from '../../../base/kvstore/index.ts';

@@ -1,4 +1,11 @@
-/** Creates, joins and leaves a cluster that weir manages itself. The agent restarts after each change. */
+/**
+ * The agent's side of `weir cluster init`, `join`, `token`, `leave`, `evict`, `backup`, `restore` and `recover`. Most
+ * of them are only for a cluster that weir manages itself, which means that weir runs its etcd and issues its
+ * certificates.
+ *
+ * The agent opens the shared store only at its start. So a command that changes this host's membership stores the
+ * change, answers the client, and then restarts the agent.
+ */
 import { setTimeout as sleep } from 'node:timers/promises';
 import {
   type api,
@@ -117,7 +124,7 @@ export class ClusterCommands {
     backup?: api.ClusterBackup;
     force?: boolean;
   }): Promise<api.JoinToken> {
-    return this.#alone(async () => {
+    return this.#serially(async () => {
       this.#requireNone(backup === undefined ? LEAVE : RESTORE);
       if (backup !== undefined && force !== true)
         for (const guard of this.#parts.membershipHooks.guards) guard.checkRestore(backup);
@@ -134,7 +141,7 @@ export class ClusterCommands {
    * Rejects with UserError CLUSTER_WORKS if that is not needed.
    */
   recover({ address }: { address?: string }): Promise<api.JoinToken> {
-    return this.#alone(async () => {
+    return this.#serially(async () => {
       const { managed } = this.#parts;
       const { cluster } = this.#membership();
       const advertised = chooseAdvertisedAddress(this.#parts, { address });
@@ -178,7 +185,7 @@ export class ClusterCommands {
   }
 
   join(request: api.JoinRequest): Promise<api.JoinedCluster> {
-    return this.#alone(async () => {
+    return this.#serially(async () => {
       const {
         membershipHooks: hooks,
         log,
@@ -189,7 +196,7 @@ export class ClusterCommands {
         store: local,
       } = this.#parts;
       this.#requireNone();
-      const admitted = await this.#apply(request);
+      const admitted = await this.#getAdmitted(request);
       const { urls, cluster, node, address } = admitted.membership;
       const store = await this.#openStore(admitted);
       let replacedRules: number;
@@ -199,7 +206,8 @@ export class ClusterCommands {
         for (const data of hooks.data) await data.requireJoinable(local, store);
         const id = await prepare(this.#parts, { local, shared: store }, JOIN_MS);
         for (const data of hooks.data) await data.share(local, store);
-        // After `weir cluster recover`, the cluster has reserved the addresses of this host's containers under its name.
+        // If this host joins again after `weir cluster recover` on another host, the cluster has kept the addresses of
+        // its containers reserved under its name. This turns these reservations into the host's own claims.
         await takeReserved(store, { id, name: node });
         // A failure here must not end the join: the host has its claims now, and the count is only for a warning.
         replacedRules = await policy.countReplaced(store).catch(() => 0);
@@ -221,7 +229,7 @@ export class ClusterCommands {
   }
 
   /** Finds the cluster, requests admission, and checks the network. */
-  async #apply({ token, host, address, skipCheck }: api.JoinRequest): Promise<Admitted> {
+  async #getAdmitted({ token, host, address, skipCheck }: api.JoinRequest): Promise<Admitted> {
     const { config, datapath, managed } = this.#parts;
     const contact = await managed.find(token, {
       preferred: host === undefined ? undefined : hostAndPort(host),
@@ -257,7 +265,7 @@ export class ClusterCommands {
    * SSH connection would be cut.
    */
   leave({ force }: { force: boolean }): Promise<api.JoinedCluster> {
-    return this.#alone(async () => {
+    return this.#serially(async () => {
       const { managed, containers, hosts } = this.#parts;
       const { cluster: name } = this.#membership();
       if (!force) for (const guard of this.#parts.membershipHooks.guards) guard.checkLeave();
@@ -383,7 +391,7 @@ export class ClusterCommands {
   }
 
   /** Runs one membership command at a time. A second command waits, and then sees the result of the first one. */
-  #alone<T>(command: () => Promise<T>): Promise<T> {
+  #serially<T>(command: () => Promise<T>): Promise<T> {
     return this.#parts.managed.commands.run('', command);
   }
 

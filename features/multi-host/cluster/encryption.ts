@@ -35,6 +35,7 @@ const QUESTION = 'wireguard';
 const ANSWER_MS = 10_000;
 const POLL_MS = 100;
 const MAX_REASONS = 3;
+/** The intervals of the task that lowers the MTU of containers: while this host encrypts, and while it does not. */
 const [CHECK_MS, IDLE_MS] = [500, 1_000];
 
 interface Sources {
@@ -225,7 +226,7 @@ interface MtuSources {
  */
 export function containerMtuTask({ datapath, networks, endpoints, runtime }: MtuSources): TaskOptions {
   const sandboxes = new SandboxRoutes((sandbox) => runtime.namespaceOf(sandbox));
-  /** The limit that each endpoint has got from this process. */
+  /** The MTU that this process has already set for each endpoint. */
   const limits = new WeakMap<object, number>();
   const run = (): number => {
     if (!datapath.hosts.isEncrypting) return IDLE_MS;

@@ -85,7 +85,8 @@ async function removeRecords(
 ): Promise<api.Eviction> {
   // The calls are retried, because etcd may have to elect a leader first.
   const revoked = await withRetries(() => revokeCertificates(store, name));
-  // A host from before `recover` has only reserved addresses, and its certificate is refused already.
+  // After `weir cluster recover`, a host of the old cluster that has not joined again has only reserved addresses here.
+  // Its certificate is from the old CA, and is refused already.
   const hasJoined = revoked > 0 || (await withRetries(() => hasBlock(store, name)));
   // The evicted host may still have the token with which it has joined.
   if (hasJoined) await withRetries(() => revokeTokens(store));

@@ -95,7 +95,8 @@ async function hostHealth(parts: Sources, findings: Findings, situation: Situati
   const channel = tcp[0]?.state === 'open' ? 'open' : isUp ? 'refused' : 'blocked';
   const udp = tunnelPort === undefined ? [] : [tunnelPort];
   const tunnel = ({ reachable: 'open', unreachable: 'blocked', unknown: 'unknown' } as const)[state];
-  // For a host that is not unreachable, the ports that were just checked replace the background result.
+  // Unless the probes have failed, `portProblems` reports on the ports that were just checked. So the background
+  // results for the agent's port are left out.
   const problems =
     state === 'unreachable'
       ? diagnose({ ...findings, channel }, situation)

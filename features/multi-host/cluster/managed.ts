@@ -1,4 +1,9 @@
-/** Background tasks of a cluster that weir manages itself: admitting hosts, members of etcd, and certificates. */
+/**
+ * Starts the background tasks of a cluster that weir manages itself, which means that weir runs its etcd and issues its
+ * certificates (`weir cluster init`). On every host, the tasks admit hosts that run `weir cluster join`, keep the
+ * members of etcd complete, renew this host's certificate, and refuse revoked ones. With the user's own etcd, none of
+ * them runs.
+ */
 import type { Server } from 'node:https';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { backgroundTasks, type Subsystem, type Task } from '../../../base/core/index.ts';
@@ -39,8 +44,8 @@ import { requireCurrent } from './recovery.ts';
 
 const UPDATE_MS = 2_000;
 /**
- * The pause between updates that each host of the cluster adds, so that all together send at most 100 requests a second
- * to etcd.
+ * Every host regularly checks the members of etcd. In a large cluster, the interval is this time multiplied by the
+ * number of hosts, so that all together send at most 100 requests a second.
  */
 const UPDATE_PAUSE_MS = 10;
 const RENEW_MS = 3_600_000;
@@ -54,7 +59,10 @@ const EVICTION_CHECK_MS = 5_000;
 /** Interval for checking the file with revoked certificates, which is also written after each change. */
 const REVOCATION_CHECK_MS = 60_000;
 
-/** The intervals for checking whether a missing host has recovered the cluster. */
+/**
+ * The intervals for checking whether a host that has disappeared has run `weir cluster recover`, and so is in a new
+ * cluster.
+ */
 const MISSING = { afterMs: 3_000, everyMs: 5_000, maxRetryMs: 5_000 };
 
 const MAX_RETRY_MS = 5_000;

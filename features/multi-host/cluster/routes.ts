@@ -1,6 +1,6 @@
 /**
- * The API routes for the cluster's hosts and commands, its metrics, and its lines in the audit log. Tokens and backups
- * are never logged.
+ * The API routes behind `weir cluster`, `weir node list` and `weir health`. This file also builds the cluster's
+ * metrics, and writes changes of its membership to the audit log. Tokens and backups are never logged.
  */
 import {
   type api,

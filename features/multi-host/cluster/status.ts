@@ -1,4 +1,7 @@
-/** The lines of `weir status` about this host and its stores. */
+/**
+ * Builds two lines of `weir status`. `node` shows this host's name and address, and warns about a missing address or a
+ * fallback to VXLAN. `kvstore` shows whether this host's own store and the cluster's etcd work, and what to do if not.
+ */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type api, describeError, errorParts } from '../../../base/core/index.ts';
 import type { Store } from '../../../base/kvstore/index.ts';

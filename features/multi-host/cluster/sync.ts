@@ -272,8 +272,8 @@ export function comparePolicy(policy: PolicyRepository, store: Pick<Store, 'revi
 }
 
 /**
- * Returns the check for alarms, during which etcd refuses writes. On a host that runs a member, its repair frees space
- * in a full database.
+ * Returns the check for etcd's alarms, such as NOSPACE for a full database. etcd refuses writes while it has one. On a
+ * host that runs a member, the `repair` of the check frees space in a full database.
  */
 export function compareAlarms(
   open: () => Promise<Pick<EtcdMembership, 'alarms' | 'reclaim'>>,

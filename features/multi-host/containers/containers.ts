@@ -283,7 +283,10 @@ export class ClusterContainers {
     };
   }
 
-  /** Reports up to which revision the containers of other hosts are connected, as soon as none is pending. */
+  /**
+   * Confirms to the other hosts up to which revision this host has written their containers to its datapath. It first
+   * waits until none is pending. A host that starts a container waits for this (announcements.ts).
+   */
   #confirm(): void {
     const { pending } = this.#remote;
     if (pending !== undefined) void pending.then(() => this.#confirm());
@@ -304,9 +307,9 @@ export class ClusterContainers {
 }
 
 /**
- * Returns a function that waits until `isDone`, but at most until ten seconds from now. It delays containers that start
- * right after the agent until this host has the current state of the cluster, because the policy may have changed while
- * it was off. If the shared store does not answer, they start with the last known state.
+ * Returns a function that waits until `isDone` returns true, but at most until ten seconds from now. The policy may
+ * have changed while this host was off. So containers that start right after the agent wait with it until this host has
+ * the current state of the cluster. If the shared store does not answer in time, they start with the last known state.
  */
 export function catchingUp(isDone: () => boolean, log: Log): () => Promise<void> {
   const end = monotonicClock.now() + TIMEOUT_MS;

@@ -1,7 +1,8 @@
 /**
- * Detects addresses of other hosts' containers that this host already uses for something else, so that it could not
- * create their network. remote-containers.ts skips such containers, so that they do not take over the traffic of a local
- * bridge or LAN.
+ * Detects containers of other hosts whose address this host already uses for something else. For example, a
+ * cluster-wide network has the subnet 10.77.0.0/16, which is also the LAN or a Docker bridge here, so this host could
+ * not create that network. remote-containers.ts skips such containers, so that they do not take over the traffic to
+ * that LAN or bridge.
  */
 import { cidrContains, parseCidr, tryAddress } from '../../../base/core/index.ts';
 import type { Cidr } from '../../../base/core/index.ts';

@@ -137,7 +137,8 @@ export class RemoteContainers {
     const container = this.#findRemote(key, address);
     if (container?.backend === undefined) this.#declaring.delete(key);
     else this.#declaring.set(key, container);
-    // The container is gone, but its address is unknown or belongs to another host's record now: nothing is removed.
+    // The container is gone. Nothing is removed if it was never connected, or if another host's container has its
+    // address now.
     if (container === undefined && this.#keys.get(address) !== key) return;
     if (container !== undefined) {
       this.#options.onLabels(container.labels);
@@ -153,8 +154,8 @@ export class RemoteContainers {
   }
 
   /**
-   * Returns the container of a key. Omits those that this host has published with a former name, and those whose address
-   * belongs to a bridge or another network of this host.
+   * Returns the container of a key. It returns undefined for a record that this host itself has published under a
+   * former host name, and for a container whose address belongs to a bridge or another network of this host.
    */
   #findRemote(key: string, address: string): SharedContainer | undefined {
     const { address: ofHost, isLocal } = this.#options;
@@ -271,9 +272,10 @@ export class RemoteNames {
 }
 
 /**
- * Returns the DNS names of a container without the suffix ".NETWORK". A pod of Kubernetes has none. The name in the label
- * of the Compose service is used only while the aliases are unknown. Containers of `docker compose run` have the label
- * but not the alias, and must not get the connections of the service.
+ * Returns the DNS names of a container without the suffix ".NETWORK". A pod of Kubernetes has none. The name of its
+ * Compose service is normally one of its aliases, and is taken from Compose's label only while the aliases are unknown.
+ * The label alone is not enough: containers of `docker compose run` have the label but not the alias, and must not get
+ * the connections of the service.
  */
 export function listShortNames({
   name,

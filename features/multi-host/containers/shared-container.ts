@@ -43,8 +43,8 @@ export interface SharedContainer {
   /** Address of the container's host. */
   host: string;
   /**
-   * The boot number of the container's host. If probes report another one, the container is gone. Hosts of earlier
-   * versions omit it.
+   * A number that changes when the container's host reboots. If probes report another number, the container is gone.
+   * Hosts of earlier versions omit it.
    */
   boot?: number;
   /** The services that the container declares, if any. */

@@ -43,7 +43,10 @@ export interface ClusterNetworksOptions {
   isUsedHere: (network: Common) => boolean;
   /** Claims everything again that the shared store has lost. Returns false if something was lost. */
   confirm: () => Promise<boolean>;
-  /** Claims the parts of subnets that containers of this host use. Returns why some are not reachable from other hosts. */
+  /**
+   * Claims the parts of subnets that containers of this host use. Returns a message for each container whose address
+   * another host has claimed.
+   */
   claim: () => Promise<string[]>;
   /** Releases this host's part of the subnet of a removed network. */
   release: (subnet: string) => Promise<void>;
@@ -57,8 +60,8 @@ const PREFIX = 'networks/';
 /** Key in the local store of the networks that both this host and the cluster have. */
 const COMMON = 'cluster/networks';
 /**
- * The label that marks the networks that the agent has created. It is needed because the agent may stop before it has
- * stored their IDs.
+ * The label that marks the networks that the agent has created. They are copies of the cluster's networks. The list of
+ * common networks is not enough to recognize them, because the agent may stop before it has stored their IDs there.
  */
 const COPY_LABEL = 'weir.copy';
 /** Delays between attempts to create a network whose subnet is in use. Each attempt causes a warning in the log. */
@@ -82,8 +85,11 @@ export class ClusterNetworks {
   readonly #options: ClusterNetworksOptions;
   /** The cluster's networks by name; undefined until they are known. */
   #wanted: Map<string, SharedNetwork> | undefined;
-  /** Whether the watch has listed the store again, so that the store may have been replaced or restored. */
-  #isNew = true;
+  /**
+   * Set at the start, and whenever the watch has listed the shared store again. The store may have been replaced or
+   * restored from a backup by then, so `compare` first checks that it still has this host's claims.
+   */
+  #mustConfirm = true;
   #common = new Map<string, Common>();
   readonly #problems = new Map<string, string>();
   /**
@@ -153,7 +159,7 @@ export class ClusterNetworks {
     const { networks, local, claim } = this.#options;
     const wanted = this.#wanted;
     if (wanted === undefined) return;
-    if (this.#isNew) await this.#confirm();
+    if (this.#mustConfirm) await this.#confirm();
     const before = [...this.#common.values()];
     for (const network of before) if (networks.find(network.id) === undefined) await this.#withdraw(network);
     for (const { id, name, pools: subnets, isSpanned, isOfSwarm } of networks.list())
@@ -192,7 +198,8 @@ export class ClusterNetworks {
     // A network that has matched this same definition before is not read from Docker again.
     const own = isShared && known.origin === spec.origin ? spec : await this.#options.docker.read(network.id);
     if (!hasSameOptions(own, spec))
-      // Only a copy is replaced. The user may have created the network with restrictions that the cluster's network lacks.
+      // weir replaces the network only if it has matched the cluster's before, or if the agent has created it. A
+      // network that the user has created here may have restrictions that the cluster's lacks, so it is only reported.
       return isShared || COPY_LABEL in own.Labels
         ? this.#replace(network, spec, 'other options')
         : this.#report(
@@ -212,11 +219,11 @@ export class ClusterNetworks {
    * so these are published again instead of removed.
    */
   async #confirm(): Promise<void> {
-    this.#isNew = false;
+    this.#mustConfirm = false;
     try {
       if (!(await this.#options.confirm())) this.#common.clear();
     } catch (error) {
-      this.#isNew = true;
+      this.#mustConfirm = true;
       throw error;
     }
   }
@@ -357,7 +364,7 @@ export class ClusterNetworks {
 
   #follow(event: WatchEvent): void {
     if (event.type === 'resync') {
-      this.#isNew = true;
+      this.#mustConfirm = true;
       this.#wanted = new Map();
       for (const entry of event.entries) this.#want(entry);
     } else if (event.type === 'put') this.#want(event.entry);

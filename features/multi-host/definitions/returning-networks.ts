@@ -1,17 +1,17 @@
 /**
  * Tracks networks that were removed on this host and are being created again, because other hosts use them.
  *
- * To change the options of a network, Compose removes it and at once creates another one with the same name. That one
- * must be refused. Docker does not send the name with the request, so until the old network is back, weir refuses every
- * new cluster-wide network that the cluster does not have.
+ * To change the options of a network, Compose removes it and at once creates another one with the same name. While
+ * other hosts use the old network, the new one must be refused. Docker does not send the name with the request, so
+ * until the old network is back, weir refuses every new cluster-wide network that the cluster does not have.
  */
 import { type Clock, UserError } from '../../../base/core/index.ts';
 
 /** The longest time for which new networks are refused, in case the old one cannot be created again. */
 const LIMIT_MS = 10_000;
 /**
- * The time for which the refusal continues after the network is back. It covers requests that dockerd has begun before,
- * for which Docker 20.10 would accept the name twice.
+ * The time for which the refusal continues after the network is back. dockerd may have begun to create the new network
+ * before the old one was back. Docker 20.10 would then accept both, with the same name.
  */
 const PENDING_MS = 500;
 

@@ -2,8 +2,9 @@
  * Shares the services that `weir service create` defines on cluster-wide networks. Commands change only this host, so
  * they also work while the shared store is not reachable.
  *
- * A three-way merge follows: the last definition that both this host and the cluster had shows which of them has
- * changed. If both have, the cluster's definition wins.
+ * A background task then merges each service port with the cluster's. It compares both with the last definition that
+ * they had in common, which shows whether this host or the cluster has changed it. If both have, the cluster's
+ * definition wins.
  */
 import { isDeepStrictEqual } from 'node:util';
 import { describeError, KeyedLock } from '../../../base/core/index.ts';

@@ -1,6 +1,7 @@
 /**
- * The cluster's setting for encryption, and its changes. Pure functions. A change passes through phases, and each phase
- * ends when all hosts have completed it. So no host sends packets that another one refuses.
+ * The cluster's setting for encryption between hosts, and how `weir cluster encryption on`, `off` and `rotate` change
+ * it. These are pure functions. Hosts cannot all switch at the same moment. So a change passes through phases, and each
+ * phase ends when all hosts have completed it. That way no host sends packets that another one refuses.
  */
 import { UserError } from '../../../base/core/index.ts';
 import type { EncryptionState } from '../../../network/datapath/index.ts';

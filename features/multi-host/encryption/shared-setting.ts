@@ -1,6 +1,7 @@
 /**
- * Reads, watches and changes the cluster's encryption setting (setting.ts) in the shared store. The local store has a
- * copy, for a start while the shared store is not reachable.
+ * Reads, watches and changes the cluster's encryption setting (setting.ts) in the shared store.
+ * `weir cluster encryption` changes it on one host, and all others learn of that through the watch. The local store has
+ * a copy, so that an agent that starts while the shared store is not reachable knows whether to encrypt.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Listeners } from '../../../base/core/index.ts';
@@ -101,8 +102,9 @@ export class SharedSetting {
   }
 
   /**
-   * Adopts the setting of the shared store. While encryption is required, an earlier step is not adopted but counts as
-   * lost, so that a store with old data cannot turn encryption off.
+   * Adopts the setting of the shared store. A store that was restored from a backup may have an earlier `step` than
+   * this host, and must not turn encryption off with it. So while encryption is required, such a setting is not
+   * adopted, and `repair` overwrites it.
    */
   #follow(entry: Entry | undefined): void {
     const setting = isSetting(entry?.value) ? entry.value : OFF;

@@ -1,6 +1,7 @@
 /**
- * Creates WireGuard devices, with the kernel or wireguard-go, and configures both kinds with the program `wg`. Both the
- * encryption between hosts and the mesh use these functions.
+ * Creates and configures WireGuard devices, both for the encryption between the hosts of a cluster and for the mesh
+ * between clusters. It uses the kernel's WireGuard, or starts the program wireguard-go if the kernel has none. The
+ * program `wg` sets the keys and peers of both kinds.
  */
 import { spawn } from 'node:child_process';
 import { closeSync, existsSync, readFileSync } from 'node:fs';

@@ -1,7 +1,8 @@
 /**
- * Decides whether the containers of another host get traffic. The probes decide that. For a host that has no probe
- * result, its entry in the shared store does. Services and DNS names leave out the containers of a "lost" host. The
- * datapath answers probes, so a host can be reachable while its agent is stopped.
+ * Decides whether the containers of another host get traffic. Services and DNS names leave out the containers of a
+ * "lost" host. A host is lost if it does not answer probes, which are small packets on the same path as those of
+ * containers. If there is no probe result for a host, it is lost when its entry in the shared store has been missing
+ * for 30 seconds. The datapath answers probes, so a host can be reachable while its agent is stopped.
  */
 import { Listeners } from '../../../base/core/index.ts';
 import {
@@ -14,7 +15,10 @@ import {
   Rotation,
 } from '../../../cluster/index.ts';
 
-/** Time without an agent after which the states of a host's backends are too old. */
+/**
+ * When a host's agent has been stopped for this long, the health states that it has published are too old, and its
+ * containers are not used as backends.
+ */
 const STOPPED_SECONDS = 30;
 /** An agent counts as running if it has sent a probe within this time. Its host reports that in each reply. */
 const RUNNING_SECONDS = 2;
@@ -27,7 +31,7 @@ const REPEAT_MS = 200;
  * costs far more than a probe.
  */
 const FEW = 8;
-/** The hosts with a problem that one run checks. */
+/** The most hosts with a problem that one run checks, in addition to those in the rotation. */
 const WITH_PROBLEM = 16;
 
 export class HostHealth {
@@ -137,7 +141,7 @@ export class ChannelChecks {
   stateOf(host: ProbedHost): PortState | undefined {
     const result = this.#results.get(host);
     if (result === undefined || result.state === 'open' || host.state === 'unreachable') return result?.state;
-    // A single failed check of a host that is not unreachable is not reported. It needs a second one.
+    // Unless the probes have failed too, a failed check is reported only after a second one has had the same result.
     if (!result.isRepeated) return undefined;
     return result.hasAgent ? 'blocked' : result.state;
   }
