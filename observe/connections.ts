@@ -1,10 +1,10 @@
 /**
- * Records the connections from and to containers of this host, so that rules can be suggested for them.
+ * Records the connections from and to containers of this host, so that `weir policy suggest` can make rules for them.
  *
  * A policy verdict only shows that a client tried to connect, and a failed attempt or a port scan should not become a
- * rule. So a connection is stored only once the datapath's connection table shows that the server has accepted it. Until
- * then it waits in `AwaitedAnswers`, which polls that table. UDP needs no reply: it counts as accepted if it is not
- * refused within a second. Connections with the same ends, protocol and port share one entry.
+ * rule. So a connection is stored only once the datapath's connection table shows that the server has accepted it.
+ * Until then it waits in `AwaitedAnswers`, which polls that table. UDP needs no reply: it counts as accepted if it is
+ * not refused within a second. Connections with the same ends, protocol and port share one entry.
  *
  * For example, a thousand connections from `web` to TCP port 5432 of `db` leave one egress entry for `web`, with the
  * time of the last one. An attempt on port 5433, which `db` answers with a reset, leaves none.
@@ -40,21 +40,33 @@ export interface ConnectionLogOptions extends RequestLogOptions {
 export interface SavedConnections {
   connections: SeenConnection[];
   requests: SavedRequests[];
-  /** The time of the last entry that was removed for lack of room. */
+  /**
+   * The newest `lastSeen` among the entries that were removed for lack of room, or 0. The log is complete only after
+   * that time.
+   */
   evictedUntil: number;
   hostClients?: HostClient[];
 }
 
 const CAPACITY = 10_000;
-/** When the log is full, containers with more entries than this lose theirs first. */
-const SHARE = 100;
+/**
+ * When the log is full, a container with more entries than this loses its oldest one before any other container does.
+ */
+const FAIR_SIZE = 100;
 /** The limit of events per second, without repeated connections. Further ones are skipped. */
 const MAX_EVENTS = 2_000;
-/** Repeated connections within this interval are skipped. It is short, because an address can pass to another container. */
+/**
+ * Within this interval, further connections with the same ends, protocol and port are skipped. It is short, because an
+ * address can pass to another container, whose connections must not be taken for repetitions.
+ */
 const INTERVAL_MS = 200;
-/** After a UDP refusal, similar datagrams count as refused for this time, because Linux rate-limits its ICMP errors. */
+/**
+ * After a server has refused a UDP datagram, further ones with the same ends and port count as refused for this time.
+ * Linux limits the rate of its ICMP errors, so a missing error does not show that they were accepted.
+ */
 const REFUSED_MS = 30_000;
 const SECOND = 1_000;
+/** The protocols that have ports. Only their connections are recorded. */
 const PORTS = new Set([TCP, UDP, SCTP]);
 
 function connectionKey(seen: SeenConnection): string {
@@ -116,7 +128,7 @@ export class ConnectionLog {
     for (const part of [this.requests, this.hostClients]) part.onChange.add(() => void this.onChange.emit());
   }
 
-  /** Time of the last connection or request that was removed for lack of room. */
+  /** The newest `lastSeen` among the connections and requests that were removed for lack of room, or 0 if none was. */
   get evictedUntil(): number {
     return Math.max(this.#evictedUntil, this.requests.evictedUntil, this.hostClients.evictedUntil);
   }
@@ -274,11 +286,11 @@ export class ConnectionLog {
   }
 
   /**
-   * Removes the oldest entry of a container with more than `SHARE`, or else of the container that has been idle the
+   * Removes the oldest entry of a container with more than `FAIR_SIZE`, or else of the container that has been idle the
    * longest. `newest` is the container that has just added an entry, and is checked first.
    */
   #evict(newest: string): void {
-    const hasMany = (subject: string): boolean => this.#seen.get(subject)!.size > SHARE;
+    const hasMany = (subject: string): boolean => this.#seen.get(subject)!.size > FAIR_SIZE;
     const subjects = hasMany(newest) ? [newest] : [...this.#seen.keys()];
     const subject = subjects.find(hasMany) ?? subjects[0]!;
     const [oldest, { lastSeen }] = this.#seen.get(subject)!.entries().next().value!;
@@ -308,7 +320,10 @@ export class ConnectionLog {
 /** The addresses, ports and protocol of one connection. */
 export type Sockets = Pick<FlowEvent, `${'source' | 'destination'}${'' | 'Port'}` | 'protocol'>;
 
-/** What the server has done with a connection. `failed` includes one that no longer exists, except with UDP. */
+/**
+ * What the server has done with a connection. A connection that has disappeared from the datapath's table counts as
+ * `failed` too, unless it is UDP.
+ */
 export type Answer = 'accepted' | 'waiting' | 'failed';
 
 interface Waiting {

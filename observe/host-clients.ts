@@ -44,7 +44,9 @@ export function privateRangeAround(address: string): string | undefined {
 export class HostClients {
   /** Called when a client was recorded or has expired. */
   readonly onChange = new Listeners();
-  /** Time of the last client of a port that was forgotten for lack of room. */
+  /**
+   * The newest `lastSeen` among the clients that `#evict` has removed, or 0. Clients up to that time may be missing.
+   */
   evictedUntil = 0;
   /** The clients by port and range, then by address. Both levels have the oldest first. */
   readonly #groups = new Map<string, Map<string, HostClient>>();

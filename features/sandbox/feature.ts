@@ -1,4 +1,9 @@
-/** Sandboxes: what `weir run` adds to a container, and what `weir allow` adds to a running one. */
+/**
+ * The agent's subsystems for sandboxes. A sandbox is a container that `weir run` starts, and that reaches only what its
+ * options allow. The subsystems plan such a container (plan.ts), stop it when its `weir run` ends (jobs.ts), and relay
+ * its connections to the host's loopback device (localhost.ts). They also keep the "allows": the egress entries that
+ * `weir allow` adds to any running container (allow/).
+ */
 import type { IncomingMessage } from 'node:http';
 import {
   type api,

@@ -1,6 +1,7 @@
 /**
- * Ends a sandbox with its `weir run`. A CI runner kills that process, and Docker would leave the container running with its
- * keys. The records are stored, so that this also holds across a restart of the agent.
+ * Stops a sandbox's container when the `weir run` that has started it ends. For example, a CI runner kills that process
+ * when a job is cancelled. Docker would leave the container running, still able to use its secrets. The records are
+ * stored, so that this also holds across a restart of the agent.
  *
  * A "job" is one such sandbox together with the process of its `weir run`. The agent checks regularly that the process
  * still exists.
@@ -14,7 +15,10 @@ import { ENDED_LABEL } from '../../policy/index.ts';
 import type { ContainerEndpoint, ContainerEndpoints } from './allow/running-container.ts';
 
 const PREFIX = 'jobs/';
-/** Docker may still start a container whose command has just been killed. */
+/**
+ * How long a job is kept after its process has ended, if its container has not appeared. Docker may still start the
+ * container although `weir run` has just been killed.
+ */
 const LATE_START_MS = 30_000;
 const KILL_MS = 20_000;
 

@@ -1,6 +1,7 @@
 /**
- * Finds the entries of a sandbox that cancel its limits on operations. Allow rules add up, so an entry that allows any body
- * for a path overrides one that lists operations for it.
+ * Finds the egress entries of a sandbox that cancel ("lift") its limits on operations. An operation is what the body of
+ * a request does, such as a git push to a branch, or a GraphQL mutation. Allow rules add up, so an entry that allows
+ * any body for a path overrides one that lists operations for it.
  *
  * For example, `github.com:443` beside an entry that allows only `push agent/*` there allows a push to every branch, so
  * `weir run` warns. A `Grant` has only what an entry allows for POST, the method whose bodies are checked.

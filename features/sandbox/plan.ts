@@ -1,6 +1,6 @@
 /**
- * Decides which labels, mounts and variables make a container a sandbox. It refuses a sandbox whose rules would not be
- * enforced.
+ * Decides which labels, mounts and variables make a container a sandbox, which reaches only what the options of
+ * `weir run` allow. It refuses a sandbox whose rules would not be enforced.
  *
  * The result is the "plan", which `weir run` requests from the agent and adds to the arguments of `docker run`. For
  * example, `--allow pypi.org:443` yields the label `weir.egress=pypi.org:443`, `weir.ingress=none`, the labels for TLS
@@ -182,8 +182,8 @@ function requireLocalhost({ config }: Sources, ports: readonly number[]): void {
 }
 
 /**
- * Throws if the sandbox's network would be one of Swarm, as with the global scope. This host does not know such a
- * network before it has a container.
+ * Throws if `weir run` would have to create its default network while the plugin has the global scope. The network
+ * would belong to Swarm, and this host learns of such a network only when it has a container on it.
  */
 function requireNetwork({ config, networks }: Sources, { network }: api.SandboxSpec): void {
   if (config.scope === 'local' || network !== undefined) return;
@@ -259,8 +259,9 @@ export function secretPlaceholders(secrets: readonly Secret[]): Record<string, s
  * has those of an earlier sandbox.
  */
 export function adaptedTo(image: DockerImage, plan: api.SandboxPlan): api.SandboxPlan {
-  // A label with the same value as the image's counts as the image's, which allows nothing. A trailing comma makes it
-  // differ.
+  // Docker merges the image's labels into the container's. So weir takes a label with the same value as the image's for
+  // one of the image, and such a label may not allow anything. A trailing comma makes the value differ without changing
+  // its meaning.
   const labels = Object.entries(plan.labels).map(([key, value]): [string, string] => [
     key,
     image.labels[key] === value && !countsFromImage(key, value) ? `${value},` : value,

@@ -52,9 +52,12 @@ export function planIngress(parts: Sources, texts: readonly string[]): string {
 }
 
 /**
- * Returns the value of the label `weir.egress`, the ports of localhost, and warnings. A secret adds its destinations
- * only if no rule names one of them, so that it never widens a rule; there is a warning for each destination that stays
- * denied. Throws UserError POLICY_LABEL_INVALID.
+ * Returns the value of the label `weir.egress`, the ports of localhost, and warnings. Throws UserError
+ * POLICY_LABEL_INVALID.
+ *
+ * `--secret` also allows the destinations of the secret, but only if no rule names any of them. For example, with
+ * `--allow 'api.github.com:443 GET'`, a secret for api.github.com adds nothing, because that would widen the rule.
+ * There is then a warning for each other destination of the secret, which stays denied.
  */
 export function planEgress(
   parts: Sources,

@@ -1,6 +1,6 @@
 /**
  * Records when the latest container of each name first started. Docker forgets a removed container, but `weir report`
- * needs that time.
+ * needs that time to leave out the flows of an earlier container with the same name.
  */
 import type { api } from '../../base/core/index.ts';
 

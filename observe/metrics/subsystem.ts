@@ -1,6 +1,7 @@
 /**
- * Counts flows, and serves all metrics to the API and, if it is configured, to Prometheus. `all` has what every subsystem
- * of the agent contributes: its metrics, and its checks for the status.
+ * The agent's subsystem for metrics. It counts the flows, and adds the metrics of all other subsystems, which it gets
+ * through the input `all`. The API always serves them. With the setting `metrics-listen`, an HTTP server also offers
+ * them to Prometheus, together with the agent's health.
  */
 import {
   type api,
@@ -21,6 +22,7 @@ import { listSamples } from './formats.ts';
 import { MetricsServer } from './server.ts';
 
 const EXPIRE_MS = 5_000;
+/** The delay before the HTTP server tries again to listen, for example while its port is in use. */
 const RETRY_MS = 2_000;
 
 const NEEDS = [datapathSubsystem, trafficSubsystem, monitorSubsystem] as const;

@@ -1,7 +1,10 @@
 /**
- * Records the requests that have passed, by client and port, so that rules can be suggested for them. A "group" has the
- * requests of one client to one port of a server, as patterns of paths or as Kafka topics (seen-requests.ts). A proxy may
- * report tens of thousands of requests a second, so similar requests within a short interval are added only once.
+ * Records the HTTP and Kafka requests that the L7 proxy has passed on, so that `weir policy suggest` can make rules for
+ * them. A "group" has the requests of one client to one port of a server, as patterns of paths or as Kafka topics
+ * (seen-requests.ts).
+ *
+ * A proxy may report tens of thousands of requests a second, so similar requests within a short interval are added only
+ * once. For example, `GET /users/1` and `GET /users/2` are of the same "kind".
  */
 import { Listeners, TCP } from '../../base/core/index.ts';
 import { isEndpointIdentity } from '../../base/identity/index.ts';
@@ -72,8 +75,10 @@ function requestServerName({ serverName, request, destinationIdentity }: Request
 }
 
 /**
- * Whether the response may be a denial by the proxy of a server on another host. Such a request is stored as
- * `isUnconfirmed`. With gRPC and Kafka a denial is always possible, because their denials do not show in an HTTP status.
+ * Whether a request that has passed here may still have been denied. If the server is a container of another host, that
+ * host's proxy applies the server's rules, and this host sees only the response. So a request without a status, or with
+ * one of 400 or more, is stored as `isUnconfirmed`. With gRPC and Kafka a denial is always possible, because their
+ * denials do not show in an HTTP status.
  */
 function mayBeDenied({
   destinationEndpoint,
@@ -108,7 +113,9 @@ function isAllowable({ method, path }: HttpRequest): boolean {
 }
 
 export class RequestLog {
-  /** Time of the last request that was removed for lack of room. */
+  /**
+   * The `lastSeen` of the last group that was removed for lack of room, or 0. Requests up to that time may be missing.
+   */
   evictedUntil = 0;
   /** Called when a request was recorded or removed. */
   readonly onChange = new Listeners();

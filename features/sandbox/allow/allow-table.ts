@@ -1,6 +1,7 @@
 /**
- * Keeps the allows of this host's running containers, in memory and in the store. An allow is an entry that
- * `weir allow` has added.
+ * Keeps the "allows" of this host's running containers. An allow is an egress entry that `weir allow` has added, such
+ * as `pypi.org:443`. They are kept in memory and in the store, so that they survive a restart of the agent. allows.ts
+ * puts them into force.
  */
 import type { Records } from '../../../network/endpoint/index.ts';
 import { ALLOW_LABEL } from '../../../policy/index.ts';
@@ -16,8 +17,8 @@ export interface Allow {
 }
 
 /**
- * The allows of one container. The record stays until the container ends, even if it has no allows left, because
- * another change of identity could reset connections.
+ * The allows of one container. A container with a record has an identity of its own. The record stays until the
+ * container ends, even if it has no allows left, because a return to the former identity could reset its connections.
  */
 export interface AllowRecord {
   containerId: string;

@@ -1,11 +1,14 @@
 /**
  * Adds egress entries to one running container, and removes them again, for `weir allow`.
  *
- * Rules apply to identities, which replicas share, so the container needs an identity of its own. But the datapath
- * resets a connection whose set of L7 rules gets a different number. So the change has two steps. First the container
- * gets its own identity, with the same rules and sets. Only then do its rules change, during which a set keeps its
- * number. A set that other containers also use cannot change, so connections from before keep it through the former
- * identity.
+ * Each added entry is called an "allow". Rules apply to identities, and replicas have the same identity, so the
+ * container needs one of its own. Its open connections should survive that. But the L7 rules for a connection form a
+ * numbered set, and the datapath resets the connection if that number changes.
+ *
+ * So the change has two steps. First the container gets its own identity, with the same rules, and so with the same
+ * sets. Then its rules change, and each set keeps its number while its content changes. That is not possible for a set
+ * that other containers also use. In that case, connections from before the first allow keep the container's former
+ * identity, and with it the old L7 rules.
  *
  * For example, `weir allow agent pypi.org:443` gives the container `agent` an additional identity label with the first
  * 12 characters of its ID, and then declares the entry for that label. Its open connections continue, and other
@@ -147,8 +150,8 @@ export class Allows {
   }
 
   /**
-   * Gives a container an identity of its own. This call only records that. The identity changes when `#widen` updates the
-   * endpoints.
+   * Creates the record that gives a container an identity of its own. The identity changes only later, when `#widen`
+   * updates the container's endpoints.
    */
   async #separate(container: RunningContainer): Promise<AllowRecord> {
     const { containerId, containerName, sandbox } = container;

@@ -1,6 +1,7 @@
 /**
- * Refuses an allow that is wrong, and warns about one that other rules cancel. An allow is an entry that `weir allow` adds
- * to the egress of a running container.
+ * Checks the egress entries that `weir allow` is about to add to a running container. It refuses an entry that is
+ * invalid, is probably a mistake, or cannot work for that container. After the change, it traces a sample connection
+ * for each entry, and warns if other rules still deny it. An added entry is called an "allow".
  */
 import { type api, UserError } from '../../../base/core/index.ts';
 import type { DockerFiles } from '../../../driver/index.ts';

@@ -1,5 +1,6 @@
 /**
- * Ends connections through the proxy after a change of allows.
+ * Ends connections through the L7 proxy after a change of "allows", the egress entries that `weir allow` adds to a
+ * running container.
  *
  * The proxy checks only new handshakes and requests. The datapath checks only addresses, which several names can share.
  * So a stream that a removed allow has permitted would continue. This file records the latest requests on each
@@ -109,8 +110,10 @@ export class OpenRequests {
   }
 
   /**
-   * Ends the idle connections on which the client would repeat a denied request, for a container whose older
-   * connections keep their old rules. Returns a warning if other connections to the added destinations are open.
+   * Handles a container whose connections from before its first allow keep the old rules. If the last request on such a
+   * connection was denied, the client would repeat it there and be denied again, despite the new allow. So this ends
+   * these connections, and the client opens new ones. Returns a warning if other connections to the added destinations
+   * are open.
    */
   endRefused(container: AllowRecord, added: readonly string[]): string[] {
     const covers = this.#coverageCheck(added);
@@ -132,7 +135,8 @@ export class OpenRequests {
    * not in progress, and is not kept.
    */
   #note(record: RequestRecord): void {
-    // A connection that is not TLS has no name that a trace could decide on.
+    // An allowed TLS record with a `reason` is skipped. It stands for a connection that does not speak TLS, and so has
+    // no server name to trace.
     if (record.request.kind === 'tls' && record.verdict === 'allowed' && record.reason !== undefined) return;
     const key = endKey(record.client, record.server);
     const isKnown = this.#activities.has(key);

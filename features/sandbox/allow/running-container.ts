@@ -1,6 +1,7 @@
 /**
- * Finds the running containers of this host. In this file, as in Docker's API, `sandbox` is a container's network
- * namespace, not a container of `weir run`.
+ * Finds a running container of this host by the name or ID that the user has given to `weir allow`, and lists its
+ * endpoints. In this file, as in Docker's API, `sandbox` is a container's network namespace, not a container of
+ * `weir run`.
  */
 import { UserError } from '../../../base/core/index.ts';
 import type { EndpointView, Endpoints } from '../../../network/endpoint/index.ts';

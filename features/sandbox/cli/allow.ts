@@ -1,4 +1,9 @@
-/** weir allow: adds to the egress of a running container. */
+/**
+ * The command `weir allow`, which lets a running container reach more without a restart, as in
+ * `weir allow agent pypi.org:443`. Each added egress entry is called an "allow", and lasts until the container stops,
+ * or for the time of `--for`. This file defines the options and formats the results. ask.ts implements `--ask`, and the
+ * agent does the work in ../allow/allows.ts.
+ */
 import { type Command, Option } from 'commander';
 import {
   type Client,

@@ -1,4 +1,8 @@
-/** weir allow --ask: shows each new denial once, and asks the user whether to allow it. */
+/**
+ * Implements `weir allow --ask`, with which a user builds up a container's egress rules while it runs. It follows the
+ * flows of one container or of all, and shows each new denial once, with the entry that would allow it. The user
+ * answers yes or no, or types another rule, and the agent adds the chosen entry to the running container.
+ */
 import { createInterface } from 'node:readline';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Client, CommandError, type Io } from '../../../base/command/index.ts';

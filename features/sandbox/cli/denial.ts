@@ -1,4 +1,9 @@
-/** Describes the denied flows of a sandbox for its report and for `--ask`. A container chooses most of these texts. */
+/**
+ * Turns a denied flow into a `Denial`: what the container has tried, and which entry of `weir.egress` would allow it,
+ * or why none would. The reports of `weir run` and `weir report` show these, and `weir allow --ask` offers the entry.
+ * The container chooses most of the texts, such as names and paths, so they are clipped here, and denial-text.ts
+ * escapes them.
+ */
 // past the index: loading the index would delay `weir run`
 import { inCluster } from '../../../base/command/in-cluster.ts';
 import {
@@ -44,7 +49,10 @@ export interface Denial {
 
 type Remedy = Pick<Denial, 'allow' | 'reason' | 'isExpected'>;
 
-/** The drop reasons that count as denials. Other drops are not policy decisions, or the client's next packet passes. */
+/**
+ * The drop reasons that count as denials. Other drops are left out: either no policy has caused them, or they are
+ * temporary, and the client's next packet passes.
+ */
 const DECISIONS = new Set([...POLICY_DROP_REASONS, DROP_INTERNAL_NETWORK, DROP_NAME_LIMIT]);
 const ONLY_TLS = `${REASON_NOT_TLS}; for another protocol such as SSH, add --no-inspect all, and allow the name and port without a request`;
 /** Matches an entry that ends with operations, as in `github.com:443 /a/git-receive-pack push main`. */

@@ -1,6 +1,7 @@
 /**
- * Splits the arguments of `docker run` exactly as Docker does. If weir mistook an option for a value, it could miss one
- * that undoes the sandbox.
+ * Parses the arguments that `weir run` passes on to `docker run`, such as `-it python:3 bash`, into options, image and
+ * command. It splits them exactly as Docker does. If weir mistook an option for a value, it could miss one that undoes
+ * the sandbox, such as `--network host`.
  */
 import { usage } from '../../../base/command/index.ts';
 

@@ -1,4 +1,8 @@
-/** Runs Docker's own command, so that contexts, credentials and all options work as the user knows them. */
+/**
+ * Runs the `docker` command for `weir run` and `weir report`. They use the command and not Docker's API, so that
+ * contexts, credentials and all options work as the user knows them. While a container runs, this file forwards signals
+ * to the command, and afterwards returns its exit code.
+ */
 import { spawn, spawnSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { constants } from 'node:os';
@@ -49,8 +53,8 @@ export async function runDocker(
   words: string[],
   { interactive = false, tty = false, isAside = false }: Streams,
 ): Promise<number> {
-  const sharesJob = interactive && isatty(0);
-  const isSentByTerminal = (signal: string): boolean => sharesJob && !tty && TYPED_SIGNALS.includes(signal);
+  const sharesGroup = interactive && isatty(0);
+  const isSentByTerminal = (signal: string): boolean => sharesGroup && !tty && TYPED_SIGNALS.includes(signal);
   // setpriv kills Docker's command when this process dies. A SIGKILL cannot be forwarded, and the command would keep the
   // caller's pipes open.
   const [program = '', ...before] = existsSync(SETPRIV)
@@ -58,7 +62,7 @@ export async function runDocker(
     : ['docker'];
   const child = spawn(program, [...before, ...words], {
     stdio: isAside ? ['ignore', 2, 2] : 'inherit',
-    detached: !sharesJob,
+    detached: !sharesGroup,
   });
   const pass = (signal: NodeJS.Signals): void => void (isSentByTerminal(signal) || child.kill(signal));
   for (const signal of SIGNALS) process.on(signal, pass);

@@ -1,4 +1,8 @@
-/** The files of `weir run`. They are often in a folder that the container can write. */
+/**
+ * Reads the files of `weir run --rules`, and writes those of `--report` and `--learn`. These files are often in a
+ * folder that is mounted in the container, which is not trusted. So the writer follows no symbolic link, and creates a
+ * file again if the container has deleted or replaced it.
+ */
 import {
   closeSync,
   constants,

@@ -1,4 +1,9 @@
-/** Follows the flows that containers of this host send, also across restarts of the agent. */
+/**
+ * Streams the flows that one container of this host sends, or all containers, from the agent to `weir run` and
+ * `weir allow --ask`. A flow is the record of a connection, lookup or request, with its verdict. The stream reconnects
+ * after a restart of the agent. Whenever flows may be missing, it reports a "gap", so that a report can say that it is
+ * incomplete.
+ */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Client } from '../../../base/command/index.ts';
 import type { api } from '../../../base/core/index.ts';
@@ -87,7 +92,8 @@ export class FlowFollower {
   async #newest(signal: AbortSignal): Promise<api.Flow | undefined> {
     let newest: api.Flow | undefined;
     for await (const flow of this.#read({ last: 1 }, signal)) newest = flow;
-    // If the agent's log has no flow of the container any more, this is an old denial from the history.
+    // If the agent's flow log has no flow of the container any more, the agent returns an old denial from its history.
+    // The stream is past that time already, so it is not waited for.
     const isDenial = newest?.verdict === 'dropped' || newest?.verdict === 'denied';
     return isDenial && Date.parse(newest!.time) < this.#lastAt - PASSED_MS ? undefined : newest;
   }

@@ -1,4 +1,8 @@
-/** Runs a sandbox without `-d` as a job: the container ends with `weir run`, and its files are written however that ends. */
+/**
+ * Runs the container of `weir run` as a "job", unless it has `-d`: the container ends when `weir run` ends. The command
+ * registers with the agent, which stops the container even if this process is killed (../jobs.ts). The files of
+ * `--report` and `--learn` are updated while the container runs, so that they exist however the command ends.
+ */
 import type { Client, Io } from '../../../base/command/index.ts';
 import { openOutputFile, type OutputFile } from './files.ts';
 import { Learner } from './learn.ts';

@@ -157,7 +157,8 @@ export class Learner {
       ...this.#unread,
     ]);
     const ofRequests = [...plain.filter((entry) => !unread.has(entry)), ...this.#bodyEntries()];
-    // A connection without a request is a spare one, or has failed. It needs no entry if its peer has one.
+    // A connection without a request was opened in advance and never used, or has failed. It needs no entry if there is
+    // one for requests to the same server.
     const peers = new Set([...ofRequests, ...unread.keys()].map((entry) => entry.replace(/ .*/, '')));
     const ofConnections = [...this.#connections.values()].filter(
       (entry) => !peers.has(entry.replace(/\/tcp$| .*/, '')),

@@ -1,6 +1,8 @@
 /**
- * Finds or creates the network of sandboxes through Docker. The agent learns a network's name only from its first
- * container, so until then the plan has no ID for it.
+ * Finds the Docker network for `weir run`, and creates the default one, `weir-sandbox`, if it is missing. It checks
+ * that the network belongs to this agent, because on any other network the sandbox would restrict nothing. This is
+ * needed only if the agent could not supply the network's ID: it learns a network's name only from the first container
+ * on it.
  */
 import { once } from 'node:events';
 import { createServer } from 'node:net';

@@ -1,6 +1,6 @@
 /**
- * Finds arguments of `docker run` that would undo the sandbox. `weir run` refuses those that replace its network or labels,
- * and warns about those that give access to the host.
+ * Finds "openings": arguments of `docker run` that would undo the sandbox, such as `--network host` or `--privileged`.
+ * `weir run` refuses those that replace its network or labels, and warns about those that give access to the host.
  */
 import { readFileSync, realpathSync, statSync } from 'node:fs';
 import { resolve } from 'node:path';
@@ -19,7 +19,7 @@ const OPTION_OF: Record<string, string> = {
   'weir.only-labels': '--allow',
 };
 /** The paths with which a container could control the host, or read the secrets. */
-const KEYS_TO_HOST = [
+const SENSITIVE_PATHS = [
   '/run/docker.sock',
   '/run/containerd/containerd.sock',
   '/run/weir/weir.sock',
@@ -57,12 +57,12 @@ export function warningsAbout(docker: DockerArguments): string[] {
       .filter((name) => CAPABILITIES.test(name))
       .map((name) => `--cap-add ${name}`),
     ...mountSources(docker)
-      .filter(containsKey)
+      .filter(isSensitive)
       .map((source) => `the mount of ${source}`),
   ];
   const changesNetwork = optionValues(docker, 'cap-add').some((name) => /^(CAP_)?NET_ADMIN$/i.test(name));
   const writable = mountSources(docker, { onlyWritable: true }).filter(
-    (source) => !containsKey(source) && isTrustFolder(source),
+    (source) => !isSensitive(source) && isTrustFolder(source),
   );
   return [
     ...ways.map((way) => `with ${way}, the container can leave the sandbox`),
@@ -104,10 +104,10 @@ function isTrustFolder(source: string): boolean {
   return `${resolvePath(source)}/`.startsWith('/run/weir/ca/');
 }
 
-/** Whether a path is one of `KEYS_TO_HOST`, or a folder above one. */
-function containsKey(source: string): boolean {
+/** Whether a path is one of `SENSITIVE_PATHS`, or a folder above one. */
+function isSensitive(source: string): boolean {
   const folder = `${resolvePath(source).replace(/\/$/, '')}/`;
-  return KEYS_TO_HOST.some((key) => `${key}/`.startsWith(folder));
+  return SENSITIVE_PATHS.some((key) => `${key}/`.startsWith(folder));
 }
 
 function resolvePath(path: string): string {

@@ -1,10 +1,17 @@
-/** Shows the container of a sandbox as a command, and as a Compose file, for `weir run --print`. */
+/**
+ * Implements `weir run --print`, which starts nothing. It shows the sandbox's container as a `docker run` command and
+ * as a Compose file, with the labels, mounts and variables that weir adds. So a user can start the same sandbox without
+ * `weir run`. An option of `docker run` that this file cannot translate for Compose becomes a comment there.
+ */
 import { stringify } from 'yaml';
 import { containerArguments, type SandboxContainer } from './container.ts';
 import { type DockerArguments, isOn, optionValues } from './docker-arguments.ts';
 import { creationArguments } from './network.ts';
 
-/** Keys of a Compose service, by the option of `docker run`. */
+/**
+ * The keys of a Compose service, by the option of `docker run`. `SINGLE` has the options with one value, `LISTS` those
+ * that become a list, and `SWITCHES` those without a value.
+ */
 const SINGLE: Record<string, string> = {
   name: 'container_name',
   workdir: 'working_dir',

@@ -1,4 +1,8 @@
-/** weir report: the report of `weir run`, from the flows that the agent has kept. */
+/**
+ * The command `weir report`, which shows what a container, or each container of a Compose project, has reached and what
+ * was denied. It is the report that `weir run` prints at its end, but built from the flows that the agent has kept. So
+ * it also works for containers that were started with `-d` or without `weir run`, and for those that have ended.
+ */
 import { type Command, Option } from 'commander';
 import { type Client, CommandError, type Context, usage } from '../../../base/command/index.ts';
 import type { api } from '../../../base/core/index.ts';

@@ -1,4 +1,8 @@
-/** Writes the report of a sandbox for a terminal, and as Markdown. */
+/**
+ * Formats the report of `weir run` and `weir report`, for a terminal or as Markdown. It lists what the container has
+ * reached, and each denial with the `--allow` option that would permit it. The container has chosen the names and
+ * paths, so they are escaped with `inert`.
+ */
 import { denialText, inert, shellWord, siteText } from './denial-text.ts';
 import type { Report } from './report.ts';
 import type { Counted, Reached } from './tally.ts';

@@ -1,4 +1,9 @@
-/** What a sandbox has reached and what was denied, with the option that would allow each denial. */
+/**
+ * Collects the report of `weir run`: what the container has reached, and what was denied. `watchSandbox` follows the
+ * container's flows while it runs, and tally.ts counts them. `finalReport`, which `weir report` uses too, adds the
+ * connections that no server has answered, and the presets that would allow each denial, such as `@pypi`.
+ * report-text.ts formats the result.
+ */
 import { existsSync, readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Client } from '../../../base/command/index.ts';
@@ -11,6 +16,7 @@ import type { Denial } from './denial.ts';
 import { FlowFollower, RESTARTED } from './follow-flows.ts';
 import { Tally, type Totals } from './tally.ts';
 
+/** Matches an egress entry with a DNS name and one TCP port, such as `pypi.org:443 GET|HEAD /simple/.*`. */
 const ITEM = /^(?<name>[-\w.*]+):(?<port>\d+)(?:\/tcp)?(?:\s+(?<methods>[A-Z|]+))?(?:\s+(?<path>\/\S*))?$/;
 
 /** Matches a parameter in a preset. Such a preset needs arguments, which the report cannot guess. */
@@ -111,8 +117,8 @@ async function withPresets(client: Client, report: Report): Promise<Report> {
 }
 
 /**
- * Replaces the advice `host:PORT` with `localhost:PORT` if this machine listens on that port only on its loopback
- * device, which `host:PORT` does not reach.
+ * Corrects the suggested entry for a denied connection to the host. If the server there listens only on the loopback
+ * device, `--allow host:PORT` would not reach it, so the report suggests `--allow localhost:PORT` instead.
  */
 export function withLocalhostAdvice<Full extends Report>(report: Full): Full {
   const denied = report.denied.map((denial) => {

@@ -216,7 +216,10 @@ function admits(item: string, port: number): boolean {
   return first === undefined ? item !== 'none' : Number(first) <= port && port <= Number(last);
 }
 
-/** Warns about names with a fixed address, because rules on names apply to what DNS has answered. */
+/**
+ * Warns about each name that `--add-host` gives a fixed address, unless an entry allows that address. The container
+ * does not look such a name up in DNS, and rules for names apply only to addresses that DNS has answered.
+ */
 function fixedNames(docker: DockerArguments, egress: string): string[] {
   return optionValues(docker, 'add-host').flatMap((entry) => {
     const [, name = '', address = ''] = /^([^:=]+)[:=]\[?(.*?)\]?$/.exec(entry) ?? [];

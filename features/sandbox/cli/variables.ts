@@ -1,4 +1,8 @@
-/** Joins the variables of a sandbox with those that the user and Docker's client set. */
+/**
+ * Chooses the environment variables that `weir run` adds to a container. The agent plans some, such as the path of
+ * weir's CA and placeholders for API keys. The user's own `--env` and `--env-file` take precedence over these. Docker's
+ * client may add proxy variables from its config.json; these are emptied, because a sandbox needs no proxy.
+ */
 import { readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Io } from '../../../base/command/index.ts';
@@ -18,8 +22,8 @@ const PROXIES = ['http', 'https', 'ftp', 'all'].flatMap((kind) => [
 ]);
 
 /**
- * Groups of alternative variables. Clients take the first one that they find, so a placeholder could displace the
- * user's key.
+ * Groups of variables from which a client takes the first one that is set. If the user has set one, weir adds no other
+ * of its group, because the client could use weir's placeholder instead of the user's key.
  */
 const RIVALS = [
   ['ANTHROPIC_API_KEY', 'ANTHROPIC_AUTH_TOKEN', 'CLAUDE_CODE_OAUTH_TOKEN'],
