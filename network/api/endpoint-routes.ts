@@ -27,7 +27,8 @@ interface Sources extends EndpointSources {
 }
 
 /**
- * @error IDENTITY_NOT_FOUND This host has no identity with this number.
+ * @error IDENTITY_NOT_FOUND A command such as `weir identity get` names an identity number that this host does not
+ * know. `weir identity list` shows the identities that it knows.
  */
 export function endpointRoutes(parts: Sources): Routes {
   const { endpoints } = parts;

@@ -19,7 +19,8 @@ interface Sources {
 }
 
 /**
- * @error SERVICE_NOT_FOUND No service or published port has this name or number.
+ * @error SERVICE_NOT_FOUND This host has no service with the given name or port, or no service or published port with
+ * the given ID. `weir service list` shows the names, ports and IDs.
  */
 export function serviceRoutes(parts: Sources, audited: AuditedServiceChange): Routes {
   const { serviceCommands: commands, extensions } = parts;

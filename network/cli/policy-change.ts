@@ -25,7 +25,10 @@ export const FORCE_HELP = 'make the change although it cuts an open SSH connecti
 /** The time after which the command prints that it still waits for the agent. */
 const NOTICE_MS = 20_000;
 const OUTCOME = 'the change may still take effect: `weir policy get` shows the rules and their revision';
-/** @limit policy | seconds of `--rollback` | The command is refused. */
+/**
+ * @limit policy | seconds that `--rollback` may wait for `weir policy confirm` (24 hours) | With a longer time, the
+ * command fails and changes nothing.
+ */
 const MAX_ROLLBACK_SECONDS = 86_400;
 
 export const revisionLine = ({ revision }: { revision: number }): string => `Revision: ${revision}\n`;

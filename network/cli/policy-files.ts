@@ -8,7 +8,8 @@ const POLICY_FILE = /^[^.].*\.(json|ya?ml)$/i;
 const MIB = 1024 * 1024;
 /**
  * The agent's limit for a request.
- * @limit policy | size of the files of one import | The import is refused.
+ * @limit policy | size of all files of one `weir policy import` together | The command fails and imports nothing. Split
+ * the rules, and import one part at a time.
  */
 const MAX_BYTES = 16 * MIB;
 

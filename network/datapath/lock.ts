@@ -5,8 +5,9 @@ import { lockFolder } from '../../base/kernel/index.ts';
 
 /**
  * Throws HostError DATAPATH_IN_USE if another process has the lock.
- * @error DATAPATH_IN_USE Another agent uses this BPF file system. Agents in separate network namespaces each need their
- * own `bpffs`.
+ * @error DATAPATH_IN_USE The agent cannot start, because another weir agent already uses the programs and maps in the
+ * same BPF file system. Stop that agent first. If you run several agents on one machine, each in its own network
+ * namespace, give each a different `--bpffs`.
  */
 export function lockDatapath(folder: string): Disposable {
   mkdirSync(folder, { recursive: true });

@@ -168,7 +168,9 @@ export function setAudit(endpoint: Endpoint, audit: boolean): void {
 
 /**
  * Returns the MAC address for a repeated CreateEndpoint. Throws UserError ENDPOINT_BUSY if the request differs.
- * @error ENDPOINT_BUSY Docker used an endpoint ID again for another container or address. Start the container again.
+ * @error ENDPOINT_BUSY Docker has asked weir to create or connect an endpoint (a container's interface on a network)
+ * with an ID that is already in use for another container or address. Start the container again: Docker chooses a new
+ * ID at every start.
  */
 export function sameEndpoint(known: Endpoint, { networkId, addresses }: EndpointRequest): string {
   const hasSameAddresses = endpointAddresses(known).join() === endpointAddresses(addresses).join();

@@ -452,8 +452,10 @@ export class Endpoints {
   /**
    * Returns the container, or undefined if it is not found in time. A query to the runtime also sets the network's
    * name.
-   * @error LABELS_UNKNOWN weir cannot [read the container's labels](cni.md), so it does not start. A `pre_start` hook
-   * of Compose works only with `docker compose up`.
+   * @error LABELS_UNKNOWN A container does not start, because weir cannot read its labels, and so does not know which
+   * rules apply to it. The message has the cause. For containerd, Podman and Nomad, see [where weir reads the
+   * labels](cni.md). With Docker, this happens to a `pre_start` hook of Compose if weir does not find the container of
+   * the hook's service, whose rules the hook needs. Run such a hook with `docker compose up`.
    */
   async #find(endpoint: Endpoint, sandbox: string, isNamed: boolean): Promise<Container | undefined> {
     const { runtime, log } = this.#options;

@@ -12,7 +12,8 @@ export function macOfAddress(address: string): string {
 
 /**
  * Returns a MAC address that a container can have, in lower case. Throws UserError BAD_REQUEST or MAC_INVALID.
- * @error MAC_INVALID The `--mac-address` is a multicast address or zero. Use a unicast address.
+ * @error MAC_INVALID The address in `--mac-address` is a multicast address or consists only of zeros, so no interface
+ * can have it. Use a unicast address, such as `02:11:22:33:44:55`.
  */
 export function parseMac(text: string): string {
   if (!/^[0-9a-f]{2}(:[0-9a-f]{2}){5}$/i.test(text))

@@ -10,9 +10,12 @@ export interface MeshSubnetSources {
 
 /**
  * Throws UserError MESH_REQUIRED, MESH_SUBNET or POOL_OVERLAP.
- * @error MESH_REQUIRED `weir.span=mesh` needs the range that `weir mesh init` sets.
- * @error MESH_SUBNET The subnet of a mesh network is outside the mesh range. Without `--subnet`, another network was
- * created at the same moment: repeat the command.
+ * @error MESH_REQUIRED A network with `weir.span=mesh` gets its subnet from the cluster's address range for mesh
+ * networks, but this cluster has no such range yet. Run `weir mesh init NAME --cidr RANGE` first.
+ * @error MESH_SUBNET A new network with `weir.span=mesh` has a subnet outside the range that `weir mesh init` has set.
+ * If you gave `--subnet`, leave it out, or choose a subnet inside that range. If you did not, another network was
+ * created at the same moment, and weir could not tell which of Docker's requests for a subnet was for the mesh network.
+ * Repeat the command.
  */
 export function requireMeshSubnets(
   { pools, isMesh }: { pools: readonly string[]; isMesh: boolean },

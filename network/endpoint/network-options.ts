@@ -20,13 +20,15 @@ const MAX_MTU = 65535;
 const GATEWAY_MODES = ['nat', 'nat-unprotected', 'routed', 'isolated'] as const;
 /**
  * TRUSTED_MAX of the datapath.
- * @limit containers | `trusted_host_interfaces` of a network | The network is not created (OPTION_INVALID).
+ * @limit containers | interfaces in the network option `com.docker.network.bridge.trusted_host_interfaces` | The
+ * network is not created (OPTION_INVALID).
  */
 const MAX_TRUSTED = 8;
 const DEVICE_NAME = /^[^\s/]{1,15}$/;
 
 /**
- * @error OPTION_INVALID A [network option](labels.md#network-options) has an invalid value.
+ * @error OPTION_INVALID A [network option](labels.md#network-options) has an invalid value, as in `-o weir.mtu=100`, or
+ * does not fit the network's other settings. The message names the option and says what to write instead.
  */
 function invalidOption(name: string, value: unknown, right: string): UserError {
   return new UserError('OPTION_INVALID', `option ${name}: ${JSON.stringify(value)} is not possible`, {
@@ -145,8 +147,9 @@ export function isOwnOption(name: string): boolean {
 }
 
 /**
- * @error OPTION_UNKNOWN The `weir.…` option does not exist. Those of other drivers are accepted; `weir network list`
- * shows which have no effect.
+ * @error OPTION_UNKNOWN An option starts with `weir.`, but weir has no option of this name. Check its spelling against
+ * the [network options](labels.md#network-options). Network options that do not start with `weir.`, such as those of
+ * other drivers, never cause this error. `weir network list` warns about those that have no effect.
  */
 export function unknownOption(kind: 'network' | 'endpoint', name: string, hint: string): UserError {
   return new UserError('OPTION_UNKNOWN', `unknown ${kind} option ${JSON.stringify(name)}`, { hint });
@@ -204,7 +207,8 @@ export interface NetworkConditions {
 
 /**
  * Rejects with UserError if this host cannot have a network with these options.
- * @error NO_CLUSTER `weir.span=cluster` needs a host that belongs to a [cluster](../guides/cluster.md).
+ * @error NO_CLUSTER A network with `weir.span=cluster` or `weir.span=mesh` connects containers of several hosts, but
+ * this host belongs to no [cluster](../guides/cluster.md). Run `weir cluster init` or `weir cluster join` first.
  */
 export async function requireConditions(options: NetworkOptions, host: NetworkConditions): Promise<void> {
   if (options.policy !== undefined) checkPolicyTexts(options.policy, 'option', await host.presets?.());

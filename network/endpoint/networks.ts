@@ -60,7 +60,7 @@ const PREFIX = 'networks/';
 /** The network group that all networks with `weir.isolation=none` share. */
 const COMMON_GROUP = 1;
 const LAST_GROUP = 0xffff;
-/** @limit containers | networks | The network is not created (NETWORKS_EXHAUSTED). */
+/** @limit containers | weir networks on one host | A further network is not created (NETWORKS_EXHAUSTED). */
 const MAX_NETWORKS = LAST_GROUP - COMMON_GROUP;
 
 /** A new network, with the driver options as the user has written them. */
@@ -171,8 +171,10 @@ export class Networks {
 
   /**
    * Returns a network. Throws UserError NETWORK_UNKNOWN.
-   * @error NETWORK_UNKNOWN weir's state was lost: remove the network and create it again. With CNI, `name` must be that
-   * of a weir network.
+   * @error NETWORK_UNKNOWN A container runtime uses a network that weir has no record of. With Docker, this means that
+   * weir's stored state was lost after the network was created: remove the network and create it again. With CNI, the
+   * field `name` of the configuration must be the name of a weir network. Correct it, or run
+   * `weir network create NAME`.
    */
   get(id: string): Network {
     const network = this.#byId.get(id);
@@ -306,8 +308,11 @@ export class Networks {
 
   /**
    * Returns why containers cannot join networks of Docker, or this one: another runtime's network has the name.
-   * @error NETWORK_EXISTS weir has a network with this name already. If Docker has created the second one, its
-   * containers get this error.
+   * @error NETWORK_EXISTS A new network has the name of a weir network that already exists. Names must be unique,
+   * because rules refer to them. Choose another name, or use the existing network. Docker does not tell weir the name
+   * while it creates a network, so `docker network create` can succeed with the name of a network that was created
+   * without Docker. Containers that join Docker's network then get this error. Remove one of the two, with
+   * `docker network rm` or `weir network delete`.
    */
   nameConflicts(id?: string): UserError[] {
     return [...this.#taken]
@@ -366,7 +371,8 @@ export class Networks {
   }
 
   /**
-   * @error NETWORKS_EXHAUSTED This host has reached the limit of 65,534 weir networks.
+   * @error NETWORKS_EXHAUSTED A network cannot be created, because this host already has 65,534 weir networks, which is
+   * the limit. Remove networks that are not in use.
    */
   #freeGroup(): number {
     const taken = new Set(this.list().map((network) => network.group));

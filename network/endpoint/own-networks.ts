@@ -105,11 +105,14 @@ export class OwnNetworks {
 
   /**
    * Throws UserError NETWORK_IN_USE if a network of any runtime has endpoints that count.
-   * @error NETWORK_IN_USE The network has containers, also stopped ones or those of other hosts, so it cannot be
-   * deleted or changed. If Compose has tried to change a cluster-wide network, weir has restored it, but this host's
-   * containers are stopped: undo the change and run `docker compose up -d --force-recreate`. To apply it, run `docker
-   * compose down` on all hosts first. An unrelated new cluster-wide network is refused too at that moment: repeat the
-   * command.
+   * @error NETWORK_IN_USE A network cannot be deleted or changed while it has containers. Stopped containers and
+   * containers on other hosts count too. Remove them first. The error also appears if you change a cluster-wide network
+   * in a Compose file while other hosts use it. Compose stops this host's containers, removes the network, and tries to
+   * create it with the new settings. weir refuses that and restores the old network, but the containers stay stopped.
+   * To start them again, undo the change in the file and run `docker compose up -d --force-recreate`. To make the
+   * change, first run `docker compose down` on all hosts. While weir restores the old network, for at most 10 seconds,
+   * it also refuses any other new cluster-wide network on this host. If that happens to a network that you have not
+   * changed, repeat the command.
    */
   requireUnused(id: string, counts: (endpoint: EndpointView) => boolean = () => true): void {
     const members = this.#networkMembers(id).filter(counts);
@@ -163,8 +166,8 @@ export class OwnNetworks {
   }
 
   /**
-   * @error NETWORK_NAME The name of a network has up to 128 letters, digits, dots, dashes and underscores, and starts
-   * with a letter or digit.
+   * @error NETWORK_NAME The name of the new network is not valid. A name has up to 128 letters, digits, dots, dashes
+   * and underscores, and starts with a letter or digit.
    */
   #requireNewName(name: string): void {
     if (!NAME.test(name))

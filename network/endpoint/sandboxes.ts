@@ -21,7 +21,9 @@ import type { Network, Networks } from './networks.ts';
 import { isOfDocker } from './requests.ts';
 import type { EndpointTable } from './table.ts';
 
-/** @limit containers | weir networks of one container | It cannot join another one (TOO_MANY_NETWORKS). */
+/**
+ * @limit containers | weir networks of one container | The container cannot join a further network (TOO_MANY_NETWORKS).
+ */
 const MAX_NETWORKS = 8;
 
 export interface SandboxOptions {
@@ -168,7 +170,8 @@ export function listSandboxes(endpoints: Endpoint[]): Set<string> {
 
 /**
  * Throws UserError TOO_MANY_NETWORKS if a container with these endpoints cannot join another network.
- * @error TOO_MANY_NETWORKS A container can join at most eight weir networks.
+ * @error TOO_MANY_NETWORKS A container is to join a ninth weir network, but it can be on at most eight. Disconnect it
+ * from one of them first.
  */
 export function requireSpace(endpoints: readonly Endpoint[]): void {
   if (endpoints.length < MAX_NETWORKS) return;

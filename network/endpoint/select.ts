@@ -25,7 +25,9 @@ function endpointMatchers(id: string): ((endpoint: api.Endpoint) => boolean)[] {
 /**
  * Returns all endpoints of one container, or a single endpoint. Throws UserError ENDPOINT_NOT_FOUND, or
  * ENDPOINT_AMBIGUOUS if `id` is the start of several container IDs.
- * @error ENDPOINT_NOT_FOUND No endpoint has this number or name. See `weir endpoint list --all-hosts`.
+ * @error ENDPOINT_NOT_FOUND A command names a container or an endpoint (a container's interface on a weir network) that
+ * weir does not find. The container may be stopped, on another host, or on no weir network.
+ * `weir endpoint list --all-hosts` shows the numbers of all endpoints and the names of their containers.
  */
 export function selectEndpoints(endpoints: api.Endpoint[], id: string): api.Endpoint[] {
   for (const matches of endpointMatchers(id)) {
@@ -61,7 +63,9 @@ export function selectIdentity(endpoints: api.Endpoint[], id: string): api.Ident
 }
 
 /**
- * @error ENDPOINT_AMBIGUOUS The text matches several containers or endpoints, and the command needs one.
+ * @error ENDPOINT_AMBIGUOUS The command needs one container or endpoint, but the argument matches several. For example,
+ * it is the start of several container IDs, or it names a container that has an endpoint on each of two networks. Write
+ * more of the ID, or use one of the endpoint numbers or addresses that the message lists.
  */
 function ambiguous(found: api.Endpoint[], id: string): UserError {
   const each = found.map((endpoint) => `${endpoint.id} (${endpoint.containerName} on ${endpoint.network})`);

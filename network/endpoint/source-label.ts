@@ -6,12 +6,17 @@ import type { Member, Membership } from './contract.ts';
 import type { Networks } from './networks.ts';
 
 const LABEL = 'weir.sources' satisfies LabelKey;
-/** @limit containers | entries of `weir.sources` | The container does not start (SOURCES_INVALID). */
+/**
+ * @limit containers | addresses and CIDRs in a container's label `weir.sources` | The container does not start
+ * (SOURCES_INVALID). Combine addresses into CIDRs.
+ */
 const MAX_ITEMS = 64;
 const FORM = 'write addresses and CIDRs with commas between them, as in 10.0.0.100,10.244.1.0/24';
 
 /**
- * @error SOURCES_INVALID The label [`weir.sources`](../guides/routers.md) has a mistake.
+ * @error SOURCES_INVALID A container does not start, because its label [`weir.sources`](../guides/routers.md) has a
+ * mistake. The label lists further source addresses that the container may use. Write up to 64 addresses and CIDRs with
+ * commas between them, as in `10.0.0.100,10.244.1.0/24`. The address of the network's gateway is not allowed.
  */
 function invalid(problem: string, hint = FORM): UserError {
   return new UserError('SOURCES_INVALID', `label ${LABEL}: ${problem}`, { hint });

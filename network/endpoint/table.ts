@@ -222,7 +222,8 @@ function hasLabel({ container }: Endpoint, label: string): boolean {
 }
 
 /**
- * @error ENDPOINT_UNKNOWN Docker uses an endpoint that weir does not know. Start the container again.
+ * @error ENDPOINT_UNKNOWN Docker or another runtime refers to an endpoint (a container's interface on a network) that
+ * weir has no record of. Start the container again, which creates a new endpoint.
  */
 function unknown(key: string): UserError {
   return new UserError('ENDPOINT_UNKNOWN', `endpoint ${key.slice(0, 12)} is not known to weir`, {

@@ -91,8 +91,10 @@ export class PendingChange {
   /**
    * Throws UserError POLICY_PENDING if a change is pending. A further change without a rollback would either confirm
    * the pending one, or be lost with it.
-   * @error POLICY_PENDING A change with `--rollback` waits for `weir policy confirm` or `weir policy rollback`. Until
-   * then, further changes need `--rollback` too.
+   * @error POLICY_PENDING An earlier change was made with `--rollback`, and is neither confirmed nor rolled back yet.
+   * weir refuses a further change without `--rollback`, because that would either confirm the earlier change or be
+   * undone with it. Run `weir policy confirm` or `weir policy rollback` first, or add `--rollback` to the new change
+   * too.
    */
   async requireNone(current: PolicyState): Promise<void> {
     await this.follow(current);

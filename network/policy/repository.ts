@@ -218,7 +218,8 @@ export class PolicyRepository {
 
   /**
    * Deletes the rules that have all the labels. Throws UserError POLICY_NOT_FOUND if there is none.
-   * @error POLICY_NOT_FOUND No rule has all of these labels.
+   * @error POLICY_NOT_FOUND A command such as `weir policy delete` selects rules by their labels, but no imported rule
+   * has all the labels that you gave. `weir policy get` shows the rules with their labels.
    */
   delete(which: { labels: string[] } | 'all', options: ChangeOptions = {}): Promise<Changed> {
     return this.#change((current) => {
@@ -345,8 +346,9 @@ export class PolicyRepository {
   /**
    * Writes the shared entry. Returns false if it has another revision. If the response is lost, reads the entry to find
    * out whether the write succeeded.
-   * @error OUTCOME_UNKNOWN etcd did not confirm a change of the policy. When it answers again, repeat the change unless
-   * `weir policy get` shows it.
+   * @error OUTCOME_UNKNOWN The agent has sent a change of the policy to the cluster's etcd, but got no answer. So the
+   * change may or may not take effect on all hosts. When etcd answers again, look at `weir policy get`, and repeat the
+   * change if it is missing there.
    */
   async #replace(shared: Store, next: PolicyState, revision: number): Promise<boolean> {
     try {

@@ -5,9 +5,12 @@ import { describeError } from '../../base/core/index.ts';
 import { PRESET_NAME, type PresetFile } from '../../policy/index.ts';
 
 export const EXTENSION = '.txt';
-/** @limit presets | size of a file | The preset allows nothing, and `weir status` warns. */
+/** @limit presets | size of one preset file | That preset allows nothing, and `weir status` warns. */
 const MAX_BYTES = 64 * 1024;
-/** @limit presets | files in `preset-dir` | All presets allow nothing, and `weir status` warns. */
+/**
+ * @limit presets | files in the folder of your own presets, which the setting `preset-dir` names | All presets allow
+ * nothing, also the built-in ones, and `weir status` warns.
+ */
 const MAX_FILES = 256;
 /**
  * Matches files that are skipped silently: hidden files, documents, and the copies that editors and package managers

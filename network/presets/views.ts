@@ -50,7 +50,8 @@ function presetView({ presets }: Sources, preset: Preset, users: Users): api.Pre
 }
 
 /**
- * @error PRESET_NOT_FOUND This host has no such [preset](presets.md). Each host needs its own copy of your files.
+ * @error PRESET_NOT_FOUND This host has no [preset](presets.md) with this name. `weir preset list` shows those that it
+ * has. The hosts of a cluster do not share your own preset files, so copy them to each host.
  */
 export function presetRoutes(parts: Sources): Routes {
   const { presets } = parts;

@@ -37,7 +37,8 @@ export class ServiceCommands {
   }
 
   /**
-   * @error SERVICE_EXISTS The service has this port with other settings. Use `weir service update`.
+   * @error SERVICE_EXISTS `weir service create` names a service and a port that already exist with other settings. To
+   * change the settings, use `weir service update`.
    */
   async #create(spec: api.ServiceSpec): Promise<ServiceView[]> {
     if (spec.network === undefined)
@@ -97,8 +98,10 @@ export class ServiceCommands {
   }
 
   /**
-   * @error SERVICE_IN_USE Labels of running containers, Swarm, Kubernetes or [another cluster](mesh.md#services)
-   * declare the service. Change or remove it there.
+   * @error SERVICE_IN_USE A `weir service` command cannot delete or change this service, because something other than a
+   * command declares it: the labels of running containers, Docker Swarm, Kubernetes or [another
+   * cluster](mesh.md#services). The message says which. Change or remove the service there, for example by stopping the
+   * containers that have the labels.
    */
   async #delete(name: string, where: { network?: string; port?: number }): Promise<api.Deletion> {
     const ports = this.#find(name, where);
@@ -124,8 +127,8 @@ export class ServiceCommands {
   /**
    * Returns the ports of one service. Throws UserError SERVICE_AMBIGUOUS if several networks have it, and SERVICE_IN_USE
    * if only Docker Swarm declares it.
-   * @error SERVICE_AMBIGUOUS Services on several networks have this name. Add `--network`, or write
-   * `service:NETWORK/NAME` in `weir policy trace`.
+   * @error SERVICE_AMBIGUOUS Several networks have a service with this name, so the command cannot tell which one you
+   * mean. Add `--network NETWORK`. In `weir policy trace`, write `service:NETWORK/NAME` instead.
    */
   #find(name: string, { network, port }: { network?: string; port?: number }): ServiceView[] {
     const networkId = network === undefined ? undefined : findNetwork(this.#networks, network).id;

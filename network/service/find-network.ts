@@ -4,7 +4,8 @@ import type { Network, Networks } from './contract.ts';
 
 /**
  * Returns the network with this name, or whose id begins with it. Throws UserError NETWORK_NOT_FOUND.
- * @error NETWORK_NOT_FOUND weir has no network with this name or ID. Compose puts the project in front: `site_default`.
+ * @error NETWORK_NOT_FOUND weir has no network with this name or ID. `weir network list` shows all. Compose puts the
+ * project's name in front of a network's name: the network `default` of the project `site` is called `site_default`.
  */
 export function findNetwork(known: Pick<Networks, 'list'>, text: string): Network {
   const networks = known.list();

@@ -12,7 +12,11 @@ import type { ServiceStore } from './service-store.ts';
 import type { ServiceWriter } from './service-writer.ts';
 import { serviceKey, type ServiceRef } from './sources/source.ts';
 
-/** @limit services | services that only one other cluster declares | Further ones get no address, and status warns. */
+/**
+ * @limit services | services that another cluster of a mesh declares and this cluster does not, counted for each other
+ * cluster | Further services of that cluster get no address here, and `weir status` warns. To use one, declare it here
+ * too with `weir service create`.
+ */
 const MAX_SERVICES = 64;
 
 export interface PeerServicesOptions {

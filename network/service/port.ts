@@ -12,7 +12,8 @@ const NAME = /^[a-z0-9]([a-z0-9_-]{0,61}[a-z0-9])?$/;
 
 /**
  * Returns an error about a service that cannot exist. `hint` says what would be right.
- * @error SERVICE_INVALID `weir.service`, `weir.publish` or an option of [`weir service`](services.md) has a mistake.
+ * @error SERVICE_INVALID The label `weir.service` or `weir.publish` of a container, or an option of
+ * [`weir service`](services.md), has a mistake. The message names the label or option, and says what to write instead.
  */
 export function invalid(message: string, hint: string): UserError {
   return new UserError('SERVICE_INVALID', message, { hint });

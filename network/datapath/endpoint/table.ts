@@ -132,8 +132,8 @@ const NO_OWNER: Owner = {
   noWorld: false,
 };
 /**
- * @limit containers | endpoints: a container has one on each network | The container does not start
- * (TOO_MANY_ENDPOINTS).
+ * @limit containers | endpoints on one host; a container has one endpoint for each of its weir networks | A further
+ * container does not start (TOO_MANY_ENDPOINTS).
  */
 const MAX_ENDPOINTS = 4000;
 const LAST_ID = 0xffff;
@@ -500,7 +500,8 @@ export class EndpointTable {
   /**
    * Returns a small number that was not used recently, so that late events of a removed endpoint are not attributed
    * to a new one.
-   * @error TOO_MANY_ENDPOINTS This host has 4,000 endpoints. A container has one on each of its weir networks.
+   * @error TOO_MANY_ENDPOINTS This host already has 4,000 endpoints, which is the limit. An endpoint is a container's
+   * interface on one weir network, so a container on two networks counts twice. Stop some containers.
    */
   #nextId(): number {
     if (this.#ids.size >= MAX_ENDPOINTS) {

@@ -40,7 +40,10 @@ export class FloatingAddresses {
 
   /**
    * Returns the port. Throws UserError HOST_ADDRESS_UNKNOWN if its address is floating.
-   * @error HOST_ADDRESS_UNKNOWN `-p` names an address that this host does not have.
+   * @error HOST_ADDRESS_UNKNOWN A port is to be published on an address that this host does not have, as with
+   * `-p 192.0.2.99:8080:80`. Write an address of this host, or leave the address out to publish on all of them. `-p`
+   * cannot use a [floating address](floating.md) either: publish there with the labels `weir.service` and
+   * `weir.publish`.
    */
   requireOrdinary(port: HostPort): HostPort {
     if (!this.has(port.address)) return port;

@@ -10,7 +10,8 @@ import type { Target } from '../service/frontend.ts';
 
 /**
  * A prime, so that each step size visits all slots.
- * @limit services | backends of a port on a floating address | Further backends get no clients from outside.
+ * @limit services | backends of one service port that is published on a floating address | Clients outside the cluster
+ * are spread over at most this many backends. The other backends get none of these clients.
  */
 export const MAGLEV_SLOTS = 1021;
 

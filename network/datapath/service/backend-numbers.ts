@@ -16,7 +16,10 @@ interface Target {
   port: number;
 }
 
-/** @limit services | backends, counted for each port of each service | The change is refused (BACKENDS_EXHAUSTED). */
+/**
+ * @limit services | backends of all services together; each address of a backend counts once for each port of its
+ * service, and once more for ping | A change that adds a backend is refused (BACKENDS_EXHAUSTED).
+ */
 const LAST_NUMBER = 65_535;
 
 /** Whether an entry of the service map with these flags belongs to a service, and not to a container's published port. */
@@ -118,8 +121,10 @@ export class BackendNumbers {
 
   /**
    * The numbers of removed backends are used again as late as possible, because old connections still have them.
-   * @error BACKENDS_EXHAUSTED The ports of all services have 65,535 backends together. The changed port keeps its
-   * former ones.
+   * @error BACKENDS_EXHAUSTED A port of a service cannot get another backend, because all services of this host
+   * together already have 65,535. A backend counts once for each port of its service: see [the
+   * limits](limits.md#services). The port that was to change keeps the backends that it had. Remove services, ports or
+   * backends.
    */
   #free(): number {
     while (this.#used.size < LAST_NUMBER) {

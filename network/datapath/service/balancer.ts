@@ -316,8 +316,9 @@ export class Balancer {
   }
 
   /**
-   * @error SERVICE_ROUTING Node ports and external addresses of Kubernetes do not work with `host-routing: direct`. The
-   * ClusterIP does.
+   * @error SERVICE_ROUTING A Kubernetes Service has a node port or an external address, but the agent runs with
+   * `host-routing: direct`, which supports neither. The Service's ClusterIP still works. To use the others, start the
+   * agent with `host-routing: auto`.
    */
   #requireAccepted(port: BalancedPort, portFrontends: readonly PortFrontend[]): void {
     if (this.#options.skipsStack && port.isKubernetes && portFrontends.some(({ kind }) => kind !== 'own'))

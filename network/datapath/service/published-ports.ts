@@ -283,8 +283,9 @@ export class PublishedPorts {
   }
 
   /**
-   * @error PORT_IN_USE Another container, a service or a process of the host has the port. Choose another one, or omit
-   * the host's port.
+   * @error PORT_IN_USE A port cannot be published, because another container, a service or a process of the host
+   * already uses it. Choose another port of the host. With `-p`, you can also leave the host's port out, as in `-p 80`,
+   * and weir chooses a free one.
    */
   #choose(key: string, request: PortRequest): Entry[] {
     const { hostAddress: address, port: own } = request;
@@ -315,8 +316,10 @@ export class PublishedPorts {
 
   /**
    * Chooses one port number for both families.
-   * @error PORTS_EXHAUSTED `net.ipv4.ip_local_port_range` has no free port, or the agent has reached `LimitNOFILE=`:
-   * each published port needs two files.
+   * @error PORTS_EXHAUSTED weir cannot publish another port, for one of two reasons. If you left the choice of the
+   * host's port to weir, as in `-p 80`, all ports in the range of the sysctl `net.ipv4.ip_local_port_range` may be in
+   * use: name a port, or widen that range. If the message says "too many open files", raise `LimitNOFILE=` in the
+   * agent's systemd unit. The agent needs two open files for each published port.
    */
   #chooseAny(key: string, request: PortRequest, bindings: PortBinding[]): Entry[] {
     const { first, last } = this.#options.range();
@@ -489,7 +492,10 @@ interface PortBinding {
 /**
  * Returns the host addresses for a request, each with the container's address behind it. An IPv6 address of the host
  * leads to the endpoint's IPv4 address if the endpoint has no other.
- * @error PORT_FAMILY The container has no address of the family that `-p` or `weir.publish` names.
+ * @error PORT_FAMILY A port is to be published on an address whose IP version the container does not have. Either `-p`
+ * names an IPv4 address of the host, and the container has only IPv6. Or a service is published on a range or address,
+ * as with `weir.publish`, and its network has no subnet of that IP version. Publish on an address of the other version,
+ * or enable the missing version on the network.
  */
 function ownerBindings({ addresses }: PortOwner, request: PortRequest, hasIpv6: boolean): PortBinding[] {
   const { hostAddress, port, isHeld } = request;

@@ -30,7 +30,10 @@ export interface Definition extends ServiceRef {
   check: Check;
 }
 
-/** @limit services | weight of a backend | The command fails (SERVICE_INVALID). */
+/**
+ * @limit services | weight in `--backend ADDRESS:PORT/WEIGHT` of `weir service create` and `update` | With a larger
+ * weight, the command fails (SERVICE_INVALID).
+ */
 const MAX_WEIGHT = 100;
 /** Unspecified, loopback, multicast and reserved addresses, and IPv6 link-local ones, which need an interface. */
 const NO_BACKENDS = [
