@@ -10,9 +10,10 @@ import { HOST_FLAGS } from './policy/host-subject.ts';
 import type { PortRange } from './service/reserved-ports.ts';
 
 /**
- * The flags that `configure` leaves as the previous agent has set them, because other modules update them later: required
- * encryption (overlay/hosts.ts), the use of the host's stack (stack/host-routing.ts), external addresses
- * (service/balancer.ts) and the host firewall (policy/map.ts).
+ * The flags that `configure` leaves as the previous agent has set them, because other modules update them later. They
+ * say whether encryption is required (overlay/hosts.ts), whether traffic passes the host's network stack
+ * (stack/host-routing.ts), whether services have external addresses (service/balancer.ts), and what the host firewall
+ * does (policy/map.ts).
  */
 const KEPT_FLAGS =
   ConfigFlag.CONFIG_ENCRYPTED |

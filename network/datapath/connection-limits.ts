@@ -1,10 +1,11 @@
 /**
- * Reports how close the connection table and the shares of the containers are to their limits, which
- * bpf/lib/connection/table.h enforces.
+ * Warns in `weir status` and in the log when the connection table, or one container's quota in it, is nearly full.
+ * bpf/lib/connection/table.h enforces these limits.
  *
- * A share is a quota of connections. Each endpoint has one for the connections that it opens and one for those that it
- * accepts, so that one container cannot fill the table. A ticket is the reference to a connection by which a share counts
- * it.
+ * The code calls a quota a "share". Each endpoint has one for the connections that it opens and one for those that it
+ * accepts, so that one container cannot fill the table. A quota does not count the table's entries directly, but
+ * references to them in a queue, called "tickets". So after the agent has deleted entries, `review` must have their
+ * tickets discarded too.
  */
 import { setImmediate } from 'node:timers/promises';
 import type { Log } from '../../base/core/index.ts';
@@ -56,8 +57,9 @@ export class ConnectionLimits {
   }
 
   /**
-   * Returns the occupancy of the table, and that of the shares with the fullest one first. The limits repeat the formulas
-   * of table.h. In the map of shares, index 0 has the sum of all others.
+   * Returns the usage of the table, and that of each quota with the fullest one first. The limits repeat the formulas
+   * of table.h. In the map `share`, index 0 has the sum of all others, and index 1 the connections that this host
+   * forwards to other hosts. Endpoint N has 2N for the connections that it opens, and 2N + 1 for those that it accepts.
    */
   read(): { table: Occupancy; shares: Occupancy[] } {
     const { object, endpoints } = this.#options;

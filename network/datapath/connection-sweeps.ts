@@ -1,4 +1,8 @@
-/** Removes expired connections from the maps regularly, and those of deleted endpoints soon after the deletion. */
+/**
+ * Schedules the sweeps that delete entries from the datapath's connection maps (conntrack.ts). Expired connections are
+ * deleted every 30 seconds. The connections of a removed container are deleted soon after its removal, so that the next
+ * container with the same address does not inherit them.
+ */
 import { describeError } from '../../base/core/index.ts';
 import type { Log, Supervisor, Task } from '../../base/core/index.ts';
 import type { ConnectionLimits } from './connection-limits.ts';
@@ -6,8 +10,9 @@ import type { Conntrack, Removed } from './conntrack.ts';
 
 const EVERY_MS = 30_000;
 /**
- * Delay after a deletion, so that one pass over the maps serves several deletions and `docker stop` does not wait. If a
- * new container gets the address meanwhile and may connect to the same server, it can receive a late reply.
+ * The delay between the removal of an endpoint and the sweep, so that one pass over the maps serves several removals
+ * and `docker stop` does not wait. This leaves a small gap: if a new container gets the address within this time, and
+ * its policy allows the same server, it can receive a late reply that was meant for the old container.
  */
 const SETTLE_MS = 200;
 

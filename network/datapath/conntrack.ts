@@ -1,6 +1,7 @@
 /**
- * Reads the connection tracking map and removes expired entries. Large maps are processed in batches that do not
- * block the agent.
+ * Gives the agent access to the datapath's own connection tracking map, which is separate from netfilter's. It lists
+ * connections, as for `weir bpf ct list`, looks up single ones, and removes expired entries. Large maps are processed
+ * in batches that do not block the agent.
  *
  * A connection has one key for both directions, in which its ends are sorted into `low` and `high`. The flag
  * CT_INITIATOR_HIGH says that the high end is the client.
@@ -103,7 +104,10 @@ function toConnection({
   };
 }
 
-/** Compares the last four bytes first, which rules out nearly all other addresses. */
+/**
+ * Returns a test for whether an address in a map entry is one of `addresses`. It compares the last four bytes first,
+ * which rules out nearly all other addresses.
+ */
 function isAmong(addresses: readonly string[]): AddressTest {
   const endOf = (bytes: Buffer, at: number): number => bytes.readInt32LE(at + ADDRESS_BYTES - 4);
   const ends = new Set(addresses.map((address) => endOf(addressBytes(address), 0)));
@@ -112,7 +116,10 @@ function isAmong(addresses: readonly string[]): AddressTest {
     ends.has(endOf(bytes, at)) && all.has(bytes.toString('latin1', at, at + ADDRESS_BYTES));
 }
 
-/** Returns `isRemoved` for addresses in map format. Calls it once per address. */
+/**
+ * Turns a test for addresses as text into a test for addresses in map entries. It calls `isRemoved` only once for each
+ * address.
+ */
 function byBytes(isRemoved: (address: string) => boolean): AddressTest {
   const known = new Map<string, boolean>();
   return (bytes, at) => {

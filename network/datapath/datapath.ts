@@ -83,7 +83,8 @@ export class Datapath {
   readonly localSegments: boolean;
   readonly #pins: Pins;
   /**
-   * Called after a link of this host was added, changed or removed. Gets the names if all of them belong to endpoints.
+   * Called after a network interface of this host was added, changed or removed. If all changed interfaces belong to
+   * endpoints, a listener gets their names, and otherwise undefined.
    */
   readonly onLinkChange = new Listeners<[ofEndpoints?: readonly string[]]>();
   /** Called after an endpoint was activated or the audit mode has changed. Activation waits for the listeners. */
@@ -99,7 +100,10 @@ export class Datapath {
   readonly #formerPorts: PortRange | undefined;
   #hostTunnels: HostTunnels | undefined;
   #changes: HostChanges | undefined;
-  /** Whether this process has replaced a version that enables `ip_forward`. */
+  /**
+   * Whether the previous agent was an old version that enabled `ip_forward` for the whole host. Its routing table 210
+   * shows that.
+   */
   #isUpgraded = false;
   #isRestoring = false;
   #isClosed = false;
@@ -169,7 +173,7 @@ export class Datapath {
       reserve: (port, service) => this.ports.reserve(port, service),
       hasIpv6: hasIpv6(),
       skipsStack: this.#options.hostRouting === 'direct',
-      isContainer: (address) => this.#isOurs(address),
+      isContainer: (address) => this.#isInWeirNetwork(address),
     });
     balancer.onExposed.add((before, now) => this.hostRouting.noteExposed(before, now));
     return balancer;
@@ -239,10 +243,13 @@ export class Datapath {
     // Each address is looked up during the sweep, so that the connections of endpoints created meanwhile stay.
     const isLive = (address: string): boolean =>
       isForeign(this.#options.mesh, address) || this.endpoints.hasAddress(address);
-    void this.#sweeps.run((address) => this.#isOurs(address) && !isLive(address));
+    void this.#sweeps.run((address) => this.#isInWeirNetwork(address) && !isLive(address));
   }
 
-  /** Whether the host forwards all packets after an upgrade from a version that enabled `ip_forward`. */
+  /**
+   * Whether the host forwards any packet, like a router, because an old version of weir has enabled `ip_forward` and no
+   * firewall chain drops forwarded packets by default. `weir status` warns about that.
+   */
   isLeftOpen(): boolean {
     return this.#isUpgraded && readSysctl('net.ipv4.ip_forward') === '1' && !closesForwarding(readChains());
   }
@@ -276,8 +283,8 @@ export class Datapath {
   }
 
   /**
-   * Puts the owner's identity into force, and lets the endpoint pass traffic. Throws UserError POLICY_TOO_LARGE if the
-   * policy map has no space for the identity's entries.
+   * Puts the identity of the endpoint's container (`owner`) into force, and lets the endpoint pass traffic. Throws
+   * UserError POLICY_TOO_LARGE if the policy map has no space for the identity's entries.
    */
   async activateEndpoint(key: string, owner: Owner): Promise<void> {
     const before = this.endpoints.get(key)?.owner;
@@ -291,12 +298,15 @@ export class Datapath {
       if (before?.identity === owner.identity && networksKey(before) !== networksKey(owner))
         this.enforcement.refresh();
     } finally {
-      for (const identity of ownerIdentities(before, owner)) this.#release(identity);
+      for (const identity of ownerIdentities(before, owner)) this.#releaseIdentity(identity);
     }
     if (!this.#isRestoring) await Promise.all(this.onActivated.emit());
   }
 
-  /** Calls the listeners of `onActivated` once after `restore` instead of during it, because most visit all endpoints. */
+  /**
+   * Runs `restore`, which activates many endpoints, and calls the listeners of `onActivated` once at the end. Most
+   * listeners visit all endpoints, so calling them for each one would be slow.
+   */
   async restoreEndpoints(restore: () => Promise<void>): Promise<void> {
     this.#isRestoring = true;
     await restore().finally(() => (this.#isRestoring = false));
@@ -326,7 +336,7 @@ export class Datapath {
     this.ports.unpublish(key);
     const endpoint = this.endpoints.remove(key);
     if (endpoint === undefined) return;
-    for (const identity of ownerIdentities(endpoint.owner)) this.#release(identity);
+    for (const identity of ownerIdentities(endpoint.owner)) this.#releaseIdentity(identity);
     this.#sweeps.soon(endpoint.addresses);
     this.hostRouting.noteRemoved(endpoint.addresses);
   }
@@ -368,7 +378,7 @@ export class Datapath {
       subnets,
       frontends: () => [...this.ports.frontends(), ...this.balancer.frontends()],
       floating: () => this.floating.list(),
-      isOurs: (address) => this.#isOurs(address),
+      isOurs: (address) => this.#isInWeirNetwork(address),
       isLive: (address) => maps.endpoint.get(address) !== undefined || this.overlay.list().has(address),
     });
   }
@@ -380,12 +390,12 @@ export class Datapath {
   }
 
   /** Whether an address belongs to a network of weir. */
-  #isOurs(address: string): boolean {
+  #isInWeirNetwork(address: string): boolean {
     return this.ipcache.sources.cluster.some((range) => cidrContains(parseCidr(range), address));
   }
 
   /** Removes an identity from the policy, unless an endpoint still has it. The identity `init` always stays. */
-  #release(identity: number): void {
+  #releaseIdentity(identity: number): void {
     if (identity === RESERVED.init || this.endpoints.hasIdentity(identity)) return;
     this.object.maps.former.delete(identity);
     this.enforcement.removeIdentity(identity);

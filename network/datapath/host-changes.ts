@@ -1,4 +1,7 @@
-/** Starts repairs after the host's network has changed. */
+/**
+ * Watches the host's network interfaces, addresses and routes, and starts the datapath's repairs (repairs.ts) shortly
+ * after they have changed. Another program, such as a network manager, may have deleted something that weir needs.
+ */
 import type { Netlink } from '../../base/kernel/index.ts';
 
 /** The delay after the first change, so that one check covers several. */
@@ -33,7 +36,7 @@ export class HostChanges {
     this.#options = options;
     this.#watch = options.netlink.watch((what, links) => {
       const ofEndpoints = links?.every((name) => OF_ENDPOINT.test(name)) === true ? links : undefined;
-      if (what !== 'address' && ofEndpoints !== undefined) this.#settle(ofEndpoints);
+      if (what !== 'address' && ofEndpoints !== undefined) this.#scheduleCheck(ofEndpoints);
       else this.note();
       if (what === 'link') options.onLink(ofEndpoints);
     });
@@ -42,7 +45,7 @@ export class HostChanges {
   /** Checks everything when the changes have settled. */
   note(): void {
     this.#isGeneral = true;
-    this.#settle([]);
+    this.#scheduleCheck([]);
   }
 
   close(): void {
@@ -50,7 +53,7 @@ export class HostChanges {
     clearTimeout(this.#timer);
   }
 
-  #settle(links: readonly string[]): void {
+  #scheduleCheck(links: readonly string[]): void {
     for (const name of links) this.#links.add(name);
     this.#timer ??= setTimeout(() => {
       const [isGeneral, changed] = [this.#isGeneral, this.#links];

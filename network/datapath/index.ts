@@ -1,10 +1,12 @@
 /**
- * Writes the desired state to the kernel: endpoints, policy, IP cache, uplinks, published ports.
- * Guarantees: a container sends and receives nothing before its identity and policy are in the maps. A policy
- * revision takes effect atomically. All state survives the process, and the next process continues with it. This
- * folder uses neither Docker nor the store.
- * Note: state of an earlier process stays in force until `commit`. Call `start`, restore the endpoints and apply the
- * policy before it.
+ * The agent's side of the datapath. This folder writes the desired state to the kernel: endpoints, policy, the
+ * identities of addresses (ipcache), uplinks and published ports. It uses neither Docker nor the store.
+ *
+ * Guarantees: a container sends and receives nothing before its identity and policy are in the maps. A policy revision
+ * takes effect atomically. All state survives the process, and the next process continues with it.
+ *
+ * The state of an earlier process stays in force until `Datapath.commit`. Before that, call `start`, restore the
+ * endpoints and apply the policy.
  */
 export type { Connection } from './conntrack.ts';
 export { Datapath } from './datapath.ts';

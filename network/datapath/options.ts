@@ -1,4 +1,7 @@
-/** Settings of the datapath. */
+/**
+ * The options with which the agent creates the `Datapath`. ../subsystems/datapath.ts fills them from the agent's
+ * settings. Those that change while the agent runs, such as the subnets of networks, are functions.
+ */
 import type { Log, Supervisor } from '../../base/core/index.ts';
 import type { EarlyLoad } from '../../bpf/index.ts';
 import type { PolicyContext, Rule } from '../../policy/index.ts';

@@ -1,7 +1,9 @@
 /**
- * Applies the checksum guard to the containers that have egress rules, as containers and policy change. The checksum
- * guard completes a packet's checksum before the rules apply, so that it cannot overwrite a checked field later
- * (bpf/lib/policy/checksum-guard.h).
+ * Keeps the checksum guard on exactly those containers that have egress rules, while containers and policy change.
+ *
+ * With checksum offload, a packet's checksum is filled in after the rules have checked it, at a position that the
+ * sender chooses. A container with a raw socket could use that to overwrite a checked field, such as the port. The
+ * guard completes the checksum before the rules apply (bpf/lib/policy/checksum-guard.h).
  */
 import type { Datapath } from './datapath.ts';
 import type { Endpoint } from './endpoint/table.ts';
@@ -18,7 +20,8 @@ export function protectEgressRules(
   const restricted = (): Endpoint[] => endpoints.withIdentity(enforcement.restricted());
   const isGuarded = ({ ifindex }: Endpoint): boolean => checksumGuard.has(ifindex);
   const guard = (): void => checksumGuard.guard(restricted().map(({ ifindex }) => ifindex));
-  // Earlier versions had no guard, and turned off the offload instead. Other containers keep their own setting.
+  // Earlier versions had no guard, and turned off checksum offload in containers with egress rules instead. It is
+  // turned on again in these containers only. All others keep their own setting.
   const withoutOffload = new Set(restricted().filter((endpoint) => !isGuarded(endpoint)));
   const restoreOffload = (endpoint: Endpoint): void => {
     interfaces.restoreOffload(endpoint);
@@ -37,8 +40,8 @@ export function protectEgressRules(
     update();
     const added = restricted().filter((endpoint) => !started.has(endpoint));
     for (const endpoint of added) started.add(endpoint);
-    // Outside `attempt`, a failure throws and keeps the new container from starting. For running ones it is only a
-    // warning.
+    // `update` only records a failure as a warning, which is right for running containers. A new container must not
+    // start without the guard, so try again here, where a failure throws.
     if (!added.every(isGuarded)) guard();
   });
   repairs.add({

@@ -15,7 +15,10 @@ export interface Part {
   faults(): string[];
   /** Repairs the part. Calls do not overlap. */
   repair(): void | Promise<void>;
-  /** Whether `repair` runs after each change of the host's network, also without a fault. */
+  /**
+   * Set if `repair` must run after each change of the host's links, addresses or routes, even if `faults` reports
+   * nothing.
+   */
   followsHost?: boolean;
 }
 

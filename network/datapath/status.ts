@@ -1,4 +1,8 @@
-/** The datapath's lines of `weir status`. */
+/**
+ * Builds the datapath's four lines of `weir status`. `datapath` says whether programs, devices and routes are intact,
+ * `maps` how full the BPF maps are, `uplink` which interfaces lead to other machines, and `firewall` whether the host's
+ * firewall lets the traffic of containers pass.
+ */
 import type { api, Checks } from '../../base/core/index.ts';
 import { SIZABLE, type SizableMap } from '../../bpf/index.ts';
 import type { Datapath } from './datapath.ts';

@@ -1,6 +1,7 @@
 /**
- * Takes the bytes and connections that the programs have counted for each edge; see bpf/lib/connection/traffic.h. An
- * edge is a combination of client, server and port.
+ * Reads and resets the counts of bytes and connections that the BPF programs keep for each combination of client,
+ * server and port (bpf/lib/connection/traffic.h). The code calls such a combination an "edge". The flow history
+ * (observe/history/) collects the counts every few seconds.
  */
 import { Listeners } from '../../base/core/index.ts';
 import { decodeEdgeCount, decodeEdgeKey, EdgeFlag } from '../../bpf/index.ts';
@@ -67,8 +68,9 @@ export class Traffic {
   }
 
   /**
-   * Starts the next turn, and returns the number of the one that has ended. The programs count even and odd turns in
-   * separate entries (EDGE_ODD), so those of the ended turn can be read and deleted.
+   * Starts the next counting period, a "turn", and returns the number of the one that has ended. The programs count
+   * even and odd turns in separate entries (EDGE_ODD), so the entries of the ended turn can be read and deleted while
+   * counting continues.
    */
   #endTurn(): number {
     const { turn } = this.#object.maps;

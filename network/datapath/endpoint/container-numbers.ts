@@ -1,6 +1,7 @@
 /**
- * Assigns numbers to containers. The datapath uses them to recognize endpoints of the same container, which may use
- * each other's addresses. A number is never used for two containers, as long as the maps exist.
+ * Gives each container a number, which is written into the map entries of all its endpoints. A container on two
+ * networks has two endpoints, and may send from either address on either interface. The BPF programs allow that if both
+ * endpoints have the same number. A number is never used for two containers, as long as the maps exist.
  */
 import { Groups } from '../../../base/core/index.ts';
 
@@ -34,7 +35,7 @@ export class ContainerNumbers {
    */
   assign(endpoint: string, container: string): number {
     const known = this.#byEndpoint.get(endpoint);
-    const number = this.#containerNumber(container) ?? this.#kept(known, container) ?? ++this.#last;
+    const number = this.#containerNumber(container) ?? this.#reusableNumber(known, container) ?? ++this.#last;
     this.#set(endpoint, { container, number });
     return number;
   }
@@ -59,7 +60,7 @@ export class ContainerNumbers {
   }
 
   /** Returns the endpoint's current number, unless another container has it. */
-  #kept(known: Assignment | undefined, container: string): number | undefined {
+  #reusableNumber(known: Assignment | undefined, container: string): number | undefined {
     if (known === undefined) return undefined;
     const others = this.#byNumber.get(known.number).filter((assignment) => assignment !== known);
     const isTaken = others.some((assignment) => container === '' || assignment.container !== '');

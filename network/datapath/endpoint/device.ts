@@ -1,4 +1,8 @@
-/** Manages the veth pairs of endpoints, with their programs, addresses, routes and neighbour entries. */
+/**
+ * Creates, repairs and deletes the veth pairs that connect containers to the host. One end is the container's
+ * interface. The other end, `weirN` for endpoint N, stays on the host. It gets the BPF programs, and the route and the
+ * neighbour entry by which the host reaches the container. table.ts decides when each step happens.
+ */
 import { closeSync, openSync } from 'node:fs';
 import { addressBits, ipFamily, IPV6_MTU } from '../../../base/core/index.ts';
 import type { Family, Log } from '../../../base/core/index.ts';
@@ -26,8 +30,9 @@ export interface EndpointDevicesOptions {
   localSegments: boolean;
   host: Pick<HostDevice, 'sourceFor'>;
   /**
-   * Whether devices need an address of the host, as for netfilter's REDIRECT. Otherwise they get none: a network manager
-   * may delete it, and Linux then deletes the routes of the device.
+   * Whether the devices need an address of the host, which is so if the host has a REDIRECT rule in netfilter.
+   * Otherwise they get none, because a network manager may delete the address, and Linux then deletes the device's
+   * routes too.
    */
   needsAddresses: () => boolean;
   problems: HostProblems;
@@ -96,8 +101,9 @@ export class EndpointDevices {
   }
 
   /**
-   * Returns the MTU of the container's side of a pair that an earlier process made. The host's side has another MTU if it
-   * was raised for larger local segments or for IPv6. The route to `address` then has the container's.
+   * Returns the MTU of the container's side of a pair that an earlier agent has made. Usually both sides have the same
+   * MTU. But the host's side may have been raised, for larger TCP segments (local-segments.ts) or to IPv6's minimum. In
+   * that case the container's MTU is read from the host's route to `address`.
    */
   containerMtu({ mtu }: Link, address: string): number {
     const mayBeSmaller = mtu > MAX_MTU || mtu === IPV6_MTU;
@@ -164,14 +170,14 @@ export class EndpointDevices {
     this.#options.netlink.setMtu(config.ifindex, hostSideMtu(config.mtu));
   }
 
-  /** Repairs the devices of active endpoints, also disabled forwarding. */
+  /** Repairs the devices of active endpoints, and enables forwarding on them if another program has disabled it. */
   repair(configs: DeviceConfig[]): void {
-    const names = this.#reopen(configs);
+    const names = this.#repairLinks(configs);
     for (const family of FAMILIES) this.#repairForwarding(family, names);
   }
 
   /** Repairs devices that were set down, and their MTU, addresses, routes and neighbours. Returns their names. */
-  #reopen(configs: DeviceConfig[]): string[] {
+  #repairLinks(configs: DeviceConfig[]): string[] {
     const { netlink } = this.#options;
     const few = configs.length > FEW ? undefined : configs.map(({ ifindex }) => ifindex);
     const links = linksByIndex(netlink, few);

@@ -1,6 +1,10 @@
 /**
- * Enables forwarding on the devices of containers, which the route lookup of the programs requires. The switches for the
- * whole host stay as they are: dockerd closes the FORWARD chain only if it enables forwarding itself.
+ * Enables IP forwarding on single devices, such as those of containers. The kernel's route lookup, which the BPF
+ * programs use, fails for packets from a device without it.
+ *
+ * The settings for the whole host, such as `net.ipv4.ip_forward`, stay as they are. dockerd sets the policy of the
+ * FORWARD chain to DROP only if it has enabled forwarding itself. If weir did that first, the host would forward all
+ * packets.
  */
 import { closeSync, openSync, readSync } from 'node:fs';
 import type { Family } from '../../../base/core/index.ts';
@@ -34,9 +38,9 @@ export function enableForwarding(family: Family, devices: readonly string[]): vo
 }
 
 /**
- * Returns the settings accept_ra that are 1. When IPv6 forwarding is enabled on any device, Linux
- * deletes the routes from router advertisements of all devices whose accept_ra is not 2.
- * On a device that does not forward, 2 means the same as 1.
+ * Returns the names of the sysctls `accept_ra` that must be 2 while IPv6 forwarding is being enabled. When it is
+ * enabled on any device, Linux deletes the routes from router advertisements on all devices whose `accept_ra` is not 2.
+ * Only settings that are 1 on a device without forwarding are returned, because there 2 means the same as 1.
  */
 function advertisementSettings(): string[] {
   return (devicesWithRoutes() ?? listSysctls('net.ipv6.conf'))

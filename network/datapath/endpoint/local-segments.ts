@@ -1,7 +1,11 @@
 /**
- * Larger TCP segments between containers of one host. Their addresses have routes with a larger MTU, so that TCP passes
- * up to 512 KB to the kernel in one piece. Towards other destinations, the limit of 44 packets of 1,448 bytes stays
- * below 64 KB, which every uplink can send without segmentation in software. Each piece passes the datapath's programs.
+ * The limits that let containers of one host exchange larger TCP segments (the setting `local-segments`). That is
+ * faster, because the kernel handles fewer, larger buffers. Each buffer still passes the datapath's programs.
+ *
+ * The routes between containers get a larger MTU, so that TCP passes up to 512 KB to the kernel in one buffer (GSO). A
+ * buffer may hold at most 44 packets. Towards other destinations a packet has 1,448 bytes, so a buffer stays below 64
+ * KB, which every uplink can send without segmentation in software.
+ *
  * Joining the sockets (sockmap) is no alternative: it breaks `splice`, `FIONREAD` and urgent data.
  */
 import { isKernelAtLeast } from '../../../base/kernel/index.ts';

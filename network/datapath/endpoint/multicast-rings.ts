@@ -1,6 +1,7 @@
 /**
- * Links the endpoints of each Docker network into a ring, along which the datapath copies broadcasts and multicasts.
- * Each member stores the interface index of the next one, in ascending order; the last one stores that of the first.
+ * Lets broadcasts and multicasts reach all containers of a network, although there is no bridge to flood them. The
+ * endpoints of each network are linked into a ring, along which the BPF programs copy such a packet. Each member stores
+ * the interface index of the next one, in ascending order, and the last one stores that of the first.
  */
 import type { Maps } from '../../../bpf/index.ts';
 

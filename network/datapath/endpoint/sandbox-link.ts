@@ -1,6 +1,7 @@
 /**
- * Configures an endpoint's interface inside its container, for runtimes that leave this to the network plugin. "Sandbox"
- * is the runtimes' word for a container's network namespace.
+ * Configures an endpoint's interface inside its container: sets it up, and adds its addresses and routes. Docker does
+ * that itself, but containerd, Podman and Kubernetes leave it to the network plugin (features/cni/). "Sandbox" is the
+ * runtimes' word for a container's network namespace.
  */
 import { ipFamily } from '../../../base/core/index.ts';
 import { type Link, Netlink, TABLE } from '../../../base/kernel/index.ts';

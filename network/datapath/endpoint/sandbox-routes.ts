@@ -1,7 +1,9 @@
 /**
- * Manages routes inside running containers. Docker only sets static routes when a container joins a network, and
- * cannot change them later. A container that is also on a bridge gets a routing table for each weir network, or replies
- * would leave by the bridge.
+ * Changes routes inside running containers. Docker sets static routes only when a container joins a network, and cannot
+ * change them later. ../../endpoint/container-routes.ts decides which routes are needed.
+ *
+ * For example, a container is on a weir network and on a bridge, and its default route leads to the bridge. Replies to
+ * clients of the weir network would leave by the bridge, so the container gets a routing table for each weir network.
  *
  * `sandbox` is Docker's word for a container's network namespace. It has nothing to do with `weir run`.
  */

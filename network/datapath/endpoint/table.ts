@@ -70,7 +70,10 @@ export interface Owner {
   lacksResolver?: true;
   /** Whether it is a pod of Kubernetes, which has the DNS server of its cluster. */
   isPod?: true;
-  /** The container's previous identity, which has narrower rules. Open connections may keep its sets of L7 rules. */
+  /**
+   * The identity that the container had before `weir allow` gave it a new one with more rules. Connections that were
+   * open by then may keep the L7 rules of this identity.
+   */
   former?: Pick<Owner, 'identity' | 'labels'>;
   /** Whether denials of its policy are only logged. */
   audit?: true;
@@ -180,7 +183,7 @@ export class EndpointTable {
   #inserted = 0;
   readonly #ids = new Set<number>();
   /** The deletions of devices that are in progress. */
-  readonly #leaving = new Set<Promise<void>>();
+  readonly #deletions = new Set<Promise<void>>();
   readonly #containers: ContainerNumbers;
   readonly #rings = new MulticastRings<Endpoint>();
   /** The first members of the rings, as the map has them. */
@@ -264,7 +267,10 @@ export class EndpointTable {
     this.#options.devices.open(endpoint);
   }
 
-  /** Lowers the size of the host's packets to an active endpoint on a network that spans several hosts. */
+  /**
+   * Lowers the MTU of the host's device and routes for an active endpoint of a cluster-wide network. Does nothing if
+   * the MTU is that low already.
+   */
   limitMtu(key: string, mtu: number): void {
     const endpoint = this.#byKey.get(key);
     if (endpoint === undefined || endpoint.mtu <= mtu) return;
@@ -274,7 +280,7 @@ export class EndpointTable {
 
   /** Names the active endpoints whose programs were detached, so that no policy applies to them. */
   faults(): string[] {
-    const [first, ...others] = this.#unprotected();
+    const [first, ...others] = this.#withoutPrograms();
     if (first === undefined) return [];
     const more = others.length > 0 ? ` and ${others.length} more` : '';
     return [`device ${first.hostInterface}${more}: the programs are not attached`];
@@ -283,7 +289,7 @@ export class EndpointTable {
   /** Repairs programs, devices and routes of active endpoints that were changed from outside. */
   async repair(): Promise<void> {
     const { devices } = this.#options;
-    for (const endpoint of this.#unprotected())
+    for (const endpoint of this.#withoutPrograms())
       if (this.#byKey.get(endpoint.key) === endpoint)
         await devices.attach(endpointDevice(endpoint), endpoint.addresses);
     devices.repair(this.list().filter((endpoint) => endpoint.owner !== undefined));
@@ -312,7 +318,7 @@ export class EndpointTable {
     for (const endpoint of this.misidentified()) this.#write(endpoint);
   }
 
-  #unprotected(): Endpoint[] {
+  #withoutPrograms(): Endpoint[] {
     const { devices } = this.#options;
     return this.list().filter(
       (each) => each.owner !== undefined && devices.lacksPrograms(endpointDevice(each)),
@@ -339,17 +345,17 @@ export class EndpointTable {
       devices.shut(endpointDevice(endpoint), endpoint.addresses);
       await devices.delete(endpointDevice(endpoint));
     });
-    this.#leaving.add(going);
+    this.#deletions.add(going);
     void going.then(() => {
       this.#ids.delete(endpoint.endpointId);
-      this.#leaving.delete(going);
+      this.#deletions.delete(going);
     });
     return endpoint;
   }
 
   /** Resolves when the devices of all removed endpoints are deleted. */
   async settled(): Promise<void> {
-    await Promise.all(this.#leaving);
+    await Promise.all(this.#deletions);
   }
 
   /** Deletes leaked devices, links and map entries, which a crash may leave. */

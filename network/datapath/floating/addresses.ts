@@ -1,6 +1,8 @@
 /**
- * Keeps the list of the floating addresses that this host may hold or reach. A floating address belongs to a service and
- * moves between hosts; the host that answers for it holds it. It answers ping and its service's ports, and nothing else.
+ * Keeps the list of the floating addresses that this host may hold or reach, and writes it to the datapath and to
+ * weir's nftables tables. A floating address belongs to a service, and moves between hosts. The host that answers for
+ * it at the moment "holds" it. Such an address answers ping and the ports of its service, and nothing else, so the
+ * host's own servers are not reachable on it.
  */
 import { Listeners, UserError } from '../../../base/core/index.ts';
 import type { HostPort, InterfaceAddress } from '../../../base/kernel/index.ts';

@@ -1,6 +1,10 @@
 /**
- * Keeps connections to floating addresses open when they move between hosts. A relay is the host that receives a
- * client's packets and forwards them to the backend's host. bpf/lib/service/move.h has the BPF side.
+ * Keeps connections to a floating address open when the address moves to another host. bpf/lib/service/move.h has the
+ * BPF side.
+ *
+ * For example, host A holds the address, and forwards a client's packets to a backend on this host. A is then called
+ * the relay, and the replies go back through it. If A fails, the replies would be lost. So this host changes these
+ * connections, and answers the client directly.
  */
 import type { Log, Supervisor, Task } from '../../../base/core/index.ts';
 import type { Datapath } from '../datapath.ts';
@@ -91,9 +95,10 @@ function findFrontend({ protocol, destination }: Flow, frontends: readonly Front
 }
 
 /**
- * Makes this host translate the replies of connections to floating addresses whose relay is unreachable. The client's
- * next packet would reveal the new path, but the server may be the next to send. `relays` are the addresses of the
- * reachable hosts. Returns the number of changed connections. Throws KernelError.
+ * Finds the connections to floating addresses whose relay is unreachable, and makes this host send their replies
+ * directly to the client. The client's next packet would correct the path too, but the client may be waiting for the
+ * server. `relays` are the addresses of the reachable hosts. Returns the number of changed connections. Throws
+ * KernelError.
  */
 export async function replaceLostRelays(parts: LostRelayParts, relays: ReadonlySet<string>): Promise<number> {
   const { conntrack, balancer, uplinks } = parts;

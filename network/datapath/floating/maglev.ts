@@ -1,6 +1,7 @@
 /**
- * Maglev's consistent hashing (Eisenbud et al., NSDI 2016). Hosts of different versions share a floating address, so the
- * result must never change.
+ * Chooses the backends for the clients of a floating address, with Maglev's consistent hashing (Eisenbud et al., NSDI
+ * 2016). The address can move between hosts with different versions of weir, so the result of this algorithm must never
+ * change.
  *
  * It assigns the slots of a table to backends, and the hash of a client selects a slot. So all hosts choose the same
  * backend for a client, and few clients move when a backend is added or removed.
@@ -16,7 +17,7 @@ import type { Target } from '../service/frontend.ts';
 export const MAGLEV_SLOTS = 1021;
 
 /** A backend while the table is filled. The backends take turns, and each takes its most preferred free slot. */
-interface Player {
+interface Candidate {
   target: Target;
   /** The next slot in this backend's order of preference. */
   slot: number;
@@ -29,7 +30,7 @@ function targetName({ address, port }: Target): string {
   return `${address} ${port}`;
 }
 
-function toPlayer(target: Target): Player {
+function toCandidate(target: Target): Candidate {
   const hash = createHash('sha256').update(targetName(target)).digest();
   const step = (hash.readUInt32BE(4) % (MAGLEV_SLOTS - 1)) + 1;
   return { target, slot: hash.readUInt32BE(0) % MAGLEV_SLOTS, step, credit: 0 };
@@ -37,16 +38,16 @@ function toPlayer(target: Target): Player {
 
 /** Returns the backend of each slot, whatever the order of `targets`. Their weights are positive. */
 export function maglevTable(targets: readonly Target[]): Target[] {
-  const players = targets.toSorted((a, b) => (targetName(a) < targetName(b) ? -1 : 1)).map(toPlayer);
+  const candidates = targets.toSorted((a, b) => (targetName(a) < targetName(b) ? -1 : 1)).map(toCandidate);
   const heaviest = Math.max(...targets.map(({ weight }) => weight));
   const slots = new Map<number, Target>();
-  while (players.length > 0 && slots.size < MAGLEV_SLOTS)
-    for (const player of players) {
-      player.credit += player.target.weight;
-      if (player.credit < heaviest || slots.size === MAGLEV_SLOTS) continue;
-      player.credit -= heaviest;
-      while (slots.has(player.slot)) player.slot = (player.slot + player.step) % MAGLEV_SLOTS;
-      slots.set(player.slot, player.target);
+  while (candidates.length > 0 && slots.size < MAGLEV_SLOTS)
+    for (const candidate of candidates) {
+      candidate.credit += candidate.target.weight;
+      if (candidate.credit < heaviest || slots.size === MAGLEV_SLOTS) continue;
+      candidate.credit -= heaviest;
+      while (slots.has(candidate.slot)) candidate.slot = (candidate.slot + candidate.step) % MAGLEV_SLOTS;
+      slots.set(candidate.slot, candidate.target);
     }
   return [...slots].toSorted(([a], [b]) => a - b).map(([, target]) => target);
 }

@@ -1,6 +1,8 @@
 /**
- * The part of weir's tables for floating addresses. netfilter translates them while the host holds them, also with
- * `host-routing: direct`. Pure functions.
+ * Builds the nftables sets and chains for floating addresses, the addresses of services that move between hosts. While
+ * this host has such an address, the rules send the clients of its ports to backends with DNAT, let ICMP through, and
+ * drop everything else. netfilter does this even with `host-routing: direct`. Pure functions; ../stack/tables.ts adds
+ * the result to weir's tables.
  */
 import { type Family, ICMP, ICMP6 } from '../../../base/core/index.ts';
 import { nft, type NftChain, type NftSet, type TableContent } from '../../../base/kernel/index.ts';
@@ -22,7 +24,10 @@ import { onDevices, type PortOptions } from '../stack/port-rules.ts';
 import { MAGLEV_SLOTS, maglevTable } from './maglev.ts';
 
 const ICMP_PROTOCOL = { 4: ICMP, 6: ICMP6 } as const;
-/** Before the nat rules of iptables: Docker's would take a port that a container of a bridge publishes on all addresses. */
+/**
+ * The priority just before the nat rules of iptables. If a container on a bridge publishes the same port on all
+ * addresses, Docker's rule would otherwise take the clients of the floating address.
+ */
 const BEFORE_DOCKER = -105;
 
 /**
@@ -91,7 +96,8 @@ export function floatingRules(addresses: readonly string[], options: PortOptions
         rules: frontends.map((frontend, at) => [...matchFrontend(frontend), nft.goTo(ports[at]![0]!.name)]),
       },
       ...ports.flat(),
-      // A socket of the host that was given a backend no longer has the floating address as its destination.
+      // Rejects the host's own packets to a floating address. For a port of a service, the BPF programs have already
+      // replaced the socket's destination with a backend, so those packets do not match.
       {
         name: 'floating-output',
         base: { hook: 'output', type: 'nat', priority: BEFORE_DOCKER },

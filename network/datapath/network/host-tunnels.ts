@@ -1,6 +1,7 @@
 /**
- * Finds the protocols without ports that the host itself uses. Masqueraded containers cannot use them, because nothing
- * would tell their packets from those of the host.
+ * Finds the tunnel protocols without ports, such as GRE and ESP, that the host itself uses, and writes them to a BPF
+ * map. A masqueraded container shares the host's address, and without ports nothing would tell its packets from the
+ * host's. So containers cannot use a protocol that is in this map.
  */
 import type { Supervisor, Task } from '../../../base/core/index.ts';
 import type { Maps } from '../../../bpf/index.ts';

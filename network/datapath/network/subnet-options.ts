@@ -1,4 +1,8 @@
-/** Writes the gateway modes, trusted devices and masquerade addresses of networks to the map, by subnet. */
+/**
+ * Tells the BPF programs how each subnet is connected to other machines, if its network has one of these options of
+ * Docker's bridge: a gateway mode such as `routed` (no NAT), `trusted_host_interfaces`, or an address for masquerading
+ * (`host_ipv4`, `host_ipv6`). It also selects the subnets for which weir's nftables tables need special rules.
+ */
 import { addressBits, parseCidr } from '../../../base/core/index.ts';
 import { GatewayMode as Mode } from '../../../bpf/index.ts';
 import type { Maps } from '../../../bpf/index.ts';
@@ -19,7 +23,10 @@ export interface Outside {
   mode?: GatewayMode;
   /** Address for masquerading. Default: the one that the route prefers. */
   source?: string;
-  /** Names of the devices from which published ports are open on the containers' own addresses. They need not exist. */
+  /**
+   * The devices of `trusted_host_interfaces`, which need not exist. Machines behind them may connect directly to a
+   * container's address, on each port that the container publishes.
+   */
   trusted?: string[];
 }
 

@@ -1,6 +1,8 @@
 /**
- * Chooses the WireGuard device and the keys for packets to other hosts. Pure functions. Each rotation of the keys begins
- * a generation. There are two devices, so that the old and the new generation both work meanwhile.
+ * Chooses the WireGuard device and the peer's key with which packets to each other host are encrypted. Pure functions.
+ *
+ * The cluster's keys can be rotated, and the keys of one rotation are a "generation". Each host has two WireGuard
+ * devices, one for even and one for odd generations, so that the old and the new keys both work during a rotation.
  */
 import { parseAddress } from '../../../base/core/index.ts';
 import type { HostFacts, HostKey } from './host-path.ts';
@@ -64,7 +66,10 @@ export function innerAddresses(number: number): string[] {
   ];
 }
 
-/** Returns the keys of all hosts. Leaves out invalid ones, and those that have the same number as another one. */
+/**
+ * Returns the keys of all hosts, without invalid ones. Packets identify a key only by its number (`publicKeyNumber`),
+ * so two keys with the same number are both left out.
+ */
 export function listPeerKeys(hosts: ReadonlyMap<string, HostFacts>): PeerKey[] {
   const keys = [...hosts]
     .flatMap(([host, { address, encryption }]) =>

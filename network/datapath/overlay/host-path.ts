@@ -1,4 +1,9 @@
-/** Chooses the path (`HostPath`) by which packets of containers get to another host. Pure functions. */
+/**
+ * Chooses how packets of containers get to one other host of the cluster, and how large they may be. The result, a
+ * `HostPath`, is a VXLAN tunnel by default. It is native routing, without a tunnel, if both hosts have
+ * `routing: native` and share an Ethernet segment. With encryption it is WireGuard. Pure functions; hosts.ts writes the
+ * result to the maps.
+ */
 import { ipFamily, IPV6_MTU } from '../../../base/core/index.ts';
 import type { Link, Neighbour, Route } from '../../../base/kernel/index.ts';
 
@@ -45,7 +50,10 @@ export interface HostKey {
 /** What a host publishes about its encryption. */
 export interface HostEncryption {
   keys: HostKey[];
-  /** The step of the cluster's setting that it has completed. */
+  /**
+   * Hosts apply a change of the cluster's encryption in numbered steps. This is the last step that the host has
+   * completed.
+   */
   completed?: number | undefined;
   implementation?: 'kernel' | 'wireguard-go' | undefined;
   /** Why it cannot complete the step, or cannot encrypt packets to some hosts. */
@@ -142,9 +150,11 @@ export function encryptedPathTo({ address }: HostFacts, view: View): HostPath {
 }
 
 /**
- * Returns a VXLAN path. Without `segment`, packets use the kernel's VXLAN device, which looks up the route itself. If
- * the tunnel's MTU is too small for IPv6, large packets need that device. All packets then use it, so that a small last
- * fragment does not overtake the others.
+ * Returns a VXLAN path. If it has a `segment`, the BPF programs add the tunnel headers. Otherwise packets use the
+ * kernel's VXLAN device, which looks up the route itself.
+ *
+ * If the tunnel's MTU is below IPv6's minimum, large packets must be fragmented, which needs that device. All packets
+ * then use it, so that a small last fragment does not overtake the others.
  */
 function throughTunnel(path: Omit<HostPath, 'routing'>, { skipsDevice }: View): HostPath {
   const { address, segment, mtu } = path;

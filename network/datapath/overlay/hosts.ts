@@ -285,14 +285,14 @@ export function writePaths(
   if (mode === 'required') requireEncryption(maps.config, true);
   maps.node.replace(
     [...paths.values()].map((path) => [path.address, nodeEntry(path)]),
-    isOwn,
+    isOfThisCluster,
   );
   if (mode !== 'required') requireEncryption(maps.config, false);
-  maps.wireguard.replace(wireguard, isOwn);
+  maps.wireguard.replace(wireguard, isOfThisCluster);
 }
 
 /** Whether a key of the maps is a host of this cluster. mesh-paths.ts writes the entries for other clusters. */
-function isOwn(host: Buffer): boolean {
+function isOfThisCluster(host: Buffer): boolean {
   return !isMeshHost(host);
 }
 
@@ -311,7 +311,8 @@ function nodeEntry(path: HostPath): Parameters<Maps['node']['set']>[1] {
     (routing === 'native' ? NodeFlag.NODE_NATIVE : 0) |
     (isEncrypted ? NodeFlag.NODE_ENCRYPTED : 0) |
     (wireguardPort === undefined ? 0 : NodeFlag.NODE_WIREGUARD);
-  // Without a key, an MTU of 0 keeps every packet out of the fast path, so the slow path reports the drop.
+  // Encryption is required, but there is no key for this host, so its packets must be dropped. With an MTU of 0, none
+  // of them fits the fast path, and the slow path reports the drop.
   const mtu = isEncrypted && wireguardPort === undefined ? 0 : path.mtu;
   return { address, ownAddress, flags, ifindex, mtu, mac, ownMac };
 }

@@ -1,6 +1,8 @@
 /**
- * Writes the paths to hosts of other clusters to the maps, beside the paths to the hosts of this cluster. The maps
- * identify such a host by a synthetic IPv6 address, which ends in the number of its WireGuard key.
+ * Tells the BPF programs how to reach the hosts of the other clusters of a mesh. Packets to them always use the
+ * WireGuard device `weir-wgmesh`. The paths go into the same maps as those to this cluster's hosts (hosts.ts), whose
+ * key is a host's address. For a host of another cluster, the key is a synthetic IPv6 address that ends in the number
+ * of its WireGuard key.
  */
 import { addressFromBytes } from '../../../base/core/index.ts';
 import { type DatapathObject, type Maps, NodeFlag } from '../../../bpf/index.ts';

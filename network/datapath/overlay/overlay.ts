@@ -1,4 +1,9 @@
-/** Connects containers of this host with those of other hosts, over a VXLAN device. */
+/**
+ * Connects the containers of this host with those of other hosts. It manages the VXLAN device `weir-vxlan` and its BPF
+ * programs. It also keeps the list of the other hosts' containers, and writes each one's address, identity and host to
+ * the datapath, which needs them to apply policy and to choose the tunnel's destination. hosts.ts has the paths to the
+ * hosts themselves.
+ */
 import { Listeners } from '../../../base/core/index.ts';
 import { isDeepStrictEqual } from 'node:util';
 import { ensureSysctl, KernelError } from '../../../base/kernel/index.ts';
@@ -28,7 +33,10 @@ export interface Remote extends RemoteContainer {
 }
 
 export class Overlay {
-  /** Called before a container is removed, with its address unless that is gone already. A listener must not throw. */
+  /**
+   * Called before a container of another host is removed, with its address. The list is empty if the container was not
+   * in `list`. A listener must not throw.
+   */
   readonly onRemoving = new Listeners<[addresses: readonly string[]]>();
   /** Called when `list` has changed. */
   readonly onChange = new Listeners();
@@ -59,9 +67,10 @@ export class Overlay {
       await this.#setUp();
       this.#isPortTaken = false;
     } catch (error) {
-      // EEXIST means that another VXLAN device on this port also takes its tunnel keys from programs, as Cilium's does.
+      // EADDRINUSE means that a socket has the port. EEXIST means that another VXLAN device on this port also lets BPF
+      // programs choose the tunnel's destination, as Cilium's does.
       if (!(error instanceof KernelError && ['EADDRINUSE', 'EEXIST'].includes(error.errno))) throw error;
-      if (error.errno === 'EEXIST' && this.#rival() === undefined) throw error;
+      if (error.errno === 'EEXIST' && this.#otherDeviceOnPort() === undefined) throw error;
       this.#isPortTaken = true;
     }
     this.#isOpen = true;
@@ -84,13 +93,13 @@ export class Overlay {
   }
 
   /** Returns the name of another VXLAN device with the same port. */
-  #rival(): string | undefined {
+  #otherDeviceOnPort(): string | undefined {
     const links = this.#options.netlink.links();
     return links.find(({ name, vxlanPort }) => vxlanPort === PORT && name !== OVERLAY_DEVICE)?.name;
   }
 
   #portFault(): string {
-    const rival = this.#rival();
+    const rival = this.#otherDeviceOnPort();
     const [holder, remedy] =
       rival === undefined
         ? ['another program', `stop it; \`ss -ulpn sport = :${PORT}\` names it`]

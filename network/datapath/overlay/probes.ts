@@ -1,4 +1,8 @@
-/** Sends probes to other hosts through the datapath, and reads what arrives: see bpf/lib/overlay/health.h. */
+/**
+ * Sends health probes to other hosts and reads their replies, to measure whether a host is reachable, how fast, and
+ * with which packet size. The probes take the same path as the packets of containers. The other host's BPF programs
+ * answer them, also while no agent runs there (bpf/lib/overlay/health.h).
+ */
 import { randomInt } from 'node:crypto';
 import { addressBytes } from '../../../base/core/index.ts';
 import { decodeHealthProbe, encodeHealthProbe, HealthKind, healthProbeSize } from '../../../bpf/index.ts';

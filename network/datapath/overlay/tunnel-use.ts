@@ -1,6 +1,7 @@
 /**
- * Decides whether weir's programs add and remove the headers of the tunnel. That is faster than the kernel's VXLAN device,
- * but these packets do not pass the firewall and the IPsec policies of the host.
+ * Decides whether weir's BPF programs or the kernel's VXLAN device add and remove the tunnel headers of packets between
+ * hosts (the setting `tunnel`). The programs are faster, but their packets do not pass the host's firewall and IPsec
+ * policies. So by default they are used only while the host has neither.
  */
 import { describeError } from '../../../base/core/index.ts';
 import type { Log } from '../../../base/core/index.ts';
@@ -33,7 +34,7 @@ const SETTLE_MS = 50;
 export class TunnelUse {
   readonly #options: Required<TunnelUseOptions> & { mode: TunnelMode };
   /** Resolved MAC addresses of hosts, by IP address. */
-  readonly #answered = new Map<string, string>();
+  readonly #resolvedMacs = new Map<string, string>();
   /** The description of the firewall or IPsec policy that was found last; undefined if there is none. */
   #filter: string | undefined;
   #watch: Disposable | undefined;
@@ -61,19 +62,20 @@ export class TunnelUse {
     this.#search();
   }
 
-  /** Stores resolved MAC addresses. */
+  /** Remembers the MAC addresses in the kernel's neighbour table, which `skipsDevice` needs. */
   note(neighbours: readonly { address: string; mac: string }[]): void {
-    for (const { address, mac } of neighbours) if (mac !== '') this.#answered.set(address, mac);
+    for (const { address, mac } of neighbours) if (mac !== '') this.#resolvedMacs.set(address, mac);
   }
 
   /**
-   * Whether the programs add and remove the tunnel headers for a host. False if the host's address does not resolve to
-   * its own MAC address, as in some clouds.
+   * Whether the programs add and remove the tunnel headers for a host. They address frames to the MAC address that this
+   * host has published (`mac`). So in the mode `auto`, the result is false if ARP or NDP gives another one, as in some
+   * clouds.
    */
   skipsDevice(address: string, { ifindex, mac }: Segment): boolean {
     const { mode, netlink } = this.#options;
     if (mode !== 'auto') return mode === 'direct';
-    const answered = this.#answered.get(address);
+    const answered = this.#resolvedMacs.get(address);
     // `note` is called with the result later.
     if (answered === undefined) netlink.resolveNeighbour({ ifindex, address });
     return this.#filter === undefined && answered === mac;

@@ -1,9 +1,11 @@
 /**
- * Manages the network namespace in which the connector for an upstream proxy listens, and the route that sends the
- * synthetic addresses there. The connector process keeps both alive while no agent runs. The connector is the process
- * that relays containers' connections to an upstream proxy (features/l7/upstream/connector.ts).
+ * Leads the connections of containers to the connector, the process that relays them to a company's HTTP proxy, the
+ * upstream proxy (features/l7/upstream/connector.ts).
  *
- * A synthetic address is one from `upstream-proxy-range` that stands for a DNS name.
+ * A DNS name that is reached through that proxy resolves to a synthetic address from the setting
+ * `upstream-proxy-range`. This file routes that range through the device `weirup` into a network namespace, where the
+ * connector accepts connections to any address. The connector process keeps the namespace and the device alive while no
+ * agent runs.
  */
 import { closeSync, openSync } from 'node:fs';
 import { parseCidr } from '../../../base/core/index.ts';

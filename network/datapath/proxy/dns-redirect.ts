@@ -1,7 +1,10 @@
 /**
- * Redirects DNS over TCP of containers to a proxy in this process. It accepts connections in a network namespace in
- * which every address is local, so responses have the address of the DNS server as their source. The namespace
- * disappears with the process.
+ * Sets up the network namespace and the sockets with which the agent's DNS proxy receives the queries that containers
+ * send to DNS servers other than Docker's, over TCP and UDP. The BPF programs redirect such queries to the device
+ * `weirdns`, which leads into that namespace.
+ *
+ * Every address is local there, so the proxy can answer from the address of the server that the container has asked.
+ * The namespace disappears with the agent's process.
  */
 import { randomInt } from 'node:crypto';
 import { closeSync } from 'node:fs';
@@ -35,7 +38,7 @@ const UNSPECIFIED = { 4: '0.0.0.0', 6: '::' } as const;
  * The number of sockets for each server. Node reads a few datagrams from each in turn, so one container cannot delay
  * the others.
  */
-const LANES = 16;
+const SOCKETS_PER_SERVER = 16;
 /**
  * The range from which the namespace's id is chosen. It is high, because the kernel gives low ids to other namespaces.
  */
@@ -71,7 +74,7 @@ export class DnsRedirect {
     try {
       const former = netlink.link(DEVICE);
       if (former !== undefined) await netlink.deleteLink(former.index);
-      redirect.#connect(netlink);
+      redirect.#createDevice(netlink);
       return redirect;
     } catch (error) {
       redirect.close();
@@ -110,7 +113,7 @@ export class DnsRedirect {
 
   /** Opens the sockets that receive UDP queries to one server, and send the answers from its address. */
   openDatagramsOf(server: string): Datagrams[] {
-    const fds = inNetworkNamespace(this.#path, () => openUdpServers(server, DNS_PORT, LANES));
+    const fds = inNetworkNamespace(this.#path, () => openUdpServers(server, DNS_PORT, SOCKETS_PER_SERVER));
     const open = (fd: number): Datagrams =>
       ipFamily(server) === 4
         ? new DatagramSocket(fd)
@@ -170,7 +173,7 @@ export class DnsRedirect {
     return `/proc/self/fd/${this.#namespace}`;
   }
 
-  #connect(netlink: Netlink): void {
+  #createDevice(netlink: Netlink): void {
     const { direct, proxy } = this.#object.maps;
     // The id must differ from that of the previous agent, whose namespace the kernel may still be deleting.
     const netns = randomInt(NUMBERS.first, NUMBERS.last);

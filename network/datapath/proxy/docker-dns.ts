@@ -1,7 +1,10 @@
 /**
- * Intercepts queries to Docker's DNS server in the network namespaces of containers. tc filters on their loopback
- * devices pass the queries to the agent's sockets while these are open. Otherwise they copy the server's answers
- * (bpf/lib/dns/resolver.h).
+ * Lets the agent see the queries that containers send to Docker's DNS server, 127.0.0.11. Rules on DNS names need that,
+ * but the server is inside each container's network namespace, so these queries never pass the datapath.
+ *
+ * This file attaches tc filters to the container's loopback device, and opens the agent's sockets in its namespace.
+ * While these sockets are open, the filters pass the queries to them. Otherwise Docker's server answers, and the
+ * filters copy its answers for the agent (bpf/lib/dns/resolver.h).
  */
 import { closeSync, existsSync } from 'node:fs';
 import { createSocket } from 'node:dgram';

@@ -1,7 +1,9 @@
 /**
- * Manages the network namespace of the L7 proxies, and the veth pair that leads there. The proxy processes keep both
- * alive while no agent runs. A slot is one listener of a proxy, with the rules for its connections
- * (features/l7/engine.ts).
+ * Manages the network namespace in which the L7 proxies run, and the veth pair `weirl7` that leads there. The BPF
+ * programs redirect a connection to this device if it has rules on HTTP, gRPC or Kafka requests. The proxy processes
+ * keep the namespace and the pair alive while no agent runs.
+ *
+ * A "slot" is a listener of a proxy, with the rules for the connections that it gets (features/l7/engine.ts).
  */
 import { closeSync, openSync } from 'node:fs';
 import { KeyedLock } from '../../../base/core/index.ts';

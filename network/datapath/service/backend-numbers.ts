@@ -1,7 +1,8 @@
 /**
- * Gives each backend a number. Connections store the number of their backend, and the number is in the map only while
- * that backend takes new connections. So a client with session affinity leaves a backend that has stopped. The numbers
- * survive a restart of the agent.
+ * Gives each backend of a service a number, by which the BPF programs can tell whether it still takes new connections.
+ * With session affinity, they remember the number of a client's backend. That number is in the map only while the
+ * backend takes new connections, so the client gets another backend once this one has stopped. The numbers survive a
+ * restart of the agent.
  *
  * The map `backend` has two kinds of keys. `{ service: 0, slot: N }` exists while backend number N takes new connections.
  * Any other `service` is the id of a set of backends (balancer.ts). A `key` parameter identifies one port of a service,
@@ -70,7 +71,7 @@ export class BackendNumbers {
     const numbers = this.#byKey.get(key) ?? new Map<string, number>();
     this.#byKey.set(key, numbers);
     const name = targetName(target);
-    const number = numbers.get(name) ?? this.#free();
+    const number = numbers.get(name) ?? this.#allocate();
     numbers.set(name, number);
     return number;
   }
@@ -120,13 +121,14 @@ export class BackendNumbers {
   }
 
   /**
-   * The numbers of removed backends are used again as late as possible, because old connections still have them.
+   * Allocates an unused number. The numbers of removed backends are used again as late as possible, because old
+   * connections still have them.
    * @error BACKENDS_EXHAUSTED A port of a service cannot get another backend, because all services of this host
    * together already have 65,535. A backend counts once for each port of its service: see [the
    * limits](limits.md#services). The port that was to change keeps the backends that it had. Remove services, ports or
    * backends.
    */
-  #free(): number {
+  #allocate(): number {
     while (this.#used.size < LAST_NUMBER) {
       const number = this.#next;
       this.#next = (this.#next % LAST_NUMBER) + 1;

@@ -1,4 +1,7 @@
-/** The balancer's input: a port of a service with its backends. */
+/**
+ * The input of the load balancer (balancer.ts): one port of a service, with the addresses at which clients reach it and
+ * the backends that get their connections. Both weir's own services and those of Kubernetes are described this way.
+ */
 
 export interface Backend {
   address: string;
@@ -8,7 +11,7 @@ export interface Backend {
   weight: number;
   /** Whether it is a container of another host. */
   isRemote?: true;
-  /** Whether that host accepts clients of this host's published ports. */
+  /** Whether that host accepts clients that this host forwards to it from a published port. */
   acceptsRelay?: true;
 }
 
@@ -36,9 +39,10 @@ export interface BalancedPort {
   /** Ports on floating addresses, whether this host holds them or not. They lead to backends of their own family. */
   floating?: readonly PublicPort[];
   /**
-   * The port follows Kubernetes' rules. All clients use the backends of all hosts alike, and only those of their own
-   * family. A backend may be this host or another machine. UDP leaves a removed backend at once. The host's own sockets are
-   * refused where there is no backend.
+   * Set for a port of a Kubernetes Service, which differs from weir's own in four ways. Every client uses the backends
+   * of all hosts alike, but only those of its own address family. A backend may be this host or another machine,
+   * instead of a container. A UDP client is moved to another backend as soon as its backend is removed. And if there is
+   * no backend, the host's own sockets are refused.
    */
   isKubernetes?: true;
   /** Only with `isKubernetes`: ports on addresses that are routed to this host, whether a device has them or not. */
@@ -48,7 +52,10 @@ export interface BalancedPort {
    * empty and `backends` is not, their packets are dropped.
    */
   outsideBackends?: readonly Backend[];
-  /** The backends are in other clusters. Only containers reach them, and only at `addresses`. */
+  /**
+   * Set if the backends are in other clusters of a mesh. Only containers can then use the service, and only at
+   * `addresses`, not through a published port.
+   */
   isOnPeers?: true;
   /** Time for which a client keeps its backend after a connection; 0: none. */
   affinitySeconds: number;

@@ -150,7 +150,7 @@ export class Balancer {
     if (before !== undefined && JSON.stringify(before.port) === JSON.stringify(port)) return;
     const portFrontends = listPortFrontends(port, this.#options.hasIpv6);
     this.#requireAccepted(port, portFrontends);
-    const held = this.#hold(port, before?.held);
+    const held = this.#reserveHostPorts(port, before?.held);
     const id = before?.id ?? ++this.#lastId;
     const entry: Entry = { port, id, held, portFrontends, sets: new Map(), published: [] };
     const keys = portFrontends.map(({ key }) => key);
@@ -171,7 +171,7 @@ export class Balancer {
     );
     this.#entries.set(port.key, entry);
     this.#useAddresses(port, 1);
-    if (before !== undefined) this.#end(before, entry);
+    if (before !== undefined) this.#removeOldState(before, entry);
     this.#announce(port.key, before, entry);
   }
 
@@ -204,7 +204,7 @@ export class Balancer {
     const entry = this.#entries.get(key);
     if (entry === undefined) return;
     this.#entries.delete(key);
-    this.#end(entry);
+    this.#removeOldState(entry);
     this.#numbers.release(key);
     this.#announce(key, entry, undefined);
   }
@@ -274,8 +274,9 @@ export class Balancer {
   }
 
   /**
-   * Returns a frontend's map entry. Its `address` only gives the family of the backends, and `port` the number of
-   * remote slots.
+   * Returns a frontend's map entry. The map is shared with the published ports of containers, for which `address` and
+   * `port` are the target. For a service they mean something else: `address` is 0.0.0.0 or ::, and gives the family of
+   * the backends. `port` is the number of slots whose backends are on other hosts.
    */
   #mapValue(port: BalancedPort, { kind }: PortFrontend, { id, slots, far, family }: BackendSet): MapEntry {
     const address = ANY[family];
@@ -289,7 +290,7 @@ export class Balancer {
   }
 
   /** Removes the old state of a port, except for the frontends and sockets that `next` still uses. */
-  #end(entry: Entry, next?: Entry): void {
+  #removeOldState(entry: Entry, next?: Entry): void {
     const { maps } = this.#options;
     const kept = new Set(next?.portFrontends.map(({ key }) => JSON.stringify(key)));
     maps.service.deleteAll(
@@ -382,7 +383,7 @@ export class Balancer {
     else if (changed.length > 0) this.onPublished.emit();
   }
 
-  #hold({ key, protocol, hostPorts, bound = [] }: BalancedPort, before?: HeldPorts): HeldPorts {
+  #reserveHostPorts({ key, protocol, hostPorts, bound = [] }: BalancedPort, before?: HeldPorts): HeldPorts {
     if (protocol !== 'tcp' && protocol !== 'udp') return NONE_HELD;
     const { hasIpv6: hasBothFamilies, reserve } = this.#options;
     const ports = [

@@ -1,4 +1,8 @@
-/** Stores the names below "weir" that a mesh adds. Names of this cluster take precedence, also for space in the map. */
+/**
+ * Keeps in memory the DNS names that exist because clusters are connected into a mesh, such as `api.us.weir` for the
+ * containers `api` of the cluster `us`. name-map.ts writes them to the datapath. A name of this cluster takes
+ * precedence over an equal one here, and also gets space in the map first.
+ */
 
 export interface MeshName {
   /** "api.us.weir" for containers, "web.weir" for a service that only other clusters declare. */

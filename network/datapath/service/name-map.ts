@@ -1,9 +1,10 @@
 /**
  * Writes the DNS names of services and containers to a map. The datapath answers containers' queries from it, also
- * while the agent is not running. Unknown names below "weir" do not exist; other unknown names are resolved by the
- * host's DNS servers.
+ * while the agent is not running. A name that ends in ".weir" and is not in the map does not exist. Other unknown names
+ * are resolved by the host's DNS servers.
  *
- * Entries are per network group, and several sources can claim the same name. A service comes first, then containers of
+ * Each entry belongs to a network group, a set of networks whose containers reach each other without rules, and only
+ * those containers can resolve it. Several things can have the same name. A service comes first, then containers of
  * this host, then those of other hosts. Names from other clusters come last, and may fill the map only to three
  * quarters. A change of one container usually writes only that container's names.
  *
@@ -149,8 +150,9 @@ export class NameMap {
   }
 
   /**
-   * Returns the addresses of a name, as DNS messages contain it, for a container on networks of these groups: undefined if
-   * the name is not weir's, and null if it does not exist. `flags` are those of its endpoint. Same as in bpf/lib/dns/dns.h.
+   * Looks up a name in the map, as bpf/lib/dns/dns.h does. `name` is encoded as in DNS messages. `groups` are the
+   * network groups of the container that asks, and `flags` those of its endpoint. Returns the addresses; null if the
+   * name ends in ".weir" and does not exist; and undefined if weir does not answer for the name.
    */
   resolve(name: string, groups: readonly number[], flags = 0): readonly string[] | null | undefined {
     const isBelowWeir = name.endsWith(BELOW_WEIR) && name !== BELOW_WEIR;
@@ -168,8 +170,9 @@ export class NameMap {
   }
 
   /**
-   * Returns all addresses of a name of the mesh, also if it is not in the map: null if it is below a cluster and does not
-   * exist, and undefined if it is no such name or has a meaning in this cluster.
+   * Returns all addresses of a name of the mesh, such as `api.us.weir`, even if the map had no room for it. Returns
+   * null if the cluster `us` exists but has no such name. Returns undefined if the name is not one of the mesh, or if a
+   * service or container of this cluster has it.
    */
   ofMesh(name: string, groups: readonly number[]): readonly string[] | null | undefined {
     if (this.#mesh.isEmpty || !name.endsWith(DOMAIN) || this.#isOwn(name)) return undefined;
@@ -281,8 +284,9 @@ export class NameMap {
   }
 
   /**
-   * Whether the map has these names of services, and no root of a network group whose last name is gone. Each change of a
-   * network calls `set`, and computing all entries takes hundreds of milliseconds in a large cluster.
+   * Whether `set` can skip its work: the map already has these names of services, and no network group has lost its
+   * last name, which would make its entry from `rootEntries` obsolete. Each change of a network calls `set`, and
+   * computing all entries takes hundreds of milliseconds in a large cluster.
    */
   #isCurrent(services: readonly ServiceName[]): boolean {
     const given = [false, true].map((side) => services.filter(({ isOfPeer = false }) => isOfPeer === side));
@@ -329,8 +333,9 @@ export class NameMap {
   }
 
   /**
-   * Whether a name of a mesh can be added without capturing other queries, including those that a resolver completes
-   * with the search domain "weir".
+   * Whether a name of a mesh can be added without taking over queries that are meant for something else. For example, a
+   * container with the search domain "weir" tries `db.weir` when it looks up `db`. Another cluster must not be able to
+   * redirect that look-up by declaring a service `db`.
    */
   #isFree({ name, group, isOfPeer }: MeshName): boolean {
     if (this.#isOwn(name)) return false;

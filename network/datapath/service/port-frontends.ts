@@ -1,6 +1,7 @@
 /**
- * Lists the frontends (`PortFrontend`) of one port of a service, each an address and a port, and the backends of each. Pure
- * functions.
+ * Lists the frontends of one port of a service, and the backends that each may use. A frontend is an address and a port
+ * at which clients reach the service. For example, port 80 of a service with `weir.publish=8080:80` has the frontends
+ * 10.210.0.5:80 (its virtual IP), 0.0.0.0:8080 and [::]:8080. Pure functions, for balancer.ts.
  */
 import { ICMP, ICMP6, ipFamily, SCTP, TCP, UDP } from '../../../base/core/index.ts';
 import type { Family } from '../../../base/core/index.ts';
@@ -16,7 +17,10 @@ export interface PortFrontend {
    * Whose address it has: the service's virtual IP (`own`), the host's, a floating one, or an external one of Kubernetes.
    */
   kind: 'own' | 'host' | 'floating' | 'external';
-  /** Whether it must leave out remote backends whose hosts do not accept relayed clients. */
+  /**
+   * Whether some backends must be left out, because their hosts do not accept clients that this host forwards from a
+   * published port.
+   */
   isLimited: boolean;
   sourceRanges: readonly string[] | undefined;
 }
@@ -61,7 +65,8 @@ export function backendsAt(
 ): readonly Backend[] {
   const backends = frontend.isLimited ? all.filter(isRelayable) : all;
   const own = backends.filter(({ address }) => ipFamily(address) === frontend.family);
-  // The client would be masqueraded to this host's address, from which other hosts accept packets on the tunnel ports.
+  // A backend outside the containers must not have a UDP port of VXLAN or WireGuard. Its clients are masqueraded to
+  // this host's address, and other hosts accept tunnel packets from that address, so a client could forge them.
   const isTunnel = ({ address, port }: Backend): boolean =>
     protocol === 'udp' && port >= TUNNEL_PORTS.first && port <= TUNNEL_PORTS.last && !isContainer(address);
   if (isKubernetes) return own.filter((backend) => !isTunnel(backend));

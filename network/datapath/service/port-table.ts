@@ -1,4 +1,7 @@
-/** The published ports in memory, indexed by endpoint and by port. Each look-up takes constant time. */
+/**
+ * Keeps in memory the ports that containers publish with `docker run -p`, for published-ports.ts. They are indexed by
+ * endpoint and by port of the host, so that finding a container's ports or a conflict takes constant time.
+ */
 import { ipFamily } from '../../../base/core/index.ts';
 import type { HostPort } from '../../../base/kernel/index.ts';
 
@@ -15,7 +18,10 @@ export interface PublishedPort {
   port: number;
   /** Whether the container's runtime has bound the port of the host. */
   isHeld?: true;
-  /** The loopback addresses on which processes of the host keep the port. No socket holds it then. */
+  /**
+   * Set if processes of the host had already bound this port, but only on these loopback addresses. They keep it there,
+   * and the port is published on all other addresses. The agent binds no socket to reserve such a port.
+   */
   except?: string[];
 }
 

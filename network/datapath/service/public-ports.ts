@@ -1,4 +1,8 @@
-/** Detects conflicts between ports on floating and external addresses. No socket reserves these, so the kernel cannot. */
+/**
+ * Detects whether two services want the same port on a floating address or on an external address of Kubernetes. For an
+ * ordinary port of the host, the agent binds a socket, and the kernel reports a conflict. No socket is bound to these
+ * addresses, so this file keeps track of their ports.
+ */
 import { UserError } from '../../../base/core/index.ts';
 import type { Maps, ServiceKey } from '../../../bpf/index.ts';
 import { isBalanced } from './backend-numbers.ts';

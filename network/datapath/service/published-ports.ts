@@ -37,7 +37,10 @@ export interface PortRequest {
   hostPortEnd: number;
   /** The container's runtime binds the port of the host, so weir must not. */
   isHeld?: true;
-  /** Processes that have the port only on loopback addresses keep it there, and are no conflict. */
+  /**
+   * If set, it is no conflict that a process has bound the port only on a loopback address, such as 127.0.0.1:8080. The
+   * process keeps the port there, and it is published on all other addresses.
+   */
   sparesLoopback?: true;
 }
 
@@ -304,7 +307,7 @@ export class PublishedPorts {
     for (let port = hostPort; port <= Math.max(hostPort, hostPortEnd); port++) {
       const held = this.#try(key, request, { bindings, port });
       if (!(held instanceof PortTaken)) return held;
-      const beside = this.#besideLoopback(key, request, bindings, held);
+      const beside = this.#publishExceptLoopback(key, request, bindings, held);
       if (beside !== undefined) return beside;
       taken = held;
     }
@@ -340,7 +343,7 @@ export class PublishedPorts {
    * Publishes a port on all addresses without binding a socket, if it is in use only by processes on loopback
    * addresses.
    */
-  #besideLoopback(
+  #publishExceptLoopback(
     key: string,
     request: PortRequest,
     bindings: PortBinding[],

@@ -1,5 +1,7 @@
 /**
- * Reserves the masquerade ports, so that the host's own sockets do not use them. Other reserved ports stay reserved.
+ * Adds the source ports of masqueraded connections (the setting `masquerade-ports`) to the sysctl
+ * `net.ipv4.ip_local_reserved_ports`, so that the kernel does not choose them for the host's own sockets. Ports that
+ * other programs have reserved stay reserved, also when weir removes its range again.
  */
 import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';

@@ -1,6 +1,9 @@
 /**
- * Keeps the rule with which the host's FORWARD chain accepts the traffic of weir's containers. It follows Docker's own
- * rules, so that the same rules of the host come before it as for a bridge network.
+ * Keeps the rule with which the FORWARD chain of iptables accepts the traffic of weir's containers. That chain often
+ * drops by default, and an accept in weir's own nftables table cannot overrule a drop there.
+ *
+ * The rule jumps to the chain WEIR-FORWARD. It is placed after Docker's own rules, so that the same rules of the host
+ * come before it as for a bridge network.
  */
 import type { Family } from '../../../base/core/index.ts';
 import { KernelError, removeBranch, setBranch } from '../../../base/kernel/index.ts';
@@ -18,7 +21,7 @@ export interface AcceptFacts {
    * is ignored.
    */
   flagFamilies: readonly Family[];
-  /** Whether ports with Kubernetes' rules can have backends on other machines. */
+  /** Whether Kubernetes Services have node ports or external addresses here. Their backends can be other machines. */
   hasExposed: boolean;
 }
 
@@ -56,7 +59,7 @@ function acceptRules(
   restrict: NewFirewallRule['action'] | undefined,
 ): NewFirewallRule[] {
   // A first packet with FORWARD_FLAG returns to FORWARD, so that the host's later rules decide on it (host-consent.ts).
-  const isLeft: NewFirewallRule = {
+  const leaveToHost: NewFirewallRule = {
     output: OWN_DEVICES,
     mark: FORWARD_FLAG,
     states: [['new']],
@@ -68,7 +71,7 @@ function acceptRules(
     { states: [['established', 'related'], ['dnat']], action: 'accept' },
   ];
   return [
-    ...(flagFamilies.some((family) => isOfFamily(forward, family)) ? [isLeft] : []),
+    ...(flagFamilies.some((family) => isOfFamily(forward, family)) ? [leaveToHost] : []),
     ...(restrict === undefined ? [] : [{ output: OWN_DEVICES, action: restrict }]),
     { output: OWN_DEVICES, action: 'accept' },
     { input: OWN_DEVICES, action: 'accept' },
@@ -76,7 +79,10 @@ function acceptRules(
   ];
 }
 
-/** Whether a rule accepts packets to containers with the mark `RESTRICTED`: weir's, or the one that users have in nftables. */
+/**
+ * Whether an accept rule for packets to containers sets the mark bit `RESTRICTED` instead of a class (tags.ts). weir's
+ * own rule does that on a kernel without the target CLASSIFY, and a rule that a user has written in nftables may too.
+ */
 export function restrictsByMark(chains: readonly Chain[]): boolean {
   return chains
     .filter(({ table, name }) => name === ACCEPT_CHAIN || !(isOwnTable(table) || table === 'mangle'))

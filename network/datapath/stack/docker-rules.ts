@@ -25,8 +25,8 @@ export function isForwardChain({ family, table, name, hook }: Chain): boolean {
 }
 
 /**
- * Returns the number of rules in FORWARD up to the last one of Docker, or of all rules if Docker has none. Later rules
- * and the chain's policy do not apply to Docker's bridges.
+ * Returns the position in FORWARD just after Docker's last rule, or the end of the chain if Docker has no rules there.
+ * Later rules and the chain's policy do not apply to Docker's bridges.
  */
 export function endOfDockerRules(rules: readonly FirewallRule[]): number {
   const last = rules.findLastIndex(({ jump = '' }) => jump.startsWith('DOCKER'));

@@ -1,6 +1,8 @@
 /**
- * Reads the network settings of dockerd from its flags and its configuration file, because its API reports few of them.
- * A setting is in one of the two places; dockerd refuses to start if it is in both.
+ * Reads the network settings of dockerd, such as `iptables` and `default-address-pools`, so that weir's networks can
+ * behave as Docker's bridges would on this host. Docker's API reports few of them, so they are read from dockerd's
+ * command line and its configuration file. A setting is in only one of the two places, because dockerd refuses to start
+ * if it is in both.
  */
 import { readFileSync } from 'node:fs';
 import { type Family, isObject, readHostFile } from '../../../base/core/index.ts';

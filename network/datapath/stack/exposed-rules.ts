@@ -20,8 +20,11 @@ import {
 } from './backend-rules.ts';
 import { EXPOSED, PUBLISHED } from './marks.ts';
 
-/** The ports on all addresses of the host, or those on single addresses. */
-class Scope {
+/**
+ * The sets and chains for one kind of port: either the node ports, which are open on all addresses of the host, or the
+ * ports on external addresses.
+ */
+class PortGroup {
   readonly name: string;
   readonly ports: LiveSet;
   /** The ports that have no backend and reject their clients. */
@@ -117,16 +120,16 @@ class Scope {
 }
 
 export class ExposedRules {
-  readonly #everywhere: Scope;
-  readonly #single: Scope;
+  readonly #everywhere: PortGroup;
+  readonly #single: PortGroup;
   /** The external addresses, and the number of ports of each. */
   readonly #addresses: LiveSet;
   readonly #uses = new Map<string, number>();
 
   constructor(family: Family) {
     const port = [nft.PROTOCOL, nft.PORT];
-    this.#everywhere = new Scope('node-ports', family, port);
-    this.#single = new Scope('external-ports', family, [nft.DESTINATION[family], ...port]);
+    this.#everywhere = new PortGroup('node-ports', family, port);
+    this.#single = new PortGroup('external-ports', family, [nft.DESTINATION[family], ...port]);
     this.#addresses = new LiveSet({ name: 'external', key: [nft.DESTINATION[family]] });
   }
 

@@ -1,4 +1,9 @@
-/** Makes the host's stack forward the traffic of weir's containers, and nothing more than before. */
+/**
+ * Enables IP forwarding in the kernel as far as weir's containers need it, without turning the host into a router for
+ * other traffic. weir writes 2 instead of 1 to the sysctls, which Linux treats alike. So it can tell later that only
+ * weir has enabled forwarding, and in that case its nftables table drops all other forwarded packets. This file also
+ * undoes these settings and removes weir's rules when weir is removed from a host.
+ */
 import { ensureSysctl, listSysctls, readSysctl, writeSysctl } from '../../../base/kernel/index.ts';
 import type { Chain } from '../../../base/kernel/index.ts';
 import { ACCEPT_CHAIN, removeAcceptRule } from './accept-rule.ts';

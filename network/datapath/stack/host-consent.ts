@@ -45,7 +45,10 @@ export interface AskedPort {
 const ACCEPTED_SECONDS = 2;
 const ASK = 'ask-input';
 
-/** Whether the ports of all runtimes, and those of Kubernetes, need a rule in a FORWARD chain that drops. */
+/**
+ * Whether the host's FORWARD chain, including its policy, decides on all published ports, whatever their runtime, and
+ * on the ports of Kubernetes. If that chain drops by default, each port then needs a rule of the host.
+ */
 export function obeysPolicy(family: Family, { dockerPortModes, hasDocker }: ConsentFacts): boolean {
   return dockerPortModes[family] === 'translated' || (dockerPortModes[family] !== 'accepted' && !hasDocker);
 }
@@ -145,7 +148,10 @@ export function askInput(ports: NftSet): nft.Rule[] {
   ];
 }
 
-/** Returns the rules of `askInput` for a port of a floating address. */
+/**
+ * Returns the rules that send the first packet for a port of a floating address through INPUT, as `askInput` does for
+ * other ports.
+ */
 export function askInputForFloating(family: Family): nft.Rule[] {
   // Without `keepDestination`, later chains would translate the packet to a port that is published on all addresses.
   return [[nft.jump(ASK)], [nft.hasLabel(UNASKED), nft.keepDestination(family)]];

@@ -88,18 +88,25 @@ export interface HostRoutingOptions extends Pick<StaleOptions, 'isOurs' | 'isLiv
 export interface HostRoutingState {
   skipsStack: boolean;
   chains: readonly Chain[];
-  /** Whether the kernel has refused the chains for input. */
+  /**
+   * Whether the kernel has refused weir's chains for the hook input, which need the nftables expression `dup`. IPv6
+   * clients then do not reach containers without IPv6.
+   */
   lacksInput: boolean;
   /** What the last check could not do, as "cannot …". */
   problem?: string;
 }
 
-/** iptables-legacy reports no changes. Its sizes are compared at this interval, and all its rules at the longer one. */
+/**
+ * iptables-legacy reports no changes, so it is polled. The sizes of its tables are compared every `POLL_MS`, and all
+ * its rules are read every `LEGACY_READ_MS`.
+ */
 const POLL_MS = 1000;
 const LEGACY_READ_MS = 10_000;
 /**
- * The accept rule is repaired after this time without a change, or at the latest after the longer one. Otherwise a script
- * would fail that runs `iptables -F` and then `iptables -X`.
+ * The accept rule is repaired when the firewall has been unchanged for `QUIET_MS`, or at the latest after
+ * `MAX_DEFERRAL_MS`. Without the wait, a script that runs `iptables -F` and then `iptables -X` would fail, because
+ * weir's chain would be in use again.
  */
 const QUIET_MS = 500;
 const MAX_DEFERRAL_MS = 5000;
@@ -129,7 +136,10 @@ export class HostRouting {
   readonly #options: HostRoutingOptions;
   readonly #tables = new OwnTables();
   readonly #docker = new DockerSettings();
-  /** The ports on which the host's firewall decides, as last written. */
+  /**
+   * The published ports whose new connections the host's own firewall rules must accept (host-consent.ts), as last
+   * written.
+   */
   #asked: readonly AskedPort[] = [];
   readonly #tracked = new TrackedConnections(PUBLISHED);
   readonly #stale: StaleConnections;

@@ -35,13 +35,16 @@ export const PUBLISHED = 119;
 /** An additional label for connections to ports with Kubernetes' rules, whose backend may be another machine. */
 export const EXPOSED = 118;
 /**
- * The label of a first packet while it passes the host's input rules (host-consent.ts). netfilter never stores its
- * connection.
+ * The label of a connection's first packet while it is sent through the host's input rules to see whether they accept
+ * it (host-consent.ts). netfilter never stores the connection with this label.
  */
 export const UNASKED = 117;
 /** The label of connections to containers that the host's own rules have accepted. */
 export const WANTED = 116;
-/** The label of connections whose first packet had the bit `FORWARD_FLAG` from the host's rules. */
+/**
+ * The label of connections whose first packet already had the mark bit `FORWARD_FLAG`, because the host's own rules use
+ * that bit too. weir sets the bit again after it has used it.
+ */
 export const HAD_BIT = 115;
 /** The label of connections that conntrack has found in mid-stream; see resumed-connections.ts. */
 export const RESUMED = 114;

@@ -1,4 +1,11 @@
-/** The part of weir's tables that translates source addresses. Pure functions. */
+/**
+ * Builds the nftables rules that translate source addresses. Pure functions; tables.ts adds the result to weir's
+ * tables.
+ *
+ * Connections from containers to the world are masqueraded: they get the host's address, and a source port from the
+ * setting `masquerade-ports`. Connections that the host forwards to a container must keep the client's address, because
+ * policy depends on it, so other rules keep them from being masqueraded.
+ */
 import { cidrContains, parseCidr, SCTP, TCP, UDP } from '../../../base/core/index.ts';
 import type { Cidr, Family } from '../../../base/core/index.ts';
 import { nft } from '../../../base/kernel/index.ts';
@@ -42,7 +49,11 @@ function rangeSize({ first, last }: PortRange): number {
   return last - first + 1;
 }
 
-/** Returns the ranges of a protocol, the largest one last. A container with a tunnel's port would receive packets of other hosts. */
+/**
+ * Returns the source ports for masquerading a protocol, as ranges with the largest one last. For UDP, the ports of
+ * VXLAN and WireGuard are left out, because a container that got one of them would receive the tunnel packets of other
+ * hosts.
+ */
 function usableRanges(protocol: number, all: PortRange): PortRange[] {
   if (protocol !== UDP) return [all];
   const below = { first: all.first, last: Math.min(all.last, TUNNEL_PORTS.first - 1) };
@@ -53,8 +64,8 @@ function usableRanges(protocol: number, all: PortRange): PortRange[] {
 }
 
 /**
- * Returns the map from a container's port to its published port, which the container then also sends from. If it is
- * published on several ports, the first one is used.
+ * Returns the map from a container's port to its published port. With `-p 8080:80`, connections that the container
+ * opens from port 80 leave the host from port 8080. If a port is published several times, the first one is used.
  */
 function sourcePorts({ family, frontends }: MasqueradeOptions): NftSet {
   const elements = new Map<string, string>();
@@ -137,8 +148,12 @@ function keptClients(options: MasqueradeOptions): NftChain[] {
 }
 
 /**
- * Masquerades after the nat rules of iptables and firewalld, so that those come first. That includes connections to
- * ports on Docker's bridges: a server that is on the client's network too would otherwise reply past the translation.
+ * Returns the chains that masquerade. They run after the nat rules of iptables and firewalld, so that those take
+ * precedence.
+ *
+ * Connections to ports that containers on Docker's bridges publish are masqueraded too. Such a server may also be on
+ * the client's weir network. Without masquerading it would reply there directly, and the reply would miss the reverse
+ * translation.
  */
 export function masqueradeRules(options: MasqueradeOptions): TableContent {
   const { family, masqueradePorts, subnets, nativeCidrs } = options;

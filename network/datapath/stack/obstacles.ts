@@ -121,8 +121,8 @@ function lacksRule(device: string, chain: Chain, chains: readonly Chain[]): bool
   const unmatched = theirs.filter(
     (rule) => (rule.affects || rule.jump !== undefined) && !known.has(key(rule)),
   );
-  // Each empty rule for weir's devices, without conditions or target, acknowledges one rule as meant for the bridges
-  // only.
+  // A user can silence the warning about a rule that is meant only for the bridges, by adding an empty rule for weir's
+  // devices: one without conditions or target. Each empty rule excuses one unmatched rule.
   return theirs.length > ours.length || unmatched.length > ours.filter(({ shape }) => shape === '').length;
 }
 

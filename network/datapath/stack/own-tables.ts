@@ -17,7 +17,9 @@ export type Published = Omit<TablePorts, 'exposed'>;
 
 /** Writes and repairs the table of each family. The methods throw KernelError. */
 export class OwnTables {
-  /** The families for which the kernel has refused the chains for input. */
+  /**
+   * The families for which the kernel has refused weir's chains for the hook input, which need the expression `dup`.
+   */
   readonly withoutInput = new Set<Family>();
   readonly #tables = new Map<Family, NftTable>([[4, new NftTable({ family: 'ip', table: TABLE })]]);
   readonly #exposed = { 4: new ExposedRules(4), 6: new ExposedRules(6) };
@@ -29,15 +31,19 @@ export class OwnTables {
   }
 
   /**
-   * Returns a number that changes when another program changes nf_tables. It is the kernel's count of all commits, less
-   * those of these tables, and less the parts of large sets: a check after each part would double the pause that it causes.
+   * Returns a number that changes when another program changes nf_tables. It is the kernel's count of all commits,
+   * minus the commits of these tables. The commits with which weir writes a large set in several parts are subtracted
+   * too, because a check of the firewall after each part would double the pause that it causes.
    */
   foreignChanges(): number {
     const tables = [...this.#tables.values()];
     return tables.reduce((rest, { commits }) => rest - commits, tables[0]!.generation() - NftTable.parts);
   }
 
-  /** Returns the classes with which the host's filter has recently closed connections to containers; see tags.ts. */
+  /**
+   * Returns the packet classes (priorities) that rules of the host have recently set on packets to containers. Such a
+   * rule overwrites weir's tag, so these connections were refused (tags.ts).
+   */
   foreignClasses(): number[] {
     const keys = [...this.#tables.values()].flatMap((table) => table.keysOf(FOREIGN_CLASSES));
     return [...new Set(keys)].map(Number);

@@ -1,4 +1,8 @@
-/** Builds the line `firewall` of `weir status`: the path of traffic to and from the world, and what blocks it. */
+/**
+ * Reports on the host's firewall for `weir status`. The line `firewall` says whether traffic between containers and the
+ * world passes the host's network stack, and what blocks it there, such as disabled forwarding or a missing zone of
+ * firewalld. Further checks report rules of the administrator that block weir's containers or miss them (obstacles.ts).
+ */
 import type { api, Comparison } from '../../../base/core/index.ts';
 import type { HostRouting, HostRoutingState } from './host-routing.ts';
 import { bridgeRules, closedChains, closedPorts, lacksFirewalldZone } from './obstacles.ts';

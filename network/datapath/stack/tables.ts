@@ -50,9 +50,15 @@ export interface HostFacts
   bridges: readonly string[];
   /** Names of the bridges that are not uplinks. */
   insideBridges: readonly string[];
-  /** Whether IPv6 is forwarded only for weir. */
+  /**
+   * Whether IPv6 forwarding is enabled only because weir needs it. The table then drops all other forwarded IPv6
+   * packets.
+   */
   closesIpv6: boolean;
-  /** Names of the devices whose IPv4 packets are forwarded only for weir. */
+  /**
+   * Names of the devices on which IPv4 forwarding is enabled only because weir needs it. The table drops all other
+   * packets that would be forwarded from them.
+   */
   closesIpv4From: readonly string[];
   /** Whether firewalld runs. weir's policy for it accepts all packets to containers. */
   hasFirewalld: boolean;
@@ -109,7 +115,8 @@ function fromContainers(family: Family, facts: HostFacts, native: readonly nft.T
   return [
     [nft.state('established'), nft.accept],
     [nft.isReply, nft.accept],
-    // Policy has allowed a connection to the host, but a DNAT rule, such as that of a port on a bridge, forwards it.
+    // A container on an `--internal` network may connect to the host. But a DNAT rule, such as that of a port that a
+    // container on a bridge publishes, would forward that connection out of the network.
     ...internal.map((cidr) => [nft.status('dnat'), nft.within(nft.SOURCE, cidr), nft.drop]),
     [nft.status('dnat'), nft.accept],
     ...native.map((cidr) => [cidr, nft.accept]),

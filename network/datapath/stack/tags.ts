@@ -1,9 +1,11 @@
 /**
- * The part of weir's tables that tells the programs about a packet, by a tag in its priority (bpf/lib/stack/handover.h).
- * Pure functions.
+ * Builds the nftables rules that tell the BPF programs how a packet to a container has passed the host's firewall:
+ * through a published port, because a rule of the host has accepted it, or only because of weir's accept rule. This tag
+ * is a number in the packet's priority field (bpf/lib/stack/handover.h). Pure functions.
  *
- * The host's rules write marks and classes too, and must not open or close anything by that. So conntrack labels keep
- * what weir knows, and the tag is written from them after all other rules, for each packet to a container:
+ * The host's own rules may write marks and priorities too, and that must not change what reaches a container. So weir
+ * keeps its facts in conntrack labels, and writes the tag from them after all other rules, for each packet to a
+ * container:
  *
  *     forward, before the filter    tag WANTED
  *     the host's filter             weir's accept rule changes it to UNWANTED; a rule of the host leaves it

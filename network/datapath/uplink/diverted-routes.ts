@@ -69,9 +69,9 @@ function findWrongRoute(
       device: (route?.ifindex && kernel.link(route.ifindex)?.name) || '',
     }));
   };
-  // A table for marked packets often has only a default route, which is harmless if the host marks no packet to a
-  // container. So only a copy of weir's route for a whole subnet is reported: it is meant for containers, but reaches
-  // none.
+  // A routing table for marked packets often has only a default route. That is harmless if the host marks no packets to
+  // containers, so it is not reported. But if such a table has a copy of weir's route to weir0 for the whole subnet, it
+  // is clearly meant for containers, and that route reaches none of them.
   const marks = [...new Set(rules.flatMap(({ mark }) => mark ?? []))].slice(0, MAX_MARKS);
   const wrong = [
     ...lookUp().filter(({ device }) => !isOwnDevice(device) || device === HOST_DEVICE),

@@ -1,7 +1,10 @@
 /**
- * Manages the uplinks and their addresses for masquerading, and updates them when the host's network changes. Bridges
- * of the host and its loopback device have the program, too, for connections to published ports; containers
- * reach machines on a bridge through the host's stack.
+ * Attaches the BPF programs to the uplinks, the host's interfaces that lead to other machines, and tells the programs
+ * which address to masquerade to on each. `refresh` repeats this whenever the host's network changes. choice.ts chooses
+ * the interfaces.
+ *
+ * The host's bridges and its loopback device get programs too, because clients of published ports also arrive there.
+ * Containers reach the machines on a bridge through the host's network stack.
  */
 import {
   addressBits,
@@ -109,7 +112,10 @@ export class Uplinks {
       .map(({ name }) => `device ${name}: the programs are not attached`);
   }
 
-  /** Names weir's devices that a network manager has configured. */
+  /**
+   * Returns the names of weir's own devices that a network manager has configured by mistake, for a warning in
+   * `weir status`.
+   */
   taken(): string[] {
     const { netlink } = this.#options;
     return takenDevices({ links: netlink.links(), addresses: netlink.addresses() });
