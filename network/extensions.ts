@@ -1,6 +1,7 @@
 /**
- * The extension points through which features and container runtimes add behaviour to the network, which cannot import
- * them.
+ * The extension points through which features and container runtimes add behaviour to the code in network/. That code
+ * must not import them, so they register functions here instead. For example, the feature for floating addresses fills
+ * `floatingAddresses`, and the registry of services calls whatever it finds there.
  */
 import { type api, type Call, ExtensionSlot } from '../base/core/index.ts';
 import { defineSubsystem, storeSubsystem } from '../base/feature/index.ts';
@@ -20,9 +21,11 @@ import { networkSettings } from './settings.ts';
 type Wrapper<T> = (inner: T) => T;
 
 /**
- * The extension points. One that has a single contributor is a slot, and one that has several is a list. A subsystem
- * fills a slot or adds to a list while it opens. Some are read while another subsystem opens. Their comments name that
- * subsystem, and each contributor must name it in `precedes`.
+ * The extension points. A point with a single contributor is an `ExtensionSlot`, and a point with several is an array.
+ * A subsystem makes its contribution while it opens.
+ *
+ * Some points are read while another subsystem opens, so the contribution must be there by then. The comment of such a
+ * point names the reading subsystem, and each contributor must list that subsystem in its `precedes`.
  */
 export class Extensions {
   /** A range of destinations for which traffic is not masqueraded. `datapathSubsystem` reads it. */
@@ -66,7 +69,9 @@ export class Extensions {
   readonly endpointDatapath = new ExtensionSlot<Wrapper<EndpointDatapath>>('endpointDatapath');
   /** Functions that return additional identity labels for a container, from its addresses. */
   readonly addressLabels: NonNullable<EndpointsOptions['addressLabels']>[] = [];
-  /** A function that returns what `weir allow` has added to a sandbox. */
+  /**
+   * A function that returns the identity label that `weir allow` has added for the container in a network namespace.
+   */
   readonly allowIn = new ExtensionSlot<NonNullable<EndpointsOptions['allowIn']>>('allowIn');
   /** A function that returns the containers of other hosts. The slot is empty on a single host. */
   readonly remoteContainers = new ExtensionSlot<() => { node: string; address: string; identity: number }[]>(
@@ -77,7 +82,11 @@ export class Extensions {
 
   /** The source of floating addresses for services. `servicesSubsystem` reads it. */
   readonly floatingAddresses = new ExtensionSlot<FloatingAddresses>('floatingAddresses');
-  /** Services that are not in this host's registry. `requireOwn` throws if commands must not change the named one. */
+  /**
+   * Services that are not in this host's registry, such as those of Kubernetes, for `weir service list`.
+   * `isOfOtherHosts` marks a list of services that only other hosts have. `requireOwn` throws if the named service is
+   * in the list and commands must not change it.
+   */
   readonly otherServices: {
     list: () => api.Service[];
     isOfOtherHosts?: boolean;

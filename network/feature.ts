@@ -1,4 +1,9 @@
-/** The subsystems of the network, with its routes, its metrics and the status of its rules. */
+/**
+ * Connects the code in network/ to the agent. It defines the subsystem that serves the API routes, the metrics and the
+ * lines `policy`, `presets` and `guests` of `weir status`, and the one with the background tasks of services. It also
+ * has the clean-up that removes weir's devices, rules and BPF objects from a host. The other subsystems are in
+ * subsystems/, and are exported from here.
+ */
 import { existsSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { backgroundTasks } from '../base/core/index.ts';

@@ -1,6 +1,7 @@
 /**
- * Finds this host's addresses, and the other data that it publishes for the hosts of its cluster. `joined.card` is the
- * name of the network interface with which it has joined the cluster.
+ * Finds the facts that this host publishes for the other hosts of its cluster, such as its address, version and
+ * subnets, and the addresses from which it talks to them. It also notices if the host has lost the address with which
+ * it joined the cluster. `joined.card` is the name of the network interface that had this address.
  */
 import { readBuild } from '../base/core/index.ts';
 import { hasIpv6 } from '../base/kernel/index.ts';
@@ -25,8 +26,8 @@ export function missingJoinedAddress(parts: Pick<Sources, 'config' | 'datapath'>
   const { nodeAddress, joined }: NodeConfig = parts.config;
   if (joined === undefined || hasAddress(parts, joined.address)) return undefined;
   if (nodeAddress === undefined) return joined;
-  // A configured address may belong to a router in front of the interface, so it is missing only if the interface has
-  // none.
+  // The setting `node-address` may be the address of a NAT router in front of this host, which no interface has. So
+  // that address counts as missing only if the interface has no address of its family at all.
   const uplink = parts.datapath.uplinks.current.find(({ name }) => name === joined.card);
   const isBare =
     joined.card !== undefined && uplink?.[nodeAddress.includes(':') ? 'ipv6' : 'ipv4'] === undefined;
@@ -34,13 +35,13 @@ export function missingJoinedAddress(parts: Pick<Sources, 'config' | 'datapath'>
 }
 
 /** Returns the IPv4 address of each uplink. */
-function addressesOfNetworks({ datapath }: Pick<Sources, 'datapath'>): string[] {
+function uplinkAddresses({ datapath }: Pick<Sources, 'datapath'>): string[] {
   return datapath.uplinks.current.flatMap(({ ipv4 }) => ipv4 ?? []);
 }
 
 /** Returns the addresses from which this host uses mDNS. */
 export function mdnsAddresses(parts: Pick<Sources, 'config' | 'datapath'>): string[] {
-  return parts.config.noMdns === 'true' ? [] : addressesOfNetworks(parts);
+  return parts.config.noMdns === 'true' ? [] : uplinkAddresses(parts);
 }
 
 /** Returns the source addresses of this host's connections to containers on other hosts. */
@@ -48,7 +49,7 @@ export function tunnelSources(
   parts: Pick<Sources, 'config' | 'datapath'>,
   hostId: string,
 ): ReturnType<NonNullable<DatapathOptions['tunnelSources']>> {
-  const candidates = addressesOfNetworks(parts);
+  const candidates = uplinkAddresses(parts);
   const ipv4 = candidates.find((address) => address === addressOfNode(parts)) ?? candidates[0];
   return { ...(ipv4 !== undefined && { ipv4 }), ...(hasIpv6() && { ipv6: uniqueLocalAddress(hostId) }) };
 }

@@ -1,9 +1,9 @@
 /**
- * Finds out whether Docker requests a pool for a mesh network. Since version 28, Docker announces the network's options
- * beforehand. With earlier versions, they are only in the arguments of the `docker` client that waits for the network.
+ * Finds out whether the subnet that Docker requests is for a mesh network (`weir.span=mesh`). The address allocator
+ * must know, because such a network gets its subnet from the mesh's range, but Docker's request has no network options.
  *
- * The address allocator needs that, because such a network must get its subnet from the mesh's range, and Docker's
- * request for a pool has no options.
+ * Since version 28, Docker announces the network's options beforehand. With earlier versions, this file looks for a
+ * running `docker network create` command and reads its arguments.
  */
 import type { ExpectedNetworks } from './endpoint/index.ts';
 import type { PoolUse } from '../ipam/index.ts';

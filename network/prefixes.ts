@@ -1,4 +1,8 @@
-/** Determines the address ranges for new networks and the prefixes that the host already routes. */
+/**
+ * Gives the address allocator (IPAM) what it needs to choose subnets for new networks: the ranges to choose from, which
+ * come from weir's settings and from dockerd's `default-address-pools`, and the host's routes, which a new subnet must
+ * not overlap.
+ */
 import { type api, cidrContains, type Log, parseCidr } from '../base/core/index.ts';
 import { SUBNET_LENGTH6 } from '../base/feature/index.ts';
 import { hasIpv6, type InterfaceAddress, type Netlink, type Route } from '../base/kernel/index.ts';
@@ -29,7 +33,10 @@ export function clusterRanges({
   return [{ cidr: clusterCidr, subnetLength: nodePrefixLength }, ...(hasIpv6() ? [ipv6] : [])];
 }
 
-/** Returns dockerd's address pools, except for a family whose cluster CIDR the operator has chosen. */
+/**
+ * Returns dockerd's `default-address-pools`. If the user has set `cluster-cidr` or `cluster-cidr6`, that setting takes
+ * precedence, and the pools of its address family are left out.
+ */
 export function dockerPools(
   { addressPools }: Pick<DockerdSettings, 'addressPools'>,
   settings: readonly api.Setting[],

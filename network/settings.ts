@@ -1,4 +1,8 @@
-/** The settings of addresses, routing, BPF maps, policy and identities. */
+/**
+ * Defines the agent's settings for addresses, routing, BPF maps, policy and identities, each with its help text,
+ * default and parser. A name such as `clusterCidr` is the flag `--cluster-cidr`. This file also parses the JSON file of
+ * `--label-prefix-file`, which says which container labels are part of identities.
+ */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { parseCidr, UserError } from '../base/core/index.ts';
@@ -223,8 +227,9 @@ function labelItems(file: string, readFile: (path: string) => string): string {
 }
 
 /**
- * The sizes of the maps on a node of Kubernetes. Each of the 65,535 backends has a number and a slot, and during a
- * start also its former slot.
+ * The sizes of the load balancer's maps on a node of Kubernetes. There can be 65,535 backends. Each needs two entries
+ * in `weir_backend`, one for its number and one for its place in a set of backends. While the agent starts, the
+ * previous agent's entry for that place exists too.
  */
 const FOR_KUBERNETES = { weir_service: 65_536, weir_backend: 262_144 };
 

@@ -1,4 +1,8 @@
-/** Derives the default IPv6 prefix of a cluster from its name, and an IPv6 address of a host from its id. */
+/**
+ * Derives private IPv6 addresses (unique local addresses, fd00::/8) from hashes, so that they need no configuration and
+ * no stored state. One is the default of the setting `cluster-cidr6`. The other is the source address with which a host
+ * itself connects to containers on other hosts.
+ */
 import { createHash } from 'node:crypto';
 import { addressFromBytes } from '../base/core/index.ts';
 
@@ -18,7 +22,10 @@ export function uniqueLocalPrefix(clusterName: string): string {
   return `${addressFromBytes(prefix)}/48`;
 }
 
-/** Returns an address of fd00::/8 that is derived from a host's unique id. */
+/**
+ * Returns the source address of a host's own IPv6 packets to containers on other hosts (`tunnelSources` in node.ts). It
+ * is a hash of the host's unique id within fd00::/8, and is unrelated to the cluster's prefix.
+ */
 export function uniqueLocalAddress(hostId: string): string {
   const digest = createHash('sha256').update(`weir host ${hostId}`).digest();
   digest[0] = UNIQUE_LOCAL;

@@ -1,4 +1,8 @@
-/** Reads the maps of the datapath for `weir bpf … list`. Shows what the kernel has, not what the agent expects. */
+/**
+ * The API routes behind `weir bpf … list`, with which a user inspects the datapath's BPF maps: policy entries,
+ * connections, the identities of addresses (ipcache), endpoints, published ports and packet counters. They read the
+ * maps at each request, so they show what the kernel has, not what the agent expects.
+ */
 import {
   type api,
   ICMP,
@@ -54,8 +58,8 @@ function portText({ prefixLength, port }: PolicyKey): string {
 }
 
 /**
- * Names an entry's verdict. `published` allows only connections through a published port, and `limited` only some other
- * kinds of connections (`enum connection_kind`).
+ * Names an entry's verdict. `published` means that the entry allows only connections through a published port.
+ * `limited` means that it allows only some kinds of connections (`enum connection_kind`).
  */
 function entryVerdict({ verdict }: PolicyEntry): api.BpfPolicyEntry['verdict'] {
   if (verdict === PolicyVerdict.VERDICT_ALLOW) return 'allow';

@@ -1,6 +1,10 @@
 /**
- * The API routes behind `weir endpoint`, `weir identity` and `weir ip`. A view is an object in the format of the API.
- * Responses pass `withoutLabelCredentials`, because a label's value may contain a password.
+ * The API routes behind `weir endpoint`, `weir identity` and `weir ip`. They list the endpoints (the interfaces of
+ * containers on weir networks), the identities, and the addresses with their identities. They also switch an endpoint's
+ * audit mode.
+ *
+ * A "view" is an object in the format of the API. Responses go through `withoutLabelCredentials`, because a label's
+ * value may contain a password.
  */
 import {
   addressBits,
@@ -107,7 +111,10 @@ function identityViews({ identities, datapath }: Sources): api.Identity[] {
   return [...all.values()].toSorted((a, b) => a.id - b.id);
 }
 
-/** Returns the addresses of this host's endpoints, then the ipcache's prefixes, which have 0 as their endpoint. */
+/**
+ * Returns the addresses of this host's endpoints, and then the prefixes of the ipcache, the BPF map from addresses to
+ * identities. The prefixes belong to no local endpoint, so their field `endpoint` is 0.
+ */
 function addressViews({ datapath, labelsOf }: Sources): api.Address[] {
   const local = datapath.endpoints.list().flatMap(({ addresses, owner, endpointId }) =>
     addresses.map((address) => ({

@@ -1,4 +1,8 @@
-/** The endpoints of this host and of the other hosts, in the format of the API. */
+/**
+ * Converts endpoints to the format of the API, for `weir endpoint` and `weir policy trace`. An endpoint is a
+ * container's interface on one weir network. Each agent has the details of only its own endpoints, so for
+ * `weir endpoint list --all-hosts` it asks the agents of the other hosts for theirs.
+ */
 import { type api, describeError } from '../../base/core/index.ts';
 import type { Questions } from '../../cluster/index.ts';
 import type { Datapath } from '../datapath/index.ts';
@@ -12,7 +16,7 @@ const ANSWER_MS = 5_000;
 export interface HostEndpoints {
   node: string;
   endpoints: api.Endpoint[];
-  /** Names of its networks that span hosts. */
+  /** The names of that host's cluster-wide networks (`weir.span=cluster` or `mesh`). */
   spanned: string[];
 }
 

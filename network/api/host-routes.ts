@@ -1,4 +1,7 @@
-/** The routes of this host's settings, networks and pools of addresses. */
+/**
+ * The API routes behind `weir config` and `weir ipam list`, and the conversion of a network for `weir network list`.
+ * `weir config` shows the agent's settings. The only one that it can change is audit mode, until the agent restarts.
+ */
 import type { api, Routes } from '../../base/core/index.ts';
 import type { Ipam } from '../../ipam/index.ts';
 import { type Datapath, usableMtu } from '../datapath/index.ts';

@@ -1,4 +1,8 @@
-/** Reads the metrics that describe the current state of the agent. Where Cilium has the same one, it has that name. */
+/**
+ * Builds the Prometheus metrics that describe the agent's current state: its process, `weir status`, packet counters,
+ * endpoints, policy, addresses and stores. They are computed at each scrape. A metric that Cilium has too is named
+ * after Cilium's.
+ */
 import { setTimeout as sleep } from 'node:timers/promises';
 import {
   type api,
@@ -21,6 +25,7 @@ import type { PolicyRepository } from '../policy/repository.ts';
 import type { Rollback } from '../policy/rollback.ts';
 import { bpfViews } from './bpf.ts';
 
+/** A store that does not answer within this time is reported as down. */
 const PROBE_MS = 1_000;
 const HEALTH = ['ok', 'warning', 'failure'];
 const STATES: api.EndpointState[] = [

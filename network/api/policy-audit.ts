@@ -1,6 +1,10 @@
 /**
- * Writes each revision of the policy to the audit log. A revision is attributed to the API request whose result has its
- * number, and otherwise to the agent or the cluster.
+ * Writes each revision of the policy to the audit log, with who has caused it.
+ *
+ * The policy reports a change before the API request that made it has its result. So while requests run, new revisions
+ * are held back. If a request returns the number of such a revision, the log names that request's caller. Any other
+ * revision, such as an automatic rollback or an import on another host, gets the origin `agent` on a single host, and
+ * `cluster` in a cluster.
  */
 import type { Call } from '../../base/core/index.ts';
 import type { AuditLog } from '../../base/feature/index.ts';
@@ -28,12 +32,12 @@ export function auditPolicy({ policy, rollback, cluster, auditLog: log }: Source
   let { rules, revision } = policy;
   let running = 0;
   /** Revisions that are not logged yet, because they may belong to a request that is still running. */
-  const unclaimed = new Map<number, object>();
-  const writeUnclaimed = (): void => {
+  const unlogged = new Map<number, object>();
+  const writeUnlogged = (): void => {
     if (running > 0) return;
     const origin = cluster === undefined ? 'agent' : 'cluster';
-    for (const change of unclaimed.values()) log.write({ origin }, { event: 'policy.change', ...change });
-    unclaimed.clear();
+    for (const change of unlogged.values()) log.write({ origin }, { event: 'policy.change', ...change });
+    unlogged.clear();
   };
   policy.onChange.add(() => {
     const difference = policyDifference(rules, policy.rules);
@@ -41,24 +45,24 @@ export function auditPolicy({ policy, rollback, cluster, auditLog: log }: Source
     ({ rules, revision } = policy);
     const { undone, waiting } = rollback;
     if (!isSame)
-      unclaimed.set(revision, {
+      unlogged.set(revision, {
         revision,
         ...difference,
         ...(undone !== undefined && { event: 'policy.rollback', undone }),
         ...(waiting !== undefined && { rollbackTo: waiting.previous }),
       });
-    writeUnclaimed();
+    writeUnlogged();
   });
   return async (call, event, change) => {
     running++;
     try {
       const result = await change();
-      call.audit({ event, revision: result.revision, ...unclaimed.get(result.revision) });
-      unclaimed.delete(result.revision);
+      call.audit({ event, revision: result.revision, ...unlogged.get(result.revision) });
+      unlogged.delete(result.revision);
       return result;
     } finally {
       running--;
-      writeUnclaimed();
+      writeUnlogged();
     }
   };
 }

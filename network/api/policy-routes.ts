@@ -1,4 +1,8 @@
-/** The routes that read and change the imported policy. */
+/**
+ * The API routes behind `weir policy get`, `import`, `delete`, `validate`, `confirm`, `rollback` and `wait`.
+ * ../policy/repository.ts stores and applies the imported rules. These routes read the requests, write each change to
+ * the audit log, and report what the new rules select.
+ */
 import { type api, badRequest, type Call, monotonicClock, type Routes } from '../../base/core/index.ts';
 import type { Cluster, Questions } from '../../cluster/index.ts';
 import { compile, type CompiledPolicy, type Rule, selectRules } from '../../policy/index.ts';
@@ -70,7 +74,8 @@ export async function readImport(
 async function importPolicy(parts: Sources, call: Call<'importPolicy'>): Promise<api.Import> {
   const { files, replaceAll } = await readImport(call);
   const { revision, imported } = await parts.policy.import(files, { ...call.query, replaceAll });
-  // This is awaited because the report needs the identities that contain container names.
+  // A container's name becomes part of its identity only when a rule uses that name. Wait until the identities are
+  // updated, or the report would say that such a rule selects nothing.
   await parts.policyLabels.follow(imported);
   return {
     revision,
@@ -88,7 +93,10 @@ async function report(
   return (await extensions.ruleReports.value?.(compiled, rules)) ?? [];
 }
 
-/** Returns the rules that containers and networks declare. Those of the agent's own settings and of secrets are not shown. */
+/**
+ * Returns the rules from container labels and network options, which `weir policy get` shows after the imported ones.
+ * Leaves out the rules that the agent generates itself, such as those for its settings and for secrets.
+ */
 function shownRules({ datapath }: Sources): Rule[] {
   return datapath.enforcement.declared.filter(
     ({ isDefault, secret, inspect, onlyLabels }) => !(isDefault ?? secret ?? inspect ?? onlyLabels),
@@ -103,8 +111,8 @@ interface WaitSources {
 }
 
 /**
- * Waits until a revision of the policy is enforced, in a cluster on all hosts. That includes unreachable ones, because
- * their containers may still run with an earlier policy.
+ * Waits until a revision of the policy is enforced. In a cluster it waits for all hosts, also for unreachable ones,
+ * because their containers may still run with an earlier policy.
  */
 export async function waitForPolicy(
   { policy, cluster, config, questions }: WaitSources,

@@ -1,4 +1,8 @@
-/** The routes of services and published ports. */
+/**
+ * The API routes behind `weir service`. They list, create, change and delete services, which are load balancers in
+ * front of containers. The list also has each port of `docker run -p`, as a service without a name, and the services
+ * that features add, such as those of Kubernetes.
+ */
 import { type api, badRequest, type Call, type Routes, UserError } from '../../base/core/index.ts';
 import type { Datapath } from '../datapath/index.ts';
 import type { Endpoints } from '../endpoint/index.ts';

@@ -1,4 +1,7 @@
-/** weir bpf: the contents of the datapath's BPF maps. */
+/**
+ * `weir bpf`: prints the contents of the datapath's BPF maps as tables, for debugging. There is one subcommand for each
+ * map, such as `weir bpf ct list` for the connections. The agent reads the maps (../api/bpf.ts).
+ */
 import type { Command } from 'commander';
 import {
   addListCommand,

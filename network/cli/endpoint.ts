@@ -1,4 +1,8 @@
-/** weir endpoint: the endpoints of containers on networks. */
+/**
+ * `weir endpoint list`, `get` and `config`. An endpoint is a container's interface on one weir network. The commands
+ * show its addresses, its identity and whether policy is enforced for it, and switch its audit mode. The table has the
+ * column names that users of Cilium know.
+ */
 import type { Command } from 'commander';
 import {
   collect,
@@ -35,7 +39,7 @@ const HEADERS = [
   'CONTAINER',
 ];
 
-/** Returns the state as in Cilium: a policy in audit mode is not enforced. */
+/** Returns the text for the column ENFORCEMENT. As in Cilium, a policy in audit mode counts as disabled. */
 function enforcement(enforced: boolean, { policy }: api.Endpoint): string {
   if (!enforced) return 'Disabled';
   return policy.audit ? 'Disabled (Audit)' : 'Enabled';

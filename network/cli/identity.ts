@@ -1,4 +1,7 @@
-/** weir identity: the security identities, which are label sets with a number. */
+/**
+ * `weir identity list` and `get`. An identity is the number that weir gives to a set of container labels, and by which
+ * the datapath applies rules. The commands show the labels behind each number, and how many endpoints have it.
+ */
 import type { Command } from 'commander';
 import {
   collect,

@@ -1,4 +1,8 @@
-/** weir network, ipam, ip and config: lists of networks, address pools, addresses and settings. */
+/**
+ * The commands that list what the agent manages: `weir network list` for networks, `weir ipam list` for address pools
+ * and their usage, `weir ip list` for addresses and their identities, and `weir config` for settings. network.ts adds
+ * the commands that create and delete networks.
+ */
 import type { Command } from 'commander';
 import {
   addListCommand,

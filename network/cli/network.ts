@@ -1,4 +1,8 @@
-/** weir network create and delete. */
+/**
+ * `weir network create` and `delete`. Users of containerd, Podman and Nomad need them, because they may have no Docker
+ * to create a weir network with. The options follow those of `docker network create`. This file parses them, and the
+ * agent makes the change.
+ */
 import { type Command, Option } from 'commander';
 import {
   collect,

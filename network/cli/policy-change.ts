@@ -1,5 +1,7 @@
 /**
- * The shared parts of the commands that change the policy: --force, --rollback, and the commands that end a pending
+ * What the commands that change the policy have in common. `--force` makes a change although it cuts an open SSH
+ * connection. `--rollback 60s` undoes the change after that time unless the user confirms it, which protects against
+ * being locked out. This file also defines `weir policy confirm` and `weir policy rollback`, which keep or undo such a
  * change.
  */
 import type { Command } from 'commander';

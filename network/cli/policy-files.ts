@@ -1,4 +1,7 @@
-/** Reads the policy files of the command line: files, folders, or standard input. */
+/**
+ * Reads the policy that a user gives to a command such as `weir policy import`: files, folders, or standard input. It
+ * only decodes the text and checks its size. The agent parses the rules.
+ */
 import { readdir, readFile, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { CommandError, type Io, usage } from '../../base/command/index.ts';

@@ -1,4 +1,8 @@
-/** Formats the result of weir policy import --dry-run. */
+/**
+ * Formats the result of `weir policy import --dry-run`, which shows what an import would change without making it. The
+ * text has a table each for new connections and open connections whose verdict would change, for changed L7 rules
+ * ("rules on requests"), and for open connections that would be reset.
+ */
 import { inCluster, table } from '../../base/command/index.ts';
 import type { api } from '../../base/core/index.ts';
 import { reportText } from './policy-report.ts';

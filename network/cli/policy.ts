@@ -1,4 +1,8 @@
-/** weir policy: shows and changes the policy. */
+/**
+ * `weir policy import`, `get`, `delete`, `validate` and `wait`: the commands with which users manage the rules of
+ * policy files. This file defines their options and prints the results. The agent parses, stores and enforces the rules
+ * (../api/policy-routes.ts).
+ */
 import { type Command, InvalidArgumentError } from 'commander';
 import {
   type Context,

@@ -1,15 +1,17 @@
 /**
- * Routes of containers other than the default route.
+ * Decides which routes a container needs besides its default route. Docker adds the routes that weir returns when the
+ * container joins a network. Later changes are made directly in the container's network namespace.
  *
  * A container reaches its network's subnet on-link. If the network has further subnets, static on-link routes lead to
  * them, because the default route may belong to another network or not exist.
  *
- * The ranges of other clusters are routed through mesh networks, wherever the default route leads.
+ * A container on a mesh network (`weir.span=mesh`) gets routes to the address ranges of the other clusters through that
+ * network, because its default route may lead to another one.
  *
- * Networks of earlier versions share one subnet, and their containers have no on-link subnet: all traffic uses the
- * default route. If a network of another driver provides the default route, one of these networks has static routes to
- * the shared subnet. They exclude the container's own addresses, because dockerd rejects an address that a route
- * covers.
+ * Networks that an earlier version of weir has created all share one subnet, and their containers have no on-link
+ * subnet: all traffic uses the default route. If such a container is also on a network of another driver, that network
+ * may provide the default route. So one of the container's weir networks gets static routes to the shared subnet. These
+ * routes leave out the container's own addresses, because dockerd rejects an address that a route covers.
  *
  * `members` are the endpoints of one container, and `sandbox` is the path of its network namespace. Join is the call with
  * which Docker connects a container to a network.
@@ -41,7 +43,7 @@ export interface ContainerRoutesOptions {
   now: () => number;
 }
 
-/** Timeout for the start of a container. */
+/** How long after its Join a container counts as starting, so that `completeStarting` keeps updating its routes. */
 const MAX_START_MS = 10_000;
 
 /** Routing of one address family of an endpoint. */
@@ -112,7 +114,10 @@ export class ContainerRoutes {
     return members.some(({ container }) => container?.networks.some((name) => this.#isForeign(name)));
   }
 
-  /** Records that dockerd will configure the interface of this endpoint after Join. No further call to the driver follows. */
+  /**
+   * Marks an endpoint as starting. dockerd configures its interface after Join, and does not tell the driver when it is
+   * done. So `completeStarting` looks at the container after each change of the host's links.
+   */
   expect(endpoint: Endpoint): void {
     this.#starting.set(endpoint, this.#options.now());
   }
@@ -278,7 +283,10 @@ function isHostPrefix({ onLink, onLink6 }: Endpoint): boolean {
   return onLink === undefined && onLink6 === undefined;
 }
 
-/** Splits a prefix into prefixes that contain none of the addresses. */
+/**
+ * Returns prefixes that cover all of `prefix` except `addresses`. For example, 10.0.0.0/30 without 10.0.0.1 is
+ * 10.0.0.0/32 and 10.0.0.2/31.
+ */
 export function cutOut(prefix: string, addresses: readonly string[]): string[] {
   const cidr = parseCidr(prefix);
   const inside = addresses.filter((address) => cidrContains(cidr, address));

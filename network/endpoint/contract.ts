@@ -1,6 +1,7 @@
 /**
- * Interfaces to the other parts: the datapath, identities, the store and the container runtime. The agent passes the real
- * implementations, tests pass fakes.
+ * The interfaces through which this folder, which connects containers to networks, uses the other parts of the agent:
+ * the datapath, identities, the store and the container runtime. It also defines what weir knows about a container. The
+ * agent passes the real implementations, and tests pass fakes.
  */
 import type { Datapath, SandboxRoutes } from '../datapath/index.ts';
 import type { PolicyTexts } from '../../policy/index.ts';
@@ -76,7 +77,10 @@ export interface Member {
   isTask?: true;
 }
 
-/** Receives the containers that join and leave networks. */
+/**
+ * Is notified when a container joins or leaves a network. Services use this to find their backends, and checks of
+ * labels to refuse a container.
+ */
 export interface Membership {
   /** Called when a container joins, before its process starts, and when its name changes. If it rejects, Join fails. */
   join(member: Member): Promise<void>;
@@ -98,7 +102,10 @@ export interface Container {
   labels: Record<string, string>;
   /** Keys of labels that configure weir but may come from the image, so they have no effect. Missing if there are none. */
   ignoredLabels?: string[];
-  /** Rules that can only restrict: labels that may come from the image, or the annotations of a pod. */
+  /**
+   * The values of `weir.ingress` and `weir.egress` that may come from the image, or from the annotations of a pod.
+   * These rules can only restrict the container; they never allow anything.
+   */
   imageRules?: PolicyTexts;
   /** Set for a hook of Compose: the name of its service's container. Rules for that name apply to the hook. */
   hookOf?: string;

@@ -1,4 +1,8 @@
-/** An endpoint connects a container to one weir network. */
+/**
+ * The agent's record of an endpoint, which is a container's interface on one weir network. This file has its type, and
+ * converts it to the forms that others need: the stored record, the view for other parts of the agent, and the
+ * specification for the datapath. endpoints.ts has the life cycle.
+ */
 import { UserError } from '../../base/core/index.ts';
 import { POD_NAMESPACE_KEY, POD_SOURCE, RESERVED, WORKLOAD_KEY } from '../../base/identity/index.ts';
 import type { Attachment, EndpointSpec, Owner, PublishedPort } from '../datapath/index.ts';
@@ -12,7 +16,10 @@ export interface Endpoint extends Owned {
   /** At least one of both addresses is set. */
   ipv4?: string;
   ipv6?: string;
-  /** On-link subnets, from the prefix lengths of its addresses. */
+  /**
+   * The IPv4 and the IPv6 subnet that the container reaches without a gateway, such as 10.210.0.0/24 for the address
+   * 10.210.0.2/24.
+   */
   onLink?: string;
   onLink6?: string;
   mac: string;
@@ -179,14 +186,14 @@ export function sameEndpoint(known: Endpoint, { networkId, addresses }: Endpoint
 }
 
 /**
- * Returns the names that become part of a container's identity only if a rule uses them: its own name, and the keys of
- * a pod's labels.
+ * Returns the names that become part of a container's identity only if a rule uses them: the container's own name, and
+ * the keys of a pod's labels. They are left out otherwise, so that replicas share one identity.
  */
 export function onDemandIdentityNames({ name, hookOf = name, pod }: Container = UNKNOWN): string[] {
   return [hookOf, ...Object.keys(pod?.labels ?? {}).map((key) => `${POD_SOURCE}:${key}`)];
 }
 
-/** Adds a network of another driver to a container, or removes it. */
+/** Records that a container has joined (`isOn`) or left a network of another driver. */
 export function setNetwork(container: Container, name: string, isOn: boolean): void {
   const others = container.networks.filter((network) => network !== name);
   container.networks = isOn ? [...others, name] : others;

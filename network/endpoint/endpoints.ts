@@ -104,14 +104,14 @@ export class Endpoints {
       // This throws if the network is unknown.
       this.#options.networks.get(request.networkId);
       const known = this.#table.find(request.endpointId);
-      if (known?.state === 'left') await this.#drop(known);
+      if (known?.state === 'left') await this.#removeEndpoint(known);
       else if (known !== undefined) return sameEndpoint(known, request);
       for (const address of endpointAddresses(request.addresses)) await this.#removeUnused(address);
-      await this.#extend(request);
+      await this.#addNewSubnets(request);
       const endpoint = this.#table.add(request);
       await this.#steps.withRollback(
         () => allFinished([this.#table.persist(endpoint), this.#attach(endpoint, request.peer)]),
-        () => this.#drop(endpoint),
+        () => this.#removeEndpoint(endpoint),
       );
       return endpoint.mac;
     });
@@ -173,7 +173,7 @@ export class Endpoints {
   remove(key: string): Promise<void> {
     return this.#calls.run(key, async () => {
       const endpoint = this.#table.find(key);
-      if (endpoint !== undefined) await this.#drop(endpoint);
+      if (endpoint !== undefined) await this.#removeEndpoint(endpoint);
     });
   }
 
@@ -200,7 +200,10 @@ export class Endpoints {
       );
   }
 
-  /** Sets the container of an endpoint that was unknown during Join. */
+  /**
+   * Sets the container of an endpoint, if the runtime could not name it in time while the endpoint joined. The endpoint
+   * then gets its real identity instead of `init`.
+   */
   resolve(key: string, facts: EndpointFacts): Promise<void> {
     return this.#calls.run(key, async () => {
       const endpoint = this.#table.find(key);
@@ -258,7 +261,10 @@ export class Endpoints {
     if (failed !== undefined) throw new Error(`container ${failed.container?.name}: ${failed.routeProblem}`);
   }
 
-  /** Updates the identities of containers with these names, because their names became part of them. */
+  /**
+   * Updates the identities of the containers with these names. Call it when a rule uses a name for the first time,
+   * because only then does the name become part of the identity.
+   */
   async updateNames(names: readonly string[]): Promise<void> {
     const named = this.#table
       .all()
@@ -355,7 +361,10 @@ export class Endpoints {
     return this.#table.keysIn(sandbox);
   }
 
-  /** Whether the container with this address is also on a network of another driver, where no rules apply. */
+  /**
+   * Whether the container with this address is also on a network of another driver. weir's rules do not apply to its
+   * traffic there.
+   */
   isMixed(address: string): boolean {
     const endpoint = this.#table.withAddress(address);
     return endpoint !== undefined && this.#routes.isMixed([endpoint]);
@@ -378,7 +387,7 @@ export class Endpoints {
   }
 
   /** Adds a new subnet to the endpoint's network, and routes to it in the network's running containers. */
-  async #extend({ networkId, addresses }: EndpointRequest): Promise<void> {
+  async #addNewSubnets({ networkId, addresses }: EndpointRequest): Promise<void> {
     const { networks } = this.#options;
     const subnets = [addresses.onLink, addresses.onLink6].filter((subnet) => subnet !== undefined);
     const added = await Promise.all(subnets.map((subnet) => networks.extend(networkId, subnet)));
@@ -445,7 +454,7 @@ export class Endpoints {
     // The runtime is queried only once per container, for its first network.
     else if (siblings.length > 0) return;
     const isNamed = this.#options.networks.get(endpoint.networkId).name !== undefined;
-    const found = await this.#find(endpoint, sandbox, isNamed);
+    const found = await this.#lookUp(endpoint, sandbox, isNamed);
     if (found !== undefined) this.#table.setContainer(endpoint, found);
   }
 
@@ -457,7 +466,7 @@ export class Endpoints {
    * labels](cni.md). With Docker, this happens to a `pre_start` hook of Compose if weir does not find the container of
    * the hook's service, whose rules the hook needs. Run such a hook with `docker compose up`.
    */
-  async #find(endpoint: Endpoint, sandbox: string, isNamed: boolean): Promise<Container | undefined> {
+  async #lookUp(endpoint: Endpoint, sandbox: string, isNamed: boolean): Promise<Container | undefined> {
     const { runtime, log } = this.#options;
     const container = endpoint.container ?? (await runtime.containerIn(sandbox));
     if (container !== undefined && isNamed) return container;
@@ -520,7 +529,7 @@ export class Endpoints {
     );
   }
 
-  async #drop(endpoint: Endpoint): Promise<void> {
+  async #removeEndpoint(endpoint: Endpoint): Promise<void> {
     const { datapath, identities } = this.#options;
     this.#table.touch(endpoint, 'left');
     await this.#services.leave(endpoint.key);

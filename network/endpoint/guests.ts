@@ -54,7 +54,7 @@ export class Guests {
     return [...this.#bySource.values()].flat();
   }
 
-  /** Returns the rules of a container's guests, except those that the container itself has too. */
+  /** Returns the rules of a container's guests. A rule that the container itself has with the same text is left out. */
   rulesOn({ id, labels, imageRules }: Container): GuestRule[] {
     const own = { ...imageRules, ...readPolicyTexts(labels) };
     return this.all().filter(({ owner, direction, text }) => owner === id && own[direction] !== text);

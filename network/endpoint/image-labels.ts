@@ -2,7 +2,8 @@
  * Decides which labels of a container take effect. Docker merges the labels of the image into those of the container,
  * but an image must not be able to configure weir or to pose as a Compose service.
  *
- * A label that takes effect is said to count. A container's own labels are those that do not come from its image.
+ * In the names here, a label "counts" if it takes effect. A container's "own" labels are those that do not come from
+ * its image. A "manager" is Compose or Swarm.
  */
 import { countsFromImage } from '../../base/core/index.ts';
 import { isPolicyKey, readPolicyTexts } from '../../policy/index.ts';
@@ -72,19 +73,23 @@ export function confirmedKeys(
 /**
  * Removes the image's labels that must not take effect. `own` has the keys of the container's own labels.
  *
- * An image's `weir.…` label counts only if it allows nothing, because an image could otherwise claim a port of the
- * host. An image's Compose or Swarm label counts only if that tool has set other labels on the container itself. It
- * always does so, while images that Compose builds carry some of these labels wherever they run.
+ * An image's `weir.…` label counts only if it allows nothing. Otherwise an image could, for example, publish a port of
+ * the host with `weir.publish`.
+ *
+ * An image that Compose has built carries some of Compose's labels, even when it is started with plain `docker run`. So
+ * an image's Compose or Swarm label counts only if that tool has also set other labels on the container itself, which
+ * it does for every container that it creates.
  */
 export function countedLabels(all: Labels, own: readonly string[], mode: ImageLabelsMode): CountedLabels {
-  // The prefixes of the tools that have not labelled this container themselves. Only the image claims them.
-  const claimed = MANAGERS.filter(
+  // The label prefixes of the tools that have not labelled this container themselves. Labels with these prefixes do not
+  // count if they come from the image.
+  const unconfirmed = MANAGERS.filter(
     (prefix) => !own.some((key) => key.startsWith(prefix) && !BY_HAND.test(key)),
   );
   const counts = (key: string): boolean =>
     own.includes(key) ||
     countsFromImage(key, all[key] ?? '') ||
-    (mode === 'count' && !configuresWeir(key) && !claimed.some((prefix) => key.startsWith(prefix)));
+    (mode === 'count' && !configuresWeir(key) && !unconfirmed.some((prefix) => key.startsWith(prefix)));
   const entries = Object.entries(all);
   const missing = entries.filter(([key]) => configuresWeir(key) && !counts(key));
   const imageRules = readPolicyTexts(Object.fromEntries(missing));

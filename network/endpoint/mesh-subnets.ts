@@ -1,4 +1,8 @@
-/** Checks the subnets of a new network against the ranges of this cluster's mesh networks. */
+/**
+ * Checks the subnets of a new network against the address ranges that `weir mesh init` has set for this cluster. Other
+ * clusters route these ranges to this one. So a mesh network (`weir.span=mesh`) must lie inside them, and the
+ * `--subnet` of any other network outside.
+ */
 import { cidrContains, cidrsOverlap, parseCidr, UserError } from '../../base/core/index.ts';
 
 export interface MeshSubnetSources {

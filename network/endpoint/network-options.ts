@@ -1,6 +1,7 @@
 /**
- * Parses the `-o` options of a new network. Options of other drivers are accepted, as Docker's bridge does: those with an
- * equivalent in weir take effect, the others are reported as ignored.
+ * Parses and checks the options of a new network, as in `docker network create -d weir -o
+ * weir.mtu=1400`. An unknown `weir.…` option is an error. Options of other drivers are accepted, as Docker's bridge
+ * accepts them: those with an equivalent in weir take effect, and the others are reported as ignored.
  */
 import {
   type Family,
@@ -19,7 +20,7 @@ const MIN_MTU = 576;
 const MAX_MTU = 65535;
 const GATEWAY_MODES = ['nat', 'nat-unprotected', 'routed', 'isolated'] as const;
 /**
- * TRUSTED_MAX of the datapath.
+ * The same as TRUSTED_MAX in the BPF programs.
  * @limit containers | interfaces in the network option `com.docker.network.bridge.trusted_host_interfaces` | The
  * network is not created (OPTION_INVALID).
  */

@@ -1,6 +1,9 @@
 /**
- * The networks of weir, in memory and in the store. Docker does not send their names to a driver; they come from its API
- * later.
+ * Keeps this host's weir networks, with their subnets, gateways and options, in memory and in the store.
+ *
+ * Docker does not send a network's name to the driver that creates it, so weir reads the name later from Docker's API.
+ * The name matters because it is a label of each container on the network, and rules refer to it. Each network also
+ * belongs to a network group, whose containers reach each other without rules.
  */
 import { isDeepStrictEqual } from 'node:util';
 import {
@@ -41,12 +44,18 @@ export interface Network
   gateway6?: string;
   /** Subnets. The list grows when they are full. */
   pools: string[];
-  /** Records of versions without published ports contain "refuse", which has the same effect as "publish". */
+  /**
+   * Whether the ports of `-p` are published. "refuse" occurs only in records from versions of weir that could not
+   * publish ports, and has the same effect as "publish".
+   */
   ports: 'publish' | 'ignore' | 'refuse';
   mtu?: number;
   /** The settings of a network that was created without Docker. */
   spec?: DockerNetworkSpec;
-  /** Set if Docker has removed the network. It stays until the containers of other runtimes have left. */
+  /**
+   * Set if Docker has removed the network while containers of other runtimes were on it. weir keeps the network until
+   * these have left.
+   */
   isLeft?: true;
 }
 
@@ -84,8 +93,8 @@ export class Networks {
   /** Called before a network that spans the cluster is created. A listener refuses it by rejecting. */
   readonly onSpanRequest = new Listeners<[NetworkSettings], Promise<void>>();
   /**
-   * Each function returns the settings of a network that must stay when Docker removes it, and undefined for other
-   * networks.
+   * Functions with which features keep a network when Docker removes it, as Kubernetes does for its own. Each returns
+   * the settings of a network that must stay, and undefined for other networks.
    */
   readonly lasting: ((network: Network) => DockerNetworkSpec | undefined)[] = [];
   readonly #records: Records;
@@ -143,8 +152,9 @@ export class Networks {
   }
 
   /**
-   * Makes weir the owner of a network that Docker removes, if `lasting` keeps it or other runtimes use it (`isUsed`).
-   * Does nothing for other networks. Durable when it resolves.
+   * Call it when Docker removes a network. Makes weir the network's owner, so that it stays, if a function in `lasting`
+   * asks for that or if containers of other runtimes use it (`isUsed`). Does nothing for other networks. Durable when
+   * it resolves.
    */
   takeOver(id: string, isUsed: boolean): Promise<void> {
     return this.#locks.run(id, async () => {
@@ -307,7 +317,8 @@ export class Networks {
   }
 
   /**
-   * Returns why containers cannot join networks of Docker, or this one: another runtime's network has the name.
+   * Returns an error for each network of Docker that has the same name as a network of another runtime. Containers
+   * cannot join such a network. With `id`, only that network is checked.
    * @error NETWORK_EXISTS A new network has the name of a weir network that already exists. Names must be unique,
    * because rules refer to them. Choose another name, or use the existing network. Docker does not tell weir the name
    * while it creates a network, so `docker network create` can succeed with the name of a network that was created
@@ -327,7 +338,8 @@ export class Networks {
 
   /**
    * Whether another runtime's network has this name. Names must be unique, because identities and rules refer to them.
-   * A network that Docker has removed may share its name with a successor that has the same isolation and rules.
+   * There is one exception: Docker has removed a network that other runtimes still use (`isLeft`), and creates it
+   * again. The two may share the name if they have the same isolation and rules.
    */
   #isTaken(name: string, { policy, isolation }: Network): boolean {
     const isEqual = (other: Network): boolean =>
@@ -335,7 +347,10 @@ export class Networks {
     return this.list().some((other) => other.name === name && !isOfDocker(other) && !isEqual(other));
   }
 
-  /** Puts all networks with this name into the same network group. It is isolated if one of them is isolated. */
+  /**
+   * Puts all networks with this name into the same network group, and returns those whose group has changed. They use
+   * the group of `weir.isolation=none` only if all of them were in it.
+   */
   #shareGroup(name: string): Network[] {
     const namesakes = this.list().filter((network) => network.name === name);
     const own = namesakes.map((network) => network.group).filter((group) => group !== COMMON_GROUP);

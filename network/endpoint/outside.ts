@@ -1,7 +1,10 @@
 /**
- * The effect of gateway modes and trusted devices on the subnets and published ports of a network. These are options of
- * Docker's bridge that decide how other machines reach containers. A family is routed if its gateway mode is `routed`,
- * which means without NAT.
+ * Applies the options of Docker's bridge that decide how other machines reach containers: the gateway mode
+ * (`gateway_mode_ipv4` and `gateway_mode_ipv6`), the trusted devices (`trusted_host_interfaces`) and the address for
+ * masquerading.
+ *
+ * For example, in the gateway mode `routed` there is no NAT, so `-p 8080:80` opens port 80 on the container's own
+ * address instead of port 8080 on the host. An address family with this mode is called routed here.
  */
 import { type Family, ipFamily } from '../../base/core/index.ts';
 import type { Outside, PortRequest } from '../datapath/index.ts';

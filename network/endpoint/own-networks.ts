@@ -54,7 +54,10 @@ export class OwnNetworks {
     return this.#create(spec, runtime, this.#options);
   }
 
-  /** Like `create`, but accepts `weir.span=cluster` on a single host. The network spans the host's later cluster. */
+  /**
+   * Like `create`, but accepts `weir.span=cluster` on a host that is in no cluster yet. The network becomes
+   * cluster-wide when the host joins one.
+   */
   createBeforeCluster(spec: DockerNetworkSpec): Promise<Network> {
     return this.#create(spec, OWN_RUNTIME, { ...this.#options, isClustered: true });
   }
@@ -104,7 +107,7 @@ export class OwnNetworks {
   }
 
   /**
-   * Throws UserError NETWORK_IN_USE if a network of any runtime has endpoints that count.
+   * Throws UserError NETWORK_IN_USE if a network, of any runtime, has an endpoint for which `counts` returns true.
    * @error NETWORK_IN_USE A network cannot be deleted or changed while it has containers. Stopped containers and
    * containers on other hosts count too. Remove them first. The error also appears if you change a cluster-wide network
    * in a Compose file while other hosts use it. Compose stops this host's containers, removes the network, and tries to
@@ -126,7 +129,10 @@ export class OwnNetworks {
     });
   }
 
-  /** Called before Docker releases a subnet. Keeps its network for containers of other runtimes, and resolves to whether it stays. */
+  /**
+   * Call it before Docker releases a subnet, which it does when it removes a network. If containers of other runtimes
+   * or a feature still need that network, weir becomes its owner. Resolves to whether the network stays.
+   */
   async keeps(subnet: string): Promise<boolean> {
     const { networks } = this.#options;
     const network = networks.list().find(({ pools }) => pools.includes(subnet));

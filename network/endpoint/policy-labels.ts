@@ -1,8 +1,10 @@
 /**
- * Rules in the labels of containers and the options of networks. Checks them when a container starts, and includes the
- * names of containers in identities as soon as a rule contains them.
+ * Manages the rules that users write in container labels and network options, `weir.ingress` and `weir.egress`. It
+ * checks them when a container starts, so that a mistake stops the start with an error. It also returns them as rules
+ * for the datapath, and collects warnings for `weir status`.
  *
- * Names are otherwise left out, so that the replicas of a service share one identity.
+ * A container's name is normally not part of its identity, so that the replicas of a service share one identity. When a
+ * rule names a container, as `db:5432` may, this file has that name added to the identity.
  */
 import {
   CONTAINER_LABELS,
@@ -53,7 +55,7 @@ export interface PolicyLabelsSettings {
   presets?: { readonly current: Presets; refresh(): Promise<void> };
 }
 
-/** The proxy that rules on requests need. */
+/** The proxy that enforces L7 rules, which are rules on HTTP, gRPC or Kafka requests. */
 export interface RequestProxy {
   readonly checksServerNames: boolean;
   /** Whether its engine supports only some kinds of rules. */
@@ -72,8 +74,8 @@ export class PolicyLabels {
   /** Set while the agent restores the containers that run already. */
   isRestoring = false;
   /**
-   * The endpoints of containers that were already running. A mistake in their labels must not remove them from their
-   * services.
+   * The keys of the endpoints whose containers were already running when the agent started. A mistake in their labels
+   * is only a warning, because it must not remove them from their services.
    */
   readonly #restored = new Set<string>();
   /** The names of restored containers with a mistake in their labels, by endpoint. */
@@ -84,7 +86,7 @@ export class PolicyLabels {
   readonly #declared: DeclaredRules;
   /** The container names that rules use, and that are therefore part of identities. */
   readonly #names = new Set<string>();
-  /** Why names could not be included in identities. */
+  /** The container names that could not be added to identities, each with the error. */
   readonly #missed = new Map<string, string>();
   readonly #changes = new KeyedLock();
   readonly #log: Log;
@@ -194,7 +196,10 @@ export class PolicyLabels {
     });
   }
 
-  /** Returns `next` with a check of the labels before each join. It throws UserError POLICY_LABEL_INVALID. */
+  /**
+   * Wraps `next`, so that the labels of a container are checked before it joins a network. The join rejects with
+   * UserError POLICY_LABEL_INVALID if they have a mistake.
+   */
   before(next: Membership): Membership {
     return {
       join: async (member) => {
@@ -224,7 +229,8 @@ export class PolicyLabels {
 
   #check({ key, labels, containerName: container }: Member): void {
     try {
-      // Presets are not checked for a running container. The status of presets reports those that it has lost.
+      // A container that already runs may use a preset that has been deleted since. That is not checked here, because
+      // the line `presets` of `weir status` reports it.
       checkPolicyLabels(labels, this.#restored.has(key) ? undefined : this.#presets?.current);
     } catch (error) {
       if (!this.#restored.has(key)) throw error;

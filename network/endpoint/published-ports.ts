@@ -57,8 +57,8 @@ export class PublishedPorts {
 }
 
 /**
- * Returns the requested ports that the network publishes. Ports without a host address get the network's
- * `host_binding`.
+ * Returns the ports to publish for a container's `-p` options, after applying the options of its network. There are
+ * none with `weir.ports=ignore`. A port without a host address gets that of the option `host_binding_ipv4`.
  */
 export function portsOn(
   { ports, hostBinding = '', ...outside }: Pick<Network, 'ports' | 'hostBinding'> & OutsideOptions,

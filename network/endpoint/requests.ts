@@ -1,17 +1,21 @@
-/** The requests of a container runtime: for networks, endpoints and published ports. */
+/**
+ * The types of the requests with which a container runtime creates networks and endpoints, connects containers and
+ * publishes ports. Docker's driver and the CNI plugin translate their own protocols into these, so that this folder
+ * works the same for every runtime.
+ */
 import type { Family } from '../../base/core/index.ts';
 import type { PolicyTexts } from '../../policy/index.ts';
 import type { EndpointSpec, GatewayMode, PortRequest } from '../datapath/index.ts';
 import type { Container } from './contract.ts';
 import type { DockerNetworkSpec } from './network-specs.ts';
 
-/** A network or an endpoint. Only the runtime that owns it cleans it up. */
+/** The part of a network or an endpoint that names its container runtime. Only that runtime cleans it up. */
 export interface Owned {
   /** The runtime that owns it. It is missing for Docker. */
   runtime?: string;
 }
 
-/** The API's name for the owner of records that have none. */
+/** The runtime that the API reports for a record without the field `runtime`. */
 export const DOCKER_RUNTIME = 'docker';
 
 export function isOfDocker({ runtime }: Owned): boolean {
@@ -34,7 +38,10 @@ export interface NetworkOptions {
   gatewayModes?: Partial<Record<Family, GatewayMode>>;
   /** Addresses for masquerading. */
   hostAddresses?: Partial<Record<Family, string>>;
-  /** Devices of the host from which published ports are open on the containers' own addresses. */
+  /**
+   * The devices of `trusted_host_interfaces`. Machines behind them may connect directly to a container's address, on
+   * each port that the container publishes.
+   */
   trustedDevices?: string[];
   /** The network exists on all hosts of the cluster, and connects their containers. */
   isSpanned?: true;

@@ -124,9 +124,12 @@ function specOfRemovedNetwork(network: Network): DockerNetworkSpec {
   };
 }
 
-/** The containers of this host, also stopped ones. */
+/** What the runtime knows about the containers of this host, including stopped ones. */
 export interface ConfiguredContainers {
-  /** Returns the IDs of their networks, or names before a container's first start; undefined if they are not known. */
+  /**
+   * Returns the IDs of the containers' networks. For a container that has never started, it has the networks' names
+   * instead. Returns undefined if the containers are not known.
+   */
   networks(): ReadonlySet<string> | undefined;
   onRemoved: Listeners;
 }

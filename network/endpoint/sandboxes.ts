@@ -37,8 +37,8 @@ export interface SandboxOptions {
   /** Returns the labels that a container gets for the rules of its guests. Default: none. */
   guestLabels?: (container: Container) => string[];
   /**
-   * Returns the identity label of a container on which `weir allow` was used, and whether it also keeps its former
-   * identity.
+   * Returns the additional identity label of a container for which `weir allow` was used. `keepsFormer` says that the
+   * container also keeps its identity without that label, for the connections that were open before.
    */
   allowIn?: (sandbox: string) => { label: string; keepsFormer: boolean } | undefined;
 }
@@ -70,7 +70,8 @@ export class Sandboxes {
       ...own,
       ...(this.#options.addressLabels?.(own, members.flatMap(endpointAddresses)) ?? []),
     ];
-    // A closed network (enable_icc=false) adds no network group, so it gives no access without rules.
+    // Containers of one network group reach each other without rules. On a network with enable_icc=false they must not,
+    // so its group is left out.
     const open = networks.filter((network) => network.isClosed !== true).map((network) => network.group);
     const shared = {
       groups: labels === undefined ? [] : [...new Set(open)].sort((a, b) => a - b),

@@ -1,4 +1,8 @@
-/** Selects endpoints by name, number or address. */
+/**
+ * Finds the endpoints that a user names on the command line, as in `weir endpoint get web`. The argument is an
+ * endpoint's number, a container's name, or at least four characters of a container's ID. A prefix, as in
+ * `ipv4:10.210.0.2`, says explicitly what kind of value it is.
+ */
 import { type api, UserError } from '../../base/core/index.ts';
 
 type Match = (endpoint: api.Endpoint, value: string) => boolean;

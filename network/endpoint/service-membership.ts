@@ -1,4 +1,7 @@
-/** Adds containers to the services that their labels declare. */
+/**
+ * Reports to the services (../service/) when a container joins or leaves a network, so that it becomes a backend. It is
+ * one for each service that its labels declare, and for each service whose `--selector` matches it.
+ */
 import type { Log } from '../../base/core/index.ts';
 import type { Membership } from './contract.ts';
 import { endpointAddresses } from './endpoint.ts';
@@ -11,8 +14,8 @@ export interface ServiceMembershipOptions {
 }
 
 /**
- * Wraps `services` so that Compose's hooks and one-off containers join without labels. No selector then makes one of them
- * a backend.
+ * Wraps `services` so that Compose's hooks and the containers of `docker compose run` join without labels. They have
+ * the labels of their Compose service, but must not become backends, and without labels no selector matches them.
  */
 export function withoutTasks(services: Membership): Membership {
   return {

@@ -1,4 +1,8 @@
-/** Applies the label `weir.sources`, which lists additional source addresses that a container may use. */
+/**
+ * Applies a container's label `weir.sources`. The datapath normally drops packets whose source is not the container's
+ * own address. A container that acts as a router, or that holds a virtual IP, lists its further source addresses in
+ * this label, as in `weir.sources=10.0.0.100,10.244.1.0/24`. The datapath calls such an address a claim.
+ */
 import { addressBits, cidrContains, describeError, parseCidr, UserError } from '../../base/core/index.ts';
 import type { Cidr, LabelKey, Log } from '../../base/core/index.ts';
 import type { Claims } from '../datapath/index.ts';
@@ -59,7 +63,7 @@ export function withSourceLabel(options: SourceLabelOptions, next: Membership): 
   return {
     join: async (member) => {
       try {
-        claim(options, member);
+        writeSources(options, member);
       } catch (error) {
         if (!claims.isRestoring) throw error;
         const facts = { container: member.containerName, reason: describeError(error) };
@@ -78,7 +82,7 @@ export function withSourceLabel(options: SourceLabelOptions, next: Membership): 
  * Writes the label's addresses to the datapath. Those inside a subnet of the network are virtual addresses, which
  * neighbours reach without a route.
  */
-function claim(
+function writeSources(
   { claims, networks, ifindexOf }: SourceLabelOptions,
   { key, labels, networkId }: Member,
 ): void {

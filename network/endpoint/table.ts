@@ -121,7 +121,10 @@ export class EndpointTable {
     this.#noteLabels(endpoint);
   }
 
-  /** Returns the endpoints that have this one's ports from an earlier start of its container, in another sandbox. */
+  /**
+   * Returns the endpoints from an earlier start of the same container that still have published ports. They are in
+   * another sandbox, and would block these ports for the new endpoint.
+   */
   formerPublishers({ container, sandbox, ports }: Endpoint): Endpoint[] {
     if (container === undefined || ports.length > 0) return [];
     return this.ofContainer(container.id).filter(

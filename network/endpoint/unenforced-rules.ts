@@ -1,6 +1,10 @@
 /**
- * Finds running containers whose labels have rules that nothing enforces. A runtime can give a container a network in
- * many ways without calling weir, so this checks which network namespace the container really has.
+ * Finds running containers that have rules in their labels which nothing enforces, so that `weir status` can warn. An
+ * example is a Podman container with `weir.egress` that runs with `--network host`.
+ *
+ * A runtime has many ways to give a container a network without calling weir, so this file checks which network
+ * namespace the container really has. A "guest" is a container that uses the namespace of another one, its "owner"
+ * (guests.ts).
  */
 import { readFileSync, statSync } from 'node:fs';
 import { denyLabels, readPolicyTexts } from '../../policy/index.ts';

@@ -6,8 +6,9 @@ import { clusterDnsSelectors } from '../../policy/index.ts';
 import type { Rule } from '../../policy/index.ts';
 
 /**
- * The version of the rules' semantics, which is stored with the policy. Increase it when a rule gets another meaning, and
- * add an entry to `CORRECTIONS`.
+ * The version of the rules' semantics. It is stored with the policy, so that the next agent knows how the rules were
+ * understood when they were imported. Increase it when weir starts to enforce an existing rule differently, and add an
+ * entry to `CORRECTIONS`.
  */
 export const MEANING = 2;
 

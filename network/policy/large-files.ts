@@ -1,4 +1,8 @@
-/** Parses large policy files in a thread and prepares their rules in steps, because the main thread answers DNS queries and Docker's calls. */
+/**
+ * Parses large policy files without blocking the agent, whose main thread must keep answering DNS queries and Docker's
+ * calls. A worker thread parses the files (parse-thread.ts). The main thread then decodes the resulting rules in
+ * batches, and lets other work run between them. Small files are parsed on the main thread.
+ */
 import { once } from 'node:events';
 import { setImmediate } from 'node:timers/promises';
 import { Worker } from 'node:worker_threads';
@@ -20,7 +24,9 @@ const LARGE = 64 * 1024;
 const ANCHOR = /(^|[\s[{,])&\S/;
 /** Rules processed per batch before yielding to other tasks. */
 const BATCH = 200;
-/** The number of rules from which each step of a change takes some milliseconds. */
+/**
+ * With this many rules, each step of a policy change takes some milliseconds, so `pauseIfMany` yields between steps.
+ */
 const MANY = 1_000;
 /** A thread needs up to a hundred times the size of its files as memory, so only one runs at a time. */
 const threads = new KeyedLock();

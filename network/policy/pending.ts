@@ -78,7 +78,7 @@ export class PendingChange {
     this.#shared = store;
   }
 
-  /** Whether a policy is the unconfirmed change that this host's copy of the record belongs to. */
+  /** Whether a policy waits for a confirmation, and this host has the record that is needed to roll it back. */
   covers({ rollbackTo }: PolicyState): boolean {
     return rollbackTo !== undefined && rollbackTo === this.#kept?.previous.revision;
   }

@@ -79,15 +79,18 @@ export class PolicyRepository {
    */
   #followed = 0;
   #problem: string | undefined;
-  /** Stored rules that have another meaning in this version. An import replaces the objects, which ends the warning. */
+  /**
+   * The stored rules that this version enforces differently than the version that imported them (corrections.ts).
+   * Importing a rule again creates a new object that is not in this map, which ends the warning about it.
+   */
   #corrected: ReadonlyMap<Rule, string[]> = new Map();
   /** The `MEANING` with which these rules were stored. */
   #meaning: number | undefined;
   /** Whether this process has received the policy of the cluster. */
   isCaughtUp = false;
   /**
-   * Called before an import or a deletion. A listener rejects to refuse it. Resources that it adds to `held` are
-   * disposed of when the change ends.
+   * Called before an import or a deletion. A listener refuses the change by rejecting, for example because it would cut
+   * an SSH connection. Resources that a listener adds to `held` are disposed of when the change ends.
    */
   readonly onCheck = new Listeners<
     [before: readonly Rule[], after: readonly Rule[], held: DisposableStack],
@@ -159,7 +162,10 @@ export class PolicyRepository {
     await store.create(KEY, this.#state);
   }
 
-  /** Returns the number of this host's rules if the store of a cluster has other ones, and otherwise 0. */
+  /**
+   * Returns how many of this host's rules would be lost if it joined the cluster with this store: all of them if the
+   * cluster has other rules, and otherwise 0.
+   */
   async countReplaced(store: Store): Promise<number> {
     const { rules } = this.#state;
     const shared = ((await store.get(KEY))?.value as Partial<PolicyState> | undefined)?.rules ?? rules;
@@ -185,8 +191,8 @@ export class PolicyRepository {
   }
 
   /**
-   * Returns the rules of all files, without those that `policy get` shows but containers declare. Throws UserError
-   * POLICY_INVALID for the first error.
+   * Returns the rules of all files. The output of `weir policy get` can be imported, but it also has the rules from
+   * container labels, and these are left out. Throws UserError POLICY_INVALID for the first error.
    */
   parse(files: Files): Rule[] {
     return files
@@ -246,7 +252,7 @@ export class PolicyRepository {
    */
   update(step: Step): Promise<PolicyState> {
     return this.#inTurn(() =>
-      this.#shared === undefined ? this.#changeOwn(step) : this.#changeShared(this.#shared, step),
+      this.#shared === undefined ? this.#changeWithoutCluster(step) : this.#changeShared(this.#shared, step),
     );
   }
 
@@ -293,7 +299,7 @@ export class PolicyRepository {
   }
 
   /** Changes the policy of a host without a cluster. If it cannot be stored, the former rules are applied again. */
-  async #changeOwn(step: Step): Promise<PolicyState> {
+  async #changeWithoutCluster(step: Step): Promise<PolicyState> {
     const next = (await step(this.#state)) ?? this.#state;
     await Promise.all(this.onPrepare.emit(next.rules));
     this.#target.apply(next.rules, next.revision);
@@ -366,7 +372,10 @@ export class PolicyRepository {
     }
   }
 
-  /** Writes the policy to the store of this host. Keeps the former `meaning` as long as the next start has to warn again. */
+  /**
+   * Writes the policy to the store of this host. While it still has a rule from `#corrected`, the old `meaning` is
+   * stored with it, so that the next start of the agent warns about that rule again.
+   */
   #store(state: PolicyState): Promise<unknown> {
     const isConfirmed = !state.rules.some((rule) => this.#corrected.has(rule));
     const meaning = isConfirmed ? MEANING : this.#meaning;
@@ -391,7 +400,7 @@ export class PolicyRepository {
   async #catchUp(entry?: Entry): Promise<void> {
     try {
       const found = entry ?? (await this.#shared?.get(KEY));
-      if (found === undefined) await this.#bring();
+      if (found === undefined) await this.#publishOwnRules();
       else if (found.revision !== this.#followed) await this.#adopt(found);
       this.isCaughtUp = true;
     } catch (error) {
@@ -404,9 +413,9 @@ export class PolicyRepository {
    * Publishes this host's rules, if it has any, to a shared store without a policy. If another host was faster, applies
    * that host's.
    */
-  async #bring(): Promise<void> {
-    const isBrought = this.#state.rules.length === 0 || (await this.#shared?.create(KEY, this.#state));
-    if (isBrought === false) await this.#catchUp();
+  async #publishOwnRules(): Promise<void> {
+    const isPublished = this.#state.rules.length === 0 || (await this.#shared?.create(KEY, this.#state));
+    if (isPublished === false) await this.#catchUp();
     else this.#problem = undefined;
   }
 

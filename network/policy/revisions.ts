@@ -1,6 +1,8 @@
 /**
- * Remembers recent policies, so that an event can name its rule. A revision is a version of the rules, and a generation
- * the number under which the policy map has their entries (network/datapath/policy/map.ts).
+ * Remembers the recent versions of the policy, so that a flow can name the rule that decided it. An event from the
+ * datapath has only a rule's number and a generation, and the policy may have changed by the time the agent reads it. A
+ * revision is a version of the rules. A generation is the number under which the policy map has their entries
+ * (network/datapath/policy/map.ts).
  */
 import type { Rule } from '../../policy/index.ts';
 

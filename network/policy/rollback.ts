@@ -30,7 +30,10 @@ export class Rollback {
     return { revision: state.revision, previous: state.rollbackTo, seconds };
   }
 
-  /** The revision whose rollback has led to the policy in force, if this process has seen that. */
+  /**
+   * If the policy in force is the result of a rollback, the number of the revision that was rolled back. It is
+   * undefined otherwise, and also if that rollback happened before the agent started.
+   */
   get undone(): number | undefined {
     return this.#last?.revision === this.#policy.revision ? this.#last.undone : undefined;
   }
@@ -58,8 +61,10 @@ export class Rollback {
 
   /**
    * Rolls back a pending change whose deadline has passed. Otherwise returns the milliseconds until the deadline, if
-   * there is one. Before it rejects, it tries to restore the rules on this host alone, because the change may be the
-   * reason why etcd does not answer.
+   * there is one.
+   *
+   * The pending change may itself have cut this host off from etcd. So if the cluster's policy cannot be changed, this
+   * restores the former rules on this host alone, and then rejects.
    */
   async expire(): Promise<number | undefined> {
     const { kept, remainingMs } = this.#pending;

@@ -1,3 +1,7 @@
+/**
+ * Builds the line `policy` of `weir status`, with all warnings about rules. It also finds Compose projects that have
+ * the same name as a cluster of the mesh, because a rule that uses such a name is ambiguous.
+ */
 import type { api } from '../../base/core/index.ts';
 import { clusterNames, type MeshSettings } from '../../cluster/index.ts';
 import { type ProjectClash, projectClash } from '../../policy/index.ts';

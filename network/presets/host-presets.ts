@@ -83,8 +83,8 @@ export class HostPresets {
   }
 
   /**
-   * Returns the user's files. If the folder cannot be read, all built-in presets are disabled, because it may replace
-   * any of them.
+   * Returns the user's files. If the folder cannot be read, it returns a broken file for each built-in preset, so that
+   * these allow nothing. The folder may have a stricter file that replaces any of them.
    */
   #presetFiles({ files, problem }: Folder): PresetFile[] {
     if (problem === undefined) return files;

@@ -32,8 +32,9 @@ export class PresetUpgrades {
   }
 
   /**
-   * Compares the built-in presets with the stored ones, and logs each difference. A preset that was never stored is new,
-   * so no container uses it yet. `presets` parses `files` on demand, which a restart of the same build avoids.
+   * Compares the built-in presets with the stored ones, and logs each difference. A preset that was never stored is
+   * new, so no container uses it yet, and it is not logged. `presets.find` parses a file, so it is not called if the
+   * build and the files are the same as at the last start.
    */
   async compare({ files, presets }: BuiltIn, now: Date, log: Log): Promise<void> {
     const entries = new Map((await this.#store.list(PREFIX)).map(({ key, value }) => [key, value]));

@@ -95,8 +95,8 @@ function missing(parts: Sources): string[] {
 }
 
 /**
- * Returns warnings about rules from presets that the proxy's engine does not support. A container does not start with
- * such rules, but a preset can gain them later.
+ * Returns warnings about L7 rules from presets that the proxy's engine does not support. A new container with such
+ * rules is refused. But if they are added to a preset while a container uses it, they are just not in force.
  */
 function unsupported({ datapath, policyLabels, extensions }: Sources): string[] {
   if (extensions.requestProxy.value?.isLimited !== true) return [];

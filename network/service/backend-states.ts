@@ -1,6 +1,7 @@
 /**
- * The states of backends. They are stored, so that a new agent knows which backends are unusable before Docker answers
- * and before the first check.
+ * Keeps the health of the backends of services, which decides whether a backend gets new connections. The state of a
+ * container comes from Docker, and that of an address given with `--backend` from health-check.ts. The states are
+ * stored, so that a restarted agent knows which backends are unusable before Docker answers and before the first check.
  */
 import { describeError, KeyedLock, type Log } from '../../base/core/index.ts';
 import type { Records } from './contract.ts';
@@ -47,7 +48,7 @@ export class BackendStates {
     return true;
   }
 
-  /** Removes the states of backends that no longer exist. */
+  /** Removes the states of all backends other than `keys`, which are those that still exist. */
   keep(keys: ReadonlySet<string>): void {
     // `healthy` is the default, so setting it deletes the record.
     for (const key of this.#unusable.keys()) if (!keys.has(key)) this.set(key, 'healthy');

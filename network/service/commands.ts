@@ -1,6 +1,9 @@
 /**
- * Creates, changes and deletes services for the API. A definition is one port of a service as these commands have set it.
- * Labels of containers can declare the same service.
+ * Carries out `weir service create`, `update` and `delete` in the agent. These commands manage definitions: a
+ * definition is one port of a service with its settings.
+ *
+ * Container labels, Swarm or another cluster can declare the same service, and a command cannot change their part. So a
+ * command that would have no effect for this reason fails with an error that says where to make the change.
  */
 import { type api, KeyedLock, UserError } from '../../base/core/index.ts';
 import type { Networks } from './contract.ts';

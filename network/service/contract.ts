@@ -36,7 +36,10 @@ export interface BalancedPort {
   bound?: readonly { address: string; port: number }[];
   /** Ports on floating addresses, whether this host holds them or not. They lead to backends of their own family. */
   floating?: readonly { address: string; port: number }[];
-  /** The backends are in other clusters. Only containers reach them, and only at `addresses`. */
+  /**
+   * Set if the backends are in other clusters of a mesh. Only containers can then use the service, and only at
+   * `addresses`, not through a published port.
+   */
   isOnPeers?: true;
   /** Time for which a client stays with its backend after its last connection; 0: no affinity. */
   affinitySeconds: number;
@@ -89,14 +92,20 @@ export interface FloatingService {
   networks: readonly string[];
 }
 
-/** Finds the addresses of published ports. `on` is the name of a range, or an address. */
+/**
+ * Finds the address on which a port of a service is published. `on` is the part before the ports in
+ * `weir.publish=lan:80:80`: the name of a range of floating addresses, or an address.
+ */
 export interface FloatingAddresses {
   /**
    * Returns undefined if the service has no address of that range yet, or if this host cannot use the address. `isOfHost`
    * says that it is an ordinary address of this host, not a floating one.
    */
   find(service: FloatingService, on: string): { address: string; isOfHost: boolean } | undefined;
-  /** Returns the family of the address. Throws UserError if there can be none, or if another host uses its port. */
+  /**
+   * Returns the address family of `on`. Throws UserError if the service cannot get such an address, or if a service of
+   * another host has the same port on it.
+   */
   check(service: FloatingService, port: { on: string; port: number; protocol: PortProtocol }): 4 | 6;
   /** Reserves the address for the service. Idempotent. */
   assign(service: FloatingService, on: string): Promise<void>;
@@ -134,7 +143,10 @@ export interface Member {
   containerName: string;
   /** Name of its host; undefined for this one. */
   node?: string;
-  /** Whether that host accepts clients of this host's published ports. Earlier versions do not. */
+  /**
+   * Whether that host accepts clients that this host forwards to it from a published port. Earlier versions of weir do
+   * not.
+   */
   acceptsRelay?: true;
   /** Whether that host accepts clients of floating addresses. Earlier versions do not. */
   knowsFloating?: true;

@@ -1,6 +1,9 @@
 /**
- * The containers on weir networks, and the services that their labels, commands and Docker Swarm declare. A member is a
- * container on one network, and a definition is a port that `weir service create` has set.
+ * Knows which services are declared now, and by what. It merges three sources: container labels, `weir service create`
+ * and Docker Swarm (sources/). The registry asks it for the ports and backends of a service, and for the services of a
+ * container.
+ *
+ * A member is a container on one network. A definition is a port that `weir service create` has set.
  */
 import type { Member, Records } from './contract.ts';
 import { DefinitionSource } from './sources/definition-source.ts';
@@ -13,7 +16,10 @@ import { declaredPorts, type ServicePort } from './service-port.ts';
 import { serviceKey, type ServiceRef, type ServiceSource } from './sources/source.ts';
 import { SWARM_LABEL, SwarmSource } from './sources/swarm-source.ts';
 
-/** The labels of a container that declare services. */
+/**
+ * What a container's labels say about services. Other hosts of the cluster get this instead of all labels, and
+ * `declarationLabels` turns it back into labels.
+ */
 export interface Declaration {
   /** The value of `weir.service`. */
   ports?: string;

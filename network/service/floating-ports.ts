@@ -2,8 +2,9 @@
  * Manages the ports that services publish on a single address, either a floating one or one of the host's: finds their
  * addresses, checks new ones, and lists them.
  *
- * With `weir.publish=lan:80:80`, for example, `on` is the range "lan", from which the service gets a floating address. An
- * entry is remote if only containers of other hosts declare it.
+ * With `weir.publish=lan:80:80`, for example, the field `on` is "lan", the name of a range from which the service gets
+ * a floating address. That is an address that can move between hosts. `on` can also be an address. An entry is "remote"
+ * if only containers of other hosts declare it.
  */
 import { describeError, ipFamily, Listeners, parseCidr, UserError } from '../../base/core/index.ts';
 import type { BalancedPort, FloatingAddresses, FloatingService, Networks, PortProtocol } from './contract.ts';
@@ -123,7 +124,7 @@ export class FloatingPorts {
   /** Returns why ports are not in force or lack backends, with the keys of the ports of their services. */
   problems(): [key: string, reasons: string[]][] {
     return [...this.#entries.values()].flat().flatMap((entry): [string, string[]][] => {
-      const reason = this.#isInForce(entry) ? formerHosts(entry) : this.#findProblem(entry);
+      const reason = this.#isInForce(entry) ? oldVersionWarning(entry) : this.#findProblem(entry);
       return reason === undefined ? [] : [[entry.key, [reason]]];
     });
   }
@@ -161,8 +162,8 @@ export class FloatingPorts {
   }
 
   /**
-   * Whether the port's owner is the same service on another network. A container on two networks declares its services
-   * on both, and the address leads to the first one.
+   * Whether the service that already has the port is the same service on another network. A container on two networks
+   * declares its services on both. That is no conflict: the address leads to the service on the first network.
    */
   #isSameOnOtherNetwork({ ref, service }: Entry, owner: string): boolean {
     const [networkId = '', name] = serviceInPortKey(owner).split('/');
@@ -202,7 +203,7 @@ export class FloatingPorts {
 }
 
 /** Returns a warning if backends run on hosts whose version of weir does not support floating addresses. */
-function formerHosts({ target, on }: Entry): string | undefined {
+function oldVersionWarning({ target, on }: Entry): string | undefined {
   const hosts = new Set(
     target.backends.flatMap(({ member }) => (member?.knowsFloating ? [] : (member?.node ?? []))),
   );

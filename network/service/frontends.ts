@@ -42,8 +42,8 @@ function withFrontends<Port extends Frontends>(port: Port, ids: readonly string[
 }
 
 /**
- * Returns `wanted` with only those frontends that are already in force. Returns undefined if `wanted` drops none of the
- * frontends in force.
+ * Returns the part of a change that only removes frontends: `wanted`, limited to the frontends that are already in
+ * force. Returns undefined if the change removes none.
  */
 export function withoutDropped<Port extends Frontends>(wanted: Port, inForce: Port): Port | undefined {
   const [kept, before] = [frontendIds(wanted), frontendIds(inForce)];

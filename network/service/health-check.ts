@@ -1,6 +1,7 @@
 /**
- * Checks the health of fixed backends, the addresses of `weir service create --backend`, all within one background task.
- * Docker checks the containers.
+ * Checks the health of the addresses that `weir service create --backend` names, so that a service sends no connections
+ * to a machine that is down. One background task probes all these "fixed" backends every two seconds, with a TCP
+ * connection or an HTTP request. Containers are not probed here, because Docker runs their health checks.
  */
 import { connect } from 'node:net';
 import { http } from '../../base/core/index.ts';

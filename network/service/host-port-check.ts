@@ -1,4 +1,8 @@
-/** Checks that the host ports on which a service is to be published are not published for another service already. */
+/**
+ * Checks that no other service has the host ports on which a service is to be published. It runs when a container with
+ * `weir.publish` starts, and for `weir service create --publish`, so that a conflict is an error for the user instead
+ * of a port that does not work.
+ */
 import { UserError } from '../../base/core/index.ts';
 import type { Networks } from './contract.ts';
 import type { KnownServices } from './known-services.ts';
@@ -22,8 +26,8 @@ export class HostPortCheck {
   }
 
   /**
-   * Throws UserError PORT_IN_USE if another service has one of the host ports. A port that only containers of other
-   * hosts declare is released instead.
+   * Throws UserError PORT_IN_USE if another service has one of the host ports. If only containers of other hosts
+   * declare that other service, it loses the port on this host instead.
    */
   require(service: ServiceRef, ports: readonly ServicePort[]): void {
     for (const port of ports) {
@@ -42,9 +46,10 @@ export class HostPortCheck {
   }
 
   /**
-   * Whether the port's owner is the same service on another network. A container on two networks declares its services
-   * on both. The host port leads to the network that it joined first, or to that of another replica if this one has not
-   * joined the same network yet.
+   * Whether the service that already has the host port is the same service on another network. A container on two
+   * networks declares its services on both, which is no conflict. The host port leads to the service on the network
+   * that was joined first. It may have been another replica that joined it, so a network also counts if this container
+   * is configured for it but has not joined it yet.
    */
   #isSameOnOtherNetwork({ networkId, name }: ServiceRef, port: ServicePort, owner: ServiceRef): boolean {
     // On the same network, the owner is another port of the service, or another service.

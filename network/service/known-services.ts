@@ -1,6 +1,7 @@
 /**
- * The services with their addresses. A service keeps its address while no container declares it, until it is deleted or
- * its network is removed.
+ * Stores each service with its virtual addresses, and reserves and releases these addresses. A service stays here when
+ * nothing declares it any more, so that it has the same address when its containers are created again. It is deleted by
+ * `weir service delete`, with its network, or by removals.ts, usually after a day without use.
  */
 import { ipFamily, parseCidr } from '../../base/core/index.ts';
 import type { Addresses, Networks, PortProtocol, Records } from './contract.ts';
@@ -21,7 +22,8 @@ export interface KnownService extends ServiceRef {
    */
   order?: number;
   /**
-   * The other cluster whose declaration has created the service. It is removed once this cluster declares the service.
+   * Set if the service exists only because another cluster of the mesh declares it: that cluster's name. The field is
+   * removed once this cluster declares the service too.
    */
   cluster?: string;
 }
@@ -101,8 +103,8 @@ export class KnownServices {
       throw error;
     }
     if (before !== undefined && before.addresses !== known.addresses) await this.#remove(before);
-    // The service moves to the end of the order, because another cluster must not decide which of two services is
-    // older.
+    // A service that so far only another cluster has declared counts as new, and moves to the end of the order. The
+    // older of two services gets a contested host port, and another cluster must not influence that.
     if (!isOwn(before)) this.#byKey.delete(serviceKey(known));
     this.#add(known);
   }

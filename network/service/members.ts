@@ -1,6 +1,7 @@
 /**
- * The containers on weir networks, indexed by network and by container. A member is a container on one network, on this
- * host or another one. Its `key` is the endpoint's id.
+ * Keeps the containers that can be backends of services, indexed by network and by container. A member is a container
+ * on one weir network, on this host or another one, so a container on two networks is two members. A member's `key` is
+ * the id of its endpoint.
  */
 import type { Member } from './contract.ts';
 

@@ -1,6 +1,7 @@
 /**
- * Stores the ports and backends that other clusters have for services. These do not count as declarations of this
- * cluster.
+ * Keeps in memory the ports and backends that other clusters of a mesh (peers) have for services. A service uses these
+ * backends while it has no healthy one in this cluster. They are kept apart from this cluster's own declarations, and
+ * do not count as such.
  */
 import { isDeepStrictEqual } from 'node:util';
 import type { BackendState } from './backend-states.ts';

@@ -1,8 +1,7 @@
 /**
- * Puts the backends of other clusters into force, and creates the services that only they declare. Such a service has an
- * address and NAME.weir, but no plain name.
- *
- * A peer is here another cluster of the mesh.
+ * Applies what the other clusters of a mesh (peers) report about their services. If this cluster has the same service,
+ * their backends are added to it. If only another cluster has a service, say `web`, it is created here with an address
+ * and the DNS name `web.weir`. It does not get the plain name `web`.
  */
 import { UserError } from '../../base/core/index.ts';
 import type { Declarations } from './declarations.ts';
@@ -44,7 +43,7 @@ export class PeerServices {
     if (declared.peers.set(service, cluster, ports)) writer.update(service);
   }
 
-  /** Whether `settle` has something to do. */
+  /** Whether `settle` must create the service, give it an address, or update its ports. */
   isDue(service: ServiceRef): boolean {
     const { known, declared, store, isOpen } = this.#options;
     const [before, ports] = [known.find(serviceKey(service)), declared.peers.portsOf(service)];
@@ -80,7 +79,9 @@ export class PeerServices {
     const former = (): KnownService[] =>
       known
         .all()
-        .filter((each) => each.cluster !== undefined && !isConnected(each.cluster) && this.#isLeft(each));
+        .filter(
+          (each) => each.cluster !== undefined && !isConnected(each.cluster) && this.#isUndeclared(each),
+        );
     if (!isOpen() || former().length === 0) return;
     await change(async () => {
       for (const service of former()) await remove(service);
@@ -88,7 +89,7 @@ export class PeerServices {
   }
 
   /** Whether no other cluster declares the service any more. */
-  #isLeft(service: ServiceRef): boolean {
+  #isUndeclared(service: ServiceRef): boolean {
     return this.#options.declared.peers.clustersOf(service).length === 0;
   }
 
@@ -101,7 +102,7 @@ export class PeerServices {
     for (const cluster of clusters) {
       const created = known.all().filter((each) => each.cluster === cluster);
       if (created.length < MAX_SERVICES) return cluster;
-      const left = created.find((each) => this.#isLeft(each));
+      const left = created.find((each) => this.#isUndeclared(each));
       if (left === undefined) continue;
       await remove(left);
       return cluster;

@@ -77,8 +77,9 @@ export class PortWriter {
   /**
    * Replaces all ports of a service. Returns the keys of other services that can now use a host port that they declare.
    *
-   * If `isStrict`, throws the errors of the datapath, such as UserError PORT_IN_USE. Otherwise logs them, and a service
-   * whose host port is taken works without this port: a restart must not end it.
+   * With `isStrict`, it throws the errors of the datapath, such as UserError PORT_IN_USE. Otherwise it only logs them,
+   * and a service whose host port is taken works without that port. For example, a process may have bound the port
+   * while the agent was restarting, and that must not take the whole service down.
    */
   write(service: string, ports: readonly BalancedPort[], isStrict: boolean): Set<string> {
     const written = this.#written.get(service) ?? new Map<string, BalancedPort>();

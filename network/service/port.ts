@@ -1,6 +1,7 @@
 /**
- * Parses the parts of a service that labels and commands have in common: names, ports and protocols. `where` names the
- * label or option for error messages.
+ * Parses the parts of a service that the label `weir.service` and the options of `weir service` have in common: names,
+ * ports and protocols. Each function throws UserError SERVICE_INVALID for a wrong value. `where` names the label or
+ * option for that message.
  */
 import { UserError } from '../../base/core/index.ts';
 import type { Protocol } from './contract.ts';
@@ -36,8 +37,8 @@ export function parsePort(text: string | number, where: string): number {
 }
 
 /**
- * Throws if a port of a service leads from or to another port and the protocol is SCTP: its checksum covers the ports, and
- * the datapath cannot compute it.
+ * Throws if the protocol is SCTP and one of `others`, the service's target and published ports, differs from its own
+ * port. The datapath cannot translate an SCTP port, because it cannot compute SCTP's checksum, which covers the ports.
  */
 export function requireSamePort(
   { port, protocol }: { port: number; protocol: Protocol },

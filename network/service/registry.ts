@@ -166,7 +166,8 @@ export class ServiceRegistry {
       if (this.#isOpen) await this.#removals.ofAddresses(member.addresses);
       const before = this.#declared.members.find(member.key);
       const isBackend = this.containerState(member.containerId) !== undefined;
-      // If dockerd was killed, the former endpoint on the same network is still known.
+      // If dockerd was killed, it has not removed the container's previous endpoint. So a second endpoint on the same
+      // network means that the container has started again.
       const others = this.#declared.members.ofContainer(member.containerId);
       const isRestart = others.some(({ networkId }) => networkId === member.networkId);
       const isStart = before === undefined && (others.length === 0 || isRestart);
@@ -175,7 +176,7 @@ export class ServiceRegistry {
       if (!this.#isOpen) return; // `open` writes all services at once.
       const services = this.#declared.servicesOf(member);
       if ((isStart || !isBackend) && services.length > 0) this.#states.set(member.containerId, 'starting');
-      const isStrict = before === undefined && this.#isChecked(member, services);
+      const isStrict = before === undefined && this.#mustHaveHostPorts(member, services);
       await this.#apply(services, isStrict, () => this.#remove(member));
       if (member.node === undefined) await this.#assignAddresses();
     });
@@ -271,7 +272,10 @@ export class ServiceRegistry {
     return this.#known.at(address)?.name;
   }
 
-  /** Returns the networks with running tasks of Docker Swarm whose services have not been reported yet. */
+  /**
+   * Returns the networks with a running task of Docker Swarm for whose service `setVirtualServices` has not been called
+   * yet. The virtual addresses of these networks must be read from Docker.
+   */
   unreportedNetworks(): string[] {
     const running = this.#declared.swarm
       .unreported()
@@ -392,10 +396,11 @@ export class ServiceRegistry {
   }
 
   /**
-   * Whether a new container is refused if a host port of its services is in use. A port that only other hosts have
-   * declared does not refuse it.
+   * Whether a new container must fail to start if a host port of its services is in use. That never applies to a
+   * container of another host. A local container without the label `weir.publish` is not refused for a port that its
+   * service already fails to publish, such as one that only containers of other hosts declare.
    */
-  #isChecked({ node, labels }: Member, services: readonly ServiceRef[]): boolean {
+  #mustHaveHostPorts({ node, labels }: Member, services: readonly ServiceRef[]): boolean {
     if (node !== undefined) return false;
     return PUBLISH_LABEL in labels || services.every((service) => this.#writer.isComplete(service));
   }

@@ -1,6 +1,7 @@
 /**
- * Removes services that nothing declares any more: those of removed networks, those of Docker Swarm at once, and others when
- * they are unused for a day or when their subnet is full.
+ * Removes services that nothing declares any more. An ordinary service keeps its address for a day, so that it has the
+ * same one when its containers are created again. It is removed earlier if its subnet runs out of addresses. The
+ * services of a removed network, and those of Docker Swarm, are removed at once.
  */
 import type { Clock } from '../../base/core/index.ts';
 import type { Networks } from './contract.ts';

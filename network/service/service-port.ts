@@ -162,9 +162,9 @@ export function peersInUse(
 }
 
 /**
- * Whether this host may relay a client of a published port to the other host on which a backend runs. A host with an
- * older weir accepts such clients only for ports that it regards as published. It does not know floating addresses, so
- * it refuses them for a port that is published only on one of those.
+ * Whether this host may relay a client of a published port, which means to forward it to the other host on which a
+ * backend runs. That host accepts such clients only for ports that it regards as published. A host with an older weir
+ * does not know floating addresses, so it refuses the clients of a port that is published only on a floating address.
  */
 function acceptsRelay(member: Member | undefined, { publish, floating = [] }: ServicePort): boolean {
   if (member?.acceptsRelay !== true) return false;

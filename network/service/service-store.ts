@@ -1,7 +1,9 @@
 /**
- * Stores services with their ports, and decides which of them get addresses. A host that does not use a cluster-wide
- * network takes no slice of its subnet. On that host, the network's services have only their published ports. A slice
- * is a block of addresses in a cluster-wide subnet that belongs to one host (cluster/claims/slices.ts).
+ * Stores services with their ports, and decides which of them get a virtual address on this host.
+ *
+ * The addresses of a cluster-wide network come from a slice, a block of its subnet that belongs to one host
+ * (cluster/claims/slices.ts). A host that does not use the network takes no slice. So on that host, the network's
+ * services have no virtual address, and work only through their published ports.
  */
 import { describeError, type Log, UserError } from '../../base/core/index.ts';
 import type { Networks } from './contract.ts';

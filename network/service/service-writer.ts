@@ -1,4 +1,9 @@
-/** Writes services to the datapath, and their names for DNS. Lists them with their state. */
+/**
+ * Writes services to the datapath's load balancer, and their names to its DNS map. For each service it combines the
+ * stored addresses, the ports and backends that are declared now, and the health of those backends. The registry
+ * (registry.ts) calls it after each change. It also lists the result for `weir service list`, and the ports that could
+ * not be published for `weir status`.
+ */
 import { describeError, type Log } from '../../base/core/index.ts';
 import type { BackendStates } from './backend-states.ts';
 import type { Balancer, FloatingAddresses, Names, Networks, PortProtocol } from './contract.ts';
@@ -110,8 +115,8 @@ export class ServiceWriter {
   }
 
   /**
-   * Returns the ports that only other hosts declare and whose host port belongs to a service with another name, each
-   * with the reason.
+   * Returns the ports of a service that are not published on this host because a service with another name has the host
+   * port, each with the reason. This concerns only ports that containers of other hosts declare.
    */
   #displaced(service: ServiceRef): [key: string, reasons: string[]][] {
     return this.#servicePorts(service)
@@ -170,8 +175,8 @@ export class ServiceWriter {
   }
 
   /**
-   * Returns the declared ports, or the last known ones if nothing declares the service. These refuse clients at once,
-   * unless other clusters have backends for them.
+   * Returns the declared ports of a service. If nothing declares it, returns its last known ports without backends, so
+   * that clients are refused at once. Ports for which other clusters have backends are included with those.
    */
   #servicePorts(service: ServiceRef): ServicePort[] {
     const { known, declared } = this.#options;

@@ -1,4 +1,8 @@
-/** Names of services, and their data for the API. */
+/**
+ * Derives two things from the services. One is their DNS names, which the datapath answers: `web` and `web.weir` for a
+ * service `web`. The other is a "view" of each port, with its backends and their states, for `weir service list` and
+ * `weir status`.
+ */
 import type { BackendState, BackendStates } from './backend-states.ts';
 import type { Member, Network, Networks, ServiceName } from './contract.ts';
 import type { KnownService } from './known-services.ts';
@@ -7,7 +11,10 @@ import { peersInUse, type ServicePort } from './service-port.ts';
 import { parseLabels } from './sources/labels.ts';
 import type { DeclaredBackend, Origin } from './sources/source.ts';
 
-/** Containers also resolve NAME.weir, which no container or alias of Docker hides. */
+/**
+ * Each service also has the name NAME.weir. Docker answers the plain NAME itself if a container has that name or alias,
+ * but NAME.weir still leads to the service.
+ */
 const DOMAIN = 'weir';
 
 export interface BackendView {
@@ -120,7 +127,10 @@ function isKnownToDocker({ containerName, labels }: Member, name: string): boole
   return containerName === name || labels['com.docker.compose.service'] === name;
 }
 
-/** Returns the services that labels of containers declare, without the addresses and names that a host would assign. */
+/**
+ * Returns the services that the labels of these containers declare. It is for containers of other hosts, so the views
+ * have no virtual addresses and no DNS names, which only a host's own registry assigns.
+ */
 export function viewsOfLabels(
   network: string,
   containers: Iterable<{ member: Member; state: BackendState }>,

@@ -1,4 +1,8 @@
-/** The datapath in the kernel. It stays active after the agent has stopped. */
+/**
+ * The subsystem that opens the datapath, weir's BPF programs and maps in the kernel. It translates the agent's settings
+ * into the datapath's options, and updates the datapath when networks, the mesh or presets change. The datapath keeps
+ * forwarding and enforcing rules after the agent has stopped.
+ */
 import type { Subsystem } from '../../base/core/index.ts';
 import { afterPredecessor, defineSubsystem, storeSubsystem } from '../../base/feature/index.ts';
 import { type IdentityAllocator, isCidrIdentity } from '../../base/identity/index.ts';
@@ -31,7 +35,10 @@ interface EarlyStart {
   enlargedMaps?: readonly SizableMap[] | undefined;
 }
 
-/** A placeholder. The agent replaces it with the results of the work that it starts before it opens its subsystems. */
+/**
+ * Provides `EarlyStart`. The agent starts to load the BPF programs before it opens its subsystems, and replaces this
+ * empty subsystem by one that has the result.
+ */
 export const earlyLoadSubsystem = defineSubsystem({
   name: 'early load',
   needs: [storeSubsystem],

@@ -1,6 +1,7 @@
 /**
- * Rules that are not imported: those of labels and network options, with their presets, and those of guests, the
- * containers that use another container's network namespace (network/endpoint/guests.ts).
+ * The subsystems for rules that do not come from `weir policy import`. These are the rules in container labels and
+ * network options (`weir.ingress`, `weir.egress`), the presets such as `@npm` that those rules name, and the rules of
+ * guests. A guest is a container that uses another container's network namespace (network/endpoint/guests.ts).
  */
 import { backgroundTasks } from '../../base/core/index.ts';
 import { defineSubsystem, storeSubsystem } from '../../base/feature/index.ts';

@@ -1,4 +1,8 @@
-/** The endpoints of containers, of any runtime. */
+/**
+ * The subsystems that connect containers to networks, for every container runtime. `endpointsSubsystem` builds
+ * `Endpoints` (../endpoint/) from the store, the identities, the datapath, the services and the extensions of features,
+ * and restores the endpoints of running containers when the agent starts.
+ */
 import { BugError, type Comparison, monotonicClock } from '../../base/core/index.ts';
 import { defineSubsystem, storeSubsystem } from '../../base/feature/index.ts';
 import { LabelFilter } from '../../base/identity/index.ts';
@@ -61,8 +65,8 @@ export const endpointsSubsystem = defineSubsystem({
       runtime,
       routing: new SandboxRoutes((sandbox) => runtime.namespaceOf(sandbox), datapath.localSegments),
       meshRanges: () => inputs.meshPrefixes.foreign.map(({ cidr }) => cidr),
-      // A joining container passes these from the outside in: `weir.sources`, the wrappers of features, the check of the
-      // rules in its labels, and the services.
+      // When a container joins, these steps run in order: its label `weir.sources` is applied, the wrappers of features
+      // run, the rules in its labels are checked, and it is added to its services.
       membership: withSourceLabel(
         { claims: sourceClaims, networks, ifindexOf, log },
         wrapped(policyLabels.before(withoutTasks(services)), extensions.memberships),
@@ -88,7 +92,10 @@ export const endpointsSubsystem = defineSubsystem({
   },
 });
 
-/** Compares the endpoints with the BPF maps. `HostRouting` does the same for netfilter at each change there. */
+/**
+ * Returns the checks that find and repair missing published ports and wrong identities in the BPF maps. The nftables
+ * rules for published ports need no check here, because `HostRouting` checks them whenever the firewall changes.
+ */
 function compareMaps({ ports, endpoints }: Datapath): Comparison[] {
   const identities = (): string[] =>
     endpoints

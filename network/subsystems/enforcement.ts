@@ -1,6 +1,7 @@
 /**
- * Puts the restored state into force. Any other entry in the datapath is leaked and is removed, so every subsystem
- * that restores entries has to precede this one.
+ * Completes the agent's start. Up to this point, the datapath has worked with the state that the previous agent left.
+ * This subsystem puts the restored endpoints, services and policy into force, and removes every other entry as leaked.
+ * So each subsystem that restores entries in the datapath must precede this one.
  */
 import { defineSubsystem } from '../../base/feature/index.ts';
 import {
@@ -54,8 +55,8 @@ export const enforcementSubsystem = defineSubsystem({
 });
 
 /**
- * Removes outdated neighbour entries from running containers. Only another build can have left them, so a restart of
- * the same build skips this.
+ * Removes the neighbour (ARP and NDP) entries that earlier versions of weir have left in running containers. Only
+ * another build can have left them, so a restart of the same build skips this.
  */
 function renewNeighbours({ endpoints, object, problems }: Datapath, interfaces: ContainerInterfaces): void {
   problems.attempt('renew the neighbours of containers', () => {
@@ -67,8 +68,9 @@ function renewNeighbours({ endpoints, object, problems }: Datapath, interfaces: 
 }
 
 /**
- * Marks the point at which containers can start and stop. It comes after every subsystem that does not list it in
- * `needs`. A subsystem lists it if that subsystem takes calls from a runtime, or if Docker need not wait for it.
+ * Marks the point in the agent's start from which containers can start and stop. It does nothing itself. Subsystems
+ * that list it in `needs` come after that point, and all others before. A subsystem should list it if it takes calls
+ * from a container runtime, or if Docker need not wait for it.
  */
 export const readySubsystem = defineSubsystem({
   name: 'ready for containers',

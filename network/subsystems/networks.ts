@@ -1,6 +1,7 @@
 /**
- * The networks of weir, with their subnets and addresses. A slice is a block of addresses in a cluster-wide subnet that
- * belongs to one host (cluster/claims/slices.ts).
+ * The subsystem that loads weir's networks and opens the address allocator (IPAM), which gives subnets to networks and
+ * addresses to containers. In a cluster, hosts share the subnet of a cluster-wide network, and each allocates from its
+ * own blocks of addresses, called slices (cluster/claims/slices.ts).
  */
 import { Listeners, monotonicClock } from '../../base/core/index.ts';
 import { defineSubsystem, storeSubsystem } from '../../base/feature/index.ts';
@@ -17,7 +18,10 @@ import { networkSettings } from '../settings.ts';
 
 /** The callbacks through which IPAM queries the subsystems that use it. The result of the first listener is used. */
 export class AddressEvents {
-  /** Called when an address is requested. A listener finds the container, and the addresses that others have. */
+  /**
+   * Called when Docker requests an address. A listener finds out which container it is for, and which addresses other
+   * containers have.
+   */
   readonly onRequest = new Listeners<Parameters<ClaimsSource>, ReturnType<ClaimsSource>>();
   /** Called when a subnet is full. A listener resolves to whether it has released an address. */
   readonly onFull = new Listeners<[subnet: string], Promise<boolean>>();

@@ -1,4 +1,8 @@
-/** The imported policy: its rules in force, and the rollback of changes that are not confirmed. */
+/**
+ * The subsystems for the rules of `weir policy import`. The first one loads the stored rules when the agent starts, and
+ * connects their repository (../policy/repository.ts) to the datapath. The second one undoes a change with `--rollback`
+ * that is not confirmed in time.
+ */
 import type { Task } from '../../base/core/index.ts';
 import { defineSubsystem, storeSubsystem } from '../../base/feature/index.ts';
 import type { Rule } from '../../policy/index.ts';

@@ -1,4 +1,8 @@
-/** One port of a service as `weir service create` and `update` define it. */
+/**
+ * Parses and checks the options of `weir service create` and `update`. The result is a `Definition`: one port of a
+ * service, with its selector, its backends, its published ports and its health check. A fixed backend is an address
+ * given with `--backend`, as opposed to a container that `--selector` matches.
+ */
 import { type api, cidrContains, ipFamily, parseCidr, tryAddress } from '../../../base/core/index.ts';
 import type { Member, Protocol } from '../contract.ts';
 import { invalid, parseName, parsePort, parseProtocol, requireSamePort } from '../port.ts';

@@ -1,4 +1,8 @@
-/** A published port on one address, as in `weir.publish=lan:80:80` and `--publish 192.168.1.245:53`. */
+/**
+ * Parses and formats a port of a service that is published on one address instead of all addresses of the host. In
+ * `--publish 192.168.1.245:53`, the user names the address. In `weir.publish=lan:80:80`, `lan` is the name of a range
+ * from which the service gets a floating address, one that can move between hosts.
+ */
 import { addressNumber, ipFamily, tryAddress } from '../../../base/core/index.ts';
 import { invalid, parsePort } from '../port.ts';
 

@@ -37,7 +37,10 @@ export function parseLabels(labels: Member['labels']): LabelledPort[] {
   return ports;
 }
 
-/** Splits a valid `weir.publish` into the ports on all addresses, which earlier versions can read, and the others. */
+/**
+ * Splits a valid `weir.publish` into the entries for all addresses of the host, such as `8080:80`, and those with a
+ * range or address, such as `lan:80:80`. Hosts with an earlier version of weir can read only the first kind.
+ */
 export function splitPublish(value: string): { publish?: string; floating?: string } {
   const items = splitList(value);
   const floating = items.filter((item) => item.split(':').length > 2);
