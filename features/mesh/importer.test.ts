@@ -9,7 +9,7 @@ import { openEmbeddedStore, type Store } from '../../base/kvstore/index.ts';
 import { PeerIdentities } from './importer.ts';
 import { Importer, type ImporterOptions } from './importer.ts';
 import { added, addressOf, HOST_RECORD, removed, US } from './peer.test-support.ts';
-import { keepCopies, PeerRecords } from './peer-records.ts';
+import { deleteOtherCopies, PeerRecords } from './peer-records.ts';
 import type { PeerContainer } from './peer-view.ts';
 import type { Change } from './records.ts';
 
@@ -214,7 +214,7 @@ test('after a restart, the local copy gives each container its former identity',
   const records = new PeerRecords(again);
   await records.restore(store);
   assert.equal(records.containers.size, 0);
-  await keepCopies(store, [again]);
+  await deleteOtherCopies(store, [again]);
   assert.deepEqual(await store.list('cluster/mesh/'), []);
 });
 

@@ -34,7 +34,7 @@ import { type Caller, dial, type Link, listen } from './link.ts';
 import type { MeshOptions } from './options.ts';
 import { OwnCluster } from './own-cluster.ts';
 import { meshHostAddress, Paths } from './paths.ts';
-import { keepCopies, PeerRecords } from './peer-records.ts';
+import { deleteOtherCopies, PeerRecords } from './peer-records.ts';
 import type { PeerContainer, PeerState, PeerView } from './peer-view.ts';
 import { Registry } from './registry.ts';
 import { openPeerServices, type PeerServices } from './services.ts';
@@ -217,7 +217,7 @@ export class Mesh {
       this.#hasOtherPaths = true;
       for (const name of ['store', 'links', 'paths', 'probes', 'retry', 'indexes'] as const)
         this.#tasks[name]?.wake();
-      await keepCopies(store, [...settings.peers.values()]);
+      await deleteOtherCopies(store, [...settings.peers.values()]);
     });
   }
 

@@ -61,7 +61,7 @@ function copyPrefix({ name, secret }: MeshPeer): string {
 }
 
 /** Deletes the local copies of all clusters except `peers`. */
-export async function keepCopies(local: Store, peers: readonly MeshPeer[]): Promise<void> {
+export async function deleteOtherCopies(local: Store, peers: readonly MeshPeer[]): Promise<void> {
   const kept = peers.map(copyPrefix);
   const stale = (await local.list(COPIES)).filter(
     ({ key }) => !kept.some((prefix) => key.startsWith(prefix)),

@@ -49,7 +49,7 @@ export class BackendStates {
   }
 
   /** Removes the states of all backends other than `keys`, which are those that still exist. */
-  keep(keys: ReadonlySet<string>): void {
+  deleteOthers(keys: ReadonlySet<string>): void {
     // `healthy` is the default, so setting it deletes the record.
     for (const key of this.#unusable.keys()) if (!keys.has(key)) this.set(key, 'healthy');
   }

@@ -147,7 +147,7 @@ export class ServiceRegistry {
     this.#isOpen = true;
     await this.#store.setPorts(this.#declared.all());
     this.#writer.start();
-    this.#states.keep(
+    this.#states.deleteOthers(
       new Set([...this.#declared.members.containers(), ...this.fixedBackends().map(({ key }) => key)]),
     );
     try {

@@ -6,7 +6,7 @@ import { test, type TestContext } from 'node:test';
 import { monotonicClock } from '../../../base/core/index.ts';
 import { sketchOf } from '../../../base/core/sketch.test-support.ts';
 import type { HostFacts, PeerKey, WireguardDevice } from '../../../network/datapath/index.ts';
-import { AwaitedHosts, keepKeys, loadKey } from './encryption.ts';
+import { AwaitedHosts, deleteOtherKeys, loadKey } from './encryption.ts';
 import type { Setting } from './setting.ts';
 
 const ON: Setting = { phase: 'on', step: 2, generations: [1] };
@@ -108,10 +108,10 @@ test('a key is private, stays the same, and is replaced if its file is damaged',
 
 test('only the keys of generations in use are kept, and no folder without any', async (t) => {
   const folder = keyFolder(t);
-  keepKeys(folder, [1]);
+  deleteOtherKeys(folder, [1]);
   for (const generation of [1, 2, 3]) await loadKey(folder, generation);
-  keepKeys(folder, [2, 3]);
+  deleteOtherKeys(folder, [2, 3]);
   assert.deepEqual(readdirSync(folder).toSorted(), ['2.key', '3.key']);
-  keepKeys(folder, []);
+  deleteOtherKeys(folder, []);
   assert.equal(existsSync(folder), false);
 });

@@ -144,8 +144,8 @@ export class Encryption implements Subsystem {
     const devices = this.#keys.flatMap((key) => this.#devices.find(key) ?? []);
     datapath.hosts.encrypt({ mode: encryptionMode(setting), devices });
     datapath.updateNetworks(); // The host's routes contain the MTU, which encryption changes.
-    await this.#devices.keep(setting.generations);
-    keepKeys(this.#options.folder, setting.generations);
+    await this.#devices.deleteOthers(setting.generations);
+    deleteOtherKeys(this.#options.folder, setting.generations);
     this.#awaited.update(setting, devices);
     this.#publish(setting, errors[0]);
     if (errors.length > 0) return CHECK_MS;
@@ -212,8 +212,8 @@ export class Encryption implements Subsystem {
 export async function removeEncryption({ object }: Datapath, folder: string): Promise<void> {
   const netlink = Netlink.open();
   try {
-    await new Devices(netlink, object).keep([]);
-    keepKeys(folder, []);
+    await new Devices(netlink, object).deleteOthers([]);
+    deleteOtherKeys(folder, []);
   } finally {
     netlink.close();
   }
@@ -339,7 +339,7 @@ export class Devices {
   }
 
   /** Deletes the devices of all other generations. */
-  async keep(generations: readonly number[]): Promise<void> {
+  async deleteOthers(generations: readonly number[]): Promise<void> {
     const kept = new Set(generations.map((generation) => wireguardDevice(generation).name));
     for (const name of WIREGUARD_DEVICES.filter((each) => !kept.has(each))) {
       const link = this.#netlink.link(name);
@@ -399,7 +399,7 @@ export async function keyIn(file: string): Promise<Omit<OwnKey, 'generation'>> {
 }
 
 /** Deletes the keys of all other generations. */
-export function keepKeys(folder: string, generations: readonly number[]): void {
+export function deleteOtherKeys(folder: string, generations: readonly number[]): void {
   if (generations.length === 0) rmSync(folder, { recursive: true, force: true });
   if (!existsSync(folder)) return;
   const kept = new Set(generations.map((generation) => `${generation}.key`));

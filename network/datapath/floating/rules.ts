@@ -19,7 +19,7 @@ import {
   sourceChain,
 } from '../stack/backend-rules.ts';
 import { askInputForFloating } from '../stack/host-consent.ts';
-import { EXPOSED, PUBLISHED, UNASKED } from '../stack/marks.ts';
+import { EXPOSED, PUBLISHED, AWAITS_CONSENT } from '../stack/marks.ts';
 import { onDevices, type PortOptions } from '../stack/port-rules.ts';
 import { MAGLEV_SLOTS, maglevTable } from './maglev.ts';
 
@@ -113,7 +113,7 @@ export function floatingRules(addresses: readonly string[], options: PortOptions
         rules: [
           [isIcmp, nft.accept],
           // A later chain handles these packets (host-consent.ts).
-          [nft.hasLabel(UNASKED), nft.accept],
+          [nft.hasLabel(AWAITS_CONSENT), nft.accept],
           [isFloating, nft.drop],
         ],
       },

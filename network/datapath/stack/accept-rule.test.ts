@@ -9,7 +9,7 @@ import {
 } from '../../../base/kernel/index.ts';
 import { StackTag } from '../../../bpf/index.ts';
 import { ACCEPT_CHAIN, type AcceptFacts, ensureAcceptRule, restrictsByMark } from './accept-rule.ts';
-import { askedPorts, usesFlag, canAsk, type ConsentFacts } from './host-consent.ts';
+import { consentPorts, usesFlag, canAsk, type ConsentFacts } from './host-consent.ts';
 import { FORWARD_FLAG, RESTRICTED } from './marks.ts';
 
 const FORWARD: Chain = {
@@ -115,6 +115,6 @@ test("Docker's usual host sets no flag, and every host with a port that is left 
     port: 80,
     targets: [{ address: '10.210.1.2', port: 80, weight: 1 }],
   };
-  const asked = askedPorts([frontend], usual, new Set(['10.210.1.2']));
+  const asked = consentPorts([frontend], usual, new Set(['10.210.1.2']));
   assert.deepEqual([canAsk(asked, usual), canAsk(asked, { ...usual, hasOthers: true })], [false, true]);
 });

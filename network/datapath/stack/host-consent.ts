@@ -19,7 +19,7 @@ import { nft } from '../../../base/kernel/index.ts';
 import type { NftChain, NftSet, TableContent } from '../../../base/kernel/index.ts';
 import type { Frontend } from '../service/frontend.ts';
 import type { DockerPortMode } from './docker-rules.ts';
-import { FORWARD_FLAG, EXPOSED, HAD_BIT, OWN_DEVICES, PUBLISHED, UNASKED } from './marks.ts';
+import { FORWARD_FLAG, EXPOSED, HAD_BIT, OWN_DEVICES, PUBLISHED, AWAITS_CONSENT } from './marks.ts';
 
 export interface ConsentFacts {
   /** For each family: how clients reach the ports of Docker's bridge. */
@@ -35,7 +35,7 @@ export interface ConsentFacts {
 }
 
 /** A published port, and the built-in chains of the host that have to accept its new connections. */
-export interface AskedPort {
+export interface ConsentPort {
   frontend: Frontend;
   asksInput: boolean;
   asksForward: boolean;
@@ -57,11 +57,11 @@ export function obeysPolicy(family: Family, { dockerPortModes, hasDocker }: Cons
  * Returns the ports on which the host's firewall decides. `others` has the addresses of this host's containers that are
  * not Docker's. Leaves out ports that netfilter does not translate.
  */
-export function askedPorts(
+export function consentPorts(
   frontends: readonly Frontend[],
   facts: ConsentFacts,
   others: ReadonlySet<string>,
-): AskedPort[] {
+): ConsentPort[] {
   return frontends.flatMap((frontend) => {
     const { address, targets, isKubernetes } = frontend;
     const family = ipFamily(address);
@@ -88,7 +88,7 @@ export function usesFlag(family: Family, facts: ConsentFacts): boolean {
 }
 
 /** Whether the tables built from `facts` set `FORWARD_FLAG` in every family in which one of these ports needs it. */
-export function canAsk(ports: readonly AskedPort[], facts: ConsentFacts): boolean {
+export function canAsk(ports: readonly ConsentPort[], facts: ConsentFacts): boolean {
   return ports.every(
     ({ frontend, asksForward }) => !asksForward || usesFlag(ipFamily(frontend.address), facts),
   );
@@ -112,7 +112,7 @@ export function flagRules(
 export function forwardConsent(
   family: Family,
   facts: ConsentFacts,
-  ports: readonly AskedPort[],
+  ports: readonly ConsentPort[],
 ): TableContent {
   const targets = ports.flatMap(({ asksForward, frontend: { protocol, targets: all } }) =>
     asksForward ? all.map(({ address, port }) => [`${address} ${protocol} ${port}`, ''] as const) : [],
@@ -144,7 +144,7 @@ export function forwardConsent(
 export function askInput(ports: NftSet): nft.Rule[] {
   return [
     [nft.inSet(ports), nft.jump(ASK)],
-    [nft.hasLabel(UNASKED), nft.accept],
+    [nft.hasLabel(AWAITS_CONSENT), nft.accept],
   ];
 }
 
@@ -154,7 +154,7 @@ export function askInput(ports: NftSet): nft.Rule[] {
  */
 export function askInputForFloating(family: Family): nft.Rule[] {
   // Without `keepDestination`, later chains would translate the packet to a port that is published on all addresses.
-  return [[nft.jump(ASK)], [nft.hasLabel(UNASKED), nft.keepDestination(family)]];
+  return [[nft.jump(ASK)], [nft.hasLabel(AWAITS_CONSENT), nft.keepDestination(family)]];
 }
 
 /**
@@ -176,7 +176,7 @@ export function inputConsent(family: Family, takesInput: boolean): TableContent 
           [nft.input(OWN_DEVICES), nft.back],
           // An IPsec packet skips INPUT, because its copy would fail the IPsec policy.
           [nft.wasEncrypted, nft.back],
-          [nft.addLabel(UNASKED)],
+          [nft.addLabel(AWAITS_CONSENT)],
         ],
       },
       {
@@ -185,8 +185,10 @@ export function inputConsent(family: Family, takesInput: boolean): TableContent 
         rules: [
           // A rule of the host has redirected the packet.
           [nft.status('dnat'), nft.accept],
-          ...(takesInput ? [[nft.hasLabel(UNASKED), nft.remember(accepted, ACCEPTED_SECONDS), ...copy]] : []),
-          [nft.hasLabel(UNASKED), nft.drop],
+          ...(takesInput
+            ? [[nft.hasLabel(AWAITS_CONSENT), nft.remember(accepted, ACCEPTED_SECONDS), ...copy]]
+            : []),
+          [nft.hasLabel(AWAITS_CONSENT), nft.drop],
         ],
       },
       {

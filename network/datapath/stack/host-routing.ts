@@ -37,8 +37,8 @@ import type { DockerPortMode } from './docker-rules.ts';
 import { DockerSettings } from './docker-settings.ts';
 import { enableIpv4Forwarding, enableIpv6Forwarding, forwardedForWeir } from './forwarding.ts';
 import { ipv4ForwardingSetting, IPV6_FORWARDING, ipv6Forwarding, unforwardedDevices } from './forwarding.ts';
-import { askedPorts, usesFlag, canAsk } from './host-consent.ts';
-import type { AskedPort } from './host-consent.ts';
+import { consentPorts, usesFlag, canAsk } from './host-consent.ts';
+import type { ConsentPort } from './host-consent.ts';
 import { PUBLISHED } from './marks.ts';
 import { keepsAddress } from './masquerade-rules.ts';
 import { OwnTables, removeTables } from './own-tables.ts';
@@ -140,7 +140,7 @@ export class HostRouting {
    * The published ports whose new connections the host's own firewall rules must accept (host-consent.ts), as last
    * written.
    */
-  #asked: readonly AskedPort[] = [];
+  #asked: readonly ConsentPort[] = [];
   readonly #tracked = new TrackedConnections(PUBLISHED);
   readonly #stale: StaleConnections;
   #state: HostRoutingState;
@@ -291,7 +291,12 @@ export class HostRouting {
   }
 
   /** Returns the host's rules, and the traffic that passes them. Does not throw. */
-  survey(): { chains: readonly Chain[]; families: Family[]; asked: readonly AskedPort[]; hasPorts: boolean } {
+  survey(): {
+    chains: readonly Chain[];
+    families: Family[];
+    asked: readonly ConsentPort[];
+    hasPorts: boolean;
+  } {
     this.#noteDockerd();
     const subnets = this.#options.skipsStack ? [] : this.#options.subnets();
     const families = [...new Set(subnets.map(({ cidr }) => parseCidr(cidr).family))];
@@ -322,7 +327,7 @@ export class HostRouting {
   #published(facts: HostFacts): Published {
     const frontends = this.#options.frontends();
     const translated = frontends.filter((each) => isPublic(each) && (!facts.skipsStack || each.isFloating));
-    this.#asked = askedPorts(translated, facts, new Set(this.#options.owners?.().otherAddresses?.()));
+    this.#asked = consentPorts(translated, facts, new Set(this.#options.owners?.().otherAddresses?.()));
     return { frontends, asked: this.#asked };
   }
 

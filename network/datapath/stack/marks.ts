@@ -38,7 +38,7 @@ export const EXPOSED = 118;
  * The label of a connection's first packet while it is sent through the host's input rules to see whether they accept
  * it (host-consent.ts). netfilter never stores the connection with this label.
  */
-export const UNASKED = 117;
+export const AWAITS_CONSENT = 117;
 /** The label of connections to containers that the host's own rules have accepted. */
 export const WANTED = 116;
 /**

@@ -10,7 +10,7 @@ import type { api, Family } from '../../../base/core/index.ts';
 import type { Chain, FirewallRule } from '../../../base/kernel/index.ts';
 import { ACCEPT_CHAIN } from './accept-rule.ts';
 import { DOCKER_TABLE, isForwardChain, isOfFamily, mayBeOfDocker } from './docker-rules.ts';
-import type { AskedPort } from './host-consent.ts';
+import type { ConsentPort } from './host-consent.ts';
 import { isOwnTable } from './marks.ts';
 
 /** firewalld's chains for the zone and the policy that the package installs. */
@@ -190,7 +190,7 @@ function matters(rule: FirewallRule, chain: Chain, chains: readonly Chain[]): bo
 }
 
 /** Describes the published ports that a chain closes by default, unless one of its rules names the port. */
-export function closedPorts(chains: readonly Chain[], ports: readonly AskedPort[]): string[] {
+export function closedPorts(chains: readonly Chain[], ports: readonly ConsentPort[]): string[] {
   const closing = chains.filter((chain) =>
     chain.hook === 'input' ? closesInput(chain) : isForwardChain(chain) && dropsRest(chain),
   );

@@ -12,7 +12,7 @@ import { affinityRules } from './backend-rules.ts';
 import type { ExposedContent } from './exposed-rules.ts';
 import {
   acceptedCopyRule,
-  type AskedPort,
+  type ConsentPort,
   flagRules,
   type ConsentFacts,
   forwardConsent,
@@ -76,7 +76,7 @@ export interface HostFacts
 export interface TablePorts {
   frontends: readonly Frontend[];
   /** The frontends on which the host's firewall decides. */
-  asked: readonly AskedPort[];
+  asked: readonly ConsentPort[];
   /** The rules for Kubernetes' ports of the table's family. */
   exposed: ExposedContent | undefined;
 }
