@@ -1,4 +1,8 @@
-/** Matches patterns with a nondeterministic automaton, in a time of at most the pattern's size times the value's length. */
+/**
+ * Matches the regular expressions of HTTP rules (pattern.ts) in the agent, for example for `weir policy trace`. A
+ * pattern can come from an untrusted image, and a backtracking matcher such as `RegExp` can take exponential time. This
+ * nondeterministic automaton takes at most the pattern's size times the value's length.
+ */
 import { type ByteSet, hasByte } from './byte-set.ts';
 import type { Pattern } from './pattern.ts';
 

@@ -44,7 +44,7 @@ export function uniteGrants(grants: readonly Grant[]): RequestFilter | undefined
   if (intercepted.length > 0) return withIntercepted(grants, intercepted);
   const plain = grants.find(({ requests }) => requests === undefined);
   const http = uniteHttp(grants);
-  if (plain !== undefined) return lifted(http, plain.rule);
+  if (plain !== undefined) return withAllAllowed(http, plain.rule);
   if (http.layers.flat().length > 0) return http;
   const kafka = grantClauses(grants, ({ requests }) => requests?.rules?.kafka);
   if (kafka.length > 0) return { kind: 'kafka', layers: [kafka] };
@@ -93,7 +93,7 @@ function uniteHttp(grants: readonly Grant[]): HttpFilter {
  * Adds a clause that allows every request, for the plain grant of `rule`. Returns undefined if the proxy then has nothing
  * left to do: no header to change or log, and no TLS to originate.
  */
-function lifted(filter: HttpFilter, rule: number): HttpFilter | undefined {
+function withAllAllowed(filter: HttpFilter, rule: number): HttpFilter | undefined {
   const kept = filter.layers.flat().filter(({ match }) => hasMismatch(match));
   if (kept.length === 0 && filter.originatingTLS === undefined) return undefined;
   return { ...filter, layers: [[...kept, { rule, match: {} }]] };

@@ -1,6 +1,7 @@
 /**
- * Writes a pattern for Envoy that matches all values that a given pattern does not match. RE2 has no syntax for such a
- * negation.
+ * Writes a pattern for the Envoy proxy that matches all values that a given text or regular expression does not match.
+ * For example, Envoy's configuration needs one for "an Upgrade header other than `websocket`". Envoy's regular
+ * expressions are RE2, which has no syntax for such a negation, so deterministic.ts computes it.
  */
 import type { HeaderMatch } from '../rule.ts';
 import { byteRange } from './byte-set.ts';

@@ -1,4 +1,10 @@
-/** Builds patterns from other patterns. Undefined stands for a pattern that matches nothing. */
+/**
+ * Builds and inspects the syntax trees of regular expressions (pattern.ts). weir rewrites the path pattern of an HTTP
+ * rule with these functions, so that clients cannot evade the rule (target.ts, query-split.ts).
+ *
+ * Undefined stands for a pattern that matches nothing. A sequence with such a part is undefined too, and a choice omits
+ * the part, so impossible alternatives disappear from the result. A `ByteSet` has one bit for each byte value.
+ */
 import type { ByteSet } from './byte-set.ts';
 import type { Pattern } from './pattern.ts';
 

@@ -1,5 +1,6 @@
 /**
- * Decides whether an entry of `weir.egress-deny` matches a request.
+ * Decides whether an HTTP request matches an entry of the container label `weir.egress-deny`, such as
+ * `api.example.com:443 PUT /admin`. A "spelling" is one of several ways to write the same request.
  *
  * Servers accept many spellings of one request, so a denial that compared only the text would be easy to evade. An allow
  * rule must not match any spelling that a server could read as another request (target.ts). A denial is the opposite: it

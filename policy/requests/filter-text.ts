@@ -1,6 +1,10 @@
 /**
- * Converts filters to texts by which they can be compared. A filter has the L7 rules of one side of a connection
- * (filter.ts).
+ * Converts filters to texts, so that callers can compare them or use them as keys. A filter holds the HTTP, Kafka or
+ * TLS rules that the proxy applies to one side of a connection (filter.ts). It has one "layer" for each source of
+ * rules, and each layer lists "clauses", the alternatives that it allows.
+ *
+ * `filterText` differs if anything differs. `filterContent` is equal for filters that allow the same with other rule
+ * numbers, so that removing an unrelated rule does not make a filter look changed.
  */
 import type { RequestFilter } from './filter.ts';
 

@@ -1,7 +1,10 @@
 /**
- * A "filter" has the rules on requests that apply to one side of a connection. It consists of "layers", one for the
- * container's own and the imported rules, and one for each source that only restricts, such as a network's option. A
- * layer is a list of "clauses": alternatives, of which a request must match one.
+ * Defines what weir's proxy has to enforce when rules restrict HTTP requests, Kafka requests or TLS server
+ * names, and not only ports.
+ *
+ * A "filter" has all such rules for one side of a connection: the client's egress or the server's ingress. It consists
+ * of "layers", one for the container's own and the imported rules, and one for each source that only restricts, such as
+ * a network's option. A layer is a list of "clauses": alternatives, of which a request must match one.
  *
  * For example, a label allows `GET /a` and `POST /b`, and the network allows `GET`. The filter has a layer with two
  * clauses and a layer with one, and only `GET /a` passes both.

@@ -1,6 +1,10 @@
 /**
- * Decides on Kafka requests. The proxy loads this file, so it imports little. A layer has the rules of one source, such
- * as a network; a request must match a clause (one alternative) of each layer (filter.ts).
+ * Decides whether policy allows a Kafka request, for rules such as `kafka:9092 produce orders`. It knows the names of
+ * Kafka's request types (API keys), and which of them the roles `produce` and `consume` need. The proxy loads this
+ * file, so it imports little.
+ *
+ * The rules come in "layers", one for each source, such as a container's label or a network's option. A "clause" is one
+ * rule in a layer, and a request must match a clause of every layer (filter.ts).
  */
 import type { KafkaRule } from '../rule.ts';
 import type { Clause } from './filter.ts';

@@ -1,3 +1,7 @@
+/**
+ * Finds out whether rules look into connections, and for which protocol: HTTP, Kafka or TLS. The kernel checks only
+ * peers and ports, so each of these kinds needs a proxy. A "port rule" is one element of a rule's `toPorts`.
+ */
 import type { PortRule, Rule } from '../rule.ts';
 import type { RequestKind } from './filter.ts';
 import { isHttp } from './port-rule.ts';

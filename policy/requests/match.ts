@@ -1,6 +1,10 @@
 /**
- * Decides on a request of any kind. A filter has the L7 rules of one side of a connection, in layers of clauses
- * (filter.ts).
+ * Computes in the agent whether the proxy would allow an HTTP request, a Kafka request or a TLS handshake, for example
+ * for `weir policy trace`. It passes the request to the code for its protocol.
+ *
+ * A "filter" holds the rules on requests for one side of a connection. It has a "layer" for each source of rules, and a
+ * request must match a "clause" (one alternative) of every layer (filter.ts). `denied` has the entries of the label
+ * `weir.egress-deny`, which are checked first. The action `open` means that the proxy decrypts TLS.
  */
 import { findDenial } from './denials.ts';
 import type { HttpFilter, RequestFilter, TlsFilter } from './filter.ts';

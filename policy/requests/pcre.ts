@@ -1,6 +1,8 @@
 /**
- * Writes patterns for PCRE2 over bytes, for HAProxy's configuration. All characters of the user's pattern other than
- * letters and digits are written as `\xHH`, so the result needs no quoting. No part of it matches CR or LF.
+ * Writes the regular expressions of HTTP rules, such as a `path`, for the configuration of HAProxy, which enforces
+ * these rules with PCRE2 over bytes. Users write RE2 syntax, and a pattern can come from an untrusted image, so it is
+ * parsed (pattern.ts) and written again here. All its characters other than letters and digits become `\xHH`, so the
+ * result needs no quoting. No part of the result matches CR or LF.
  */
 import { ALL_BYTES, type ByteSet, hasByte } from './byte-set.ts';
 import { type Style, writeDeterministic } from './deterministic.ts';

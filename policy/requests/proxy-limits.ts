@@ -1,3 +1,8 @@
+/**
+ * Lets `weir policy trace` report that the proxy of this host would deny a request which the rules allow. The policy
+ * code knows no proxy, so the caller of a trace supplies this interface. A "filter" holds the HTTP, Kafka or TLS rules
+ * that the proxy has to apply to a connection.
+ */
 import type { RequestFilter } from './filter.ts';
 import type { Request } from './request.ts';
 

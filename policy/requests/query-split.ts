@@ -1,5 +1,7 @@
 /**
- * Rewrites a pattern for a request target, so that no part that is meant for the path can match in the query.
+ * Keeps a client from satisfying the `path` of an HTTP rule with text in the query string. It rewrites the parsed
+ * regular expression (pattern.ts), so that no part that is meant for the path can match in the query. The "target" of a
+ * request is its path with its query. As a result, undefined stands for a pattern that matches nothing.
  *
  * A rule's `path` is matched against the path together with its query. Taken literally, `/files/.*\.png` would allow
  * `/files/secret?x=.png`, for which the server sends `/files/secret`. So the first `?` of a target, called the "mark"

@@ -1,4 +1,8 @@
-/** Writes patterns for RE2 over bytes (Latin-1), for Envoy's configuration. They are matched against a whole value. */
+/**
+ * Writes the regular expressions of HTTP rules, such as a `path`, for the configuration of the Envoy proxy. A user's
+ * pattern never reaches Envoy as text: it is parsed (pattern.ts) and written again here, in the syntax of RE2 over
+ * bytes (Latin-1). The result is matched against a whole value.
+ */
 import type { ByteSet } from './byte-set.ts';
 import { parsePattern, type Pattern } from './pattern.ts';
 import { writeSet } from './pcre.ts';

@@ -41,20 +41,20 @@ type NamesOf = (secret: string) => readonly string[] | undefined;
 export function treatName(filter: TlsFilter, serverName: string, namesOf?: NamesOf): NameTreatment {
   const name = serverName.toLowerCase();
   const denied = denialsOfName(filter.denied, name);
-  const ofName = denied.find(({ match }) => !hasRequest(match));
-  if (ofName !== undefined) return { action: 'refuse', rule: ofName.rule };
+  const wholeNameDenial = denied.find(({ match }) => !hasRequest(match));
+  if (wholeNameDenial !== undefined) return { action: 'refuse', rule: wholeNameDenial.rule };
   const secrets = (filter.secrets ?? []).filter((secret) =>
     selects(secretNames(namesOf?.(secret), filter.secretPort ?? SECRET_PORT), name),
   );
-  const counts = (clause: NameClause): boolean =>
+  const applies = (clause: NameClause): boolean =>
     !(clause.isLearning && secrets.length > 0) && isFor(clause, name);
-  const layers = filter.layers.map((layer) => layer.filter(counts));
+  const layers = filter.layers.map((layer) => layer.filter(applies));
   const refusing = layers.findIndex((layer) => layer.length === 0);
   if (refusing >= 0) return { action: 'refuse', rule: firstRule(filter.layers[refusing]) };
   const rule = layers[0]?.find(isPlain)?.rule ?? firstRule(layers[0]);
-  const opening = layers.map(withoutLifted).filter((layer) => !layer.every(isPlain));
-  if (opening.length + secrets.length + denied.length === 0) return { action: 'pass', rule };
-  const { filter: inside, ...rest } = intercepted(rule, opening, secrets, denied);
+  const interceptingLayers = layers.map(withoutLifted).filter((layer) => !layer.every(isPlain));
+  if (interceptingLayers.length + secrets.length + denied.length === 0) return { action: 'pass', rule };
+  const { filter: inside, ...rest } = intercepted(rule, interceptingLayers, secrets, denied);
   // `* learn` allows nothing on a name that gets a secret, but the bodies of the requests to it must still be read.
   const isLearning = filter.layers.flat().some((clause) => clause.isLearning && isFor(clause, name));
   return { ...rest, filter: isLearning ? { ...inside, isLearning } : inside };

@@ -1,6 +1,11 @@
 /**
- * The spellings in a path that servers read in different ways. The agent and both proxies (HAProxy and Envoy) find them
- * with the same regular expressions, so these use only the syntax that JavaScript, PCRE and RE2 have in common.
+ * Detects the ways of writing a URL path that servers read differently from its literal text, such as `..`, `//` or
+ * `%2F`. With them a client could pass an HTTP rule for one path and reach another, so target.ts and wildcards.ts
+ * choose for each rule which of them to refuse.
+ *
+ * A "spelling" is the detector for one such form: a regular expression that is searched for in the path. The agent and
+ * both proxies (HAProxy and Envoy) use the same expressions, so these have only the syntax that JavaScript, PCRE and
+ * RE2 have in common.
  */
 
 export interface Spelling {
@@ -22,9 +27,11 @@ export const SPELLINGS = {
   badEscape: { regex: (end) => `%(?:00|[${HEX}]?(?:[^${HEX}]|${end}))` },
   /** The segment `..`. */
   parent: { regex: (end) => `${ANY_SEPARATOR}${ANY_DOT}{2}(?:${ANY_SEPARATOR}|${end})` },
+  /** The segment `.`. */
   dot: { regex: (end) => `${SEPARATOR}${DOT}(?:${SEPARATOR}|${end})` },
+  /** Two slashes in a row, or a segment that has only `;parameters`. */
   emptySegment: { regex: () => `${SLASH}(?:${SLASH}|${SEMICOLON})` },
-  /** The last segment is empty or `.`. */
+  /** The path ends with `//`, `/.` or `/./`, or has one of these before `;parameters`. A single final slash is fine. */
   emptyEnd: { regex: (end) => `${SLASH}(?:${DOT}|${DOT}?${SLASH})(?:${SEMICOLON}|${end})` },
   /** A segment starts with an encoded semicolon. */
   onlyParameter: { regex: () => `${SLASH}%3[bB]` },

@@ -7,6 +7,8 @@
  * that must not occur in the path (spellings.ts). wildcards.ts handles text that a server removes or decodes,
  * query-split.ts handles the query, and this file handles dot segments and encoded slashes.
  *
+ * The "target" is the path with its query. A "spelling" is a detector for one ambiguous form in it, such as `//`.
+ *
  * For example, `/users/[^/]+` matches `/users/ann`, but not `/users/ann%2Fkeys`, which a server may read as
  * `/users/ann/keys`. `/users/.*` matches both, because its wildcard would also match the decoded slash.
  */
@@ -39,12 +41,12 @@ const ANY_QUERY = parsePattern(String.raw`(\?.*)?`);
 /** Matches any escape except `%2F` and `%5C`. It need not check for hex digits, because `pathProblem` does. */
 const OTHER_ESCAPE = parsePattern('%([^25?][^?]|2[^fF?]|5[^cC?])');
 /** The parts that are the `%` of an escape which a pattern spells out. */
-const spelled = new WeakSet<Pattern>();
+const explicitEscapes = new WeakSet<Pattern>();
 /**
  * The classes with a count such as `{1,200}`. An alternative for escapes in each would make them too large for the
  * proxy.
  */
-const counted = new WeakSet<Pattern>();
+const countedClasses = new WeakSet<Pattern>();
 
 const PLAIN = new QuerySplit((part) => byte(bytesInPath(part)));
 const ENCODED = new QuerySplit(withoutEncodedSlash);
@@ -70,6 +72,7 @@ export function targetHint(target: string): string | undefined {
   return pathProblem(target) ?? hint;
 }
 
+/** Whether a request's path with its query (`text`) satisfies the rule's `path`. A rule without one accepts all. */
 export function matchesTarget(rule: HttpRule, text: string): boolean {
   const target = compileTarget(rule);
   if (target === undefined) return true;
@@ -104,22 +107,22 @@ function withEscapes(pattern: Pattern): Pattern {
   if (pattern.kind === 'sequence')
     return { ...pattern, parts: markEscapes(partsIn(pattern).map(withEscapes)) };
   if (pattern.kind !== 'repeat') return pattern;
-  if (pattern.max > 1 && pattern.max < Infinity) counted.add(pattern.part);
+  if (pattern.max > 1 && pattern.max < Infinity) countedClasses.add(pattern.part);
   return { ...pattern, part: withEscapes(pattern.part) };
 }
 
 function markEscapes(parts: Pattern[]): Pattern[] {
   for (const [at, part] of parts.entries()) {
-    if (part.kind !== 'byte' || part.set !== PERCENT || !isLetter(parts[at + 1])) continue;
-    spelled.add(part);
+    if (part.kind !== 'byte' || part.set !== PERCENT || !isOneCharacter(parts[at + 1])) continue;
+    explicitEscapes.add(part);
     for (const digit of parts.slice(at + 1, at + 3))
-      if (isLetter(digit)) digit.set = withBothCases(digit.set);
+      if (isOneCharacter(digit)) digit.set = withBothCases(digit.set);
   }
   return parts;
 }
 
 /** Whether a part stands for one character, perhaps in both cases. */
-function isLetter(part: Pattern | undefined): part is BytePattern {
+function isOneCharacter(part: Pattern | undefined): part is BytePattern {
   return part?.kind === 'byte' && hasAtMost(part.set, 2);
 }
 
@@ -129,8 +132,8 @@ function isLetter(part: Pattern | undefined): part is BytePattern {
  */
 function withoutEncodedSlash(part: BytePattern): Pattern | undefined {
   const set = bytesInPath(part);
-  if (spelled.has(part) || set === BACKSLASH || (set & SLASH) !== 0n) return byte(set);
-  const isWildcard = (set & PERCENT) !== 0n && set !== PERCENT && !counted.has(part);
+  if (explicitEscapes.has(part) || set === BACKSLASH || (set & SLASH) !== 0n) return byte(set);
+  const isWildcard = (set & PERCENT) !== 0n && set !== PERCENT && !countedClasses.has(part);
   return choice([byte(set & ~PERCENT & ~BACKSLASH), isWildcard ? OTHER_ESCAPE : undefined]);
 }
 
@@ -156,9 +159,9 @@ function isFolderPattern(pattern: Pattern, previous: Pattern | undefined, isLast
       isFolderPattern(part, all[at - 1] ?? previous, isLast && at === all.length - 1),
     );
   if (pattern.max === 1) return isFolderPattern(pattern.part, previous, isLast);
-  return isLast && before === SLASH && isRest(pattern);
+  return isLast && before === SLASH && isDotStarOrPlus(pattern);
 }
 
-function isRest({ part, min, max }: Extract<Pattern, { kind: 'repeat' }>): boolean {
+function isDotStarOrPlus({ part, min, max }: Extract<Pattern, { kind: 'repeat' }>): boolean {
   return part.kind === 'byte' && part.set === IN_LINE && min <= 1 && max === Infinity;
 }

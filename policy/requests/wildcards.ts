@@ -1,24 +1,33 @@
 /**
- * Keeps the wildcards of a path pattern from matching text that a server removes or decodes.
+ * Keeps a client from evading the `path` pattern of an HTTP rule with text that the server removes or decodes.
  *
- * Servlet containers remove the "parameters" of a segment, from `;` to the next slash. Most servers merge slashes, and
- * all decode `%5F` to `_`. A wildcard that matches such text would allow a path which the pattern does not match once
- * the server has normalized it. This file looks at each byte or class together with the bytes that can stand next to it
- * (a `Run`). It either removes `;` from the class, or returns spellings that the path must not have.
+ * The proxy matches the path as the client has sent it, but the server normalizes it first. Servlet containers remove
+ * the "parameters" of a segment, from `;` to the next slash. Most servers merge slashes, and all decode `%5F` to `_`.
+ * If a wildcard matched such text, the rule would allow a path that it does not match after normalization.
  *
- * For example, `/img/[^/]+\.png` must not match `/img/secret;.png`, which a servlet container reads as `/img/secret`, so
- * its class loses the `;`. And `/[^_]+` must not match `/%5Fadmin`, so a path with `%5F` is refused.
+ * `guardWildcards` prevents that in two ways. It takes `;` out of a wildcard, or it returns "spellings" to refuse. A
+ * spelling is a regular expression for one way of writing a part of a path, such as two slashes in a row
+ * (spellings.ts). A path that contains a refused spelling does not match the rule. For example:
+ * - `/img/[^/]+\.png` must not match `/img/secret;.png`, which is read as `/img/secret`. The class loses its `;`.
+ * - `/[^_]+` must not match `/%5Fadmin`, which is read as `/_admin`. Paths with `%5F` are refused.
+ * - `/a/.+` must not match `/a//`, which is read as `/a/`. Paths that end with `//` are refused.
+ *
+ * The pattern is a parsed regular expression (pattern.ts). This file examines it one "run" at a time: a character or
+ * class with its repeat count, such as `[^/]+`. A `ByteSet` is a bigint with one bit for each byte value.
  */
 import { type ByteSet, byteRange, toByteSet, hasAtMost } from './byte-set.ts';
 import type { Pattern } from './pattern.ts';
-import { type BytePattern, MARK } from './query-split.ts';
+import { type BytePattern, MARK as QUESTION_MARK } from './query-split.ts';
 import { escapedSpelling, hasSpelling, type Spelling, SPELLINGS } from './spellings.ts';
 
 const [SLASH, SEMICOLON] = [toByteSet('/'), toByteSet(';')];
 /** The end of a pattern is treated like the `?` before a query, because both end the path. */
-const END = MARK;
+const END = QUESTION_MARK;
 const SEGMENT_ENDS = SLASH | SEMICOLON | END;
-/** A class with both of these bytes is taken to be negated, like `[^/]` or `.`. It matches escapes without naming them. */
+/**
+ * The bytes `%` and 0xFF. A class can name only ASCII, so one with both is taken to be negated, like `[^/]` or `.`.
+ * Such a class matches escapes although the user has not named them.
+ */
 const NEGATED = toByteSet('%') | byteRange(255);
 /** RFC 3986 gives these the same meaning as their escapes. */
 const UNRESERVED = Array.from('-._~0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz');
@@ -32,31 +41,39 @@ interface Run {
   after: ByteSet;
 }
 
-/** The parts from which `guardParameters` has taken the semicolon. They lose it only in the path, not in the query. */
+/**
+ * The classes that must not match `;` in the path. They may still match it in the query, so `guardParameters` cannot
+ * remove it from their sets. It records a copy of the class here, and `bytesInPath` removes the `;` later.
+ */
 const withoutSemicolon = new WeakSet<Pattern>();
 
 /** Returns the bytes that a part of `guardWildcards`' result matches before the query. */
 export function bytesInPath(part: BytePattern): ByteSet {
-  return part.set & ~MARK & (withoutSemicolon.has(part) ? ~SEMICOLON : -1n);
+  return part.set & ~QUESTION_MARK & (withoutSemicolon.has(part) ? ~SEMICOLON : -1n);
 }
 
 /**
- * Returns the pattern with its parts prepared for `bytesInPath`, and the spellings that a matching path must not have.
- * `text` is the pattern as the user wrote it. A spelling that it contains literally is not refused, except `emptyEnd`.
+ * Returns the pattern in which the classes that must not match `;` are marked (`guarded`, see `withoutSemicolon`), and
+ * the spellings that a matching path must not contain (`refused`). The escape of a letter, a digit or one of `-._~` is
+ * refused if some negated class excludes that character, or if a wildcard could split the escape.
+ *
+ * `text` is the pattern as the user wrote it. A spelling that the user wrote literally, such as `//`, is not refused.
+ * The exception is `emptyEnd` (a path that ends with `//`, `/.` or `/./`), which stays refused even then.
  */
 export function guardWildcards(pattern: Pattern, text: string): { guarded: Pattern; refused: Spelling[] } {
   const runs: Run[] = [];
   const guarded = mapRuns(pattern, 0n, END, (run) => (runs.push(run), guardParameters(run)));
   const literals = literalText(text);
-  const isSpelled = (spelling: Spelling): boolean => hasSpelling(literals, spelling);
+  const isWrittenByUser = (spelling: Spelling): boolean => hasSpelling(literals, spelling);
   const negated = runs.filter(({ part }) => isNegated(part.set));
-  const common = negated.reduce((set, { part }) => set & part.set, -1n);
+  const inEveryNegated = negated.reduce((set, { part }) => set & part.set, -1n);
   const splittable = splittableEscapes(pattern, runs);
-  const isExcluded = (each: string): boolean => !has(common, toByteSet(each)) || splittable.includes(each);
-  const excluded = UNRESERVED.filter((each) => isExcluded(each) && !isSpelled(escapedSpelling([each])));
+  const isExcluded = (each: string): boolean =>
+    !has(inEveryNegated, toByteSet(each)) || splittable.includes(each);
+  const excluded = UNRESERVED.filter((each) => isExcluded(each) && !isWrittenByUser(escapedSpelling([each])));
   const refused = [
     ...new Set([...runs.flatMap(emptySpellings), ...negated.flatMap(semicolonSpellings)]),
-  ].filter((spelling) => spelling === SPELLINGS.emptyEnd || !isSpelled(spelling));
+  ].filter((spelling) => spelling === SPELLINGS.emptyEnd || !isWrittenByUser(spelling));
   return { guarded, refused: excluded.length === 0 ? refused : [...refused, escapedSpelling(excluded)] };
 }
 
@@ -73,21 +90,23 @@ function isNegated(set: ByteSet): boolean {
  * would count `%61` as three characters, and in `.*css` the wildcard would match only the `%6` of `%6css`.
  */
 function splittableEscapes(pattern: Pattern, runs: readonly Run[]): string[] {
-  const counts = ({ part, min, before }: Run): boolean =>
+  // A wildcard counts characters if it needs two or more (`.{2,}`), or one more after another wildcard (`..`).
+  const countsCharacters = ({ part, min, before }: Run): boolean =>
     isNegated(part.set) && min > (isNegated(before) ? 0 : 1);
-  if (runs.some(counts)) return UNRESERVED;
+  if (runs.some(countsCharacters)) return UNRESERVED;
+  // Otherwise an escape can be split only if one of its hex digits can follow a wildcard, as the `c` does in `.*css`.
   // With empty sets in place of the wildcards, `after` has only the bytes that the pattern names.
-  const named = mapRuns(pattern, 0n, END, ({ part, min, max }) =>
+  const withoutWildcards = mapRuns(pattern, 0n, END, ({ part, min, max }) =>
     repeated(isNegated(part.set) ? { ...part, set: 0n } : part, min, max),
   );
-  let following = 0n;
-  mapRuns(named, 0n, END, ({ part, after }) => {
-    if (part.set === 0n) following |= after;
+  let afterWildcard = 0n;
+  mapRuns(withoutWildcards, 0n, END, ({ part, after }) => {
+    if (part.set === 0n) afterWildcard |= after;
     return part;
   });
   return UNRESERVED.filter((character) => {
     const digits = Buffer.from(character).toString('hex');
-    return Array.from(digits + digits.toUpperCase()).some((digit) => has(following, toByteSet(digit)));
+    return Array.from(digits + digits.toUpperCase()).some((digit) => has(afterWildcard, toByteSet(digit)));
   });
 }
 
@@ -102,7 +121,7 @@ function takesParameters({ part, min, max, after }: Run): boolean {
 /** Rewrites a run so that it matches `;` only where `takesParameters` permits it. */
 function guardParameters(run: Run): Pattern {
   const { part, min, max } = run;
-  // A small class such as [,;] names the semicolon explicitly, so it keeps it.
+  // A class of up to four bytes, such as [,;], is not taken for a wildcard. The user has named its `;`, which stays.
   if (!has(part.set, SEMICOLON) || hasAtMost(part.set, 4)) return repeated(part, min, max);
   const strict = { ...part };
   withoutSemicolon.add(strict);
@@ -130,14 +149,14 @@ function semicolonSpellings(run: Run): Spelling[] {
  * match `//`, `/[^/]*` followed by `/a` would match `//a`, and `/a.{2,}` would count both slashes of `/a//`.
  */
 function emptySpellings({ part, min, before, after }: Run): Spelling[] {
-  // A wildcard that must repeat is next to itself, as in `..+`.
-  const own = min > 1 && part.set !== SLASH ? part.set & SLASH : 0n;
-  if (!has(before | own, SLASH)) return [];
+  // In a run of at least two bytes, such as `.{2,}`, a slash can also stand next to another slash of the same run.
+  const slashInRun = min > 1 && part.set !== SLASH ? part.set & SLASH : 0n;
+  if (!has(before | slashInRun, SLASH)) return [];
   if (part.set === SLASH) return [SPELLINGS.emptySegment];
   const takesSlash = has(part.set, SLASH) && min > 0;
-  const isInner = takesSlash ? has(after | own, ~END) : has(after, SLASH) && min === 0;
+  const allowsInnerEmptySegment = takesSlash ? has(after | slashInRun, ~END) : has(after, SLASH) && min === 0;
   return [
-    ...(isInner ? [SPELLINGS.emptySegment] : []),
+    ...(allowsInnerEmptySegment ? [SPELLINGS.emptySegment] : []),
     ...(takesSlash && has(after, END) ? [SPELLINGS.emptyEnd] : []),
   ];
 }
@@ -187,6 +206,6 @@ function edgeBytes(pattern: Pattern, beyond: ByteSet, edge: 'first' | 'last'): B
   if (!('parts' in pattern)) return beyond;
   if (pattern.kind === 'choice')
     return pattern.parts.reduce((set, part) => set | edgeBytes(part, beyond, edge), 0n);
-  const outward = edge === 'first' ? pattern.parts.toReversed() : pattern.parts;
-  return outward.reduce((set, part) => edgeBytes(part, set, edge), beyond);
+  const towardsEdge = edge === 'first' ? pattern.parts.toReversed() : pattern.parts;
+  return towardsEdge.reduce((set, part) => edgeBytes(part, set, edge), beyond);
 }
