@@ -1,6 +1,10 @@
 /**
- * The rules of `weir allow`, which add to the egress rules of their layer. A layer has the rules of one source, such as
- * a label or a network; a connection must pass every layer (policy/rule.ts).
+ * Makes `weir allow`, which lets a running container reach one more destination, only ever add to what the container
+ * may do. The command yields an egress rule, called an "addition". Like any egress rule it would turn on default deny,
+ * and so cut off a container that had no restrictions.
+ *
+ * Rules are grouped in "layers", one for each source that only restricts, such as an image's label or a network's
+ * option. A connection must pass every layer (policy/rule.ts), and an addition extends one of them.
  */
 import type { CompiledRule } from './compile.ts';
 
@@ -9,7 +13,7 @@ import type { CompiledRule } from './compile.ts';
  *
  * An addition to a layer without default deny is dropped: that layer allows everything, so the addition would restrict
  * it. An addition can repeat the items of the container's `weir.egress`. The rule for that label is dropped then, so
- * that all DNS names of the container stay in one rule and keep one filter.
+ * that all DNS names of the container stay in one rule, and share one set of rules in the proxy.
  *
  * `isAlwaysEnforced` is true with `policy-mode: always`, where the rules without a layer have default deny in any case.
  */

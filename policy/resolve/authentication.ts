@@ -1,6 +1,8 @@
 /**
- * Decides which connections need an authenticated peer. The subject is the endpoint to which a rule applies; a peer is
- * the other end of its connection.
+ * Implements the field `authentication` of policy rules. With `mode: required`, a connection is allowed only if its
+ * other end, the "peer", is authenticated: it is on the same host, or the path to its host is encrypted. This file adds
+ * these requirements to the policy map entries of the "subject", the endpoint to which the rules apply. An "item" is
+ * one element of a rule's `ingress` or `egress` list.
  *
  * Several items with an `authentication` mode can match one connection. The item with the narrowest ports decides, then
  * the one with the narrowest peers, then the strictest. Items without a mode are ignored, so they never lift a
@@ -26,7 +28,7 @@ import {
 /** The modes, indexed by the two lowest bits of a claim. Same as in bpf/lib/policy/policy.h. */
 const MODES = [undefined, 'disabled', 'required', 'test-always-fail'] as const;
 /** The number of results of `peerNarrowness`. */
-const WIDTHS = 3;
+const NARROWNESS_LEVELS = 3;
 
 /** What this file needs of `SubjectPolicy`. */
 interface Subject {
@@ -78,7 +80,7 @@ export function listClaims(direction: Direction, subject: Subject): Claim[] {
       if (item.authentication === undefined) return [];
       const mode = MODES.indexOf(item.authentication);
       const rank = (ports: PortSet): number =>
-        (ports.protocol === 0 ? 0 : 1 + ports.portBits) * WIDTHS + peerNarrowness(item.peers);
+        (ports.protocol === 0 ? 0 : 1 + ports.portBits) * NARROWNESS_LEVELS + peerNarrowness(item.peers);
       return [...subject.peersOf(direction, item, rule)].flatMap((peer) =>
         item.ports.map((ports) => {
           return { ...ports, peer, rule: rule.number, authentication: rank(ports) * MODES.length + mode };
@@ -100,12 +102,12 @@ export function withAuthentication(
   const claims = byPeer(listClaims(direction, subject));
   if (claims.size === 0) return entries;
   const present = byPeer(entries);
-  for (const [peer, own] of claims) {
+  for (const [peer, peerClaims] of claims) {
     const group = present.get(peer) ?? [];
-    for (const claim of own) addEntryAt(group, claim, direction);
+    for (const claim of peerClaims) addEntryAt(group, claim, direction);
     present.set(
       peer,
-      group.map((entry) => withClaim(entry, own)),
+      group.map((entry) => withClaim(entry, peerClaims)),
     );
   }
   return [...present.values()].flat();

@@ -1,7 +1,8 @@
 /**
  * An index of container identities by label. To compute the policy of an endpoint, resolve.ts needs all peers that each
  * selector of its rules matches, and testing every identity against every selector would be slow on a large cluster.
- * The "endpoints" here are identities of containers, as opposed to those of hosts or address ranges.
+ * An identity is the number for all containers with the same labels. The "endpoints" here are such identities, as
+ * opposed to those of hosts or address ranges. The "mesh" consists of the other clusters that this one is connected to.
  */
 import { RESERVED, isEndpointIdentity, isMeshIdentity } from '../../base/identity/index.ts';
 import type { Peer } from './isolation.ts';
@@ -48,7 +49,7 @@ export class EndpointIndex implements Iterable<Peer> {
   }
 
   #insert(endpoint: Peer): void {
-    this.#findSet(endpoint).add(endpoint);
+    this.#clusterSetOf(endpoint).add(endpoint);
     this.#byId.set(endpoint.id, endpoint);
     for (const label of LabelIndex.of(endpoint.labels).texts()) {
       const present = this.#byLabel.get(label);
@@ -57,13 +58,13 @@ export class EndpointIndex implements Iterable<Peer> {
     }
   }
 
-  #findSet({ id }: Peer): Set<Peer> {
+  #clusterSetOf({ id }: Peer): Set<Peer> {
     return isMeshIdentity(id) ? this.#ofMesh : this.#all;
   }
 
   /** Removes a peer. It must be the same object that was added. */
   delete(endpoint: Peer): void {
-    if (!this.#findSet(endpoint).delete(endpoint)) return;
+    if (!this.#clusterSetOf(endpoint).delete(endpoint)) return;
     if (this.#byId.get(endpoint.id) === endpoint) this.#byId.delete(endpoint.id);
     for (const label of LabelIndex.of(endpoint.labels).texts()) {
       const present = this.#byLabel.get(label);

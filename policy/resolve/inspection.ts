@@ -1,6 +1,8 @@
 /**
- * Applies `weir.inspect` to all rules of an endpoint, whatever their source. The proxy then intercepts HTTPS to each DNS
- * name that the rules allow, and the endpoint cannot reach the web server of such a name without the proxy.
+ * Implements the container label `weir.inspect=all`, which `weir run` sets so that the proxy sees every web request of
+ * a sandbox. The proxy then decrypts ("intercepts") HTTPS to each DNS name that the container's rules allow, whatever
+ * their source, and the container cannot reach the web server of such a name without the proxy. The names in the label
+ * `weir.no-inspect` are exempt; they are called `except` here.
  *
  * This is done by rewriting the egress items with `toFQDNs`. For example, an item that allows `example.com` on all ports
  * keeps two: 443 with TLS interception, and 80 with an HTTP rule for the host `example.com`.
@@ -42,6 +44,10 @@ export function withInspection(rules: CompiledRule[]): CompiledRule[] {
   });
 }
 
+/**
+ * Returns the items that replace one element of a rule's `egress` list: one for inspected names, others for exempt
+ * ones.
+ */
 function inspectedItems(item: EgressItem, except: readonly string[]): EgressItem[] {
   if (item.toFQDNs === undefined || item.icmps !== undefined) return [item];
   const names = item.toFQDNs.map(selectorName);
@@ -81,7 +87,7 @@ function withRequests(rule: PortRule, except: readonly string[]): PortRule[] {
   const https = HTTPS_PORTS.filter((port) => sharesTcpPort(rule.ports, [port]));
   return [
     { ...rule, ports: https, inspect: { except } },
-    { ...rule, ports: without(rule.ports, https) },
+    { ...rule, ports: withoutPorts(rule.ports, https) },
   ];
 }
 
@@ -91,14 +97,14 @@ function withRequests(rule: PortRule, except: readonly string[]): PortRule[] {
  */
 function interceptedRules(rule: PortRule, names: readonly string[], except: readonly string[]): PortRule[] {
   const { serverNames } = rule;
-  const isWide = maxPortsPerProtocol(rule) > NEARLY_ALL;
-  const https = (isWide ? [HTTPS] : HTTPS_PORTS).filter((port) => sharesTcpPort(rule.ports, [port]));
+  const isForAllPorts = maxPortsPerProtocol(rule) > NEARLY_ALL;
+  const https = (isForAllPorts ? [HTTPS] : HTTPS_PORTS).filter((port) => sharesTcpPort(rule.ports, [port]));
   const http = serverNames === undefined && sharesTcpPort(rule.ports, [HTTP]) ? [HTTP] : [];
   const isNarrower = serverNames !== undefined && !names.every((name) => serverNames.includes(name));
   return [
     { ports: https, ...(isNarrower && { serverNames }), rules: { http: [{}] }, inspect: { except } },
     { ports: http, rules: { http: names.map((name) => ({ host: hostPattern(name) })) } },
-    { ...rule, ports: isWide ? [] : without(rule.ports, [...HTTPS_PORTS, ...http]) },
+    { ...rule, ports: isForAllPorts ? [] : withoutPorts(rule.ports, [...HTTPS_PORTS, ...http]) },
   ];
 }
 
@@ -110,12 +116,12 @@ function exemptRules(rule: PortRule, names: string[]): PortRule[] {
   const https = HTTPS_PORTS.filter((port) => sharesTcpPort(rule.ports, [port]));
   return [
     { ports: https, serverNames: commonSelectors(names, rule.serverNames ?? ['*']) },
-    { ...rule, ports: without(rule.ports, HTTPS_PORTS) },
+    { ...rule, ports: withoutPorts(rule.ports, HTTPS_PORTS) },
   ].filter(({ serverNames }) => serverNames?.length !== 0);
 }
 
 /** Removes ports from TCP, and also from UDP, where QUIC would bypass the proxy. */
-function without(ports: PortSpec[], removed: readonly PortSpec[]): PortSpec[] {
+function withoutPorts(ports: PortSpec[], removed: readonly PortSpec[]): PortSpec[] {
   return removed.reduce((rest, port) => rest.flatMap((spec) => withoutPort(spec, port)), ports);
 }
 

@@ -1,10 +1,16 @@
 /**
- * Defines the peers of policy and the default isolation, which applies without rules.
+ * Defines what a container may reach when no policy rule applies to it. This "default isolation" resembles Docker's:
+ * its own networks, the host and outbound connections are allowed, and other networks are not (`defaultEntries`). The
+ * file also defines `Peer`, one end of a connection, and finds out whether two peers share a network.
  *
- * A network group is a set of networks whose containers reach each other without rules. Each network is its own group,
- * except that all networks without isolation form one. A peer class is a number that stands for many identities in the
- * policy map, such as PEER_NETWORK for all peers in the endpoint's groups (entry.ts). A mesh identity belongs to a
- * container of another cluster.
+ * The datapath decides by numbers, not by addresses:
+ * - An "identity" is the number for all containers with the same labels, or for an address range (CIDR) in a rule.
+ *   Reserved identities stand for the host, other hosts (`remote-node`), the `world`, and containers whose labels are
+ *   not known yet (`init`). A mesh identity belongs to a container of another, connected cluster.
+ * - A "peer class" is a number that stands for many identities, so that one entry in the policy map covers them all.
+ *   For example, PEER_NETWORK stands for all peers in the container's network groups (entry.ts).
+ * - A "network group" is a set of networks whose containers reach each other without rules. Each network is its own
+ *   group, except that all networks with the option `weir.isolation=none` form one.
  */
 import { RESERVED, isCidrIdentity, isEndpointIdentity, isMeshIdentity } from '../../base/identity/index.ts';
 import {
@@ -23,7 +29,10 @@ export interface Peer {
   /** Canonical labels. Do not modify the array: matching caches its contents. */
   labels: readonly string[];
   cidr?: string;
-  /** Identity of `cidr` if the peer is another host, whose address is in this range. */
+  /**
+   * Set if the peer is another host of the cluster, and a rule's CIDR (`cidr`) contains its address. It is the identity
+   * of that CIDR. `id` is then `remote-node`, so this field lets the rules for the CIDR apply too.
+   */
   range?: number;
   /**
    * Set for addresses from DNS answers: the selectors that match their names, and the policy's narrowest CIDR around
@@ -114,7 +123,10 @@ export function isOtherMachine(id: number): boolean {
   return isOutside(id) || id === RESERVED['remote-node'];
 }
 
-/** Returns the peer class that policy is looked up for in addition to the identity; PEER_ANY if there is none. */
+/**
+ * Returns the second number under which the datapath looks a peer up, after its identity; PEER_ANY if there is none.
+ * That is the peer's class, or for another host the identity of the CIDR around its address.
+ */
 export function classifyPeer(peer: Peer, isSameNetwork: boolean): number {
   if (isOutside(peer.id)) return PEER_WORLD;
   if (peer.range !== undefined) return peer.range;
@@ -122,11 +134,13 @@ export function classifyPeer(peer: Peer, isSameNetwork: boolean): number {
 }
 
 /**
- * Returns the entries of the default isolation. They allow the endpoint's own networks and the host in both directions,
- * egress to other hosts and the world, and published ports for every client. Other hosts can connect to endpoints on
- * networks of the cluster. For endpoints with only `--internal` networks the datapath drops traffic from and to the world
- * before it looks up policy. `ofMesh` are the identities of other clusters on its open networks, which have no class.
- * `isOnSpanned` is true if the endpoint is on a cluster-wide network.
+ * Returns the policy map entries of the default isolation. They allow the endpoint's own networks and the host in both
+ * directions, egress to other hosts and the world, and published ports for every client. For endpoints with only
+ * `--internal` networks, the datapath drops traffic from and to the world before it looks up policy.
+ *
+ * `isOnSpanned` is true if the endpoint is on a cluster-wide network; other hosts can then connect to it too. `ofMesh`
+ * are the identities of other clusters' containers that share a network with the endpoint, closed networks excluded.
+ * PEER_NETWORK does not cover these containers, so each identity gets an entry.
  */
 export function defaultEntries(
   direction: Direction,

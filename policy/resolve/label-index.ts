@@ -1,3 +1,8 @@
+/**
+ * Parses the labels of a container once, so that the selectors of many policy rules can look them up quickly. A label
+ * has the form `source:key=value`. The source says who has set it, as in `container:app=web` for a Docker label and
+ * `weir:network=shop` for one of weir's own. A key can have several values, such as one for each network.
+ */
 // past the index: the web page loads this file
 import { NETWORK_LABEL, parseLabel } from '../../base/identity/label.ts';
 

@@ -1,3 +1,8 @@
+/**
+ * Finds which CIDRs of the policy lie inside which others. The datapath gives an address only the identity (number) of
+ * the narrowest CIDR around it. So if one rule names 10.0.0.0/8 and another 10.1.0.0/16, the first rule needs policy
+ * map entries for both, or it would not apply to 10.1.2.3.
+ */
 import { type Cidr, addressBytes } from '../../base/core/index.ts';
 
 interface Range {

@@ -1,4 +1,9 @@
-/** Applies `weir.only-labels`: imported rules still deny and require, but allow nothing. */
+/**
+ * Implements the container label `weir.only-labels=true`, which `weir run` sets on a sandbox. A broad rule from `weir
+ * policy import` could otherwise let the sandbox reach more than its own labels list. For such a container, imported
+ * rules lose their allows. Their denials, `fromRequires` and `toRequires` stay in force, and rules that are "declared"
+ * by labels or network options are not changed.
+ */
 import { isDeclared } from '../declared/origin.ts';
 import type { CompiledItem, CompiledRule } from './compile.ts';
 

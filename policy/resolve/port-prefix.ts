@@ -1,3 +1,8 @@
+/**
+ * Expresses port ranges as bit prefixes, as CIDRs do for addresses. The datapath's policy map finds the longest
+ * matching prefix and cannot store a range. For example, 8080-8082 becomes 8080/15 (8080 and 8081) and 8082/16.
+ */
+
 /** All ports with the same first `bits` bits as `port`. The other bits of `port` are zero. `bits` 0 means all ports. */
 export interface PortPrefix {
   port: number;

@@ -1,4 +1,8 @@
-/** Distinguishes public addresses from those of private networks. */
+/**
+ * Distinguishes public addresses from those of private networks. `*` in the container label `weir.egress` allows every
+ * DNS name, but only at public addresses. Otherwise a name that resolves to a private address would open the local
+ * network to the container. A "selector" is a DNS name or pattern in a rule, and PUBLIC_NAMES is the one for that `*`.
+ */
 import { addressBytes, cidrContains, parseCidr } from '../../base/core/index.ts';
 import { PUBLIC_NAMES } from './dns-name.ts';
 

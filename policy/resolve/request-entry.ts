@@ -1,6 +1,11 @@
 /**
- * Entries of the request map, and the datapath's lookups in it. The request map tells which TCP connections go to a proxy,
- * and with which filter: the L7 rules for that connection (requests/filter.ts). resolve-requests.ts computes the entries.
+ * Defines the entries of the "request map", and repeats the datapath's lookups in it, so that the agent and `weir
+ * policy trace` find the same entry as the kernel. This BPF map tells which of a container's TCP connections go to a
+ * proxy, and with which "filter": the HTTP, Kafka or TLS rules for that connection (requests/filter.ts).
+ * resolve-requests.ts computes the entries.
+ *
+ * An entry is for a "peer", the other end of the connection. The peer is an identity (the number for a set of container
+ * labels, or for a CIDR), or a "class" that stands for many identities, such as PEER_WORLD.
  */
 import { TCP } from '../../base/core/index.ts';
 import { isMeshIdentity, RESERVED } from '../../base/identity/index.ts';

@@ -1,7 +1,12 @@
 /**
- * Computes the entries of the request map, which tell the datapath which TCP connections to redirect to a proxy, and
- * with which filter. (Whether a connection is allowed at all is decided by the policy map: see resolve.ts.) The subject
- * is the endpoint to which a rule applies; a peer is the other end of its connection.
+ * Makes rules on requests, such as `web:80 GET /public/.*`, take effect: the kernel cannot check them, so their
+ * connections must go to a proxy. This file computes a container's entries in the "request map", which tells the
+ * datapath which TCP connections to redirect, and with which "filter", the rules that the proxy then applies. (Whether
+ * a connection is allowed at all is decided by the policy map: see resolve.ts.)
+ *
+ * The "subject" is the container to which the rules apply, and a "peer" is the other end of its connection. A peer is
+ * given by its identity (the number for its labels), or by a "class" that stands for many, such as the world. An "item"
+ * is one element of a rule's `ingress` or `egress` list, and a "grant" is what an item allows on one connection.
  *
  * The datapath uses only the entry for the most specific peer, so each entry must hold the complete result for its peer
  * and ports. This file therefore collects all "allows" that cover them, including those for the peer's class and for any
@@ -176,18 +181,18 @@ class Allows {
    * can change there.
    */
   portsOf(peer: number): PortSet[] {
-    const all = this.#of(DISTANCES.flatMap((distance) => lookupOrder(peer, distance)));
-    const own = allowedPorts(this.#of([peer]));
+    const all = this.#allowsFor(DISTANCES.flatMap((distance) => lookupOrder(peer, distance)));
+    const peerPorts = allowedPorts(this.#allowsFor([peer]));
     const restricted = allowedPorts(
       all.filter((allow) => (allow.requests ?? allow.denied) !== undefined || allow.isOfSecret),
     );
-    return allowedPorts(all).filter((set) => covers(own, set) && covers(restricted, set));
+    return allowedPorts(all).filter((set) => covers(peerPorts, set) && covers(restricted, set));
   }
 
   entryOf(peer: number, set: PortSet, isShared: boolean): RequestEntry {
     const entry: RequestEntry = { direction: this.#direction, peer, port: set.port, portBits: set.portBits };
     for (const distance of DISTANCES) {
-      const covering = this.#of(lookupOrder(peer, distance)).filter(({ ports }) => covers(ports, set));
+      const covering = this.#allowsFor(lookupOrder(peer, distance)).filter(({ ports }) => covers(ports, set));
       const isNamed = isShared && covering.some(({ names }) => names.length > 0);
       const named = isNamed ? this.#named.filter(({ ports }) => covers(ports, set)) : [];
       const filter = this.#combineAllows(
@@ -216,10 +221,14 @@ class Allows {
     }
   }
 
-  #of(peers: readonly number[]): Allow[] {
+  #allowsFor(peers: readonly number[]): Allow[] {
     return [...new Set([...new Set(peers)].flatMap((peer) => this.#byPeer.get(peer) ?? []))];
   }
 
+  /**
+   * Returns the filter for a connection that the allows in `covering` apply to, with the subject's secrets and denials
+   * added. `named` is as in `sharedLayer`.
+   */
   #combineAllows(
     covering: readonly Allow[],
     named: readonly Allow[],
@@ -243,6 +252,7 @@ class Allows {
   }
 }
 
+/** Unites the allows within each layer, and intersects the layers. Returns undefined if no layer needs a proxy. */
 function directionFilter(
   direction: Direction,
   allows: readonly Allow[],
@@ -250,8 +260,8 @@ function directionFilter(
 ): RequestFilter | undefined {
   const names = new Set(allows.flatMap(({ layer, isOfSecret }) => (isOfSecret ? [] : layer)));
   const layers = [...names].toSorted().map((name): SharedLayer => {
-    const isOwn = ({ layer, isOfSecret }: Allow): boolean => layer === name && !isOfSecret;
-    return sharedLayer(allows.filter(isOwn), named.filter(isOwn));
+    const isInLayer = ({ layer, isOfSecret }: Allow): boolean => layer === name && !isOfSecret;
+    return sharedLayer(allows.filter(isInLayer), named.filter(isInLayer));
   });
   const unions = layers.map(({ grants }) => uniteGrants(grants));
   // The layer of the ordinary rules has the empty name and sorts first. All later ones only restrict.

@@ -14,7 +14,8 @@ import { LabelIndex } from './label-index.ts';
 class Candidates {
   /** The positions of rules, keyed by a label as "name=value". */
   readonly #byLabel = new Map<string, Set<number>>();
-  readonly #others = new Set<number>();
+  /** The positions of the rules that need no particular label. They are candidates for every endpoint. */
+  readonly #withoutLabel = new Set<number>();
   /** How many rules need each label. */
   readonly #uses = new Map<string, number>();
 
@@ -26,13 +27,13 @@ class Candidates {
         for (const label of labels) this.#uses.set(label, (this.#uses.get(label) ?? 0) + 1);
     added.forEach((needed, at) => {
       const labels = this.#rarest(needed);
-      if (labels === undefined) this.#others.add(first + at);
+      if (labels === undefined) this.#withoutLabel.add(first + at);
       else for (const label of labels) this.#positionsOf(label).add(first + at);
     });
   }
 
   of(subject: Peer): Set<number> {
-    const found = new Set(this.#others);
+    const found = new Set(this.#withoutLabel);
     for (const label of LabelIndex.of(subject.labels).texts())
       for (const position of this.#byLabel.get(label) ?? []) found.add(position);
     return found;
@@ -112,7 +113,7 @@ export function differsBetween(
 export function rulesNaming(rules: readonly CompiledRule[], endpoint: Peer): CompiledRule[] {
   const names = ({ peers }: CompiledItem): boolean =>
     peers.allEndpoints || peers.allOnNetwork || peers.selectors.some((each) => each.matches(endpoint));
-  // with a requirement, the items of all other rules stand for single endpoints too
+  // `fromRequires` and `toRequires` turn the classes in a subject's other rules into entries for single identities.
   return rules.filter(
     ({ items, requires, isRetired }) =>
       isRetired !== true &&
