@@ -1,6 +1,9 @@
 /**
- * Parses the destinations of a secret. Each item of its `--for` is stored as `NAME[:PORT][PATH]`, omitting the port 443.
- * For example, `api.example.com/v1/.*` limits the secret to those paths on port 443.
+ * Decides which requests get a secret. The proxy adds a secret of `weir secret`, such as an API key, to a container's
+ * requests, and must send it only to the destinations ("targets") that the user has listed with `--for`.
+ *
+ * Each target is stored as `NAME[:PORT][PATH]`, omitting the port 443. For example, `api.example.com/v1/.*` limits the
+ * secret to those paths on port 443.
  */
 import { partsIn } from './requests/compose.ts';
 import { parsePattern } from './requests/pattern.ts';
@@ -45,11 +48,13 @@ export function secretPaths(
   name: string,
   port = SECRET_PORT,
 ): HttpRule[] | undefined {
-  const own = targets
+  const serverTargets = targets
     .map(secretTarget)
     .filter((target) => target.port === port && selectsName(target.name, name));
-  const rules = own.flatMap(({ path }): HttpRule[] => (path === undefined ? [] : [{ path, anyQuery: true }]));
-  return rules.length < own.length ? undefined : rules;
+  const rules = serverTargets.flatMap(({ path }): HttpRule[] =>
+    path === undefined ? [] : [{ path, anyQuery: true }],
+  );
+  return rules.length < serverTargets.length ? undefined : rules;
 }
 
 /**

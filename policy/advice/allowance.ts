@@ -1,9 +1,11 @@
 /**
- * Finds the narrowest rule that would allow a flow. A container chooses the names and paths in its flows, so these texts
- * are checked or escaped: none of them may be read as a pattern or as another item.
+ * Tells the user which rule would allow a denied "flow", the record of a connection, DNS query or request. The web page
+ * and `weir run` show this advice. It is the narrowest rule possible, both as an "item" (one element of the list in the
+ * label `weir.egress` or `weir.ingress`) and for a policy file. For example, a denied TCP connection to port 5432 of
+ * the Compose service `db` yields the item `db:5432/tcp`.
  *
- * The web page and `weir run` show the result as advice for a denied flow. An "item" is one element of a label's list. For
- * example, a denied TCP connection to port 5432 of the Compose service `db` yields the item `db:5432/tcp`.
+ * A container chooses the names and paths in its flows, so these texts are checked or escaped: none of them may be read
+ * as a pattern or as another item.
  */
 // past the index: see peers.ts
 import {

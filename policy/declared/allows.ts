@@ -1,4 +1,10 @@
-/** The items that `weir allow` adds to the egress of one running container. */
+/**
+ * Helps `weir allow`, which lets a running container reach more destinations without a restart. Each destination is an
+ * "item" in the syntax of the label `weir.egress`, such as `api.example.com:443`.
+ *
+ * `exampleOfItem` invents one connection that an item allows, so that a policy trace can check whether other rules
+ * still deny it. `mayCover` tells whether an item can concern an address that is known by its DNS names.
+ */
 import { HTTPS } from '../parse/ports.ts';
 import { selectorName, selectsName } from '../resolve/dns-name.ts';
 import type { HttpRule } from '../rule.ts';

@@ -1,8 +1,10 @@
 /**
- * The hints for items that were probably meant to allow a container of another cluster.
+ * Explains a denied connection with a container of another, connected cluster, if the user's label was probably meant
+ * to allow it. An "item" is one element of the list in the label `weir.egress` or `weir.ingress`.
  *
- * For example, `db:5432` selects only containers of this cluster. If `db` of the cluster `east` was denied, the hint is to
- * add `db@east:5432`. denial-hint.ts calls this file.
+ * For example, the item `db:5432` selects only containers of this cluster. If `db` of the cluster `east` was denied,
+ * the hint is to add `db@east:5432`. If the item is right, but the two containers share no network, the hint says that.
+ * denial-hint.ts calls this file.
  */
 import { cidrContains, cidrsOverlap, parseCidr } from '../../base/core/index.ts';
 import { CLUSTER_LABEL, labelledCluster, NETWORK_LABEL } from '../../base/identity/index.ts';
@@ -58,19 +60,19 @@ export function missingCluster(
 
 /** Returns the items that the user may have meant, in the order in which to try them. The caller checks which one fits. */
 function findCorrections(item: string, cluster: string, ends: DeniedEnds): Correction[] {
-  const whole = `${CLUSTER_LABEL}=${cluster}`;
+  const clusterPeer = `${CLUSTER_LABEL}=${cluster}`;
   const cidr = validItem(item)?.cidr;
   if (cidr !== undefined)
     return mayContain(cidr, ends.peerAddress)
-      ? [[item.replace(ADDRESS, whole), `addresses never match containers of cluster ${cluster}`]]
+      ? [[item.replace(ADDRESS, clusterPeer), `addresses never match containers of cluster ${cluster}`]]
       : [];
   const label = item.replace(new RegExp(String.raw`@${cluster}(?=[:/\s]|$)`, 'i'), '');
   const extended = [
     /^cluster(?=[:/]|$)/.test(item)
-      ? item.replace('cluster', whole)
+      ? item.replace('cluster', clusterPeer)
       : item.replace(/^[-\w.]+(?=[:/\s]|$)/, `$&@${cluster}`),
-    `${whole}+${item}`,
-    `${whole}+${label}`,
+    `${clusterPeer}+${item}`,
+    `${clusterPeer}+${label}`,
   ].map((meant): Correction => [meant, `it does not include cluster ${cluster}`]);
   const word = CLUSTER_WORD.exec(item)?.[0];
   return word === undefined

@@ -1,15 +1,16 @@
 /**
- * Derives the rules that containers declare with the labels `weir.ingress` and `weir.egress`, and networks with options
- * of the same names. A guest is a container that uses another container's network namespace
- * (network/endpoint/guests.ts).
+ * Lets users write policy without a policy file. It checks the container labels `weir.ingress` and `weir.egress`, and
+ * the network options of the same names, and turns them into rules. Their value is a list of "items", such as
+ * `web:8080/tcp`. That item in `weir.ingress` becomes a rule that selects the containers with exactly this label, and
+ * allows TCP port 8080 from the Compose service, Swarm service or container named `web`.
  *
  * Such rules must apply to a container's first packet, and they should need no storage. So the label itself is part of
- * the container's identity, and the rules are a function of the identity's labels (`DeclaredRules.of`). Each rule
- * selects its containers by the label that it comes from. Rules from a network, an image or a guest get a `layer`, so
- * they can only restrict; so do a container's own rules in the mode `narrow`.
+ * the container's "identity", the set of labels by which policy knows it, and the rules are a function of these labels
+ * (`DeclaredRules.of`). Each rule selects its containers by the label that it comes from.
  *
- * For example, `weir.ingress=web:8080/tcp` becomes a rule that selects the containers with exactly this label. Its one
- * ingress item allows TCP port 8080 from the Compose service, Swarm service or container named `web`.
+ * Some sources can only restrict: a network, an image, a "guest" (a container that uses another container's network
+ * namespace, see network/endpoint/guests.ts), and in the mode `narrow` the container itself. Their rules get a `layer`,
+ * the name of the source. A connection must be allowed by each layer in addition to the ordinary rules.
  */
 import { describeError, UserError } from '../../base/core/index.ts';
 import { NETWORK_LABEL, parseLabel } from '../../base/identity/index.ts';
@@ -228,12 +229,12 @@ export class DeclaredRules {
     const [value, { mode }] = [valueOf(ALLOW_LABEL), this.#sources];
     const items = value === undefined ? undefined : this.#sources.allowsOf?.(value);
     if (value === undefined || items === undefined || mode === 'off') return [];
-    // `own` is the text of the container's `weir.egress`. The new rule repeats its items, and so replaces its rule
+    // The new rule repeats the items of the container's `weir.egress`, and so replaces the rule for that label
     // (resolve/additions.ts).
-    const addition = (layer: string | undefined, own = ''): Rule[] => {
-      const [repeated, isValid] = [splitItems(own), itemsOrNone(own, 'egress') !== NONE];
+    const addition = (layer: string | undefined, egressText = ''): Rule[] => {
+      const [repeated, isValid] = [splitItems(egressText), itemsOrNone(egressText, 'egress') !== NONE];
       const text = [...(isValid ? repeated : []), ...items].join('\n') || 'none';
-      const adds = isValid ? { repeats: originLabel(POLICY_KEYS.egress, own) } : {};
+      const adds = isValid ? { repeats: originLabel(POLICY_KEYS.egress, egressText) } : {};
       return this.#rules({
         direction: 'egress',
         label: ALLOW_LABEL,
@@ -245,8 +246,8 @@ export class DeclaredRules {
       });
     };
     const ofImage = mode === 'on' && valueOf(IMAGE_LABELS.egress) !== undefined ? addition('labels') : [];
-    const own = valueOf(`container:${POLICY_KEYS.egress}`);
-    return [...addition(mode === 'narrow' ? 'labels' : undefined, own), ...ofImage];
+    const containerEgress = valueOf(`container:${POLICY_KEYS.egress}`);
+    return [...addition(mode === 'narrow' ? 'labels' : undefined, containerEgress), ...ofImage];
   }
 
   #ofLabel(text: string, stack: string | undefined): Rule[] {

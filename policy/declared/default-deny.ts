@@ -1,6 +1,10 @@
 /**
- * Finds the labels to name in the explanation of a denial. The "origins" of a rule are its own labels, which record where
- * it was declared, such as `weir:from=weir.egress=db:5432`. The subject is the endpoint to which the rules apply.
+ * Finds which container label or network option has caused a denial, so that its explanation can tell the user what to
+ * edit. A label such as `weir.egress=db:5432` turns on default deny: all other egress is then dropped, although no rule
+ * names it.
+ *
+ * The "origins" of a rule are the rule's own labels, which record where it was declared, such as
+ * `weir:from=weir.egress=db:5432`. The "subject" is the container to which the rules apply.
  */
 import { sharesTcpPort } from '../parse/ports.ts';
 import { hasRequest } from '../requests/denials.ts';

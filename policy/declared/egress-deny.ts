@@ -1,5 +1,8 @@
 /**
- * Parses the label `weir.egress-deny`. Each entry becomes a rule of its own, so that a flow can name the entry.
+ * Turns the container label `weir.egress-deny` into policy rules. The label lists what a container must not reach even
+ * if other rules allow it, such as `.example.com, 10.0.0.0/8, api.example.org:443 PUT /a/.*`. Each entry becomes a rule
+ * of its own, so that the record of a denied connection can name the entry. A `site` is a denied DNS name, with the
+ * entry's method and path if it has them.
  *
  * Many DNS names share an address, so denying a name's addresses would block other names too. On the web ports, the
  * proxy therefore denies the name itself. Only on the other ports does the datapath deny its addresses. A leading dot,

@@ -1,4 +1,8 @@
-/** The rule of `weir firewall set`: a list in the syntax of `weir.ingress`, for the ports of hosts. */
+/**
+ * Turns the argument of `weir firewall set` into a policy rule for the host's own ports. The argument lists who may
+ * connect, in the syntax of the container label `weir.ingress`, as in `10.0.0.0/8:22, world:443`. The rule gets a label
+ * with the host's name, by which the next `weir firewall set` replaces it and `weir policy import` keeps it.
+ */
 import { NAME_LABEL } from '../../base/identity/index.ts';
 import type { Rule } from '../rule.ts';
 import { ingressOfText } from './declared-rules.ts';

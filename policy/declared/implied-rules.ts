@@ -1,7 +1,11 @@
 /**
- * Handles two special items of `weir.egress`, which need rules of their own besides the rule for the list. One is `*
- * learn` (see `LEARN_ITEM`). The other is an `unwanted` entry in a preset, a named list of items such as `@npm`. It
- * describes a request that the preset's tool makes but does not need, and that is therefore denied.
+ * Derives the extra rules for two special items in the list of the container label `weir.egress`:
+ * - `* learn` allows all public names, and has the proxy parse what the requests do (`LEARN_ITEM`).
+ * - A preset, which is a named list of items such as `@npm`, can have `unwanted` entries. Each describes a request that
+ *   the preset's tool makes but does not need, and is denied unless the user's own items name it.
+ *
+ * A `site` is the DNS name of such a denial, with its method and path. "Operations" are what a request's body does,
+ * such as a git push.
  */
 import { hasRequest } from '../requests/denials.ts';
 import { selectsName } from '../resolve/dns-name.ts';
@@ -31,20 +35,20 @@ export function rulesOfUnwanted(
   presets: Presets,
   allowing: (text: string) => Rule,
 ): Rule[] {
-  const own = items.flatMap((item) => validItem(item) ?? []);
+  const userItems = items.flatMap((item) => validItem(item) ?? []);
   return items.filter(isPreset).flatMap((call) => {
     const preset = call.replace(/\s.*/s, '');
     const entries = presets.textsOf(call).flatMap((text) => unwantedEntry(text) ?? []);
     return entries.flatMap((entry) => {
       const allowed = allowing(entry);
       const denials = unwantedRules(entry, preset, allowed.endpointSelector ?? {}).filter(
-        ({ denies }) => !own.some((item) => overridesUnwanted(item, denies?.site)),
+        ({ denies }) => !userItems.some((item) => overridesUnwanted(item, denies?.site)),
       );
       const site = denials[0]?.denies?.site;
       // An entry with operations gets no allow, which would also allow other requests, such as the start of an MCP session.
-      const isPlain =
+      const needsAllow =
         site?.path !== undefined && site.body === undefined && site.name === allowedName(allowed);
-      return isPlain ? [...denials, { ...allowed, unwantedBy: preset }] : denials;
+      return needsAllow ? [...denials, { ...allowed, unwantedBy: preset }] : denials;
     });
   });
 }

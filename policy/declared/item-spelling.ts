@@ -1,6 +1,7 @@
 /**
- * Translates a URL, or another common notation for a request, into the item that the user meant. The result only appears in
- * hints. For example, `GET https://api.example.com/users/{id}` becomes `api.example.com:443 GET /users/[^/]+`.
+ * Suggests what to write when an "item", one element of the list in the label `weir.egress` or `weir.ingress`, is
+ * written as a URL or in another common notation for a request. For example, `GET https://api.example.com/users/{id}`
+ * becomes `api.example.com:443 GET /users/[^/]+`. The result only appears in the hints of errors and warnings.
  */
 import { respellPath } from './path-spelling.ts';
 import { parseItem, type PeerItem } from './peer-text.ts';

@@ -1,4 +1,8 @@
-/** Refuses misspelt keys of weir's labels, because the container would otherwise run without the intended restrictions. */
+/**
+ * Refuses a container whose label is a misspelling of one of weir's, such as `weir.egres`. Docker accepts any key, so
+ * the container would otherwise run without the restrictions that the user intended. `meantLabels` returns the labels
+ * of weir that a key and its value resemble.
+ */
 import { meantLabels, type WeirLabel } from '../../base/core/index.ts';
 import { invalidItem } from './invalid-item.ts';
 import { parseItem } from './peer-text.ts';

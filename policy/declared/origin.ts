@@ -1,4 +1,8 @@
-/** Distinguishes the rules of labels and network options from imported rules. */
+/**
+ * Distinguishes "declared" rules, which weir derives from container labels and network options such as `weir.egress`,
+ * from the rules of `weir policy import`. A declared rule carries a label that names its source, as in
+ * `weir:from=weir.egress=db:5432`.
+ */
 import type { Rule } from '../rule.ts';
 
 /** Key of the label that names the origin of a rule. */

@@ -1,4 +1,8 @@
-/** Translates a path with globs or variables, such as `/users/{id}`, into the regular expression that the user meant. */
+/**
+ * Suggests a correction for the path in an HTTP rule of a label. That path is a regular expression, but users often
+ * write globs or variables, which are valid there and match something else. For example, `/users/{id}` becomes
+ * `/users/[^/]+`, and `/api/*` becomes `/api/.*`. The result appears in hints; the rule itself is not changed.
+ */
 
 const SEGMENT = '[^/]+';
 /** Matches escapes and classes, whose contents are never corrected. */

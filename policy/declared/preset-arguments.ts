@@ -1,5 +1,7 @@
 /**
- * Presets with arguments. A file names its parameters in one entry, and uses them in the others:
+ * Fills in the arguments of a preset, so that one preset can allow, for example, pushes to just the repository that the
+ * user names. A preset is a file with a list of entries for the container label `weir.egress`, which uses it as
+ * `@NAME ARGUMENT…`. The file declares its parameters in a `takes` entry, and uses them in the others:
  *
  *     takes <repository> <branches>
  *     github.com:443 POST /<repository>/git-receive-pack push <branches>

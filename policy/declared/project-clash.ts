@@ -1,6 +1,9 @@
 /**
- * `NAME@WORD` in a label can mean a Compose project or a cluster. This file finds the words that are both. A rule with such
- * a word allows the containers of both, so the user gets a warning.
+ * Warns if a connected cluster has the same name as a Compose project. In the labels `weir.ingress` and `weir.egress`,
+ * `web@shop` means the service `web` of the project `shop`, and also `web` in the cluster `shop`. If both exist, the
+ * rule allows the containers of both, which may be more than its author intended.
+ *
+ * An "identity" is the set of labels by which policy knows a container.
  */
 import { CLUSTER_LABEL, labelledCluster } from '../../base/identity/index.ts';
 import { LabelIndex } from '../resolve/label-index.ts';
@@ -28,14 +31,16 @@ export function projectClash(
   cluster: string,
   { identities, rulesOf }: ProjectUsers,
 ): ProjectClash | undefined {
-  const own = identities.filter((labels) => labelledCluster(labels) === undefined);
+  const localIdentities = identities.filter((labels) => labelledCluster(labels) === undefined);
   const isCluster = (word: string): boolean => word.toLowerCase() === cluster;
   const projects = new Set(
-    own.flatMap((labels) => [...(LabelIndex.of(labels).values(PROJECT_LABEL) ?? [])]).filter(isCluster),
+    localIdentities
+      .flatMap((labels) => [...(LabelIndex.of(labels).values(PROJECT_LABEL) ?? [])])
+      .filter(isCluster),
   );
   const hasContainers = projects.size > 0;
   const isBoth = (word: string): boolean => (hasContainers ? projects.has(word) : isCluster(word));
-  const hasRules = own.some((labels) => rulesOf(labels).flatMap(ambiguousWords).some(isBoth));
+  const hasRules = localIdentities.some((labels) => rulesOf(labels).flatMap(ambiguousWords).some(isBoth));
   if (!hasContainers && !hasRules) return undefined;
   const uses = hasRules ? 'rules with' : 'a rule with';
   return {

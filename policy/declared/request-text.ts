@@ -1,5 +1,7 @@
 /**
- * Parses what follows the port in an item of a label: `[METHOD] [PATH] [OPERATIONS]`, or `produce|consume [TOPIC]`.
+ * Parses the part of the labels `weir.ingress` and `weir.egress` that restricts HTTP or Kafka requests. A label is a
+ * list of "items", and the request follows an item's port: `[METHOD] [PATH] [OPERATIONS]`, or `produce|consume
+ * [TOPIC]`. This file also splits the list, because a comma in a path's regular expression must not end the item.
  *
  * Operations are what the request's body does, such as `push main` (requests/operations.ts). For example, the request of
  * the item `web:80 GET /public/.*` becomes an HTTP rule for that method and path, with any query.

@@ -1,9 +1,11 @@
 /**
- * The labels `weir.inspect`, `weir.no-inspect`, `weir.deny-response` and `weir.only-labels`.
+ * Checks and translates the container labels with which `weir run` makes a sandbox for an untrusted program:
+ * - `weir.inspect=all` has the proxy decrypt HTTPS to every allowed name, except those in `weir.no-inspect`.
+ * - `weir.deny-response=icmp` makes denied connections fail at once instead of timing out.
+ * - With `weir.only-labels=true`, the rules of `weir policy import` can deny but not allow.
  *
- * `weir run` sets them on its sandboxes. `weir.inspect=all` intercepts HTTPS to every allowed name, except those in
- * `weir.no-inspect`. `weir.deny-response=icmp` makes denied connections fail at once instead of timing out. With
- * `weir.only-labels=true`, imported rules can deny but not allow.
+ * Rules select containers by "identity labels", which the agent derives from Docker's labels. Those with the prefix
+ * (source) `weir:`, such as `weir:inspect`, can be set only by the agent.
  */
 import { type LabelKey, splitList } from '../../base/core/index.ts';
 import { canonicalName } from '../parse/names.ts';

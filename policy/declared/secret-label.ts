@@ -1,4 +1,8 @@
-/** The identity labels for `weir.secrets`. */
+/**
+ * Reads the container label `weir.secrets`. It lists secrets of `weir secret`, such as API keys, that the proxy adds to
+ * the container's requests, so that the container never holds them. For each name, the agent adds `weir:secret=NAME` to
+ * the container's identity: the labels by which policy rules select it.
+ */
 import { type LabelKey, splitList } from '../../base/core/index.ts';
 
 /** Key of the label that a container has once for each of its secrets. Only the agent writes labels of this source. */

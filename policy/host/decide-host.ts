@@ -1,5 +1,7 @@
 /**
- * Evaluates the host firewall for one connection without the kernel, from the ordered list that host-policy.ts compiles.
+ * Computes whether the host firewall would allow one connection to the host, without sending a packet. It searches the
+ * ordered list that host-policy.ts compiles from the rules, in which the first matching entry decides. A "set" is a
+ * named list of addresses that a rule can allow, such as `@office`.
  */
 import { cidrContains, parseCidr } from '../../base/core/index.ts';
 import type { CidrRange } from '../rule.ts';

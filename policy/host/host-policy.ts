@@ -1,5 +1,8 @@
 /**
- * Compiles the host firewall for external clients into an ordered list. host-entries.ts handles the host's own containers.
+ * Compiles the rules of the host firewall, which protects the host's own ports (`weir firewall set`, or rules with a
+ * `nodeSelector`), into an ordered list for the host's nftables table. It adds what must stay open, so that a rule does
+ * not lock out the administrator or break the cluster. The list is for clients on other machines; host-entries.ts
+ * handles the host's own containers.
  *
  * The first entry that matches decides. The order is: control messages such as ICMP errors, SSH unless a rule names port
  * 22, weir's own ports for the cluster's hosts, the rules' denials, the rules' allows, and weir's own ports for the world.
@@ -90,15 +93,15 @@ export function hostPolicyFrom(
 ): HostPolicy {
   if (rules.length === 0) return { isEnforced: false, rules, entries: [], otherwise: NO_RULES };
   const compiled = rules.map(({ rule, number }) => compileRule(rule, number));
-  const own = compiled.flatMap(({ items, number }) =>
+  const ruleEntries = compiled.flatMap(({ items, number }) =>
     items.ingress.flatMap((item) => itemEntries(item, number)),
   );
   const entries = [
     open('always', EVERYONE, CONTROL_MESSAGES),
     ...(compiled.some(({ items }) => items.ingress.some(namesSsh)) ? [] : [open('ssh', EVERYONE, [SSH])]),
     open('weir', CLUSTER_HOSTS, [...ownPorts.cluster, ...ownPorts.world, ...tcpPorts(storePorts)]),
-    ...own.filter(({ verdict }) => !verdict.allowed),
-    ...own.filter(({ verdict }) => verdict.allowed),
+    ...ruleEntries.filter(({ verdict }) => !verdict.allowed),
+    ...ruleEntries.filter(({ verdict }) => verdict.allowed),
     open('weir', ['world'], ownPorts.world),
     ...visitEntries(ownPorts),
   ];

@@ -1,4 +1,8 @@
-/** Finds the rules that select a host. */
+/**
+ * Finds the policy rules that make up the firewall of one host. All hosts of a cluster have the same list of rules. A
+ * rule with a `nodeSelector` protects the ports of the hosts that it selects, by their name or by their setting
+ * `node-labels`. The other rules are for containers.
+ */
 import { NAME_LABEL } from '../../base/identity/index.ts';
 import { Selector } from '../resolve/selector.ts';
 import type { Rule } from '../rule.ts';
@@ -15,7 +19,7 @@ export interface Host {
   storePorts?: readonly number[];
   /** The ports that weir itself needs on this host. They are open without a rule. */
   ownPorts?: OwnPorts;
-  /** Whether one of the host's sets has an address. Default: it has no sets. */
+  /** Whether the host's named list of addresses `set` contains an address. Default: the host has no such lists. */
   inSet?: (set: string, address: string) => boolean;
 }
 
@@ -34,9 +38,9 @@ export function isHostRule({ nodeSelector }: Rule): boolean {
 
 export function selectsHost({ nodeSelector }: Rule, { name, formerName = name, labels }: Host): boolean {
   if (nodeSelector === undefined) return false;
-  const [selector, own] = [new Selector(nodeSelector), labels.map((label) => `k8s:${label}`)];
+  const [selector, hostLabels] = [new Selector(nodeSelector), labels.map((label) => `k8s:${label}`)];
   return [name, formerName].some((each) =>
-    selector.matchesLabels([`${NAME_LABEL}=${each}`, `${HOSTNAME_LABEL}=${each}`, ...own]),
+    selector.matchesLabels([`${NAME_LABEL}=${each}`, `${HOSTNAME_LABEL}=${each}`, ...hostLabels]),
   );
 }
 

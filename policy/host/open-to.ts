@@ -1,6 +1,10 @@
 /**
- * Describes to whom a port of the host is open. `weir firewall` shows the result, such as `10.0.0.0/8`, `@office` (a set of
- * addresses) or `container web`.
+ * Summarizes who can reach a port of the host, so that `weir firewall` can show the effect of the firewall's rules for
+ * each port. The result lists peers such as `10.0.0.0/8`, `@office` (a named set of addresses), `remote-node` (the
+ * other hosts of the cluster) or `container web`, and the denied exceptions among them.
+ *
+ * Other machines are judged by the firewall's compiled entries, of which the first match decides (host-policy.ts). The
+ * host's own containers are not in these entries, so they are read from the rules.
  */
 import { cidrContains, cidrsOverlap, type Family, parseCidr } from '../../base/core/index.ts';
 import { NAME_LABEL } from '../../base/identity/index.ts';
@@ -45,12 +49,12 @@ export function opennessCheck(policy: HostPolicy): (query: PortQuery) => Opennes
     const peersOf = (items: typeof allowed): string[] =>
       query.hasContainers ? items.filter(applies).flatMap(({ peers }) => peers) : [];
     const containers = openTo.includes('all') ? [] : peersOf(allowed);
-    const closed = openTo.includes('all') || containers.length > 0 ? peersOf(denied) : [];
+    const deniedContainers = openTo.includes('all') || containers.length > 0 ? peersOf(denied) : [];
     // The entity `cluster` includes the other hosts, so `remote-node` is not listed beside it.
     const nodes = (peer: string): boolean => peer !== 'remote-node' || !containers.includes('cluster');
     return {
       openTo: [...new Set([...openTo.filter(nodes), ...containers])],
-      except: [...new Set([...except, ...closed])],
+      except: [...new Set([...except, ...deniedContainers])],
     };
   };
 }
@@ -85,12 +89,12 @@ function fromOutside(entries: readonly HostEntry[], isOpen: boolean, families: r
   const sets = verdicts.has('world')
     ? []
     : entries.flatMap((entry) => entry.sets ?? []).map((name) => `@${name}`);
-  const holes = denied.filter(
+  const deniedWithin = denied.filter(
     (deny) => sets.length > 0 || open.some(({ cidr }) => cidrsOverlap(parseCidr(cidr), parseCidr(deny.cidr))),
   );
   return {
     openTo: [...open.map(({ cidr }) => cidr), ...sets, ...(nodes ? ['remote-node'] : [])],
-    except: [...open.flatMap(({ except }) => except), ...holes.map(rangeText)],
+    except: [...open.flatMap(({ except }) => except), ...deniedWithin.map(rangeText)],
   };
 }
 

@@ -1,4 +1,8 @@
-/** Finds the values that the aliases of YAML documents refer to. */
+/**
+ * Resolves YAML aliases (`*name`) in a policy file to the values of their anchors (`&name`). It also adds up how long
+ * the file would be with all aliases written out, so that the caller can refuse a small file that would expand to
+ * gigabytes (the "billion laughs" attack).
+ */
 import type { Alias, Node } from 'yaml';
 import { yaml } from '../../base/core/index.ts';
 

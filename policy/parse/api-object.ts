@@ -1,9 +1,11 @@
 /**
- * Parses policy objects from the API server of Kubernetes, with the meaning that they have there.
+ * Turns the NetworkPolicy and Cilium policy objects of a Kubernetes cluster into weir's rules, when weir is the network
+ * of that cluster's pods. The objects come from the API server, and keep the meaning that they have there. A namespace
+ * is a real namespace here, whereas in an imported file it stands for a Docker network (kubernetes-object.ts).
  *
- * A namespace is a real namespace here, whereas in an imported file it stands for a Docker network (kubernetes-object.ts).
- * The object is already stored in Kubernetes and cannot be refused like a file, so an invalid one yields rules that fail
- * closed.
+ * An object is already stored in Kubernetes and cannot be refused like a file. Ignoring an invalid one would leave its
+ * pods unprotected, so it yields rules that fail closed (`closedRules`). The "subject" of a rule is the selector for
+ * the pods to which the rule applies.
  */
 import { UserError } from '../../base/core/index.ts';
 import { withOrigin } from '../origin.ts';

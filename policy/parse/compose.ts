@@ -1,5 +1,7 @@
 /**
- * Reads rules from the extension field `x-weir-policy` of a Compose file, so that `weir policy import` accepts that file.
+ * Lets users keep policy rules in their Compose file, and pass that file to `weir policy import`. The rules are in the
+ * extension field `x-weir-policy`, which Compose ignores. At the top level it holds ordinary rules. In a service it
+ * holds rules without a selector, which apply to that service's containers.
  */
 import { type Field, quote } from './field.ts';
 import { type Dialect, parseRule } from './rule.ts';
@@ -66,6 +68,7 @@ function readPolicy(service: Field, services: ReadonlyMap<string, Field>): Field
   return policy;
 }
 
+/** Returns the name of the service that this one `extends`; undefined if there is none, or if it is in another file. */
 function readBase(service: Field): string | undefined {
   const base = findMember(service, 'extends');
   if (base === undefined || !base.isObject()) return base?.text();

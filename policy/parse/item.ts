@@ -1,6 +1,7 @@
 /**
- * Parses the items of a rule: the elements of its lists `ingress`, `egress`, `ingressDeny` and `egressDeny`. An item has
- * one kind of peer, and ports or ICMP types. The format is Cilium's.
+ * Parses the "items" of a rule in a policy file: the elements of its lists `ingress`, `egress`, `ingressDeny` and
+ * `egressDeny`. An item names one kind of peer (the other end of a connection), and ports or ICMP types, as in
+ * `{fromEntities: [world], toPorts: […]}`. The format is Cilium's. What weir cannot enforce is refused with a hint.
  */
 import { NETWORK_LABEL } from '../../base/identity/index.ts';
 import { nearestName, suggest } from '../nearest-name.ts';
@@ -25,6 +26,7 @@ import { members, type Shape } from './shape.ts';
 const TYPE_NUMBER = /^(0|[1-9]\d{0,2})$/;
 export const ICMP_FAMILIES: readonly IcmpFamily[] = ['IPv4', 'IPv6'];
 
+// `unsupported` has Cilium's fields that weir refuses, each with the start of the error "… not supported yet".
 const INGRESS = {
   known: [
     ...(['fromEndpoints', 'fromRequires', 'fromCIDR', 'fromCIDRSet', 'fromEntities'] as const),

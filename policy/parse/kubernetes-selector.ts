@@ -1,6 +1,8 @@
 /**
- * Translates the selectors of Kubernetes objects in an imported file to Docker's terms. For example,
- * `k8s:io.kubernetes.pod.namespace: shop` becomes `weir:network: shop`.
+ * Lets `weir policy import` apply policies that were written for Kubernetes to Docker containers, by translating their
+ * label selectors. A pod's labels become a container's, and a namespace becomes the Docker network of the same name.
+ * For example, `k8s:io.kubernetes.pod.namespace: shop` becomes `weir:network: shop`. Labels that no container can have
+ * are refused, because the selector would silently match nothing.
  */
 import { NETWORK_LABEL } from '../../base/identity/index.ts';
 import { type Field, quote } from './field.ts';

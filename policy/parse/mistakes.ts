@@ -1,4 +1,8 @@
-/** Hints for common mistakes in the values of a policy file, which the check of a single field does not recognize. */
+/**
+ * Improves the errors of `weir policy import` for common mistakes, such as a URL in place of a DNS name, `80-90` as a
+ * port, or a variable that nothing has replaced. The parser of a field knows only that its value is invalid. When it
+ * fails, the hint from this file replaces its general one (field.ts).
+ */
 
 /** `${NAME}`, `$NAME` or a template such as `{{ .Values.name }}`. */
 export const VARIABLE = /\$[{(A-Za-z_]|\{\{/;

@@ -1,3 +1,8 @@
+/**
+ * Parses the DNS names and patterns in a policy file: those of `toFQDNs`, of DNS rules and of `serverNames`. It
+ * converts them to one canonical form, so that they can be compared with the names in DNS queries and TLS handshakes. A
+ * `Field` is a value of the file; its `fail` throws an error with the file's line.
+ */
 import { asciiName } from '../../base/core/index.ts';
 import { type Field, quote } from './field.ts';
 import type { NameSelector } from '../rule.ts';

@@ -47,10 +47,10 @@ function parseRoot(root: Field): Rule[] {
   const rules = (root.isObject() ? [root] : root.list()).flatMap((field) => {
     const text = field.json();
     if (text === undefined) return parseObject(field);
-    const own = known.get(text) ?? parseObject(field);
+    const fieldRules = known.get(text) ?? parseObject(field);
     known.delete(text); // Equal rules in one file must be different objects.
-    parsed.set(text, own);
-    return own;
+    parsed.set(text, fieldRules);
+    return fieldRules;
   });
   known = new Map(known.size > MAX_KNOWN ? parsed : [...known, ...parsed]);
   return rules;
@@ -61,8 +61,7 @@ function parseObject(field: Field): Rule[] {
   return isCompose(field) ? parseCompose(field) : [parseRule(field, PLAIN)];
 }
 
-// Whether the document is a file of `weir cluster backup`.
-
+/** Whether the document is a file of `weir cluster backup`. */
 export function isBackup(field: Field): boolean {
   const names = field.names();
   return names.includes('cluster') && names.includes('entries');

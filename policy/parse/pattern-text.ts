@@ -1,3 +1,7 @@
+/**
+ * Checks a regular expression in a policy file, such as the `path` of an HTTP rule. `weir policy import` then reports
+ * an invalid one with its line (`Field.fail`), before it can reach a proxy.
+ */
 import { UserError } from '../../base/core/index.ts';
 import { parsePattern } from '../requests/pattern.ts';
 import { type Field, quote } from './field.ts';

@@ -16,6 +16,7 @@ import { isPortName, parsePort, sharesTcpPort } from './ports.ts';
 import { parseTlsContext } from './secret.ts';
 import { members } from './shape.ts';
 
+/** Cilium's fields that weir refuses, each with the start of its error message, which ends with "not supported yet". */
 const UNSUPPORTED = { listener: 'listeners are' };
 const UNSUPPORTED_RULES = { l7: 'rules on other protocols are', l7proto: 'rules on other protocols are' };
 const DNS_PORTS = ['53', 'domain'];
@@ -25,14 +26,17 @@ const DNS_PORTS = ['53', 'domain'];
  */
 const MAX_CLAUSES = 2000;
 
-/** What a port rule needs to know about its item. */
+/** What a port rule needs to know about its "item": the element of `ingress` or `egress` that contains it. */
 export interface PortRuleContext {
   direction: Direction;
   /** All peers are the DNS server of a Kubernetes cluster. */
   isToDns?: boolean | undefined;
   /** The DNS names among the item's peers. */
   names?: string[] | undefined;
-  /** Parses a port: see `ItemDialect`. */
+  /**
+   * Replaces the default parser of a port. It is set only for objects from the API server of Kubernetes, where a port
+   * can have a name that a pod defines.
+   */
   port?: ((field: Field) => string) | undefined;
 }
 
@@ -64,14 +68,14 @@ function parsePortRule(field: Field, context: PortRuleContext): PortRule {
   return { ...rule, ports: ports.map((port, at) => asTcp(port, () => parts.ports?.list()[at] ?? field)) };
 }
 
-function parsePorts(field: Field | undefined, rule: Field, { port }: PortRuleContext): PortSpec[] {
+function parsePorts(field: Field | undefined, portRule: Field, { port }: PortRuleContext): PortSpec[] {
   const ports = field?.list().map((each) => parsePort(each, port)) ?? [];
   if (ports.length > 0) return ports;
-  return (field ?? rule).fail('has no ports', 'list ports as {port, protocol}, or remove toPorts');
+  return (field ?? portRule).fail('has no ports', 'list ports as {port, protocol}, or remove toPorts');
 }
 
 function parseTls(parts: Partial<Record<keyof PortRule, Field>>): Omit<PortRule, 'ports'> {
-  const serverNames = readClauses(parts.serverNames).map(parseServerName);
+  const serverNames = readLimitedList(parts.serverNames).map(parseServerName);
   return {
     ...(serverNames.length > 0 && { serverNames }),
     ...(parts.terminatingTLS && { terminatingTLS: parseTlsContext(parts.terminatingTLS) }),
@@ -108,24 +112,25 @@ function parseRules(
   if (first === undefined)
     field.fail('has no dns, http or kafka', 'write {http: [{method: GET}]}, or remove it');
   if (second !== undefined) field.fail(`has both ${first} and ${second}`, 'a port has one kind of rules');
-  const [http, kafka] = [readClauses(parts.http), readClauses(parts.kafka)];
+  const [http, kafka] = [readLimitedList(parts.http), readLimitedList(parts.kafka)];
   if (http.length > 0) return { http: http.map(parseHttpRule) };
   if (kafka.length > 0) return { kafka: kafka.map(parseKafkaRule) };
   if (parts.dns === undefined) return undefined;
   const allowed = isToDns ? [...DNS_PORTS, String(DNS_POD_PORT)] : DNS_PORTS;
+  const acceptsPodPortNames = readPort !== undefined;
   const isAllowed = (port: string): boolean =>
-    // `readPort` is set only for objects from the API server, where a port can have a name that a pod defines.
-    allowed.includes(port) || (readPort !== undefined && isPortName(port));
+    allowed.includes(port) || (acceptsPodPortNames && isPortName(port));
   if (ports.some(({ port, endPort }) => endPort !== undefined || !isAllowed(port)))
     parts.dns.fail('DNS rules need port 53', 'write other ports in an item of their own');
   if (direction === 'ingress') field.fail('DNS rules apply to egress only', 'move them to egress');
   return { dns: parts.dns.list().map(parseNameSelector) };
 }
 
-function readClauses(field: Field | undefined): Field[] {
-  const clauses = field?.list() ?? [];
-  if (clauses.length > MAX_CLAUSES) field?.fail(`has more than ${MAX_CLAUSES} items`, 'combine some of them');
-  return clauses;
+function readLimitedList(field: Field | undefined): Field[] {
+  const elements = field?.list() ?? [];
+  if (elements.length > MAX_CLAUSES)
+    field?.fail(`has more than ${MAX_CLAUSES} items`, 'combine some of them');
+  return elements;
 }
 
 /** Checks the port of an L7 rule, and turns ANY into TCP, because QUIC would bypass the rules over UDP. */

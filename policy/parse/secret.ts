@@ -1,4 +1,8 @@
-/** Parses the fields of a policy file that refer to secrets of `weir secret`. */
+/**
+ * Parses the references to secrets in a policy file. A rule never contains a token, a certificate or a key itself. It
+ * names a secret that the user has stored with `weir secret set`: in `headerMatches` for a header's value, or in a "TLS
+ * context" (`terminatingTLS`, `originatingTLS`) for the proxy's TLS with the client or the server.
+ */
 import type { SecretName, TlsContext } from '../rule.ts';
 import { type Field, quote } from './field.ts';
 import { members } from './shape.ts';

@@ -1,3 +1,8 @@
+/**
+ * Checks the keys of an object in a policy file. An unknown key is an error with a "did you mean" hint, because
+ * ignoring a misspelt `toPorts` would allow more than the user intended. The format is Cilium's, so keys that only
+ * Cilium supports get an error that says so.
+ */
 import type { Field } from './field.ts';
 import { suggest } from '../nearest-name.ts';
 

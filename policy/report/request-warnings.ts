@@ -1,6 +1,11 @@
 /**
- * Finds rules on requests that do not do what they seem to. The subject is the endpoint to which a rule applies; a peer is
- * the other end of its connection.
+ * Warns about HTTP, Kafka and TLS rules that are valid, but do not restrict what they seem to, for example at `weir
+ * policy import`. It finds rules that another rule cancels, paths that are written as globs, HTTPS rules that QUIC
+ * bypasses, and secrets that the proxy cannot use.
+ *
+ * The "subject" is the container to which a rule applies, and a "peer" is the other end of its connection. An "item" is
+ * one element of a rule's `ingress` or `egress` list. A `layer` is a source of rules that only restricts, such as a
+ * network's option; rules of different layers cannot cancel each other.
  *
  * The checks compare "grants": what one item allows on some ports (`Grant`). For example, one rule allows `web` only `GET
  * /public/.*` on port 80, and another allows `web` the whole port. Allows add up, so the first rule gets the warning that
@@ -58,11 +63,11 @@ export class RequestWarnings {
   /** Returns lines that continue "The rule …". `subjects` are the identities that it selects. */
   check(rule: CompiledRule, subjects: readonly Peer[]): string[] {
     if (usedRequestKinds([rule.rule]).size === 0) return [];
-    const own = ruleGrants(rule);
+    const checkedGrants = ruleGrants(rule);
     const peers = subjects.length === 0 ? [matchingPeer(subjectSelector(rule.rule))] : subjects;
     const all = peers.map((peer) => this.#findSurroundings(peer));
-    const warnings = own.flatMap((grant) => {
-      const lifted = overridden(grant, [own, ...all.map(({ grants }) => grants)]);
+    const warnings = checkedGrants.flatMap((grant) => {
+      const lifted = overridden(grant, [checkedGrants, ...all.map(({ grants }) => grants)]);
       return [
         ...(grant.rules?.http ?? []).flatMap(findHttpMistakes),
         ...secretWarnings(grant, this.#secretOf),
@@ -94,7 +99,7 @@ function overridden(grant: Grant, lists: readonly (readonly Grant[])[]): string[
     if (displaces(other, grant))
       return [`${subject} have no effect on ${peers} has ${NAMES[other.kind]}, which take precedence`];
     return [
-      `${subject} ${doesMore(grant) ? 'deny nothing to' : 'have no effect on'} ${peers} allows all requests`,
+      `${subject} ${changesTlsOrHeaders(grant) ? 'deny nothing to' : 'have no effect on'} ${peers} allows all requests`,
     ];
   }
   return [];
@@ -120,7 +125,7 @@ function displaces(other: Grant, { kind }: Grant): other is Grant & { kind: keyo
 
 /** Whether `other` allows all requests of a grant, so that the grant has no effect or denies nothing. */
 function lifts(other: Grant, grant: Grant): boolean {
-  if (grant.allowsAll && doesMore(grant)) return false;
+  if (grant.allowsAll && changesTlsOrHeaders(grant)) return false;
   if (other.kind === 'open') return true;
   const allowsMore = other.kind === grant.kind && other.allowsAll && !grant.allowsAll;
   if (grant.kind !== 'opened') return allowsMore;
@@ -128,7 +133,7 @@ function lifts(other: Grant, grant: Grant): boolean {
 }
 
 /** Whether a grant does something to TLS or headers, which stays in force beside a plain allow. */
-function doesMore({ terminatingTLS, originatingTLS, rules }: Grant): boolean {
+function changesTlsOrHeaders({ terminatingTLS, originatingTLS, rules }: Grant): boolean {
   return (terminatingTLS ?? originatingTLS) !== undefined || (rules?.http ?? []).some(hasMismatch);
 }
 

@@ -97,7 +97,10 @@ export function reportRules(
  */
 function labelCheck(host: HostState): (rule: Rule) => RuleWarning[] {
   const identities = [...host.identities, ...(host.remote ?? [])];
-  const own = new KnownLabels({ ...host, identities: identities.filter(({ id }) => !isMeshIdentity(id)) });
+  const localLabels = new KnownLabels({
+    ...host,
+    identities: identities.filter(({ id }) => !isMeshIdentity(id)),
+  });
   const ofMesh = identities
     .filter(({ id }) => isMeshIdentity(id))
     .flatMap(({ labels }) => [...LabelIndex.of(labels).networks]);
@@ -108,12 +111,15 @@ function labelCheck(host: HostState): (rule: Rule) => RuleWarning[] {
       ...(rule.ingressDeny ?? []).flatMap(({ fromEndpoints = [] }) => fromEndpoints),
       ...(rule.egressDeny ?? []).flatMap(({ toEndpoints = [] }) => toEndpoints),
     ];
-    const wide = selectors.filter(
+    const acrossClusters = selectors.filter(
       (each) => namesCluster(each) || (ofMesh.length > 0 && denied.includes(each)),
     );
-    if (wide.length === 0) return own.check(selectors);
+    if (acrossClusters.length === 0) return localLabels.check(selectors);
     all ??= new KnownLabels({ ...host, identities, networks: [...new Set([...host.networks, ...ofMesh])] });
-    return [...own.check(selectors.filter((each) => !wide.includes(each))), ...all.check(wide)];
+    return [
+      ...localLabels.check(selectors.filter((each) => !acrossClusters.includes(each))),
+      ...all.check(acrossClusters),
+    ];
   };
 }
 

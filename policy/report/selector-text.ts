@@ -1,3 +1,6 @@
+/**
+ * Shows a rule's label selector to the user in one line, as in the output of `weir policy import` and `weir firewall`.
+ */
 import type { LabelExpression, LabelSelector } from '../rule.ts';
 
 /** Formats a selector in the syntax of kubectl: `app=web, env in (prod, test), !debug`. */

@@ -1,7 +1,13 @@
 /**
- * The part of a trace that decides on requests, and explains the verdict. It repeats the proxy's steps with the same
- * filter that the datapath would choose. A layer has the rules of one source, such as a network; a request must match a
- * clause (one alternative) of each layer (policy/requests/filter.ts).
+ * Answers for `weir policy trace` whether an HTTP request, a Kafka request or a TLS handshake would pass, once the
+ * connection itself is allowed. It repeats the proxy's steps without sending anything, and writes the reason and what
+ * the proxy would do, such as "opens TLS for api.example.com and sets the secret token".
+ *
+ * It uses the same "filter" that the datapath would choose: the rules on requests for one side of the connection. A
+ * filter has a "layer" for each source of rules, such as a label or a network, and a request must match a "clause" (one
+ * alternative) of each layer (policy/requests/filter.ts). To intercept, or "open", TLS is to decrypt it in the proxy.
+ * `asked` is the traced request with its verdict. The "client's label" is `weir.secrets`, which lists the secrets that
+ * the proxy adds to the client's requests.
  */
 import { UserError } from '../../base/core/index.ts';
 import { denialsOfName, findDenial, hasRequest } from '../requests/denials.ts';
@@ -258,7 +264,7 @@ export function decideTls(
     const intercepted = {
       serverName,
       secrets: treatment.secrets,
-      problem: contextProblem(treatment, context.secretOf),
+      problem: tlsSecretProblem(treatment, context.secretOf),
     };
     return {
       filter,
@@ -299,51 +305,52 @@ function nameIn({ host }: HttpRequest): string {
 
 /** Returns the verdict on a request inside intercepted TLS. `port` is the filter's `secretPort`. */
 function answerIntercepted(
-  site: Interception & { port: number | undefined },
+  interception: Interception & { port: number | undefined },
   name: string,
   request: Asked,
   context: TlsTraceContext,
 ): RequestAnswer {
-  const [{ rule }, { secretOf }] = [site, context];
+  const [{ rule }, { secretOf }] = [interception, context];
   const cause =
-    contextProblem(site, secretOf) ?? (site.isResolved ? disagreement(name, request, context) : '');
+    tlsSecretProblem(interception, secretOf) ??
+    (interception.isResolved ? nameMismatch(name, request, context) : '');
   if (cause) return { request, rule, isAllowed: false, isFinal: true, cause };
   if (request.kind === 'tls') return { request, rule, isAllowed: true };
   if (request.method.toUpperCase() === 'CONNECT')
     return { request, rule, isAllowed: false, isFinal: true, cause: 'TLS that is opened has no tunnels' };
   return (
-    answerDenied(site.filter, request) ??
-    withBodyDenials(answerInside(site, name, request, secretOf), site.filter, request)
+    answerDenied(interception.filter, request) ??
+    withBodyDenials(answerInside(interception, name, request, secretOf), interception.filter, request)
   );
 }
 
 function answerInside(
-  site: Interception & { port: number | undefined },
+  interception: Interception & { port: number | undefined },
   name: string,
   request: HttpRequest,
   secretOf: SecretLookup,
 ): RequestAnswer {
-  const { rule, filter, hasOrigin, secrets } = site;
+  const { rule, filter, hasOrigin, secrets } = interception;
   const answer = answerHttp(filter.layers, request, {
     secretOf,
-    verified: site.isHttps && site.port === undefined ? name : undefined,
+    verified: interception.isHttps && interception.port === undefined ? name : undefined,
     labelled: secrets
       .flatMap((each) => secretOf({ name: each }) ?? [])
       .flatMap((secret) => secretBindings(secret).map((binding) => ({ ...binding, name: secret.name })))
-      .filter(({ names }) => getsSecret(secretPaths(names, name, site.port), request.path)),
+      .filter(({ names }) => getsSecret(secretPaths(names, name, interception.port), request.path)),
   });
   const plain = answer.isAllowed && !hasOrigin ? ['sends it to the server without TLS'] : [];
   return { ...answer, rule: answer.rule || rule, effects: [...(answer.effects ?? []), ...plain] };
 }
 
-function contextProblem(site: Interception, secretOf: SecretLookup): string | undefined {
+function tlsSecretProblem(interception: Interception, secretOf: SecretLookup): string | undefined {
   return (['terminatingTLS', 'originatingTLS'] as const)
-    .map((use) => site[use] && secretProblem(use, site[use], secretOf))
+    .map((use) => interception[use] && secretProblem(use, interception[use], secretOf))
     .find(Boolean);
 }
 
 /** Returns why the proxy would refuse a request whose destination, SNI and HTTP host do not name the same server. */
-function disagreement(name: string, request: Asked, { names }: TlsTraceContext): string | undefined {
+function nameMismatch(name: string, request: Asked, { names }: TlsTraceContext): string | undefined {
   if (!names.includes(name)) return `the server name ${name} is not a name of the destination`;
   if (request.kind === 'tls' || nameIn(request) === name) return undefined;
   return `the host ${request.host} is not the server name`;

@@ -1,5 +1,6 @@
 /**
- * Computes the verdict of `weir policy trace` for a connection that is described by labels and ports.
+ * Computes the verdict of `weir policy trace`, with which a user asks whether policy would allow a connection, and
+ * which rule decides. The connection is described by labels and ports, and no packet is sent.
  *
  * It evaluates two "sides": the egress policy of the source, and the ingress policy of the destination. For each, it
  * computes the map entries (resolve.ts) and looks up each port of the query, called a "probe" (decide.ts). request-trace.ts
@@ -54,17 +55,17 @@ export function trace(policy: CompiledPolicy, query: TraceQuery, context: Policy
   const peers = resolveTracePeers(policy, query, context);
   const probes = requestPorts(query).map(toProbe);
   if (probes.length === 0) probes.push({ text: 'any port', port: 0, protocols: [0] });
-  const at = (sameNetwork: boolean, network = query.destinationNetwork): Outcome => {
+  const outcomeOn = (sameNetwork: boolean, network = query.destinationNetwork): Outcome => {
     const sides = evaluate(policy, peers, { probes, query, sameNetwork, network });
     return { verdict: overallVerdict(...sides), probes, sides };
   };
   const networks = networkCases(peers, query);
   // The main verdict is for an address on a network that both share, if there is one. Each network also gets its own below.
-  const result = at(networks.some(({ isShared }) => isShared));
+  const result = outcomeOn(networks.some(({ isShared }) => isShared));
   const verdictOn = (side: Direction): SideVerdict =>
     result.sides.find(({ direction }) => direction === side)?.verdict ?? 'none';
   const networkVerdicts = networks.map(({ network, isShared }) => {
-    const outcome = at(isShared, network);
+    const outcome = outcomeOn(isShared, network);
     return { network, verdict: outcome.verdict, reason: reasonFor(outcome) };
   });
   const requestRules = result.sides.flatMap((side) => listRequestRules(side, probes));
