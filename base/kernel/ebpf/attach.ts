@@ -1,7 +1,11 @@
 /**
- * Attaches programs to interfaces. With tcx (Linux 6.6) the attachment is a link, which ends when its last descriptor
- * is closed. Traffic then passes unfiltered, so pin the link. On older kernels the program is a filter of the clsact
- * qdisc, which stays until it is removed. Programs with SEC("tc") support both.
+ * Attaches BPF programs to network interfaces, so that they see each packet, and replaces or detaches them. The
+ * programs must stay attached while weir's agent restarts, and the kernel has two mechanisms for that. Programs with
+ * SEC("tc") support both.
+ *
+ * With tcx (Linux 6.6), as with XDP, the attachment is a BPF link, which ends when its last descriptor is closed.
+ * Traffic then passes unfiltered, so the caller must pin the link in the BPF file system. On older kernels, the program
+ * is a tc filter of the clsact qdisc, which stays until it is removed.
  */
 import { ERRNO, expect } from '../failure.ts';
 import { encodeBpfFilter, NEW_FILTER } from '../netlink/filter.ts';

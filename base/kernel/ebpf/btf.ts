@@ -1,6 +1,7 @@
 /**
- * Reads BTF, the type information in BPF objects, to get the fields of map keys and values. The format is described in the
- * kernel's Documentation/bpf/btf.rst. map-layout.ts uses it to detect a changed layout.
+ * Parses BTF, the type information in BPF objects, to get the fields of map keys and values. BPF maps stay in the
+ * kernel across an upgrade of weir, and new programs would misread a map whose fields have moved. map-layout.ts
+ * compares these fields to detect that. The format is described in the kernel's Documentation/bpf/btf.rst.
  */
 import { BugError } from '../../core/index.ts';
 
@@ -121,9 +122,9 @@ export class Btf {
   }
 
   *#walk(id: number, path: string, offset: number): Generator<Field> {
-    const bare = this.#bare(id);
+    const bare = this.#unwrap(id);
     if (bare.kind !== KIND.struct) {
-      yield { path, type: this.#spell(id), offset, size: this.#size(id) };
+      yield { path, type: this.#typeName(id), offset, size: this.#size(id) };
       return;
     }
     for (const { name, type, bits } of bare.members)
@@ -131,25 +132,25 @@ export class Btf {
   }
 
   /** Returns a type without its typedefs and qualifiers. */
-  #bare(id: number): Type {
+  #unwrap(id: number): Type {
     let type = this.#type(id);
     while (WRAPPERS.includes(type.kind)) type = this.#type(type.sizeOrType);
     return type;
   }
 
   #size(id: number): number {
-    const { kind, sizeOrType, array } = this.#bare(id);
+    const { kind, sizeOrType, array } = this.#unwrap(id);
     if (array !== undefined) return array.count * this.#size(array.type);
     return kind === KIND.pointer ? POINTER_SIZE : sizeOrType;
   }
 
   /** Returns the outermost type name, because `__be16` contains more information than `unsigned short`. */
-  #spell(id: number): string {
+  #typeName(id: number): string {
     const type = this.#type(id);
-    if (type.array !== undefined) return `${this.#spell(type.array.type)}[${type.array.count}]`;
+    if (type.array !== undefined) return `${this.#typeName(type.array.type)}[${type.array.count}]`;
     if (type.kind === TYPEDEF) return type.name;
-    if (WRAPPERS.includes(type.kind)) return this.#spell(type.sizeOrType);
+    if (WRAPPERS.includes(type.kind)) return this.#typeName(type.sizeOrType);
     if (type.kind !== KIND.struct && type.kind !== KIND.union) return type.name;
-    return `{${type.members.map((member) => `${this.#spell(member.type)} ${member.name}`).join('; ')}}`;
+    return `{${type.members.map((member) => `${this.#typeName(member.type)} ${member.name}`).join('; ')}}`;
   }
 }

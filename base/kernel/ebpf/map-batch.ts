@@ -1,8 +1,10 @@
 /**
- * Batch operations on maps. Falls back to single calls if the kernel does not support batches for the map type (LPM
- * tries before 5.13). After a failed batch, the next entry is written alone. If that fails too, the error is thrown;
- * otherwise the next batch starts after it. This also handles the ENOMEM that maps without preallocation sometimes
- * return for a large batch (seen on 6.1).
+ * Reads, writes and deletes many entries of a BPF map with few system calls, for `BpfMap` in map.ts. It falls back to
+ * one call per entry if the kernel does not support batches for the map type (LPM tries before Linux 5.13).
+ *
+ * After a failed batch, the next entry is written alone. If that fails too, the error is thrown; otherwise the next
+ * batch starts after it. This also handles the ENOMEM that maps without preallocation sometimes return for a large
+ * batch (seen on 6.1).
  */
 import { ENOTSUPP, ERRNO, expect } from '../failure.ts';
 import { libbpf } from './libbpf.ts';
@@ -36,9 +38,9 @@ const BATCH = 1024;
 const MAX_SPARE = 1 << 20;
 
 /** Maps without batch support. Stored by object, because descriptors are reused. */
-const single = new WeakSet<Target>();
+const withoutBatches = new WeakSet<Target>();
 
-function isMissing(result: number): boolean {
+function isUnsupported(result: number): boolean {
   return result === -ENOTSUPP || result === -ERRNO.EOPNOTSUPP;
 }
 
@@ -49,20 +51,21 @@ interface Write {
   one(index: number): void;
 }
 
+/** Writes all entries of `work` in batches, and single entries where a batch fails or the map supports none. */
 function write(map: Target, work: Write): void {
   const done = Buffer.alloc(4);
   let at = 0;
   while (at < work.count) {
     const end = Math.min(work.count, at + BATCH);
-    if (!single.has(map)) {
+    if (!withoutBatches.has(map)) {
       done.writeUInt32LE(end - at);
       const result = work.batch(at, end, done);
       if (result >= 0) {
         at = end;
         continue;
       }
-      if (isMissing(result)) single.add(map);
-      else at += progress(result, done, end - at);
+      if (isUnsupported(result)) withoutBatches.add(map);
+      else at += writtenCount(result, done, end - at);
       if (at === end) continue;
     }
     work.one(at);
@@ -74,7 +77,7 @@ function write(map: Target, work: Write): void {
  * Returns how many entries a failed batch has written. EFAULT and EINVAL leave the count unchanged, which means that
  * nothing was written.
  */
-function progress(result: number, done: Buffer, requested: number): number {
+function writtenCount(result: number, done: Buffer, requested: number): number {
   const count = done.readUInt32LE();
   return result === -ERRNO.EFAULT || result === -ERRNO.EINVAL || count >= requested ? 0 : count;
 }
@@ -101,14 +104,14 @@ export function deleteInBatches(map: Target, keys: Buffer, count: number): void 
 }
 
 /** The buffer of the last read, for reuse. Allocating a new one would cost more than reading a small map. */
-let spare: Buffer | undefined;
+let spareBuffer: Buffer | undefined;
 
 /** Returns buffers for keys and values, and the memory that has both. */
 function buffersFor({ keySize, valueSpan }: Target, size: number): [Buffer, Buffer, Buffer] {
   const start = Math.ceil((size * keySize) / 8) * 8;
   const end = start + size * valueSpan;
-  const memory = spare !== undefined && spare.length >= end ? spare : Buffer.alloc(end);
-  spare = undefined; // another read may begin before this one ends
+  const memory = spareBuffer !== undefined && spareBuffer.length >= end ? spareBuffer : Buffer.alloc(end);
+  spareBuffer = undefined; // another read may begin before this one ends
   return [memory.subarray(0, size * keySize), memory.subarray(start, end), memory];
 }
 
@@ -117,13 +120,13 @@ export function* readInBatches(map: Target): Generator<MapBatch> {
   let size = Math.min(BATCH, Math.max(1, map.maxEntries));
   let [keys, values, memory] = buffersFor(map, size);
   let cursor: Buffer | null = null;
-  while (!single.has(map)) {
+  while (!withoutBatches.has(map)) {
     const next: Buffer = Buffer.alloc(Math.max(map.keySize, 8)); // a bucket number, or the last key
     const count = Buffer.alloc(4);
     count.writeUInt32LE(size);
     const result: number = libbpf().bpf_map_lookup_batch(map.fd, cursor, next, keys, values, count, null);
-    if (isMissing(result)) {
-      single.add(map);
+    if (isUnsupported(result)) {
+      withoutBatches.add(map);
       break;
     }
     if (result === -ERRNO.ENOSPC) {
@@ -136,7 +139,7 @@ export function* readInBatches(map: Target): Generator<MapBatch> {
     yield { keys, values, count: count.readUInt32LE() };
     // ENOENT marks the end of the map
     if (result === -ERRNO.ENOENT) {
-      if (memory.length <= MAX_SPARE) spare = memory;
+      if (memory.length <= MAX_SPARE) spareBuffer = memory;
       return;
     }
     if (count.readUInt32LE() > 0) cursor = next;

@@ -1,6 +1,8 @@
 /**
- * Remembers what this process has written to a map, so that it can find and undo the writes of other processes, such as
- * `bpftool map delete`. It is only for maps that BPF programs do not write.
+ * weir keeps its configuration, such as the policy, in BPF maps. If another process changes one, as with `bpftool map
+ * delete`, traffic is handled wrongly and weir would not notice. `MapCopy` keeps a copy in memory of what this process
+ * has written to a map. `differs` compares the map with the copy, and `repair` undoes the foreign writes. It is only
+ * for maps that BPF programs do not write.
  */
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { type BpfMap, MAP_TYPE } from './map.ts';
@@ -28,9 +30,10 @@ export class MapCopy {
   /** Undefined after a batch has failed, because some of its entries may be written. */
   #entries: Map<string, Entry> | undefined;
   /**
-   * A large batch that is not in `#entries` yet. Adding it is deferred, so that its writer can put it into force first.
+   * A large batch that the kernel has, but `#entries` does not yet. Copying it is deferred to a microtask, so that the
+   * caller that wrote it can first finish its change.
    */
-  #unnoted: MapBatch | undefined;
+  #deferredBatch: MapBatch | undefined;
   #round = 0;
   /** The keys that the last comparison has found changed, added or deleted. */
   #differing = new Set<string>();
@@ -42,7 +45,7 @@ export class MapCopy {
     map.observer = {
       onWritten: (batch) => this.#note(batch),
       onDeleted: (keys, count) => {
-        this.#catchUp();
+        this.#addDeferredBatch();
         for (let at = 0; at < count; at++) this.#entries?.delete(this.#keyAt(keys, at));
       },
       onFailed: () => (this.#entries = undefined),
@@ -58,7 +61,7 @@ export class MapCopy {
    * entries of a trie, the kernel can skip others, so only a repeated difference is certain.
    */
   async differs(): Promise<boolean> {
-    this.#catchUp();
+    this.#addDeferredBatch();
     const entries = (this.#entries ??= this.#read());
     const [round, differing] = [++this.#round, new Set<string>()];
     for (const batch of this.#map.batches()) {
@@ -69,7 +72,7 @@ export class MapCopy {
         else differing.add(key);
       }
       await nextTurn();
-      this.#catchUp();
+      this.#addDeferredBatch();
     }
     // what the scan has not seen was deleted by another process
     for (const [key, entry] of entries) if (entry.round < round) differing.add(key);
@@ -83,7 +86,7 @@ export class MapCopy {
    * KernelError.
    */
   repair(): boolean {
-    this.#catchUp();
+    this.#addDeferredBatch();
     const [entries, keys] = [this.#entries, [...this.#differing]];
     this.#differing.clear();
     if (entries === undefined) return false;
@@ -97,16 +100,20 @@ export class MapCopy {
   }
 
   #note(batch: MapBatch): void {
-    this.#catchUp();
+    this.#addDeferredBatch();
     if (batch.count < LARGE_BATCH) return this.#put(this.#entries, batch);
-    this.#unnoted = { keys: Buffer.from(batch.keys), values: Buffer.from(batch.values), count: batch.count };
-    queueMicrotask(() => this.#catchUp());
+    this.#deferredBatch = {
+      keys: Buffer.from(batch.keys),
+      values: Buffer.from(batch.values),
+      count: batch.count,
+    };
+    queueMicrotask(() => this.#addDeferredBatch());
   }
 
   /** Adds the deferred batch to the copy, if there is one. */
-  #catchUp(): void {
-    if (this.#unnoted !== undefined) this.#put(this.#entries, this.#unnoted);
-    this.#unnoted = undefined;
+  #addDeferredBatch(): void {
+    if (this.#deferredBatch !== undefined) this.#put(this.#entries, this.#deferredBatch);
+    this.#deferredBatch = undefined;
   }
 
   #read(): Map<string, Entry> {

@@ -1,6 +1,8 @@
 /**
- * Reads the fields of map keys and values from BTF, the type information of a map in the kernel or of an object that is not
- * loaded yet. Comparing both shows whether a pinned map from another version still fits the programs.
+ * weir pins its BPF maps, so they stay in the kernel across an upgrade. If a struct in a map has changed meanwhile, the
+ * new programs would misread the old entries, even if the size is the same. This file detects that. It reads the fields
+ * of keys and values from BTF, the type information of a map in the kernel or in a compiled object that is not loaded
+ * yet, and lists the fields that differ.
  */
 import { Btf } from './btf.ts';
 import type { Field } from './btf.ts';

@@ -1,5 +1,7 @@
 /**
- * Loads compiled BPF objects: reuses pinned maps, and lets the kernel verify the programs.
+ * Loads a compiled BPF object, an ELF file with programs and maps, into the kernel through libbpf. A pin is a file in
+ * the BPF file system (bpffs) that keeps a map or program in the kernel after its process has ended. Maps that an
+ * earlier process has pinned are reused, so that their entries survive a restart of weir's agent.
  *
  * Verification is the slow part of a start, so it is avoided where possible. With `programPins`, the programs are
  * pinned too, and the next process opens them instead of loading them, if code and maps are the same (program-pins.ts).
@@ -87,11 +89,16 @@ function differences(wanted: Omit<MapShape, 'name'>, pinned: MapShape): string[]
 
 /**
  * Checks that a pinned map has the same shape and layout. libbpf only returns EINVAL for other sizes, and ignores a
- * different order of fields. `isKnown` means that this code has used this map before, so only its size can differ.
+ * different order of fields. `isSameCode` means that this code has used this map before, so only its size can differ.
  * @error MAP_INCOMPATIBLE A BPF map that an earlier agent has left in the kernel has another layout than this agent
  * needs. The agent should have converted the map, so please [report](../troubleshooting.md#report-a-bug) this as a bug.
  */
-function checkPinned(object: Pointer, map: Pointer, [name, path]: [string, string], isKnown: boolean): void {
+function checkPinned(
+  object: Pointer,
+  map: Pointer,
+  [name, path]: [string, string],
+  isSameCode: boolean,
+): void {
   const fd = openPinned(path, 'map');
   if (fd === undefined) return;
   try {
@@ -102,7 +109,7 @@ function checkPinned(object: Pointer, map: Pointer, [name, path]: [string, strin
       maxEntries: libbpf().bpf_map__max_entries(map),
       flags: libbpf().bpf_map__map_flags(map),
     };
-    const fields = isKnown ? [] : layoutDifferences(objectLayout(object, map), mapLayout(fd));
+    const fields = isSameCode ? [] : layoutDifferences(objectLayout(object, map), mapLayout(fd));
     const found = [...differences(wanted, mapShape(fd)), ...fields];
     if (found.length === 0) return;
     const message = `map ${name} is incompatible with the map pinned at ${path}: ${found.join('; ')}`;
@@ -121,7 +128,7 @@ export class BpfObject {
    * libbpf's handle of the object. It is released after loading, because libbpf would keep the code and its debug
    * information in memory.
    */
-  #unloaded: Pointer | undefined;
+  #libbpfObject: Pointer | undefined;
   readonly #maps = new Map<string, BpfMap>();
   readonly #programs = new Map<string, number>();
   readonly #pins: ProgramPins | undefined;
@@ -146,7 +153,7 @@ export class BpfObject {
     this.#code = code instanceof URL ? openSync(code, 'r') : code;
     if (typeof this.#code === 'number') this.#descriptors.push(this.#code);
     const bytes = this.#readCode();
-    this.#unloaded = open(bytes, name);
+    this.#libbpfObject = open(bytes, name);
     const maps = [...Object.values(mapPins), ...Object.values(sharedMaps).map(({ fd }) => fd)];
     this.#pins = folder === undefined ? undefined : new ProgramPins({ folder, code: bytes, maps });
     this.#deferred = folder === undefined ? [] : deferred;
@@ -218,13 +225,13 @@ export class BpfObject {
   }
 
   get #object(): Pointer {
-    if (this.#unloaded === undefined) throw new BugError(`object ${this.name} is loaded already`);
-    return this.#unloaded;
+    if (this.#libbpfObject === undefined) throw new BugError(`object ${this.name} is loaded already`);
+    return this.#libbpfObject;
   }
 
   #release(): void {
-    if (this.#unloaded !== undefined) libbpf().bpf_object__close(this.#unloaded);
-    this.#unloaded = undefined;
+    if (this.#libbpfObject !== undefined) libbpf().bpf_object__close(this.#libbpfObject);
+    this.#libbpfObject = undefined;
   }
 
   #readCode(): Buffer {
@@ -232,7 +239,7 @@ export class BpfObject {
   }
 
   /** Duplicates a descriptor that libbpf owns, so that it stays open when libbpf's object is closed. */
-  #keep(fd: number): number {
+  #duplicate(fd: number): number {
     const copy = libc().fcntl(fd, F_DUPFD_CLOEXEC, 0);
     if (copy < 0) throw new KernelError(`keep BPF object ${this.name}`, lastErrno());
     this.#descriptors.push(copy);
@@ -294,8 +301,8 @@ export class BpfObject {
     try {
       second.#select([name], (map) => this.map(map).fd);
       const logs = second.#prepareLogs();
-      second.#check(libbpf().bpf_object__load(second.#object), logs);
-      second.#collect();
+      second.#throwIfLoadFailed(libbpf().bpf_object__load(second.#object), logs);
+      second.#takeDescriptors();
       pins.add(name, second.program(name));
       return pins.open(name);
     } finally {
@@ -318,8 +325,8 @@ export class BpfObject {
 
   #finish(result: number, logs: Map<string, Buffer>): this {
     try {
-      this.#check(result, logs);
-      this.#collect();
+      this.#throwIfLoadFailed(result, logs);
+      this.#takeDescriptors();
       return this;
     } catch (error) {
       this.close();
@@ -327,7 +334,7 @@ export class BpfObject {
     }
   }
 
-  #check(result: number, logs: Map<string, Buffer>): void {
+  #throwIfLoadFailed(result: number, logs: Map<string, Buffer>): void {
     if (result >= 0) return;
     // libbpf loads a program again with a log if the kernel rejects it, so only that program has a log
     const rejected = [...logs].find(([, log]) => log[0] !== 0);
@@ -337,13 +344,13 @@ export class BpfObject {
   }
 
   /** Takes the descriptors of maps and programs from libbpf, and pins the programs unless they came from pins. */
-  #collect(): void {
+  #takeDescriptors(): void {
     const lib = libbpf();
     for (const [name, map] of listMaps(this.#object))
-      this.#maps.set(name, new BpfMap(this.#keep(lib.bpf_map__fd(map))));
+      this.#maps.set(name, new BpfMap(this.#duplicate(lib.bpf_map__fd(map))));
     for (const [name, program] of listPrograms(this.#object))
       if (this.#pinned.has(name) || lib.bpf_program__fd(program) >= 0)
-        this.#programs.set(name, this.#pinned.get(name) ?? this.#keep(lib.bpf_program__fd(program)));
+        this.#programs.set(name, this.#pinned.get(name) ?? this.#duplicate(lib.bpf_program__fd(program)));
     this.#release();
     if (this.#pinned.size > 0) return;
     const maps = this.#privateMaps.map((name) => [name, this.map(name).fd] as const);

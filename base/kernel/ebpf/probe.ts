@@ -1,4 +1,8 @@
-/** Detects the kernel's BPF features by trying them, because distributions backport features and the version says little. */
+/**
+ * Detects the kernel's BPF features by trying them, because distributions backport features and the version says
+ * little. With the result, weir's agent refuses to start if a required feature is missing, and uses a fallback for an
+ * optional one.
+ */
 import { existsSync } from 'node:fs';
 import { BpfMap, MAP_FLAG, MAP_TYPE } from './map.ts';
 import { ENOTSUPP, ERRNO, errnoName, KernelError } from '../failure.ts';

@@ -1,7 +1,11 @@
 /**
- * Keeps the loaded BPF programs in the kernel for the next agent, so that a restart need not wait for the verifier
- * again. Each program gets a pin, a file in the BPF file system. object.ts opens these pins if the code and the maps
- * are unchanged.
+ * Makes a restart of weir's agent faster. The kernel verifies each BPF program when it is loaded, which would be half
+ * of the CPU time of a restart. So the loaded programs are pinned: each gets a file in the BPF file system (bpffs) that
+ * keeps it in the kernel. The restarted agent opens these pins instead of loading the programs (object.ts).
+ *
+ * A loaded program is bound to its maps, so it can be reused only if the code and the maps are the same. The pins are
+ * therefore in a folder that is named after a hash of the code and of the maps' IDs. If either changes, the restarted
+ * agent finds no pins, and loads the programs again.
  */
 import { createHash, type Hash } from 'node:crypto';
 import { existsSync, rmSync } from 'node:fs';
@@ -15,11 +19,14 @@ export interface ProgramPinsOptions {
   folder: string;
   /** The ELF object. */
   code: Buffer;
-  /** Paths of the pinned maps, and descriptors of those of other objects. */
+  /** The maps that the programs use: a path for a pinned map, or a descriptor for a map of another BPF object. */
   maps: readonly (string | number)[];
 }
 
-/** Returns the ID of a map, or undefined if none is pinned there. The kernel never uses it again until the next boot. */
+/**
+ * Returns the kernel's ID of a map, or undefined if no map is pinned at the path. The kernel does not reuse an ID until
+ * the next boot, so a map that was created again has another one.
+ */
 function mapId(map: string | number): number | undefined {
   const fd = typeof map === 'number' ? map : openPinned(map, 'map');
   if (fd === undefined) return undefined;
@@ -38,25 +45,24 @@ function mapId(map: string | number): number | undefined {
 type Descriptors = ReadonlyMap<string, number>;
 
 /**
- * Keeps the programs of an object loaded for the next process. Their verification by the kernel would be half of the
- * CPU time of a restart. The maps that have no other pin are pinned with them, because programs that are loaded later
- * need the same maps. The folder is named after a hash of the code and the IDs of the maps, so a change of either leads
- * to a new load.
+ * The pinned programs of one BPF object. The maps that have no other pin are pinned with them, because programs that
+ * are loaded later need the same maps.
  */
 export class ProgramPins {
   readonly #folder: string;
   readonly #maps: ProgramPinsOptions['maps'];
-  readonly #code: Hash;
+  readonly #codeHash: Hash;
   /**
-   * The subfolder for this code and these maps. `openAll` and `save` set it, and it stays the same if the pins of the maps
-   * are moved afterwards.
+   * The subfolder for this code and these maps. `openAll` and `save` compute it. The other methods reuse it, because
+   * the paths in `#maps` can be outdated by then: a migration of maps renames their folder
+   * (bpf/loader/map-migration.ts).
    */
-  #current = '';
+  #subfolder = '';
 
   constructor({ folder, code, maps }: ProgramPinsOptions) {
     this.#folder = folder;
     this.#maps = maps;
-    this.#code = createHash('sha256').update(code);
+    this.#codeHash = createHash('sha256').update(code);
   }
 
   /** Opens programs and maps of this code and these pinned maps. Returns undefined if one is missing. */
@@ -64,7 +70,7 @@ export class ProgramPins {
     this.#locate();
     const opened = new Map<string, number>();
     for (const name of [...programs, ...maps]) {
-      const fd = openPinned(join(this.#current, name), maps.includes(name) ? 'map' : 'program');
+      const fd = openPinned(join(this.#subfolder, name), maps.includes(name) ? 'map' : 'program');
       if (fd === undefined) {
         for (const earlier of opened.values()) closeFd(earlier);
         return undefined;
@@ -83,12 +89,12 @@ export class ProgramPins {
 
   /** Pins one more program. */
   add(name: string, fd: number): void {
-    pinObject(fd, join(this.#current, name));
+    pinObject(fd, join(this.#subfolder, name));
   }
 
   /** Opens one more program. Returns undefined if it is not pinned. */
   open(name: string): number | undefined {
-    return openPinned(join(this.#current, name), 'program');
+    return openPinned(join(this.#subfolder, name), 'program');
   }
 
   /**
@@ -96,16 +102,16 @@ export class ProgramPins {
    * folder, because a bpffs has no ordinary files.
    */
   mark(name: string): void {
-    makeFolders(join(this.#current, 'marks', name));
+    makeFolders(join(this.#subfolder, 'marks', name));
   }
 
   hasMark(name: string): boolean {
-    return existsSync(join(this.#current, 'marks', name));
+    return existsSync(join(this.#subfolder, 'marks', name));
   }
 
-  /** Sets `#current` from the hash of the code and of the maps' present IDs. */
+  /** Sets `#subfolder` from the hash of the code and of the maps' present IDs. */
   #locate(): void {
-    const hash = this.#code.copy().update(this.#maps.map(mapId).join());
-    this.#current = join(this.#folder, hash.digest('hex'));
+    const hash = this.#codeHash.copy().update(this.#maps.map(mapId).join());
+    this.#subfolder = join(this.#folder, hash.digest('hex'));
   }
 }

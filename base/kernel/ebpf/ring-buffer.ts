@@ -1,5 +1,7 @@
 /**
- * Reads a BPF ring buffer through mapped memory, without a call into C per record.
+ * Reads a BPF ring buffer, the queue through which BPF programs send records such as flow events to weir's agent. It
+ * reads the kernel's memory directly, because libbpf's reader would cost a call between C and JavaScript for each
+ * record. The mapped memory has this layout:
  *
  *   page 0   consumer position, written by the reader
  *   page 1   producer position, read-only
@@ -67,14 +69,14 @@ export class RingBuffer {
   constructor(ring: BpfMap) {
     if (ring.type !== MAP_TYPE.ringbuf) throw new BugError(`map ${ring.name} is not a ring buffer`);
     const page = libc().getpagesize();
-    const own = map(ring, PROT_READ | PROT_WRITE, 0, page);
-    this.#mappings.push(own);
-    const shared = map(ring, PROT_READ, page, page + ring.maxEntries);
-    this.#mappings.push(shared);
-    const memory = viewMemory(shared.at, shared.size);
+    const consumerPage = map(ring, PROT_READ | PROT_WRITE, 0, page);
+    this.#mappings.push(consumerPage);
+    const producerPages = map(ring, PROT_READ, page, page + ring.maxEntries);
+    this.#mappings.push(producerPages);
+    const memory = viewMemory(producerPages.at, producerPages.size);
     this.#fd = ring.fd;
     this.#mask = ring.maxEntries - 1;
-    this.#consumer = new BigUint64Array(viewMemory(own.at, page), 0, 1);
+    this.#consumer = new BigUint64Array(viewMemory(consumerPage.at, page), 0, 1);
     this.#producer = new BigUint64Array(memory, 0, 1);
     this.#headers = new Int32Array(memory, page);
     this.#bytes = Buffer.from(memory, page);

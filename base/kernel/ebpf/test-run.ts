@@ -1,6 +1,7 @@
 /**
- * Runs a loaded program on one packet (BPF_PROG_TEST_RUN), without an interface. Redirected packets are discarded. Tests use
- * it, and the agent runs maintenance programs such as `reclaim` with it.
+ * Runs a loaded BPF program on one packet that the caller supplies (BPF_PROG_TEST_RUN), without an interface.
+ * Redirected packets are discarded. Tests check the programs with it. The agent also uses it to run maintenance
+ * programs that no traffic triggers, such as `reclaim`.
  */
 import { expect } from '../failure.ts';
 import { libbpf, writePointer } from './libbpf.ts';

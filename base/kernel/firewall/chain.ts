@@ -1,6 +1,9 @@
 /**
- * A model of the host's firewall rules, reduced to what is the same in nf_tables and iptables-legacy. weir reads the rules
- * of other programs, such as Docker and ufw, in this form, and adds its own chains to their tables.
+ * The firewall rules of other programs, such as Docker and ufw, can drop or change the traffic of weir's containers. So
+ * weir reads these rules, and adds chains of its own to their tables. Linux has two firewalls, nf_tables and
+ * iptables-legacy, and this file has the types that hide the difference: `Chain` and `FirewallRule` for what weir
+ * reads, `Branch` and `NewFirewallRule` for what it writes. It also encodes the iptables matches and targets that both
+ * share.
  */
 
 /** Netfilter's hooks, in the order of their numbers. */

@@ -1,5 +1,7 @@
 /**
- * Reads the devices, protocol and ports that a rule of nf_tables or a match of iptables names.
+ * Finds out which devices, protocol and ports a firewall rule matches, from the binary form in which the kernel returns
+ * it. weir reads the rules of other programs, such as Docker and ufw, to learn what they do to its containers' traffic.
+ * The input is a rule of nf_tables, or a match of iptables.
  *
  * A rule of nf_tables is a list of expressions. A condition is a load of a field into a register, followed by a test of
  * that register: `tcp dport 22` ends with a `payload` load and a `cmp`. So each function here looks for a load, and reads
@@ -68,7 +70,7 @@ function testedSpans([test, next]: readonly Expression[], readSet: ReadSet): Spa
         .toSorted((a, b) => a.key.compare(b.key) || Number(b.isEnd) - Number(a.isEnd))
         .flatMap(({ key, isEnd }, at, all) => {
           const end = all[at + 1];
-          return isEnd ? [] : span(key, end?.isEnd ? before(end.key) : key);
+          return isEnd ? [] : span(key, end?.isEnd ? previousValue(end.key) : key);
         });
     default:
       return [];
@@ -76,7 +78,7 @@ function testedSpans([test, next]: readonly Expression[], readSet: ReadSet): Spa
 }
 
 /** Returns the value before `key`. The end element of an interval in a set is the first value after the interval. */
-function before(key: Buffer): Buffer {
+function previousValue(key: Buffer): Buffer {
   const last = Buffer.from(key);
   const at = last.findLastIndex((byte) => byte > 0);
   return last.fill(last[at]! - 1, at, at + 1).fill(0xff, at + 1);

@@ -1,7 +1,11 @@
 /**
- * Reads, adds and deletes entries of netfilter's connection tracking (ctnetlink). This is the kernel's own table, not the
- * datapath's map `weir_ct`. The constants are the CTA_* and IPS_* numbers of linux/netfilter/nfnetlink_conntrack.h and
- * nf_conntrack_common.h.
+ * Reads, adds and deletes entries of netfilter's connection tracking (conntrack) through netlink, as the command
+ * `conntrack` does. An entry keeps the NAT and the labels that a connection got earlier, so weir has to delete or
+ * change entries when its firewall rules change. It adds entries to keep connections open when their address moves to
+ * another host. Labels here are conntrack labels: 128 bits per connection that firewall rules can set and test.
+ *
+ * This is the kernel's own table, not the map `weir_ct` of weir's BPF programs. The constants are the CTA_* and IPS_*
+ * numbers of linux/netfilter/nfnetlink_conntrack.h and nf_conntrack_common.h.
  */
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { ipFamily, TCP } from '../../core/index.ts';

@@ -1,4 +1,8 @@
-/** Lists objects of netlink protocols that a kernel may lack. */
+/**
+ * Lists kernel objects such as firewall rules, tracked connections or IPsec policies with a netlink dump request, each
+ * on a socket of its own. A kernel can be built without these subsystems. It then has no such objects, so the functions
+ * return nothing instead of failing.
+ */
 import { KernelError } from '../failure.ts';
 import { NetlinkSocket } from '../netlink/socket.ts';
 import type { Request } from '../netlink/socket.ts';

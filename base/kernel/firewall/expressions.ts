@@ -1,6 +1,7 @@
 /**
- * The expressions of nf_tables that weir's rules consist of. They have the form that the command nft writes, so that it can
- * list a rule set and load it again.
+ * The building blocks of the firewall rules that weir writes to nf_tables. weir uses netlink and not the command nft,
+ * so each function here encodes one condition or statement in the kernel's binary form. It is the same form that nft
+ * writes, so that administrators can still list the rule set with nft and load it again.
  *
  * A rule is a list of terms, conditions first: `[input('eth0'), protocol(TCP), drop]` is nft's `iifname eth0 meta l4proto
  * tcp drop`. A condition loads a field into a register and compares it. The bare numbers in `u32be(1, …)` are attribute
@@ -376,8 +377,9 @@ export function flipDestination(family: Family, bits: number): Term {
 export const allowFragments = overwrite(HEADER.network, 6, Buffer.alloc(2), [1, 10, 0]);
 
 /**
- * Sets the source of a TCP or UDP packet to the loopback address, and both ports to 0. The host can then accept the packet
- * without its refusal reaching the client. `number` is the IP protocol.
+ * Sets the source of a TCP or UDP packet to the loopback address, and both ports to 0. It is for a packet that must be
+ * accepted only so that netfilter stores its connection. No socket takes the packet, and the reset or ICMP error with
+ * which the host answers then does not reach the client. `number` is the IP protocol.
  */
 export function orphan(family: Family, number: number): Term {
   const inTransport = [1, number === TCP ? 16 : 6, 0];

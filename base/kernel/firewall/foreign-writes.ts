@@ -1,7 +1,11 @@
 /**
- * Finds the chains and sets of one table that other programs have written, so that `NftTable.repair` can restore them. It
- * reads the notifications of nf_tables, because comparing the table with the wanted content is not enough: a rule cannot be
- * compared before it has been read once, and listing a large set takes seconds.
+ * Any program with root rights can change weir's table in nf_tables, the kernel's firewall. This file collects the
+ * names of the chains and sets in that table that other programs have written, so that `NftTable.repair` (table.ts) can
+ * restore them.
+ *
+ * It reads the kernel's notifications of changes, because comparing the table with the wanted content is not enough.
+ * weir compares a rule only with how it first read that rule back, so it would miss a change before that read. And
+ * listing a large set takes seconds.
  */
 import { lastErrno, libc } from '../ebpf/libbpf.ts';
 import { closeFd } from '../ebpf/pin.ts';

@@ -1,5 +1,6 @@
 /**
- * A table of nf_tables that no other program can change or delete, not even with `flush ruleset`.
+ * Keeps weir's host firewall in force when an administrator or another program runs `nft flush ruleset`. `HeldTable` is
+ * a table of nf_tables that no other program can change or delete.
  *
  * Since Linux 5.12, the flag `owner` protects a table like this, but the kernel deletes the table when the netlink
  * socket that created it is closed. The flag `persist` does not help: it leaves an ordinary table behind. So a child
@@ -73,9 +74,9 @@ export class HeldTable {
   write(content: TableContent | undefined, chains: readonly Chain[]): void {
     const former = this.#held;
     // If `sleep` could not be started at all, a new table would have no holder either.
-    const isOrphan = this.lacksHolder && former?.holder.pid !== undefined;
+    const hasHolderEnded = this.lacksHolder && former?.holder.pid !== undefined;
     if (content === undefined || !this.isSupported) this.#held = undefined;
-    else if (former === undefined || isOrphan) this.#held = this.#create(content);
+    else if (former === undefined || hasHolderEnded) this.#held = this.#create(content);
     else former.table.update(content);
     if (former !== undefined && former !== this.#held) release(former);
     this.#removeOthers(chains);
@@ -86,6 +87,10 @@ export class HeldTable {
     return this.#held?.table.writePart(set) ?? false;
   }
 
+  /**
+   * Removes all tables with this prefix except the current one: those of earlier agents, and copies from saved rule
+   * sets.
+   */
   #removeOthers(chains: readonly Chain[]): void {
     const { family, table: prefix } = this.#prefix;
     const names = chains.flatMap((chain) => (chain.family === family ? chain.table : []));

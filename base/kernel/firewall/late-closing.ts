@@ -1,7 +1,8 @@
 /**
- * Delays the closing of netfilter sockets. The kernel frees a deleted set in the background, but closing any netfilter
- * socket waits for that: a fifth of a second for 250,000 ranges. So sockets stay open for a while after such a
- * deletion.
+ * Keeps weir's agent from blocking after it has deleted a large set of nf_tables, such as an address list of the host
+ * firewall. The kernel frees a deleted set in the background, but closing any netfilter socket waits for that: a fifth
+ * of a second for 250,000 ranges, during which the agent's only thread would stand still. So code closes these sockets
+ * with `closeSoon`, which leaves them open for a while after such a deletion.
  */
 const FREEING_MS = 2_000;
 
@@ -26,6 +27,7 @@ export function isClosingPostponed(): boolean {
   return postponed !== undefined;
 }
 
+/** Closes the socket now, or at the end of the delay that `postponeClosing` has started. */
 export function closeSoon(socket: Socket): void {
   if (postponed === undefined) socket.close();
   else postponed.sockets.push(socket);

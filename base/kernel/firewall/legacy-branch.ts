@@ -1,7 +1,11 @@
 /**
- * Writes a chain to iptables-legacy. The kernel only replaces whole tables, in which jumps are offsets, so all entries are
- * written again with their counters. A "branch" is a chain of weir in another program's table, together with the one jump
+ * Adds a chain of weir to a table of iptables-legacy, or removes it. weir needs that, for example, to accept its
+ * containers' traffic in a FORWARD chain that drops by default. A "branch" is such a chain, together with the one jump
  * to it from the built-in chain `from`.
+ *
+ * The kernel can only replace a whole table, which is one array of entries (rules) in which jumps are byte offsets. So
+ * this file reads the table, splits it into chains, inserts the branch, corrects all offsets, and writes everything
+ * back with the former packet counters.
  */
 import { closeSync, openSync } from 'node:fs';
 import { libc, writePointer } from '../ebpf/libbpf.ts';
@@ -79,9 +83,9 @@ function rewrite(from: Chain, name: string, branch: Branch | undefined): void {
     ({ target, data }) => target !== '' || data.readInt32LE() !== former?.start,
   );
   if (branch !== undefined) {
-    const own = former?.start ?? NEW_START;
-    source.entries.splice(branch.position, 0, ...newEntry(table, {}, verdictTarget(own)));
-    blocks.splice(-1, 0, ...newChain(table, branch, own)); // the last entry marks the end of the table
+    const chainStart = former?.start ?? NEW_START;
+    source.entries.splice(branch.position, 0, ...newEntry(table, {}, verdictTarget(chainStart)));
+    blocks.splice(-1, 0, ...newChain(table, branch, chainStart)); // the last entry marks the end of the table
   }
   replace(table, info, blocks);
 }

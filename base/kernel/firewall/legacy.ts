@@ -1,7 +1,10 @@
 /**
- * Reads the chains and rules of iptables-legacy, which nf_tables does not contain. The kernel returns a table through
- * getsockopt as one block of entries, each a rule with its matches and its target. Chains and jumps are byte offsets in
- * that block.
+ * Reads the chains and rules of iptables-legacy, the older of the kernel's two firewalls, whose rules nf_tables does
+ * not show. weir needs to know what the rules of other programs, such as Docker and ufw, do to packets, so each rule is
+ * reduced to the model in chain.ts.
+ *
+ * The kernel returns a table through getsockopt as one block of entries, each a rule with its matches and its target.
+ * Chains and jumps are byte offsets in that block.
  */
 import { closeSync, readFileSync } from 'node:fs';
 import { lastErrno, libc } from '../ebpf/libbpf.ts';
@@ -80,22 +83,23 @@ export function readTable(table: Table): { info: Buffer; entries: Entry[] } {
 
 function decodeChains(table: Table): Chain[] {
   const { info, entries } = readTable(table);
-  const common = { firewall: 'iptables-legacy', ...table, drops: false } as const;
+  const chainDefaults = { firewall: 'iptables-legacy', ...table, drops: false } as const;
   const chains = new Map<number, Chain>();
   // the offsets of the last entries of the built-in chains, whose verdicts are the chains' policies
   const policies = new Set<number>();
   for (const [number, hook] of HOOKS.entries()) {
     if ((info.readUInt32LE(INFO.hooks) & (1 << number)) === 0) continue;
-    const chain = { ...common, name: hook.toUpperCase(), hook, rules: [] };
+    const chain = { ...chainDefaults, name: hook.toUpperCase(), hook, rules: [] };
     chains.set(info.readUInt32LE(INFO.starts + 4 * number), chain);
     policies.add(info.readUInt32LE(INFO.policies + 4 * number));
   }
   for (const [index, { target, data }] of entries.entries()) {
     const first = entries[index + 1];
-    if (target === 'ERROR' && first) chains.set(first.at, { ...common, name: decodeText(data), rules: [] });
+    if (target === 'ERROR' && first)
+      chains.set(first.at, { ...chainDefaults, name: decodeText(data), rules: [] });
   }
   let current: Chain | undefined;
-  for (const entry of withoutFrames(entries, policies)) {
+  for (const entry of withoutChainMarkers(entries, policies)) {
     current = chains.get(entry.at) ?? current;
     const rule = decodeRule(entry, chains);
     if (current !== undefined && policies.has(entry.at)) current.drops = rule.affects;
@@ -105,7 +109,7 @@ function decodeChains(table: Table): Chain[] {
 }
 
 /** Leaves out the heading and the implicit RETURN of the chains that are not built in. */
-function withoutFrames(entries: readonly Entry[], policies: ReadonlySet<number>): Entry[] {
+function withoutChainMarkers(entries: readonly Entry[], policies: ReadonlySet<number>): Entry[] {
   return entries.filter(
     ({ at, target }, index) =>
       policies.has(at) || (target !== 'ERROR' && entries[index + 1]?.target !== 'ERROR'),

@@ -1,4 +1,8 @@
-/** A large set of nf_tables that changes in place. Writing it takes time only for the elements that have changed. */
+/**
+ * The wanted content of a large set or map in nf_tables, the kernel's firewall, such as thousands of Kubernetes node
+ * ports. For an ordinary `NftSet`, each write of the table (table.ts) compares all elements with those written before.
+ * A `LiveSet` records which keys `put` has changed, so a write takes time only for those.
+ */
 import type { Field } from './expressions.ts';
 import type { NftSet } from './sets.ts';
 

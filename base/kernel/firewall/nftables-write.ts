@@ -1,6 +1,10 @@
 /**
- * Writes to nf_tables. A change is a list of steps, each one netlink message, which the kernel applies as one transaction.
- * Functions throw KernelError.
+ * Sends changes to nf_tables, the kernel's firewall, through netlink. A change is a list of steps, each one netlink
+ * message, which the kernel applies as one transaction.
+ *
+ * It also adds a "branch" to the table of another program: a chain of weir, with one jump to it from the existing chain
+ * `from`. weir needs that, for example, to accept its containers' traffic in a FORWARD chain of iptables-nft that drops
+ * by default. Functions throw KernelError.
  */
 import { nested, text, u64be } from '../netlink/attribute.ts';
 import { FLAG } from '../netlink/message.ts';
@@ -37,8 +41,8 @@ export function flushChain(chain: string): Step {
   return ['deleteRule', 0, text(RULE.chain, chain)];
 }
 
-export function appendRule(chain: string, rule: nft.Rule, ...more: Buffer[]): Step {
-  return ['newRule', FLAG.create | FLAG.append, text(RULE.chain, chain), encodeExpressions(rule), ...more];
+export function appendRule(chain: string, rule: nft.Rule, ...extra: Buffer[]): Step {
+  return ['newRule', FLAG.create | FLAG.append, text(RULE.chain, chain), encodeExpressions(rule), ...extra];
 }
 
 function encodeExpressions(rule: nft.Rule): Buffer {

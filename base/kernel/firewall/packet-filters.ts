@@ -1,6 +1,9 @@
 /**
- * Reads the host's firewall rules (nf_tables, iptables-legacy) and IPsec policies (xfrm), watches them for changes, and
- * adds weir's chains to the tables of other programs.
+ * The host's firewall rules and IPsec policies (xfrm) affect weir's traffic. For example, a FORWARD chain may drop the
+ * packets of containers, and weir may send tunnel packets past the host's network stack only if nothing there would
+ * filter them. This file is the entry point for such questions, and hides whether the host uses nf_tables or
+ * iptables-legacy. It reads the rules and policies, watches them for changes, and adds a "branch" to another program's
+ * table: a chain of weir, with one jump to it.
  */
 import { watchGroups } from '../netlink/changes.ts';
 import type { Branch, Chain } from './chain.ts';

@@ -1,6 +1,7 @@
 /**
- * Summarizes an nftables set of intervals (an `NftSet` with `bounds`), so that table.ts can notice when another process
- * has changed or flushed the set in the kernel. A bound is the first value of an interval, or the first value after it.
+ * weir keeps the address lists that rules of its host firewall name in sets of nf_tables, and must notice when another
+ * process changes or flushes one. This file summarizes the wanted content of such a set, so that table.ts can compare
+ * it with the kernel's. The set is given as bounds: the first value of each interval, and the first value after it.
  *
  * A summary allows two checks. `matchesKernel` lists the kernel's whole set, and compares the count and the checksum of
  * its bounds. That takes seconds for a large set, which is too slow to repeat at each change of any table. So table.ts

@@ -1,15 +1,17 @@
 /**
- * A table of nf_tables that belongs to this program. Callers describe the whole content, but rewriting it for each
- * change would be slow and would empty the sets that rules fill. And other programs can change or delete the table at
- * any time.
+ * Keeps one of weir's own tables in nf_tables, the kernel's firewall, equal to the content that the caller describes.
+ * Rewriting the whole table for each change would be slow, and would empty the dynamic sets, which the rules themselves
+ * fill from packets. And other programs can change or delete the table at any time.
  *
  * So `NftTable` remembers what the kernel has. `update` writes only the difference, in one transaction. `repair` first
- * reads the kernel's state and forgets what is no longer as written, so the same code restores it. Large sets of
- * intervals (`bounds`) are the exception: they are written in parts (`writePart`), and compared by a sample or a
- * checksum (set-summary.ts).
+ * reads the kernel's state and forgets what is no longer as written, so the same code restores it. For example, if one
+ * element of a map changes, `update` deletes and adds only that element. After `nft flush ruleset`, `repair` finds no
+ * table, writes all sets and chains again, and returns true.
  *
- * Example: if one element of a map changes, `update` deletes and adds only that element. After `nft flush ruleset`,
- * `repair` finds no table, writes all sets and chains again, and returns true.
+ * Sets with `bounds` are the exception. They hold the address lists of the host firewall, and can be so large that
+ * writing or listing one takes seconds. So they are handled in parts, between which the caller can do other work.
+ * `writePart` fills such a set, which is called staged until an `update` uses it. `doubtful` names the sets that may
+ * have been changed, and `postponeComparisons` and `comparePart` check them against a checksum (set-summary.ts).
  */
 import { finish, type Steps } from '../../core/index.ts';
 import { KernelError } from '../failure.ts';
@@ -100,7 +102,10 @@ function describeRules({ rules }: Chain): string {
  * KernelError.
  */
 export class NftTable {
-  /** The number of transactions with which this process has only added elements to a dynamic or a staged set. */
+  /**
+   * The number of transactions with which this process has only added elements to a dynamic or a staged set. Together
+   * with `commits`, it lets callers tell weir's own transactions from those of other programs in `generation`.
+   */
   static parts = 0;
   /** The number of transactions so far. */
   commits = 0;
@@ -108,7 +113,7 @@ export class NftTable {
   /** The socket stays open, because closing waits until the kernel has freed what a transaction has replaced. */
   #socket: NetlinkSocket | undefined;
   /** Tracks the writes of other programs, from the first `repair` on. */
-  #foreign: ForeignWrites | undefined;
+  #foreignWrites: ForeignWrites | undefined;
   /**
    * The kernel's handle of the table. It changes if the table is deleted and loaded again, as from a saved rule set.
    */
@@ -117,7 +122,7 @@ export class NftTable {
   #chains = new Map<string, NftChain | undefined>();
   #sets = new Map<string, Elements>();
   /** The rules of each chain as they were first read after its last write. */
-  readonly #seen = new Map<string, string>();
+  readonly #rulesAsFirstRead = new Map<string, string>();
   /** The summaries of the sets with `bounds` that were written or compared, by name. */
   readonly #summaries = new Map<string, SetSummary>();
   /** The rest of each set that `writePart` has begun. */
@@ -178,19 +183,19 @@ export class NftTable {
    * repaired, because it was not as last written.
    */
   repair(content: TableContent, chains: readonly Chain[]): boolean {
-    const own = chains.filter(
+    const tableChains = chains.filter(
       ({ family, table }) => family === this.#name.family && table === this.#name.table,
     );
     const [handle, known] = [this.#handle, this.#sets];
-    const written = (this.#foreign ??= new ForeignWrites(this.#name, this.#open().port)).take();
-    const isComplete = this.#read(content, own, written);
+    const written = (this.#foreignWrites ??= new ForeignWrites(this.#name, this.#open().port)).take();
+    const isAsWritten = this.#read(content, tableChains, written);
     this.#endOutdatedComparisons(handle, written);
     // a set is "known" if the table is still the same, and no other program has written the set
     const isKnown = (set: string): boolean =>
       handle === this.#handle && known.has(set) && !written.sets.has(set);
     for (const set of this.#unwritten.keys()) if (!isKnown(set)) this.#unwritten.delete(set);
     const damaged = content.sets.filter((set) => this.#isDamaged(set, isKnown(set.name)));
-    const isIntact = !this.#reactivate(own) && isComplete && damaged.length === 0;
+    const isIntact = !this.#reactivate(tableChains) && isAsWritten && damaged.length === 0;
     try {
       this.update({ ...content, staged: content.staged?.filter(isKnown) ?? [] });
       for (const set of damaged) this.#refill(set, content);
@@ -208,7 +213,7 @@ export class NftTable {
     const isReplaced = this.#handle !== undefined && this.#handle !== this.#readHandle();
     return large.filter(({ name }) => {
       if (isReplaced || !present.includes(name) || present.includes(incompleteMark(name))) return true;
-      if (this.#differing.has(name) || this.#foreign?.hasSet(name) === true) return true;
+      if (this.#differing.has(name) || this.#foreignWrites?.hasSet(name) === true) return true;
       const summary = this.#summaries.get(name);
       return summary !== undefined && this.#lacksSample(name, summary);
     });
@@ -276,8 +281,8 @@ export class NftTable {
 
   close(): void {
     this.postponeComparisons([]);
-    for (const socket of [this.#socket, this.#foreign]) if (socket !== undefined) closeSoon(socket);
-    this.#foreign = undefined;
+    for (const socket of [this.#socket, this.#foreignWrites]) if (socket !== undefined) closeSoon(socket);
+    this.#foreignWrites = undefined;
   }
 
   /**
@@ -360,14 +365,14 @@ export class NftTable {
    * deleted together with its rules.
    */
   #refill(set: NftSet, { chains }: TableContent): void {
-    const users = chains.filter((chain) => encodeChain(chain).includes(set.name));
+    const chainsUsingSet = chains.filter((chain) => encodeChain(chain).includes(set.name));
     const steps = addBounds(set);
     this.#write(
-      ...users.map(({ name }) => flushChain(name)),
+      ...chainsUsingSet.map(({ name }) => flushChain(name)),
       deleteSet(set.name),
       createSet(set, 0),
       ...nextPart(steps),
-      ...users.flatMap(({ name, rules }) => rules.map((rule) => appendRule(name, rule))),
+      ...chainsUsingSet.flatMap(({ name, rules }) => rules.map((rule) => appendRule(name, rule))),
     );
     for (let part = nextPart(steps); part.length > 0; part = nextPart(steps)) this.#write(...part);
   }
@@ -376,21 +381,21 @@ export class NftTable {
    * Clears the flag `dormant` of the table, and resets the policy `drop` of its chains to `accept`. Returns whether it
    * changed anything.
    */
-  #reactivate(own: readonly Chain[]): boolean {
+  #reactivate(tableChains: readonly Chain[]): boolean {
     const flags =
       this.#get(GET.table, text(TABLE_NAME, this.#name.table))?.get(TABLE_FLAGS)?.readUInt32BE() ?? 0;
-    const opening = own
+    const policyResets = tableChains
       .filter(({ drops }) => drops)
       .map(({ name }): Step => ['newChain', 0, text(CHAIN_NAME, name), u32be(CHAIN.policy, ACCEPT)]);
-    if (opening.length > 0) this.#write(...opening);
-    if ((flags & DORMANT) === 0) return opening.length > 0;
+    if (policyResets.length > 0) this.#write(...policyResets);
+    if ((flags & DORMANT) === 0) return policyResets.length > 0;
     commit(this.#open(), this.#name, [['newTable', 0, u32be(TABLE_FLAGS, flags & ~DORMANT)]]);
     return true;
   }
 
   #write(...steps: Step[]): void {
     commit(this.#open(), this.#name, [['newTable', FLAG.create], ...steps]);
-    this.#foreign?.read();
+    this.#foreignWrites?.read();
   }
 
   /**
@@ -414,18 +419,18 @@ export class NftTable {
    * Reads the kernel's table, and forgets the chains and sets that are no longer as written. Returns whether all still
    * are.
    */
-  #read({ sets }: TableContent, own: readonly Chain[], written: Written): boolean {
+  #read({ sets }: TableContent, tableChains: readonly Chain[], written: Written): boolean {
     const handle = this.#readHandle();
     const isSame = handle !== undefined && handle === this.#handle;
     const [chainsBefore, setsBefore] = [this.#chains, this.#sets];
     this.#handle = handle;
     this.#chains = new Map(
-      own.map((chain) => {
+      tableChains.map((chain) => {
         const { name, rules } = chain;
         const [known, present] = [chainsBefore.get(name), describeRules(chain)];
         const isUnchanged =
-          known?.rules.length === rules.length && (this.#seen.get(name) ?? present) === present;
-        this.#seen.set(name, present);
+          known?.rules.length === rules.length && (this.#rulesAsFirstRead.get(name) ?? present) === present;
+        this.#rulesAsFirstRead.set(name, present);
         return [name, isSame && isUnchanged && !written.chains.has(name) ? known : undefined];
       }),
     );
@@ -453,7 +458,8 @@ export class NftTable {
       return before === undefined || (before !== chain && !encodeChain(before).equals(encodeChain(chain)));
     });
     const formerChains = missingIn(chains, this.#chains);
-    for (const name of [...changed.map((chain) => chain.name), ...formerChains]) this.#seen.delete(name);
+    for (const name of [...changed.map((chain) => chain.name), ...formerChains])
+      this.#rulesAsFirstRead.delete(name);
     this.#hasNewDynamicSet ||= sets.some((set) => isDynamic(set) && !this.#sets.has(set.name));
     return [
       ...sets.flatMap((set, id) => (this.#sets.has(set.name) ? [] : [createSet(set, id), ...addBounds(set)])),

@@ -1,6 +1,7 @@
 /**
- * Accepts connections, and reads them without removing the data from the socket. Node can do neither. The plugin socket
- * needs this, so that a call of Docker is still in its socket for the next agent if this one dies.
+ * Accepts connections on a listening socket, and reads their data without removing it from the socket (MSG_PEEK). Node
+ * can do neither. The socket on which dockerd calls weir's network plugin needs this: if the agent dies, a call that is
+ * still in its socket can be read by the restarted agent.
  */
 import { lastErrno, libc, onReadable } from '../ebpf/libbpf.ts';
 import { KernelError } from '../failure.ts';

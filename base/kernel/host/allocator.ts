@@ -1,4 +1,8 @@
-/** Makes glibc's allocator return free memory to the kernel. Other C libraries lack these functions, and need none. */
+/**
+ * Keeps the resident memory of weir's long-running agent small, by making glibc's malloc return free memory to the
+ * kernel. The agent calls `tuneAllocator` at its start, and `releaseFreePages` periodically. Other C libraries lack
+ * these functions, and need none.
+ */
 import koffi from 'koffi';
 
 const M_MMAP_THRESHOLD = -3;

@@ -1,6 +1,7 @@
 /**
- * Locks folders. The kernel releases the lock when the process ends, also after a crash. Nothing is written to the
- * folder, so this also works on a full disk.
+ * Locks a folder with flock(2), so that two weir processes do not use the same state or the same pinned BPF maps at
+ * once. The kernel releases the lock when the process ends, also after a crash. Nothing is written to the folder, so
+ * this also works on a full disk.
  */
 import { closeSync, openSync } from 'node:fs';
 import { ERRNO, KernelError } from '../failure.ts';

@@ -25,8 +25,8 @@ const IPV6_V6ONLY = 26;
 const TRUE = Buffer.from([1, 0, 0, 0]);
 const FALSE = Buffer.alloc(4);
 
-/** Returns the descriptor of a bound socket, or a negative errno. `shares` binds it with SO_REUSEADDR. */
-function bindSocket(wanted: HostPort, shares: boolean): number {
+/** Returns the descriptor of a bound socket, or a negative errno. `reusesAddress` binds it with SO_REUSEADDR. */
+function bindSocket(wanted: HostPort, reusesAddress: boolean): number {
   const { port, protocol, hasBothFamilies = false } = wanted;
   const address = hasBothFamilies ? '::' : wanted.address;
   const isIpv4 = ipFamily(address) === 4;
@@ -34,11 +34,11 @@ function bindSocket(wanted: HostPort, shares: boolean): number {
   const fd = libc().socket(isIpv4 ? AF_INET : AF_INET6, type, 0);
   if (fd < 0) return lastErrno();
   if (!isIpv4) libc().setsockopt(fd, IPPROTO_IPV6, IPV6_V6ONLY, hasBothFamilies ? FALSE : TRUE, 4);
-  if (shares) libc().setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, TRUE, 4);
+  if (reusesAddress) libc().setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, TRUE, 4);
   const at = socketAddress(address, port);
   if (libc().bind(fd, at, at.length) === 0) {
     // SO_REUSEADDR was only needed to bind; without it, other sockets cannot share the port
-    if (shares) libc().setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, FALSE, 4);
+    if (reusesAddress) libc().setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, FALSE, 4);
     return fd;
   }
   const errno = lastErrno();

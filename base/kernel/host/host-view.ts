@@ -1,6 +1,7 @@
 /**
- * Paths of the host's files. In a container (the managed plugin) /proc/sys is read-only, and mounts are not visible
- * to the host; `plugin-config/config.json` mounts the host's folders below /host.
+ * Finds the host's /proc, whether weir runs directly on the host or as a managed plugin of Docker, which is a
+ * container. In that container, /proc/sys is read-only, and mounts are not visible to the host. So
+ * `plugin-config/config.json` mounts the host's folders below /host, and code has to use those paths.
  */
 import { existsSync } from 'node:fs';
 

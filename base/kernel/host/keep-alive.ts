@@ -1,4 +1,8 @@
-/** Lets the kernel find out that the other end of a TCP connection has gone. */
+/**
+ * Lets the kernel find out within a given time that the other end of a TCP connection has gone, with two socket options
+ * that Node does not offer. The connections between weir's clusters use it, so that the agents need not wake up to send
+ * heartbeats.
+ */
 import type { Socket } from 'node:net';
 import { TCP } from '../../core/index.ts';
 import { libc } from '../ebpf/libbpf.ts';

@@ -1,4 +1,8 @@
-/** Reads and changes offload settings of network devices, as ethtool does. */
+/**
+ * Reads and changes the checksum offload of a network device, as `ethtool -K DEVICE tx` does. weir turns it off on a
+ * device of its own, so that the kernel completes the checksums of packets that pass it before egress rules check them
+ * (network/datapath/policy/checksum-guard.ts).
+ */
 import { closeSync } from 'node:fs';
 import { lastErrno, libc, writePointer } from '../ebpf/libbpf.ts';
 import { KernelError } from '../failure.ts';

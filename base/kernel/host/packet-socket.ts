@@ -1,6 +1,7 @@
 /**
- * A socket that sends Ethernet frames through a device, and receives nothing. It announces floating addresses, and sends
- * probes through the overlay.
+ * An AF_PACKET socket, which Node lacks. It sends ready-made Ethernet frames through a device, and receives nothing.
+ * weir uses it to tell the local network that an address has moved to this host, and to send probes through its tunnel
+ * to other hosts.
  */
 import { closeSync } from 'node:fs';
 import { deviceTitle, lastErrno, libc } from '../ebpf/libbpf.ts';

@@ -1,4 +1,9 @@
-/** Detects whether the client of a Unix socket runs in a container. */
+/**
+ * Detects whether the client of a Unix socket runs in a container. The agent refuses `weir allow` from such a client:
+ * otherwise a container that has the API socket mounted could widen its own network access. The client counts as a
+ * container if its network namespace, the depth of its PID namespace or the container ID in its cgroup differs from the
+ * host's.
+ */
 import { closeSync, fstatSync, readFileSync, statSync } from 'node:fs';
 import type { Socket } from 'node:net';
 import { libc } from '../ebpf/libbpf.ts';

@@ -1,4 +1,7 @@
-/** Identifies the process that has connected to a Unix socket. */
+/**
+ * Identifies the process that has connected to a Unix socket (SO_PEERCRED), which Node cannot do. The agent uses it,
+ * for example, to record in its audit log who has called its API.
+ */
 import type { Socket } from 'node:net';
 import { libc } from '../ebpf/libbpf.ts';
 import { SOL_SOCKET } from '../netlink/socket-address.ts';

@@ -1,4 +1,4 @@
-/** Reads small files of procfs cheaply, for periodic checks. */
+/** Reads small files of procfs cheaply, for checks that poll them, such as that for the tables of iptables-legacy. */
 import { closeSync, openSync, readSync, statSync } from 'node:fs';
 
 const content = Buffer.allocUnsafeSlow(1024);

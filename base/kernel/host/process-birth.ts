@@ -1,4 +1,8 @@
-/** Distinguishes a process from a later one with the same ID. */
+/**
+ * Distinguishes a process from a later one with the same ID. weir saves the IDs of processes that outlive its agent,
+ * such as proxies, and Linux reuses IDs. So weir also saves the "birth" of the process, which is the boot ID and the
+ * start time, and compares it before it trusts a saved ID.
+ */
 import { readFileSync } from 'node:fs';
 
 /**

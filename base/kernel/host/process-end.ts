@@ -1,4 +1,7 @@
-/** Reports the end of a process that need not be a child of this one. */
+/**
+ * Reports the end of any process at once, through a pidfd. Node reports only the end of its own children, but weir's
+ * agent also has to restart a proxy that an earlier agent has started.
+ */
 import { closeSync } from 'node:fs';
 import { libc, onReadable } from '../ebpf/libbpf.ts';
 

@@ -1,4 +1,8 @@
-/** Finds the data folder of another process, such as dockerd, by a file that it has open. Works across mount namespaces. */
+/**
+ * Finds the data folder of another process, such as /var/lib/docker of dockerd, by a file that the process has open.
+ * weir reads the files of dockerd and containerd without using their APIs, and their folders can be anywhere. The path
+ * leads through /proc/PID/root, so it works across mount namespaces.
+ */
 import { readdirSync, readFileSync, readlinkSync } from 'node:fs';
 
 export interface ProcessFolder {

@@ -1,4 +1,8 @@
-/** Lists the raw sockets of this network namespace. They show which protocols without ports the host's programs use. */
+/**
+ * Lists the raw sockets of this network namespace. They show which IP protocols without ports, such as GRE, the host's
+ * programs use. weir keeps containers from using those protocols, because after masquerading nothing would tell their
+ * packets from the host's.
+ */
 import { existsSync, readFileSync } from 'node:fs';
 
 const FILES = ['/proc/thread-self/net/raw', '/proc/thread-self/net/raw6'];

@@ -54,7 +54,7 @@ export function sessionConnections(): SshConnection[] {
 class Carriers {
   readonly #netlink: Netlink;
   /** The processes of this network namespace, each with its open sockets, terminal and TUN devices. */
-  readonly #holders = listHolders();
+  readonly #processes = listHolders();
   readonly #datagrams = datagramSockets();
   readonly #searched = new Set<string>();
   #tracked: Tracked[] | undefined;
@@ -65,31 +65,31 @@ class Carriers {
 
   all(): SshConnection[] {
     // mosh, Tailscale SSH and similar servers hold the terminal of a session, but have no connection to an SSH server.
-    const others = this.#holders.filter(
+    const terminalServers = this.#processes.filter(
       ({ name, hasTerminal }) => hasTerminal && !SSH_SERVERS.includes(name),
     );
-    const found = [...connectionsToSsh(), ...others.flatMap((holder) => this.#ofProcess(holder))];
+    const found = [...connectionsToSsh(), ...terminalServers.flatMap((holder) => this.#ofProcess(holder))];
     if (found.length > 0) found.push(...this.#ofIpsec());
     // the loop also visits what it appends, and so finds the carriers of carriers
-    for (const connection of found) found.push(...this.#carrying(connection));
+    for (const connection of found) found.push(...this.#carrierConnections(connection));
     return found;
   }
 
   /** Returns the connections of the carrier through which a connection arrives, if there is one. */
-  #carrying(connection: SshConnection): SshConnection[] {
+  #carrierConnections(connection: SshConnection): SshConnection[] {
     const { client, clientPort, port } = connection;
     if (isToItself(connection)) {
       const [peer] = establishedSockets((local) => local === clientPort).filter(
         ({ remote }) => remote.port === port,
       );
-      const relays = this.#holders.filter(({ sockets }) => peer !== undefined && sockets.has(peer.inode));
+      const relays = this.#processes.filter(({ sockets }) => peer !== undefined && sockets.has(peer.inode));
       return relays.flatMap((holder) => this.#ofProcess(holder));
     }
     return this.#once(client, () => {
       const { name = '', kind = '' } = this.#netlink.link(this.#netlink.routeTo(client)?.ifindex ?? 1) ?? {};
       if (CONTAINER_DEVICES.test(name)) return this.#ofContainer(client);
       if (KERNEL_TUNNELS.test(kind)) return this.#once(name, () => this.#ofKernelTunnel(name));
-      return this.#holders
+      return this.#processes
         .filter(({ devices }) => devices.includes(name))
         .flatMap((holder) => this.#ofProcess(holder));
     });
@@ -129,7 +129,7 @@ class Carriers {
    * process.
    */
   #ofKernelTunnel(device: string): SshConnection[] {
-    const ports = this.#datagramPorts((inode) => this.#holders.every(({ sockets }) => !sockets.has(inode)));
+    const ports = this.#datagramPorts((inode) => this.#processes.every(({ sockets }) => !sockets.has(inode)));
     return this.#ofHost(device, ports, TUNNEL_PROTOCOLS);
   }
 
@@ -155,14 +155,17 @@ class Carriers {
   /** Returns the host's own connections that have one of these UDP ports here, or one of these protocols. */
   #ofHost(carrier: string, ports: readonly number[], protocols: readonly number[] = []): SshConnection[] {
     if (ports.length + protocols.length === 0) return [];
-    const own = new Set(this.#netlink.addresses().map(({ address }) => address));
+    const hostAddresses = new Set(this.#netlink.addresses().map(({ address }) => address));
     return this.#connections()
-      .filter(({ source, destination }) => own.has(source.address) !== own.has(destination.address))
+      .filter(
+        ({ source, destination }) =>
+          hostAddresses.has(source.address) !== hostAddresses.has(destination.address),
+      )
       .filter(({ protocol, source, destination, newDestination = destination }) => {
-        const { port } = own.has(source.address) ? source : newDestination;
+        const { port } = hostAddresses.has(source.address) ? source : newDestination;
         return protocol === UDP ? ports.includes(port) : protocols.includes(protocol);
       })
-      .map((each) => fromTracked(each, own.has(each.source.address), carrier));
+      .map((each) => fromTracked(each, hostAddresses.has(each.source.address), carrier));
   }
 
   #connections(): Tracked[] {

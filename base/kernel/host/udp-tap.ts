@@ -1,4 +1,8 @@
-/** Reads copies of UDP datagrams that have passed the firewall, also if another socket has their port. */
+/**
+ * Reads copies of the UDP datagrams from one address through a raw socket, after they have passed the firewall. `weir
+ * health` and the check before a host joins a cluster use it to test whether the tunnel's UDP ports are reachable. They
+ * cannot bind these ports, because the tunnel may already have them.
+ */
 import { closeSync } from 'node:fs';
 import { ipFamily, UDP } from '../../core/index.ts';
 import { KernelError } from '../failure.ts';

@@ -1,6 +1,8 @@
 /**
- * Encodes and decodes netlink attributes: {u16 length, u16 type, value, padding to 4 bytes}. Numbers are in host byte
- * order, addresses in network byte order. Messages are in message.ts.
+ * Encodes and decodes netlink attributes, the fields of the messages with which weir configures devices, routes and the
+ * firewall in the kernel. An attribute is {u16 length, u16 type, value, padding to 4 bytes}, and each encoder takes the
+ * type and the value. Numbers are in host byte order unless the function's name ends in `be`, addresses in network byte
+ * order. Messages are in message.ts.
  */
 import { addressBytes, addressFromBytes, BugError } from '../../core/index.ts';
 

@@ -1,4 +1,8 @@
-/** Encodes filters of the clsact qdisc for rtnetlink (struct tcmsg, TCA_* and TCA_BPF_*). */
+/**
+ * Encodes the netlink request that attaches a BPF program to a device as a tc filter of the clsact qdisc, as `tc filter
+ * add … bpf direct-action` does (struct tcmsg, TCA_* and TCA_BPF_*). libbpf can attach filters too, but cannot set
+ * `classId`, a number that the program then reads in `tc_classid`. ebpf/attach.ts sends the request.
+ */
 import { nested, text, u32 } from './attribute.ts';
 
 export const NEW_FILTER = 44;

@@ -1,6 +1,7 @@
 /**
- * Encodes and decodes netlink messages: {u32 length, u16 type, u16 flags, u32 sequence, u32 port, payload, padding to
- * 4 bytes}.
+ * Encodes and decodes the frames of netlink, the socket protocol with which weir configures the kernel's networking,
+ * and the acknowledgements in which the kernel reports errors. A message is {u32 length, u16 type, u16 flags, u32
+ * sequence, u32 port, payload, padding to 4 bytes}. socket.ts sends and receives them.
  */
 import { decodeAttributes, readText } from './attribute.ts';
 

@@ -1,4 +1,7 @@
-/** Encodes socket addresses for libc. */
+/**
+ * The constants and the address structs of the C socket API. weir calls libc directly for the kinds of sockets and the
+ * options that Node does not offer, and has to pass these as numbers and bytes.
+ */
 import { addressBytes, ipFamily } from '../../core/index.ts';
 
 export const AF_INET = 2;
