@@ -1,4 +1,8 @@
-/** Checks and encodes what callers write to a store. */
+/**
+ * Checks the keys and encodes the values that callers write to weir's key-value store. Both implementations, the files
+ * of a single host and etcd, use it, so that they refuse the same mistakes: an empty key, a value that is not JSON, and
+ * a key that occurs twice in one transaction.
+ */
 import { BugError } from '../core/index.ts';
 import type { Operation } from './store.ts';
 

@@ -1,4 +1,9 @@
-/** Delivers the changes of the embedded store to watchers, and keeps the latest ones so that a watcher can resume. */
+/**
+ * Implements `watch` for weir's key-value store on a single host: it reports each change to the callers that watch a
+ * prefix of its key. Every change has a revision, a number that counts up, and a caller can ask for the changes after a
+ * revision that it knows. So the latest changes are kept. If they do not reach back far enough, the caller gets a
+ * "resync" instead: one event with all current entries.
+ */
 import type { Log } from '../core/index.ts';
 import type { Watch, WatchEvent } from './store.ts';
 

@@ -1,6 +1,8 @@
 /**
- * The store of a single host. A write must survive a power failure, but rewriting all data for each container start
- * would be too slow. So all data is in memory, and on disk as a snapshot (lowdb) plus a journal of the later writes.
+ * The key-value store in which weir's agent keeps the state of its own host, such as networks and addresses. A write
+ * must survive a power failure, but rewriting all data for each container start would be too slow. So all data is in
+ * memory, and on disk as a snapshot (through the library lowdb) plus a journal of the later writes. Each write has a
+ * revision, a number that counts up.
  *
  * A write is appended to the journal, and becomes visible only when it is on disk. Writes that wait at the same time
  * share one sync (`group-commit.ts`). When the journal is larger than both 4 MiB and the snapshot, the store writes a

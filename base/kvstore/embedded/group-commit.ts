@@ -1,6 +1,8 @@
 /**
- * Group commit: runs all waiting requests in order and writes their changes with one sync. It is the write path of the
- * embedded store, where a sync takes far longer than the rest of a write.
+ * The write path of weir's key-value store on a single host. Each write must be on disk before it is acknowledged, and
+ * a sync takes far longer than the rest of a write. So the requests that arrive during one sync form a group: they are
+ * evaluated in order, and their changes are written with one sync (group commit). The changes become visible in memory
+ * only after that. If the sync fails, all requests of the group are rejected.
  */
 import type { State, Stored } from './snapshot.ts';
 import type { Transaction } from './journal.ts';

@@ -1,6 +1,8 @@
 /**
- * The journal has the writes since the last snapshot: one line per group commit, `<crc32> <JSON>`. An append needs one
- * sync, independent of the size of the store.
+ * The write-ahead log of weir's key-value store on a single host. Rewriting the store's whole file, the snapshot, for
+ * each write would be too slow. So writes are appended to this journal, which needs one sync whatever the size of the
+ * store, and are replayed at the next start. Each line, `<crc32> <JSON>`, has the writes that were synced together. The
+ * checksum reveals a line that a crash has cut.
  *
  * The JSON is a list of revisions with their writes. For example, `[[41,[["a",{"x":1}],["b"]]]]` is revision 41, which sets
  * the key `a` and deletes `b`. A third element of a write is the ID of its lease.

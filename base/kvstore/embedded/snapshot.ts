@@ -1,6 +1,7 @@
 /**
- * The snapshot: a file with the complete state of the embedded store at one revision. Later writes are in the journal
- * (journal.ts).
+ * Reads and writes store.json, the snapshot of weir's key-value store on a single host. It has all entries as they were
+ * at one revision, the number that counts the store's writes. Later writes are in the journal (journal.ts). A damaged
+ * file is an error and never counts as an empty store, which would lose the host's networks and policy.
  */
 import { readFile } from 'node:fs/promises';
 import type { Adapter } from 'lowdb';

@@ -1,3 +1,7 @@
+/**
+ * Converts what etcd's client library returns to the `Entry` of weir's key-value store, whose values are JSON. Reads
+ * and watches share it.
+ */
 import type { IKeyValue } from 'etcd3';
 import type { Entry } from '../store.ts';
 

@@ -1,9 +1,10 @@
 /**
- * The store of a cluster: etcd. All hosts see the same entries.
+ * Implements weir's key-value `Store` on etcd, for the state that all hosts of a cluster share, such as the policy.
  *
- * Members of etcd can fail at any time. A read without an answer is repeated, but a write only if it certainly has not
- * arrived (failure.ts). `Members` avoids a member that has failed, and `Recovery` holds back all requests until etcd
- * answers again. Leases and watches survive such outages (lease.ts, watch.ts).
+ * The etcd servers, called members, can fail at any time, and most of this file deals with that. A read without an
+ * answer is repeated, but a write only if it certainly has not arrived (failure.ts). `Members` avoids a member that has
+ * failed, and `Recovery` holds back all requests until etcd answers again. Leases and watches survive such outages
+ * (lease.ts, watch.ts).
  */
 import {
   BrokenCircuitError,
@@ -382,6 +383,11 @@ export class Members {
     };
   }
 
+  /**
+   * Runs a request on the member at `url`, or refuses it so that the client tries another member. It refuses while this
+   * member is paused and another is not, and while another member is on this host and not paused. A failure pauses the
+   * member.
+   */
   async #execute<T>(url: string, task: (context: IDefaultPolicyContext) => PromiseLike<T> | T): Promise<T> {
     const pause = this.#pauses.get(url)!;
     const now = monotonicClock.now();

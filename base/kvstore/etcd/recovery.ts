@@ -1,6 +1,8 @@
 /**
- * Waits after a failed request until etcd answers again. Requests in the meantime are not sent: they could fail although the
- * members are reachable again, and a write could take effect later.
+ * Holds back the requests to etcd, the database that a cluster's hosts share, during an outage. After a request got no
+ * answer, `Recovery` sends small probes until etcd answers again, and other requests wait for that. If they were sent
+ * meanwhile, they could fail although etcd's servers are reachable again, and a write that was reported as failed could
+ * still take effect later.
  */
 import { Changes } from '../../core/index.ts';
 
@@ -34,7 +36,7 @@ export class Recovery {
   start(reason: unknown): void {
     const isRunning = this.#reason !== undefined;
     this.#reason = reason;
-    if (!isRunning) this.#next();
+    if (!isRunning) this.#scheduleProbe();
   }
 
   close(): void {
@@ -42,18 +44,18 @@ export class Recovery {
     clearTimeout(this.#timer);
   }
 
-  #next(): void {
+  #scheduleProbe(): void {
     if (this.#isClosed) return;
-    this.#timer = setTimeout(() => void this.#try(), PROBE_MS * (0.5 + Math.random())).unref();
+    this.#timer = setTimeout(() => void this.#sendProbe(), PROBE_MS * (0.5 + Math.random())).unref();
   }
 
-  async #try(): Promise<void> {
+  async #sendProbe(): Promise<void> {
     try {
       await this.#probe();
       this.#reason = undefined;
       this.#changes.notify();
     } catch {
-      this.#next();
+      this.#scheduleProbe();
     }
   }
 }

@@ -37,7 +37,7 @@ export class EtcdWatch implements Watch {
   /** The last delivered revision; undefined if all entries have to be listed. */
   #revision: number | undefined;
   /** Id of the etcd cluster. It changes when its data is restored. */
-  #history: string | undefined;
+  #clusterId: string | undefined;
   /** Attempts to continue since the last event. */
   #attempts = 0;
   #retry: NodeJS.Timeout | undefined;
@@ -66,7 +66,7 @@ export class EtcdWatch implements Watch {
       if (this.#revision === undefined) await this.#resync();
       if (!this.#isClosed) this.#listen(this.#revision ?? 0);
     } catch (error) {
-      this.#again(error);
+      this.#restartLater(error);
     }
   }
 
@@ -75,9 +75,9 @@ export class EtcdWatch implements Watch {
    * again empty.
    */
   async #canContinue(): Promise<boolean> {
-    const before = this.#history;
+    const before = this.#clusterId;
     const { revision, history } = await this.#options.head();
-    this.#history = history;
+    this.#clusterId = history;
     if (this.#revision === undefined || this.#attempts >= MAX_ATTEMPTS) return false;
     return revision >= this.#revision && (before === undefined || before === history);
   }
@@ -109,14 +109,14 @@ export class EtcdWatch implements Watch {
       // events that it has not received.
       .on('disconnected', (error) => {
         if (isTooLarge(error)) this.#revision = undefined;
-        this.#again(error);
+        this.#restartLater(error);
       })
       .on('error', (error) => {
         // etcd has ended this watcher, so it must not be cancelled. That would stop the client's stream, and with it all
         // other watches.
         this.#watcher = undefined;
         this.#revision = undefined;
-        this.#again(error);
+        this.#restartLater(error);
       });
   }
 
@@ -133,7 +133,7 @@ export class EtcdWatch implements Watch {
   }
 
   /** Stops the watcher, and starts again after a delay that grows and has jitter. */
-  #again(reason: unknown): void {
+  #restartLater(reason: unknown): void {
     this.#stop();
     if (this.#isClosed) return;
     this.#options.log.debug('watch interrupted', {
