@@ -1,6 +1,7 @@
 /**
- * Gives identities to addresses outside the cluster. The datapath's policy compares only identity numbers, so each CIDR
- * that a rule names, such as 192.0.2.0/24, needs a number as a container does.
+ * Lets rules name address ranges outside the cluster, such as 192.0.2.0/24. weir's BPF programs do not compare
+ * addresses with rules. They map each address to a number, its identity, and look that number up in the policy. So each
+ * CIDR that a rule names needs such a number, as a container does, and this file allocates them.
  */
 import { BugError, parseCidr } from '../core/index.ts';
 import { FIRST_CIDR_IDENTITY, type Identity, isCidrIdentity } from './identity.ts';
@@ -32,8 +33,9 @@ export class CidrIdentities {
   }
 
   /**
-   * Returns the number of a group of external addresses that rules treat alike. The caller chooses a `key` that describes
-   * the group, and the same key always gets the same number.
+   * Returns the number of a group of external addresses that rules treat alike, such as the addresses that DNS has
+   * returned for the same name pattern. The caller chooses a `key` that describes the group, and the same key always
+   * gets the same number.
    */
   ofGroup(key: string): number {
     let id = this.#groups.get(key);

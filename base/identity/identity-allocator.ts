@@ -1,10 +1,14 @@
 /**
- * Gives each label set a number. The datapath compares only numbers, so a number must mean the same labels after a
- * restart, and must not get other labels while a connection may still use it. A number is therefore stored before it is
- * returned, and is freed only an hour after its last endpoint is gone.
+ * weir's rules select containers by labels, but its BPF programs compare only numbers. So each distinct set of labels
+ * gets a number, its identity, and this file allocates these numbers. An endpoint (a container's attachment to a
+ * network) that has an identity is called its holder.
  *
- * In a cluster, the allocator first claims the label set's common number, which is the same on all hosts. That needs
- * the shared store. If the claim fails, it uses a number from the blocks that this host has claimed in advance.
+ * A number must mean the same labels after a restart, and must not get other labels while a connection may still use
+ * it. It is therefore stored before it is returned, and is freed only an hour after its last holder is gone.
+ *
+ * In a cluster of hosts, there are two kinds of numbers. A common number is the same for a label set on all hosts. The
+ * allocator tries that first, and has to claim it, which means to register this host's use of it in etcd. If that
+ * fails, the allocator takes a number from a block: a range that this host has reserved for itself in advance.
  *
  * For example, a container with `role=web` starts while etcd is down, and gets 256 from the host's block. A second one
  * starts when etcd is back, and gets a common number, which is 0x800000 or higher. The first container keeps 256, which
@@ -154,10 +158,10 @@ export class IdentityAllocator {
     const call = Symbol(holder);
     this.#latest.set(holder, call);
     try {
-      const kept = this.#holderState(holder, key);
-      if (kept === undefined && this.#wantsCommon(key)) await this.#claimCommon(canonical);
-      if (kept === undefined && !this.#hasNumberFor(key)) await this.#makeSpace();
-      const assignment = kept ?? this.#byLabels.get(key) ?? this.#create(canonical);
+      const existing = this.#existingAssignment(holder, key);
+      if (existing === undefined && this.#wantsCommon(key)) await this.#claimCommon(canonical);
+      if (existing === undefined && !this.#hasNumberFor(key)) await this.#makeSpace();
+      const assignment = existing ?? this.#byLabels.get(key) ?? this.#create(canonical);
       if (!assignment.durable) await (assignment.writing ??= this.#write(assignment));
       if (this.#latest.get(holder) === call) this.#assign(holder, assignment);
       return { id: assignment.id, labels: assignment.labels };
@@ -230,7 +234,7 @@ export class IdentityAllocator {
   }
 
   /** Returns the identity that a holder has already, if it has these labels. */
-  #holderState(holder: string, key: string): Assignment | undefined {
+  #existingAssignment(holder: string, key: string): Assignment | undefined {
     const assignment = this.#held.get(holder) ?? this.#restored.get(holder);
     return assignment !== undefined && labelSetKey(assignment.labels) === key ? assignment : undefined;
   }
@@ -264,12 +268,12 @@ export class IdentityAllocator {
   async #useCommon(labels: string[]): Promise<void> {
     const id = await this.#numbers.common?.claim(labels);
     if (id === undefined || this.#byId.has(id)) return;
-    const own = this.#byLabels.get(labelSetKey(labels));
-    if (own !== undefined) {
+    const fromBlock = this.#byLabels.get(labelSetKey(labels));
+    if (fromBlock !== undefined) {
       // While `writing` is set, `collect` does not delete the record.
-      await own.writing;
-      await (own.writing = this.#write(own, { holders: [...own.holders] }));
-      own.isDuplicate = true;
+      await fromBlock.writing;
+      await (fromBlock.writing = this.#write(fromBlock, { holders: [...fromBlock.holders] }));
+      fromBlock.isDuplicate = true;
       this.#byLabels.delete(labelSetKey(labels));
     }
     this.#install({ id, labels }, false);
@@ -328,9 +332,9 @@ export class IdentityAllocator {
    * Stores an identity. A failed write may still have reached the disk, so the label set keeps the number and the next
    * call retries.
    */
-  async #write(assignment: Assignment, more?: { holders: string[] }): Promise<void> {
+  async #write(assignment: Assignment, extraFields?: { holders: string[] }): Promise<void> {
     try {
-      await this.#store.put(PREFIX + String(assignment.id), { labels: assignment.labels, ...more });
+      await this.#store.put(PREFIX + String(assignment.id), { labels: assignment.labels, ...extraFields });
       assignment.durable = true;
     } finally {
       assignment.writing = undefined;
@@ -353,6 +357,7 @@ export class IdentityAllocator {
   }
 }
 
+/** Whether an identity has had no holder since the time `before`, and is not being written. */
 function isExpired(assignment: Assignment, before: number): boolean {
   return (
     assignment.holders.size === 0 && assignment.writing === undefined && assignment.unusedSince <= before

@@ -1,11 +1,14 @@
 /**
- * Maps container labels to security identities: labels → canonical label set → number.
+ * Gives containers their identities. An identity is a number that stands for a set of labels, so that weir's BPF
+ * programs can enforce rules on labels by comparing numbers. An endpoint is a container's attachment to a network.
  *
- * Guarantees: equal label sets have the same number, except that in a cluster, an endpoint keeps a number of its host that
- * it got while the cluster-wide number could not be claimed. A number is durable before it is returned. It is not reused
- * for another label set until an hour after its last endpoint was deleted. Does not: use Docker, BPF or the policy. The
- * caller passes the store (`IdentityRecords`) and the `Clock`. Note: after a restart, call `acquire` for every restored
- * endpoint before `endRestore` and before `collect`, which frees unused numbers.
+ * Equal label sets have the same number, with one exception: in a cluster, an endpoint that started while the
+ * cluster-wide number was unavailable keeps the number that its host gave it. A number is durable before it is
+ * returned. It is not reused for another label set until an hour after its last endpoint was deleted.
+ *
+ * This folder does not use Docker, BPF or the policy. The caller passes the store (`IdentityRecords`) and the `Clock`.
+ * After a restart, call `acquire` for every restored endpoint before `endRestore` and before `collect`, which frees
+ * unused numbers.
  */
 export { type CidrIdentity, CidrIdentities } from './cidr-identities.ts';
 export {

@@ -1,6 +1,10 @@
-// Decides which labels of a container are part of its identity, according to the setting `labels`. Containers that differ
-// only in excluded labels share an identity, and rules cannot select them by such labels.
-
+/**
+ * weir gives each distinct set of container labels a number, its identity, and enforces rules by that number. A label
+ * with another value on each container, such as a build number, would give every container its own identity and use the
+ * numbers up. This file decides which Docker labels count, according to the setting `labels`: for example, `!build`
+ * excludes the keys that start with "build". Containers that differ only in excluded labels share an identity, and
+ * rules cannot select them by such labels.
+ */
 import { UserError } from '../core/index.ts';
 import { canonicalLabels, formatLabel, isLabelKey } from './label.ts';
 
@@ -23,16 +27,16 @@ const DEFAULT = [
   String.raw`!desktop\.docker\.io`,
 ].map(parseItem);
 
-const RULES = /^weir\.(ingress|egress)$/;
+const RULE_LABELS = /^weir\.(ingress|egress)$/;
 
 /** Selects the labels of a container that are part of its identity. */
 export class LabelFilter {
   readonly #items: Item[];
-  readonly #onlyIncluded: boolean;
+  readonly #hasInclude: boolean;
 
   private constructor(items: Item[]) {
     this.#items = items;
-    this.#onlyIncluded = items.some((item) => !item.exclude);
+    this.#hasInclude = items.some((item) => !item.exclude);
   }
 
   /**
@@ -64,23 +68,23 @@ export class LabelFilter {
    * rules in them select their container by that label.
    */
   includes(key: string): boolean {
-    if (RULES.test(key)) return true;
-    return isIncluded(this.#items, key) ?? (this.#onlyIncluded ? false : (isIncluded(DEFAULT, key) ?? true));
+    if (RULE_LABELS.test(key)) return true;
+    return isIncluded(this.#items, key) ?? (this.#hasInclude ? false : (isIncluded(DEFAULT, key) ?? true));
   }
 }
 
 /** Returns whether the filter entries include a key, or undefined if none of them matches it. */
 function isIncluded(items: Item[], key: string): boolean | undefined {
-  let included = -1;
-  let excluded = Infinity;
+  let longestInclude = -1;
+  let shortestExclude = Infinity;
   for (const item of items) {
     const length = item.pattern.exec(key)?.[0].length;
     if (length === undefined) continue;
-    if (item.exclude) excluded = Math.min(excluded, length);
-    else included = Math.max(included, length);
+    if (item.exclude) shortestExclude = Math.min(shortestExclude, length);
+    else longestInclude = Math.max(longestInclude, length);
   }
-  if (excluded === Infinity) return included < 0 ? undefined : true;
-  return included > excluded;
+  if (shortestExclude === Infinity) return longestInclude < 0 ? undefined : true;
+  return longestInclude > shortestExclude;
 }
 
 function parseItem(text: string): Item {

@@ -1,6 +1,10 @@
 /**
- * Turns the labels of a Kubernetes pod into identity labels. The keys are Cilium's, so that its policies apply. Constants
- * that end in `_KEY` lack the source `k8s:`; those that end in `_LABEL` have it.
+ * Lets weir's rules select Kubernetes pods. Rules match a container's identity labels, and all containers with the same
+ * ones share a number, their identity. This file converts a pod's labels to that form: `app=web` becomes `k8s:app=web`,
+ * where `k8s` is called the source. It also names the labels that weir adds, such as the namespace. The keys are
+ * Cilium's, so that policies written for Cilium apply.
+ *
+ * Constants that end in `_KEY` lack the source `k8s:`; those that end in `_LABEL` have it.
  */
 import { formatLabel, isLabelKey } from './label.ts';
 
@@ -36,7 +40,10 @@ const CHANGING = new Set([
   'statefulset.kubernetes.io/pod-name',
 ]);
 
-/** Whether labels with this key are part of identities only while a rule names the key. */
+/**
+ * Whether this key has another value for each pod, run or rollout. Each value would need its own identity, so such
+ * labels are part of identities only while a rule names the key.
+ */
 export function isChangingPodKey(key: string): boolean {
   return CHANGING.has(key);
 }
