@@ -48,9 +48,9 @@ export function chooseSocket(host: string): string {
  * Returns the socket to use. If this user cannot open `weir.sock`, it returns `user.sock` in the same folder, on which
  * the agent serves a part of the API to the users of Docker.
  */
-function permitted(socket: string): string {
-  const shared = join(dirname(socket), 'user.sock');
-  return basename(socket) === 'weir.sock' && !canOpen(socket) && canOpen(shared) ? shared : socket;
+function accessibleSocket(socket: string): string {
+  const userSocket = join(dirname(socket), 'user.sock');
+  return basename(socket) === 'weir.sock' && !canOpen(socket) && canOpen(userSocket) ? userSocket : socket;
 }
 
 function canOpen(socket: string): boolean {
@@ -63,7 +63,7 @@ function canOpen(socket: string): boolean {
 }
 
 /** Returns a path with its query string. */
-function target(path: string, query: object = {}): string {
+function pathWithQuery(path: string, query: object = {}): string {
   const parameters = new URLSearchParams();
   for (const [name, value] of Object.entries(query)) {
     for (const item of Array.isArray(value) ? (value as string[]) : [value]) {
@@ -77,7 +77,7 @@ export class Client {
   readonly #socketPath: string;
 
   constructor(host: string) {
-    this.#socketPath = permitted(chooseSocket(host));
+    this.#socketPath = accessibleSocket(chooseSocket(host));
   }
 
   /** Sends a request and returns the parsed response. Throws CommandError with the agent's message if it fails. */
@@ -135,7 +135,7 @@ export class Client {
       socketPath: this.#socketPath,
       agent: false,
       method: method.toUpperCase(),
-      path: target(
+      path: pathWithQuery(
         path.replace('{id}', () => encodeURIComponent(id)),
         query,
       ),

@@ -1,4 +1,8 @@
-/** The context that each command gets, and functions for defining commands. */
+/**
+ * The `Context` that each subcommand of `weir` gets: its input and output, its exit code, and a client for the API of
+ * the agent, weir's daemon. Tests run commands with a context of their own. Also has two helpers for defining commands
+ * with the library commander.
+ */
 import type { Command } from 'commander';
 import { Client, DEFAULT_HOST } from './client.ts';
 import type { Io } from './io.ts';

@@ -1,4 +1,7 @@
-/** The option -o: prints JSON or the result of a jsonpath template in place of text. */
+/**
+ * Implements the option -o (--output) of weir's commands. They print text for people by default. For scripts, `-o json`
+ * prints the same data as JSON, and `-o jsonpath='{…}'` prints the values that a template selects.
+ */
 import { type Command, InvalidArgumentError } from 'commander';
 import type { OperationId } from '../core/index.ts';
 import type { Result } from './client.ts';
@@ -52,7 +55,9 @@ export interface ListCommand<Id extends OperationId> {
   human: (items: Result<Id>) => string;
 }
 
-/** Makes `command` print a list of the API. */
+/**
+ * Makes `command` call an operation of the agent's API that returns a list, and print that list, with the option -o.
+ */
 export function addListCommand<Id extends OperationId>(
   command: Command,
   context: Context,

@@ -1,4 +1,7 @@
-/** The whole window of a terminal, for a view that redraws itself. */
+/**
+ * Takes over the whole terminal for a live view that redraws itself, such as that of `weir top`. It switches to the
+ * terminal's alternate screen, so that the user's earlier output is back when the view ends.
+ */
 
 export interface Size {
   columns: number;

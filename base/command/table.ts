@@ -1,4 +1,7 @@
-/** Formats tables. Columns are as wide as their content and three spaces apart. */
+/**
+ * Formats the tables and "Name: value" lists that weir's commands print. Columns are as wide as their content and three
+ * spaces apart.
+ */
 import { printable } from './io.ts';
 
 /** An array is printed with one item per line. */

@@ -23,8 +23,8 @@ const ZERO = Buffer.alloc(16);
 /** The size of the caches. Periodic tasks parse the same few subnets and host addresses repeatedly. */
 const MAX_REMEMBERED = 2_048;
 
-const knownBytes = remembering((address: string) => ipaddr.parse(address).toByteArray(), MAX_REMEMBERED);
-const knownCidr = remembering(parseNewCidr, MAX_REMEMBERED);
+const cachedBytes = remembering((address: string) => ipaddr.parse(address).toByteArray(), MAX_REMEMBERED);
+const cachedCidr = remembering(parseNewCidr, MAX_REMEMBERED);
 
 /**
  * Returns the canonical text of an address, or undefined if it is not valid. Rejects short, octal and hexadecimal forms
@@ -55,10 +55,10 @@ export function ipFamily(address: string): Family {
 export function addressBytes(address: string): Buffer {
   if (address === '::') return Buffer.alloc(16); // most entries of BPF maps contain it
   if (!isIPv4(address)) {
-    const bytes = ownBytes(address);
+    const bytes = unmappedBytes(address);
     return bytes.length === 16 ? bytes : Buffer.concat([MAPPED, bytes]);
   }
-  // Each entry of a map and each route has some, and reading the digits is several times faster than `split`.
+  // This runs for each map entry and each route, and reading the digits is several times faster than `split`.
   const bytes = Buffer.allocUnsafe(16).fill(0);
   bytes.set(MAPPED);
   for (let at = 0, to = MAPPED.length; at < address.length; at++) {
@@ -69,8 +69,8 @@ export function addressBytes(address: string): Buffer {
 }
 
 /** Returns the 4 or 16 bytes of an address. */
-function ownBytes(address: string): Buffer {
-  return Buffer.from(isIPv4(address) ? address.split('.').map(Number) : knownBytes(address));
+function unmappedBytes(address: string): Buffer {
+  return Buffer.from(isIPv4(address) ? address.split('.').map(Number) : cachedBytes(address));
 }
 
 /** Reads the 16 bytes at `offset`; the inverse of `addressBytes`. */
@@ -113,7 +113,7 @@ export class CidrError extends UserError {
  * length (host bits). For example, write `10.0.0.0/24` instead of `10.0.0.5/24`.
  */
 export function parseCidr(text: string): Cidr {
-  return knownCidr(text);
+  return cachedCidr(text);
 }
 
 function parseNewCidr(text: string): Cidr {
@@ -122,13 +122,13 @@ function parseNewCidr(text: string): Cidr {
   const base = tryAddress(parts[0] ?? '');
   if (base === undefined || parts.length > 2) throw bad('write address/length, as in 10.0.0.0/8');
   const family = ipFamily(base);
-  const most = addressBits(family);
-  const digits = parts[1] ?? String(most);
-  if (!/^(0|[1-9]\d{0,2})$/.test(digits) || Number(digits) > most)
-    throw bad(`the prefix length must be between 0 and ${most}`);
+  const maxLength = addressBits(family);
+  const digits = parts[1] ?? String(maxLength);
+  if (!/^(0|[1-9]\d{0,2})$/.test(digits) || Number(digits) > maxLength)
+    throw bad(`the prefix length must be between 0 and ${maxLength}`);
   const length = Number(digits);
-  const bytes = ownBytes(base);
-  const first = length === most ? base : formatBytes(mask(bytes, length));
+  const bytes = unmappedBytes(base);
+  const first = length === maxLength ? base : formatBytes(mask(bytes, length));
   if (first !== base) throw new CidrError(text, 'has host bits set', { hint: `write ${first}/${length}` });
   const cidr = { family, address: base, length, text: `${base}/${length}` };
   BYTES.set(cidr, bytes);
@@ -152,7 +152,7 @@ const BYTES = new WeakMap<Cidr, Buffer>();
 function networkBytes(cidr: Cidr): Buffer {
   let bytes = BYTES.get(cidr);
   if (bytes === undefined) {
-    bytes = ownBytes(cidr.address);
+    bytes = unmappedBytes(cidr.address);
     BYTES.set(cidr, bytes);
   }
   return bytes;

@@ -1,4 +1,7 @@
-/** Converts internationalized domain names to the form that DNS, TLS and HTTP carry. */
+/**
+ * Converts internationalized domain names to the ASCII form (Punycode) that DNS, TLS and HTTP carry. Without that, a
+ * name that a user writes as `bücher.example` would never match the traffic.
+ */
 import { domainToASCII } from 'node:url';
 
 const OUTSIDE_ASCII = /[^\0-\x7f]/;
@@ -17,6 +20,6 @@ const countStars = (text: string): number => text.split('*').length;
 export function asciiName(text: string): string {
   if (!OUTSIDE_ASCII.test(text) || !NAME.test(text)) return text;
   const name = domainToASCII(text);
-  const isMixed = name.split('.').some((label) => label.startsWith('xn--') && label.includes('*'));
-  return ASCII_NAME.test(name) && !isMixed && countStars(name) === countStars(text) ? name : text;
+  const hasEncodedWildcard = name.split('.').some((label) => label.startsWith('xn--') && label.includes('*'));
+  return ASCII_NAME.test(name) && !hasEncodedWildcard && countStars(name) === countStars(text) ? name : text;
 }

@@ -1,4 +1,7 @@
-/** Wakes callers that wait until a state has changed. */
+/**
+ * A condition variable for async code: callers wait, with a timeout, until some state meets their condition, such as
+ * "etcd answers again". The code that changes the state calls `notify`, so that no caller has to poll.
+ */
 import { monotonicClock } from './clock.ts';
 
 export class Changes {
@@ -13,9 +16,9 @@ export class Changes {
   async until(isReached: () => boolean, timeoutMs: number, signal?: AbortSignal): Promise<boolean> {
     const deadline = monotonicClock.now() + timeoutMs;
     while (!isReached()) {
-      const left = deadline - monotonicClock.now();
-      if (left <= 0 || signal?.aborted === true) return false;
-      await this.#next(left, signal);
+      const remainingMs = deadline - monotonicClock.now();
+      if (remainingMs <= 0 || signal?.aborted === true) return false;
+      await this.#next(remainingMs, signal);
     }
     return true;
   }

@@ -1,6 +1,10 @@
 /**
- * Hides what looks like a credential in the paths of HTTP requests and in the labels of containers, so that flows and other
- * output that shows them contain no tokens.
+ * weir shows users the paths of the HTTP requests that its proxy sees, and the labels of containers. Both can contain
+ * passwords and tokens, which would then end up in terminals and saved files. This file replaces what looks like a
+ * credential with `[secret]`. It guesses from the names of parameters and labels, from the prefixes of well-known
+ * tokens, and from how random a text looks.
+ *
+ * Example: the path `/cart;jsessionid=A1B2` becomes `/cart;jsessionid=[secret]`.
  */
 
 const HIDDEN = '[secret]';
@@ -66,7 +70,10 @@ const SECRET_KEY = new RegExp(
 const PLAIN_KEY = /^(weir|com\.docker)\./;
 const PASSWORD_HASH = /\$(?:apr1|2[aby]|[156y]|argon2\w*)\$|\{SHA\}/;
 
-/** Returns an identity label with `[secret]` in place of a credential in its value. */
+/**
+ * Takes a Docker label in weir's form, `container:key=value`, and returns it with `[secret]` in place of a credential
+ * in its value. Returns any other text unchanged.
+ */
 export function labelWithoutCredentials(label: string): string {
   const [, key, value = ''] = /^container:([^=]+)=(.+)$/s.exec(label) ?? [];
   if (key === undefined || PLAIN_KEY.test(key) || /^(true|false)$/.test(value)) return label;
@@ -75,8 +82,8 @@ export function labelWithoutCredentials(label: string): string {
     .replace(/(:\/\/)[^\s/]{1,500}@/g, `$1${HIDDEN}@`)
     .replace(/\b(Bearer|Basic) [\w.~+/=-]{12,}/g, `$1 ${HIDDEN}`)
     .replace(PREFIXED, HIDDEN)
-    .replace(/(:\/\/[^\s/?]{1,300})([^\s?]*)(\?\S+)?/g, (_, site: string, path: string, query?: string) =>
-      [site, pathWithoutTokens(path), query === undefined ? '' : `?${HIDDEN}`].join(''),
+    .replace(/(:\/\/[^\s/?]{1,300})([^\s?]*)(\?\S+)?/g, (_, origin: string, path: string, query?: string) =>
+      [origin, pathWithoutTokens(path), query === undefined ? '' : `?${HIDDEN}`].join(''),
     );
   return `container:${key}=${hidden}`;
 }

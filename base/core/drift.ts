@@ -1,10 +1,11 @@
 /**
- * Finds and repairs drift: differences between the intended state and the real one.
+ * Another program or an administrator can change what weir has set up, for example by deleting a route or a socket.
+ * weir would not notice, because each of its parts reports only the state that it remembers. This file finds and
+ * repairs such drift: differences between the intended state and the real one.
  *
- * Other lines of `weir status` show a subsystem's own state, which is outdated if another program has changed the host.
- * A comparison reads Docker, the kernel, the store or a proxy again. A new difference counts only if a second run finds
- * it too, because a container that starts or stops causes short ones. It is then repaired if possible. Whatever remains
- * after a third run appears in `weir status`.
+ * Each part of weir contributes a `Comparison`, which reads the real state again from Docker, the kernel, weir's store
+ * or a proxy. A new difference counts only if a second run finds it too, because a container that starts or stops
+ * causes short ones. It is then repaired if possible. Whatever remains after a third run appears in `weir status`.
  *
  * Example: the API socket is deleted. Its comparison reports "the socket /run/weir/weir.sock was deleted or replaced",
  * and again 300 ms later. The repair listens again, and the log gets "repaired a difference".
@@ -68,7 +69,7 @@ export class Drift {
    * continues after this has resolved, and the status has its previous result until then.
    */
   async compare(): Promise<void> {
-    const runs = this.#comparisons.map((comparison) => this.#runOnce(comparison));
+    const runs = this.#comparisons.map((comparison) => this.#runOrJoin(comparison));
     await Promise.race([Promise.all(runs), sleep(this.#times.waitMs, undefined, { ref: false })]);
   }
 
@@ -90,7 +91,7 @@ export class Drift {
     await Promise.all(this.#running.values());
   }
 
-  #runOnce(comparison: Comparison): Promise<void> {
+  #runOrJoin(comparison: Comparison): Promise<void> {
     const running =
       this.#running.get(comparison) ??
       this.#reconcile(comparison).then(
@@ -107,21 +108,21 @@ export class Drift {
     const first = await this.#differences(comparison);
     const known = this.#remaining.get(comparison) ?? [];
     // differences that the previous run has left need no second look
-    const lasting = first.every((line) => known.includes(line))
+    const confirmed = first.every((line) => known.includes(line))
       ? first
       : await this.#confirm(comparison, first);
-    if (lasting.length === 0 || comparison.repair === undefined) return lasting;
+    if (confirmed.length === 0 || comparison.repair === undefined) return confirmed;
     try {
       await comparison.repair();
     } catch (error) {
-      return [...lasting, `cannot repair ${comparison.name}: ${describeError(error)}`];
+      return [...confirmed, `cannot repair ${comparison.name}: ${describeError(error)}`];
     }
     const after = await this.#differences(comparison);
-    for (const difference of lasting.filter((line) => !after.includes(line))) {
+    for (const difference of confirmed.filter((line) => !after.includes(line))) {
       this.#repaired++;
       this.#log.warn('repaired a difference', { difference });
     }
-    return lasting.filter((line) => after.includes(line));
+    return confirmed.filter((line) => after.includes(line));
   }
 
   async #confirm(comparison: Comparison, lines: string[]): Promise<string[]> {

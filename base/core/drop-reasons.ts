@@ -1,10 +1,17 @@
 /**
- * The drop reasons that code outside the datapath uses, and the texts in a flow's `reason` that code has to recognize.
- * bpf/lib/drop.h defines all drop reasons.
+ * Names the reasons for which weir denies traffic, so that the code that reports or explains a denial can recognize
+ * them. weir records traffic as flows, which `weir observe` shows. A flow has a numeric `reasonCode` and a text
+ * `reason`.
+ *
+ * The numbers are the drop reasons of weir's BPF programs. bpf/lib/drop.h defines all of them, and this file names
+ * those that TypeScript code needs. The texts come from weir's proxy, which checks HTTP requests and TLS handshakes.
  */
 export { DROP_REASONS } from './drop-reasons.gen.ts';
 
-/** Reasons with lower numbers are Cilium's, and have Hubble's names. */
+/**
+ * The lowest number that weir defines itself. Lower ones have the numbers and names of Cilium and its flow viewer
+ * Hubble.
+ */
 export const FIRST_OWN_DROP_REASON = 210;
 
 /** No rule allows the packet. */
@@ -16,7 +23,9 @@ export const DROP_AUTH_REQUIRED = 189;
 export const DROP_INTERNAL_NETWORK = 211;
 /** A DNS query for a name that the rules do not allow. */
 export const DROP_DNS_NAME = 222;
-/** Only the agent reports it: a limit keeps an address of a DNS name from being allowed. */
+/**
+ * A rule allows a DNS name, but one of weir's limits keeps its address from being allowed. Only the agent reports this.
+ */
 export const DROP_NAME_LIMIT = 223;
 /** The host firewall's reasons: `DENIED` if no rule allows the packet, `DENY` if a deny rule matches. */
 export const DROP_HOST_POLICY_DENIED = 242;
@@ -53,7 +62,10 @@ export const REASON_PASSED = 'L7';
 export const REASON_DENIED = 'Policy denied';
 /** The start of the reason of a denied request whose path contains `%2F`. */
 export const REASON_ENCODED_SLASH = 'the path has an encoded slash';
-/** The reasons of a denied request whose path has a spelling that the patterns of rules do not match, or only some. */
+/**
+ * The reasons of a request that was denied for the way in which its path is written, as with `/../`, `%2F`, `//` or
+ * `;`. The wildcards in the path patterns of rules match these forms never, or only in some positions.
+ */
 export const PATH_REASONS = {
   dotSegment: 'the path has a dot segment',
   invalidEscape: 'the path has an invalid escape',

@@ -1,4 +1,7 @@
-/** Returns the Levenshtein distance. */
+/**
+ * Returns the Levenshtein distance: how many characters must be inserted, deleted or replaced to turn `a` into `b`.
+ * weir uses it to detect misspelt labels, and to suggest the name that a user has probably meant.
+ */
 export function editDistance(a: string, b: string): number {
   let row = Array.from({ length: b.length + 1 }, (_, at) => at);
   for (let at = 0; at < a.length; at++) {

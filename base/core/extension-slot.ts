@@ -1,8 +1,9 @@
 import { BugError } from './errors.ts';
 
 /**
- * An extension point with at most one contributor. A lower part offers the slot and reads it, and a part that it cannot
- * import fills it.
+ * Holds one optional value that a feature plugs into weir's core. The core must not import features, so it creates a
+ * slot and reads it, and the feature fills it at the agent's start. For example, the network code has the slot
+ * `requestProxy` for the proxy that enforces rules on HTTP requests. A slot takes at most one value.
  */
 export class ExtensionSlot<T> {
   readonly #name: string;

@@ -109,15 +109,17 @@ export function compareSocket(path: string, listenAgain: () => Promise<void>): C
     const found = lstatSync(path, { throwIfNoEntry: false });
     return found?.isSocket() === true ? found.ino : undefined;
   };
-  let own = inode();
+  let boundInode = inode();
   return {
     name: `the socket ${path}`,
     isVital: true,
     differences: () =>
-      own !== undefined && inode() === own ? [] : [`the socket ${path} was deleted or replaced`],
+      boundInode !== undefined && inode() === boundInode
+        ? []
+        : [`the socket ${path} was deleted or replaced`],
     repair: async () => {
       await listenAgain();
-      own = inode();
+      boundInode = inode();
     },
   };
 }

@@ -1,7 +1,7 @@
 /**
- * An event with any number of listeners. They are called in the order in which they were added.
+ * A small typed event emitter for one event. Listeners are called in the order in which they were added.
  *
- * This is the one way in which a part reports its changes. Code that must react at once adds a listener. Code that runs
+ * All parts of weir's agent report their changes with it. Code that must react at once adds a listener. Code that runs
  * periodically compares `count` with the value that it saw last, and skips its work if that is the same.
  */
 export class Listeners<Args extends unknown[] = [], Result = void> {

@@ -1,4 +1,7 @@
-/** The log: pino, with lines as text or JSON. */
+/**
+ * Creates the log of the agent, weir's daemon. It wraps the library pino in a small interface, and writes each line as
+ * text for people or as JSON, according to the setting `log-format`.
+ */
 import { pino } from 'pino';
 
 export type LogLevel = 'debug' | 'info' | 'warn' | 'error';

@@ -1,4 +1,7 @@
-/** The values of a metric at one moment. */
+/**
+ * The form in which the parts of weir's agent report their Prometheus metrics. A part builds these plain objects from
+ * its current state when the metrics are requested, so it needs no metrics library.
+ */
 
 export type Labels = Record<string, string>;
 

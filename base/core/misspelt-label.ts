@@ -1,7 +1,10 @@
 /**
- * Detects container labels that are meant as one of weir's, without claiming those of other tools. A misspelt `weir.egress`
- * would leave its container unrestricted, so such a container is refused. "The registry" is the list of labels in
- * weir-labels.ts, where `typos` selects how each one is matched.
+ * Users restrict a container with Docker labels such as `weir.egress`. Docker accepts any key, so a typo such as
+ * `weir.egres` would silently leave the container unrestricted. This file detects such keys, so that weir can refuse to
+ * start the container, or warn. It must not mistake the labels of other tools for typos.
+ *
+ * weir-labels.ts lists weir's labels, and is called the registry here. Its field `typos` selects, for each label, which
+ * of the tests in `IS_MEANT` applies.
  */
 import { editDistance } from './edit-distance.ts';
 import { remembering } from './remembering.ts';
@@ -52,15 +55,19 @@ function labelsMeantBy(label: Unknown): WeirLabel[] {
 }
 
 /**
- * Returns the weir labels of which `given` is a misspelling, the most similar first. If there are any, the container is
- * refused. `isRule` returns whether a text looks like the value of `weir.ingress` or `weir.egress`.
+ * Returns the weir labels of which `writtenKey` is a misspelling, the most similar first. If there are any, the
+ * container is refused. `isRule` returns whether a text looks like the value of `weir.ingress` or `weir.egress`.
  */
-export function meantLabels(given: string, value: string, isRule: (text: string) => boolean): WeirLabel[] {
-  if (isKnown(given) || given.length > MAX_KEY) return [];
-  const key = given.toLowerCase();
+export function meantLabels(
+  writtenKey: string,
+  value: string,
+  isRule: (text: string) => boolean,
+): WeirLabel[] {
+  if (isKnown(writtenKey) || writtenKey.length > MAX_KEY) return [];
+  const key = writtenKey.toLowerCase();
   if (!mayBeMeant(key)) return [];
   // with `-l weir.egress:none`, the value is a part of the key
-  const hasRule = (): boolean => isRule(value === '' ? given.replace(/^[^:\s]*[:\s]/, '') : value);
+  const hasRule = (): boolean => isRule(value === '' ? writtenKey.replace(/^[^:\s]*[:\s]/, '') : value);
   return labelsMeantBy({ key, hasRule }).toSorted(
     (a, b) => stemDistance(key, bareName(a)) - stemDistance(key, bareName(b)),
   );
@@ -69,15 +76,16 @@ export function meantLabels(given: string, value: string, isRule: (text: string)
 /** Whether a key looks like one of weir's, but has no meaning. That deserves a warning. */
 export function isUnknownLabel(key: string): boolean {
   const [, name] = /^weir[-_:/]?(.*)$/i.exec(key.toLowerCase()) ?? [];
-  const isOwn =
+  const looksLikeWeirLabel =
     /^weir(\.|.*(in|e)gress)/i.test(key) || CONTAINER_LABELS.some((row) => bareName(row) === name);
-  return isOwn && !isKnown(key);
+  return looksLikeWeirLabel && !isKnown(key);
 }
 
 function isKnown(key: string): boolean {
   return CONTAINER_LABELS.some((row) => row.key === key);
 }
 
+/** Returns the key of a label without `weir.`, such as "egress". */
 function bareName({ key }: WeirLabel): string {
   return key.slice(PREFIX.length);
 }

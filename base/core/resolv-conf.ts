@@ -1,4 +1,8 @@
-/** Reads the DNS servers and search domains in a resolv.conf. */
+/**
+ * Reads the DNS servers and search domains in the resolv.conf of the host or of a container. weir needs to know which
+ * servers a container uses, so this file also has the rules by which container runtimes derive them from the host's
+ * file.
+ */
 import { closeSync, openSync, readFileSync, readSync } from 'node:fs';
 
 export const RESOLV_CONF = '/etc/resolv.conf';

@@ -1,4 +1,8 @@
-/** The routes of the agent's API, by the `operationId` of agent/openapi.yaml. */
+/**
+ * The types and helpers for writing handlers of the agent's HTTP API, which the `weir` commands call. Each part of the
+ * agent provides `Routes`: functions named after the `operationId` in agent/openapi.yaml, from which their parameter
+ * and result types are generated. agent/api/router.ts calls them.
+ */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Operations } from './api.gen.ts';
 import { UserError } from './errors.ts';

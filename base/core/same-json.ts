@@ -1,4 +1,7 @@
-/** Compares values of JSON, whatever the order of their keys. `isDeepStrictEqual` is too slow for thousands of values. */
+/**
+ * Returns whether two parsed JSON values are deeply equal, whatever the order of their keys. weir finds changed rules
+ * and records with it. Node's `isDeepStrictEqual` is too slow for thousands of values.
+ */
 export function isSameJson(a: unknown, b: unknown): boolean {
   if (a === b) return true;
   if (Array.isArray(a)) return Array.isArray(b) && hasSameItems(a, b);
@@ -12,13 +15,13 @@ function hasSameItems(a: readonly unknown[], b: readonly unknown[]): boolean {
 }
 
 function hasSameFields(a: Record<string, unknown>, b: Record<string, unknown>): boolean {
-  let excess = 0;
+  let keyCountDifference = 0;
   for (const key in a) {
     if (!Object.hasOwn(b, key) || !isSameJson(a[key], b[key])) return false;
-    excess++;
+    keyCountDifference++;
   }
-  for (const _ in b) excess--;
-  return excess === 0;
+  for (const _ in b) keyCountDifference--;
+  return keyCountDifference === 0;
 }
 
 function isRecord(value: unknown): value is Record<string, unknown> {

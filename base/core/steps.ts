@@ -66,8 +66,9 @@ export function filterInSteps<Item>(items: Iterable<Item>, keeps: (item: Item) =
 }
 
 /**
- * A long list for `jsonInSteps` that keeps only the JSON of its items. They become garbage while they are young, which costs
- * much less than keeping them until the list is complete.
+ * A long list for `jsonInSteps` that encodes its items as they are added, and keeps only their JSON. The garbage
+ * collector can then free the items while they are young, which costs much less than keeping them until the list is
+ * complete.
  */
 export class JsonList<Item> {
   readonly #parts: Buffer[] = [];

@@ -1,4 +1,8 @@
-/** A part of the agent with a life cycle. Each step runs for all subsystems before the next one begins. */
+/**
+ * The agent, weir's daemon, consists of subsystems such as the store and the audit log. This is the interface through
+ * which it starts and stops them, and collects their status, API routes and metrics. The steps of the life cycle are
+ * `restore`, `serve` and `close`. Each step runs for all subsystems before the next one begins.
+ */
 import type { Component } from './api.gen.ts';
 import type { Comparison } from './drift.ts';
 import type { Metric } from './metric.ts';
@@ -10,7 +14,10 @@ export type Checks = Record<string, () => Component | undefined | Promise<Compon
 
 export interface Subsystem {
   status?: Checks;
-  /** Checks for drift. They run every 30 s and for each `weir status`, starting after `serve`, which may add to the list. */
+  /**
+   * Checks that find and repair what other programs have changed on the host (drift.ts). They run every 30 s and for
+   * each `weir status`, starting after `serve`, which may add to the list.
+   */
   comparisons?: readonly Comparison[];
   routes?: Routes;
   /** Routes that are open to every user who can open Docker's socket. */

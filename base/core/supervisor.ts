@@ -109,7 +109,7 @@ class SupervisedTask implements Task {
   #period: number | undefined;
   #failure: FailingTask | undefined;
   /** The inputs before the last run, and the number of runs that were skipped since. */
-  #last: { inputs: readonly unknown[]; skipped: number } | undefined;
+  #lastInputs: { inputs: readonly unknown[]; skipped: number } | undefined;
 
   constructor(options: TaskOptions, log: Log, active: Set<SupervisedTask>, timers: SharedTimers) {
     this.#options = options;
@@ -125,7 +125,7 @@ class SupervisedTask implements Task {
   }
 
   wake(): void {
-    [this.#isWoken, this.#period, this.#last] = [true, undefined, undefined];
+    [this.#isWoken, this.#period, this.#lastInputs] = [true, undefined, undefined];
     if (this.#running === undefined) this.#schedule(0);
   }
 
@@ -155,7 +155,7 @@ class SupervisedTask implements Task {
     try {
       const result = this.#isSkipped()
         ? undefined
-        : this.#options.run(this.#stopping.signal, () => this.#recover());
+        : this.#options.run(this.#stopping.signal, () => this.#clearFailure());
       if (result instanceof Promise)
         this.#running = result.then(
           (delayMs) => this.#succeed(delayMs),
@@ -167,28 +167,29 @@ class SupervisedTask implements Task {
     }
   }
 
+  /** Returns whether to skip this run because the task's `inputs` are unchanged. Otherwise remembers the new inputs. */
   #isSkipped(): boolean {
     const inputs = this.#options.inputs?.();
-    const last = this.#last;
+    const last = this.#lastInputs;
     const isSame =
       last?.inputs.length === inputs?.length && last?.inputs.every((each, at) => each === inputs?.[at]);
     if (last !== undefined && isSame === true && last.skipped++ < MAX_SKIPPED) return true;
-    this.#last = inputs && { inputs, skipped: 0 };
+    this.#lastInputs = inputs && { inputs, skipped: 0 };
     return false;
   }
 
   /** Schedules the run after a successful one. `wanted` is the delay that the run has returned, if any. */
   #succeed(wanted: number | void): void {
     const next = wanted ?? this.#options.everyMs;
-    this.#recover();
+    this.#clearFailure();
     const isRepeated = next === this.#period;
     this.#period = this.#isWoken ? undefined : next;
     this.#continue(next, isRepeated);
   }
 
   #fail(error: unknown): void {
-    this.#last = undefined;
-    this.#continue(this.#stopping.signal.aborted ? undefined : this.#retry(describeError(error)));
+    this.#lastInputs = undefined;
+    this.#continue(this.#stopping.signal.aborted ? undefined : this.#recordFailure(describeError(error)));
   }
 
   /** Schedules the next run. Without a delay, the task ends unless it was woken. */
@@ -199,14 +200,14 @@ class SupervisedTask implements Task {
     else this.#active.delete(this);
   }
 
-  #recover(): void {
+  #clearFailure(): void {
     if (this.#failure !== undefined)
       this.#log.info('a background task works again', { task: this.#options.name });
     this.#failure = undefined;
   }
 
   /** Returns the delay of the retry. Only the first failure in a row is a warning; `weir status` shows the count. */
-  #retry(reason: string): number {
+  #recordFailure(reason: string): number {
     const { name, isVital, maxRetryMs = MAX_RETRY_MS } = this.#options;
     const failures = (this.#failure?.failures ?? 0) + 1;
     this.#failure = { name, reason, failures, ...(isVital && { isVital }) };

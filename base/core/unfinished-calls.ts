@@ -1,9 +1,10 @@
 /**
- * Records Docker's calls until they are answered, so that they can be completed after a crash.
+ * Lets a Docker command such as `docker run` succeed although weir's agent dies while dockerd is calling it as a
+ * network plugin. dockerd retries such a call, but without its body. So this file saves each call in a file, its
+ * record, until the call is answered, and the restarted agent takes the body from there.
  *
- * If the agent dies during a call, dockerd retries the call without its body. The next agent takes the body from the
- * record. A retry names only the method, so it is matched to a record only if a mistake is impossible or harmless: if
- * all records of that method have the same body, or if all of them are retried and their responses are empty.
+ * A retry names only the method, so it is matched to a record only if a mistake is impossible or harmless: if all
+ * records of that method have the same body, or if all of them are retried and their responses are empty.
  *
  * Example: two `NetworkDriver.Leave` calls are interrupted, and both retries arrive within 250 ms. Each runs one of the
  * two bodies, because both responses are `{}`. Two different `IpamDriver.RequestAddress` calls are refused instead,
@@ -80,8 +81,8 @@ export class UnfinishedCalls {
 
   /** Records a call. Call the returned function right before the response is sent: it removes the record. */
   begin(method: string, body: string): () => void {
-    const place = this.#accepted.findIndex((call) => call.method === method && call.body === body);
-    const file = this.#accepted.splice(place, place < 0 ? 0 : 1)[0]?.file ?? this.#write(method, body);
+    const index = this.#accepted.findIndex((call) => call.method === method && call.body === body);
+    const file = this.#accepted.splice(index, index < 0 ? 0 : 1)[0]?.file ?? this.#write(method, body);
     return () => {
       if (!this.#isClosed) removeRecord(file);
     };
@@ -109,8 +110,8 @@ export class UnfinishedCalls {
   async bodyOf(method: string): Promise<string | undefined> {
     const gathering = this.#gathering.get(method) ?? { count: 0, bodies: this.#gather(method) };
     this.#gathering.set(method, gathering);
-    const place = gathering.count++;
-    return (await gathering.bodies)[place];
+    const index = gathering.count++;
+    return (await gathering.bodies)[index];
   }
 
   /** Returns the bodies of all calls that are retried together, or [] if the assignment is not certain. */
@@ -120,10 +121,11 @@ export class UnfinishedCalls {
     this.#gathering.delete(method);
     this.#forgetOld();
     const candidates = this.#interrupted.filter((call) => call.method === method || call.method === '');
-    // `isSame`: all records have one body. `isWhole`: every record is readable, and there is one retry for each.
-    const isSame = new Set(candidates.map(({ body }) => body)).size === 1;
-    const isWhole = count === candidates.length && candidates.every(({ body }) => body !== '');
-    const isCertain = count <= candidates.length && (isSame || (isWhole && EMPTY_RESPONSE.test(method)));
+    // an unreadable record has an empty method and an empty body
+    const haveSameBody = new Set(candidates.map(({ body }) => body)).size === 1;
+    const areAllRetried = count === candidates.length && candidates.every(({ body }) => body !== '');
+    const isCertain =
+      count <= candidates.length && (haveSameBody || (areAllRetried && EMPTY_RESPONSE.test(method)));
     this.#log.info('Docker retries calls that a restart of the agent interrupted', {
       method,
       retried: count,

@@ -118,15 +118,15 @@ export function identifyCaller({ uid, pid }: { uid: number; pid: number }, root 
     .map((line) => line.split(':'));
   const nameOf = (id: string): string | undefined => users.find((fields) => fields[2] === id)?.[0];
   const [name, command, login] = [nameOf(String(uid)), ofProcess('comm'), ofProcess('loginuid')];
-  const isOther = !['', NO_LOGIN, String(uid)].includes(login);
-  const loginName = isOther && nameOf(login);
+  const hasOtherLoginUser = !['', NO_LOGIN, String(uid)].includes(login);
+  const loginName = hasOtherLoginUser && nameOf(login);
   const sudoUser = /(?:^|\0)SUDO_USER=([^\0]{1,256})/.exec(ofProcess('environ'))?.[1];
   return {
     uid,
     ...(name && { name }),
     pid,
     ...(command && { command }),
-    ...(isOther && { loginUid: Number(login) }),
+    ...(hasOtherLoginUser && { loginUid: Number(login) }),
     ...(loginName && { loginName }),
     ...(sudoUser && { sudoUser }),
   };

@@ -1,6 +1,7 @@
 /**
- * Declares settings, and provides the parsers of their values. Flags, environment variables, keys of the configuration
- * file and docs/reference/settings.md are derived from these declarations.
+ * Lets each part of the agent declare its settings once. The flags of `weir agent`, the environment variables, the keys
+ * of the configuration file and docs/reference/settings.md are derived from these declarations. This file also has the
+ * parsers for common kinds of values, and the settings that all parts share, such as the state folder.
  */
 import { isIPv6 } from 'node:net';
 import { hostname } from 'node:os';

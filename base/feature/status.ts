@@ -1,4 +1,8 @@
-/** Collects the status that the subsystems report. */
+/**
+ * Builds the result of `weir status`. Each part of the agent provides checks that return ok, warning or failure with a
+ * message. This file runs them all, adds a line about failing background tasks, orders the lines, and derives the
+ * overall state.
+ */
 import { describeError } from '../core/index.ts';
 import type { api, Checks, Supervisor } from '../core/index.ts';
 
@@ -13,7 +17,7 @@ const RANK = { ok: 0, warning: 1, failure: 2 } as const;
  * This many consecutive failures of a vital task make the status a failure. Fewer can be transient, as when a device
  * disappears during a repair.
  */
-const LASTING = 3;
+const FAILURES_UNTIL_BROKEN = 3;
 
 /** Runs all checks, and returns their results for `weir status`. The overall state is the worst of them. */
 export async function collectStatus(checks: Checks, supervisor: Supervisor): Promise<api.Status> {
@@ -22,7 +26,7 @@ export async function collectStatus(checks: Checks, supervisor: Supervisor): Pro
     const check = all[name];
     return check === undefined
       ? []
-      : checked(check).then((component) => (component ? [[name, component] as const] : []));
+      : runCheck(check).then((component) => (component ? [[name, component] as const] : []));
   });
   const components = Object.fromEntries((await Promise.all(results)).flat());
   const worst = Object.values(components).reduce<api.Health>(
@@ -33,7 +37,7 @@ export async function collectStatus(checks: Checks, supervisor: Supervisor): Pro
 }
 
 /** Runs a check. If it throws, its component is reported as a failure, and the others are still shown. */
-async function checked(check: Checks[string]): Promise<api.Component | undefined> {
+async function runCheck(check: Checks[string]): Promise<api.Component | undefined> {
   try {
     return await check();
   } catch (error) {
@@ -47,7 +51,9 @@ function tasks(supervisor: Supervisor): api.Component {
   const details = { failing: failing.length, unhandledRejections: rejections };
   if (failing.length > 0) {
     const reasons = failing.map(({ name, reason }) => `cannot ${name}, trying again: ${reason}`);
-    const isBroken = failing.some(({ isVital, failures }) => isVital === true && failures >= LASTING);
+    const isBroken = failing.some(
+      ({ isVital, failures }) => isVital === true && failures >= FAILURES_UNTIL_BROKEN,
+    );
     return { state: isBroken ? 'failure' : 'warning', message: reasons.join('; '), details };
   }
   if (rejections === 0) return { state: 'ok', message: 'all background tasks work', details };
