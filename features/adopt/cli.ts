@@ -4,8 +4,8 @@
  * options; cli/adopt.ts does the work.
  *
  * A host's firewall may have rules that name a project's bridge, such as `br-1a2b3c4d5e6f`. They stop matching when the
- * bridge is gone, so a move that would lift their restrictions needs `--force`. After a move, each published TCP port
- * that accepted connections before must do so again within `--timeout`, or the move is rolled back.
+ * bridge is gone, so the command needs `--force` if it would lift their restrictions. Afterwards, each published TCP
+ * port that accepted connections before must do so again within `--timeout`, or the project is rolled back.
  */
 import { type Command, Option } from 'commander';
 import { collect, type Context, parseDuration, usage, withOutput } from '../../base/command/index.ts';

@@ -1,6 +1,10 @@
 /**
- * Compares the records of adopted projects and written rules with what Docker runs. Each function returns warnings for
- * `weir status`. "Written rules" are the labels that `weir policy suggest` has put into Compose files. Pure functions.
+ * Produces the warnings of `weir status` for Compose projects that do not run as weir has set them up. The agent has
+ * records of three things, and one pure function here checks each:
+ * - "Moves": runs of `weir adopt` that have begun to replace a project's networks, and have not finished.
+ * - Adopted projects, which `weir adopt` has switched from Docker's bridge to weir. On a bridge again, no rule applies.
+ * - "Written rules": labels that `weir policy suggest` has put into Compose files. They take effect only when the user
+ *   recreates the containers.
  */
 import { createHash } from 'node:crypto';
 import type { api } from '../../base/core/index.ts';
@@ -27,9 +31,9 @@ export function bridgeDifferences(
   // The names are sorted below, because Docker lists networks in a random order. `weir status` reports a difference
   // only if consecutive checks return the same text.
   const bridges = networks.filter(({ driver }) => driver === 'bridge');
-  return projects.flatMap(({ name, folder, networks: own }) => {
+  return projects.flatMap(({ name, folder, networks: adoptedNetworks }) => {
     const names = bridges
-      .filter((each) => own.includes(each.name) || each.labels?.[PROJECT] === name)
+      .filter((each) => adoptedNetworks.includes(each.name) || each.labels?.[PROJECT] === name)
       .map((each) => each.name)
       .toSorted();
     if (names.length === 0) return [];
@@ -49,21 +53,21 @@ export function ruleDifferences(
 ): string[] {
   return written.flatMap(({ project, folder, command, services }) => {
     const lacking = services.filter(({ name, path, digest, labels: wanted }) => {
-      const own = running.filter(
+      const containers = running.filter(
         ({ labels = {} }) => labels[PROJECT] === project && labels[SERVICE] === name && !isOneOff(labels),
       );
       // The service's containers that lack a written label, or have another value for it.
-      const others = own.filter(({ labels = {} }) =>
+      const outdated = containers.filter(({ labels = {} }) =>
         Object.entries(wanted).some(([key, value]) => labels[key] !== value),
       );
-      if (others.length === 0) return false;
+      if (outdated.length === 0) return false;
       const text = read(path);
       if (createHash('sha256').update(text).digest('hex') === digest) return true;
-      // The user has edited the file. It still has the rules if it contains the first entry of each label.
+      // The user has edited the file. It counts as still having the rules if it has the start of each label's value.
       const hasNone = ({ labels = {} }: Labelled): boolean =>
         Object.keys(wanted).every((key) => !(key in labels));
       return (
-        others.some(hasNone) &&
+        outdated.some(hasNone) &&
         Object.values(wanted).every((value) => text.includes(value.split(/[\n,$]/)[0]!))
       );
     });

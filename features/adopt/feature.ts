@@ -1,6 +1,10 @@
 /**
- * The agent's side of `weir adopt`: its records, their comparison with Docker, and the list of the host's firewall
- * rules that name a bridge, which stop matching when its network moves to weir.
+ * The agent's side of `weir adopt`, the command that switches Compose projects from Docker's bridge driver to weir. The
+ * command does the work itself, and uses the API routes here for two things. It stores which projects it has switched,
+ * and which switches ("moves") are in progress, so that it can undo them (records.ts). And it lists the host's firewall
+ * rules that name a bridge, because they stop matching when that bridge is gone.
+ *
+ * The agent also compares the records with what Docker runs, for the warnings of `weir status` (differences.ts).
  */
 import { statSync } from 'node:fs';
 import { readHostFile, type Routes } from '../../base/core/index.ts';

@@ -1,6 +1,10 @@
 /**
- * Shows the plan of `weir adopt`, asks for confirmation, and carries it out. A plan consists of "moves": each is a
- * group of projects whose networks change their driver together (plan/plan.ts).
+ * Runs `weir adopt`, which switches the networks of Compose projects from Docker's bridge driver to weir, or back with
+ * `--undo`. That restarts the user's containers, so the command first shows a plan and asks for confirmation.
+ *
+ * A plan consists of "moves": each is a group of projects whose networks change their driver together, and which is
+ * rolled back as a whole if it fails (../plan/plan.ts). Moves that an earlier run has left unfinished are rolled back
+ * before the plan is made.
  */
 import { once } from 'node:events';
 import { createServer } from 'node:net';
@@ -70,7 +74,10 @@ async function isConfirmed(io: Io): Promise<boolean> {
   return false;
 }
 
-/** Returns why a move must not start; undefined if it may. */
+/**
+ * Returns why a move must not start; undefined if it may. A finding of the level `blocks` always prevents it. One of
+ * the level `opens` means that the move would lift a restriction of the host's firewall, which needs `--force`.
+ */
 function refusal({ findings }: Move, { force }: AdoptOptions): string | undefined {
   const levels = new Set(findings.map(({ level }) => level));
   if (levels.has('blocks')) return 'the plan names what has to change first';
@@ -136,16 +143,21 @@ async function recoverAll(
  * Shows a plan, and carries it out if the user confirms. Resolves to whether every project was moved; in a dry run, to
  * whether none is skipped or refused.
  */
-async function follow(plan: Plan, io: Io, options: AdoptOptions, setting: Setting): Promise<boolean> {
+async function confirmAndCarryOut(
+  plan: Plan,
+  io: Io,
+  options: AdoptOptions,
+  setting: Setting,
+): Promise<boolean> {
   const view = viewOf(plan);
-  const possible = plan.moves.filter((move) => refusal(move, options) === undefined);
+  const allowedMoves = plan.moves.filter((move) => refusal(move, options) === undefined);
   if (options.dryRun === true) {
     await show(io, options, view, planText);
-    return plan.skipped.length === 0 && possible.length === plan.moves.length;
+    return plan.skipped.length === 0 && allowedMoves.length === plan.moves.length;
   }
   // With -o, the output is the plan with its results.
   (options.output === undefined ? io.out : io.err)(planText(view));
-  if (possible.some(hasWork) && options.yes !== true && !(await isConfirmed(io)))
+  if (allowedMoves.some(hasWork) && options.yes !== true && !(await isConfirmed(io)))
     throw new CommandError('nothing was changed');
   outliveTerminal();
   const results = await carryOut(plan, options, setting);
@@ -176,5 +188,5 @@ export async function adopt(context: Context, client: Client, options: AdoptOpti
     env,
     mayBeEmpty: unfinished.length > 0,
   });
-  if (!(await follow(plan, io, options, setting))) context.exitCode = FAILED;
+  if (!(await confirmAndCarryOut(plan, io, options, setting))) context.exitCode = FAILED;
 }

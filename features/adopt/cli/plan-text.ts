@@ -1,7 +1,10 @@
 /**
- * Formats the plan that `weir adopt` shows before it changes anything, as JSON for scripts and as text for people. For
- * each move, it lists the networks that get another driver, the files that are edited, the containers that restart, and
- * what will behave differently (plan/findings.ts).
+ * `weir adopt` switches the networks of Compose projects from Docker's bridge driver to weir. This file formats the
+ * plan that the user sees before anything changes, as JSON for scripts and as text for people.
+ *
+ * A "move" is a group of projects that are switched together. For each, the plan lists the networks that get another
+ * driver, the files that are edited, the containers that restart, and the "findings": what will behave differently
+ * afterwards (../plan/findings.ts).
  */
 import { printable } from '../../../base/command/index.ts';
 import { readText } from '../compose/files.ts';
@@ -39,8 +42,8 @@ export const hasWork = ({ networks, files }: Move | MoveView): boolean => networ
 
 function fileView(change: FileChange): FileView {
   // `textAt` returns the file's text after the move, or undefined if the file will not exist.
-  const kept = textAt('after', change) === undefined ? 'remove' : 'edit';
-  const action = readText(change.path) === undefined ? 'create' : kept;
+  const actionIfExists = textAt('after', change) === undefined ? 'remove' : 'edit';
+  const action = readText(change.path) === undefined ? 'create' : actionIfExists;
   return { path: change.path, action, networks: [...change.before, ...change.after].toSorted() };
 }
 

@@ -1,8 +1,12 @@
 /**
- * Writes network drivers (`weir adopt`) and rule labels (`weir policy suggest`) into Compose files. weir's "own" file
- * is an override file that weir has created. Its first line has a digest of the rest, so that a change by the user
- * shows. Any other file is the user's. There, each line that weir adds ends with a comment, the "mark", by which it can
- * be removed again (marked-lines.ts).
+ * Edits a user's Compose files for two commands: `weir adopt` adds `driver: weir` to networks, and `weir policy
+ * suggest` adds labels with rules to services. Both must be able to take their edits back later, without losing
+ * anything that the user has written. There are two kinds of files:
+ * - weir's "own" file is an override file, such as compose.override.yaml, that weir has created and may replace as a
+ *   whole. Its first line has a digest of the rest. Once the user edits it, the digest differs and the file is the
+ *   user's.
+ * - In a user's file, each line that weir adds ends with a comment, the "mark", as in `driver: weir # weir adopt`. Only
+ *   marked lines are removed again (marked-lines.ts).
  */
 import { createHash, randomBytes } from 'node:crypto';
 import * as fs from 'node:fs';
@@ -64,7 +68,7 @@ const versionLine = (version: string | undefined): string =>
  * Returns a copy without the keys that `isChanged` accepts, and without empty values. Callers compare two such copies
  * to check that an edit has changed nothing else. A list item `KEY=VALUE` counts as the key KEY.
  */
-function without(content: unknown, isChanged: (path: string[]) => boolean, path: string[] = []): unknown {
+function withoutKeys(content: unknown, isChanged: (path: string[]) => boolean, path: string[] = []): unknown {
   if (Array.isArray(content)) {
     const items = content.filter((item) => !isChanged([...path, String(item).split('=')[0]!]));
     return items.length === 0 ? undefined : items;
@@ -73,7 +77,7 @@ function without(content: unknown, isChanged: (path: string[]) => boolean, path:
   const entries = Object.entries(content)
     .map(([key, value]) => [
       key,
-      isChanged([...path, key]) ? undefined : without(value, isChanged, [...path, key]),
+      isChanged([...path, key]) ? undefined : withoutKeys(value, isChanged, [...path, key]),
     ])
     .filter(([, value]) => value !== undefined);
   return entries.length === 0 ? undefined : Object.fromEntries(entries);
@@ -81,7 +85,7 @@ function without(content: unknown, isChanged: (path: string[]) => boolean, path:
 
 /** Returns the content without the drivers of its networks. */
 export function withoutDrivers(content: unknown): unknown {
-  return without(content, (path) => path.length === 3 && path[0] === 'networks' && path[2] === 'driver');
+  return withoutKeys(content, (path) => path.length === 3 && path[0] === 'networks' && path[2] === 'driver');
 }
 
 const driverIn = (content: unknown, key: string): unknown => valueAt(content, ['networks', key, 'driver']);
@@ -164,7 +168,7 @@ export function withRuleLabels(text: string, services: ReadonlyMap<string, Recor
     wanted.some((each) => each.service === service && each.key === key);
   const [old, edited] = [parseContent(withoutMarked(text, RULE_MARK)), parseContent(after)];
   const isExact = wanted.every(({ service, key, value }) => labelIn(edited, service, key) === value);
-  if (!isExact || !isDeepStrictEqual(without(old, isWanted), without(edited, isWanted)))
+  if (!isExact || !isDeepStrictEqual(withoutKeys(old, isWanted), withoutKeys(edited, isWanted)))
     throw new NotEditable('its services share their labels through an anchor');
   return after;
 }

@@ -1,6 +1,8 @@
 /**
- * Finds the file in which a network or a service can be changed, following Compose's `include`. An "entry" is named by
- * its path, such as ['networks', 'front'].
+ * Finds the Compose file into which weir writes a network's driver (`weir adopt`) or a service's labels (`weir policy
+ * suggest`). With Compose's `include`, the network or service may be defined in another file than the one that the user
+ * passes, and the edit must then go there. An "entry" is such a network or service, named by its YAML path, such as
+ * ['networks', 'front'].
  */
 import { dirname, resolve } from 'node:path';
 import { readText } from './files.ts';
@@ -8,7 +10,7 @@ import { parseContent, valueAt } from './marked-lines.ts';
 
 type Section = 'networks' | 'services';
 
-/** Returns the files that a file includes. An item of `include` is a path, or has one or several in `path`. */
+/** Returns the files that a file includes. An item of `include` is a path, or an object with paths in `path`. */
 function includedBy(file: string, content: unknown): string[] {
   const entries = [valueAt(content, ['include']) ?? []].flat();
   const paths = entries.flatMap((entry) =>

@@ -1,5 +1,6 @@
 /**
- * Sets values in a user's YAML file, so that all other bytes stay and each change can be taken back.
+ * `weir adopt` and `weir policy suggest` edit Compose files that users maintain by hand. This file sets values in such
+ * a YAML file so that all other bytes stay, and so that each change can be taken back.
  *
  * A YAML library would write the whole document again, in its own style. Here the parser only finds the place. A new line
  * ends with a comment, the mark. A line that has to change is kept above its new form, as a comment:
@@ -144,7 +145,7 @@ interface Found {
   missing: readonly string[];
 }
 
-function follow(root: ParsedNode | null, path: readonly string[]): Found {
+function followPath(root: ParsedNode | null, path: readonly string[]): Found {
   const { isMap, isScalar } = yaml();
   let found: Found = { entry: undefined, isInFlow: false, node: root, missing: path };
   for (const key of path) {
@@ -157,7 +158,10 @@ function follow(root: ParsedNode | null, path: readonly string[]): Found {
   return found;
 }
 
-/** Gives a key that has no value yet, as in `default:`, the missing entries. */
+/**
+ * Sets the value below a key that has no value yet, as in `default:`, or in an empty document. It adds the `missing`
+ * keys in between.
+ */
 function fillEmpty(lines: Lines, { entry, isInFlow, node, missing }: Found, value: string): string {
   if (entry === undefined) return lines.insert(blockLines(missing, value, ''));
   const inline = missing.length === 0 ? value : `{ ${flowEntry(missing, value)} }`;
@@ -180,7 +184,7 @@ function addToMap(lines: Lines, map: YAMLMap.Parsed, { entry, missing }: Found, 
 export function setValue(text: string, path: readonly string[], value: string, mark: string): string {
   const { isAlias, isMap, isScalar } = yaml();
   const lines = new Lines(text, mark);
-  const found = follow(parseDocument(text).root, path);
+  const found = followPath(parseDocument(text).root, path);
   const { node, missing } = found;
   if (node === null || (isScalar(node) && /^(|~|null)$/i.test(String(node.value ?? ''))))
     return fillEmpty(lines, found, value);
@@ -195,7 +199,7 @@ export function setValue(text: string, path: readonly string[], value: string, m
 /** Adds an item to the list at a path. `item` is YAML in one line. Throws NotEditable. */
 export function addItem(text: string, path: readonly string[], item: string, mark: string): string {
   const lines = new Lines(text, mark);
-  const { entry, node, missing } = follow(parseDocument(text).root, path);
+  const { entry, node, missing } = followPath(parseDocument(text).root, path);
   if (entry === undefined || missing.length > 0 || !yaml().isSeq(node))
     throw new NotEditable(`${path.join('.')} is a list that comes from an anchor`);
   if (node.flow === true) return addToFlow(lines, node, item);

@@ -24,7 +24,7 @@ export interface ComposeNetwork {
 
 export interface ComposeConfig {
   name: string;
-  /** Whether the project has this name without `-p`. */
+  /** Whether Compose gives the project this name by itself, so that the user's command needs no `-p`. */
   isUsualName: boolean;
   /** The `version` of its first file. */
   version: string | undefined;
@@ -91,8 +91,8 @@ function usedKeys(content: unknown): Set<string> {
   const keys = entriesOf(valueAt(content, ['services'])).flatMap(([, service]) => {
     const networks = valueAt(service, ['networks']);
     if (valueAt(service, ['network_mode']) !== undefined) return [];
-    const own = Array.isArray(networks) ? networks.map(String) : entriesOf(networks).map(([key]) => key);
-    return own.length > 0 ? own : ['default'];
+    const listed = Array.isArray(networks) ? networks.map(String) : entriesOf(networks).map(([key]) => key);
+    return listed.length > 0 ? listed : ['default'];
   });
   return new Set(keys);
 }

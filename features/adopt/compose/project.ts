@@ -1,8 +1,10 @@
 /**
- * Finds Compose projects, and the files that the user passes to Compose for each. weir must write its driver and rules
- * into a file that the user's next `docker compose up` reads, and may create an override file for that. The labels of a
- * project's containers have the files of its last `up`. Without containers, the files are those that Compose finds by
- * itself.
+ * `weir adopt` and `weir policy suggest` write settings into a project's Compose files. They take effect only in a file
+ * that the user's next `docker compose up` reads. So this file finds Compose projects, and the files that the user
+ * passes to Compose for each.
+ *
+ * For a project with containers, Compose has recorded the files of the last `up` in their labels. For one without, the
+ * files are those that Compose would find by itself in the folder.
  */
 import { existsSync, realpathSync, statSync } from 'node:fs';
 import { basename, dirname, join, relative, resolve } from 'node:path';
@@ -108,10 +110,12 @@ export function findProjects(
   env: Environment,
 ): Project[] {
   const { name, folder } = choice;
-  const known = listProjects(containers, env).filter((project) => (name ?? project.name) === project.name);
+  const withContainers = listProjects(containers, env).filter(
+    (project) => (name ?? project.name) === project.name,
+  );
   const files = choice.files?.map((file) => resolve(folder, file)) ?? [];
   if (files[0] !== undefined) {
-    const using = known.filter((project) => project.files.map(real).includes(real(files[0]!)));
+    const using = withContainers.filter((project) => project.files.map(real).includes(real(files[0]!)));
     const all = using.length > 0 ? using : [{ name, folder: dirname(files[0]), envFiles: [] }];
     return all.map((project) => ({ ...project, files, namedBy: 'flags' }));
   }
@@ -120,8 +124,8 @@ export function findProjects(
     const isHere = (project: Project): boolean =>
       project.folder !== '' &&
       [project.folder, ...project.files.map(dirname)].some((path) => real(path) === at);
-    if (known.some(isHere)) return known.filter(isHere);
-    if (name !== undefined && known.length > 0) return known;
+    if (withContainers.some(isHere)) return withContainers.filter(isHere);
+    if (name !== undefined && withContainers.length > 0) return withContainers;
     const found = filesFoundIn(at, env);
     if (found !== undefined)
       return [

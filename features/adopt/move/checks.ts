@@ -1,6 +1,7 @@
 /**
- * Checks that containers work as they did before a move to another network driver: they run, are healthy, and accept
- * connections on the same ports. If not, run.ts rolls the move back.
+ * `weir adopt` restarts containers to put them on networks with another driver, which is called a "move". This file
+ * checks that they work as they did before: they run, are healthy, and accept connections on the same published ports.
+ * If not, run.ts rolls the move back. A `Member` is the record of one such container from before the move.
  */
 import { connect } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -86,6 +87,7 @@ interface Problem {
   isPending?: boolean;
 }
 
+/** Returns how a running container works worse than before the move; undefined if it works as before. */
 async function findProblem(member: Member, container: Container): Promise<Problem | undefined> {
   const { Restarting, StartedAt, Health } = container.State;
   if (Restarting) return { text: 'restarts again and again' };
@@ -117,11 +119,11 @@ export async function untilAsBefore(member: Member, { docker, timeoutMs, signal 
     if (Running) {
       const problem = await findProblem(member, container);
       if (problem === undefined) return;
-      if (isOver(problem, deadline)) throw new Error(problem.text);
+      if (shouldGiveUp(problem, deadline)) throw new Error(problem.text);
     } else await sleep(SETTLE_MS, undefined, { signal }).then(() => docker.change(member.id, 'start'));
   }
 }
 
-function isOver({ isFinal = false, isPending = false }: Problem, deadline: number): boolean {
+function shouldGiveUp({ isFinal = false, isPending = false }: Problem, deadline: number): boolean {
   return isFinal || (!isPending && Date.now() > deadline);
 }

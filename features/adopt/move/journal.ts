@@ -1,7 +1,11 @@
 /**
- * The journal that the agent stores before a move, in which `weir adopt` replaces networks by ones with another driver.
- * It describes the states before and after the move, called its "ends", so that either can be reached from any state in
- * between.
+ * `weir adopt` replaces Docker networks by ones with another driver, which is called a "move". Docker forgets a
+ * network's settings when it is removed, so a failure or a power cut halfway would leave nothing to restore it from.
+ * The command therefore first stores a "journal" in the agent.
+ *
+ * This file defines the journal, and builds its parts from what Docker reports. It describes the networks, the Compose
+ * files and the containers ("members") for both "ends" of the move, `before` and `after`. reach.ts can then get to
+ * either end from any state in between.
  */
 import { createHash } from 'node:crypto';
 import {
@@ -109,7 +113,7 @@ export function withDriver(spec: NetworkSpec, Driver: string): NetworkSpec {
  * Returns whether a MAC address is derived from the IP address, as before Docker 28. It must then change with that
  * address.
  */
-function isDerived({ MacAddress, IPAddress }: Endpoint): boolean {
+function hasDerivedMac({ MacAddress, IPAddress }: Endpoint): boolean {
   const bytes = IPAddress.split('.').map((byte) => Number(byte).toString(16).padStart(2, '0'));
   return MacAddress === ['02', '42', ...bytes].join(':');
 }
@@ -125,8 +129,8 @@ function settingsOf(endpoint: Endpoint, container: Container, network: string): 
   const { IPAMConfig = null, Links = null, Aliases = null, DriverOpts, GwPriority = 0 } = endpoint;
   const fixed = container.HostConfig.NetworkMode === network ? fixedMac(container) : undefined;
   // On secondary networks, Docker does not show whether a MAC address is fixed. Keeping a random one does no harm.
-  const isKept = container.HostConfig.NetworkMode !== network && !isDerived(endpoint);
-  const mac = fixed ?? (isKept ? endpoint.MacAddress : undefined);
+  const keepsCurrentMac = container.HostConfig.NetworkMode !== network && !hasDerivedMac(endpoint);
+  const mac = fixed ?? (keepsCurrentMac ? endpoint.MacAddress : undefined);
   const settings = { IPAMConfig, Links, Aliases, GwPriority, DriverOpts: DriverOpts ?? null };
   return mac ? { ...settings, MacAddress: mac, DriverOpts: { ...DriverOpts, [MAC_OPTION]: mac } } : settings;
 }

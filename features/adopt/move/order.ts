@@ -1,10 +1,13 @@
 /**
- * Decides in which order containers start again after `weir adopt` has replaced their networks, and runs a step for
- * each of them in that order.
+ * Decides in which order containers start again after `weir adopt` has stopped them to replace their networks. weir
+ * starts them through Docker's API, so it must keep Compose's order itself. A container starts after those in its
+ * `depends_on`, after those whose namespaces it shares, and after those with fixed addresses on its networks. A
+ * "member" is one of the containers that restart, as recorded beforehand (journal.ts).
  */
 import { type Container, endpointsOf, PROJECT, SERVICE } from '../docker.ts';
 import { hostsOf, isMeant, type Member } from './journal.ts';
 
+/** The containers that must start before a given one, each with whether it must also be healthy by then. */
 type Follows = Member['follows'];
 
 /** Returns a service's `depends_on` by the names of project and service. Each value is the condition. */
@@ -14,15 +17,18 @@ export type DependsOn = (project: string, service: string) => Record<string, str
  * Returns a container's dependencies. Compose 2 puts them in a label:
  * `db:service_healthy:false,cache:service_started:false`.
  */
-function dependencies({ Config: { Labels } }: Container, ofFiles: DependsOn): Record<string, string> {
+function dependencies(
+  { Config: { Labels } }: Container,
+  dependsOnInFiles: DependsOn,
+): Record<string, string> {
   const label = Labels?.['com.docker.compose.depends_on'];
-  if (!label) return ofFiles(Labels?.[PROJECT] ?? '', Labels?.[SERVICE] ?? '') ?? {};
+  if (!label) return dependsOnInFiles(Labels?.[PROJECT] ?? '', Labels?.[SERVICE] ?? '') ?? {};
   return Object.fromEntries(label.split(',').map((entry) => entry.split(':', 2)));
 }
 
 /** Returns the containers that this one needs: those of its `depends_on`, and those whose namespaces it shares. */
-function required(container: Container, all: readonly Container[], ofFiles: DependsOn): Follows {
-  const conditions = new Map(Object.entries(dependencies(container, ofFiles)));
+function required(container: Container, all: readonly Container[], dependsOnInFiles: DependsOn): Follows {
+  const conditions = new Map(Object.entries(dependencies(container, dependsOnInFiles)));
   return all.flatMap((other) => {
     const labels = other.Config.Labels ?? {};
     const isOfProject = labels[PROJECT] === container.Config.Labels?.[PROJECT];
@@ -49,7 +55,7 @@ function ownersOfAddresses(container: Container, all: readonly Container[]): Fol
 }
 
 /** Returns, for each container, the containers that start before it. Skips dependencies that would form a cycle. */
-export function startOrder(all: readonly Container[], ofFiles: DependsOn): Map<string, Follows> {
+export function startOrder(all: readonly Container[], dependsOnInFiles: DependsOn): Map<string, Follows> {
   const order = new Map<string, Follows>(all.map(({ Id }) => [Id, []]));
   const leadsTo = (from: string, to: string): boolean => {
     const reached = new Set([from]);
@@ -59,7 +65,7 @@ export function startOrder(all: readonly Container[], ofFiles: DependsOn): Map<s
   const add = (id: string, earlier: Follows): void => {
     for (const each of earlier) if (!leadsTo(each.id, id)) order.get(id)!.push(each);
   };
-  for (const container of all) add(container.Id, required(container, all, ofFiles));
+  for (const container of all) add(container.Id, required(container, all, dependsOnInFiles));
   for (const container of all) add(container.Id, ownersOfAddresses(container, all));
   return order;
 }

@@ -1,5 +1,7 @@
 /**
- * Brings files, networks and containers into the state before or after a move.
+ * Performs a "move" of `weir adopt`, which switches a Compose project's networks between Docker's bridge driver and
+ * weir. It works from the move's journal (journal.ts), which describes the Compose files, the networks and the affected
+ * containers ("members") at both "ends": `before` and `after`. This file brings the host to either end.
  *
  * Docker cannot change the driver of a network, and Compose would recreate the containers of a network that it
  * replaces. But a stopped container can be connected to another network, and keeps its file system and its volumes. So
@@ -75,7 +77,7 @@ export interface Reaching extends Waiting {
   onPhase: (text: string) => void;
 }
 
-function requireNone(failures: readonly string[], signal: AbortSignal | undefined): void {
+function throwIfFailed(failures: readonly string[], signal: AbortSignal | undefined): void {
   signal?.throwIfAborted();
   if (failures.length > 0) throw new CommandError(failures.join('; '));
 }
@@ -129,7 +131,10 @@ async function start(member: Member, members: readonly Member[], how: Reaching):
 }
 
 /** Returns the IDs of the networks that have the wanted driver, by name. */
-async function rightNetworks(docker: Docker, specs: readonly NetworkSpec[]): Promise<Map<string, string>> {
+async function networksWithWantedDriver(
+  docker: Docker,
+  specs: readonly NetworkSpec[],
+): Promise<Map<string, string>> {
   const isRight = ({ Name, Driver }: NetworkSpec): boolean =>
     specs.some((spec) => spec.Name === Name && spec.Driver === Driver);
   return new Map((await docker.networks()).filter(isRight).map(({ Name, Id }) => [Name, Id]));
@@ -153,8 +158,8 @@ async function replaceNetwork(spec: NetworkSpec, docker: Docker): Promise<void> 
 export async function reach(end: End, { networks, members }: Journal, how: Reaching): Promise<void> {
   const { docker, signal, onPhase } = how;
   const specs = networks.map((each) => each[end]);
-  const right = await rightNetworks(docker, specs);
-  const replaced = specs.filter(({ Name }) => !right.has(Name));
+  const finished = await networksWithWantedDriver(docker, specs);
+  const replaced = specs.filter(({ Name }) => !finished.has(Name));
   const names = replaced.map(({ Name }) => Name);
   const earlier = ({ follows }: Member): Member[] =>
     members.filter(({ id }) => follows.some((each) => each.id === id));
@@ -162,30 +167,30 @@ export async function reach(end: End, { networks, members }: Journal, how: Reach
     members.filter(({ follows }) => follows.some((each) => each.id === id));
   const failures: string[] = [];
   // Collects failures. A move (with a signal) stops at the first phase that fails; a rollback continues.
-  const note = (found: readonly string[]): void => {
+  const collectFailures = (found: readonly string[]): void => {
     failures.push(...found);
-    if (signal !== undefined) requireNone(failures, signal);
+    if (signal !== undefined) throwIfFailed(failures, signal);
   };
   if (replaced.length > 0) {
     onPhase('stopping containers');
-    note(
+    collectFailures(
       await inOrder(members, later, async (member) =>
         signal?.aborted ? undefined : stop(member, docker, names),
       ),
     );
     onPhase('replacing networks');
     for (const spec of replaced)
-      note(
+      collectFailures(
         await replaceNetwork(spec, docker).then(
           () => [],
           (error: Error) => [error.message],
         ),
       );
   }
-  const ids = await rightNetworks(docker, specs);
+  const ids = await networksWithWantedDriver(docker, specs);
   // Connect only the stopped containers now. A running one gets its address at once, so it is connected below, after
   // the containers with fixed addresses have started.
-  note(
+  collectFailures(
     await inOrder(
       members.filter(({ staysUp }) => !staysUp),
       () => [],
@@ -193,12 +198,12 @@ export async function reach(end: End, { networks, members }: Journal, how: Reach
     ),
   );
   if (members.some(({ state }) => state !== 'stopped')) onPhase('starting containers');
-  note(
+  collectFailures(
     await inOrder(members, earlier, (member) =>
       member.staysUp ? connect(member, docker, specs, ids) : start(member, members, how),
     ),
   );
-  requireNone(failures, signal);
+  throwIfFailed(failures, signal);
 }
 
 /** Rejects with CommandError unless the members that were running work as before. The first failure ends the wait. */
@@ -219,5 +224,5 @@ export async function check({ members }: Journal, how: Reaching): Promise<void> 
         throw error;
       }),
   );
-  requireNone(failures, how.signal);
+  throwIfFailed(failures, how.signal);
 }

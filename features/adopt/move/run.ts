@@ -1,6 +1,10 @@
 /**
- * Carries out one move of a plan, and rolls it back if anything fails. The steps are: store the journal in the agent,
- * edit the Compose files, replace the networks, check the containers, and record the result.
+ * Carries out one "move" of `weir adopt`: it switches the networks of a group of Compose projects from Docker's bridge
+ * driver to weir, or back. The user's stack must never stay half switched, so any failure rolls the move back.
+ *
+ * The first step stores a "journal" in the agent: the states before and after the move, from which even a later run can
+ * roll it back. The further steps edit the Compose files, replace the networks, check that the containers work as
+ * before, and record the result.
  */
 import { isDeepStrictEqual } from 'node:util';
 import { type Client, CommandError } from '../../../base/command/index.ts';
@@ -104,8 +108,11 @@ function reaching({ title }: Journal, { docker, timeoutMs, say }: Setting, signa
   return { docker, timeoutMs, signal, onPhase: (text) => say(title, text) };
 }
 
-/** Warns about lost MAC addresses. Docker 25 and later drop that of a container that is connected to a bridge again. */
-async function warnAboutAddresses({ title, members }: Journal, { docker, say }: Setting): Promise<void> {
+/**
+ * Warns about containers that have lost a fixed MAC address. Docker 25 and later drop it when a container is connected
+ * to a bridge again.
+ */
+async function warnAboutLostMacs({ title, members }: Journal, { docker, say }: Setting): Promise<void> {
   for (const { id, name, mac } of members) {
     const container = mac === undefined ? undefined : await docker.inspect(id);
     if (
@@ -133,7 +140,7 @@ export async function goBack(journal: Journal, setting: Setting): Promise<void> 
     throw new CommandError(failures.map((error) => (error as Error).message).join('; '));
   await setting.client.call('changeAdoption', { body: { end: journalId(journal) } });
   await check(journal, how);
-  await warnAboutAddresses(journal, setting);
+  await warnAboutLostMacs(journal, setting);
 }
 
 /** Rolls back an interrupted move, including the containers that Compose has created since. */
@@ -177,7 +184,7 @@ export async function runMove(
       return begun;
     });
     await check(started, reaching(started, setting, signal));
-    await warnAboutAddresses(started, setting);
+    await warnAboutLostMacs(started, setting);
     await client.call('changeAdoption', { body: { end: journalId(started), ...recordChange(move, action) } });
     return { result: 'moved' };
   } catch (error) {

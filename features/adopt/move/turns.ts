@@ -1,4 +1,7 @@
-/** Lets a limited number of tasks run at the same time, in the order of their arrival. */
+/**
+ * A semaphore: lets a limited number of tasks run at the same time, in the order of their arrival. With many Compose
+ * projects, `weir adopt` uses it to limit how many are down at once, and how many Compose processes it runs.
+ */
 export class Turns {
   readonly #waiting: (() => void)[] = [];
   #free: number;

@@ -91,8 +91,8 @@ function usedNetworks(
     ...networks.map((each) => each.name),
     ...containers.flatMap((each) => Object.keys(endpointsOf(each))),
   ]);
-  const own = ownNetworks(inventory, name);
-  return inventory.networks.filter((network) => names.has(network.Name) || own.includes(network));
+  const created = ownNetworks(inventory, name);
+  return inventory.networks.filter((network) => names.has(network.Name) || created.includes(network));
 }
 
 type Foreign = Pick<Part, 'networks' | 'files' | 'findings'> & { written: Written[] };
@@ -135,14 +135,14 @@ async function partFor(given: Project, config: ComposeConfig, inventory: Invento
   const project = { ...given, name: config.name };
   const used = usedNetworks(inventory, config);
   const isOwn = (network: Network): boolean => network.Labels?.[PROJECT] === config.name;
-  const own = driversOf(project, config);
+  const ownDrivers = driversOf(project, config);
   const bridges = used.filter(isMovable);
   const foreign = await Promise.all(
     bridges.filter((each) => !isOwn(each)).map((each) => foreignNetwork(each, inventory)),
   );
   const networks = [...bridges.filter(isOwn), ...foreign.flatMap((each) => each.networks)];
-  const written = [...own.written, ...foreign.flatMap((each) => each.written)];
-  const former = inventory.records.find(({ name }) => name === config.name);
+  const written = [...ownDrivers.written, ...foreign.flatMap((each) => each.written)];
+  const earlierRecord = inventory.records.find(({ name }) => name === config.name);
   // Also record the shared networks that another project has moved, so that undoing that project leaves them on weir.
   const shared = used.filter(({ Name }) =>
     inventory.records.some((record) => record.networks.includes(Name)),
@@ -152,23 +152,26 @@ async function partFor(given: Project, config: ComposeConfig, inventory: Invento
     ...written.map(({ network }) => network),
   ];
   const isNew = (entry: Written): boolean =>
-    former?.files.some((each) => isDeepStrictEqual(each, entry)) !== true;
+    earlierRecord?.files.some((each) => isDeepStrictEqual(each, entry)) !== true;
   return {
     record: {
       name: config.name,
       folder: project.folder,
       command: upCommand(project, config.isUsualName),
-      networks: [...new Set([...(former?.networks ?? []), ...names])].toSorted(),
-      files: [...(former?.files ?? []), ...written.filter(isNew)],
+      networks: [...new Set([...(earlierRecord?.networks ?? []), ...names])].toSorted(),
+      files: [...(earlierRecord?.files ?? []), ...written.filter(isNew)],
     },
     read: { project, config },
     networks,
-    files: mergeFiles([...own.files, ...foreign.flatMap((each) => each.files)]),
+    files: mergeFiles([...ownDrivers.files, ...foreign.flatMap((each) => each.files)]),
     findings: foreign.flatMap((each) => each.findings),
   };
 }
 
-/** Resolves to what a project needs, or to the reason why weir cannot move it. */
+/**
+ * Resolves to the plan for one project (a `Part` of the whole plan), or to the reason why weir cannot switch it, with
+ * the lines that the user can add by hand.
+ */
 export async function planAdoption(project: Project, inventory: Inventory): Promise<Part | Skipped> {
   let config: ComposeConfig | undefined;
   try {

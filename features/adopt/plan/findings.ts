@@ -1,7 +1,10 @@
 /**
- * Finds the parts of a stack that behave differently on Docker's bridge and on weir. The plan of `weir adopt` shows
- * these findings, and docs/before-you-move.md explains each. The level `note` only informs, `opens` stops the move
- * unless the user passes `--force`, and `blocks` always stops it.
+ * Before `weir adopt` switches a Compose project's networks between Docker's bridge and weir (a "move"), it tells the
+ * user what will behave differently afterwards. For example, the restart empties a tmpfs. This file has the checks that
+ * produce these "findings", each with a remedy; docs/before-you-move.md explains them.
+ *
+ * A finding's level decides what happens. `note` only informs. `opens` means that a restriction of the host's firewall
+ * would be lost, and stops the move unless the user passes `--force`. `blocks` always stops it.
  */
 import { readHostFile, type api } from '../../../base/core/index.ts';
 import { type Container, endpointsOf, nameOf, type Network, PROJECT } from '../docker.ts';
@@ -164,7 +167,7 @@ const OF_UNDO: Check[] = [
 /**
  * Returns one finding for each check that applies to any container. `moving` has the networks that change their driver.
  */
-function run(
+function runChecks(
   checks: readonly Check[],
   containers: readonly Container[],
   moving: readonly Network[],
@@ -212,7 +215,7 @@ function ofSocketUsers({ containers }: Inventory): Finding[] {
       State.Running &&
       Mounts?.some(({ Source = '' }) => /^(\/var)?\/run\/docker\.sock$/.test(Source)) === true,
   };
-  return run([check], containers, []);
+  return runChecks([check], containers, []);
 }
 
 /** Finds containers that stay on a bridge which does not move, such as that of another project or Docker's default one. */
@@ -238,7 +241,7 @@ function ofMixed({ containers, networks }: Move, inventory: Inventory): Finding[
       applies: (container) => 'bridge' in endpointsOf(container),
     },
   ];
-  return run(checks, containers, networks);
+  return runChecks(checks, containers, networks);
 }
 
 /** Returns the name of a network's Linux bridge. */
@@ -248,8 +251,8 @@ export function bridgeOf({ Id, Options }: Network): string {
 
 /** Finds the host's firewall rules that name a moving bridge. If they restrict traffic, the move would open it. */
 function ofFirewall({ networks }: Move, rules: readonly api.BridgeRules[]): Finding[] {
-  const own = rules.filter(({ bridge }) => networks.some((network) => bridgeOf(network) === bridge));
-  const byText = own.map(({ chain, device, restricts }): [string, Finding] => {
+  const affected = rules.filter(({ bridge }) => networks.some((network) => bridgeOf(network) === bridge));
+  const byText = affected.map(({ chain, device, restricts }): [string, Finding] => {
     const text = `${chain} has rules for ${device}, which will no longer match`;
     const remedy =
       'add each for weir+ and the subnet too (docs/guides/firewalls.md#rules-for-dockers-bridges)';
@@ -270,19 +273,19 @@ export function adoptionFindings(
   return [
     ...ofFirewall(move, rules),
     ...ofNetworks(networks),
-    ...run([...OF_RESTART, ...OF_ADOPTION], containers, networks),
-    ...run(OF_PROJECT, inventory.containers.filter(isOfProject), networks),
+    ...runChecks([...OF_RESTART, ...OF_ADOPTION], containers, networks),
+    ...runChecks(OF_PROJECT, inventory.containers.filter(isOfProject), networks),
     ...ofMixed(move, inventory),
     ...ofSocketUsers(inventory),
   ];
 }
 
 export function undoFindings({ containers, networks }: Move): Finding[] {
-  const spanned = networks.filter(({ Options }) =>
+  const multiHost = networks.filter(({ Options }) =>
     ['cluster', 'mesh'].includes(Options?.['weir.span'] ?? ''),
   );
   return [
-    ...spanned.map(({ Name }): Finding => ({
+    ...multiHost.map(({ Name }): Finding => ({
       kind: 'span',
       level: 'blocks',
       text: `${Name}: it spans several hosts, which a bridge cannot`,
@@ -296,6 +299,6 @@ export function undoFindings({ containers, networks }: Move): Finding[] {
         text: `${Name}: it keeps weir's IPAM driver, so its containers still need the agent`,
         remedy: 'remove that driver from its ipam, then take the stack down and bring it up',
       })),
-    ...run([...OF_RESTART, ...OF_UNDO], containers, networks),
+    ...runChecks([...OF_RESTART, ...OF_UNDO], containers, networks),
   ];
 }

@@ -1,7 +1,10 @@
 /**
- * Makes the plan of `weir adopt` (plan.ts), without changing anything. It reads Docker's networks and containers, and
- * selects the Compose projects that the user means. Then it plans each project (adoption.ts, or undo.ts for `--undo`),
- * groups the projects that must move together, and adds what will behave differently (findings.ts).
+ * Makes the plan that `weir adopt` shows before it switches Compose projects from Docker's bridge driver to weir, or
+ * back with `--undo`. It changes nothing.
+ *
+ * It reads Docker's networks and containers, and selects the projects that the user means. Then it plans each project
+ * as one "part" (adoption.ts, or undo.ts), and groups the parts that must be switched together into "moves" (plan.ts).
+ * Last, it adds what will behave differently afterwards (findings.ts).
  */
 import { realpathSync } from 'node:fs';
 import { type Client, CommandError } from '../../../base/command/index.ts';
@@ -27,6 +30,7 @@ export interface Request {
 /** The number of Compose processes that run at the same time. Each uses a whole core for a moment. */
 const AT_ONCE = 4;
 
+/** Returns the projects to adopt: those that the user has chosen, and all others that read one of their files. */
 function chosenProjects(
   listed: readonly ListedContainer[],
   inventory: Inventory,

@@ -1,8 +1,10 @@
 /**
- * The types of the plan of `weir adopt`, which says what the command is going to do. A `Part` is the work for one
- * Compose project. Parts that share a network, a file or a container form one `Move`, which succeeds or is rolled back
- * as a whole. For example, two projects on the network `proxy` are one move, because replacing that network restarts
- * the containers of both.
+ * `weir adopt` switches the networks of Compose projects from Docker's bridge driver to weir, and first shows a plan of
+ * what it is going to do. This file has the types of that plan, and groups its work.
+ *
+ * A `Part` is the work for one project. Parts that share a network, a file or a container form one `Move`, which
+ * succeeds or is rolled back as a whole. For example, two projects on the network `proxy` are one move, because
+ * replacing that network restarts the containers of both.
  */
 import type { api } from '../../../base/core/index.ts';
 import type { ComposeConfig } from '../compose/program.ts';
@@ -108,14 +110,14 @@ export function groupParts(
     };
     groups = [...groups.filter((group) => !joined.includes(group)), merged];
   }
-  return groups.map(({ parts: own }) => {
-    const networks = [...new Set(own.flatMap((part) => part.networks))];
+  return groups.map(({ parts: grouped }) => {
+    const networks = [...new Set(grouped.flatMap((part) => part.networks))];
     return {
-      parts: own,
+      parts: grouped,
       networks,
-      files: mergeFiles(own.flatMap((part) => part.files)),
+      files: mergeFiles(grouped.flatMap((part) => part.files)),
       containers: containersOn(networks.map(({ Name }) => Name)),
-      findings: own.flatMap((part) => part.findings),
+      findings: grouped.flatMap((part) => part.findings),
     };
   });
 }

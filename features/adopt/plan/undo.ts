@@ -26,13 +26,13 @@ export async function planUndo(
     inventory.networks.some(({ Name, Labels }) => Name === name && Labels?.[PROJECT] === record.name)
       ? []
       : staying.filter(({ networks }) => networks.includes(name)).map((each) => each.name);
-  const names = record.networks.filter((name) => usersOf(name).length === 0);
-  // Search all records, because another project may have written the driver of this project's network.
+  const backToBridge = record.networks.filter((name) => usersOf(name).length === 0);
+  // Search all records: the `driver: weir` line for this project's network may stem from another project's adoption.
   const written = inventory.records
     .flatMap(({ files }) => files)
-    .filter(({ network }) => names.includes(network));
+    .filter(({ network }) => backToBridge.includes(network));
   const findings = record.networks
-    .filter((name) => !names.includes(name))
+    .filter((name) => !backToBridge.includes(name))
     .map((name): Finding => ({
       kind: 'shared-network',
       level: 'note',
@@ -52,10 +52,10 @@ export async function planUndo(
       textAt('after', change);
     }
     const networks = inventory.networks.filter(
-      ({ Name, Driver }) => names.includes(Name) && Driver === 'weir',
+      ({ Name, Driver }) => backToBridge.includes(Name) && Driver === 'weir',
     );
     return {
-      record: { ...record, networks: names },
+      record: { ...record, networks: backToBridge },
       read: project && config && { project, config },
       networks,
       files,
