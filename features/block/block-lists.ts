@@ -1,8 +1,12 @@
 /**
- * Implements the operations of `weir block`: validates a change, checks it for a lock-out, and passes it to the store.
+ * Implements the operations of `weir block`, which manages named lists of source addresses whose packets this host
+ * drops. A careless entry could lock the administrator out. So this file validates each change, refuses one that would
+ * cut an open SSH session, and only then passes it to the `ListStore`, which saves and enforces it.
  *
- * A list's scope says which packets from its addresses it drops (scope.ts). A list made with `--set` is a "set": it
- * drops nothing, and only gives the host firewall a name for its addresses.
+ * An "entry" is an address or a prefix in a list. A list's "scope" says which packets from its addresses it drops, such
+ * as only those to port 22 (scope.ts). A list made with `--set` is a "set": it drops nothing, and only gives the host
+ * firewall a name for its addresses. "Exemptions" are the addresses that no list may block, such as the host's gateway
+ * (exemptions.ts).
  */
 import { type api, UserError } from '../../base/core/index.ts';
 import { lockoutError, sessionConnections, type SshConnection } from '../../base/kernel/index.ts';
@@ -99,7 +103,7 @@ export class BlockLists {
       next: { entries: await withoutInTurns(entries, Entries.of(prefixes)), scope },
       warnings: [],
     }));
-    const blocking = this.#present();
+    const blocking = this.#currentBlocking();
     const warnings = prefixes.flatMap((prefix) => {
       const other = findBlockers(prefix, blocking)[0]?.entry;
       return other ? `${prefixText(prefix)} is still blocked by ${other.entry} of list ${other.list}` : [];
@@ -199,7 +203,7 @@ export class BlockLists {
           hint: 'join some',
         });
       const { exemptions } = this.store.survey({ exempt: Array.from(entries, ([prefix]) => prefix) });
-      if (how === 'delete' && force !== true) this.#keepSessions({ exemptions });
+      if (how === 'delete' && force !== true) this.#requireSshKept({ exemptions });
       return { entries, scope };
     });
     return this.exemptions();
@@ -226,17 +230,17 @@ export class BlockLists {
 
   /** Returns the entries that prevent a connection with an address. */
   blockers(address: string, contact: Contact): api.BlockEntry[] {
-    return this.check(address).blocked ? this.#preventing(address, contact, this.#present()) : [];
+    return this.check(address).blocked ? this.#preventing(address, contact, this.#currentBlocking()) : [];
   }
 
   /**
-   * Throws UserError HOST_LOCKOUT if replacing the spared networks (exemptions.ts) with `networks` would cut an SSH
-   * session. The host firewall calls it before its rules change, because the networks that they allow for SSH are
-   * spared.
+   * The networks from which the host firewall allows SSH are cut out of wider entries (exemptions.ts), so a change of
+   * the firewall's rules can make an entry block more. The firewall therefore calls this first, with the `networks` of
+   * its new rules. Throws UserError HOST_LOCKOUT if the lists would then cut an SSH session.
    */
   checkNetworks(networks: Needed): void {
     if (this.store.lists().size > 0)
-      this.#keepSessions({ exemptions: this.store.survey({ networks }).exemptions });
+      this.#requireSshKept({ exemptions: this.store.survey({ networks }).exemptions });
   }
 
   /** Returns undefined if the host does not use block lists. */
@@ -254,14 +258,14 @@ export class BlockLists {
       requireSameKind(list, former, next);
       const added = await countWithoutInTurns(next.entries, former.entries);
       const removed = former.entries.size + added - next.entries.size;
-      // The firewall's rules may name this set, so its listener checks the change instead of `#keepSessions`.
+      // The firewall's rules may name this set, so its listener checks the change instead of `#requireSshKept`.
       if (next.scope.set === true) {
         if (options.seconds !== undefined)
           throw invalidList('the entries of a set do not expire', 'remove --for');
         held.use(await this.#options.stored.holdSets());
         this.#options.stored.onSetCheck.emit(list, next.entries, options.force === true);
       } else if (options.force !== true && next.entries.size > 0)
-        this.#keepSessions({ lists: new Map([[list, next]]), exemptions });
+        this.#requireSshKept({ lists: new Map([[list, next]]), exemptions });
       result = { added, removed, warnings: shortened(warnings) };
       return next;
     };
@@ -271,7 +275,7 @@ export class BlockLists {
     return { list, entries: entries.size, ...result };
   }
 
-  #present(): Blocking {
+  #currentBlocking(): Blocking {
     return { lists: this.store.lists(), exemptions: this.store.survey().exemptions };
   }
 
@@ -299,13 +303,14 @@ export class BlockLists {
   }
 
   /** Throws if a change would cut a connection of an SSH session. Ignores connections that are blocked already. */
-  #keepSessions(change: Pick<Blocking, 'exemptions'> & Partial<Blocking>): void {
+  #requireSshKept(change: Pick<Blocking, 'exemptions'> & Partial<Blocking>): void {
     const after = { lists: this.store.lists(), ...change };
     for (const connection of (this.#options.sessions ?? sessionConnections)()) {
       const { client, port, protocol, isOutgoing } = connection;
       const contact = isOutgoing === true ? 'outgoing' : { protocol, port };
       const [cause] = this.#preventing(client, contact, after);
-      if (cause === undefined || this.#preventing(client, contact, this.#present()).length > 0) continue;
+      if (cause === undefined || this.#preventing(client, contact, this.#currentBlocking()).length > 0)
+        continue;
       if (this.#options.dropper.explainInside(client, this.store.survey().devices) === undefined)
         throw lockoutError(`blocking ${cause.entry}`, [connection], 'add --force if that is not yours');
     }
@@ -369,6 +374,6 @@ function requireBlockable(prefix: Prefix, exemptions: Exemptions): void {
 }
 
 function shortened(warnings: string[]): string[] {
-  const more = warnings.length - MAX_WARNINGS;
-  return more > 0 ? [...warnings.slice(0, MAX_WARNINGS), `and ${more} more`] : warnings;
+  const omitted = warnings.length - MAX_WARNINGS;
+  return omitted > 0 ? [...warnings.slice(0, MAX_WARNINGS), `and ${omitted} more`] : warnings;
 }

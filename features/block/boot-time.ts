@@ -1,4 +1,8 @@
-/** The clock for expiry times: seconds since boot. It continues during suspend, and cannot be set. */
+/**
+ * The clock by which entries of block lists expire, as after `weir block add --for 4h`. An expiry time (`until`) is in
+ * seconds since boot: that clock continues during suspend, and cannot be set. It starts again at each boot, so this
+ * file also converts the times that were saved before a reboot.
+ */
 import { readFileSync } from 'node:fs';
 import { uptime } from 'node:os';
 import { FOREVER } from './entries.ts';

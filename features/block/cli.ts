@@ -90,12 +90,12 @@ function listsText(lists: api.BlockList[]): string {
 }
 
 function entriesText(entries: api.BlockEntry[]): string {
-  const left = (time: string): string =>
+  const timeLeft = (time: string): string =>
     `in ${durationText(Math.max(0, Math.round((Date.parse(time) - Date.now()) / 1_000)))}`;
   const rows = entries.map(({ list, entry, expiresAt }) => [
     entry,
     list,
-    expiresAt === undefined ? 'never' : left(expiresAt),
+    expiresAt === undefined ? 'never' : timeLeft(expiresAt),
   ]);
   return table(['ENTRY', 'LIST', 'EXPIRES'], rows);
 }

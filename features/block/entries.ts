@@ -1,5 +1,6 @@
 /**
- * Sets of prefixes, each prefix with an expiry time.
+ * The in-memory form of a block list (`weir block`): a set of "entries", each an IP address or prefix with the time at
+ * which it expires.
  *
  * A host may have a million addresses and a million prefixes, too many to keep an object for each. So a set is one
  * sorted Uint32Array with six words (24 bytes) for each entry: four for the address, the prefix length, and the expiry
@@ -163,13 +164,13 @@ export class Entries {
   }
 
   without(other: Entries): Entries {
-    return other.size === 0 ? this : this.#filter(other, (_, theirs) => theirs === undefined);
+    return other.size === 0 ? this : this.#filter(other, (_, otherUntil) => otherUntil === undefined);
   }
 
   /** Returns the number of entries that `other` lacks. */
   countWithout(other: Entries): number {
     let count = 0;
-    this.#compareWith(other, (_, theirs) => (count += Number(theirs === undefined)));
+    this.#compareWith(other, (_, otherUntil) => (count += Number(otherUntil === undefined)));
     return count;
   }
 
@@ -188,12 +189,12 @@ export class Entries {
 
   /** Returns the entries that `other` lacks, or has with another time. */
   changedFrom(other: Entries): Entries {
-    return this.#filter(other, (own, theirs) => own !== theirs);
+    return this.#filter(other, (until, otherUntil) => until !== otherUntil);
   }
 
   /** Returns the entries that have not expired. */
   at(now: number): Entries {
-    return this.firstExpiry > now ? this : this.#filter(Entries.NONE, (own) => own > now);
+    return this.firstExpiry > now ? this : this.#filter(Entries.NONE, (until) => until > now);
   }
 
   /** Returns the entries with `seconds` added to each expiry time, to convert times that were saved before a reboot. */
@@ -226,7 +227,7 @@ export class Entries {
   }
 
   /** Calls `visit` with the offset of each entry, and with the expiry time that `other` has for the same prefix. */
-  #compareWith(other: Entries, visit: (at: number, theirs: number | undefined) => void): void {
+  #compareWith(other: Entries, visit: (at: number, otherUntil: number | undefined) => void): void {
     const [a, b] = [this.words, other.words];
     for (let [i, j] = [0, 0]; i < a.length; i += WORDS) {
       while (j < b.length && compare(b, j, a, i) < 0) j += WORDS;
@@ -235,13 +236,16 @@ export class Entries {
   }
 
   /** Returns the entries for which `keeps` is true, given the expiry times in both sets. Returns `this` if all are kept. */
-  #filter(other: Entries, keeps: (own: number, theirs: number | undefined) => boolean): Entries {
+  #filter(other: Entries, keeps: (until: number, otherUntil: number | undefined) => boolean): Entries {
     const { words } = this;
     let room = 0;
-    this.#compareWith(other, (at, theirs) => (room += keeps(words[at + UNTIL]!, theirs) ? WORDS : 0));
+    this.#compareWith(other, (at, otherUntil) => (room += keeps(words[at + UNTIL]!, otherUntil) ? WORDS : 0));
     if (room === words.length) return this;
     const writer = new Writer(room);
-    this.#compareWith(other, (at, theirs) => keeps(words[at + UNTIL]!, theirs) && writer.copy(words, at));
+    this.#compareWith(
+      other,
+      (at, otherUntil) => keeps(words[at + UNTIL]!, otherUntil) && writer.copy(words, at),
+    );
     return writer.finish();
   }
 }

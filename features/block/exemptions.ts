@@ -1,5 +1,6 @@
 /**
- * Computes the addresses that no block list may block. Pure.
+ * Computes the "exemptions": the addresses whose packets pass even if a block list (`weir block`) has an entry that
+ * contains them. It has no side effects.
  *
  * Lists come from third parties, and many include private ranges. Applied as they are, they could cut the host off from
  * its own network, its cluster or its administrators. There are three kinds of protection:
@@ -189,8 +190,8 @@ export class Exemptions {
 
   /** Returns a sentence that says why `entry` does not block `part`, a prefix inside it. Undefined if it blocks it. */
   reasonFor(entry: Prefix, part: Prefix): string | undefined {
-    const [own, spared] = [this.ofSource(part), this.#sparing(entry, part)];
-    if (own !== undefined) return `${prefixText(part)} ${own}`;
+    const [exemptReason, spared] = [this.ofSource(part), this.#sparing(entry, part)];
+    if (exemptReason !== undefined) return `${prefixText(part)} ${exemptReason}`;
     if (this.covering.until(entry) > 0) return `${prefixText(entry)} ${this.ofEntry(entry)}`;
     return spared && `${prefixText(entry)} spares ${prefixText(spared.prefix)}, ${spared.what}`;
   }

@@ -1,6 +1,7 @@
 /**
- * Records when each list was last imported, so that an alert can detect imports that have stopped. The time is kept
- * when all entries of the list expire.
+ * Users refresh a block list from its publisher by running `weir block import` regularly. If that job breaks, the list
+ * goes stale unnoticed. So this file stores when each list was last imported, for a metric on which users can alert.
+ * The time is kept even when all entries of the list have expired.
  */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';

@@ -1,7 +1,8 @@
 /**
- * Set operations on large lists that do not block the event loop: one pass over a million entries takes 0.1 s. Each
- * operation splits its lists at the same prefixes, and yields to the event loop between slices. Small lists are
- * processed without yielding.
+ * Union, difference and hashing for block lists (`weir block`), without stalling the agent. A list can have a million
+ * addresses, and one pass over them takes 0.1 s, in which the agent would answer nothing else. So each operation works
+ * "in turns": it cuts its sorted lists at the same addresses into slices, and yields to the event loop between slices.
+ * Small lists are processed without yielding.
  */
 import type { Hash } from 'node:crypto';
 import { setImmediate as nextTurn } from 'node:timers/promises';
@@ -41,14 +42,14 @@ export async function uniteInTurns(lists: readonly Entries[]): Promise<Entries> 
  */
 export async function changeInTurns(
   entries: Entries,
-  change: (own: Entries, theirs: Entries) => Entries,
+  change: (part: Entries, otherPart: Entries) => Entries,
   other = Entries.NONE,
 ): Promise<Entries> {
   const parts: Entries[] = [];
   let isSame = true;
-  for await (const [own = Entries.NONE, theirs = Entries.NONE] of slices([entries, other])) {
-    parts.push(change(own, theirs));
-    isSame &&= parts.at(-1) === own;
+  for await (const [part = Entries.NONE, otherPart = Entries.NONE] of slices([entries, other])) {
+    parts.push(change(part, otherPart));
+    isSame &&= parts.at(-1) === part;
   }
   return isSame ? entries : uniteInTurns(parts);
 }
@@ -56,15 +57,15 @@ export async function changeInTurns(
 export async function withoutInTurns(entries: Entries, other: Entries): Promise<Entries> {
   if (entries === other) return Entries.NONE;
   if (entries.size === 0 || other.size === 0) return entries;
-  return changeInTurns(entries, (own, theirs) => own.without(theirs), other);
+  return changeInTurns(entries, (part, otherPart) => part.without(otherPart), other);
 }
 
 /** Resolves to the number of entries that `other` lacks. */
 export async function countWithoutInTurns(entries: Entries, other: Entries): Promise<number> {
   if (entries.size === 0 || other.size === 0) return entries.size;
   let count = 0;
-  for await (const [own = Entries.NONE, theirs = Entries.NONE] of slices([entries, other]))
-    count += own.countWithout(theirs);
+  for await (const [part = Entries.NONE, otherPart = Entries.NONE] of slices([entries, other]))
+    count += part.countWithout(otherPart);
   return count;
 }
 

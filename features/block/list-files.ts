@@ -1,6 +1,7 @@
 /**
- * Stores each list in a file: a line of JSON, and then the 32-bit words of its entries (entries.ts), little-endian. So
- * large lists need no parsing at the start.
+ * Stores each block list (`weir block`) in a file, so that it survives a restart of the agent and a reboot. A file has
+ * a header, which is one line of JSON with a checksum, and then the list's entries exactly as they are in memory:
+ * little-endian 32-bit words (entries.ts). So even a million entries need no parsing at the start.
  */
 import { createHash, type Hash } from 'node:crypto';
 import { existsSync } from 'node:fs';
@@ -17,8 +18,12 @@ export const BLOCK_FOLDER = 'block';
 
 export interface List {
   entries: Entries;
+  /** Which packets from these addresses are dropped, such as only those to port 22. Empty for all packets. */
   scope: Scope;
-  /** Only for a list that is kept for a rollback: the time of the rollback, in seconds since boot. */
+  /**
+   * Only in the copy of a list from before a change with `--rollback`: when this copy is put back unless the user
+   * confirms the change, in seconds since boot.
+   */
   returnsAt?: number;
 }
 

@@ -1,12 +1,19 @@
 /**
- * Changes the lists of this host, and keeps them in force.
+ * Applies changes to this host's block lists: the named lists of source addresses whose packets the host drops. `weir
+ * block` and the copying of CrowdSec's bans both go through `ListStore`, one change at a time, so that memory, disk and
+ * kernel stay consistent. It checks the limits, and passes each change to `StoredLists`, which only holds the lists in
+ * memory and in files, and then to the `Dropper`, which writes the BPF maps. In the background, it undoes changes made
+ * with `--rollback` that the user has not confirmed, removes expired entries, and retries failed writes.
  *
- * `weir block` and CrowdSec's bouncer both change lists through `ListStore`, one change at a time. It passes each
- * change to `StoredLists` (memory and files), and then to the `Dropper` (kernel).
- *
- * Three terms recur. The "needs" are the addresses that the host depends on, such as its DNS servers, and that must not
- * be blocked. The "surroundings" are the host's external interfaces, together with all exemptions. A "group" is the
- * union of the lists that drop the same packets, such as all lists with `--ports 22`.
+ * Terms:
+ * - "Exemptions" are all addresses that no list may block, so that a list cannot cut the host off (exemptions.ts). They
+ *   follow from the host's routes, from its cluster, and from its "needs": servers that it depends on, such as those
+ *   for DNS, networks from which SSH is allowed, and the addresses of `weir block exempt`. The latter are stored like a
+ *   list, under the name `EXEMPT`.
+ * - The "surroundings" are a snapshot of the host's network: its external interfaces, and the exemptions.
+ * - A list's "scope" says which packets it drops, such as those to `--ports 22`. The kernel gets one "group" for each
+ *   scope: the union of its lists. A list made with `--set` only names addresses for the host firewall. It drops
+ *   nothing, and so is in no group.
  */
 import { isDeepStrictEqual } from 'node:util';
 import {
@@ -80,7 +87,10 @@ export async function groupLists(lists: Iterable<List>): Promise<Groups> {
 export class ListStore {
   /** Called with the name of a list whose change was rolled back because it was not confirmed in time. */
   readonly onRolledBack = new Listeners<[list: string]>();
-  /** The error from saving the devices and exemptions for the next boot, which would then use outdated ones. */
+  /**
+   * The error message if the surroundings could not be saved for the next boot, which would then use outdated ones.
+   * Errors from saving the lists themselves are in `stored.unsaved`.
+   */
   unsaved: string | undefined;
   readonly #options: ListStoreOptions;
   readonly #lock = new KeyedLock();
@@ -94,7 +104,7 @@ export class ListStore {
   /** The needs with which the lists were last enforced. */
   #needs: Needs | undefined;
   #tasks: { repair: Repair; tidy: Task } | undefined;
-  /** The wall time of the boot that the files were saved with. */
+  /** The wall-clock time at which the host booted. If a later reading gives another value, the clock was set. */
   #bootedAt = readBootTime().bootedAt;
   /** The file with the surroundings, as it was last written. */
   #bootFile: { path: string; version: string | undefined } | undefined;
@@ -127,9 +137,12 @@ export class ListStore {
     );
   }
 
-  /** Reads the host's network and computes its exemptions. `other` overrides some of the current needs. */
-  survey(other: Partial<Needs> = {}): Surroundings {
-    return this.#options.dropper.survey({ ...this.#presentNeeds(), ...other });
+  /**
+   * Reads the host's network and computes its exemptions. `overrides` replaces some of the current needs, to preview a
+   * change.
+   */
+  survey(overrides: Partial<Needs> = {}): Surroundings {
+    return this.#options.dropper.survey({ ...this.#presentNeeds(), ...overrides });
   }
 
   /** Deletes `obsolete` lists, and puts the others into force. If the kernel refuses that, a task tries again. */
@@ -160,6 +173,7 @@ export class ListStore {
       const next = await change({ entries: entries.at(bootSeconds()), scope }, this.survey().exemptions);
       // The exemptions are stored like a list, but belong to no group and have a limit of their own.
       const groups = name === EXEMPT ? this.#groups : await requireRoom(this.lists().set(name, next));
+      // `keep` saves the current version as the one to roll back to.
       if (rollbackSeconds !== undefined) await stored.keep(name, rollbackSeconds);
       if (origin === 'import') stored.imports.note(name);
       if (origin === 'deletion' && next.entries.size === 0) stored.imports.forget(name);
@@ -170,7 +184,10 @@ export class ListStore {
     });
   }
 
-  /** Keeps or undoes the changes that wait for a confirmation. Resolves to the names of their lists. */
+  /**
+   * Confirms or undoes the changes that were made with `--rollback`. `stored.former` has the version from before each
+   * such change, which is discarded or put back. Resolves to the names of the lists.
+   */
   endPending(outcome: 'confirm' | 'undo'): Promise<string[]> {
     const { stored } = this.#options;
     return this.#lock.run('', async () => {
@@ -250,6 +267,10 @@ export class ListStore {
     return this.#lock.run('', () => this.#enforce());
   }
 
+  /**
+   * Writes all lists to the kernel, with the exemptions of the host's current network. After a failure, it sets
+   * `failure`, requests another attempt in the background, and rejects.
+   */
   async #enforce(): Promise<void> {
     const { dropper, stored } = this.#options;
     if (stored.unreadable.size === 0) this.#inherited = undefined;
@@ -320,7 +341,7 @@ export class ListStore {
     await Promise.all([tasks?.repair.stop(), tasks?.tidy.stop()]);
   }
 
-  /** Retries the writes that have failed. Resolves to whether some files are still outdated. */
+  /** Retries the failed writes of lists and of the surroundings. Resolves to whether some files are still outdated. */
   async #saveAgain(): Promise<boolean> {
     const { stored } = this.#options;
     if (stored.unsaved.size === 0 && this.unsaved === undefined) return false;
@@ -335,20 +356,24 @@ export class ListStore {
    */
   async #tidy(): Promise<number | undefined> {
     const { former } = this.#options.stored;
-    const leftMs = ({ returnsAt = 0 }: List): number => (returnsAt - bootSeconds()) * 1000;
+    const msUntilRollback = ({ returnsAt = 0 }: List): number => (returnsAt - bootSeconds()) * 1000;
     for (const [name, list] of former) {
-      if (leftMs(list) > 0) continue;
+      if (msUntilRollback(list) > 0) continue;
       await this.#undo(name);
       this.onRolledBack.emit(name);
     }
-    const delays = [...[...former.values()].map(leftMs), ...((await this.#removeExpired()) ? [TIDY_MS] : [])];
+    const delays = [
+      ...[...former.values()].map(msUntilRollback),
+      ...((await this.#removeExpired()) ? [TIDY_MS] : []),
+    ];
     if (await this.#saveAgain()) delays.push(SAVE_MS);
     return delays.length > 0 ? Math.max(0, Math.min(...delays)) : undefined;
   }
 
   /**
-   * Removes expired entries, which the programs ignore already. Resolves to whether any list had entries that can
-   * expire.
+   * Removes expired entries, which the BPF programs ignore already. Usually only memory and kernel change (`remember`).
+   * A file is written (`put`) if its list is empty now, or if the wall clock was set. Resolves to whether any list had
+   * entries that can expire.
    */
   async #removeExpired(): Promise<boolean> {
     const { stored } = this.#options;
@@ -356,10 +381,10 @@ export class ListStore {
     const isClockSet = Math.abs(bootedAt - this.#bootedAt) > CLOCK_STEP_SECONDS;
     const expiring = [...stored.all].filter(([, { entries }]) => entries.firstExpiry !== FOREVER);
     for (const [name, { entries, scope }] of expiring) {
-      const left = { entries: entries.at(seconds), scope };
-      if (left.entries.size === 0 || isClockSet) await stored.put(name, left);
-      else stored.remember(name, left);
-      if (left.entries !== entries) this.#groups = undefined;
+      const unexpired = { entries: entries.at(seconds), scope };
+      if (unexpired.entries.size === 0 || isClockSet) await stored.put(name, unexpired);
+      else stored.remember(name, unexpired);
+      if (unexpired.entries !== entries) this.#groups = undefined;
     }
     if (isClockSet) this.#bootedAt = bootedAt;
     if (this.#groups === undefined) await this.#enforce();

@@ -1,6 +1,7 @@
 /**
- * Puts the stored lists into force during the boot. The agent takes over the maps and the links without a gap.
- * agent/firewall-table-main.ts calls this, so that listed addresses are blocked before the agent has started.
+ * Puts the saved block lists (`weir block`) into force early in the boot. Otherwise the listed addresses could reach
+ * the host until the agent has started. agent/firewall-table-main.ts calls this, and the agent later takes over the BPF
+ * maps and attached programs without a gap. `liftLists` does the reverse, when weir is cleaned up from a host.
  */
 import { existsSync, mkdirSync } from 'node:fs';
 import { join } from 'node:path';
@@ -38,7 +39,7 @@ export async function loadAtBoot({ stateDir, bpffs }: Folders): Promise<string[]
   if (lock === undefined) return undefined;
   const dropper = dropperWithoutAgent(bpffs);
   const lists = [...all.values()];
-  // the needs can be empty: the exemptions that were saved before the boot include them
+  // The addresses that must not be blocked, such as DNS servers, all come from the file saved before the boot.
   const surroundings = dropper.survey(
     { exempt: [], servers: [], networks: [] },
     await readSurroundings(folder),

@@ -39,8 +39,8 @@ export function findMatches(prefix: Prefix, lists: Blocking['lists']): Match[] {
 
 /**
  * Returns the matches that actually drop packets from a prefix. It leaves out two kinds. A list made with `--set` only
- * names addresses for the host firewall, and drops nothing. And an exemption (exemptions.ts) can override an entry;
- * `exemptions.explain` returns a text in that case, and undefined otherwise.
+ * names addresses for the host firewall, and drops nothing. And some addresses are exempt from all lists, such as the
+ * host's gateway (exemptions.ts); `exemptions.reasonFor` returns a text for those, and undefined otherwise.
  */
 export function findBlockers(prefix: Prefix, { lists, exemptions }: Blocking): Match[] {
   return findMatches(prefix, lists).filter(

@@ -1,6 +1,7 @@
 /**
- * Addresses and prefixes as numbers, which is fast enough for lists of 100,000 entries. IPv4 is mapped into
- * ::ffff:0:0/96.
+ * Parses, formats and compares the IP addresses and CIDRs of block lists (`weir block`). A `Prefix` holds one as five
+ * numbers, which is fast enough for lists of 100,000 entries. IPv4 is mapped into ::ffff:0:0/96, so both families share
+ * the code.
  *
  * For example, 192.0.2.0/24 is [0, 0, 0xffff, 0xc0000200, 120]. So `prefix[4]` is the length, 96 higher for IPv4.
  */

@@ -1,6 +1,7 @@
 /**
- * Saves the devices and exemptions for the next boot, which enforces the lists before the host has addresses and
- * routes. list-store.ts writes the file, and load-at-boot.ts reads it.
+ * Block lists (`weir block`) are enforced early in the boot, before the host has addresses and routes. At that time,
+ * weir cannot work out the "surroundings": which interfaces are external, and which addresses must never be blocked,
+ * such as the gateway. So the agent saves them in a file (list-store.ts), and the next boot reads it (load-at-boot.ts).
  */
 import { readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';

@@ -1,4 +1,8 @@
-/** Describes the scope of a list, which is the packets that it drops, for users. */
+/**
+ * A block list can drop all packets from its addresses, or only some: `weir block` has `--inbound` and `--ports` for
+ * that, and a list made with `--set` only names addresses for the host firewall. This choice is the list's "scope".
+ * This file has its type, and its description for messages and tables.
+ */
 import type { api } from '../../base/core/index.ts';
 
 /** Without any field, the list drops all packets. `ports` is as `parseScope` returns it. */

@@ -1,9 +1,13 @@
 /**
- * The scope of a list: which packets from its addresses it drops, as set by `--inbound`, `--ports` and `--set`. Pure.
+ * A block list need not drop all packets from its addresses. With `weir block add --ports 22`, it drops only those to
+ * that port, with `--inbound` only new inbound connections, and with `--set` none. This choice is the list's "scope".
+ * This file parses it, and translates it to the rules that the BPF programs match. Lists with the same scope share a
+ * "group" number in the BPF maps. Pure functions.
  *
- * A client is "direct" if it contacts this host, so that its packets have a port of the host. It is "relayed" if
- * another host forwards it to a container here, so that they have the container's port. `--ports` names ports of the
- * host, and is translated for relayed clients through the frontends (published ports and services).
+ * `--ports` names ports of the host. That fits a "direct" client, which contacts this host. But a "relayed" client
+ * contacts another host, which forwards it to a container here, so its packets have the container's port. The ports are
+ * therefore also translated through the "frontends": the published ports and services. For example, if host port 8080
+ * leads to container port 80, `--ports 8080` drops a listed client's relayed packets to port 80.
  */
 import { createHash } from 'node:crypto';
 

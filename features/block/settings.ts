@@ -1,4 +1,7 @@
-/** The settings of block lists. */
+/**
+ * The agent's settings for block lists, the source addresses whose packets the host drops: where to fetch CrowdSec's
+ * bans, and whether to drop packets already in the network driver (XDP).
+ */
 import {
   defineSettings,
   directory,

@@ -1,7 +1,8 @@
 /**
- * Builds the line `block` of `weir status`: the number of entries and lists, and what is wrong with them. It is a
- * failure if a list is unreadable or not in force. It is a warning if, for example, a change is not saved or not
- * confirmed yet, or the lists are nearly full.
+ * Builds the line `block` of `weir status`, about the lists of source addresses that the host drops (`weir block`). It
+ * has the number of entries and lists, and what is wrong with them. It is a failure if a list is unreadable or not in
+ * force. It is a warning if, for example, a change is not saved or not confirmed yet, the lists are nearly full, or an
+ * "exemption" (`weir block exempt`, a range that no list blocks) is so wide that it disables them.
  */
 import { type api, describeError } from '../../base/core/index.ts';
 import { bootSeconds } from './boot-time.ts';

@@ -1,5 +1,10 @@
 /**
- * The lists of this host, in memory and in their files. They are read before anything enforces them.
+ * Holds this host's block lists (`weir block`) in memory and in their files. It enforces nothing: list-store.ts makes
+ * the changes, and passes them on to the kernel. So the boot and the host firewall can read the lists before anything
+ * enforces them.
+ *
+ * A change made with `--rollback` is undone unless the user confirms it in time. Until then, the list's "former"
+ * version is stored too, so that the rollback also happens after a restart.
  *
  * A list made with `--set` is a "set": it blocks nothing, and rules of the host firewall name it as `@NAME`. The
  * firewall follows changes of sets through the `onSet…` listeners.
@@ -11,7 +16,10 @@ import { ImportTimes } from './import-times.ts';
 import { type List, ListFiles } from './list-files.ts';
 
 export const NO_LIST: List = { entries: Entries.NONE, scope: {} };
-/** The name under which the exemptions are stored like a list. It is not a valid name for a real list. */
+/**
+ * The name under which the addresses of `weir block exempt`, which no list may block, are stored like a list. It is not
+ * a valid name for a real list.
+ */
 export const EXEMPT = '_exempt';
 
 /** Calls that change something must not overlap. A change takes effect even if its file cannot be written. */
@@ -31,7 +39,7 @@ export class StoredLists {
   readonly onSetChanged = new Listeners();
   readonly #lists = new Map<string, List>();
   /** Lists whose former version is still in a file, although their change is confirmed or undone. */
-  readonly #decided = new Set<string>();
+  readonly #obsoleteFormerFiles = new Set<string>();
   readonly #lock = new KeyedLock();
   readonly #files: ListFiles;
   readonly #formerFiles: ListFiles;
@@ -120,8 +128,8 @@ export class StoredLists {
   }
 
   /**
-   * Keeps a list for a rollback after some seconds. If one is kept already, only its time starts again. Rejects with
-   * HostError BLOCK_LIST_UNSAVED.
+   * Saves a list's current version as its former one, to be put back after `seconds`. If the list has a former version
+   * already, only the deadline is renewed. Rejects with HostError BLOCK_LIST_UNSAVED.
    * @error BLOCK_LIST_UNSAVED A change with `--rollback` first saves the current list in the state folder, so that weir
    * can return to it. That write has failed, for example because the disk is full, and the list is unchanged. Free some
    * space, or leave out `--rollback`: the change then applies at once, and weir saves it when it can.
@@ -132,13 +140,14 @@ export class StoredLists {
       const hint = 'the list is unchanged; free some space, or leave out --rollback';
       throw new HostError('BLOCK_LIST_UNSAVED', `keep list ${name} for a rollback`, { cause, hint });
     });
-    this.#decided.delete(name);
+    this.#obsoleteFormerFiles.delete(name);
     this.former.set(name, list);
   }
 
+  /** Discards a list's former version, once its change is confirmed or undone. */
   async dropFormer(name: string): Promise<void> {
     this.former.delete(name);
-    this.#decided.add(name);
+    this.#obsoleteFormerFiles.add(name);
     await this.#save(name, this.unsaved.has(name) ? this.get(name) : undefined);
   }
 
@@ -149,9 +158,9 @@ export class StoredLists {
   async #save(name: string, list: List | undefined): Promise<void> {
     try {
       if (list !== undefined) await this.#files.save(name, list.entries.size > 0 ? list : undefined);
-      if (this.#decided.has(name)) await this.#formerFiles.save(name, undefined);
+      if (this.#obsoleteFormerFiles.has(name)) await this.#formerFiles.save(name, undefined);
       await this.imports.save();
-      this.#decided.delete(name);
+      this.#obsoleteFormerFiles.delete(name);
       this.unsaved.delete(name);
     } catch (error) {
       this.unsaved.set(name, describeError(error));

@@ -1,6 +1,7 @@
 /**
- * Keeps the list `crowdsec` equal to CrowdSec's bans; CrowdSec calls such a client a bouncer. While CrowdSec is
- * unreachable, the known bans stay in force.
+ * CrowdSec is a separate program that detects attacks, and bans their source addresses. It relies on clients, called
+ * bouncers, to enforce the bans. This one keeps weir's block list `crowdsec` equal to them, so that the host drops
+ * those sources' packets. While CrowdSec is unreachable, the known bans stay in force.
  *
  * CrowdSec's stream of decisions reports what has changed since the last request, but it can miss changes. So the
  * bouncer combines three queries. Each poll reads the stream. About every 10 s, a catch-up requests the bans above a
@@ -117,9 +118,9 @@ export class Bouncer {
     await this.#add(bans ?? []);
     this.#ids = [newer, Math.max(newer, highestId(bans ?? []))];
     // Without `bans`, the server has only the stream, so the next catch-up gets the longest interval.
-    const needless = bans?.filter(({ id }) => id <= older).length ?? Infinity;
+    const unrequestedCount = bans?.filter(({ id }) => id <= older).length ?? Infinity;
     this.#catchUpAt =
-      this.#now + Math.min(Math.max(CATCH_UP_SECONDS, needless * SECONDS_PER_BAN), FULL_PULL_SECONDS);
+      this.#now + Math.min(Math.max(CATCH_UP_SECONDS, unrequestedCount * SECONDS_PER_BAN), FULL_PULL_SECONDS);
   }
 
   async #pullAll(signal: AbortSignal): Promise<void> {

@@ -1,6 +1,8 @@
 /**
- * Reads decisions from CrowdSec's local API. The bouncer (bouncer.ts) uses this client. A decision is CrowdSec's
- * measure against a source, such as a ban.
+ * An HTTP client for the local API of CrowdSec, a separate program that detects attacks. bouncer.ts uses it to copy
+ * CrowdSec's bans into a block list. A "decision" is CrowdSec's measure against a source; only bans of addresses and
+ * ranges are returned. They can be read as a plain list, or from the "stream", which has the changes since the last
+ * request.
  */
 import { readFile } from 'node:fs/promises';
 import type { IncomingMessage } from 'node:http';

@@ -1,6 +1,8 @@
 /**
- * Enforces block lists in the kernel: loads the BPF programs, writes their maps, and attaches them to the host's
- * external interfaces and weir's tunnels.
+ * Makes the kernel drop the packets from the addresses on block lists (`weir block`). It loads the BPF programs, writes
+ * the lists' entries (addresses and prefixes) to their maps, and attaches them to the host's external interfaces and to
+ * weir's tunnels. "Exemptions" are the addresses that must pass even if they are listed, such as the host's gateway
+ * (../exemptions.ts).
  *
  * An address that stays listed must stay blocked throughout an update. So `enforce` adds the new entries, then writes
  * the rules and attaches the programs, and deletes the old entries last. The hash map of single IPv4 addresses has a
@@ -121,7 +123,7 @@ export class Dropper {
   /** When the entries were last found unchanged. */
   #comparedAt = bootSeconds();
   /** The cached result of `#effective`, which takes 0.1 s for a million entries and is needed at each `docker run`. */
-  #known: { groups: Groups; exemptions: string; effective: Groups } | undefined;
+  #effectiveCache: { groups: Groups; exemptions: string; effective: Groups } | undefined;
 
   constructor(options: DropperOptions) {
     this.#options = options;
@@ -148,7 +150,11 @@ export class Dropper {
     return this.#devices.map(({ name, index }) => ({ device: name, refusal: this.#xdpRefusals.get(index) }));
   }
 
-  /** Reads the host's network. Adds the devices and exemptions of `former`, which were saved before the last boot. */
+  /**
+   * Reads the host's network, and returns where to attach the programs and what to exempt. `needs` has the addresses
+   * that the host depends on. During a boot the network is not set up yet, so `former` adds the devices and exemptions
+   * that were saved before it.
+   */
   survey(needs: Needs, former?: SavedSurroundings): Surroundings {
     const { netlink } = this.#open();
     const host = { links: netlink.links(), addresses: netlink.addresses(), routes: netlink.routes() };
@@ -158,7 +164,10 @@ export class Dropper {
     return { devices, tunnels: host.links.filter(({ name }) => TUNNELS.includes(name)), exemptions };
   }
 
-  /** If the packets of an address arrive on none of these devices, returns why, as in "is behind docker0". */
+  /**
+   * Only packets that arrive on the external `devices` can be blocked. If those of an address arrive elsewhere, returns
+   * why, as in "is behind docker0".
+   */
   explainInside(address: string, devices: readonly Link[]): string | undefined {
     const { netlink } = this.#open();
     const { type, ifindex = 0 } = netlink.routeTo(address) ?? {};
@@ -235,7 +244,7 @@ export class Dropper {
     this.forgetMaps();
     this.#loaded?.object.close();
     this.#opened?.netlink.close();
-    [this.#loaded, this.#opened, this.#known] = [undefined, undefined, undefined];
+    [this.#loaded, this.#opened, this.#effectiveCache] = [undefined, undefined, undefined];
   }
 
   #open(): { netlink: Netlink; hooks: Record<HookName, Hook> } {
@@ -257,12 +266,13 @@ export class Dropper {
   /** Resolves to the entries to write: those that have not expired, with the exemptions applied. */
   async #effective(groups: Groups, exemptions: Exemptions): Promise<Groups> {
     const text = JSON.stringify(exemptions.saved);
-    if (this.#known?.groups === groups && this.#known.exemptions === text) return this.#known.effective;
+    if (this.#effectiveCache?.groups === groups && this.#effectiveCache.exemptions === text)
+      return this.#effectiveCache.effective;
     const effective = new Map<number, Entries>();
     const now = bootSeconds();
     for (const [group, entries] of groups)
       effective.set(group, await changeInTurns(entries, (slice) => exemptions.effective(slice.at(now))));
-    this.#known = { groups, exemptions: text, effective };
+    this.#effectiveCache = { groups, exemptions: text, effective };
     return effective;
   }
 
@@ -310,20 +320,20 @@ export class Dropper {
    */
   async #attachAll(loaded: Loaded, { devices, tunnels }: Surroundings, tracksFlows: boolean): Promise<void> {
     // The program `boot` also checks frames of VLANs, because their devices do not exist yet.
-    const outside = this.#options.metrics === undefined ? 'boot' : 'tc';
+    const externalProgram = this.#options.metrics === undefined ? 'boot' : 'tc';
     const ofTunnel = ({ name }: Link): BlockProgram => (name === OVERLAY_DEVICE ? 'overlay' : 'wireguard');
     this.#devices = devices;
     const failures = [
       await this.#attach('egress', loaded, tracksFlows ? devices : [], () => 'sent'),
       await this.#attach('ingress', loaded, [...devices, ...tunnels], (link) =>
-        tunnels.includes(link) ? ofTunnel(link) : outside,
+        tunnels.includes(link) ? ofTunnel(link) : externalProgram,
       ),
     ];
     const refused = await this.#attach('xdp', loaded, this.#options.xdp ? devices : [], () => 'xdp');
     this.#xdpRefusals.clear();
     for (const [index, error] of refused) {
-      const known = error instanceof KernelError && XDP_REFUSALS[error.errno];
-      this.#xdpRefusals.set(index, known ? `${known} (${error.errno})` : describeError(error));
+      const explanation = error instanceof KernelError && XDP_REFUSALS[error.errno];
+      this.#xdpRefusals.set(index, explanation ? `${explanation} (${error.errno})` : describeError(error));
     }
     for (const failure of failures.flatMap((each) => [...each.values()])) throw failure;
   }

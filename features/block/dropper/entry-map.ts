@@ -1,6 +1,10 @@
 /**
- * Keeps the maps of bpf/lib/block.h equal to sets of entries. dropper.ts has one `EntryMap` for the blocked entries,
- * and one for the exemptions.
+ * Writes the entries of block lists, which are prefixes with expiry times, to the BPF maps of bpf/lib/block.h. There
+ * may be a million, so it writes only what has changed, in batches between which the event loop runs ("in turns"). It
+ * can also read the maps back, after a restart or to detect a change by another program.
+ *
+ * Single IPv4 addresses for which all packets are dropped are in a hash map, and all other entries in a longest-prefix
+ * trie. dropper.ts has one `EntryMap` for the blocked entries, and one for the addresses that must never be blocked.
  */
 import { setImmediate as yieldToOthers } from 'node:timers/promises';
 import type { BpfMap } from '../../../base/kernel/index.ts';
@@ -142,7 +146,7 @@ export class EntryMap {
     for (const [group, entries] of groups) {
       const before = former.get(group) ?? Entries.NONE;
       if (entries === before) continue;
-      const changed = await changeInTurns(entries, (own, theirs) => own.changedFrom(theirs), before);
+      const changed = await changeInTurns(entries, (next, old) => next.changedFrom(old), before);
       await this.#inBatches(group, changed, update);
     }
     await between?.();

@@ -1,6 +1,8 @@
 /**
- * The attach points (tc and XDP) of the programs for block lists. dropper.ts uses them through `Hook`, whose `program`
- * is the descriptor of a loaded program.
+ * Attaches the BPF programs that drop packets from blocked addresses (`weir block`) to network interfaces. The kernel
+ * has several ways to do so: tcx links, tc filters on older kernels, and XDP links. `Hook` hides the difference from
+ * dropper.ts. Each way keeps the program attached while the agent is stopped. `program` is the file descriptor of a
+ * loaded program.
  */
 import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';

@@ -1,4 +1,7 @@
-/** Reads one entry as people write it: an address, a CIDR or a range. */
+/**
+ * Parses one entry of a block list, from the arguments of `weir block add` or from an imported file. An entry is an
+ * address, a CIDR, or a range such as 192.0.2.10-192.0.2.20, which becomes several prefixes.
+ */
 import { UserError } from '../../../base/core/index.ts';
 import { isIpv4, type Prefix, prefixesOfRange, tryAddressPrefix, tryPrefix } from '../prefix.ts';
 

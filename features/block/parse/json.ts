@@ -1,6 +1,7 @@
 /**
- * Finds the entries in JSON, however deeply its publisher has nested them. Block lists have no common JSON format, so
- * it looks for arrays of addresses, and for keys such as `ip` or `cidr`.
+ * Finds the addresses, CIDRs and ranges ("entries") in a JSON file that the user passes to `weir block import`.
+ * Publishers of block lists have no common JSON format. So this looks, at any depth, for arrays of addresses, and for
+ * keys such as `ip` or `cidr`.
  */
 import { isIpv4, type Prefix, tryAddressPrefix, tryPrefix } from '../prefix.ts';
 import { ADDRESS_TITLE, invalidList, parseEntry } from './entry.ts';
@@ -53,12 +54,14 @@ function inArray(items: unknown[], depth: number): Prefix[] {
 function inObject(members: [string, unknown][], depth: number): Prefix[] {
   const [first, last] = [FIRST, LAST].map((title) => members.find(([key]) => title.test(key))?.[1]);
   if (isAddress(first) && isAddress(last)) return parseEntry(`${first}-${last}`);
-  const own = members.flatMap(([key, value]) =>
+  const direct = members.flatMap(([key, value]) =>
     ADDRESS_TITLE.test(key) && typeof value === 'string' && /^[\da-f]*[.:][-\da-f.:/ ]*$/i.test(value)
       ? [parseEntry(value)]
       : [],
   );
-  if (own.length === 0) return members.flatMap(([, value]) => findEntries(value, depth + 1));
+  if (direct.length === 0) return members.flatMap(([, value]) => findEntries(value, depth + 1));
   // Take the first IPv4 entry, and the first IPv6 entry.
-  return [true, false].flatMap((wanted) => own.find((prefixes) => isIpv4(prefixes[0]!) === wanted) ?? []);
+  return [true, false].flatMap(
+    (wantsIpv4) => direct.find((prefixes) => isIpv4(prefixes[0]!) === wantsIpv4) ?? [],
+  );
 }

@@ -1,5 +1,6 @@
 /**
- * Finds the entries in the lines of a list, in the forms that publishers use.
+ * Finds the addresses to block in the lines of a file for `weir block import`. Users should be able to import a
+ * downloaded list as it is, so this reads the forms that publishers use.
  *
  * These are: an address, CIDR or range in the first column; CSV with a header; JSON; Tor's list of exit nodes;
  * DShield's columns; and the P2P format of PeerGuardian. The reader recognizes the form by the content, not by an

@@ -1,4 +1,8 @@
-/** Splits the body of an import into its files. Each has its own format and encoding, and may lack a final newline. */
+/**
+ * `weir block import` sends all its files to the agent in one request body, with their sizes in the parameter `files`.
+ * This splits the body into those files again. They cannot be parsed as one text, because each has its own format and
+ * encoding, and may lack a final newline.
+ */
 import { badRequest } from '../../../base/core/index.ts';
 import type { ListSource } from './list.ts';
 
