@@ -176,25 +176,31 @@ export const cniSubsystem = defineSubsystem({
 /** Returns the handler of netavark's calls and of the OCI hook, and the comparisons of rules in labels. */
 function openPodman(
   inputs: InputsOf<typeof NEEDS>,
-  own: { attachments: Attachments; syncGuests: () => Promise<void>; log: Log },
+  shared: { attachments: Attachments; syncGuests: () => Promise<void>; log: Log },
 ): Pick<NetavarkCalls, 'handle'> & { comparisons: Comparison[] } {
   const { imageLabels, policyLabels } = inputs.config;
   const [podman, quadlet] = [new PodmanContainers(inputs.attachmentTable), new QuadletUnits()];
-  const netavark = new NetavarkCalls({ ...own, networks: new PodmanNetworks(inputs), quadlet, imageLabels });
-  const hook = new StartHook({ ...inputs, ...own, podman });
+  const netavark = new NetavarkCalls({
+    ...shared,
+    networks: new PodmanNetworks(inputs),
+    quadlet,
+    imageLabels,
+  });
+  const hook = new StartHook({ ...inputs, ...shared, podman });
   const hasRules = policyLabels !== 'off';
   return {
     handle: async (call, obstacle) => {
       if (call.args[0] !== START_HOOK) return netavark.handle(call, obstacle);
       return hasRules ? hook.handle(call) : { isFailure: false };
     },
-    comparisons: hasRules ? compareOtherRules({ ...inputs, ...own, podman, quadlet }) : [],
+    comparisons: hasRules ? compareOtherRules({ ...inputs, ...shared, podman, quadlet }) : [],
   };
 }
 
 /**
- * Marks containers as healthy backends while they have an interface, because these runtimes report no health. Returns a
- * function that does so for all of them.
+ * A load-balanced service sends connections only to healthy containers (backends), but these runtimes report no health.
+ * So this marks a container as healthy once it has an interface. Returns a function that does so for all existing
+ * backends.
  */
 function followBackends(
   { services, attachmentTable }: InputsOf<typeof NEEDS>,
@@ -245,8 +251,10 @@ export function compareOtherPorts(
     const wanted = new Map(
       attachments.settled().flatMap(({ owner, ports }) => (ports ? [[owner, ports]] : [])),
     );
-    const own = byContainer(wanted.size === 0 ? [] : endpoints.list());
-    return [...wanted].flatMap(([id, ports]) => missingPorts(ports, own.get(id) ?? [], networks));
+    const endpointsByContainer = byContainer(wanted.size === 0 ? [] : endpoints.list());
+    return [...wanted].flatMap(([id, ports]) =>
+      missingPorts(ports, endpointsByContainer.get(id) ?? [], networks),
+    );
   };
   return { name: "the ports of other runtimes' containers", differences };
 }

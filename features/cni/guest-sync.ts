@@ -1,7 +1,9 @@
 /**
- * Tracks "guests" of Podman and nerdctl: containers that use the network namespace of a pod or of another container.
- * Their runtime does not call the plugin for them, but the rules in their labels must apply. So this reads them from
- * the runtime's "store": Podman's database, or containerd's socket.
+ * With Podman and nerdctl, a container can use the network namespace of a pod or of another container (`--network
+ * container:NAME`). Its runtime does not call weir's network plugin for such a "guest", so the rules in its labels
+ * would go unnoticed. This file therefore watches and polls each runtime's "store", which is Podman's database or
+ * containerd's socket. It passes the guests that it finds there to network/endpoint/guests.ts, which applies their
+ * rules.
  */
 import { watch } from 'node:fs';
 import { KeyedLock, type Supervisor, type Task } from '../../base/core/index.ts';
@@ -68,7 +70,7 @@ export class GuestSync {
 
   /** Resolves when the rules of all guests are in force. */
   sync(): Promise<void> {
-    return this.#runs.run('', () => this.#compare());
+    return this.#runs.run('', () => this.#syncAllStores());
   }
 
   async stop(): Promise<void> {
@@ -87,16 +89,16 @@ export class GuestSync {
   }
 
   /** Reads the guests of all stores. A store that fails does not hold up the others. */
-  async #compare(): Promise<void> {
+  async #syncAllStores(): Promise<void> {
     const stores = this.#stores();
     for (const store of this.#watchers.keys()) if (!stores.has(store)) this.#unwatch(store);
     const results = await Promise.allSettled(
-      [...stores].map(([store, source]) => this.#follow(store, source)),
+      [...stores].map(([store, source]) => this.#syncStore(store, source)),
     );
     for (const result of results) if (result.status === 'rejected') throw result.reason;
   }
 
-  async #follow(store: string, source: Source): Promise<void> {
+  async #syncStore(store: string, source: Source): Promise<void> {
     const { guests, endpoints } = this.#options;
     if (!this.#watchers.has(store))
       await source

@@ -1,5 +1,7 @@
 /**
- * The compiled `relay.c`: the small program that runtimes run as the plugin, and that passes each call to the agent.
+ * Runtimes such as containerd and Podman run a small program as weir's network plugin: the "relay" (relay.c), which
+ * passes each call to the agent. These are the facts about it that `weir cni install` needs to copy it into the
+ * runtimes' plugin folders, and to update those copies later.
  */
 import { installedPath } from '../../base/core/index.ts';
 

@@ -1,8 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The plugin that CNI runtimes and netavark run. It sends its arguments, variables and input to the agent, and prints
- * the answer (protocol/call.ts has the format). It is written in C because some runtimes call it every few seconds.
- * A removal succeeds without the agent: the call is left in a folder, which the agent reads before any other call.
+ * weir's network plugin for runtimes other than Docker. containerd, Nomad and Kubernetes run it through CNI, and Podman
+ * through its network tool netavark, to connect or disconnect a container. The agent, weir's daemon, does the work.
+ * This program is only a "relay": it sends its arguments, variables and input to the agent's socket, and prints the
+ * answer (protocol/call.ts has the format). It is written in C because some runtimes call it every few seconds.
+ *
+ * Disconnecting a container (a "removal") succeeds even while the agent is stopped. The call is then saved in a spool
+ * folder, which the agent reads before any other call.
  */
 #define _GNU_SOURCE
 #include <errno.h>
@@ -159,8 +163,9 @@ static bool spool(void)
 }
 
 /*
- * Podman's OCI hook runs for all containers of the host, so only a refusal of the agent stops one. If the agent is away,
- * it reports such a container later.
+ * As Podman's OCI hook, this program stops a container whose rules would not be enforced. The hook runs for all
+ * containers of the host, so only an explicit refusal stops one. If the agent is not running, the container starts, and
+ * the agent reports it later.
  */
 static int run_hook(void)
 {

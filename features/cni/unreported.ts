@@ -1,7 +1,8 @@
 /**
- * Follows what runtimes do without a call of the plugin: they rename containers, and start some in the network
- * namespace of a pod or of another container. This applies the new names, and warns in `weir status` about labels that
- * have no effect in a shared namespace.
+ * Podman and nerdctl do two things without calling weir's network plugin: they rename containers, and they start
+ * "guests", which are containers in the network namespace of a pod or of another container (the "owner"). So the agent
+ * polls these runtimes through this file. It applies the new names. And it warns in `weir status` about a guest's weir
+ * labels that have no effect, because the guest has no interface of its own. A guest's rules do apply (guest-sync.ts).
  */
 import { type api, describeError } from '../../base/core/index.ts';
 import type { Container, Endpoints } from '../../network/endpoint/index.ts';
@@ -41,7 +42,7 @@ export class Unreported {
       const problems: string[] = [];
       for (const store of new Set(records.flatMap((record) => record.store ?? []))) {
         const ids = new Set(records.flatMap((record) => (record.store === store ? record.owner : [])));
-        problems.push(...(await this.#follow(runtime, store, ids)));
+        problems.push(...(await this.#checkStore(runtime, store, ids)));
       }
       this.#problems.set(runtime, problems);
     }
@@ -54,7 +55,8 @@ export class Unreported {
     return { state: 'warning', message: first + (others.length > 0 ? ` (and ${others.length} more)` : '') };
   }
 
-  async #follow(runtime: string, store: string, ids: ReadonlySet<string>): Promise<string[]> {
+  /** Applies the renames of the containers `ids` in one database or socket, and returns the warnings. */
+  async #checkStore(runtime: string, store: string, ids: ReadonlySet<string>): Promise<string[]> {
     const { endpoints } = this.#options;
     const containers = new Map(
       endpoints.containers().flatMap((each) => (ids.has(each.id) ? [[each.id, each]] : [])),

@@ -1,7 +1,9 @@
 /**
- * Connects containers of CNI runtimes and Podman to networks: address, endpoint, interface and published ports. An
- * "attachment" is one interface of a container on a network. The relay is the small program that runtimes run as the
- * plugin, and that passes each call to the agent (features/cni/relay.c).
+ * Connects a container of containerd, Nomad, Kubernetes or Podman to a weir network when its runtime calls weir's
+ * network plugin, and disconnects it again. An "attachment" is one interface of a container on a network. Creating one
+ * allocates the addresses, creates the "endpoint" (the veth pair with weir's BPF programs), configures the interface in
+ * the container, and publishes its ports. The plugin itself is only a small program, the "relay", which passes each
+ * call to the agent (../relay.c).
  *
  * Calls can be repeated or lost: the relay retries after a restart of the agent, and a reboot removes containers
  * without any call. So an attachment is recorded first, with a hash of its request. A repeated request only redoes the
@@ -92,15 +94,17 @@ export class Attachments {
     return this.#calls.run(request.containerId, async () => {
       const network = this.network(request.network);
       const record = this.#newRecord(request);
-      const known = this.#table.find(record.key);
-      if (known?.request === record.request && this.#isConnected(known))
-        return this.#complete(known, request);
-      if (known?.namespace.inode === record.namespace.inode && this.#isConnected(known)) throw taken(request);
-      // attachments of another sandbox are stale: the container has restarted without a call that removes them
+      const existing = this.#table.find(record.key);
+      if (existing?.request === record.request && this.#isConnected(existing))
+        return this.#complete(existing, request);
+      if (existing?.namespace.inode === record.namespace.inode && this.#isConnected(existing))
+        throw interfaceExistsError(request);
+      // A sandbox ID stands for one run of a container. Attachments with another one are stale: the container has
+      // restarted without a call that removes them.
       const earlier = this.#table
         .ofContainer(record.owner)
         .filter(({ sandbox }) => sandbox !== record.sandbox);
-      for (const former of new Set([known ?? [], earlier].flat())) await this.#drop(former);
+      for (const former of new Set([existing ?? [], earlier].flat())) await this.#drop(former);
       await this.#requireFreeName(request);
       try {
         await this.#create(record, network, request);
@@ -167,7 +171,9 @@ export class Attachments {
    * looks only at those whose device on the host has one of these names.
    */
   async collect(links?: ReadonlySet<string>): Promise<void> {
-    for (const { key, containerId } of links === undefined ? this.#doubtful() : this.#onDevices(links)) {
+    for (const { key, containerId } of links === undefined
+      ? this.#possiblyDisconnected()
+      : this.#onDevices(links)) {
       if (this.#calls.isBusy(containerId)) continue;
       await this.#calls.run(containerId, async () => {
         const record = this.#table.find(key);
@@ -194,7 +200,7 @@ export class Attachments {
   }
 
   /** Returns the attachments that may have lost their interface. */
-  #doubtful(): AttachmentRecord[] {
+  #possiblyDisconnected(): AttachmentRecord[] {
     const records = this.#table.all();
     if (records.length <= FEW) return records;
     const indexes = this.#options.netlink.linkIndexes();
@@ -248,7 +254,7 @@ export class Attachments {
     const link = new SandboxLink(request.namespace, request.interface);
     if (link.read() === undefined) return;
     await this.#options.datapath.endpoints.settled();
-    if (link.read() !== undefined) throw taken(request);
+    if (link.read() !== undefined) throw interfaceExistsError(request);
   }
 
   /**
@@ -330,7 +336,7 @@ export class Attachments {
  * already has one of that name. Another network plugin has created it, or an earlier call of weir (the CNI command ADD)
  * with other settings. Remove that interface, or choose another name.
  */
-function taken(request: AttachRequest): UserError {
+function interfaceExistsError(request: AttachRequest): UserError {
   return new UserError(
     'INTERFACE_EXISTS',
     `container ${request.containerId} has an interface ${request.interface} already`,

@@ -1,6 +1,8 @@
 /**
- * Records which of the host's network interfaces (links) have changed. A container's veth pair disappears when it ends,
- * so `Attachments.collect` checks only the changed links.
+ * A container of containerd or Podman can end without its runtime telling weir, which must then release its address and
+ * ports. The sign is that the container's veth pair disappears. This file collects the names of the host's network
+ * interfaces (links) that have changed, so that the clean-up (`Attachments.collect`) need not check every container
+ * after each change.
  */
 import { monotonicClock } from '../../../base/core/index.ts';
 
@@ -9,7 +11,7 @@ export class ChangedLinks {
   /** The names of the changed links; undefined if any link may have changed. */
   #names: Set<string> | undefined;
   /** When all links were last checked, in monotonic milliseconds. */
-  #allAt = -Infinity;
+  #lastFullCheckAt = -Infinity;
 
   /** All links are checked at least every `everyMs`, because notifications can be lost. */
   constructor(everyMs: number) {
@@ -28,9 +30,9 @@ export class ChangedLinks {
    */
   async handle(search: (names?: ReadonlySet<string>) => Promise<void>): Promise<void> {
     const now = monotonicClock.now();
-    const names = now - this.#allAt < this.#everyMs ? this.#names : undefined;
+    const names = now - this.#lastFullCheckAt < this.#everyMs ? this.#names : undefined;
     this.#names = new Set();
-    if (names === undefined) this.#allAt = now;
+    if (names === undefined) this.#lastFullCheckAt = now;
     try {
       await search(names);
     } catch (error) {

@@ -1,7 +1,10 @@
 /**
- * The types that the handlers of CNI and netavark share with attachments.ts. An attachment is one interface of a
- * container on a network, as CNI and netavark name it. A guest is a container that uses another container's network
- * namespace (network/endpoint/guests.ts).
+ * Runtimes other than Docker call weir through one of two plugin protocols: CNI (containerd, Nomad, Kubernetes), or
+ * that of netavark (Podman). The handlers of both translate a call to the types here, so that attachments.ts can
+ * connect containers without knowing the protocol.
+ *
+ * An "attachment" is one interface of a container on a network. A "guest" is a container that uses the network
+ * namespace of another one, its "owner" (network/endpoint/guests.ts).
  */
 import { createHash } from 'node:crypto';
 import type { LinkRoute, PortRequest } from '../../../network/datapath/index.ts';

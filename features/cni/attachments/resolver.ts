@@ -1,6 +1,8 @@
 /**
- * Chooses the DNS settings that the plugin returns to a runtime for a container's resolv.conf. weir answers queries for
- * the names of containers and services itself, whichever server they are sent to.
+ * Chooses the DNS servers and search domains that weir's network plugin returns to a runtime such as containerd or
+ * Podman, for a container's resolv.conf. Unlike Docker, these runtimes give containers no DNS server of their own. weir
+ * intercepts the queries for names of containers and services, whichever server they are sent to. So a container can
+ * normally keep the host's servers, and needs the network's gateway as its server only if it cannot reach them.
  */
 import { isIP } from 'node:net';
 import {
@@ -25,13 +27,13 @@ export function hostResolver(read: (path: string) => string = readHostFile): Dns
 }
 
 /**
- * Returns what a runtime must write to resolv.conf for a container that is configured with `own`. Empty lists leave the
- * choice to the runtime, which is preferred: the host's servers also answer while the agent is not running. With
- * `isExplicit`, the result lists the host's servers instead.
+ * Returns what a runtime must write to resolv.conf for a container that is started with the settings `configured`.
+ * Empty lists leave the choice to the runtime, which is preferred: the host's servers also answer while the agent is
+ * not running. With `isExplicit`, the result lists the host's servers instead.
  */
 export function resolverFor(
   network: Pick<Network, 'internal' | 'gateway4' | 'gateway6'>,
-  own: DnsSettings,
+  configured: DnsSettings,
   host = hostResolver(),
   isExplicit = false,
 ): DnsSettings {
@@ -44,9 +46,9 @@ export function resolverFor(
   const gateway = internal || !host.servers.some(isReachable) ? (gateway4 ?? gateway6) : undefined;
   const ofHost = isExplicit ? host.servers.filter(isReachable) : [];
   const servers = gateway === undefined ? ofHost : [gateway];
-  const searches = own.searches.length > 0 ? own.searches : host.searches;
+  const searches = configured.searches.length > 0 ? configured.searches : host.searches;
   return {
-    servers: own.servers.length > 0 ? own.servers : servers,
+    servers: configured.servers.length > 0 ? configured.servers : servers,
     // weir's domain comes first, or a machine in another search domain would hide a container with the same name
     searches: searches.some((domain) => !['', '.'].includes(domain))
       ? [...new Set([OWN_DOMAIN, ...searches])]

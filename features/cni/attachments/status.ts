@@ -1,4 +1,8 @@
-/** Builds the line `cni` of `weir status`, about the containers of runtimes other than Docker. */
+/**
+ * Builds the line `cni` of `weir status`, about the containers that runtimes other than Docker have connected to weir's
+ * networks. Such a container can also be on a network of another plugin, where weir's rules do not apply, so the line
+ * warns about that. An "attachment" is the record of one interface that weir has given to a container.
+ */
 import type { api } from '../../../base/core/index.ts';
 import { type Datapath, SandboxLink } from '../../../network/datapath/index.ts';
 import type { Endpoints } from '../../../network/endpoint/index.ts';
@@ -26,10 +30,12 @@ export function attachmentsStatus({
   const counts = new Map<string, number>();
   for (const { runtime } of containers.values()) counts.set(runtime, (counts.get(runtime) ?? 0) + 1);
   const message = `containers: ${[...counts].map(([runtime, count]) => `${count} of ${runtime}`).join(', ')}`;
-  const own = new Set(datapath.endpoints.list().map(({ ifindex }) => ifindex));
+  const weirIndexes = new Set(datapath.endpoints.list().map(({ ifindex }) => ifindex));
   const exposed = endpoints.containers().filter(({ id, labels }) => {
     const record = containers.get(id);
-    return record !== undefined && Object.keys(labels).some(isPolicyKey) && hasOtherNetwork(record, own);
+    return (
+      record !== undefined && Object.keys(labels).some(isPolicyKey) && hasOtherNetwork(record, weirIndexes)
+    );
   });
   if (exposed.length === 0) return { state: 'ok', message };
   const names = [...new Set(exposed.map(({ name }) => name))].join(', ');
@@ -40,15 +46,15 @@ export function attachmentsStatus({
 }
 
 /**
- * Returns whether a container has an interface that is not weir's. `own` has the interface indexes of the host ends of
- * weir's veth pairs.
+ * Returns whether a container has an interface that is not weir's. `weirIndexes` has the interface indexes of the host
+ * ends of weir's veth pairs.
  */
-function hasOtherNetwork(record: AttachmentRecord, own: ReadonlySet<number>): boolean {
+function hasOtherNetwork(record: AttachmentRecord, weirIndexes: ReadonlySet<number>): boolean {
   const path = attachmentNamespace(record);
   try {
     const links = path === undefined ? [] : new SandboxLink(path, record.interface).siblings();
-    return links.some(({ peerIndex = 0 }) => !own.has(peerIndex));
+    return links.some(({ peerIndex = 0 }) => !weirIndexes.has(peerIndex));
   } catch {
-    return false; // it has just ended
+    return false; // the container has just ended
   }
 }

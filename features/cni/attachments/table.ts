@@ -1,6 +1,9 @@
 /**
- * Keeps the attachments (interfaces of CNI's and Podman's containers, see contract.ts) in memory and in the store, and
- * looks them up by container and by sandbox.
+ * Remembers the "attachments": the interfaces that weir has given to containers of runtimes other than Docker, such as
+ * containerd and Podman. Such a runtime describes a container in its call of the plugin, but the agent needs the
+ * network namespace, DNS settings and aliases later too. So the records are kept in memory and in the agent's store.
+ *
+ * They are indexed by container, and by "sandbox": an ID that all attachments of a container share until it stops.
  */
 import { statSync } from 'node:fs';
 import { Groups, searchDomainsIn } from '../../../base/core/index.ts';
@@ -33,7 +36,10 @@ export class AttachmentTable {
     return [...this.#byKey.values()];
   }
 
-  /** Returns the attachments whose runtime has a store with further facts about them. Those of pods have none. */
+  /**
+   * Returns the attachments whose container can be looked up at its runtime. Their field `store` has the path of
+   * Podman's database or of containerd's socket. Attachments of Kubernetes' pods have none.
+   */
   withStore(): AttachmentRecord[] {
     return [...this.#withStore];
   }
@@ -80,8 +86,8 @@ export class AttachmentTable {
   }
 
   /**
-   * Returns a `Runtime`, through which endpoints look up their containers. It answers for the containers of this table,
-   * and delegates the rest to `other`, which is Docker.
+   * Returns the `Runtime` through which the rest of the agent looks up facts about containers. It answers from this
+   * table first, and passes the lookups for all other containers to `other`, which is Docker.
    */
   before(other: Runtime): Runtime {
     return {

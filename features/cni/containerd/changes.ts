@@ -1,6 +1,8 @@
 /**
- * Finds the changes that nerdctl has made without calling the plugin, for unreported.ts and guest-sync.ts: renamed
- * containers, and "guests", which use another container's network namespace (`--network container:NAME`).
+ * nerdctl, containerd's Docker-like CLI, does not call weir's network plugin when it renames a container, or when it
+ * starts a "guest": a container in the network namespace of another one (`--network container:NAME`). weir must still
+ * learn the new name, and apply the rules in the guest's labels. So this file finds both in containerd's list of
+ * containers, for ../unreported.ts and ../guest-sync.ts.
  */
 import {
   configuresWeir,
@@ -18,7 +20,11 @@ import { jsonIn, NAMESPACE_LABEL, NERDCTL } from './workload.ts';
 const NAME = `${NERDCTL}name`;
 const GUEST = 'container:';
 
-/** `connected` has the containers that are on weir networks. Only their containerd namespaces are searched. */
+/**
+ * Returns the renamed containers, and the guests' weir labels that have no effect (`idleLabels`): those that are not
+ * rules, and that the container whose namespace they use lacks. `connected` has the containers that are on weir
+ * networks. Only their containerd namespaces are searched.
+ */
 export async function changesInContainerd(
   containerd: Containerd,
   connected: readonly Container[],
@@ -27,10 +33,10 @@ export async function changesInContainerd(
   const byId = new Map(connected.map((container) => [container.id, container]));
   const follow = async (found: Found): Promise<void> => {
     const { id, labels } = found.container;
-    const [name = id, known] = [labels[NAME], byId.get(id)?.name];
+    const [name = id, nameInWeir] = [labels[NAME], byId.get(id)?.name];
     // a container whose name is its ID is not nerdctl's, so its name label comes from its image
-    if (known !== undefined && known !== id && known !== name) changes.renamed.set(id, name);
-    if (known !== undefined) return;
+    if (nameInWeir !== undefined && nameInWeir !== id && nameInWeir !== name) changes.renamed.set(id, name);
+    if (nameInWeir !== undefined) return;
     const networks = jsonIn(labels, 'networks').texts();
     const host = connected.find((each) => networks.includes(GUEST + each.id));
     if (host === undefined) return;

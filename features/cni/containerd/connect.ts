@@ -1,5 +1,7 @@
-// Opens connections to containerd. client.ts is imported on demand, so that gRPC is loaded only where it is needed.
-
+/**
+ * Opens connections to containerd, from which the agent reads the labels of containers that `ctr` or nerdctl start.
+ * client.ts is imported on demand, so that a host without such containers does not load the gRPC library.
+ */
 import type { Containerd } from './messages.ts';
 
 export const CONTAINERD_SOCKET = '/run/containerd/containerd.sock';

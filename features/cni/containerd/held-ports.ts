@@ -1,7 +1,8 @@
 /**
- * nerdctl binds the published ports before it calls the plugin, and holds them in a separate process. weir normally
- * binds a published port itself, to detect conflicts, and would fail on these. It does not bind a port that has
- * `isHeld`.
+ * Makes `nerdctl run -p 8080:80` work on a weir network. weir normally binds a published port itself, to detect
+ * conflicts with other programs. But nerdctl has already bound the port when it calls weir's CNI plugin, and holds it
+ * in a separate process, so weir would report a false conflict. This file finds those ports, and marks them `isHeld`,
+ * which tells weir not to bind them.
  */
 import { readFileSync } from 'node:fs';
 import { hasPort } from '../../../base/kernel/index.ts';

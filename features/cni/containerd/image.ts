@@ -1,7 +1,10 @@
 /**
- * Finds the labels that a container has from its image, which must not be able to grant itself access with weir's
- * labels. containerd merges them with the container's own labels, and records only the image's name, which can lead to
- * another image later. So the result is stored in containerd, as an extension of the container.
+ * Users grant a container network access with labels such as `weir.egress`. An image can have labels too, and must not
+ * be able to grant itself access that way. But containerd merges an image's labels into the container's own. So this
+ * file reads the image, and finds the labels that the container has inherited from it.
+ *
+ * containerd records only the image's name, which can lead to another image later. The result is therefore stored in
+ * containerd, as an "extension" (custom data) of the container, and reused at its later starts.
  */
 import type { Labels } from '../../../network/endpoint/index.ts';
 import { Field } from '../protocol/fields.ts';
@@ -42,7 +45,7 @@ export async function inheritedLabels(
   // If the name was updated after the container's creation, it may now lead to another image, unless the digest
   // matches.
   if (image.target.digest !== digest && isAfter(image.updatedAt, container.createdAt)) return undefined;
-  const configs = await labelsBelow(containerd, namespace, image.target.digest);
+  const configs = await labelsPerPlatform(containerd, namespace, image.target.digest);
   if (configs.length === 0) return undefined;
   const inherited = Object.fromEntries(
     Object.entries(container.labels).filter(([key, value]) =>
@@ -67,7 +70,7 @@ function readTexts(object: Field): Labels {
  * Returns an image's labels for each platform that the host has, because the container does not record which one it
  * uses.
  */
-async function labelsBelow(containerd: Containerd, namespace: string, root: string): Promise<Labels[]> {
+async function labelsPerPlatform(containerd: Containerd, namespace: string, root: string): Promise<Labels[]> {
   const read = async (digest: string): Promise<Field | undefined> => {
     const bytes = await containerd.content(namespace, digest, DOCUMENT_BYTES);
     return bytes && parseDocument(bytes.toString());

@@ -1,6 +1,8 @@
 /**
- * Lists containerd's running containers, also if none of them has ever been on a weir network. `weir status` uses the
- * list to report rules in labels that are not enforced.
+ * A user may give a container of `ctr` or nerdctl labels with weir's rules, but start it on another plugin's network,
+ * where they are not enforced. To warn about that, `weir status` needs all of containerd's running containers, not only
+ * those that weir has connected. This file lists them: it finds containerd's "tasks" (running containers) in its state
+ * folder, and reads their labels through its API.
  */
 import { readdirSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -21,7 +23,7 @@ export class ContainerdContainers {
   readonly #attachments: Pick<AttachmentTable, 'all'>;
   readonly #sockets = new Set([CONTAINERD_SOCKET]);
   /** A cache by task and process ID. A change of labels takes effect only at the next start. */
-  #known = new Map<string, RunningWorkload | undefined>();
+  #cache = new Map<string, RunningWorkload | undefined>();
 
   constructor(attachments: Pick<AttachmentTable, 'all'>) {
     this.#attachments = attachments;
@@ -35,9 +37,9 @@ export class ContainerdContainers {
     for (const socket of this.#sockets)
       for (const task of tasksIn(join(dirname(socket), TASKS))) {
         const key = [socket, task.namespace, task.id, task.pid].join(' ');
-        found.set(key, this.#known.has(key) ? this.#known.get(key) : await read(socket, task));
+        found.set(key, this.#cache.has(key) ? this.#cache.get(key) : await read(socket, task));
       }
-    this.#known = found;
+    this.#cache = found;
     return [...found.values()].filter((container) => container !== undefined);
   }
 }

@@ -1,7 +1,10 @@
 /**
- * Describes a container of containerd, which `ctr` or nerdctl has created: its name, labels and DNS settings, which a
- * CNI call lacks. containerd merges an image's labels into the container's. They are separated again here, because an
- * image must not grant itself access with weir's labels, or choose its DNS name with nerdctl's.
+ * When `ctr` or nerdctl starts a container, its CNI call has an ID, but not the container's name, labels and DNS flags.
+ * weir needs those to apply rules and resolve names. This file reads them from containerd, and returns them as a
+ * `Workload`, the description of a container that is the same for all runtimes.
+ *
+ * containerd merges an image's labels into the container's own. They are separated again here, because an image must
+ * not grant itself access with weir's labels, or choose its DNS name with nerdctl's.
  */
 import { UserError } from '../../../base/core/index.ts';
 import { countedLabels, needsImage, ownKeys } from '../../../network/endpoint/index.ts';
@@ -30,6 +33,7 @@ export async function workloadOfContainerd(
   if (found === undefined) return undefined;
   const { namespace, container } = found;
   const own = await ownLabels(containerd, found, request, mode);
+  // `countedLabels` keeps the labels that weir uses, which depends on `mode`, the setting `image-labels`.
   const counted = countedLabels(withoutBookkeeping(container.labels), Object.keys(own), mode);
   const labels: Labels = { ...counted.labels, [NAMESPACE_LABEL]: namespace };
   const name = own[`${NERDCTL}name`] || container.id;

@@ -1,6 +1,8 @@
 /**
- * Chooses the files of networks in a folder of CNI configurations. `ctr --cni` and containerd's CRI use the first file in
- * the order of names, so a file's name decides whether its network is the default.
+ * `weir cni install shop` writes a CNI configuration for the network `shop`, usually into /etc/cni/net.d. This file
+ * chooses the names of such files. They matter because `ctr --cni` and containerd's Kubernetes interface (CRI) use only
+ * the file whose name sorts first. Installing a network must not change that default by accident, while `--default`
+ * must change it. For example, `--default shop` writes `00-weir-shop.conflist`.
  */
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
@@ -55,10 +57,12 @@ export function networkIn(path: string): string | undefined {
 export function placeConfigurations(request: Request, files: InstalledFiles): Placement[] {
   const { folder, networks, isDefault } = request;
   const present = configurationsIn(folder);
-  const own = new Map(present.filter((path) => files.has(path)).map((path) => [networkOfName(path), path]));
-  const paths = choosePaths(request, own, present.length === 0);
+  const weirPaths = new Map(
+    present.filter((path) => files.has(path)).map((path) => [networkOfName(path), path]),
+  );
+  const paths = choosePaths(request, weirPaths, present.length === 0);
   const placements = [...paths].map(([network, path]): Placement => {
-    const from = own.get(network);
+    const from = weirPaths.get(network);
     return { network, path, ...(from !== undefined && from !== path && { from }) };
   });
   const foreign = present.filter((path) => !files.has(path));
@@ -69,20 +73,20 @@ export function placeConfigurations(request: Request, files: InstalledFiles): Pl
   return placements;
 }
 
-/** Returns the future path of each network's file. `own` has the current paths of weir's files, by network. */
+/** Returns the future path of each network's file. `weirPaths` has the current paths of weir's files, by network. */
 function choosePaths(
   { folder, networks, isDefault }: Request,
-  own: ReadonlyMap<string, string>,
-  isEmpty: boolean,
+  weirPaths: ReadonlyMap<string, string>,
+  isFolderEmpty: boolean,
 ): Map<string, string> {
   const pathOf = (network: string, rank: keyof typeof PREFIXES): string =>
     join(folder, `${PREFIXES[rank]}weir-${network}.conflist`);
   // A network that an earlier `--default` has chosen loses its prefix.
-  const former = [...own].filter(([network, path]) => isDefault && path === pathOf(network, 'chosen'));
+  const former = [...weirPaths].filter(([network, path]) => isDefault && path === pathOf(network, 'chosen'));
   const paths = new Map(former.map(([network]) => [network, pathOf(network, 'other')]));
   for (const [index, network] of networks.entries()) {
-    const fresh = pathOf(network, index === 0 && isEmpty ? 'first' : 'other');
-    const path = paths.get(network) ?? own.get(network) ?? fresh;
+    const fresh = pathOf(network, index === 0 && isFolderEmpty ? 'first' : 'other');
+    const path = paths.get(network) ?? weirPaths.get(network) ?? fresh;
     paths.set(network, isDefault && index === 0 ? pathOf(network, 'chosen') : path);
   }
   return paths;

@@ -1,6 +1,9 @@
 /**
- * Installs the relay and the configurations of networks where runtimes look for them. The relay is the small program
- * that runtimes run as the plugin, and that passes each call to the agent (features/cni/relay.c).
+ * The agent's side of `weir cni install`, which makes weir's networks usable for containerd, Nomad, Kubernetes and
+ * Podman. These runtimes look for a plugin program and its configuration in fixed folders. So this file copies the
+ * "relay" there: the small program that they run as the plugin, and that passes each call to the agent (../relay.c). It
+ * also writes a CNI configuration for each network, and Podman's start hook. After an upgrade of weir, it replaces the
+ * installed copies of the relay.
  */
 import { existsSync, readFileSync, realpathSync, statSync } from 'node:fs';
 import { basename, join, resolve } from 'node:path';

@@ -1,6 +1,7 @@
 /**
- * Requests from containerd where it looks for CNI plugins. Distributions and k3s configure other folders than the
- * default.
+ * Finds the folders in which containerd looks for CNI plugins and their configurations, so that weir installs its
+ * plugin on a Kubernetes node where it will be found. Distributions and k3s configure other folders than the default.
+ * The answer comes from the status call of the CRI, the API through which kubelet controls a container runtime.
  */
 
 export interface RuntimeFolders {
@@ -19,7 +20,7 @@ interface CniConfig {
 
 const LIMIT_MS = 3_000;
 
-/** Reads the verbose status of a CRI. Returns undefined if that names no folders, as that of CRI-O. */
+/** Reads the verbose status of a CRI. Returns undefined if it names no folders, as with the runtime CRI-O. */
 export function foldersIn({ cniconfig = '{}' }: Partial<Record<string, string>>): RuntimeFolders | undefined {
   const { PluginDirs, PluginConfDir: confDir = '', Networks } = JSON.parse(cniconfig) as CniConfig;
   const binDirs = (PluginDirs ?? []).filter((folder) => folder.startsWith('/'));

@@ -1,7 +1,9 @@
 /**
- * Finds the labels of the container of a CNI call. CNI has no field for them, so each runtime has another source:
- * containerd's API, Kubernetes' API server, or for Nomad and cnitool the call's arguments. If they are not found, the
- * container does not start.
+ * A container's labels decide which rules apply to it, but a CNI call, with which a runtime connects a container, has
+ * no field for labels. This file detects the calling runtime, and gets them from the right source: containerd's API,
+ * Kubernetes' API server, or for Nomad and cnitool the call's arguments. The result is a `Workload`: the container's
+ * name, labels and DNS settings. If the labels are not found, the call fails, so the container never runs without its
+ * rules.
  */
 import { tryAddress, UserError } from '../../../base/core/index.ts';
 import type { Container, ImageLabelsMode, PodFacts } from '../../../network/endpoint/index.ts';
@@ -134,11 +136,11 @@ export function workloadOfArgs(request: CniRequest): Workload {
  */
 export function workloadOfNomad(request: CniRequest): Workload {
   const { containerId: id, network, aliases, dns, args } = request;
-  const own = Object.entries(NOMAD_LABELS).map(([label, key]): [string, string] => [
+  const nomadLabels = Object.entries(NOMAD_LABELS).map(([label, key]): [string, string] => [
     label,
     args.get(key) ?? '',
   ]);
-  const labels = { ...labelsInArgs(request), ...Object.fromEntries(own) };
+  const labels = { ...labelsInArgs(request), ...Object.fromEntries(nomadLabels) };
   const group = `${args.get('NOMAD_JOB_ID')}-${args.get('NOMAD_GROUP_NAME')}`.replaceAll(/[^\w.-]/g, '-');
   const container = { id, name: `${group}-${id.slice(0, 8)}`, labels, networks: [network] };
   return { runtime: 'nomad', container, aliases: [...aliases, group], dns };

@@ -1,6 +1,8 @@
 /**
- * Finds the changes that Podman has made without calling the plugin, for unreported.ts: renamed containers, and weir's
- * labels that have no effect because their container uses another one's network.
+ * Podman does not call weir's network plugin when it renames a container, or when it starts a "guest": a container in
+ * the network namespace of a pod or of another container. This file finds both in Podman's database (`store`), for the
+ * containers that are `connected` to weir's networks. ../unreported.ts then applies the new names, and warns about
+ * `idleLabels`: a guest's weir labels, other than rules, which have no effect because it has no interface of its own.
  */
 import type { Container } from '../../../network/endpoint/index.ts';
 import { isPolicyKey } from '../../../policy/index.ts';
@@ -11,7 +13,7 @@ import { labelsOfGuests } from './workload.ts';
 export async function changesInPodman(store: PodmanStore, connected: readonly Container[]): Promise<Changes> {
   const changes: Changes = { renamed: new Map(), idleLabels: [] };
   for (const container of connected) {
-    // it may just have been removed; a store that cannot be read fails below
+    // the container may just have been removed; a store that cannot be read fails below
     const stored = await store.container(container.id).catch(() => undefined);
     // A pod's infra container has the pod's name in weir, so a different name is no rename.
     if (stored?.isInfra === false && stored.name !== container.name)

@@ -1,7 +1,10 @@
 /**
- * Finds the database of the Podman process that calls the plugin. That process has the file open, so weir need not
- * interpret its flags (--root, --transient-store), variables or configuration files. The relay is the small program
- * that runtimes run as the plugin, and that passes each call to the agent (features/cni/relay.c).
+ * When Podman calls weir's network plugin, weir must read the container's labels from Podman's SQLite database, its
+ * "store". The path depends on Podman's flags (--root, --transient-store), variables and configuration files. Instead
+ * of interpreting those, this file looks which database the calling Podman process has open.
+ *
+ * The agent knows only the process ID of the plugin program, the "relay" (../relay.c). Podman runs netavark, its
+ * network tool, which runs the relay. So the search goes up through the relay's ancestors.
  */
 import { readdirSync, readFileSync, readlinkSync } from 'node:fs';
 import { basename } from 'node:path';

@@ -1,7 +1,10 @@
 /**
- * Keeps weir's networks in line with Podman's definitions. Podman calls a plugin when it creates a network, but not
- * when it removes one. If Docker or weir already has a network of the name, Podman "shares" it: its containers join
- * that network, which must have the settings of the definition.
+ * Creates the weir network behind `podman network create -d weir`, and finds it again when a container starts. Podman
+ * keeps its own JSON "definition" of each network, and sends it with every call. It does not call the plugin when it
+ * removes a network, so this file deletes such leftovers at the next creation.
+ *
+ * If Docker or `weir network create` has already made a network of that name, Podman "shares" it: its containers join
+ * the existing network. That is refused if the definition has a setting that the network lacks, such as `--internal`.
  */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
@@ -58,9 +61,10 @@ export class PodmanNetworks {
       // Podman refuses to create a name twice, so it must have removed the earlier network
       if (former?.runtime === PODMAN && !(await this.#isExactly(former, spec)))
         await ownNetworks.remove(former.id);
-      const known = ownNetworks.named(spec.Name);
-      await (known === undefined ? this.#create(spec) : this.#requireSettings(known, spec));
-      return toPodmanDefinition(definition, known !== undefined && known.runtime !== PODMAN);
+      const existing = ownNetworks.named(spec.Name);
+      await (existing === undefined ? this.#create(spec) : this.#requireSettings(existing, spec));
+      const sharesExisting = existing !== undefined && existing.runtime !== PODMAN;
+      return toPodmanDefinition(definition, sharesExisting);
     });
   }
 
@@ -154,6 +158,7 @@ export function contradiction(
   return option && `-o ${option.join('=')}`;
 }
 
+/** Returns whether an existing network behaves as the option `-o name=value` requests. */
 function hasOption(network: Network, name: string, value: string): boolean {
   const { isolation, ports, ignored: _ignored, ...set } = parseNetworkOptions({ [name]: value });
   if (name === 'weir.isolation') return network.isolation === isolation;

@@ -1,6 +1,7 @@
 /**
- * Lists Podman's running containers, also if none of them has ever been on a weir network. `weir status` uses the list
- * to report rules in labels that are not enforced. A "store" is one of Podman's databases.
+ * A user may give a Podman container labels with weir's rules, but start it on a network that is not weir's, where they
+ * are not enforced. To warn about that, `weir status` needs the running containers that weir has not connected. This
+ * file lists them from Podman's databases, the "stores". A host can have several, as with `podman --root`.
  */
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -13,16 +14,16 @@ import { allLabels } from './workload.ts';
 
 export class PodmanContainers {
   readonly #attachments: Pick<AttachmentTable, 'all'>;
-  readonly #seen = new Set([DEFAULT_STORE]);
+  readonly #storePaths = new Set([DEFAULT_STORE]);
   /** A cache by container ID and process ID. Labels do not change, and each database row has about 20 KB. */
-  #known = new Map<string, RunningWorkload>();
+  #cache = new Map<string, RunningWorkload>();
 
   constructor(attachments: Pick<AttachmentTable, 'all'>) {
     this.#attachments = attachments;
   }
 
   addStore(path: string): void {
-    this.#seen.add(path);
+    this.#storePaths.add(path);
   }
 
   /** Returns the paths of the databases that exist. */
@@ -30,7 +31,7 @@ export class PodmanContainers {
     for (const { runtime, store } of this.#attachments.all())
       if (runtime === PODMAN && store) this.addStore(store);
     const configured = configuredFolders().map((folder) => join(folder, SQLITE));
-    return [...new Set([...this.#seen, ...configured])].filter((path) => existsSync(path));
+    return [...new Set([...this.#storePaths, ...configured])].filter((path) => existsSync(path));
   }
 
   /** Returns the running containers that have no endpoint of their own. Rejects if a database cannot be read. */
@@ -40,10 +41,10 @@ export class PodmanContainers {
     for (const store of this.stores().map((path) => new PodmanStore(path)))
       for (const { id, pid, monitor } of (await store.running()).filter((each) => !connected.has(each.id))) {
         const key = `${id} ${pid}`;
-        const container = this.#known.get(key) ?? (isMonitorOf(monitor, id) && (await read(store, id, pid)));
+        const container = this.#cache.get(key) ?? (isMonitorOf(monitor, id) && (await read(store, id, pid)));
         if (container) found.set(key, container);
       }
-    this.#known = found;
+    this.#cache = found;
     return [...found.values()];
   }
 }

@@ -1,8 +1,11 @@
 /**
- * The OCI hook that Podman runs before each container's process, even if it does not call the plugin for that
- * container. The hook refuses a container whose own rules (not those of its image) would not apply. For a container
- * that uses another one's network, it puts the rules into force before the first packet. The relay is the small program
- * that runtimes run as the plugin, and that passes each call to the agent (features/cni/relay.c).
+ * Keeps a Podman container from running without the rules in its labels, such as `weir.egress`. Podman calls weir's
+ * network plugin only for a container that joins a weir network. But it runs this OCI hook before the process of every
+ * container, through the same program as the plugin, the "relay" (../relay.c).
+ *
+ * The hook refuses a container whose rules would not apply, for example because it is on Podman's default network.
+ * Rules that come only from its image do not count. For a "guest", a container that uses another one's network
+ * namespace, the hook puts the rules into force before the first packet.
  */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
@@ -54,6 +57,7 @@ export class StartHook {
     }
   }
 
+  /** Returns why the container must not start; undefined if it may. */
   async #findRefusal(state: Field): Promise<string | undefined> {
     const [id, pid] = [state.get('id').text(), Number(state.get('pid').value)];
     // A container with an endpoint has come through the plugin, so its rules are in force.

@@ -1,6 +1,7 @@
 /**
- * Reads containers, pods and images from Podman's files. `podman inspect` cannot be used, because Podman locks a
- * container while it calls the plugin, and the two would wait for each other.
+ * weir needs a Podman container's labels to apply its rules, but Podman's call of the network plugin lacks them. This
+ * file reads containers, pods and images directly from Podman's SQLite database and image files, its "store". `podman
+ * inspect` cannot be used: Podman locks a container while it calls the plugin, so the two would wait for each other.
  */
 import { existsSync, readFileSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';

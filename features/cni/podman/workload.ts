@@ -1,8 +1,11 @@
 /**
- * Decides which labels weir uses for a container or a pod of Podman. They come from the container, its pod, and the
- * options in `--network NAME:KEY=VALUE`. These are its "own" labels. Those of its image are set apart, because an image
- * must not grant itself access. For a pod, Podman calls the plugin with the "infra" container, which holds the pod's
- * network namespace.
+ * Collects the labels from which weir takes the rules of a Podman container or pod. The user can set them on the
+ * container, on its pod, or as options in `--network NAME:KEY=VALUE`. These are its "own" labels. Podman also copies
+ * the image's labels to the container. Those are set apart, because an image must not grant itself access.
+ *
+ * For a pod, Podman calls weir's plugin only with the "infra" container, which holds the pod's network namespace. The
+ * pod's other containers are "guests" in that namespace. The pod is refused if one of them has a weir label that the
+ * pod lacks.
  */
 import { describeError, UserError } from '../../../base/core/index.ts';
 import type { Container, ImageLabelsMode, Labels } from '../../../network/endpoint/index.ts';

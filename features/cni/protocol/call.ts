@@ -1,7 +1,10 @@
 /**
- * A call of the plugin, as `relay.c` sends it: its arguments, an empty word, its CNI_ variables as NAME=VALUE, an empty word,
- * and its input. Each word ends with a zero byte. The answer is the exit code as one digit, and then the output.
- * The digit 2 is a refusal of the OCI hook, which an older agent never sends.
+ * The wire format between weir's network plugin and the agent. Runtimes such as containerd and Podman run a small
+ * program as the plugin, the "relay" (../relay.c), which forwards each call over a Unix socket and prints the answer.
+ *
+ * A call consists of the relay's arguments, an empty word, its CNI_ variables as NAME=VALUE, an empty word, and its
+ * standard input. Each word ends with a zero byte. The answer is the exit code as one digit, and then the output. The
+ * digit 2 is only for Podman's start hook, and means that the container must not start. An older agent never sends it.
  */
 
 export interface Call {
@@ -9,7 +12,7 @@ export interface Call {
   args: string[];
   env: Partial<Record<string, string>>;
   input: string;
-  /** Process ID of the relay; undefined for a removal that it has left in the spool folder. */
+  /** Process ID of the relay; undefined for a removal that it saved in a file while the agent was stopped. */
   pid?: number | undefined;
 }
 

@@ -1,6 +1,7 @@
 /**
- * Reads the JSON of a plugin call, with errors that name the wrong field. Keys match in any letter case, as in Go's
- * JSON parser, because runtimes rely on that.
+ * Reads the JSON that container runtimes pass to weir's network plugin. Much of it comes from a configuration file that
+ * the user has written, so an error names the wrong field, as in `runtimeConfig.ips[0]`. Keys match in any letter case,
+ * as in Go's JSON parser, because runtimes rely on that.
  */
 import { isObject, tryAddress, UserError } from '../../../base/core/index.ts';
 
