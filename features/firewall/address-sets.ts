@@ -1,7 +1,11 @@
 /**
- * The address sets that rules name as `@NAME`. They are stored as lists of features/block/, but block nothing. This file
- * converts such a list to a set of nf_tables. Each entry is a `Prefix`: four 32-bit words of an IPv6 address, and at
- * index 4 the prefix length. An IPv4 address is in the last word, and its length counts from 96.
+ * A rule of the host firewall can name a large list of addresses, as in `weir firewall set @office:22`. The user
+ * creates such an "address set" with `weir block import --list office --set`: it is stored like a block list, but
+ * blocks nothing. This file converts it to an interval set of nf_tables, which the firewall's rules match in the
+ * kernel.
+ *
+ * Each entry is a `Prefix`: four 32-bit words of an IPv6 address, and at index 4 the prefix length. An IPv4 address is
+ * in the last word, and its length counts from 96.
  */
 import { createHash } from 'node:crypto';
 import type { Family } from '../../base/core/index.ts';

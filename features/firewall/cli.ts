@@ -1,2 +1,2 @@
-/** The commands for the host firewall. */
+/** The entry point through which weir's CLI adds `weir firewall`, which restricts who can reach the host's ports. */
 export { addFirewall } from './cli/firewall.ts';

@@ -1,6 +1,11 @@
 /**
- * Implements `weir firewall`. This is the agent's side. `weir firewall set` stores its list as one rule of the policy,
- * with a label that names the host, so the next `set` replaces it.
+ * The agent's side of `weir firewall`, with which users restrict who can reach the host's ports. `weir firewall set
+ * '203.0.113.0/24:22, all:443'` stores its list as one rule of the policy, with a label that names the host, so the
+ * next `set` replaces it. Most of this file computes the commands' output: the ports that are in use, and the clients
+ * to which each is open.
+ *
+ * A service can also have a port on a "floating" address, which moves between the hosts of a cluster. The firewall that
+ * applies to such a port is that of the address's current "holder", so this host asks that host.
  */
 import { isDeepStrictEqual } from 'node:util';
 import {
@@ -113,11 +118,11 @@ async function describeFirewall(parts: Sources): Promise<api.FirewallStatus> {
 export function describePort(hostFirewall: HostFirewall): (port: UsedPort) => api.FirewallPort {
   const { mode, policy, tableProblem } = hostFirewall;
   const isInForce = mode === 'enforce' && tableProblem === undefined;
-  const [enforced, open] = [exposureCheck(policy), exposureCheck(hostFirewall.policyOf([]))];
+  const [enforced, withoutRules] = [exposureCheck(policy), exposureCheck(hostFirewall.policyOf([]))];
   return (port) =>
     isInForce || !policy.isEnforced
       ? { ...port, ...enforced(port) }
-      : { ...port, ...open(port), openToIfEnforced: enforced(port).openTo };
+      : { ...port, ...withoutRules(port), openToIfEnforced: enforced(port).openTo };
 }
 
 /** Returns the hosts whose firewall applies to a port: the holders of its floating address, or else this host. */
@@ -203,9 +208,9 @@ async function describeEffect(
   const ports = await parts.kernel.usedPorts(sources);
   const [before, after] = [exposureCheck(former), exposureCheck(policy)];
   const changed = ports.filter((port) => !needsNoRule(port) && !isDeepStrictEqual(before(port), after(port)));
-  const own = firewallLabel(allHosts ? undefined : host.name);
-  const others = policy.rules.filter(({ rule }) => rule.labels?.includes(own) !== true);
-  const names = others.map(({ number, rule }) => rule.labels?.join(' ') || `number ${number}`);
+  const listLabel = firewallLabel(allHosts ? undefined : host.name);
+  const otherRules = policy.rules.filter(({ rule }) => rule.labels?.includes(listLabel) !== true);
+  const names = otherRules.map(({ number, rule }) => rule.labels?.join(' ') || `number ${number}`);
   return {
     mode,
     hasRules: policy.isEnforced,

@@ -1,6 +1,7 @@
 /**
- * Lets the firewall evaluate its rules once for each connection, instead of for each packet. A change of the rules must
- * still apply to open connections at once, also while the agent is not running.
+ * Lets the host firewall (`weir firewall`) evaluate its rules once for each connection, instead of for each packet. A
+ * change of the rules must still apply to open connections at once, also while the agent is not running. The rules are
+ * in the kernel twice: in an ordinary nftables table, and in its "guard", a copy that other programs cannot change.
  *
  * So an allowed connection gets a "stamp": 16 of 32 conntrack labels, chosen by a hash of the rules. The table and its
  * guard (firewall-table.ts) accept a packet at once if its connection has exactly the current stamp. New rules have
@@ -27,10 +28,10 @@ export function stampOf({ sets, chains }: TableContent): number[] {
     hash.update(name);
     for (const rule of rules) hash.update(Buffer.concat([...rule.flat(), Buffer.of(0)]));
   }
-  const [digest, left] = [hash.digest(), [...LABELS]];
+  const [digest, undrawn] = [hash.digest(), [...LABELS]];
   // This draws 16 labels without repetition. Each draw uses the next 4 of the hash's 64 bytes.
   return LABELS.slice(LABELS.length / 2).flatMap((_, at) =>
-    left.splice(digest.readUInt32BE(4 * at) % left.length, 1),
+    undrawn.splice(digest.readUInt32BE(4 * at) % undrawn.length, 1),
   );
 }
 

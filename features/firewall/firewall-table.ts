@@ -1,6 +1,7 @@
 /**
- * Keeps the table `inet weir-firewall` in the kernel, together with its "guard". A stamp marks a connection that the
- * current rules have already allowed (decided-connections.ts).
+ * Writes the host firewall (`weir firewall`) to the kernel, as the nftables table `inet weir-firewall` and a copy of
+ * it, and keeps both there. table-content.ts builds their content. The content's `stamp` is derived from a hash of the
+ * rules, so this file compares stamps to tell whether the rules are the same.
  *
  * The firewall must survive both the end of weir's processes and `nft flush ruleset`, and no single table does. An
  * ordinary table outlives any process, but a flush deletes it. An owned table (`HeldTable`) survives a flush, but only
@@ -43,7 +44,7 @@ const NO_RULES: TableContent = { sets: [], chains: [{ name: 'staging', rules: [[
  * Returns the sets that can be written in parts, which are the named address sets. Only those that pass `isLargeSet` are
  * slow to list.
  */
-function largeSets(content: TableContent | undefined): NftSet[] {
+function stageableSets(content: TableContent | undefined): NftSet[] {
   return content?.sets.filter(({ bounds }) => bounds !== undefined) ?? [];
 }
 
@@ -87,7 +88,10 @@ export class FirewallTable {
   /** The large sets of the content that was last written or resumed. Only these can be rebuilt in parts. */
   #large: NftSet[] = [];
   #isRebuilding = false;
-  /** The rest of the work that fills new sets of UDP clients. */
+  /**
+   * The table has sets in which it records the UDP clients of the host's servers (udp-clients.ts). New sets are empty,
+   * and are refilled from conntrack in steps. This has the remaining steps.
+   */
   #recalling: Steps<void> | undefined;
 
   /** Whether the ordinary table has no rules until `catchUp` has written its large sets. */
@@ -107,7 +111,7 @@ export class FirewallTable {
    * After `resume(undefined)`, the next `write` does all postponed work at once.
    */
   resume(content: FirewallContent | undefined): void {
-    const sets = largeSets(content).filter(isLargeSet);
+    const sets = stageableSets(content).filter(isLargeSet);
     [this.#large, this.#isRebuilding, this.#resumed] = [sets, false, undefined];
     this.#table?.postponeComparisons([]);
     if (content === undefined || sets.length === 0) return;
@@ -135,15 +139,15 @@ export class FirewallTable {
 
   /** Writes the table and its guard, or removes them if `content` is undefined. `chains` are the kernel's current chains. */
   write(content: FirewallContent | undefined, chains: readonly Chain[] = readChains()): void {
-    const large = largeSets(content).filter(isLargeSet);
-    const own = this.#ownContent(content, large, chains);
-    if (own === undefined) this.#table?.expectDeletion();
-    if (own !== undefined) (this.#table ??= new NftTable(NAME)).repair(own, chains);
+    const large = stageableSets(content).filter(isLargeSet);
+    const ordinary = this.#ordinaryContent(content, large, chains);
+    if (ordinary === undefined) this.#table?.expectDeletion();
+    if (ordinary !== undefined) (this.#table ??= new NftTable(NAME)).repair(ordinary, chains);
     else if (chains.some(({ family, table }) => family === NAME.family && table === NAME.table))
       removeNftTable(NAME);
     this.#writeGuard(content, chains);
     this.#large = large;
-    if (own === undefined) return this.close();
+    if (ordinary === undefined) return this.close();
     const areNew = [this.#table, this.#guard.table].map((table) => table?.takeNewDynamicSet());
     if (areNew.includes(true)) this.#beginRecalling();
     this.#recallPart(); // for most hosts, this is all of it
@@ -154,7 +158,7 @@ export class FirewallTable {
    * of the previous call. Returns whether there are any.
    */
   stage(later: FirewallContent | undefined): boolean {
-    this.#staged = { own: largeSets(later), guard: largeSets(later && guardTable(later)) };
+    this.#staged = { own: stageableSets(later), guard: stageableSets(later && guardTable(later)) };
     return this.#staged.own.length > 0;
   }
 
@@ -210,7 +214,7 @@ export class FirewallTable {
   }
 
   /** Returns what the ordinary table gets now: the content, or only staged sets while it is rebuilt. */
-  #ownContent(
+  #ordinaryContent(
     content: FirewallContent | undefined,
     large: readonly NftSet[],
     chains: readonly Chain[],

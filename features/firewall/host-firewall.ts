@@ -1,6 +1,9 @@
 /**
- * Enforces the rules that select this host: writes them to the nftables table, and to a file for the next boot. The
- * guard is a copy of the firewall's table that survives `nft flush ruleset` (firewall-table.ts).
+ * Holds the state of this host's firewall (`weir firewall`), which decides who can reach the host's ports: its mode
+ * (enforce, audit or off), and the rules of the policy that select this host. It keeps three things in line with that
+ * state: the nftables table, weir's BPF programs, which check the traffic that the table does not see, and the file
+ * from which the next boot loads the rules. The "guard" is a copy of the table that survives `nft flush ruleset`
+ * (firewall-table.ts).
  *
  * A restart must not open the host, although the agent loads the policy late. So the constructor writes the table from
  * that file, and the firewall is then "restoring": `apply` only records new rules, and `commit` writes the result.
@@ -76,6 +79,7 @@ export class HostFirewall {
   #version: string | undefined;
   /** True until `commit`. Meanwhile, the table that an earlier process or the boot has written stays in force. */
   #isRestoring = true;
+  /** Whether `#catchUp` is running, which writes or compares large address sets in the background. */
   #isCatchingUp = false;
   #tableProblem: string | undefined;
   #fileProblem: string | undefined;
@@ -85,7 +89,7 @@ export class HostFirewall {
   constructor(options: HostFirewallOptions) {
     this.#options = options;
     this.#table = options.table ?? new FirewallTable();
-    this.#saved = this.#read();
+    this.#saved = this.#readFile();
     this.#version = fileVersion(join(options.stateDir, FIREWALL_FILE));
     const formerName = this.#saved?.name ?? options.host.name;
     this.host = formerName === options.host.name ? options.host : { ...options.host, formerName };
@@ -94,7 +98,7 @@ export class HostFirewall {
     this.#content = this.#contentOf(this.#state);
     if (this.#content !== undefined) {
       this.#table.resume(this.#content);
-      this.#tryWrite();
+      this.#tryWriteTable();
     }
     options.applyMode(this.mode, this.host);
   }
@@ -161,7 +165,7 @@ export class HostFirewall {
     const names = namedSets(rules);
     if (names.length === 0) return;
     for (const name of names) await prepareDigest(this.#options.sets(name));
-    await this.#prepare(() =>
+    await this.#writeSetsInAdvance(() =>
       savedContent(this.#stateToSave(this.mode, this.policyOf(rules).rules), this.#options.sets),
     );
   }
@@ -170,7 +174,7 @@ export class HostFirewall {
   async prepareSet(name: string, next: Entries): Promise<void> {
     await prepareDigest(next);
     const sets: SetLookup = (each) => (each === name ? next : this.#options.sets(each));
-    await this.#prepare(() => savedContent(this.#state, sets));
+    await this.#writeSetsInAdvance(() => savedContent(this.#state, sets));
   }
 
   /**
@@ -189,7 +193,7 @@ export class HostFirewall {
   async setMode(mode: FirewallMode): Promise<void> {
     await this.#lock.run('mode', async () => {
       if (mode !== 'off')
-        await this.#prepare(() => savedContent({ ...this.#state, mode }, this.#options.sets));
+        await this.#writeSetsInAdvance(() => savedContent({ ...this.#state, mode }, this.#options.sets));
       this.#change({ ...this.#state, mode }, () => this.#options.applyMode(mode, this.host));
     });
     await this.save();
@@ -198,8 +202,8 @@ export class HostFirewall {
   /** Ends restoring, then writes the table and the file for the current rules and cluster hosts. Never rejects. */
   commit(): Promise<void> {
     this.#isRestoring = false;
-    this.#adopt(this.#stateToSave(this.mode, this.#state.rules));
-    this.#tryWrite();
+    this.#setState(this.#stateToSave(this.mode, this.#state.rules));
+    this.#tryWriteTable();
     return this.save();
   }
 
@@ -241,7 +245,7 @@ export class HostFirewall {
 
   /** Writes the file if it is outdated. Never rejects: `fileProblem` has the error. */
   async save(): Promise<void> {
-    const run = (): Promise<void> => this.#lock.run('file', () => this.#write());
+    const run = (): Promise<void> => this.#lock.run('file', () => this.#writeFile());
     try {
       await run();
     } catch (error) {
@@ -262,7 +266,7 @@ export class HostFirewall {
     if (this.#table.isRebuilding) {
       // The table must not depend on the guard's process while no agent runs.
       this.#table.resume(undefined);
-      this.#tryWrite();
+      this.#tryWriteTable();
     }
     if (this.#fileProblem !== undefined) await this.save();
     await this.#lock.run('file', async () => this.#table.close());
@@ -273,10 +277,10 @@ export class HostFirewall {
    * Resolves when the large sets of a future content are written. Unless the caller uses them in the same turn of the
    * event loop, they are deleted again.
    */
-  #prepare(later: () => FirewallContent | undefined): Promise<void> {
+  #writeSetsInAdvance(futureContent: () => FirewallContent | undefined): Promise<void> {
     return new Promise((resolve) => {
       const run = async (): Promise<void> => {
-        if (this.#isRestoring || !this.#table.stage(later())) return;
+        if (this.#isRestoring || !this.#table.stage(futureContent())) return;
         try {
           // The checks of the change have already taken time in this turn of the event loop, so let other work run
           // first. That takes two calls: if an API request has started the change, the first one resolves before any
@@ -308,7 +312,7 @@ export class HostFirewall {
     // After a failure, the next write does the rest at once, and reports what remains.
     await this.#lock.run('sets', run).catch(() => this.#table.resume(undefined));
     this.#isCatchingUp = false;
-    if (!this.#isRestoring) this.#tryWrite();
+    if (!this.#isRestoring) this.#tryWriteTable();
   }
 
   /**
@@ -347,14 +351,14 @@ export class HostFirewall {
       return;
     }
     const content = this.#contentOf(next);
-    this.#replace(content);
+    this.#replaceTable(content);
     try {
       then();
     } catch (error) {
-      this.#tryWrite();
+      this.#tryWriteTable();
       throw error;
     }
-    this.#adopt(next, content);
+    this.#setState(next, content);
   }
 
   /**
@@ -362,7 +366,7 @@ export class HostFirewall {
    * firewall](host-firewall.md), so the previous rules stay in force. Check that the kernel has the modules `nft_ct`,
    * `nft_fib_inet`, `nft_limit`, `nft_log`, `nft_chain_nat` and `nfnetlink_log`.
    */
-  #replace(content: FirewallContent | undefined): void {
+  #replaceTable(content: FirewallContent | undefined): void {
     try {
       this.#table.write(content);
       this.#tableProblem = undefined;
@@ -373,14 +377,14 @@ export class HostFirewall {
   }
 
   /** Makes a state the current one in memory, and notifies the listeners. It writes nothing. */
-  #adopt(state: SavedFirewall, content = this.#contentOf(state)): void {
+  #setState(state: SavedFirewall, content = this.#contentOf(state)): void {
     this.#state = state;
     this.#policy = this.#compile(state);
     this.#content = content;
     this.onChanged.emit();
   }
 
-  #tryWrite(): void {
+  #tryWriteTable(): void {
     try {
       this.repair();
     } catch {
@@ -388,7 +392,7 @@ export class HostFirewall {
     }
   }
 
-  async #write(): Promise<void> {
+  async #writeFile(): Promise<void> {
     const state = this.#state;
     const { stateDir } = this.#options;
     const version = (): string | undefined => fileVersion(join(stateDir, FIREWALL_FILE));
@@ -399,7 +403,7 @@ export class HostFirewall {
   }
 
   /** Returns the saved state, the default state if there is no file, or undefined if the file is damaged. */
-  #read(): SavedFirewall | undefined {
+  #readFile(): SavedFirewall | undefined {
     try {
       return readSaved(this.#options.stateDir) ?? this.#stateToSave('enforce', []);
     } catch (error) {

@@ -1,7 +1,7 @@
 /**
- * Sets of nf_tables for the addresses and ports of rules. Pure functions. nf_tables stores an interval as two elements:
- * its first value, and an end marker at the first value after it. So the ports 80 to 89 become "80" and an end marker at
- * "90".
+ * Converts the CIDRs and port ranges in the host firewall's rules to interval sets of nf_tables, so that one lookup in
+ * the kernel matches them all. Pure functions. nf_tables stores an interval as two elements: its first value, and an
+ * end marker at the first value after it. So the ports 80 to 89 become "80" and an end marker at "90".
  */
 import { createHash } from 'node:crypto';
 import { addressBits, addressFromNumber, addressNumber, cidrSize, parseCidr } from '../../base/core/index.ts';

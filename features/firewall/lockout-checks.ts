@@ -1,7 +1,11 @@
 /**
- * Refuses changes that would cut an open SSH connection. Each check throws UserError HOST_LOCKOUT. A check computes the
- * verdict for each open session before and after the change, and refuses if one passes only before. Only the mode
- * `enforce` can cut a connection.
+ * Keeps administrators from locking themselves out with the host firewall. For example, `weir firewall set all:443`
+ * would cut the SSH session in which it is typed. So these checks run before a change of the rules, of the mode, of an
+ * address set that a rule names (`@NAME`), or of the host's membership in a cluster.
+ *
+ * A check computes the verdict for each open SSH connection before and after the change. It throws UserError
+ * HOST_LOCKOUT if one passes only before. Only the mode `enforce` drops packets, and so can cut a connection. Rules
+ * call the cluster's other hosts `remote-node`, and all other machines `world`.
  */
 import { isDeepStrictEqual } from 'node:util';
 import { type api, describeError, type Log, TCP, UserError } from '../../base/core/index.ts';
@@ -85,12 +89,14 @@ export class Lockout {
     refuse(`the change of the set ${name}`, this.#cut({ policy: { ...policy, inSet } }));
   }
 
-  /** Checks a change to the mode `enforce`. Until then nothing is dropped, so the state before counts as having no rules. */
+  /**
+   * Checks a change to the mode `enforce`. The other modes drop nothing, so the state before counts as having no rules.
+   */
   checkEnforce(): void {
     const { hostFirewall } = this.#parts;
     if (hostFirewall.mode === 'enforce') return;
-    const after = this.#present();
-    refuse('the mode enforce', this.#compare({ ...after, policy: hostFirewall.policyOf([]) }, after));
+    const after = this.#currentState();
+    refuse('the mode enforce', this.#cutBetween({ ...after, policy: hostFirewall.policyOf([]) }, after));
   }
 
   /**
@@ -101,8 +107,8 @@ export class Lockout {
     const [entry, hosts] = await Promise.all([shared.get(POLICY_KEY), shared.list(HOSTS)]);
     const rules = (await readLargeState(entry?.value))?.rules;
     const addresses = hosts.flatMap(({ value }) => {
-      const { address, addresses: further = [] } = (value ?? {}) as Partial<HostFacts>;
-      return [address, ...further];
+      const { address, addresses: otherAddresses = [] } = (value ?? {}) as Partial<HostFacts>;
+      return [address, ...otherAddresses];
     });
     const cut = this.#cut({
       ...(rules && { policy: this.#parts.hostFirewall.policyOf(rules) }),
@@ -162,11 +168,13 @@ export class Lockout {
 
   /** Returns the connections that would be cut if `change` replaced these parts of the present state. */
   #cut(change: Partial<FirewallState>): SshConnection[] {
-    const before = this.#present();
-    return this.#parts.hostFirewall.mode === 'enforce' ? this.#compare(before, { ...before, ...change }) : [];
+    const before = this.#currentState();
+    return this.#parts.hostFirewall.mode === 'enforce'
+      ? this.#cutBetween(before, { ...before, ...change })
+      : [];
   }
 
-  #compare(before: FirewallState, after: FirewallState): SshConnection[] {
+  #cutBetween(before: FirewallState, after: FirewallState): SshConnection[] {
     if (!after.policy.isEnforced) return [];
     const { config, hostFirewall } = this.#parts;
     return cutConnections(
@@ -180,7 +188,7 @@ export class Lockout {
     );
   }
 
-  #present(): FirewallState {
+  #currentState(): FirewallState {
     const { hostFirewall } = this.#parts;
     return { policy: hostFirewall.policy, isClusterHost: (address) => hostFirewall.isClusterHost(address) };
   }
@@ -194,8 +202,8 @@ export class Lockout {
 }
 
 /**
- * Returns the networks that the rules admit to SSH, on port 22 and on those of the running servers. Block lists spare
- * them. A range of all addresses, such as 0.0.0.0/0, is left out.
+ * Returns the networks that the rules admit to SSH, on port 22 and on the ports of the running SSH servers. A wider
+ * entry of a block list does not block these networks. A range of all addresses, such as 0.0.0.0/0, is left out.
  */
 export function sshNetworks({ entries }: HostPolicy): Needed {
   const ranged = entries.filter(({ verdict, ranges }) => verdict.reason === 'allow' && ranges !== undefined);

@@ -1,5 +1,6 @@
 /**
- * The NFLOG group to which the host firewall's table sends what it drops, or would drop in audit mode. The prefix is
- * `drop RULE` or `audit RULE`, where RULE is the number of the rule, or 0 for default deny.
+ * The host firewall's nftables rules log the packets that they drop, or would drop in audit mode, to this NFLOG group.
+ * The agent reads the group, so that `weir observe` can show them. The log prefix is `drop RULE` or `audit RULE`, where
+ * RULE is the number of the denying rule, or 0 if no rule has allowed the packet.
  */
 export const NFLOG_GROUP = 30_565;

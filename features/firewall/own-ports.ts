@@ -1,7 +1,8 @@
 /**
- * The ports that stay open without a rule, for as long as weir needs them. These are the ports of its agent, its etcd and
- * its tunnels, so that a firewall rule cannot break the cluster. Those in `cluster` are open to the cluster's hosts, and
- * those in `world` to all.
+ * `weir firewall set` closes all ports of the host that the user does not list. That must not break weir's own cluster.
+ * So this file lists the ports that stay open without a rule, for as long as weir needs them: those of its agent, its
+ * etcd, and its tunnels between hosts. In the result, the ports in `cluster` are open to the cluster's hosts, and those
+ * in `world` to all machines.
  */
 import { TCP, UDP } from '../../base/core/index.ts';
 import {
@@ -19,7 +20,7 @@ import type { HostPorts, OwnPorts } from '../../policy/index.ts';
 
 /**
  * What a host takes part in. `isManaged` means that weir runs the cluster's etcd, and `isMember` that this host runs a
- * member of it.
+ * member of that etcd. `isInMesh` means that its cluster is connected to other clusters.
  */
 export type Roles = Record<'isInCluster' | 'isManaged' | 'isMember' | 'isEncrypted' | 'isInMesh', boolean>;
 

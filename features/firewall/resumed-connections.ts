@@ -1,5 +1,7 @@
 /**
- * Keeps the rules in force for an incoming connection that conntrack has lost, as after `conntrack -F`.
+ * Keeps the host firewall's rules in force for an incoming connection that conntrack has lost, as after `conntrack -F`,
+ * and then tracks again in mid-stream. Such a connection is called "resumed". This file builds the nftables rules that
+ * detect it.
  *
  * Conntrack treats the sender of the next packet as the client. If that is this host's server, as with a stream or a
  * WebSocket, the packets of the real client count as replies, and replies always pass. So a connection that may have

@@ -1,6 +1,8 @@
 /**
- * Finds rules that a host could not enforce as they are written. The checks run before a change of the policy or of an
- * address set, which rules name as `@NAME`.
+ * Refuses changes after which the host firewall (`weir firewall`) would not do what its rules say. There are two
+ * causes. Another host of the cluster may run a version of weir that cannot read the rules. Or a rule names an "address
+ * set", a list of addresses such as `@office`, that this host lacks or cannot apply. The checks run before each change
+ * of the policy or of such a set.
  */
 import { isDeepStrictEqual } from 'node:util';
 import { UserError } from '../../base/core/index.ts';

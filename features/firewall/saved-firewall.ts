@@ -1,6 +1,8 @@
 /**
- * The file in the state folder from which the host firewall's table can be written without the agent, its store or etcd.
- * So the ports are closed during the boot, before the agent runs (agent/firewall-table-main.ts).
+ * After a reboot, the ports that the host firewall (`weir firewall`) closes would be open until the agent has started
+ * and loaded the policy. So the agent saves everything that the firewall's nftables table depends on in one file,
+ * firewall.json in the state folder. Early in the boot, agent/firewall-table-main.ts writes the table from that file,
+ * without the agent, its store or etcd. This file defines, reads and writes it.
  */
 import { readFileSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
@@ -37,7 +39,10 @@ export interface SavedFirewall {
   storePorts: readonly number[];
   /** The ports that weir itself needs open (own-ports.ts). */
   ownPorts: OwnPorts;
-  /** The source ports that tell another host's containers from its processes. */
+  /**
+   * The source ports with which hosts masquerade their containers' connections. By these, the rules tell another host's
+   * containers from its processes.
+   */
   masqueradePorts: nft.PortRange;
 }
 

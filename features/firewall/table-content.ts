@@ -1,5 +1,7 @@
 /**
- * Builds the chains and sets of the table `inet weir-firewall` from the host's policy. Pure functions.
+ * Translates the rules of the host firewall (`weir firewall`), which say who can reach the host's ports, into the
+ * chains and sets of the nftables table `inet weir-firewall`. Pure functions; firewall-table.ts writes the result to
+ * the kernel.
  *
  * A "stamp" is a set of conntrack labels that marks a connection that the current rules have already allowed
  * (decided-connections.ts). The guard is a copy of the firewall's table that survives `nft flush ruleset`
@@ -8,8 +10,9 @@
  * A port may belong to a process or be forwarded to a container, and a rule must name it as the client sees it. So the
  * table filters in prerouting, before destination NAT. Replies and connections that were already allowed
  * (decided-connections.ts) pass first. Other packets to the host go to the chain `to-host`, which selects a chain by
- * the kind of client: `from-world`, `from-remote-node` or `from-remote-container`. Broadcasts, multicasts and packets
- * routed to Docker's bridges reach `to-host` from the input and forward hooks.
+ * the kind of client: `from-remote-node` for another host of the cluster, `from-remote-container` for a container on
+ * such a host, and `from-world` for all others. Broadcasts, multicasts and packets routed to Docker's bridges reach
+ * `to-host` from the input and forward hooks.
  *
  * Example: after `weir firewall set all:443`, a SYN from 203.0.113.7 to port 5432 goes through `prerouting`, `to-host`
  * and `from-world`, where no rule matches. `denied-by-0` (default deny) logs it, and `dropped` counts and drops it.

@@ -1,6 +1,8 @@
 /**
- * Remembers the UDP clients of this host's servers in sets of the firewall's table, which outlast `conntrack -F`.
- * resumed-connections.ts needs them to tell a server that sends to its client from a program that starts a flow.
+ * The host firewall lets replies pass, and relies on conntrack to tell them from requests. After `conntrack -F`, a UDP
+ * server's next datagram looks like the start of an outgoing flow, so its client's datagrams would pass as replies,
+ * whatever the rules say. This file therefore records the UDP clients of the host's servers in nftables sets, which
+ * outlast such a flush. resumed-connections.ts uses them to recognize those flows.
  *
  * The sets mirror conntrack: each datagram between a server and its client renews the entry, in either direction, and
  * the entry lasts as long as conntrack's. A denied datagram begins no entry, because conntrack keeps none for it.
@@ -132,7 +134,10 @@ export const UDP_CLIENTS: TableContent = {
 export const RECORD_UDP = {
   /** For a datagram that the rules are about to check. It may be denied, so it only counts if conntrack has kept its flow. */
   beforeVerdict: [isUdp, nft.status('confirmed'), nft.jump(FROM_CLIENT.chain)],
-  /** For a stamped client's datagram to the host. It saves the lookup of a route, which `input` needs. */
+  /**
+   * For a client's datagram to the host whose flow has a "stamp": the conntrack labels of an allowed connection
+   * (decided-connections.ts). It saves the lookup of a route, which `input` needs.
+   */
   stampedInput: [HAS_ANY_STAMP, fromClient],
   /** Ends a rule for clients' packets to the host's addresses that the rules have allowed. The packet then passes. */
   input: nft.goTo('udp-to-process'),

@@ -1,7 +1,10 @@
 /**
- * In audit mode, records the external clients that use the host's ports, whether or not the rules allow them. `weir
- * policy suggest --firewall` writes rules from this record. The clients come from the sets of client-tables.ts, and from
- * the datapath for the ports that weir publishes.
+ * Before users close the host's ports, they need to know who uses them. So while the host firewall is in the mode
+ * `audit`, in which it drops nothing, this file records the other machines that use each port. `weir policy suggest
+ * --firewall` then writes rules that allow them.
+ *
+ * The clients have two sources. nftables tables collect those that pass netfilter (client-tables.ts). The clients of
+ * the ports that weir publishes are in the connection table of weir's BPF programs, the "datapath".
  */
 import { setImmediate } from 'node:timers/promises';
 import type { Datapath } from '../../../network/datapath/index.ts';

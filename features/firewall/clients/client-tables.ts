@@ -1,5 +1,7 @@
 /**
- * The nftables tables that record the clients of the host's ports, from which rules are suggested.
+ * While the host firewall is in audit mode, weir records which other machines use the host's ports, so that `weir
+ * policy suggest --firewall` can write rules for them. This file builds and reads the nftables tables that collect
+ * these clients in the kernel. The tables drop nothing.
  *
  * A port scan must not count as a client, so the tables record the host's replies, not the requests. A scan gets only
  * resets, ICMP errors or handshakes that it never completes, and none of these is recorded. The tables see a reply
@@ -69,7 +71,7 @@ function senderContent(family: Family, ports: readonly number[]): TableContent {
     nft.within(nft.DESTINATION, parseCidr(GROUPS[family])),
   ];
   const skipped = [...ANSWERED.map(nft.protocol), nft.isReply, nft.input('lo'), nft.input(OWN_DEVICES)];
-  const note = nft.remember(set, KEPT_SECONDS);
+  const record = nft.remember(set, KEPT_SECONDS);
   return {
     sets: [set, listening],
     chains: [
@@ -85,9 +87,9 @@ function senderContent(family: Family, ports: readonly number[]): TableContent {
         name: 'to-host',
         rules: [
           [nft.isLocal(nft.SOURCE), nft.accept], // the host receives its own broadcasts
-          [nft.protocol(UDP), nft.inSet(listening), note],
+          [nft.protocol(UDP), nft.inSet(listening), record],
           [nft.protocol(UDP), nft.accept],
-          [note],
+          [record],
         ],
       },
     ],
@@ -98,14 +100,14 @@ function senderContent(family: Family, ports: readonly number[]): TableContent {
 function clientTable(family: Family, ports: readonly number[]): TableContent {
   const set = clientSet(family);
   const isAnswer = [nft.isReply, nft.state('established')];
-  const note = [nft.isLocal(nft.SOURCE), nft.remember(set, KEPT_SECONDS)];
+  const record = [nft.isLocal(nft.SOURCE), nft.remember(set, KEPT_SECONDS)];
   // `accept` only ends the recording: these tables drop nothing. Conntrack marks TCP as `assured` after the handshake.
   const rules = [
     [nft.output('lo'), nft.accept],
     [nft.output(OWN_DEVICES), nft.accept],
-    [nft.protocol(TCP), ...isAnswer, nft.status('assured'), ...note],
+    [nft.protocol(TCP), ...isAnswer, nft.status('assured'), ...record],
     [nft.protocol(TCP), nft.accept],
-    [...isAnswer, ...note],
+    [...isAnswer, ...record],
   ];
   const base = { hook: 'postrouting', type: 'filter', priority: PRIORITY } as const;
   const senders = senderContent(family, ports);
