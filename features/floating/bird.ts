@@ -1,6 +1,9 @@
 /**
- * Reads the state of BIRD's sessions. Without a session, no router learns the floating addresses of `--announce route`.
- * BIRD is a routing daemon that the user runs. weir only queries it, for the line `bgp` of `weir status`.
+ * Provides the line `bgp` of `weir status`, from the BGP and BFD sessions of BIRD, a routing daemon that the user runs.
+ *
+ * With `weir floating add --announce route`, weir only puts a service's address on a network device, and BIRD
+ * advertises it to the routers. If BIRD has no session, no router learns the address, although weir itself works. So
+ * weir queries BIRD's control socket and reports that. It never changes BIRD's configuration.
  */
 import { existsSync } from 'node:fs';
 import { connect } from 'node:net';
@@ -22,18 +25,20 @@ interface Session {
   isUp: boolean;
 }
 
-/** Returns the function for the status. It returns undefined if the host has no BIRD, and never had one. */
+/** Returns the check for `weir status`. The check returns undefined if the host has no BIRD, and never had one. */
 export function birdStatus(): () => Promise<api.Component> | api.Component | undefined {
   let socket: string | undefined;
   return () => {
     socket = SOCKETS.find((path) => existsSync(path)) ?? socket;
     if (socket !== undefined)
-      return ask(socket).then(describeSessions, (error: unknown) => silent(describeError(error)));
-    return CONFIGURATIONS.some((path) => existsSync(path)) ? silent(`${SOCKETS[0]} is missing`) : undefined;
+      return ask(socket).then(describeSessions, (error: unknown) => noAnswerStatus(describeError(error)));
+    return CONFIGURATIONS.some((path) => existsSync(path))
+      ? noAnswerStatus(`${SOCKETS[0]} is missing`)
+      : undefined;
   };
 }
 
-function silent(reason: string): api.Component {
+function noAnswerStatus(reason: string): api.Component {
   return { state: 'warning', message: `BIRD does not answer, so it may announce nothing: ${reason}` };
 }
 
@@ -74,17 +79,17 @@ function findSessions(answers: string): Session[] {
 /** Returns the status line for BIRD's output of `COMMANDS`. */
 export function describeSessions(answers: string): api.Component {
   const sessions = findSessions(answers);
-  const [bgp, dead] = [
+  const [bgp, down] = [
     sessions.filter(({ name }) => name.startsWith('BGP')),
     sessions.filter(({ isUp }) => !isUp),
   ];
   if (bgp.length === 0) return { state: 'warning', message: 'BIRD has no BGP session' };
-  if (dead.length === 0)
+  if (down.length === 0)
     return {
       state: 'ok',
       message: `sessions of BIRD: ${bgp.length} BGP, ${sessions.length - bgp.length} BFD`,
     };
-  const message = dead.map(({ name, state }) => `${name} is not up (${state})`).join('; ');
+  const message = down.map(({ name, state }) => `${name} is not up (${state})`).join('; ');
   return {
     state: bgp.some(({ isUp }) => isUp) ? 'warning' : 'failure',
     message: `${message}; see \`birdc show protocols all\``,

@@ -1,7 +1,11 @@
 /**
- * The agent's side of `weir floating add` and `delete`: checks and stores ranges, and releases addresses. A range is a
- * named pool of floating addresses. A reservation gives one of them to a service, and stays while the service is
- * stopped.
+ * The agent's side of `weir floating add` and `delete`. A floating address is an IP address that belongs to a service,
+ * and moves to another host when one fails. A "range" is a named pool of such addresses. A "reservation" gives one of
+ * them to a service, and stays while the service is stopped.
+ *
+ * A wrong range would take traffic from other machines, so every running host checks a new range against its own
+ * network before the range is stored. A range or a reservation can be deleted only while no service publishes a port on
+ * it.
  */
 import { type api, tryAddress, UserError } from '../../base/core/index.ts';
 import type { Ask } from './exchange.ts';
@@ -38,6 +42,7 @@ export interface FloatingCommandsOptions {
   table: FloatingTable;
   hosts: OtherHosts;
   check: Pick<RangeCheck, 'inspect'>;
+  /** Sends a request to another host's agent. */
   ask: Ask;
   uses: () => Use[];
   /** Whether the network with this name is cluster-wide (`weir.span`), so that all hosts know its containers. */
@@ -111,13 +116,17 @@ export class FloatingCommands {
   /** Frees the addresses of a deleted service, unless they are still in use. Returns them. */
   async releaseService(service: string, network: string): Promise<string[]> {
     const { table, uses, isSpanned } = this.#options;
-    const isOwn = (each: Pick<Use, 'service' | 'network'>): boolean =>
+    const isOfService = (each: Pick<Use, 'service' | 'network'>): boolean =>
       each.service === service && each.network === network;
     // Other hosts report a service of a cluster-wide network until they have learned of its deletion.
     const isUsed = (address: string): boolean =>
-      uses().some((use) => use.on === address && !(use.isElsewhere && isOwn(use) && isSpanned(network)));
+      uses().some(
+        (use) => use.on === address && !(use.isElsewhere && isOfService(use) && isSpanned(network)),
+      );
     const unused = (): string[] =>
-      [...table.reservations].flatMap(([address, each]) => (isOwn(each) && !isUsed(address) ? address : []));
+      [...table.reservations].flatMap(([address, each]) =>
+        isOfService(each) && !isUsed(address) ? address : [],
+      );
     const addresses = unused();
     if (addresses.length > 0)
       await table.change(() => unused().map((address): Change => ({ key: addressKey(address) })));
@@ -182,19 +191,19 @@ export class FloatingCommands {
     const unknown = range.hosts.find((host) => !all.includes(host));
     if (unknown !== undefined)
       throw invalid(`--hosts: there is no host ${JSON.stringify(unknown)}`, `known: ${all.join(', ')}`);
-    const owned = hosts.addresses().find(([, address]) => contains(range, address));
-    if (owned !== undefined)
+    const hostAddress = hosts.addresses().find(([, address]) => contains(range, address));
+    if (hostAddress !== undefined)
       throw invalid(
-        `${spanText(range)} contains ${owned[1]}, an address of host ${owned[0]}`,
+        `${spanText(range)} contains ${hostAddress[1]}, an address of host ${hostAddress[0]}`,
         'choose addresses that no machine has',
       );
     const live = all.filter((host) => host === node || hosts.isLive(host));
-    const able = await Promise.all(live.map((host) => this.#canAnnounce(host, range, false)));
+    const able = await Promise.all(live.map((host) => this.#canAnnounce(host, range, { probe: false })));
     const first = live.find(
       (host, at) => able[at] && (range.hosts.length === 0 || range.hosts.includes(host)),
     );
     if (first === undefined) throw unreachable(range);
-    if (isNew && range.announce === 'arp') await this.#canAnnounce(first, range, true);
+    if (isNew && range.announce === 'arp') await this.#canAnnounce(first, range, { probe: true });
   }
 
   /**
@@ -202,13 +211,13 @@ export class FloatingCommands {
    * `probe`, the host also tests by ARP or NDP whether a machine has one of the addresses. A host that does not answer
    * counts as unable, and checks each address later, before it takes it.
    */
-  async #canAnnounce(host: string, range: Range, probe: boolean): Promise<boolean> {
+  async #canAnnounce(host: string, range: Range, { probe }: { probe: boolean }): Promise<boolean> {
     const { node, check, ask } = this.#options;
-    const silent: Findings = { canAnnounce: false };
+    const noAnswer: Findings = { canAnnounce: false };
     const findings =
       host === node
         ? await check.inspect({ range, probe })
-        : ((await ask(host, RANGE_QUESTION, { range, probe }, ANSWER_MS).catch(() => silent)) as
+        : ((await ask(host, RANGE_QUESTION, { range, probe }, ANSWER_MS).catch(() => noAnswer)) as
             | Findings
             | undefined);
     if (findings === undefined && range.hosts.includes(host))
@@ -218,6 +227,7 @@ export class FloatingCommands {
   }
 }
 
+/** Returns the error for a range that no host can announce to the network, with the remedy for its method. */
 function unreachable(range: Range): UserError {
   const none = range.hosts.length === 0 ? 'no host' : 'no host of --hosts';
   if (range.announce === 'hook')

@@ -1,7 +1,10 @@
 /**
- * Exchanges reports with the other hosts, directly and not through etcd: after each change, and every ten seconds. A
- * report lists the floating addresses that a host could serve or holds (reports.ts). So an address can move while etcd is
- * down. A host is "live" if it answers probes and its agent runs.
+ * Sends this host's report on floating addresses to every other host, and receives theirs. A floating address is a
+ * service's IP address that moves to another host when one fails. A report lists those that a host could serve or has
+ * now (reports.ts), and each host decides from all reports which addresses it takes.
+ *
+ * The reports go directly from agent to agent, so that an address can move even while etcd is down. They are sent after
+ * each change, and every ten seconds. A host is "live" if it answers probes and its agent runs.
  */
 import { type Clock, describeError } from '../../base/core/index.ts';
 import type { OtherHosts, Report, Reports } from './reports.ts';
@@ -87,6 +90,9 @@ export class Exchange {
     return hosts.names().filter((host) => hosts.isLive(host));
   }
 
+  /**
+   * Whether to contact a host now: soon after a failure, if this host's report has changed, or as the regular repeat.
+   */
   #isDue(host: string, { sequence, endedAt = -Infinity, isRunning, failure }: Contact): boolean {
     const { clock, own, reports } = this.#options;
     const waited = clock.now() - endedAt;

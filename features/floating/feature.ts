@@ -1,13 +1,16 @@
 /**
- * Floating addresses: addresses in the LAN that belong to a service and not to one host, so that clients still reach
- * the service when a host fails. The user defines ranges of them with `weir floating`. This folder decides which
- * service gets which address, and which host "holds" it: that host configures the address on an interface, and
- * announces it to the network. The datapath forwards the packets. This file defines the agent's subsystems for all
- * that.
+ * Connects floating addresses to the agent. A floating address is an IP address that belongs to a service and not to
+ * one host, so that clients still reach the service when a host fails. The user defines pools of them, called "ranges",
+ * with `weir floating add`. One host "holds" an address: it configures the address on an interface, and announces it to
+ * the network. The datapath forwards the packets.
  *
- * Guarantees: an address of a range is reserved for one service. The shared store is needed only to change a range, or
- * to reserve a further address. The kernel gets an address only after the datapath has closed its unpublished ports. If
- * two hosts cannot reach each other, both hold an address rather than neither.
+ * This file defines three subsystems, the parts that the agent starts and stops. The first loads the ranges and gives
+ * services their addresses, the second decides which addresses this host holds, and the third keeps connections open
+ * when an address moves. It also copies this host's ranges into a cluster that the host creates or joins.
+ *
+ * Guarantees: an address of a range is reserved for one service. The shared store (etcd) is needed only to change a
+ * range, or to reserve a further address. The kernel gets an address only after the datapath has closed its unpublished
+ * ports. If two hosts cannot reach each other, both hold an address rather than neither.
  */
 import { isDeepStrictEqual } from 'node:util';
 import {
@@ -128,7 +131,7 @@ export const floatingSubsystem = defineSubsystem({
     // An agent that runs in a container, as the managed plugin does, does not run the user's program from the setting
     // `floating-hook`.
     const hook = isContained() ? undefined : config.floatingHook;
-    const common = {
+    const sharedOptions = {
       ...floatingRanges,
       node: config.nodeName,
       ports: floatingPortSource(inputs),
@@ -138,24 +141,24 @@ export const floatingSubsystem = defineSubsystem({
       clock,
     };
     const floating = new Floating({
-      ...common,
+      ...sharedOptions,
       hook,
       protect: (addresses) => datapath.floating.set(addresses),
       boot: () => health?.boot,
       log: inputs.log.child('floating'),
     });
     const check = new RangeCheck({
-      ...common,
+      ...sharedOptions,
       hasHook: hook !== undefined,
       containerCidrs: () => containerCidrs(inputs),
     });
     const floatingCommands = new FloatingCommands({
-      ...common,
+      ...sharedOptions,
       check,
       uses: () => floating.uses(),
       isSpanned: (network) => networks.isSpanned(network),
     });
-    const reservations = keepReservations({ ...common, shared: inputs.cluster?.store });
+    const reservations = keepReservations({ ...sharedOptions, shared: inputs.cluster?.store });
     questions.handle(REPORT_QUESTION, floating.exchange.answer.bind(floating.exchange));
     questions.handle(RANGE_QUESTION, check.inspect.bind(check));
     table.onChange.add(() => services.floating.refresh());
@@ -255,8 +258,8 @@ export const handoverSubsystem = defineSubsystem({
 /** Rejects with UserError FLOATING_EXISTS if a range or an address of this host has another meaning in the cluster. */
 export async function requireJoinable(local: Store, shared: Store): Promise<void> {
   const own = (await local.list(PREFIX)).map(readChange);
-  const theirs = own.length === 0 ? [] : (await shared.list(PREFIX)).map(readChange);
-  for (const entry of own) for (const other of theirs) requireCompatible(entry, other);
+  const ofCluster = own.length === 0 ? [] : (await shared.list(PREFIX)).map(readChange);
+  for (const entry of own) for (const other of ofCluster) requireCompatible(entry, other);
 }
 
 /** Writes the entries of this host that the cluster lacks or has deleted. */

@@ -1,9 +1,11 @@
 /**
- * The main loop for floating addresses, the addresses of services that move to another host when one fails. It decides
- * which of them this host holds, reports that to the other hosts, and provides the state for `weir floating list` and
- * `weir status`. One background task repeats a "step": `Holdings` takes or releases addresses, and `Exchange` sends the
- * result to the other hosts. An "offer" is a host's candidacy for an address (reports.ts), and the "holder" is the host
- * that has it on an interface.
+ * The main loop for floating addresses, the IP addresses of services that move to another host when one fails. The
+ * "holder" of an address is the host that has it on an interface. Hosts choose the holder by comparing "offers": each
+ * host reports for how many of the address's ports it reaches a backend (reports.ts).
+ *
+ * One background task repeats a "step": `Holdings` takes or releases addresses on this host, and `Exchange` sends the
+ * result to the other hosts. From the offers of all hosts, this file also builds the output of `weir floating list`,
+ * and the warnings of `weir status` about addresses that clients cannot use.
  */
 import {
   type api,
@@ -100,7 +102,8 @@ export class Floating {
   }
 
   /**
-   * Updates what this host offers. Call it after the ports of services have changed, and once when they are restored.
+   * Closes the unpublished ports of new addresses in the datapath, and schedules a step. Call it after the ports of
+   * services have changed, and once when they are restored.
    */
   notePorts(): void {
     try {
@@ -239,14 +242,14 @@ export function listAddresses({ table, live }: Overview): api.FloatingAddress[] 
 /** Returns a sentence for each address with published ports that no host holds, or whose holder lacks one of them. */
 export function findProblems({ table, live, lost }: Overview): string[] {
   return addressesIn([...live.values(), ...lost.values()]).flatMap((address) => {
-    const [offers, former] = [offersFor(address, live), offersFor(address, lost)];
+    const [offers, lostOffers] = [offersFor(address, live), offersFor(address, lost)];
     const holders = findHolders(offers);
-    const [port] = [...offeredPorts(offers), ...offeredPorts(former)];
+    const [port] = [...offeredPorts(offers), ...offeredPorts(lostOffers)];
     if (port === undefined || table.rangeOf(address) === undefined) return [];
-    if (holders.length > 0) return holders.flatMap((host) => missingParts(address, host, offers));
+    if (holders.length > 0) return holders.flatMap((host) => describeMissingPort(address, host, offers));
     const reasons = [
       ...[...offers].map(([host, offer]) => `${host} ${offerReason(offer)}`),
-      ...[...former.keys()].map((host) => `${host} does not answer`),
+      ...[...lostOffers.keys()].map((host) => `${host} does not answer`),
     ];
     return `no host holds ${address} of service ${port.service}: ${reasons.join(', ')}`;
   });
@@ -261,10 +264,10 @@ function offerReason({ obstacle, served }: Offer): string {
  * Describes a port that another host publishes on the address, but the holder does not. That happens if two services
  * share the address, and one is on a network that the holder does not have.
  */
-function missingParts(address: string, holder: string, offers: ReadonlyMap<string, Offer>): string[] {
-  const own = offers.get(holder)?.ports ?? [];
+function describeMissingPort(address: string, holder: string, offers: ReadonlyMap<string, Offer>): string[] {
+  const holderPorts = offers.get(holder)?.ports ?? [];
   const isServed = ({ port, protocol, service }: OfferedPort): boolean =>
-    own.some((each) => each.port === port && each.protocol === protocol && each.service === service);
+    holderPorts.some((each) => each.port === port && each.protocol === protocol && each.service === service);
   const missing = offeredPorts(offers).find((port) => !isServed(port));
   if (missing === undefined) return [];
   const { service, network, port, protocol } = missing;
@@ -273,9 +276,9 @@ function missingParts(address: string, holder: string, offers: ReadonlyMap<strin
   ];
 }
 
-/** Returns the addresses of these offers and those in `more`, sorted and each once. */
-function addressesIn(offers: readonly Report['offers'][], more: Iterable<string> = []): string[] {
-  return [...new Set([...more, ...offers.flatMap((each) => Object.keys(each))])].toSorted(byAddress);
+/** Returns the addresses of these offers and the `reserved` ones, sorted and each once. */
+function addressesIn(offers: readonly Report['offers'][], reserved: Iterable<string> = []): string[] {
+  return [...new Set([...reserved, ...offers.flatMap((each) => Object.keys(each))])].toSorted(byAddress);
 }
 
 function offeredPorts(offers: ReadonlyMap<string, Offer>): OfferedPort[] {

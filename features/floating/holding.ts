@@ -1,7 +1,8 @@
 /**
- * The state of one floating address on this host. With ARP or a hook, one host should hold the address, and another one
- * must take over when it fails, also while etcd is down. With `--announce route`, every host that reaches a backend
- * holds it.
+ * Decides whether this host "holds" one floating address, that is, has it on an interface and announces it to the
+ * network. A floating address belongs to a service, and must stay reachable when a host fails, also while etcd is down.
+ * If it is announced by ARP or by the user's program (`--announce hook`), one host should hold it at a time. With
+ * `--announce route`, every host that reaches a backend holds it.
  *
  * Each host reports an "offer" to the others: the number of the address's ports for which it reaches a backend. All
  * hosts run the same election on these offers (`electRole`): the largest offer wins, and a hash of address and host
@@ -133,8 +134,9 @@ export class Holding {
   /** Updates the number of served ports. An increase counts at once, and a decrease usually only after `SETTLE_MS`. */
   #settle(now: number, served: number): void {
     if (served > this.#served) this.#grownAt = now;
-    const isLess = served < this.#served && this.#obstacle === undefined && this.announce !== 'route';
-    this.#shrunkAt = isLess ? (this.#shrunkAt ?? now) : undefined;
+    const isDecreaseDelayed =
+      served < this.#served && this.#obstacle === undefined && this.announce !== 'route';
+    this.#shrunkAt = isDecreaseDelayed ? (this.#shrunkAt ?? now) : undefined;
     if (this.#shrunkAt !== undefined && now < this.#shrunkAt + SETTLE_MS) return;
     this.#shrunkAt = undefined;
     this.#served = served;
@@ -146,13 +148,13 @@ export class Holding {
     const { now, uplink, others } = situation;
     const role = electRole({ ...this.#options, own: this.offer, others });
     this.#yieldsSince = role === 'yield' && this.isTaken ? (this.#yieldsSince ?? now) : undefined;
-    const isOver = role === 'drop' || now >= (this.#yieldsSince ?? Infinity) + HAND_BACK_MS;
-    const isWanted = this.isTaken ? !isOver : role === 'take' && this.#mayTake(situation);
-    if (!isWanted || 'obstacle' in uplink) return this.#giveUp(situation.present);
+    const mustRelease = role === 'drop' || now >= (this.#yieldsSince ?? Infinity) + HAND_BACK_MS;
+    const shouldHold = this.isTaken ? !mustRelease : role === 'take' && this.#mayTake(situation);
+    if (!shouldHold || 'obstacle' in uplink) return this.#giveUp(situation.present);
     try {
       this.#hold(situation, this.announce === 'route' ? this.#options.devices.edge() : uplink);
     } catch (error) {
-      this.#stepBack(situation, describeError(error), RENEW_MS);
+      this.#releaseAfterFailure(situation, describeError(error), RENEW_MS);
     }
   }
 
@@ -192,10 +194,11 @@ export class Holding {
     if (hasRival) this.#leaveIfFailing(situation);
   }
 
+  /** Releases the address if its announcement keeps failing, so that another host can take it. */
   #leaveIfFailing(situation: Situation): void {
     const failure = this.#options.announcer?.failureOf(this.#options.address);
     if (failure !== undefined && failure.count >= FAILURES)
-      this.#stepBack(situation, failure.reason, STEP_BACK_MS);
+      this.#releaseAfterFailure(situation, failure.reason, STEP_BACK_MS);
   }
 
   #isRenewalDue(now: number, expires: boolean): boolean {
@@ -224,7 +227,7 @@ export class Holding {
   }
 
   /** Releases the address after a failure, and leaves it to other hosts for `ms`. */
-  #stepBack({ now, present }: Situation, reason: string, ms: number): void {
+  #releaseAfterFailure({ now, present }: Situation, reason: string, ms: number): void {
     const { address, log } = this.#options;
     log.warn('cannot hold a floating address', { address, reason });
     this.#failure = { reason, until: now + ms };

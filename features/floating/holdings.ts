@@ -1,7 +1,12 @@
 /**
- * The floating addresses that this host serves or holds. It "serves" an address if a service publishes a port there, and
- * "holds" it while the address is on one of its interfaces. This file collects the inputs for each address, and `Holding`
- * (holding.ts) decides.
+ * Manages all floating addresses on this host. A floating address is a service's IP address that moves to another host
+ * when one fails. This host "serves" an address if a service publishes a port there, and "holds" it while the address
+ * is on one of its interfaces.
+ *
+ * In each step of the main loop, this file collects the inputs for each address, lets its `Holding` (holding.ts) take
+ * or release it, and builds the report for the other hosts. That report has one "offer" for each address: this host's
+ * candidacy to hold it. An address on an interface would expose all ports of the host, so the datapath must "protect"
+ * it first, by closing its unpublished ports.
  */
 import { randomUUID } from 'node:crypto';
 import { isDeepStrictEqual } from 'node:util';
@@ -42,11 +47,11 @@ interface Host {
 
 export class Holdings {
   readonly #options: HoldingsOptions;
-  readonly #all = new Map<string, Holding>();
+  readonly #byAddress = new Map<string, Holding>();
   #report: Report = { process: randomUUID(), sequence: 0, offers: {} };
   /** The addresses that were last passed to `protect`. */
   #protected: string[] | undefined;
-  /** The takeovers of addresses that are no longer in `#all`, so that the metric never decreases. */
+  /** The takeovers of addresses that are no longer in `#byAddress`, so that the metric never decreases. */
   #formerTakeovers = 0;
 
   constructor(options: HoldingsOptions) {
@@ -59,20 +64,23 @@ export class Holdings {
   }
 
   get isEmpty(): boolean {
-    return this.#all.size === 0;
+    return this.#byAddress.size === 0;
   }
 
   /** Number of times that this host has taken an address. */
   get takeovers(): number {
-    return [...this.#all.values()].reduce((sum, { takeovers }) => sum + takeovers, this.#formerTakeovers);
+    return [...this.#byAddress.values()].reduce(
+      (sum, { takeovers }) => sum + takeovers,
+      this.#formerTakeovers,
+    );
   }
 
   get isSettling(): boolean {
-    return [...this.#all.values()].some((holding) => holding.isSettling(this.#options.clock.now()));
+    return [...this.#byAddress.values()].some((holding) => holding.isSettling(this.#options.clock.now()));
   }
 
   problems(): string[] {
-    return [...this.#all].flatMap(([address, { problem }]) =>
+    return [...this.#byAddress].flatMap(([address, { problem }]) =>
       problem === undefined ? [] : `cannot announce ${address}: ${problem}`,
     );
   }
@@ -90,7 +98,7 @@ export class Holdings {
    * protected while the kernel has it.
    */
   protect(): void {
-    const taken = [...this.#all].flatMap(([address, { isTaken }]) => (isTaken ? address : []));
+    const taken = [...this.#byAddress].flatMap(([address, { isTaken }]) => (isTaken ? address : []));
     const addresses = [
       ...new Set([...this.#options.frontends().map(({ address }) => address), ...taken]),
     ].toSorted();
@@ -112,34 +120,35 @@ export class Holdings {
    */
   step(cluster: Pick<Situation, 'hosts' | 'isInformed'>): void {
     const { neighbours, hook } = this.#options;
-    let refusal: Error | undefined;
+    let protectError: Error | undefined;
     try {
       this.protect();
     } catch (error) {
-      refusal = new Error('the datapath does not take the floating addresses', { cause: error });
+      protectError = new Error('the datapath does not take the floating addresses', { cause: error });
     }
     for (const [holding, situation] of this.#situations(cluster)) holding.step(situation);
     for (const announcer of [neighbours, hook]) announcer?.run();
     this.#removeUnused();
     this.#updateReport();
-    if (refusal !== undefined) throw refusal;
+    if (protectError !== undefined) throw protectError;
     this.protect();
   }
 
   /** Renews the lifetime of all held addresses, so that they outlast a restart of the agent. */
   renew(): void {
-    for (const each of this.#options.devices.view().floating) this.#all.get(each.address)?.renew([each]);
+    for (const each of this.#options.devices.view().floating)
+      this.#byAddress.get(each.address)?.renew([each]);
   }
 
   /** Returns each address's `Holding` with its inputs for this step. Creates one for each newly published address. */
   #situations(cluster: Pick<Situation, 'hosts' | 'isInformed'>): [Holding, Situation][] {
     const { devices, reports, clock } = this.#options;
     const frontends = this.#options.frontends();
-    for (const { address } of frontends) if (!this.#all.has(address)) this.#add(address, false);
+    for (const { address } of frontends) if (!this.#byAddress.has(address)) this.#add(address, false);
     if (this.isEmpty) return [];
     const [addresses, others, now] = [devices.view(), reports.live(), clock.now()];
     const host = { addresses, uplinks: devices.uplinks(), subnets: addresses.subnets() };
-    return [...this.#all].map(([address, holding]) => {
+    return [...this.#byAddress].map(([address, holding]) => {
       const ports = frontends
         .filter((frontend) => frontend.address === address)
         .map(({ port, protocol, service, hasBackend }) => {
@@ -165,12 +174,13 @@ export class Holdings {
     return uplinkFor(address, announce, host) ?? { obstacle: `has no connected uplink${where}` };
   }
 
+  /** Starts to track an address. `isTaken` is true if the kernel still has it from before a restart. */
   #add(address: string, isTaken: boolean): void {
     const { table, node, devices, neighbours, hook, log } = this.#options;
     const announce = table.rangeOf(address)?.announce;
     if (announce === undefined) return;
     const announcer = { arp: neighbours, hook, route: undefined }[announce];
-    this.#all.set(address, new Holding({ address, announce, node, devices, announcer, log }, isTaken));
+    this.#byAddress.set(address, new Holding({ address, announce, node, devices, announcer, log }, isTaken));
   }
 
   /**
@@ -179,17 +189,17 @@ export class Holdings {
    */
   #removeUnused(): void {
     const { hook, table } = this.#options;
-    for (const [address, { offer, isTaken, takeovers, announce }] of this.#all) {
+    for (const [address, { offer, isTaken, takeovers, announce }] of this.#byAddress) {
       const isNeeded = offer.ports.length > 0 && table.rangeOf(address)?.announce === announce;
       if (isNeeded || isTaken || hook?.isBusy(address) === true) continue;
       this.#formerTakeovers += takeovers;
-      this.#all.delete(address);
+      this.#byAddress.delete(address);
     }
   }
 
   /** Rebuilds the report. Its sequence number increases only if something has changed. */
   #updateReport(): void {
-    const offers = Object.fromEntries([...this.#all].map(([address, { offer }]) => [address, offer]));
+    const offers = Object.fromEntries([...this.#byAddress].map(([address, { offer }]) => [address, offer]));
     const report = { ...this.#report, boot: this.#options.boot(), offers };
     if (!isDeepStrictEqual(report, this.#report)) this.#report = { ...report, sequence: report.sequence + 1 };
   }

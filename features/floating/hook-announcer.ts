@@ -1,7 +1,10 @@
 /**
- * Announces addresses with the user's program. Calls for one address do not overlap, and failed ones are repeated. The
- * setting `floating-hook` names the program, which typically moves the address through a cloud's API. It is called as
- * "PROGRAM add ADDRESS" or "PROGRAM remove ADDRESS".
+ * Moves a floating address, a service's IP address that can change hosts, to this host by running the user's program.
+ * This is `weir floating add --announce hook`, for clouds, where the program typically moves the address through the
+ * provider's API. The setting `floating-hook` names the program, which is called as "PROGRAM add ADDRESS" or "PROGRAM
+ * remove ADDRESS".
+ *
+ * This file schedules the calls: those for one address do not overlap, and failed ones are repeated.
  */
 import { type Clock, describeError, type Log } from '../../base/core/index.ts';
 import type { Announcer } from './announcer.ts';
@@ -33,7 +36,7 @@ export class HookAnnouncer implements Announcer {
   /** Number of failed calls. */
   failures = 0;
   readonly #options: HookAnnouncerOptions;
-  readonly #all = new Map<string, Calls>();
+  readonly #byAddress = new Map<string, Calls>();
 
   constructor(options: HookAnnouncerOptions) {
     this.#options = options;
@@ -44,7 +47,7 @@ export class HookAnnouncer implements Announcer {
   }
 
   pause(address: string): void {
-    const calls = this.#all.get(address);
+    const calls = this.#byAddress.get(address);
     if (calls?.action !== 'add') return;
     calls.dueAt = Infinity;
     calls.failure = undefined;
@@ -55,7 +58,7 @@ export class HookAnnouncer implements Announcer {
   }
 
   run(): void {
-    for (const [address, calls] of this.#all)
+    for (const [address, calls] of this.#byAddress)
       if (!calls.isRunning && calls.dueAt <= this.#options.clock.now()) void this.#call(address, calls);
   }
 
@@ -64,25 +67,25 @@ export class HookAnnouncer implements Announcer {
    * long. When that ends, the next holder runs `add` again, in case this host's `remove` has undone its first one.
    */
   isAnnounced(address: string): boolean {
-    return this.#all.get(address)?.isAdded === true;
+    return this.#byAddress.get(address)?.isAdded === true;
   }
 
   failureOf(address: string): Calls['failure'] {
-    return this.#all.get(address)?.failure;
+    return this.#byAddress.get(address)?.failure;
   }
 
   /** Returns whether a call for the address is running or scheduled. */
   isBusy(address: string): boolean {
-    const calls = this.#all.get(address);
+    const calls = this.#byAddress.get(address);
     return calls !== undefined && (calls.isRunning || calls.dueAt < Infinity);
   }
 
   #request(address: string, action: HookAction): void {
-    const calls = this.#all.get(address) ?? { action, dueAt: 0, isRunning: false, isAdded: false };
+    const calls = this.#byAddress.get(address) ?? { action, dueAt: 0, isRunning: false, isAdded: false };
     if (calls.action !== action) calls.failure = undefined;
     calls.action = action;
     calls.dueAt = this.#options.clock.now();
-    this.#all.set(address, calls);
+    this.#byAddress.set(address, calls);
   }
 
   async #call(address: string, calls: Calls): Promise<void> {
@@ -98,7 +101,7 @@ export class HookAnnouncer implements Announcer {
       calls.isAdded = false;
     }
     calls.isRunning = false;
-    if (calls.action === 'remove' && calls.dueAt === Infinity) this.#all.delete(address);
+    if (calls.action === 'remove' && calls.dueAt === Infinity) this.#byAddress.delete(address);
     this.#options.onEnded();
   }
 

@@ -1,6 +1,8 @@
 /**
- * Announces addresses with gratuitous ARP and neighbour advertisements. They can be lost, so they are repeated. They make
- * the machines of the LAN send packets for a floating address to this host's MAC address.
+ * Makes the machines of the LAN send packets for a floating address to this host. Such an address belongs to a service,
+ * and moves to another host when one fails. After a move, the neighbours still have the previous host's MAC address in
+ * their caches. So this file sends gratuitous ARP for IPv4, and neighbour advertisements for IPv6. These packets can be
+ * lost, so they are repeated.
  */
 import { type Clock, describeError, ICMP6 } from '../../base/core/index.ts';
 import { type Link, PacketSocket } from '../../base/kernel/index.ts';
@@ -30,7 +32,7 @@ export function sendFrames(ifindex: number, frames: readonly Buffer[]): void {
 export class NeighbourAnnouncer implements Announcer {
   readonly #clock: Clock;
   readonly #send: typeof sendFrames;
-  readonly #all = new Map<string, Announcement>();
+  readonly #byAddress = new Map<string, Announcement>();
 
   constructor(clock: Clock, send = sendFrames) {
     this.#clock = clock;
@@ -38,29 +40,34 @@ export class NeighbourAnnouncer implements Announcer {
   }
 
   start(address: string, link: Link): void {
-    this.#all.set(address, { link, sent: 0, dueAt: this.#clock.now(), failure: this.failureOf(address) });
+    this.#byAddress.set(address, {
+      link,
+      sent: 0,
+      dueAt: this.#clock.now(),
+      failure: this.failureOf(address),
+    });
   }
 
   pause(address: string): void {
-    const announcement = this.#all.get(address);
+    const announcement = this.#byAddress.get(address);
     if (announcement !== undefined) announcement.dueAt = Infinity;
   }
 
   stop(address: string): void {
-    this.#all.delete(address);
+    this.#byAddress.delete(address);
   }
 
   run(): void {
-    for (const [address, announcement] of this.#all)
+    for (const [address, announcement] of this.#byAddress)
       if (announcement.dueAt <= this.#clock.now()) this.#announce(address, announcement);
   }
 
   isAnnounced(address: string): boolean {
-    return this.#all.has(address);
+    return this.#byAddress.has(address);
   }
 
   failureOf(address: string): Announcement['failure'] {
-    return this.#all.get(address)?.failure;
+    return this.#byAddress.get(address)?.failure;
   }
 
   #announce(address: string, announcement: Announcement): void {
@@ -86,11 +93,11 @@ export class NeighbourAnnouncer implements Announcer {
  * or an unsolicited neighbour advertisement (RFC 4861 §7.2.6).
  */
 export function announcementFrames(address: string, mac: string): Buffer[] {
-  const [own, bytes] = [hex(mac.replaceAll(':', '')), addressBytes(address)];
+  const [macBytes, bytes] = [hex(mac.replaceAll(':', '')), addressBytes(address)];
   // `bytes` has 16 bytes for both families. An IPv4 address is in the last four.
-  if (ipFamily(address) === 6) return [advertisement(bytes, own)];
+  if (ipFamily(address) === 6) return [advertisement(bytes, macBytes)];
   // Both are sent, because some devices accept only a request, and others only a reply.
-  return [arp(1, bytes.subarray(12), own), arp(2, bytes.subarray(12), own)];
+  return [arp(1, bytes.subarray(12), macBytes), arp(2, bytes.subarray(12), macBytes)];
 }
 
 /** Builds a broadcast ARP request (operation 1) or reply (2), with `address` as both sender and target. */

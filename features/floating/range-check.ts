@@ -1,6 +1,8 @@
 /**
- * Checks a new range against the network of this host. `weir floating add` runs the check on every live host, because a
- * floating address that another machine has would take that machine's traffic.
+ * Checks the addresses of `weir floating add` against the network of this host. That command adds a "range": a pool of
+ * floating addresses, which services use and which move between hosts. If another machine has one of them, weir would
+ * take that machine's traffic. So the command runs this check on every running host. The result is a reason to refuse
+ * the range, if there is one, and whether this host could announce the addresses to the network.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Cidr, cidrContains, ipFamily, parseCidr } from '../../base/core/index.ts';
@@ -33,7 +35,7 @@ export interface RangeCheckOptions {
   hasHook: boolean;
 }
 
-const FREE = 'choose addresses that no machine has, and that no DHCP server assigns';
+const CHOOSE_FREE_HINT = 'choose addresses that no machine has, and that no DHCP server assigns';
 
 export class RangeCheck {
   readonly #options: RangeCheckOptions;
@@ -50,9 +52,9 @@ export class RangeCheck {
     const { devices, hasHook } = this.#options;
     const addresses = devices.view();
     const host = { uplinks: devices.uplinks(), subnets: addresses.subnets() };
-    const own = addresses.ordinary.map(({ address }) => address);
+    const hostAddresses = addresses.ordinary.map(({ address }) => address);
     const refusal =
-      this.#findConflict(range, own) ??
+      this.#findConflict(range, hostAddresses) ??
       host.subnets
         .map((subnet) => this.#findSubnetConflict(range, subnet, host.uplinks))
         .find((each) => each !== undefined);
@@ -64,9 +66,9 @@ export class RangeCheck {
 
   /**
    * Refuses a range that overlaps the addresses of containers, or contains a gateway or one of this host's addresses
-   * (`own`).
+   * (`hostAddresses`).
    */
-  #findConflict(range: Range, own: readonly string[]): Refusal | undefined {
+  #findConflict(range: Range, hostAddresses: readonly string[]): Refusal | undefined {
     const { node, netlink, containerCidrs } = this.#options;
     const text = spanText(range);
     const cidr = containerCidrs().find((each) => overlaps(range, cidrSpan(parseCidr(each))));
@@ -75,14 +77,14 @@ export class RangeCheck {
         message: `${text} overlaps ${cidr}, which weir uses for containers`,
         hint: 'choose addresses of the LAN',
       };
-    const address = own.find((each) => contains(range, each));
+    const address = hostAddresses.find((each) => contains(range, each));
     if (address !== undefined)
-      return { message: `${text} contains ${address}, an address of host ${node}`, hint: FREE };
+      return { message: `${text} contains ${address}, an address of host ${node}`, hint: CHOOSE_FREE_HINT };
     const gateways = new Set(netlink.routes().flatMap(({ gateway }) => gateway ?? []));
     const gateway = [...gateways].find((each) => contains(range, each));
     return gateway === undefined
       ? undefined
-      : { message: `${text} contains ${gateway}, a gateway of host ${node}`, hint: FREE };
+      : { message: `${text} contains ${gateway}, a gateway of host ${node}`, hint: CHOOSE_FREE_HINT };
   }
 
   /**
@@ -142,7 +144,7 @@ export class RangeCheck {
     return (
       found && {
         message: `the machine ${found.mac} answers ${protocol} for ${found.address} already`,
-        hint: FREE,
+        hint: CHOOSE_FREE_HINT,
       }
     );
   }

@@ -1,6 +1,8 @@
 /**
- * A range of floating addresses, and how it is parsed. `weir floating add lan 192.168.1.240-249` creates one, from which
- * services then get their addresses. Its `announce` method is how the network learns which host has an address.
+ * Parses and validates the arguments of `weir floating add`, and has the arithmetic on spans of addresses. For example,
+ * `weir floating add lan 192.168.1.240-249` creates the "range" `lan`: a pool of floating addresses, which belong to
+ * services and move to another host when one fails. A range's `announce` method is how the network learns which host
+ * has an address: by ARP or NDP, from a routing daemon (`route`), or through the user's program (`hook`).
  */
 import {
   addressFromNumber,

@@ -1,6 +1,9 @@
 /**
- * The reports that hosts send each other about floating addresses, and the last report of each host. Every host runs the
- * same election on these reports (holding.ts), so no coordinator is needed. exchange.ts sends them.
+ * Defines the reports that hosts send each other about floating addresses, and keeps the last report of each host. A
+ * floating address is a service's IP address that one host "holds" on an interface, and that another host must take
+ * over when the holder fails. Every host runs the same election on these reports (holding.ts), so no coordinator is
+ * needed. Only recent reports of running hosts count, so a failed host drops out of the election. exchange.ts sends the
+ * reports.
  */
 import { type Clock, Listeners } from '../../base/core/index.ts';
 
@@ -74,9 +77,9 @@ export class Reports {
   receive(host: string, report: Report): void {
     const before = this.#last.get(host)?.report;
     // Sequence numbers start again with each agent process, so the report of another process always counts as newer.
-    const step = before?.process === report.process ? report.sequence - before.sequence : 1;
-    if (step >= 0) this.#last.set(host, { report, at: this.#clock.now() });
-    if (step > 0) this.onChange.emit();
+    const advance = before?.process === report.process ? report.sequence - before.sequence : 1;
+    if (advance >= 0) this.#last.set(host, { report, at: this.#clock.now() });
+    if (advance > 0) this.onChange.emit();
   }
 
   forget(host: string): void {
@@ -90,9 +93,9 @@ export class Reports {
 
   /** Returns the offers of the live hosts whose reports have not expired, by host. */
   live(): Map<string, Report['offers']> {
-    const counts = (host: string): boolean =>
+    const isCurrent = (host: string): boolean =>
       this.ageOf(host) < VALID_MS && this.#hosts.isLive(host, this.#last.get(host)?.report.boot);
-    return new Map([...this.all()].filter(([host]) => counts(host)));
+    return new Map([...this.all()].filter(([host]) => isCurrent(host)));
   }
 
   /** Returns the last offers of all hosts that still belong to the cluster. */

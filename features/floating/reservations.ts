@@ -1,8 +1,10 @@
 /**
- * Two background tasks that keep the table of floating addresses (table.ts) up to date. The table has the ranges, and
- * the reservations, which record which service has an address. One task merges this host's copy with the shared store
- * after each change there. The other makes missing reservations, for example for a service that has started with a
- * fixed floating address while etcd was down.
+ * Two background tasks that keep two services from getting the same floating address, an IP address that moves between
+ * hosts with its service. Each host has a table (table.ts) of the "ranges", the pools of such addresses, and of the
+ * "reservations", which record which service has an address.
+ *
+ * One task merges this host's table with the cluster's shared store (etcd) after each change there. The other makes
+ * missing reservations, for example for a service that has started with a fixed floating address while etcd was down.
  */
 import type { Clock, Subsystem, Supervisor, Task } from '../../base/core/index.ts';
 import type { Store, Watch } from '../../base/kvstore/index.ts';
@@ -33,8 +35,8 @@ export function keepReservations(options: ReservationsOptions): Required<Pick<Su
   const tasks: Task[] = [];
   let watch: Watch | undefined;
   const serve = (): void => {
-    const since = new Map<string, number>();
-    const run = (): Promise<number | undefined> => reserveMissing(options, since);
+    const missingSince = new Map<string, number>();
+    const run = (): Promise<number | undefined> => reserveMissing(options, missingSince);
     const reserving = supervisor.start({ name: 'reserve floating addresses', run, maxRetryMs: DELAY_MS });
     tasks.push(reserving);
     table.onChange.add(() => reserving.wake());
@@ -57,11 +59,12 @@ export function keepReservations(options: ReservationsOptions): Required<Pick<Su
 
 /**
  * Reserves addresses for services that have started without a reservation: they named an address while etcd was down,
- * or their range is new. `since` holds the time at which each was first seen. Returns the time until the next call.
+ * or their range is new. `missingSince` holds the time at which each was first seen. Returns the time until the next
+ * call.
  */
 async function reserveMissing(
   options: ReservationsOptions,
-  since: Map<string, number>,
+  missingSince: Map<string, number>,
 ): Promise<number | undefined> {
   const { table, addresses, ports, hosts, clock } = options;
   await table.noteOtherHosts(table.ranges.length > 0 && hosts.names().length > 0);
@@ -74,11 +77,11 @@ async function reserveMissing(
   const byKey = new Map(
     missing.map((each) => [`${each.service.networks[0]}/${each.service.name} ${each.on}`, each]),
   );
-  for (const key of since.keys()) if (!byKey.has(key)) since.delete(key);
+  for (const key of missingSince.keys()) if (!byKey.has(key)) missingSince.delete(key);
   const failures: unknown[] = [];
   for (const [key, { service, on }] of byKey) {
-    const seenAt = since.get(key) ?? clock.now();
-    since.set(key, seenAt);
+    const seenAt = missingSince.get(key) ?? clock.now();
+    missingSince.set(key, seenAt);
     if (clock.now() >= seenAt + DELAY_MS)
       await addresses.reserve(service, on).catch((error: unknown) => failures.push(error));
   }

@@ -1,7 +1,10 @@
 /**
- * The agent's HTTP API for floating addresses, which `weir floating` calls, and their Prometheus metrics. The routes
- * here are those of the API, not IP routes. This file also extends `weir service delete`, so that it releases the
- * floating addresses of the service.
+ * The agent's HTTP API for `weir floating`, and the Prometheus metrics of floating addresses. These are IP addresses
+ * that belong to services, and move to another host when one fails. The routes here are those of the API, not IP
+ * routes.
+ *
+ * An address stays reserved for its service while the service is stopped. So this file also extends
+ * `weir service delete`, which would otherwise leave the reservation behind.
  */
 import { type api, counter, gauge, type Metric, type Routes, UserError } from '../../base/core/index.ts';
 import type { ServiceCommands, ServiceRegistry } from '../../network/service/index.ts';
@@ -57,15 +60,17 @@ export async function deleteService(
     services.list().flatMap((view) => (view.name === name ? view.network : []));
   const before = networksNow();
   // The user has named a network on which only the reservation is left, so there is no service to remove.
-  const isFormer = reserved.includes(where.network ?? '') && !before.includes(where.network ?? '');
-  const deletion = isFormer ? { count: 0, containers: [] } : await remove(name, where);
-  const former = reserved.filter(
+  const isOnlyReserved = reserved.includes(where.network ?? '') && !before.includes(where.network ?? '');
+  const deletion = isOnlyReserved ? { count: 0, containers: [] } : await remove(name, where);
+  const selectedReserved = reserved.filter(
     (network) => where.port === undefined && network === (where.network ?? network),
   );
   const after = networksNow();
   // These are the networks on which the service is gone now, or if it did not exist, those that have its reservations.
   const deleted =
-    before.length > 0 && !isFormer ? before.filter((network) => !after.includes(network)) : former;
+    before.length > 0 && !isOnlyReserved
+      ? before.filter((network) => !after.includes(network))
+      : selectedReserved;
   const [network, ...others] = new Set(deleted);
   if (others.length > 0)
     throw new UserError(

@@ -1,6 +1,8 @@
 /**
- * Runs the program of the setting `floating-hook`. It gets the action and the address as arguments, as in "add
- * 192.168.1.240". hook-announcer.ts decides when.
+ * Runs the user's program that moves a floating address (a service's IP address) between hosts, typically through a
+ * cloud's API. The setting `floating-hook` names the program, which gets the action and the address as arguments, as in
+ * "add 192.168.1.240". This file makes one call, with a time limit and a readable error. hook-announcer.ts decides when
+ * to call.
  */
 import { runProgram } from '../../base/core/index.ts';
 

@@ -1,10 +1,13 @@
 /**
- * Finds and reserves the address on which a service publishes a port. `weir.publish=lan:80:80` gets a free floating
- * address of the range `lan`. `weir.publish=192.168.1.245:80:80` gets exactly that address, which must be in a range or
- * be an ordinary address of this host.
+ * Finds and reserves the address on which a service publishes a port with the label `weir.publish`. That is usually a
+ * floating address, which moves to another host when one fails. The user defines named pools of them, "ranges", and a
+ * stored "reservation" keeps an address for one service.
+ *
+ * `weir.publish=lan:80:80` gets a free address of the range `lan`. `weir.publish=192.168.1.245:80:80` gets exactly that
+ * address, which must be in a range or be an ordinary address of this host.
  *
  * Throughout, `on` is what a published port names before its port numbers: the range in `weir.publish=lan:80:80`, or an
- * address. The first of a service's `networks` is its own, under which its reservation is stored.
+ * address. A reservation is stored under the service's name and the first of its `networks`.
  */
 import {
   cidrContains,

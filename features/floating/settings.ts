@@ -1,4 +1,7 @@
-/** The settings of floating addresses. */
+/**
+ * The agent's settings for floating addresses, the IP addresses of services that move to another host when one fails.
+ * Ranges of `weir floating add --announce hook` need the program that `floating-hook` names.
+ */
 import { defineSettings, directory, optional, setting, type ValuesOf } from '../../base/feature/index.ts';
 
 const FLOATING = {

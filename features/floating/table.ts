@@ -1,7 +1,10 @@
 /**
- * Stores the ranges of floating addresses, and the service that each address is reserved for. The local store has all
- * of them. In a cluster, it is a copy of the shared store. The keys are "floating/ranges/NAME" and
- * "floating/addresses/ADDRESS".
+ * Stores the "ranges" of `weir floating add`, and the service that each address is reserved for. A range is a named
+ * pool of floating addresses: IP addresses that belong to services, and move to another host when one fails.
+ *
+ * This host's local store has all entries, so reading needs no etcd. In a cluster, it is a copy of the shared store
+ * (etcd), where changes use compare-and-swap, so that two hosts cannot give one address to different services. The keys
+ * are "floating/ranges/NAME" and "floating/addresses/ADDRESS".
  *
  * In the shared store, a deleted entry stays as the tombstone `{}`. So if a host has an entry whose key the shared
  * store lacks, that entry was not deleted: it is new, or the store has lost it. The host then writes it there.
