@@ -1,8 +1,9 @@
 /**
- * `weir kubernetes`: `install` makes weir the network of this Kubernetes node, and `uninstall` removes it. With
- * `--services-only`, the host does not become a node, and its Docker containers can only use the cluster's Services.
- * The agent does the work (install/), and restarts afterwards. `pod` is the process that the Helm chart runs on each
- * node (daemon-set/).
+ * Defines the commands of `weir kubernetes`. `install` makes weir the network plugin of this Kubernetes node, and
+ * `uninstall` removes it. With `--services-only`, the host does not become a node, and its Docker containers can only
+ * use Kubernetes' Services. These commands read the credentials and call the agent, weir's daemon, which does the work
+ * (install/) and then restarts. The third command, `pod`, is the process that the Helm chart runs on each node
+ * (daemon-set/).
  */
 import { readFile, stat } from 'node:fs/promises';
 import { resolve } from 'node:path';

@@ -1,6 +1,10 @@
 /**
- * Registers the subsystems for Kubernetes. Every agent loads this file, so it imports only types from index.ts. On a
- * host that uses Kubernetes, `kubernetesSubsystem` loads that code, and provides it as `kubernetes.code`.
+ * Connects Kubernetes support to the agent, with which weir is the network plugin of a node. This file lists the
+ * feature's subsystems, the parts that the agent starts and stops, and defines two of them: one enforces Kubernetes'
+ * policy objects, and one keeps the labels of pods current. Both do nothing on a host that is not a node.
+ *
+ * Every agent loads this file, but the rest of the feature (index.ts) is loaded only on a host that uses Kubernetes.
+ * There, `kubernetesSubsystem` provides its exports as `kubernetes.code`, so this file imports only types from it.
  */
 import { rmSync } from 'node:fs';
 import type { Subsystem, Task } from '../../base/core/index.ts';

@@ -1,5 +1,6 @@
 /**
- * Makes a host a node of Kubernetes: its pods, their policy, and Services, from the "view", a local cache of the API
+ * The exports of weir's Kubernetes support, with which weir replaces a node's network plugin and kube-proxy: it
+ * connects pods, enforces their policy, and serves Services. All three read the "view", a local cache of the API
  * server's objects.
  *
  * Guarantees: the view has a copy on disk, so pods keep traffic and policy while the API server or the agent is down.

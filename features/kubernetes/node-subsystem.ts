@@ -1,6 +1,12 @@
 /**
- * Provides the API routes of `weir kubernetes install` and `uninstall`, the line `kubernetes-node` of `weir status`,
- * and the node's state for the pod of the Helm chart (daemon-set/).
+ * Connects the setup of a Kubernetes node to the agent. It provides the API routes of `weir kubernetes install` and
+ * `uninstall`, and collects the facts from which the line `kubernetes-node` of `weir status` shows why pods would not
+ * work. It also describes the node to the Helm chart's pod (daemon-set/), which uses that to report its readiness and
+ * to form or recover weir's cluster.
+ *
+ * `cluster` is always weir's own cluster, not Kubernetes'. `kubernetes` is undefined until weir is installed for
+ * Kubernetes, and `kubernetes.code` has the exports of index.ts. The "runtime" is kubelet's container runtime, and
+ * "remedies" are the texts that tell a user how to fix a problem.
  */
 import { createHash } from 'node:crypto';
 import type { api, Checks, Routes } from '../../base/core/index.ts';
@@ -35,10 +41,10 @@ export const kubernetesNodeSubsystem = defineSubsystem({
   needs: NEEDS,
   open: (inputs) => {
     const { config, kubernetes } = inputs;
-    let known: RuntimeFolders | undefined;
+    let lastFolders: RuntimeFolders | undefined;
     // keep the last result while the runtime does not answer, so that a reported failure does not flap
     const runtime = async (): Promise<RuntimeFolders | undefined> =>
-      (known = (await (await loadCode()).findRuntimeFolders()) ?? known);
+      (lastFolders = (await (await loadCode()).findRuntimeFolders()) ?? lastFolders);
     const status: Checks = {};
     if (kubernetes !== undefined) status['kubernetes-node'] = nodeCheck(inputs, kubernetes, runtime);
     const routes: Routes = {

@@ -1,6 +1,7 @@
 /**
- * The remedies in messages about a node. Users of the Helm chart run no `weir kubernetes install`, so they get other
- * ones.
+ * The advice at the end of warnings and errors about a Kubernetes node, in two versions. Users who have installed weir
+ * by hand are told to run commands such as `weir kubernetes install`. Users of the Helm chart never run those, so they
+ * are told to restart weir's pod or to change the chart's values.
  */
 import { existsSync } from 'node:fs';
 import { installedPath } from '../../base/core/index.ts';

@@ -1,6 +1,10 @@
 /**
- * The API routes of `weir kubernetes install` and `uninstall`. The first command that needs the rest of this feature's
- * code loads it.
+ * The agent's HTTP API for `weir kubernetes install` and `uninstall`, which make weir the network plugin of this node,
+ * or remove it. The agent reads its Kubernetes settings only when it starts, so it restarts after each change, and
+ * refuses further changes until then.
+ *
+ * Every agent has these routes, but the rest of the feature (index.ts) is loaded only when a command needs it.
+ * `cluster` here is weir's own cluster, not Kubernetes'.
  */
 import { rmSync } from 'node:fs';
 import { type api, badRequest, KeyedLock, type Routes, UserError } from '../../base/core/index.ts';

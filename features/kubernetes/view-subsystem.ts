@@ -1,6 +1,8 @@
 /**
- * Opens the "view", the local cache of Kubernetes' objects, if `weir kubernetes install` has stored its settings on
- * this host. Elsewhere `kubernetes` is undefined, and the feature's code (index.ts) is not loaded.
+ * Decides at the agent's start whether this host uses Kubernetes. It does if `weir kubernetes install` has stored its
+ * settings here. This file then loads the feature's code (index.ts), opens the "view", a local cache of the API
+ * server's objects, and gives both to the agent's other parts as `kubernetes`. On other hosts, `kubernetes` is
+ * undefined, and that code is not loaded.
  */
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';

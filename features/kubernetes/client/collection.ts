@@ -44,7 +44,7 @@ export class Objects<T> implements Collection<T> {
   readonly #api: Pick<ApiClient, 'request'>;
   readonly #byKey: Map<string, T>;
   /** For each running `fetch`, the keys that the watch has reported meanwhile. */
-  readonly #overtaken = new Set<Set<string>>();
+  readonly #reportedDuringFetch = new Set<Set<string>>();
   #isKnown: boolean;
 
   constructor(kind: Kind<T>, api: Pick<ApiClient, 'request'>, stored?: [string, T][]) {
@@ -77,7 +77,7 @@ export class Objects<T> implements Collection<T> {
         ? this.kind.path
         : this.kind.path.replace(/[^/]+$/, `namespaces/${namespace}/$&`);
     const reported = new Set<string>();
-    this.#overtaken.add(reported);
+    this.#reportedDuringFetch.add(reported);
     try {
       const object = this.kind.reduce(await this.#api.request('GET', `${path}/${name}`));
       // keep what the watch has reported meanwhile, because it may be newer than this response
@@ -87,7 +87,7 @@ export class Objects<T> implements Collection<T> {
       if (hasStatus(error, 404)) return undefined;
       throw error;
     } finally {
-      this.#overtaken.delete(reported);
+      this.#reportedDuringFetch.delete(reported);
     }
   }
 
@@ -109,7 +109,7 @@ export class Objects<T> implements Collection<T> {
   update(objects: ReadonlyMap<string, T | undefined>, isForced = false): void {
     const changes: Change<T>[] = [];
     for (const [key, given] of objects) {
-      for (const reported of this.#overtaken) reported.add(key);
+      for (const reported of this.#reportedDuringFetch) reported.add(key);
       // round-trip through JSON, which drops undefined fields, so that objects compare equal to those from disk
       const [before, now] = [
         this.#byKey.get(key),

@@ -1,6 +1,9 @@
 /**
- * Lists the objects of one kind, and then watches them, to keep a collection (collection.ts) equal to Kubernetes' API
- * server. That server answers 410 if a watch starts from a version that it no longer has, and 429 if it is overloaded.
+ * Keeps this host's cache of one kind of Kubernetes objects, such as all Services, equal to the API server, as
+ * client-go's reflector does. It lists the objects once, and then watches for changes from the list's resource version.
+ * After an error, it resumes the watch if it can, and lists again only if it must.
+ *
+ * The API server answers 410 if a watch starts from a version that it no longer has, and 429 if it is overloaded.
  */
 import { describeError } from '../../../base/core/index.ts';
 import { type ApiClient, ApiError, hasStatus, retryDelay } from './api.ts';

@@ -1,7 +1,10 @@
 /**
- * The "view": this host's cache of the objects of Kubernetes' API server, and how current it is. Each kind also has a
- * "copy" on disk, so that the agent can start and enforce policy while the API server is down. This file also posts
- * Kubernetes Events.
+ * The "view" is this host's cache of the objects in Kubernetes' API server, from which the agent gets pods, policy and
+ * Services. This file runs one watch for each kind of object, and reports in `weir status` how current the cache is. It
+ * also writes each kind to a file, its "copy", so that the agent can start and enforce policy while the API server is
+ * down.
+ *
+ * In the other direction, it posts Kubernetes Events, which show authors the problems with their objects.
  */
 import { createHash } from 'node:crypto';
 import { readFileSync, statSync, utimesSync } from 'node:fs';

@@ -31,17 +31,17 @@ export function withHostName(node: string, flags: readonly string[], files: Node
 
 /** Chooses the host's name. `state` is the agent's state folder. Returns undefined to use the machine's host name. */
 function chooseName(node: string, state: string, files: NodeFiles): string | undefined {
-  const record = `${state}/kubernetes/host-name`;
-  const recorded = files.read(record).trim() || undefined;
-  const kept = fieldsIn(files.read(`${state}/cluster/membership.json`))['node']?.toString() ?? recorded;
+  const nameFile = `${state}/kubernetes/host-name`;
+  const recorded = files.read(nameFile).trim() || undefined;
+  const previous = fieldsIn(files.read(`${state}/cluster/membership.json`))['node']?.toString() ?? recorded;
   // an earlier version with an external etcd has recorded no name, and has used the machine's host name
-  if (kept === undefined && files.read(`${state}/kubernetes/settings.json`) !== '') return undefined;
-  const name = kept ?? shortName(node);
+  if (previous === undefined && files.read(`${state}/kubernetes/settings.json`) !== '') return undefined;
+  const name = previous ?? shortName(node);
   try {
-    // the record keeps the name while the host has left one cluster and not yet joined the next
-    if (name !== recorded) files.write(record, `${name}\n`);
+    // this file keeps the name while the host has left one cluster and not yet joined the next
+    if (name !== recorded) files.write(nameFile, `${name}\n`);
   } catch (error) {
-    if (kept === undefined) throw error; // a full disk must not keep a member from starting
+    if (previous === undefined) throw error; // a full disk must not keep a member from starting
   }
   return name;
 }

@@ -1,7 +1,8 @@
 /**
- * Accesses the node from the DaemonSet's pod. weir runs on the node as if it were installed: from /opt/weir, in the
- * node's mount namespace and outside the pod's cgroup. So weir's helper processes outlive the pod: the proxies, and the
- * process that holds the firewall's guard.
+ * Lets the pod of weir's Helm chart work outside its container, on the Kubernetes node itself. The pod copies weir's
+ * folder (the "tree") from its image to /opt/weir on the node, and starts the agent from there, in the node's mount
+ * namespace and outside the pod's cgroup. So weir runs as if it were installed, and its helper processes outlive the
+ * pod: the proxies, and the process that holds the firewall's guard. This file also reads and writes files of the node.
  */
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
 import {

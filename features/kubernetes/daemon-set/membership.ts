@@ -1,10 +1,15 @@
 /**
- * Makes a node's agent a member of weir's cluster, with the same API calls that an operator's commands would make.
+ * Forms weir's cluster automatically when weir is installed with the Helm chart. The chart's pod on each node makes
+ * that node's agent a member, with the same API calls that an operator's `weir cluster init` and `join` would make. In
+ * this file, "cluster" always means weir's, which has its own etcd. A "node" is a machine's name in Kubernetes, and a
+ * "host" its name in weir's cluster. A "Docker host" is in that cluster, but is no node.
  *
- * The pods of a DaemonSet start at the same time, but exactly one may create the cluster, and all others need its
+ * The pods of a DaemonSet start at the same time, but exactly one may create the cluster, and all others need its join
  * token. They coordinate through one Secret (roster.ts), with compare-and-swap. One node, the "keeper", creates the
  * cluster and its tokens, and evicts deleted nodes. It writes a heartbeat, and another node takes over if that stops.
- * Hosts that were never nodes are left alone. succession.ts decides what happens after the loss of the quorum.
+ * Hosts that were never nodes are left alone. If etcd loses its quorum, the nodes report their copies of the policy,
+ * and succession.ts chooses the node that recovers the cluster. The other nodes are "stale" until they have joined the
+ * new cluster.
  *
  * Example: the pods on a and b find an empty Secret, and both try to become the keeper. a wins and creates the cluster,
  * while `enter` on b resolves to "another node to create the cluster". When `serve` on a has written a token, the next
@@ -53,6 +58,7 @@ const BLIND_MS = 60_000;
 /** The age at which a token is renewed: half of its lifetime. */
 const TOKEN_MS = 43_200_000;
 const RESTART = { tries: 300, everyMs: 200 };
+/** What a node waits for if it has to read the Secret again, because that has changed. */
 const AGREEMENT = 'the other nodes to agree on a cluster';
 const LEAVE = 'run `weir cluster leave --force`';
 
@@ -116,8 +122,8 @@ export class Membership {
    * "waiting for" in the log, or to undefined for a member with a quorum.
    */
   async enter(): Promise<string | undefined> {
-    const status = await this.#cluster();
-    if (status !== undefined) return this.#stay(status);
+    const status = await this.#clusterStatus();
+    if (status !== undefined) return this.#enterAsMember(status);
     const { node, listNodes } = this.#options;
     const nodes = await listNodes();
     if (!nodes.some(({ name }) => name === node)) return `Kubernetes has no node ${node}`;
@@ -131,7 +137,8 @@ export class Membership {
     const { stale, formers, token, dockerHosts } = state;
     // This node is in `stale` if it belonged to a cluster that has been replaced. It is in `formers` if it has lost its
     // state, and the cluster still lists the host that it was before.
-    if (stale.has(node)) return (await this.#answers(state)) ? this.#join(token!) : this.#succeed(facts);
+    if (stale.has(node))
+      return (await this.#clusterAnswers(state)) ? this.#join(token!) : this.#recoverIfChosen(facts);
     if (hasOtherMember(facts)) {
       if (formers.has(node)) return "another node to evict this node's former host";
       return token === undefined ? 'a token from another node' : this.#join(token);
@@ -139,7 +146,7 @@ export class Membership {
     if (withoutNodes(dockerHosts, state).length > 0) return this.#joinDockerHosts(facts);
     // A new cluster is created only if no existing node has a copy of an earlier one's data.
     const others = holders(facts);
-    if (others.length === 0) return this.#found(facts, nodes);
+    if (others.length === 0) return this.#createCluster(facts, nodes);
     return `node ${others.join(', ')} to continue the cluster: start it, or delete the node if it is lost for good`;
   }
 
@@ -149,13 +156,13 @@ export class Membership {
    * network. Resolves to whether the next call is due soon.
    */
   async serve(): Promise<boolean> {
-    const [status, { cluster: own }] = [await this.#cluster(), await describeNode(this.#options.agent)];
+    const [status, { cluster: own }] = [await this.#clusterStatus(), await describeNode(this.#options.agent)];
     const state = await this.#read();
     if (status === undefined || status.state === 'failure') return true;
     if (own !== undefined && own.id !== state.cluster) return true;
     // `copies` has entries if other nodes consider the cluster lost, and are choosing one to recover it. But the
     // cluster works here. So this node becomes the keeper at once, and its heartbeat deletes those entries.
-    if (!(await this.#keep(state, state.copies.size > 0 ? 0 : TAKEOVER_MS.member))) return false;
+    if (!(await this.#actAsKeeper(state, state.copies.size > 0 ? 0 : TAKEOVER_MS.member))) return false;
     if (own !== undefined) await this.#recordRoles(own);
     const failures = await this.#evictLost(state);
     // with an external etcd, hosts need no token
@@ -220,29 +227,29 @@ export class Membership {
     return { present, deleted: new Set(deleted) };
   }
 
-  async #answers({ token }: RosterState): Promise<boolean> {
+  async #clusterAnswers({ token }: RosterState): Promise<boolean> {
     return token !== undefined && this.#options.clusterAnswers(token);
   }
 
   /** Implements `enter` for an agent that is in a cluster already. */
-  async #stay({ managed, state: health }: api.ClusterStatus): Promise<string | undefined> {
+  async #enterAsMember({ managed, state: health }: api.ClusterStatus): Promise<string | undefined> {
     const { node, agent } = this.#options;
     const [described, state] = [await describeNode(agent), await this.#read()];
     const [own, hasQuorum] = [described.cluster, health !== 'failure'];
     if (own === undefined && managed && !hasQuorum && state.stale.has(node))
-      return (await this.#answers(state)) ? this.#leave() : 'the recovered cluster to answer';
+      return (await this.#clusterAnswers(state)) ? this.#leave() : 'the recovered cluster to answer';
     if (own === undefined || (isCurrent(own, state) && hasQuorum)) return this.#register(own, state);
     const facts = await this.#facts(state, described, hasQuorum);
-    if (!isCurrent(own, state)) return this.#stayOutside(facts, own);
-    if (state.members.has(node)) return this.#succeed(facts);
+    if (!isCurrent(own, state)) return this.#enterFromOtherCluster(facts, own);
+    if (state.members.has(node)) return this.#recoverIfChosen(facts);
     return (await this.#register(own, state)) ?? 'a quorum of etcd';
   }
 
   /** Implements `enter` for an agent whose cluster is not the one that the Secret names. */
-  async #stayOutside(facts: Facts, own: api.KubernetesNodeCluster): Promise<string | undefined> {
+  async #enterFromOtherCluster(facts: Facts, own: api.KubernetesNodeCluster): Promise<string | undefined> {
     const [{ node, roster }, state] = [this.#options, facts.roster];
     if (isSuccessor(facts, own.id)) return this.#publish(facts);
-    if (state.stale.has(node)) return this.#follow(facts);
+    if (state.stale.has(node)) return this.#moveToCurrentCluster(facts);
     if (!state.retired.includes(own.id))
       return `this host to leave its cluster, which is not that of the other nodes: ${LEAVE}`;
     // a deleted node has returned: mark it as stale, so that its copy of the policy counts again
@@ -251,14 +258,14 @@ export class Membership {
   }
 
   /** Handles a node that is still in a former cluster. It keeps that cluster's data until it can join the current one. */
-  async #follow(facts: Facts): Promise<string | undefined> {
-    if (!(await this.#answers(facts.roster))) return this.#succeed(facts);
+  async #moveToCurrentCluster(facts: Facts): Promise<string | undefined> {
+    if (!(await this.#clusterAnswers(facts.roster))) return this.#recoverIfChosen(facts);
     if (!facts.hasQuorum) return this.#leave();
     return `an operator, because this host's cluster still has a quorum, but the other nodes use another one: save the output of \`weir policy get\`, then ${LEAVE}`;
   }
 
   /** Takes part in choosing the node that recovers a lost cluster, and recovers it if this node is chosen. */
-  async #succeed(facts: Facts): Promise<string | undefined> {
+  async #recoverIfChosen(facts: Facts): Promise<string | undefined> {
     const { node, address, agent, roster, log } = this.#options;
     const { own, hasQuorum, roster: state } = facts;
     const [copy, awaited] = [ownCopy(facts), successionObstacle(facts)];
@@ -275,7 +282,7 @@ export class Membership {
     else await agent.call('recoverCluster', { query: {}, timeoutMs: 0 });
     log(`recovered the cluster with revision ${facts.revision} of the policy, the newest of all nodes`);
     await restarted(async () => (await describeNode(agent)).cluster?.id !== own?.id);
-    return this.#entered();
+    return this.#enterAfterRestart();
   }
 
   /**
@@ -305,12 +312,12 @@ export class Membership {
   async #leave(): Promise<string> {
     await this.#options.agent.call('leaveCluster', { query: { force: true }, timeoutMs: 0 });
     this.#options.log('left the cluster that has lost its quorum');
-    await restarted(async () => (await this.#cluster()) === undefined);
+    await restarted(async () => (await this.#clusterStatus()) === undefined);
     return 'this host to join the recovered cluster';
   }
 
   /** Becomes the keeper if that is due, or renews the heartbeat. Resolves to whether this node is the keeper now. */
-  async #keep(state: RosterState, takeoverMs: number): Promise<boolean> {
+  async #actAsKeeper(state: RosterState, takeoverMs: number): Promise<boolean> {
     const { node, roster, now } = this.#options;
     const { keeper, version } = state;
     const silentMs = now() - (this.#seen?.heartbeatAt ?? 0);
@@ -340,8 +347,8 @@ export class Membership {
       this.#token = { hosts, at: now() };
   }
 
-  /** Creates ("founds") the cluster, unless another node should do that or is already in one. */
-  async #found(
+  /** Creates the cluster, unless another node should do that or is already in one. */
+  async #createCluster(
     facts: Facts,
     nodes: Awaited<ReturnType<MembershipOptions['listNodes']>>,
   ): Promise<string | undefined> {
@@ -360,39 +367,39 @@ export class Membership {
     const member = others[answers.indexOf(true)];
     if (member !== undefined) return `the pod on node ${member.name}, which is in a cluster of weir already`;
     const isKeeperGone = !nodes.some(({ name }) => name === facts.roster.keeper);
-    if (!(await this.#keep(facts.roster, isKeeperGone ? 0 : TAKEOVER_MS.founder)))
+    if (!(await this.#actAsKeeper(facts.roster, isKeeperGone ? 0 : TAKEOVER_MS.founder)))
       return 'another node to create the cluster';
     await roster.change(replaceCluster(facts));
     await agent.call('createCluster', { query: { address } });
     log('created the cluster');
-    return this.#entered();
+    return this.#enterAfterRestart();
   }
 
   async #join(token: string): Promise<string | undefined> {
     try {
-      await this.#apply(token);
+      await this.#joinWithToken(token);
     } catch (error) {
       // the token may have expired, or name only hosts that are gone; deleting it makes the keeper write another one
       await this.#options.roster.change({ token: null });
       throw error;
     }
-    return this.#entered();
+    return this.#enterAfterRestart();
   }
 
   /** Joins a cluster in which only Docker hosts are left. No keeper can replace the token, so it stays after a failure. */
   async #joinDockerHosts(facts: Facts): Promise<string | undefined> {
-    if (!(await this.#answers(facts.roster))) return dockerObstacle(facts);
+    if (!(await this.#clusterAnswers(facts.roster))) return dockerObstacle(facts);
     try {
-      await this.#apply(facts.roster.token!);
+      await this.#joinWithToken(facts.roster.token!);
     } catch (error) {
       if (hasCode(error, 'JOIN_REFUSED')) return dockerObstacle(facts);
       throw error;
     }
-    return this.#entered();
+    return this.#enterAfterRestart();
   }
 
   /** Joins the cluster of a token. */
-  async #apply(token: string): Promise<void> {
+  async #joinWithToken(token: string): Promise<void> {
     const { agent, address, log } = this.#options;
     const { replacedRules = 0 } = await agent.call('joinCluster', { body: { token, address }, timeoutMs: 0 });
     log('joined the cluster');
@@ -401,10 +408,10 @@ export class Membership {
   }
 
   /** Waits for the agent to restart in its new cluster, and then continues as `enter` does for a member. */
-  async #entered(): Promise<string | undefined> {
-    await restarted(async () => (await this.#cluster()) !== undefined);
-    const status = await this.#cluster();
-    return status === undefined ? "the agent's restart" : this.#stay(status);
+  async #enterAfterRestart(): Promise<string | undefined> {
+    await restarted(async () => (await this.#clusterStatus()) !== undefined);
+    const status = await this.#clusterStatus();
+    return status === undefined ? "the agent's restart" : this.#enterAsMember(status);
   }
 
   /** Records this node in the Secret, and also its cluster if the Secret names none. Resolves as `enter` does. */
@@ -449,7 +456,7 @@ export class Membership {
     }
   }
 
-  async #cluster(): Promise<api.ClusterStatus | undefined> {
+  async #clusterStatus(): Promise<api.ClusterStatus | undefined> {
     try {
       return await this.#options.agent.call('getCluster');
     } catch (error) {

@@ -221,8 +221,8 @@ class Pod {
     const isCurrent = existsSync(INSTALLED) && readFileSync(INSTALLED, 'utf8') === wanted;
     // Keep the installation if it has these options and needs no repair. With other options, keep it only if the agent
     // is not this pod's.
-    const isFinal = isCurrent ? !isRepair : this.#agent === undefined;
-    if ((await agent.call('getKubernetes')).role === 'node' && isFinal) return;
+    const keepsInstallation = isCurrent ? !isRepair : this.#agent === undefined;
+    if ((await agent.call('getKubernetes')).role === 'node' && keepsInstallation) return;
     supplyLoopback((await describeNode(agent)).binDir ?? binDir);
     const request = JSON.parse(wanted) as api.KubernetesInstallRequest;
     const text = await install({ ...request, token: readAccount('token'), tokenFile: TOKEN });

@@ -1,6 +1,11 @@
 /**
- * Reads and writes the "roster": the Kubernetes Secret through which the pods of the DaemonSet form one cluster of weir.
- * The "keeper" is the one node that creates join tokens and evicts deleted nodes; see membership.ts.
+ * Reads and writes the "roster", one Kubernetes Secret. With the Helm chart, a pod on each node must bring its agent
+ * into one common cluster of weir. The pods coordinate through this Secret, with compare-and-swap, because it is
+ * available before that cluster exists and after its etcd has failed. membership.ts has the logic; this file has only
+ * the format.
+ *
+ * "Cluster" here means weir's. A "node" is a machine's name in Kubernetes, and a "host" its name in weir's cluster. The
+ * "keeper" is the one node that creates join tokens and evicts deleted nodes.
  */
 import { hasStatus, type ApiClient } from '../client/api.ts';
 

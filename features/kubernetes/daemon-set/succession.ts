@@ -76,14 +76,14 @@ export function withoutNodes(hosts: readonly string[], { members, stale, formers
 function isQuorumGone({ own, roster, deleted }: Facts): boolean {
   // a machine may have come back as a node with another name
   const hosts = [...roster.members].flatMap(([node, host]) => (deleted.has(node) ? [] : host));
-  const isGone = (voters: readonly string[], others: readonly string[]): boolean => {
-    const mayReturn = new Set([...hosts, ...withoutNodes(others, roster)]);
-    const left = voters.filter((host) => mayReturn.has(host));
-    return voters.length > 0 && left.length <= voters.length / 2;
+  const lacksMajority = (voters: readonly string[], maybeDockerHosts: readonly string[]): boolean => {
+    const mayReturn = new Set([...hosts, ...withoutNodes(maybeDockerHosts, roster)]);
+    const available = voters.filter((host) => mayReturn.has(host));
+    return voters.length > 0 && available.length <= voters.length / 2;
   };
   // either this node or the keeper may have missed the last change of the members
   const { voters = [] } = own ?? {};
-  return isGone(voters, voters) || isGone(roster.voters, roster.dockerHosts);
+  return lacksMajority(voters, voters) || lacksMajority(roster.voters, roster.dockerHosts);
 }
 
 /** Returns whether this node has evidence, other than the heartbeat, that the current cluster will not work again. */

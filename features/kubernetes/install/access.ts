@@ -1,6 +1,10 @@
 /**
- * Checks the credentials that a user gives to `weir kubernetes install`, before anything is stored. Also builds the
- * manifest with weir's service account and its permissions.
+ * Handles the agent's access to Kubernetes' API server for `weir kubernetes install`. It lists the permissions that the
+ * agent needs, and builds the manifest for `kubectl apply` that creates a service account with them. It also checks the
+ * credentials that the user gives, before anything is stored. An administrator's credentials are exchanged for that
+ * account's token, so that the host does not keep them.
+ *
+ * A host's `Role` is `node`, or `services` for a Docker host whose containers only use Kubernetes' Services.
  */
 import { lookup } from 'node:dns/promises';
 import { describeError, UserError } from '../../../base/core/index.ts';
@@ -11,7 +15,7 @@ import { yaml } from '../../../base/core/index.ts';
 
 const ANSWER_MS = 10_000;
 const REVIEWS = '/apis/authorization.k8s.io/v1/selfsubjectaccessreviews';
-const OWN_SERVICE = '/api/v1/namespaces/default/services?fieldSelector=metadata.name%3Dkubernetes';
+const API_SERVER_SERVICE = '/api/v1/namespaces/default/services?fieldSelector=metadata.name%3Dkubernetes';
 const REAL_ADDRESS = 'use the address that `kubectl cluster-info` shows';
 export const ACCOUNT_NAMESPACE = 'kube-system';
 /** The names of the service accounts, and of their roles, bindings and Secrets. */
@@ -35,14 +39,17 @@ export interface Access {
  */
 export async function checkAccess(given: Credentials, role: Role): Promise<Access> {
   const { server } = given;
-  if (/^kubernetes\.default(\.svc(\.|$)|$)/.test(server.hostname)) throw isClusterIp(server);
+  if (/^kubernetes\.default(\.svc(\.|$)|$)/.test(server.hostname)) throw clusterIpError(server);
   try {
     const credentials = await leastCredentials(given, role);
     await requirePermissions(credentials, role);
-    const services = await ask<{ items: { spec: { clusterIPs: string[] } }[] }>(credentials, OWN_SERVICE);
+    const services = await ask<{ items: { spec: { clusterIPs: string[] } }[] }>(
+      credentials,
+      API_SERVER_SERVICE,
+    );
     const clusterIps = services.items.flatMap(({ spec }) => spec.clusterIPs);
     const addresses = await lookup(server.hostname.replace(/^\[|\]$/g, ''), { all: true });
-    if (addresses.some(({ address }) => clusterIps.includes(address))) throw isClusterIp(server);
+    if (addresses.some(({ address }) => clusterIps.includes(address))) throw clusterIpError(server);
     const nodes = role === 'node' ? (await ask<{ items: unknown[] }>(credentials, NODES.path)).items : [];
     return { credentials, clusterIps, nodes: nodes.map((node) => NODES.reduce(node)) };
   } catch (error) {
@@ -109,7 +116,7 @@ async function requirePermissions(credentials: Credentials, role: Role): Promise
  * or its certificate cannot be verified for the given address. A ClusterIP is refused as that address, because
  * ClusterIPs work only after weir has reached the server. Use the address that `kubectl cluster-info` shows.
  */
-function isClusterIp({ origin }: URL): UserError {
+function clusterIpError({ origin }: URL): UserError {
   return new UserError(
     'KUBERNETES_UNREACHABLE',
     `${origin} is a ClusterIP, which works only after weir has started`,

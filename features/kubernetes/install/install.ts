@@ -1,6 +1,10 @@
 /**
- * Implements `weir kubernetes install`: makes this host a node, or a Docker host whose containers can use Services.
- * Nothing changes before the credentials have been checked.
+ * The agent's side of `weir kubernetes install`, which makes weir the network plugin of this Kubernetes node. It checks
+ * the credentials for the API server, and changes nothing before that. Then it creates the network of all pods,
+ * installs the CNI plugin, stores the credentials, and returns warnings about what would still keep pods from working.
+ *
+ * With `--services-only`, the host is a Docker host whose containers only use Kubernetes' Services. It gets neither the
+ * network nor the plugin from this command.
  */
 import { X509Certificate } from 'node:crypto';
 import { existsSync, mkdirSync } from 'node:fs';

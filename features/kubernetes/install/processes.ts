@@ -1,4 +1,8 @@
-/** Finds the programs of Kubernetes that run on this host. */
+/**
+ * Finds running programs such as kubelet and kube-proxy in /proc, and reads flags from a command line. With these,
+ * `weir kubernetes install` and `weir status` find kubelet's container runtime, and detect a kube-proxy that would
+ * conflict with weir.
+ */
 import { readdirSync, readFileSync, readlinkSync } from 'node:fs';
 
 /**

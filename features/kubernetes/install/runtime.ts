@@ -22,13 +22,17 @@ export function runtimeSocket(words: readonly string[], folder: string): string 
   return (endpoint ?? SOCKETS.kubelet).replace(/^unix:\/\//, '');
 }
 
+/**
+ * Returns the runtime's endpoint from kubelet's configuration file and its drop-in files. The last one that sets it
+ * wins.
+ */
 function configuredEndpoint(words: readonly string[], folder: string): string | undefined {
   const [file, dropIns] = [flagValue(words, 'config'), flagValue(words, 'config-dir')];
-  const further = (dropIns ? readdirSync(resolve(folder, dropIns)) : [])
+  const dropInFiles = (dropIns ? readdirSync(resolve(folder, dropIns)) : [])
     .filter((name) => name.endsWith('.conf'))
     .toSorted()
     .map((name) => join(dropIns ?? '', name));
-  return [...(file ? [file] : []), ...further]
+  return [...(file ? [file] : []), ...dropInFiles]
     .map(
       (path): unknown => yaml().parse(readFileSync(resolve(folder, path), 'utf8'))?.containerRuntimeEndpoint,
     )

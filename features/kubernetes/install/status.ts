@@ -1,6 +1,10 @@
 /**
- * Reports what keeps this host from working as a part of Kubernetes, for the line `kubernetes-node` of `weir status`
- * and for the warnings of `weir kubernetes install`.
+ * Finds what keeps this host from working as a part of Kubernetes, such as a missing CNI configuration or a running
+ * kube-proxy. Each problem is a message with its remedy, for the line `kubernetes-node` of `weir status` and for the
+ * warnings of `weir kubernetes install`. The caller collects the facts.
+ *
+ * "Cluster" here means weir's own cluster of agents, which is separate from Kubernetes'. A node must be in it too, or
+ * pods on different nodes cannot reach each other.
  */
 import type { api } from '../../../base/core/index.ts';
 import { POD_NETWORK } from '../../../base/identity/index.ts';

@@ -1,4 +1,8 @@
-/** The fields of this node's pods, and of namespaces, that weir caches. pods.ts derives each pod's identity from them. */
+/**
+ * Reduces the Pod and Namespace objects of Kubernetes' API server to the fields that weir caches. Policy selects a pod
+ * by its labels, namespace, service account and workload, so pods.ts needs these for each pod of this node. A `Kind`
+ * describes one type of object for the cache: its API path, and the function that reduces it.
+ */
 import { isUnknownLabel, meantLabels } from '../../../base/core/index.ts';
 import type { Kind } from '../client/collection.ts';
 
@@ -81,7 +85,7 @@ function reducePod(object: unknown): Pod {
     ...ofMetadata(metadata),
     nodeName: spec.nodeName ?? '',
     serviceAccount: spec.serviceAccountName ?? '',
-    ports: lastingContainers(spec).flatMap(readNamedPorts),
+    ports: longRunningContainers(spec).flatMap(readNamedPorts),
     ...readNameservers(spec),
     ...(status?.phase === 'Running' && spec.hostNetwork !== true && { isRunning: true }),
   };
@@ -108,7 +112,7 @@ function readNameservers({ dnsConfig }: NonNullable<PodObject['spec']>): Pick<Po
 }
 
 /** Returns the containers that run for the pod's lifetime, including sidecars. */
-function lastingContainers({
+function longRunningContainers({
   containers = [],
   initContainers = [],
 }: NonNullable<PodObject['spec']>): ContainerObject[] {

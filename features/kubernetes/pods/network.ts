@@ -1,6 +1,14 @@
 /**
- * Creates the pods' network in Docker too, so that Docker's containers can join it. This is needed only on a node that
- * is in no cluster of weir, because a cluster creates its networks in each host's Docker anyway.
+ * Lets Docker containers on a Kubernetes node join the network of the pods.
+ *
+ * `weir kubernetes install` creates that network, but it may then exist only in weir and not in Docker, for example
+ * after `docker system prune`. If the host has joined weir's own cluster (`weir cluster`, which is separate from
+ * Kubernetes' cluster), that cluster creates its networks in each host's Docker, and this file does nothing. Otherwise,
+ * a task here checks regularly whether Docker lacks the network. If so, it removes the network and creates it again, so
+ * that Docker gets it too. That is possible only while no pod is attached; until then, `weir status` has a note.
+ *
+ * The installation marks the network as cluster-wide (`isSpanned`) even on a single host, so that nodes can be added
+ * later. A network with the same name but without that mark is left alone.
  */
 import type { Subsystem, Task } from '../../../base/core/index.ts';
 import { defineSubsystem } from '../../../base/feature/index.ts';
@@ -33,30 +41,37 @@ export const podNetworkSubsystem = defineSubsystem({
     supervisor,
   }): Subsystem => {
     if (kubernetes?.nodeName === undefined || cluster !== undefined) return {};
-    // `docker system prune` removes the networks that have no containers of Docker. `lasting` makes weir keep this one
-    // for the pods.
+    // `docker system prune` removes a network that has only pods. weir keeps a network that Docker removes if a
+    // function in `lasting` returns its settings. `kubernetes.code` has the exports of ../index.ts, loaded on demand.
     networks.lasting.push(({ name, pools, isSpanned }) =>
       name === POD_NETWORK && isSpanned === true
         ? requestedSpec(kubernetes.code.podNetworkSpec(pools), driverName())
         : undefined,
     );
-    const missing = (): string | undefined => {
+    /** Returns the ID of the pods' network if weir has it and Docker does not. */
+    const missingNetworkId = (): string | undefined => {
       const network = ownNetworks.named(POD_NETWORK);
       return network?.isSpanned === true && networkSpecs.isMissingInDocker(network.id)
         ? network.id
         : undefined;
     };
-    /** The network that Docker has refused. It is not offered again, because each attempt interrupts the starts of pods. */
-    let refused: string | undefined;
+    /**
+     * The network that Docker still lacked after an attempt, and so has refused. It is not tried again, because each
+     * attempt removes the network for a moment, which interrupts the starts of pods.
+     */
+    let refusedId: string | undefined;
     const run = async (): Promise<void> => {
-      const id = missing();
-      if (id !== undefined && id !== refused && (await networkCommands.offerToDocker(id)))
-        refused = missing();
+      const id = missingNetworkId();
+      if (id === undefined || id === refusedId) return;
+      // `offerToDocker` does nothing, and resolves to false, while pods are attached.
+      const isRecreated = await networkCommands.offerToDocker(id);
+      if (isRecreated) refusedId = missingNetworkId();
     };
+    // The state is `ok`, because pods work without Docker's copy of the network. In both remedies, "it" is Docker.
     const status = (): { state: 'ok'; message: string } | undefined => {
-      const id = missing();
+      const id = missingNetworkId();
       const remedy =
-        id === refused
+        id === refusedId
           ? 'remove its network with that name or subnet, and restart the agent'
           : 'it gets it when this node has no pods';
       return id === undefined

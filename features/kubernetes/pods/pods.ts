@@ -1,7 +1,12 @@
 /**
- * Describes the pods of this node as containers, and keeps the running ones in step with their objects. The CNI plugin
- * calls `find` for the labels of a starting pod. Unlike a container's, these labels can change later, and so can those
- * of its namespace; `update` then gives the pod another identity.
+ * Gives the pods of this Kubernetes node the labels and rules by which weir's policy treats them. weir handles a pod as
+ * one container, whose "identity" is the set of labels that rules select. These come from the Pod and Namespace objects
+ * of the API server, and the annotations `weir.ingress` and `weir.egress` can add restrictions.
+ *
+ * The CNI plugin calls `find` when a pod starts. Unlike a Docker container's labels, those of a pod and its namespace
+ * can change later; `update` then gives the running pod its new identity. Mistakes in annotations become Kubernetes
+ * Events and warnings of `weir status`. The objects are read from the "view", this host's cache of the API server,
+ * which after a restart begins with a copy on disk. An "endpoint" is a pod's attachment to weir's network.
  */
 import { isDeepStrictEqual } from 'node:util';
 import { type api, CONTAINER_LABELS, describeError, Listeners, UserError } from '../../../base/core/index.ts';
@@ -71,7 +76,7 @@ export class Pods {
    * The objects that each container was last found to match. A change replaces an object, so most pods need no
    * comparison.
    */
-  readonly #agreed = new WeakMap<Container, Agreed>();
+  readonly #lastMatched = new WeakMap<Container, Agreed>();
   /** The names of the pods that the next `update` visits: those with a change, a warning or a failure. */
   readonly #due = new Set<string>();
   /** The presets with which all pods were last checked; undefined before the first `update`. */
@@ -141,7 +146,7 @@ export class Pods {
   status(): api.Component {
     const [first, ...others] = this.#warnings;
     const message = `pods on node ${this.#options.nodeName}: ${this.#running().size}`;
-    const foreign = this.#foreign();
+    const foreign = this.#podsOfOtherPlugins();
     if (foreign.length > 0) {
       const names =
         foreign.slice(0, 3).join(', ') + (foreign.length > 3 ? ` and ${foreign.length - 3} more` : '');
@@ -165,7 +170,7 @@ export class Pods {
   }
 
   /** Returns the names of the pods that run on this node without an endpoint. */
-  #foreign(): string[] {
+  #podsOfOtherPlugins(): string[] {
     const { nodeName } = this.#options;
     this.#noteAttached();
     return [...this.#pods.entries()]
@@ -237,19 +242,19 @@ export class Pods {
     const name = containerPodName(container);
     const [pod, namespace] = [this.#findPod(name), this.#namespaces.get(name.namespace)];
     if (pod === undefined || namespace === undefined) return undefined;
-    const [agreed, isFinished] = [this.#agreed.get(container), !this.#unfinished.has(container.id)];
+    const [agreed, isFinished] = [this.#lastMatched.get(container), !this.#unfinished.has(container.id)];
     if (isFinished && agreed?.pod === pod && agreed.namespace === namespace) return undefined;
     const facts = this.#podFacts(name, pod, namespace);
     if (!isFinished || !isDeepStrictEqual(facts, { pod: container.pod, imageRules: container.imageRules }))
       return facts;
-    this.#agreed.set(container, { pod, namespace });
+    this.#lastMatched.set(container, { pod, namespace });
     return undefined;
   }
 
   async #updateOne(container: Container): Promise<void> {
     if (this.#changedFacts(container) === undefined) return;
-    await this.#confirm(this.#pods, container.name);
-    await this.#confirm(this.#namespaces, containerPodName(container).namespace);
+    await this.#refreshIfFromDisk(this.#pods, container.name);
+    await this.#refreshIfFromDisk(this.#namespaces, containerPodName(container).namespace);
     const facts = this.#changedFacts(container);
     if (facts === undefined) return;
     this.#unfinished.add(container.id);
@@ -258,7 +263,7 @@ export class Pods {
   }
 
   /** Fetches an object that is known only from the copy on disk, so that an outdated one cannot revert a pod's labels. */
-  async #confirm<T extends object>(collection: Collection<T>, key: string): Promise<void> {
+  async #refreshIfFromDisk<T extends object>(collection: Collection<T>, key: string): Promise<void> {
     const known = collection.get(key);
     if (known === undefined || this.#received.has(known)) return;
     await collection.fetch(key);

@@ -1,11 +1,14 @@
 /**
- * Puts the rules of policy objects into force, even if not all of them fit into the policy map.
+ * Puts Kubernetes' policy objects, such as NetworkPolicies, into force, even if not all of them fit into the policy
+ * map. That is the BPF map of fixed size from which the datapath decides on connections. It needs about one entry for
+ * each combination of a port, a peer and a local identity (the pods of this host with the same labels). A `Translation`
+ * is one object with its rules.
  *
  * Any author can write an object that needs millions of entries. It must not block the others, and ignoring it would
- * leave its pods open. So an object that does not fit is "closed": it is replaced by rules that allow nothing. Objects
- * that exceed the map on their own are closed first, by an estimate. While the rest does not fit, the largest is closed
- * if it needs at least an eighth of the map. If that is not enough, all changed objects are closed, and then admitted
- * again by bisection.
+ * leave its pods unprotected. So an object that does not fit is "closed": it is replaced by rules that allow nothing.
+ * Objects that exceed the map on their own are closed first, by an estimate. While the rest does not fit, the largest
+ * is closed if it needs at least an eighth of the map. If that is not enough, all changed objects are closed, and then
+ * admitted again by bisection.
  *
  * Example: a new object allows 100 ports from 200 address ranges to 10 local identities, which is about 200,000
  * entries. If the map is smaller, the object is closed, and all others stay in force.

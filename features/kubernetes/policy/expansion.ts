@@ -4,7 +4,8 @@
  * `toServices`, the entities `cluster` and `kube-apiserver`, and named ports.
  *
  * For example, `toServices` for the Service `shop/db` becomes `toEndpoints` with that Service's pod selector. If the
- * Service changes, the object is expanded again.
+ * Service changes, the object is expanded again. An "item" is one element of a rule's `ingress` or `egress`, and its
+ * "peers" are the other ends that it matches. An "entity" is Cilium's name for a fixed group of peers, such as `host`.
  */
 import { parseCidr } from '../../../base/core/index.ts';
 import { namedPortKey, POD_SOURCE } from '../../../base/identity/index.ts';
@@ -111,10 +112,10 @@ export class Expansion {
    */
   #inside(block: IpBlock): Peers {
     const { podSubnets, host } = this.#facts.addresses(this.uses);
-    const share = block.shareOf(podSubnets);
-    if (share === 'some') this.blocks.push(block);
+    const coverage = block.shareOf(podSubnets);
+    if (coverage === 'some') this.blocks.push(block);
     return {
-      pods: { none: [], some: [block.selector], all: [ALL_PODS] }[share],
+      pods: { none: [], some: [block.selector], all: [ALL_PODS] }[coverage],
       entities: block.containsHost(host) ? ['host'] : [],
     };
   }
@@ -141,10 +142,10 @@ export class Expansion {
    */
   #ofAddresses(addresses: readonly string[]): Peers {
     const { host } = this.#facts.addresses(this.uses);
-    const isOwn = host.some(({ address }) => addresses.includes(address));
+    const hasHostAddress = host.some(({ address }) => addresses.includes(address));
     return {
       ranges: addresses.map((address) => ({ cidr: parseCidr(address).text })),
-      entities: isOwn ? ['host'] : [],
+      entities: hasHostAddress ? ['host'] : [],
     };
   }
 }
@@ -198,14 +199,14 @@ export function withPortNumbers(rule: Rule, numbersOf: NumbersOf): Rule[] {
         [section]: [{ ...item, toPorts }],
       })),
     );
-  const own: Rule = {
+  const mainRule: Rule = {
     ...rule,
     ...(ingress && { ingress: ingress.flatMap(withoutNames) }),
     ...(ingressDeny && { ingressDeny: ingressDeny.flatMap(withoutNames) }),
     ...(egress && { egress: egress.flatMap(ofEgress) }),
     ...(egressDeny && { egressDeny: egressDeny.flatMap(ofEgress) }),
   };
-  return [own, ...ofIngress('ingress'), ...ofIngress('ingressDeny')];
+  return [mainRule, ...ofIngress('ingress'), ...ofIngress('ingressDeny')];
 }
 
 /** Returns an item without its named ports. One that has only names is left out: without ports it would match all. */

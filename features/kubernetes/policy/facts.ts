@@ -1,6 +1,11 @@
 /**
- * The state that rules depend on besides their objects: Services, endpoints, addresses and named ports. Each lookup
- * records a "topic", such as `service shop/db`, so that a change translates only the objects that have used it.
+ * Looks up the state of Kubernetes that a policy object refers to but does not contain: the backends of Services, the
+ * addresses of this host and of pods, and the numbers of named ports. expansion.ts writes these "facts" into the
+ * object's rules, which must be rebuilt when a fact changes.
+ *
+ * To avoid rebuilding all rules, each lookup adds a "topic", such as `service shop/db`, to the caller's set `uses`, and
+ * each change adds its topic to `changed`. Only objects that have used a changed topic are rebuilt. An "identity" is
+ * the label set of a pod or container; a pod's named ports are among those labels.
  */
 import { type Cidr, cidrContains, parseCidr } from '../../../base/core/index.ts';
 import {
@@ -68,12 +73,14 @@ export class Facts {
 
   /** Reads the addresses of the host and of the pods' network again. */
   readAddresses(): void {
-    const [subnets, own] = [this.#sources.podSubnets(), this.#sources.hostAddresses()];
-    const text = JSON.stringify([subnets, own]);
+    const [subnets, hostAddresses] = [this.#sources.podSubnets(), this.#sources.hostAddresses()];
+    const text = JSON.stringify([subnets, hostAddresses]);
     if (text === this.#addressesText) return;
     const podSubnets = subnets.map(parseCidr);
     const ignored = [...OF_EVERY_HOST, ...podSubnets];
-    const host = own.map(parseCidr).filter((address) => !ignored.some((each) => cidrContains(each, address)));
+    const host = hostAddresses
+      .map(parseCidr)
+      .filter((address) => !ignored.some((each) => cidrContains(each, address)));
     this.#addresses = { podSubnets, host };
     this.#addressesText = text;
     this.changed.add('addresses');

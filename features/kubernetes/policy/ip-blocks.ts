@@ -1,8 +1,10 @@
 /**
- * Makes an `ipBlock` match pods and this host. The datapath knows pods and the host by identity, not by address, so a
- * pod gets a label for each block that contains it. A rule only ever requires such a label, never its absence, so a pod
- * that does not have it yet is denied. For example, the block 10.244.1.0/24 gives the pod 10.244.1.7 the label
- * `weir:ip-block=10.244.1.0/24`.
+ * Makes the `ipBlock` of a Kubernetes NetworkPolicy, a CIDR with exceptions, match pods and this host. weir's datapath
+ * knows those by their identity, which is their set of labels, so a rule on addresses alone would never match them.
+ *
+ * Instead, a pod gets a label for each block that contains its address, and the rule selects that label. For example,
+ * the block 10.244.1.0/24 gives the pod 10.244.1.7 the label `weir:ip-block=10.244.1.0/24`. A rule only ever requires
+ * such a label, never its absence, so a pod that does not have it yet is denied.
  */
 import { createHash } from 'node:crypto';
 import { type Cidr, cidrContains, cidrsOverlap, parseCidr } from '../../../base/core/index.ts';
@@ -37,11 +39,12 @@ export class IpBlock {
 
   /** Returns how much of the given subnets the block contains. Only subnets of its own address family count. */
   shareOf(subnets: readonly Cidr[]): 'none' | 'some' | 'all' {
-    const own = subnets.filter(({ family }) => family === this.#cidr.family);
-    if (own.every((subnet) => !cidrsOverlap(this.#cidr, subnet) || this.#excludes(subnet))) return 'none';
+    const sameFamily = subnets.filter(({ family }) => family === this.#cidr.family);
+    if (sameFamily.every((subnet) => !cidrsOverlap(this.#cidr, subnet) || this.#excludes(subnet)))
+      return 'none';
     const isWhole = (subnet: Cidr): boolean =>
       cidrContains(this.#cidr, subnet) && !this.#except.some((except) => cidrsOverlap(except, subnet));
-    return own.every(isWhole) ? 'all' : 'some';
+    return sameFamily.every(isWhole) ? 'all' : 'some';
   }
 
   /** Returns whether the block contains this host. All its addresses are one peer, so excluding one excludes the host. */

@@ -1,7 +1,14 @@
 /**
- * Enforces the NetworkPolicy and Cilium policy objects of the API server on this node, beside the rules of `weir policy
- * import`. Each object is translated to rules (translation.ts), which also depend on "facts" such as Services and named
- * ports (facts.ts). admission.ts then puts into force those that fit into the policy map.
+ * Enforces Kubernetes' NetworkPolicy objects and Cilium's policy objects on this node, beside the rules of
+ * `weir policy import`. Until the objects have been read from the API server or its local cache (the "view"), all pods
+ * are isolated.
+ *
+ * Each object gets a `Translation` with its rules. These also depend on "facts", such as Services and named ports
+ * (facts.ts), and are rebuilt when a fact changes. admission.ts puts into force the objects that fit into the BPF
+ * policy map. An object that is invalid or too large allows nothing, and gets a Kubernetes Event.
+ *
+ * An "identity" is the set of labels by which rules select a pod. A "block" is an `ipBlock` of a NetworkPolicy; the
+ * pods whose address it contains get a label for it (ip-blocks.ts).
  */
 import { type api, Listeners, parseCidr, type Supervisor, type Task } from '../../../base/core/index.ts';
 import { POD_NAMESPACE_KEY, POD_SOURCE } from '../../../base/identity/index.ts';
@@ -54,7 +61,7 @@ export class Policies {
   readonly onBlocks = new Listeners<[], Promise<void>>();
   readonly #options: PoliciesOptions;
   readonly #objects: Collection<ApiObject>[];
-  readonly #needed: Pick<Collection<unknown>, 'isKnown'>[];
+  readonly #requiredCollections: Pick<Collection<unknown>, 'isKnown'>[];
   readonly #facts: Facts;
   readonly #admission: Admission;
   #translations = new Map<ApiObject, Translation>();
@@ -62,7 +69,7 @@ export class Policies {
   readonly #changed = new Set<Translation>();
   #blocks = new Map<string, IpBlock>();
   /** The labels of the blocks that all pods of this host were compared with. */
-  #labelled: string[] = [];
+  #appliedBlockLabels: string[] = [];
   /** Whether an identity of any host declares rules with DNS names. It may stay set until the next `retry`. */
   #isNamesDeclared = false;
   /** Whether the objects have been read. `#isKnown` is set later, when their rules are in force. */
@@ -75,7 +82,7 @@ export class Policies {
     const [services, slices] = [view.watch(SERVICES), view.watch(ENDPOINT_SLICES)];
     this.#options = options;
     this.#objects = POLICY_KINDS.map((kind) => view.watch(kind));
-    this.#needed = [...this.#objects, services, slices];
+    this.#requiredCollections = [...this.#objects, services, slices];
     this.#facts = new Facts({ ...options, services, slices, identities: () => enforcement.identities.all });
     this.#admission = new Admission({
       ...options,
@@ -107,16 +114,16 @@ export class Policies {
   /** Puts the current objects into force. Calls must not overlap. */
   async update(): Promise<void> {
     this.#facts.readAddresses();
-    if (this.#needed.every(({ isKnown }) => isKnown)) await this.#readObjects();
+    if (this.#requiredCollections.every(({ isKnown }) => isKnown)) await this.#readObjects();
     const changed = this.#apply();
     this.#isKnown = this.#hasObjects;
     this.#postEvents();
     await this.#options.useLabels(changed.flatMap(({ rules }) => rules)); // the selectors of Services
     const labels = [...this.#blocks.keys()];
-    if (isSameList(labels, this.#labelled)) return;
-    this.#labelled = ['']; // equal to no list of labels, in case that a listener fails halfway
+    if (isSameList(labels, this.#appliedBlockLabels)) return;
+    this.#appliedBlockLabels = ['']; // equal to no list of labels, in case that a listener fails halfway
     await Promise.all(this.onBlocks.emit());
-    this.#labelled = labels;
+    this.#appliedBlockLabels = labels;
   }
 
   /** Checks the sizes of all objects again. Call it when the identities are restored. */
@@ -138,7 +145,7 @@ export class Policies {
     ];
   }
 
-  /** Translates the objects again. Call it when `podSubnets` or `hostAddresses` may have changed. */
+  /** Schedules an `update`. Call it when `podSubnets` or `hostAddresses` may have changed. */
   wake(): void {
     this.#tasks[0]?.wake();
   }
@@ -210,9 +217,9 @@ export class Policies {
   #addIdentity(labels: readonly string[]): void {
     this.#facts.addPorts(labels);
     this.#facts.readAddresses();
-    const isFirst = !this.#isNamesDeclared && this.#options.declaredBy(labels).some(hasNames);
-    this.#isNamesDeclared ||= isFirst;
-    if (this.#facts.changed.size === 0 && !isFirst) return;
+    const isFirstWithNames = !this.#isNamesDeclared && this.#options.declaredBy(labels).some(hasNames);
+    this.#isNamesDeclared ||= isFirstWithNames;
+    if (this.#facts.changed.size === 0 && !isFirstWithNames) return;
     this.wake(); // for labels and Events, or to repeat what fails here
     this.#apply();
   }

@@ -1,7 +1,10 @@
 /**
- * One policy object of Kubernetes, and the rules that enforce it on this host. If the object is invalid, needs a
- * missing proxy or does not fit into the maps, it gets "closed" rules, which allow nothing: to ignore it would leave
- * its pods open.
+ * Translates one policy object of Kubernetes, such as a NetworkPolicy, into the rules that enforce it on this host, and
+ * keeps them current. It parses the object, and "expands" it: references to Services, named ports and the like are
+ * replaced by their present values (`Facts`).
+ *
+ * The object may be invalid, need the HTTP proxy on a host that has none, or not fit into the BPF maps. Ignoring it
+ * would leave its pods unprotected, so it then gets "closed" rules, which select the pods but allow nothing.
  */
 import { describeError } from '../../../base/core/index.ts';
 import { type ApiObject, type ApiPolicy, parseApiObject, type Rule } from '../../../policy/index.ts';
@@ -57,8 +60,8 @@ export class Translation {
   }
 
   /**
-   * Expands the rules again if they depend on one of these changed topics (facts.ts). Without `topics`, every topic
-   * counts as changed. Returns whether they have changed.
+   * Expands the rules again if they depend on one of the changed `topics`, which are names of facts such as
+   * `service shop/db`. Without `topics`, every fact counts as changed. Returns whether the rules have changed.
    */
   follow(topics?: ReadonlySet<string>): boolean {
     for (const topic of this.#expansion.uses) if (topics?.has(topic) ?? true) return this.#expand();

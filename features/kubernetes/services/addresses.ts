@@ -59,7 +59,7 @@ export function specialAddressKind(address: string): string | undefined {
 }
 
 /** Returns the length of the smallest CIDR that contains the address; -1 if none does. */
-function closest(cidrs: readonly Cidr[], address: Cidr): number {
+function longestPrefix(cidrs: readonly Cidr[], address: Cidr): number {
   return Math.max(-1, ...cidrs.filter((cidr) => cidrContains(cidr, address)).map(({ length }) => length));
 }
 
@@ -88,10 +88,10 @@ export class Addresses {
 
   #locationOfRange(address: string): AddressLocation {
     const parsed = parseCidr(address);
-    const cluster = closest(this.#cidrs.cluster, parsed);
+    const cluster = longestPrefix(this.#cidrs.cluster, parsed);
     // The longer prefix decides, as in routing.
-    if (cluster >= 0 && cluster >= closest(this.#cidrs.external, parsed)) return 'container';
-    return closest(this.#cidrs.bridges, parsed) >= 0 ? 'bridge' : 'outside';
+    if (cluster >= 0 && cluster >= longestPrefix(this.#cidrs.external, parsed)) return 'container';
+    return longestPrefix(this.#cidrs.bridges, parsed) >= 0 ? 'bridge' : 'outside';
   }
 
   /** Returns a description if an address cannot be a Service's, such as "an address of a node". */
@@ -108,6 +108,8 @@ export class Addresses {
   /** Returns whether an address belongs to a container of this host that is not on the pods' network. */
   isOfOtherNetwork(address: string): boolean {
     const { otherNetworks, bridges } = this.#cidrs;
-    return !this.#machines.has(address) && closest([...otherNetworks, ...bridges], parseCidr(address)) >= 0;
+    return (
+      !this.#machines.has(address) && longestPrefix([...otherNetworks, ...bridges], parseCidr(address)) >= 0
+    );
   }
 }

@@ -1,6 +1,8 @@
 /**
- * Writes the ports of Services to the datapath's load balancer. A "frontend" is one address and port on which clients
- * reach a Service, such as its ClusterIP or a node port. If the balancer refuses one, the others stay in force.
+ * Writes the ports of Kubernetes Services to weir's BPF load balancer, and remembers what is in force, so that it can
+ * remove what a Service no longer has. A port has "frontends": the addresses and port numbers on which clients reach
+ * it, such as the ClusterIP or a node port. The balancer can refuse a frontend, for example one that is already in use.
+ * The Service then stays reachable on its other frontends.
  */
 import { UserError } from '../../../base/core/index.ts';
 import type { BalancedPort, Balancer } from '../../../network/datapath/index.ts';
@@ -27,7 +29,7 @@ export class BalancerWriter {
   release(service: string, wanted: readonly BalancedPort[]): void {
     for (const port of this.#written.get(service) ?? []) {
       const next = wanted.find(({ key }) => key === port.key);
-      if (next === undefined || !this.#narrow(service, next, port)) this.#remove(service, port);
+      if (next === undefined || !this.#dropFrontends(service, next, port)) this.#remove(service, port);
     }
   }
 
@@ -47,7 +49,7 @@ export class BalancerWriter {
   }
 
   /** Removes the frontends that are no longer wanted from a port. Returns false if that fails, so they are still open. */
-  #narrow(service: string, wanted: BalancedPort, inForce: BalancedPort): boolean {
+  #dropFrontends(service: string, wanted: BalancedPort, inForce: BalancedPort): boolean {
     const narrowed = withoutDropped(wanted, inForce);
     try {
       if (narrowed !== undefined) this.#set(service, narrowed);
@@ -59,17 +61,17 @@ export class BalancerWriter {
 
   #set(service: string, port: BalancedPort): void {
     this.#balancer.set(port);
-    this.#written.set(service, [...this.#others(service, port), port]);
+    this.#written.set(service, [...this.#otherPorts(service, port), port]);
   }
 
   #remove(service: string, port: BalancedPort): void {
     this.#balancer.remove(port.key);
-    const others = this.#others(service, port);
+    const others = this.#otherPorts(service, port);
     if (others.length === 0) this.#written.delete(service);
     else this.#written.set(service, others);
   }
 
-  #others(service: string, port: BalancedPort): BalancedPort[] {
+  #otherPorts(service: string, port: BalancedPort): BalancedPort[] {
     return (this.#written.get(service) ?? []).filter(({ key }) => key !== port.key);
   }
 }

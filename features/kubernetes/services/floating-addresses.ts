@@ -1,8 +1,11 @@
 /**
- * Reserves floating addresses for LoadBalancers, writes them to their status, and releases them. A floating address is
- * one that moves between hosts (features/floating). A Service requests it with the annotation `weir.floating`, or with
- * `loadBalancerClass: weir/RANGE`. Below, `key` is a Service's NAMESPACE/NAME, and `on` is one such request: a range's
- * name, or an address.
+ * Gives Kubernetes Services of the type LoadBalancer an external address without a cloud provider. They get a floating
+ * address: one from a pool ("range") of `weir floating add`, which moves to another host when one fails. A Service
+ * requests it with the annotation `weir.floating`, or with `loadBalancerClass: weir/RANGE`.
+ *
+ * To "settle" a Service is to reserve the addresses that it requests, write them to its status, and release those that
+ * it no longer requests. Below, `key` is a Service's NAMESPACE/NAME, and `on` is one request: a range's name, or an
+ * address.
  */
 import { isDeepStrictEqual } from 'node:util';
 import { type api, describeError, ipFamily, splitList, tryAddress } from '../../../base/core/index.ts';
@@ -60,10 +63,10 @@ export class FloatingAddresses {
 
   /** Returns the addresses that a Service has now; undefined if it wants none. */
   of(key: string, service: Service | undefined): string[] | undefined {
-    const wishes = wishedAddresses(service);
-    if (wishes.length === 0) return undefined;
+    const requests = wishedAddresses(service);
+    if (requests.length === 0) return undefined;
     this.#keys.add(key);
-    return [...new Set(wishes.flatMap((on) => this.#find(key, on) ?? []))];
+    return [...new Set(requests.flatMap((on) => this.#find(key, on) ?? []))];
   }
 
   /**
@@ -145,14 +148,14 @@ export class FloatingAddresses {
    */
   #hasStatus(key: string, service: Service | undefined): boolean {
     const { addresses: shown = [], hasOthers = false } = service?.loadBalancer ?? {};
-    const own = this.of(key, service);
-    if (own === undefined) return !this.#reserved(key).some((address) => shown.includes(address));
-    return !hasOthers && isDeepStrictEqual(shown, own);
+    const assigned = this.of(key, service);
+    if (assigned === undefined) return !this.#reserved(key).some((address) => shown.includes(address));
+    return !hasOthers && isDeepStrictEqual(shown, assigned);
   }
 
   #unwanted(key: string, service: Service | undefined): string[] {
-    const own = this.of(key, service) ?? [];
-    return this.#reserved(key).filter((address) => !own.includes(address));
+    const assigned = this.of(key, service) ?? [];
+    return this.#reserved(key).filter((address) => !assigned.includes(address));
   }
 
   /** Returns the Service's reserved address that satisfies the request `on`; undefined if it has none. */

@@ -1,7 +1,11 @@
 /**
- * Finds the addresses on which this host serves a port of a Service: its "frontends". The author of a Service can write
- * any address, so those that belong to a node, a container or another Service are refused, with a reason for `weir
- * status`.
+ * Decides on which addresses this host serves one port of a Kubernetes Service. These "frontends" are its ClusterIPs,
+ * its `externalIPs` and its load balancer addresses, which include floating addresses (weir's own, which move between
+ * hosts).
+ *
+ * The author of a Service can write any address into it, and would then receive that address's traffic. So addresses
+ * that belong to a node, a container or another Service are refused, with a reason for `weir status`. `key` is the
+ * Service's NAMESPACE/NAME.
  */
 import { addressBits, ipFamily, prefixAround, tryAddress } from '../../../base/core/index.ts';
 import type { PublicPort } from '../../../network/datapath/index.ts';
@@ -45,7 +49,7 @@ export function serviceFrontends(
   const { addresses, nodeName } = sources;
   const problems: string[] = [];
   // Returns the addresses that may be served, and adds a problem for the others. `field` names them in that message.
-  const admit = (field: string, given: readonly string[], mayBeOfNode = false): string[] =>
+  const admit = (field: string, given: readonly string[], { mayBeOfNode = false } = {}): string[] =>
     given.filter((address) => {
       // never serve the API server's own address: the agent could then not even learn that the Service is gone
       if (address === sources.server?.address && port.port === sources.server.port) return false;
@@ -61,7 +65,9 @@ export function serviceFrontends(
   const floating = sources.floatingOf(key, service);
   // If weir gives the Service floating addresses, it writes the status itself, so the status is not read.
   const inStatus = floating === undefined ? (service.loadBalancer?.addresses ?? []) : [];
-  const ofBalancer = admit('load balancer address', without(inStatus, service.clusterIps), true);
+  const ofBalancer = admit('load balancer address', without(inStatus, service.clusterIps), {
+    mayBeOfNode: true,
+  });
   // remove addresses that the load balancer has too, so that they keep its source ranges
   const externalIps = without(service.externalIps ?? [], [
     ...service.clusterIps,
@@ -80,6 +86,7 @@ export function serviceFrontends(
   return { clusterIps, external, floating: (floating ?? []).map(restricted), problems };
 }
 
+/** Returns the `externalIPs` if the Service's namespace may use them. Otherwise it adds a problem, and returns none. */
 function ifTrusted(
   key: string,
   externalIps: string[],

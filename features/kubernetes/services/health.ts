@@ -1,6 +1,8 @@
 /**
- * Answers the probes of load balancers as kube-proxy does: on port 10256 for the node, and on the `healthCheckNodePort`
- * of each Service that has one.
+ * Answers the HTTP health checks with which an external load balancer chooses the Kubernetes nodes that get its
+ * traffic. kube-proxy normally does that, and weir replaces kube-proxy, so it answers in the same way. Port 10256
+ * reports on the node as a whole. A Service's `healthCheckNodePort` reports whether this node has a ready backend of
+ * that Service.
  */
 import type { RequestListener, Server, ServerResponse } from 'node:http';
 import { describeError, http, Listeners } from '../../../base/core/index.ts';

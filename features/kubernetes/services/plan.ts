@@ -1,7 +1,11 @@
 /**
- * Translates a Service and its EndpointSlices to ports of the datapath's load balancer, without writing them. Each port
- * of the Service becomes up to two: one for its ClusterIPs, and one with the suffix `/external` for its other
- * addresses. These can have different backends, because each has its own traffic policy.
+ * Computes how this host serves one Kubernetes Service, in place of kube-proxy. The result, a "plan", has the ports for
+ * weir's BPF load balancer, each with its frontends (the addresses that clients connect to) and its backends. It also
+ * lists what had to be left out. This file writes nothing; services.ts applies the plan.
+ *
+ * Each port of the Service becomes up to two ports of the balancer: one for its ClusterIPs, and one with the suffix
+ * `/external` for its other addresses. These can have different backends, because each has its own traffic policy. A
+ * "candidate" is an endpoint from the Service's EndpointSlices that could be a backend, whether it is ready or not.
  */
 import { ipFamily } from '../../../base/core/index.ts';
 import type { BalancedPort } from '../../../network/datapath/index.ts';
@@ -104,8 +108,9 @@ function internalPorts(parts: Parts): BalancedPort[] {
 }
 
 /**
- * Returns the balancer's port for node ports, external IPs and load balancers. A host that is not a node gets one
- * without frontends if nodes relay clients to its containers.
+ * Returns the balancer's port for node ports, external IPs and load balancers. A node may forward ("relay") an outside
+ * client to a backend on another host, which must accept that. So a host that is not a node also gets such a port,
+ * without frontends, if its containers are backends.
  */
 function externalPorts(parts: Parts, { addresses, nodeName }: PlanSources): BalancedPort[] {
   const { service, port, frontends, problems } = parts;
@@ -118,8 +123,8 @@ function externalPorts(parts: Parts, { addresses, nodeName }: PlanSources): Bala
     return false;
   });
   // The local backends to which other nodes may forward their outside clients.
-  const relayed = localCandidates(candidates).flatMap(({ address, port: own, location }) =>
-    location === 'container' ? { address, port: own } : [],
+  const relayed = localCandidates(candidates).flatMap(({ address, port: backendPort, location }) =>
+    location === 'container' ? { address, port: backendPort } : [],
   );
   if (nodeName === undefined)
     return relayed.length > 0 ? [{ ...balancedPort(parts, '/external', []), relayed }] : [];

@@ -1,4 +1,8 @@
-/** Reports Services that are not completely in force: in the log, as Events, and in `weir status`. */
+/**
+ * Reports why weir cannot serve a Kubernetes Service as it is written, for example because another Service has its
+ * address. The Service's author sees that as a Kubernetes Event, and the host's operator in the log and in
+ * `weir status`.
+ */
 import type { Log } from '../../../base/core/index.ts';
 import type { View } from '../client/view.ts';
 import type { Service } from './kinds.ts';

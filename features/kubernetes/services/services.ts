@@ -66,7 +66,7 @@ export class Services {
   readonly #writer: BalancerWriter;
   readonly #problems: Record<'ports' | 'floating', Problems>;
   /** The Services that `retry` plans again: they have failed, or depend on this host's containers or sockets. */
-  readonly #unsettled = new Set<string>();
+  readonly #toRetry = new Set<string>();
   /** The Services that request a floating address. */
   readonly #withFloating = new Set<string>();
   /** The inputs for planning; undefined before `restore` and after `close`. */
@@ -130,7 +130,7 @@ export class Services {
    * batch.
    */
   retry(): void {
-    this.#update([...this.#unsettled].slice(0, MAX_RETRIES));
+    this.#update([...this.#toRetry].slice(0, MAX_RETRIES));
   }
 
   /** Stops following the view. The Services stay in force. */
@@ -256,8 +256,8 @@ export class Services {
     const failures = [errors.map((error) => describeError(error)), this.health.problemOf(key) ?? []].flat();
     this.#problems.ports.set(key, service, [...plan.problems, ...failures]);
     // Deleting and adding again moves the key to the end, so that `retry` takes the Services in turn.
-    this.#unsettled.delete(key);
-    if (failures.length > 0 || plan.isVolatile) this.#unsettled.add(key);
+    this.#toRetry.delete(key);
+    if (failures.length > 0 || plan.isVolatile) this.#toRetry.add(key);
     if (wishedAddresses(service).length > 0 && this.#options.nodeName !== undefined)
       this.#withFloating.add(key);
     else this.#withFloating.delete(key);

@@ -1,8 +1,8 @@
 /**
  * Connects Kubernetes' Services (services.ts) to the agent, which serves them in place of kube-proxy. This file
  * supplies the host's addresses and ports, and runs two tasks: one writes Services again after those have changed or a
- * write has failed, and one gives LoadBalancers their floating addresses. The Services stay in force when the agent
- * stops.
+ * write has failed, and one gives LoadBalancers their floating addresses, which move to another host when one fails.
+ * The Services stay in force when the agent stops.
  */
 import { ipFamily, prefixAround, type Subsystem, type Task, UserError } from '../../../base/core/index.ts';
 import { defineSubsystem, type InputsOf } from '../../../base/feature/index.ts';
@@ -57,7 +57,7 @@ export const kubernetesServicesSubsystem = defineSubsystem({
       ...portChecks(inputs),
       log: inputs.log.child('kubernetes'),
     });
-    let [known, tasks] = ['', [] as Task[]];
+    let [plannedState, tasks] = ['', [] as Task[]];
     const trusted = followTrusted(kubernetes);
     const facts = (): Omit<AddressFacts, 'bridges'> => ({
       ...addressFacts(inputs, kubernetes),
@@ -70,12 +70,12 @@ export const kubernetesServicesSubsystem = defineSubsystem({
     const check = (): void => {
       services.nodeHealth?.listen();
       const state = stateOf();
-      if (state === known) return services.retry();
+      if (state === plannedState) return services.retry();
       services.review(allFacts());
-      known = state;
+      plannedState = state;
     };
     const restore = (): void => {
-      known = stateOf();
+      plannedState = stateOf();
       // throwing this error makes the agent start again with a larger map
       const full = services.restore(allFacts()).find(isSizableMapFull);
       if (full !== undefined) throw full;
@@ -115,17 +115,20 @@ function addToHost({ extensions, otherFrontends }: Inputs, services: Services): 
   });
 }
 
-/** Starts the task that gives LoadBalancers their floating addresses. `since` is when it first found work to do. */
+/**
+ * Starts the task that gives LoadBalancers their floating addresses. `pendingSince` is when the task first found work
+ * to do.
+ */
 function keepFloating({ config, supervisor, floatingRanges }: Inputs, services: Services): Task {
   const { table, hosts } = floatingRanges;
-  let since: number | undefined;
+  let pendingSince: number | undefined;
   const run = async (): Promise<number | undefined> => {
     const pending = services.isKnown ? services.floating.pending() : [];
-    if (pending.length === 0) return (since = undefined);
-    const before = hosts.names().filter((name) => name < config.nodeName && hosts.isLive(name));
+    if (pending.length === 0) return (pendingSince = undefined);
+    const earlierHosts = hosts.names().filter((name) => name < config.nodeName && hosts.isLive(name));
     const wait =
-      (since ??= performance.now()) +
-      Math.min(before.length, MAX_STAGGER_STEPS) * STAGGER_MS -
+      (pendingSince ??= performance.now()) +
+      Math.min(earlierHosts.length, MAX_STAGGER_STEPS) * STAGGER_MS -
       performance.now();
     if (wait > 0) return wait;
     for (const key of pending) await services.floating.settle(key);
