@@ -1,8 +1,11 @@
 /**
- * Parses where a secret goes: its DNS names with ports and paths, and its header.
+ * Parses the options of `weir secret set` that say where an API key is sent. weir's proxy adds the key to containers'
+ * requests, so these options decide who can get it. `--for` lists the destinations, as DNS names with ports and paths.
+ * `--header`, `--basic` or `--query` gives the key's position in a request. For example:
+ * `--for api.example.com/v1/.* --header 'Authorization: Bearer {}'`.
  *
- * These are the options `--for` and `--header`, `--basic` or `--query` of `weir secret set`. A `where` parameter names
- * the entry for errors, such as "item 2 of --for". They do not quote it, because it could be a misplaced key.
+ * A `where` parameter names an entry for errors, such as "item 2 of --for". Errors do not quote the entry, because the
+ * user could have put the key there by mistake.
  */
 import { createRequire } from 'node:module';
 import { isIP } from 'node:net';

@@ -1,8 +1,10 @@
 /**
- * Turns the input of `weir secret set` into a secret.
+ * Validates the input of `weir secret set`, and merges it with the stored secret of that name, if there is one. It also
+ * finds the inputs that are valid but probably a mistake, for the command's warnings. It stores nothing.
  *
- * A secret has either a value for a header, or certificates for TLS. A recipe, such as `@github`, supplies the
- * destinations and headers of a well-known service (recipe.ts).
+ * A secret has either a value, such as an API key that weir's proxy adds to containers' requests, or certificates for
+ * TLS. A value's destinations (`names`) and header come from options, or from a "recipe": a file such as `@github` that
+ * has them for a well-known service (recipe.ts).
  */
 import type { api } from '../../base/core/index.ts';
 import { IN_QUERY, secretNames, secretTarget } from '../../policy/index.ts';

@@ -1,6 +1,7 @@
 /**
- * Runs the command of `--from-command`. No error contains the command or what it has printed. That option of `weir
- * secret set` names a shell command which prints the value, such as a short-lived token (renewals.ts).
+ * Runs the shell command of `weir secret set --from-command`, which prints a secret's value, such as a short-lived
+ * token. renewals.ts repeats it to keep the value current. The command gets a fixed environment, and limits on its time
+ * and output. No error contains the command or what it has printed, because either could contain a credential.
  */
 import { homedir } from 'node:os';
 import { runProgram, UserError } from '../../base/core/index.ts';

@@ -1,9 +1,10 @@
 /**
- * The data that only this host's agent and proxy may have: the secrets of `weir secret`, and the keys for TLS
- * interception.
+ * The exports for `weir secret` and `weir ca`. A secret is an API key that weir's proxy adds to a container's requests,
+ * so that the container never has it, or a certificate for TLS. To read HTTPS requests, the proxy intercepts TLS with
+ * this host's own certificate authority.
  *
- * They are files in the state folder, and never part of a store. No error, log line or status of this folder contains a
- * value or a key.
+ * Only this host's agent and proxy may have these values and keys. They are files in the state folder, and never part
+ * of a key-value store such as etcd. No error, log line or status of this folder contains a value or a key.
  */
 export { Authority, trustFolderPath } from './authority/authority.ts';
 export { certificatesAmong } from './authority/image-roots.ts';

@@ -1,6 +1,7 @@
 /**
- * The label `weir.secrets`: the secrets that the proxy adds to the requests of a container. This file checks the label:
- * its syntax, and that its secrets can be used together.
+ * Checks the Docker label `weir.secrets`, as in `weir.secrets=openai,github`. It names the API keys, stored with
+ * `weir secret set`, that weir's proxy adds to the container's requests. The label is valid if each secret exists and
+ * has a header, and no two secrets would set the same header in the same request.
  */
 import { splitList, UserError } from '../../base/core/index.ts';
 import {

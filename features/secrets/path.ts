@@ -1,6 +1,8 @@
 /**
- * Checks the path in an entry of `--for`. It is a pattern, as in rules. That option of `weir secret set` limits the
- * requests that get a secret, as in `api.example.com/v1/.*`.
+ * Checks the path in a destination of `weir secret set --for`, such as `api.example.com/v1/.*`. weir's proxy adds the
+ * secret only to requests whose path matches. The path is a regular expression, but users often write a glob (as in
+ * `/v1/*`) or a URL template. Such a pattern would not match the intended requests, so this file refuses the common
+ * mistakes with a hint.
  */
 import { AMBIGUOUS_PATH, parseRequest } from '../../policy/index.ts';
 import { invalidSecret } from './secret.ts';

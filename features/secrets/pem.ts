@@ -1,6 +1,7 @@
 /**
- * Checks certificates and keys, and returns them without the text that files have around them. They are the files of
- * `--cert`, `--key` and `--ca` of `weir secret set`, which rules use for TLS.
+ * Validates the PEM files of `weir secret set --cert`, `--key` and `--ca`, with which weir's proxy terminates or
+ * originates TLS for a policy rule. A damaged, weak or mismatched file fails that command with a hint. The results have
+ * only the certificates and the key, without the text that files have around them.
  */
 import { createPrivateKey, type KeyObject, X509Certificate } from 'node:crypto';
 import { certificatesIn } from './authority/pem.ts';
@@ -30,14 +31,14 @@ export function parseCertificates(text: string, option: string): X509Certificate
 export function parseKeyPair(certificateText: string, keyText: string): { certificate: string; key: string } {
   const chain = parseCertificates(certificateText, '--cert');
   const key = parseKey(keyText);
-  const own = chain.find((certificate) => certificate.checkPrivateKey(key));
-  if (own === undefined)
+  const leaf = chain.find((certificate) => certificate.checkPrivateKey(key));
+  if (leaf === undefined)
     throw invalidSecret(
       '--key does not belong to --cert',
       'use the key with which the certificate was requested',
     );
   return {
-    certificate: [own, ...chain.filter((other) => other !== own)].join(''),
+    certificate: [leaf, ...chain.filter((other) => other !== leaf)].join(''),
     key: String(key.export({ type: 'pkcs8', format: 'pem' })),
   };
 }

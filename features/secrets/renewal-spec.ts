@@ -1,6 +1,6 @@
 /**
- * Checks `--from-command` and `--every`. With these options of `weir secret set`, the agent runs a command at an
- * interval, and stores its output as the value.
+ * Validates `--from-command` and `--every` of `weir secret set`. These options keep a short-lived token current: the
+ * agent runs the shell command at that interval, and stores its output as the secret's value (renewals.ts).
  */
 import type { api } from '../../base/core/index.ts';
 import { invalidSecret, type Secret } from './secret.ts';

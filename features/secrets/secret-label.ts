@@ -1,4 +1,9 @@
-/** Keeps a container from starting without the secrets of its label `weir.secrets`. */
+/**
+ * Keeps a container from starting if it would not get its secrets. The label `weir.secrets` names API keys that weir's
+ * proxy adds to the container's requests. If a secret is missing or unusable, or the host has no proxy, the requests
+ * would be sent without their key. So the container fails to join its network instead, with an error that names the
+ * cause. A `Member` is a container on one network.
+ */
 import { UserError } from '../../base/core/index.ts';
 import type { Member, Membership, PolicyLabels } from '../../network/endpoint/index.ts';
 import { labelledSecrets, secretLabels, SECRETS_KEY } from '../../policy/index.ts';

@@ -1,7 +1,8 @@
 /**
- * Stores the secrets of `weir secret`, each as a JSON file in a folder that only root can read, and keeps them in
- * memory. A file that cannot be read is "damaged": its secret is unavailable, and is not overwritten until a user
- * deletes it.
+ * Stores the secrets of `weir secret set`: API keys that weir's proxy adds to containers' requests, and certificates
+ * for TLS. Each is a JSON file in a folder that only root can read, and is also kept in memory. The files are validated
+ * when the agent starts. One that cannot be read or is invalid is "damaged": its secret is unavailable, and is not
+ * overwritten until a user deletes it.
  */
 import { existsSync } from 'node:fs';
 import { chmod, mkdir, readdir, readFile, rm } from 'node:fs/promises';

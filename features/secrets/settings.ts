@@ -1,4 +1,7 @@
-/** The settings of the certificate authority. */
+/**
+ * The agent's settings for TLS interception. When weir's proxy intercepts a container's connection, the proxy verifies
+ * the real server (the "upstream") itself. With `upstream-ca`, it also accepts servers of a private CA.
+ */
 import { defineSettings, directory, optional, setting, type ValuesOf } from '../../base/feature/index.ts';
 
 const AUTHORITY = {

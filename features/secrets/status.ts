@@ -1,6 +1,12 @@
 /**
- * What is wrong with secrets, and with the running containers that have them in their label. The label is
- * `weir.secrets`. These warnings appear in `weir status`, and some after `weir secret set`.
+ * Finds the reasons why containers would not get their secrets, for `weir status` and for the warnings of
+ * `weir secret set`. A secret is a certificate, or an API key that weir's proxy adds to the requests of containers that
+ * name it in their label `weir.secrets`. The checks cover the secrets themselves, such as an expired certificate, and
+ * the running containers, such as one whose policy denies all destinations of its secret. This file also has the metric
+ * for the expiry of certificates.
+ *
+ * A "trace" evaluates the policy for a connection without making it. An `Owner` describes a container, and its
+ * "identity" is a number for the labels by which policy selects it.
  */
 import { type api, describeError, gauge, type Metric } from '../../base/core/index.ts';
 import type { DockerFiles } from '../../driver/index.ts';
@@ -39,7 +45,7 @@ export function secretsStatus(parts: Sources): api.Component {
     ...parts.secrets.problems,
     ...parts.renewals.problems,
     ...all.flatMap(expiryWarning),
-    ...all.flatMap(ownerWarnings),
+    ...all.flatMap(publicSuffixWarnings),
     ...labelWarnings(parts),
     ...foreignNetworks(parts),
   ];
@@ -67,7 +73,7 @@ export function expiryWarning({ name, certificate }: Secret): string[] {
  * Warns about wildcards that cover a public suffix. The secret may have been set before that suffix was added to the
  * list.
  */
-function ownerWarnings({ name, names = [] }: Secret): string[] {
+function publicSuffixWarnings({ name, names = [] }: Secret): string[] {
   return secretNames(names)
     .filter(matchesOtherOwners)
     .map(

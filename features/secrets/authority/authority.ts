@@ -1,9 +1,11 @@
 /**
  * This host's certificate authority (CA) for TLS interception, and the files with which containers trust it.
  *
- * The proxy needs a certificate for each intercepted name, and containers must trust its issuer. The root and its key
- * stay in the state folder. Containers mount a folder of public files, whose bundle has the host's roots and this root.
- * These files are rewritten in place, because a bind mount of a file keeps its inode.
+ * To apply rules to HTTPS requests or to add API keys to them, weir's proxy terminates a container's TLS connection. It
+ * needs a certificate for each such server name, and containers must trust the issuer: this CA's root certificate. The
+ * root and its key stay in the state folder. Containers mount a folder of public files, in which the "bundle" has the
+ * CA certificates that the host trusts (its "roots") and this root. These files are rewritten in place, because a bind
+ * mount of a file keeps its inode.
  *
  * Running programs have already read the bundle, so `weir ca rotate` must not break them. For example, when root B
  * replaces root A, A signs a copy of B, and the proxy sends that copy in each chain. A program that still trusts only A
@@ -330,7 +332,7 @@ interface Issued {
   text: string;
 }
 
-/** The certificates that one root has signed for names. */
+/** Signs and caches the certificates of one root for intercepted server names ("sites"). */
 export class SiteCertificates {
   readonly #root: Root;
   readonly #clock: Clock;

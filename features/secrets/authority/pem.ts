@@ -1,4 +1,8 @@
-/** Finds certificates in files as people and tools save them. */
+/**
+ * Extracts PEM certificates from files that users, images and the host supply, such as a company's CA certificate.
+ * People and tools save these with other text around them, indented, or in UTF-16, so this file accepts all that, and
+ * returns each certificate in the standard form.
+ */
 
 const BLOCK = /-----BEGIN (?:TRUSTED |X509 )?CERTIFICATE-----([^-]*)/g;
 

@@ -1,6 +1,7 @@
 /**
- * The root certificate of the authority with its key, and their file. All texts are PEM. The authority is this host's
- * CA for TLS interception (authority.ts).
+ * Creates, formats and reads the root certificate and key of this host's certificate authority (CA). weir's proxy
+ * intercepts containers' TLS connections with certificates that this root signs (authority.ts). The root is kept in one
+ * file, so that containers can still trust it after a restart. `weir ca rotate` replaces it. All texts are PEM.
  */
 import { createPrivateKey, randomBytes, X509Certificate } from 'node:crypto';
 import { readFileSync } from 'node:fs';

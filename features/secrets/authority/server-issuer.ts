@@ -1,8 +1,9 @@
 /**
- * Signs certificates for TLS servers (RFC 5280), with all extensions that strict clients require. A DNS answer may wait
- * for one, and the library that makes roots takes about fifteen times as long (docs/design/decisions.md).
+ * Signs the certificates that weir's proxy shows to containers when it intercepts their TLS connections. Each is for
+ * one server name, is signed by this host's CA, and has all extensions that strict clients require (RFC 5280).
  *
- * The L7 proxy shows these certificates to containers for the names that it intercepts.
+ * This file encodes them itself, because a container's DNS answer may wait for one, and the library that makes the CA's
+ * certificate takes about fifteen times as long (docs/design/decisions.md).
  */
 import {
   createHash,
@@ -73,7 +74,7 @@ export class ServerIssuer {
       privateKeyEncoding: { type: 'pkcs8', format: 'pem' },
     });
     // A name that is too long for the common name is only in the alternative names, which is what clients check.
-    const common = name.length > MAX_COMMON_NAME ? [] : [attribute(ID.commonName, name)];
+    const commonNames = name.length > MAX_COMMON_NAME ? [] : [attribute(ID.commonName, name)];
 
     const extensions = [
       ...USES,
@@ -88,7 +89,7 @@ export class ServerIssuer {
       ECDSA_SHA256,
       this.#name,
       der(TAG.sequence, time(notBefore), time(notAfter)),
-      der(TAG.sequence, attribute(ID.organization, 'weir'), ...common),
+      der(TAG.sequence, attribute(ID.organization, 'weir'), ...commonNames),
       publicKey,
       der(TAG.explicit + 3, der(TAG.sequence, ...extensions)),
     );
