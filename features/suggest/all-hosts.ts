@@ -1,6 +1,11 @@
 /**
- * Collects the observations of all hosts for `weir policy suggest`, because rules apply on all hosts. An observation is a
- * connection that a host has recorded for one of its containers, in one direction (`SeenConnection`).
+ * The agent's side of `weir policy suggest`, which proposes rules that allow the connections that containers have made.
+ * Rules apply on all hosts of a cluster, so this file requests each host's "observations": the connections that it has
+ * recorded for its containers, each from one container's point of view (`SeenConnection`).
+ *
+ * A client's host cannot know whether the rules on the server's host have denied a connection, and a denied one must
+ * not be suggested. So this file compares the records of both hosts, before suggestions.ts turns the rest into rules.
+ * Functions that return `Steps` are generators, which `inTurns` runs in portions so that they do not block the agent.
  */
 import {
   type api,
@@ -94,7 +99,7 @@ async function requestFrom(
 }
 
 /** Returns a test for whether one of these connections has reached the server of a client's connection. */
-function* arrivals(
+function* arrivalTest(
   seen: readonly SeenConnection[],
 ): Steps<(egress: SeenConnection, server: Named) => boolean> {
   const keys = new Set<string>();
@@ -112,7 +117,7 @@ function* arrivals(
 }
 
 /** Returns a connection from the client's point of view, and its server. */
-function ofClient(seen: SeenConnection, other: Named): [egress: SeenConnection, server: Named] {
+function fromClientSide(seen: SeenConnection, other: Named): [egress: SeenConnection, server: Named] {
   const { protocol, port, lastSeen } = seen;
   if (seen.direction === 'egress') return [seen, other];
   return [{ ...other, peer: '', direction: 'egress', protocol, port, lastSeen }, seen];
@@ -127,12 +132,12 @@ export function* confirmed(
   seen: readonly SeenConnection[],
   checked: readonly SeenConnection[],
 ): Steps<SeenConnection[]> {
-  const [hasArrived, isChecked] = [yield* arrivals(seen), yield* arrivals(checked)];
+  const [hasArrived, hasL7Rules] = [yield* arrivalTest(seen), yield* arrivalTest(checked)];
   return yield* filterInSteps(seen, (each) => {
     // A connection whose peer is no container of this cluster needs no confirmation.
     if (each.other === undefined || each.other.cluster !== undefined) return true;
-    const ends = ofClient(each, each.other);
-    if (each.isUnconfirmed) return hasArrived(...ends) && !isChecked(...ends);
-    return each.requests !== undefined || hasArrived(...ends) || !isChecked(...ends);
+    const ends = fromClientSide(each, each.other);
+    if (each.isUnconfirmed) return hasArrived(...ends) && !hasL7Rules(...ends);
+    return each.requests !== undefined || hasArrived(...ends) || !hasL7Rules(...ends);
   });
 }

@@ -1,2 +1,2 @@
-/** The commands for suggested rules. */
+/** Exports the command `weir policy suggest`, which proposes rules from the connections that containers have made. */
 export { addSuggest } from './cli/suggest.ts';

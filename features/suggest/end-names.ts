@@ -1,6 +1,10 @@
 /**
- * Looks up containers and DNS names in the state of this host. Suggestions need them to write a connection's addresses as
- * peers of a rule, such as `db` or `api.example.com`.
+ * Translates addresses to names for `weir policy suggest`, which proposes rules from recorded connections. A connection
+ * has only addresses, but a useful rule names its other end (the "peer") as `db` or `api.example.com`.
+ *
+ * `endNameSources` gives ends.ts the lookups for that: the containers, and the DNS answers that each has received.
+ * `withAllNames` handles an address for which a container has resolved several names. weir cannot tell which of them a
+ * connection has used, so each name gets a copy of the connection.
  */
 import { cachedForBatch, type SeenConnection, type WithNames } from '../../observe/index.ts';
 import { isPeerName, type TlsFilter } from '../../policy/index.ts';
@@ -27,9 +31,11 @@ export function namesNow({ learnedNames, connections }: Omit<NameSources, 'datap
 }
 
 /**
- * Returns a function that yields a connection for each name that its container has resolved to the peer's address,
- * because names often share an address. Containers choose these names, so only plain DNS names are used; without any,
- * the peer stays the address. Requests get only their own server name or host. A connection to an intercepted name is
+ * Returns a function that copies a recorded connection once for each name that its container has resolved to the peer's
+ * address. `learned` are the DNS answers.
+ *
+ * Containers choose these names, so only plain DNS names are used; without any, the peer stays the address. A request
+ * gets only the name in its TLS server name or Host header. A connection to a name whose TLS the proxy intercepts is
  * omitted, because only its requests show what was allowed.
  */
 export function withAllNames(learned: readonly Omit<LearnedName, 'expires'>[]): WithNames {

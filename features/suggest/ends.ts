@@ -1,9 +1,15 @@
 /**
- * Names the ends of a connection, a DNS query or a request as rules would.
+ * Names the two ends of a connection, a DNS query or a request, so that `weir policy suggest` can later propose a rule
+ * for it. The datapath's events have only addresses and numbers, which must be resolved while the containers still
+ * exist.
  *
- * The result describes the connection from one container's point of view: `subject` is that container or its service, and
- * `peer` is the other end as a label would name it, such as `db`, `host`, `world` or an address. A connection between two
- * containers gets one record for each.
+ * A result describes the connection from one container's point of view: `subject` is that container or its service, and
+ * `peer` is the other end as the labels `weir.ingress` and `weir.egress` would name it, such as `db`, `host`, `world`
+ * or an address. A connection between two containers gets one result for each.
+ *
+ * An "endpoint" is a container's attachment to a network of this host. An "identity" is the number by which policy
+ * knows an end: a container's labels, or a reserved kind such as the host. A "filter" is the set of L7 rules (on HTTP,
+ * Kafka or TLS) that applies to a connection.
  */
 import { ipFamily, TCP } from '../../base/core/index.ts';
 import { isEndpointIdentity, RESERVED } from '../../base/identity/index.ts';
@@ -52,7 +58,10 @@ function containerAt({ endpoints, remote }: EndNames, address: string): Named | 
   return named && isWritable(named) ? named : undefined;
 }
 
-/** Returns the names of both ends of a connection; undefined if a container is not known yet. */
+/**
+ * Returns the names of both ends of a connection, and whether L7 rules apply to it. `direction` chooses the subject:
+ * the client for egress, and the server for ingress. Returns undefined if a container is not known yet.
+ */
 export function nameEnds(
   sources: ConnectionSources,
   flow: ConnectionFlow,
@@ -66,7 +75,7 @@ export function nameEnds(
 }
 
 /**
- * Returns the "distance" by which the request map chooses a connection's L7 rules. Other hosts of the cluster are near, and
+ * Returns the "distance" between the ends, on which their L7 rules can depend. Other hosts of the cluster are near, and
  * so are containers that share a network. All others are far.
  */
 function endDistance(names: EndNames, flow: FlowEnds): Distance {
@@ -80,11 +89,11 @@ function findNamedEnds(
   event: FlowEnds,
   direction: SeenConnection['direction'],
 ): ConnectionEnds | undefined {
-  const [number, address, identity] =
+  const [subjectEndpointId, address, identity] =
     direction === 'egress'
       ? [event.sourceEndpoint, event.destination, event.destinationIdentity]
       : [event.destinationEndpoint, event.source, event.sourceIdentity];
-  const subject = names.endpoints().find(({ endpointId }) => endpointId === number)?.owner;
+  const subject = names.endpoints().find(({ endpointId }) => endpointId === subjectEndpointId)?.owner;
   if (subject === undefined || subject.containerName === '') return undefined;
   const own = namedBy(subject.containerName, subject.labels);
   const container = identity === RESERVED.host ? undefined : containerAt(names, address);

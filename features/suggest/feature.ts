@@ -26,7 +26,7 @@ import { collectObservations, type ObservationQuery, openConnections } from './o
 import type { HostSources } from './sources.ts';
 
 /** The shortest time between two records of one container's DNS answers. */
-const NOTE_MS = 1_000;
+const RECORD_INTERVAL_MS = 1_000;
 const DNS_PORT = 53;
 const NOT_AUDITING = 'clients outside are recorded only in audit mode: run `weir firewall mode audit`';
 
@@ -57,7 +57,7 @@ const dockerLookupsSubsystem = defineSubsystem({
         connections.store({ ...ends, protocol, port, lastSeen: Date.now() });
     });
     // When each container was last recorded, by protocol. The key is the array of its labels.
-    const noted = {
+    const recordedAt = {
       [TCP]: new WeakMap<readonly string[], number>(),
       [UDP]: new WeakMap<readonly string[], number>(),
     };
@@ -65,9 +65,12 @@ const dockerLookupsSubsystem = defineSubsystem({
       const { containerName, labels } = source;
       if (dns === undefined || !containerName) return;
       const [now, protocol] = [Date.now(), protocolName === 'TCP' ? TCP : UDP] as const;
-      if (Math.abs(now - (noted[protocol].get(labels) ?? 0)) < NOTE_MS || !isOutsideAnswer(dns, isInside))
+      if (
+        Math.abs(now - (recordedAt[protocol].get(labels) ?? 0)) < RECORD_INTERVAL_MS ||
+        !isOutsideAnswer(dns, isInside)
+      )
         return;
-      noted[protocol].set(labels, now);
+      recordedAt[protocol].set(labels, now);
       connections.store(answerEntry(namedBy(containerName, labels), now));
       if (destination.ip === DOCKER_DNS) storeServers(source.ip, protocol, now);
     });

@@ -1,6 +1,12 @@
 /**
- * Finds the rules on requests that apply to a connection, by the datapath's lookups in the request map. A "filter" is the
- * set of these rules for one side. If one applies, the connection alone may not show what was allowed, but its requests do.
+ * Finds the L7 rules, such as those on HTTP requests, that apply to a connection. `weir policy suggest` proposes rules
+ * from the traffic that was allowed. If L7 rules apply, the connection alone does not show that, because the proxy may
+ * have denied its requests.
+ *
+ * This file repeats the lookups that the datapath makes in its BPF map `request`. A "side" is the client's egress or
+ * the server's ingress, and a "filter" is the set of L7 rules for one side. The map's key has the identities (the
+ * numbers for label sets) of that side's container, `subject`, and of the other end, `peer`. Its value has the ID of a
+ * filter for each `distance`: `near` if the ends share a network or one is another host of the cluster, else `far`.
  */
 import { TCP } from '../../base/core/index.ts';
 import { PolicyDirection } from '../../bpf/index.ts';
@@ -39,7 +45,7 @@ export function findFilters(
     const entryOf = (peer: number) => object.maps.request.get({ ...key, direction, subject, peer });
     // Endpoint 0 means no container of this host. A port without an entry for any peer has no L7 rules.
     if (endpoint === 0 || entryOf(PEER_ANY) === undefined) return [];
-    const set = lookupOrder(other, distance).map(entryOf).find(Boolean)?.[distance] ?? 0;
-    return enforcement.requests.sets.get(set) ?? [];
+    const filterId = lookupOrder(other, distance).map(entryOf).find(Boolean)?.[distance] ?? 0;
+    return enforcement.requests.sets.get(filterId) ?? [];
   });
 }

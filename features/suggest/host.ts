@@ -1,6 +1,11 @@
 /**
- * Suggests the rule of the host firewall that allows the clients which the host's ports have answered. This is `weir policy
- * suggest --firewall`, whose clients are recorded in the firewall's audit mode.
+ * Builds the result of `weir policy suggest --firewall`: a rule for the host's own firewall that allows the clients
+ * which the host's ports have answered, so that the user can enforce the firewall without locking them out. The
+ * firewall records outside clients in its audit mode. Containers that have connected to the host are added too.
+ *
+ * The rule is a list of "items", each a peer and a port, such as `192.168.1.5:22/tcp`. If a port has too many clients
+ * to list, they are replaced by their subnets, their private range or `world` (the internet). Notes tell the user where
+ * the rule allows more or less than what was seen.
  */
 import { type api, ICMP, ICMP6 } from '../../base/core/index.ts';
 import { hasPorts, type HostClient, protocolName, type SeenConnection } from '../../observe/index.ts';
@@ -60,12 +65,12 @@ function byPort(clients: readonly HostClient[], { isClusterHost }: HostObservati
     .toSorted((a, b) => a.port - b.port || a.protocol - b.protocol)
     .map(({ addresses, ...port }) => ({
       ...port,
-      peers: [...toHostPeers(addresses.toSorted(), isClusterHost), ...laterPeers(port)],
+      peers: [...toHostPeers(addresses.toSorted(), isClusterHost), ...futureDhcpPeers(port)],
     }));
 }
 
 /** Returns the ranges for the future clients of a DHCP server: clients renew from their new address, and new ones arrive. */
-function laterPeers(port: Port): HostPeer[] {
+function futureDhcpPeers(port: Port): HostPeer[] {
   return (DHCP_CLIENTS[portText(port)] ?? []).map((text) => ({ text, clients: 1 }));
 }
 
@@ -114,11 +119,11 @@ export function hostSuggestionFor(observations: HostObservations): api.PolicySug
   const pings = byPort(clients.filter(isPing), observations);
   const others = clients.filter((client) => !hasPorts(client.protocol) && !isPing(client));
   const isGone = goneAmong(running);
-  const inside = seen.filter(
+  const containerConnections = seen.filter(
     (each) =>
       each.direction === 'egress' && each.peer === 'host' && (hasPorts(each.protocol) || !isKeptOpen(each)),
   );
-  const ofContainers = inside
+  const ofContainers = containerConnections
     .filter((each) => !isGone(each))
     .map((each) => `${exactPeer(each, each)}:${portText(each)}`);
   const ingress = [
@@ -126,11 +131,11 @@ export function hostSuggestionFor(observations: HostObservations): api.PolicySug
     ...new Set(ofContainers.toSorted()),
   ];
   const items = ingress.length === 0 ? [] : (ruleOfTexts({}, { ingress: ingress.join() }).ingress ?? []);
-  const gone = inside.filter(isGone).map(({ subject }) => subject);
+  const gone = containerConnections.filter(isGone).map(({ subject }) => subject);
   const notes = [
     ...wideningNotes([...ports, ...pings]),
     ...ports
-      .filter((port) => laterPeers(port).length > 0)
+      .filter((port) => futureDhcpPeers(port).length > 0)
       .map(
         (port) =>
           `${portText(port)} is opened to private addresses, for the renewals and new clients of DHCP`,

@@ -1,5 +1,7 @@
 /**
- * Remembers the DNS names that containers have looked up.
+ * Remembers the DNS names that containers have looked up, so that the rules which `weir policy suggest` proposes from
+ * recorded connections do not break lookups that work today. A "client" is a container or its service, and the
+ * "history" is the stored record of connections.
  *
  * Once a container's rules list a name, it can resolve only the listed names. Its connections reveal most of the names
  * that it needs, but not all. A connection to `shop.example.com:443` goes to a container if that name leads to a
@@ -43,12 +45,13 @@ export class LookedUp {
 
   /** Records a lookup. Returns false if it repeats a recent one. */
   add(lookup: Lookup): boolean {
-    const own = this.#clients.get(lookup.client) ?? { lookups: new Map(), local: new Set() };
-    if (Math.abs(lookup.lastSeen - (own.lookups.get(lookup.text)?.lastSeen ?? 0)) < REPEAT_MS) return false;
+    const ofClient = this.#clients.get(lookup.client) ?? { lookups: new Map(), local: new Set() };
+    if (Math.abs(lookup.lastSeen - (ofClient.lookups.get(lookup.text)?.lastSeen ?? 0)) < REPEAT_MS)
+      return false;
     // Skip the move to the end if possible: it makes a small map allocate a new table, which only a full collection frees.
-    if (own !== this.#latest) setLatest(this.#clients, lookup.client, own, MOST_CLIENTS);
-    this.#latest = own;
-    setLatest(own.lookups, lookup.text, lookup, MOST_NAMES);
+    if (ofClient !== this.#latest) setLatest(this.#clients, lookup.client, ofClient, MOST_CLIENTS);
+    this.#latest = ofClient;
+    setLatest(ofClient.lookups, lookup.text, lookup, MOST_NAMES);
     return true;
   }
 

@@ -1,6 +1,11 @@
 /**
- * Reads from the flows of DNS answers which names a container has looked up, and with which server. The records let a
- * suggestion keep the lookups that work today (looked-up.ts).
+ * Records which DNS names each container looks up, and with which server. `weir policy suggest` needs that: once a
+ * container's rules list a name, the container can resolve only the listed names, and only with its configured servers.
+ * With these records, a suggestion can keep the lookups that work today, or warn about them.
+ *
+ * The input is the "flows", weir's events for observed traffic, of which only successful DNS answers count. The lookups
+ * are kept in memory (looked-up.ts). A name that leads to this host or to a container also goes into the history of
+ * connections, because no connection would show that name.
  */
 import { type api, pairText } from '../../base/core/index.ts';
 import { DOCKER_DNS } from '../../network/datapath/index.ts';
@@ -55,9 +60,14 @@ export class LookupFlows {
     if (entry !== undefined) store(entry);
   }
 
-  /** Whether a DNS server is neither configured for the container (`own`), nor Docker's, nor on this host. */
-  #isForeign(server: string, own: readonly string[]): boolean {
-    return own.length > 0 && server !== DOCKER_DNS && !own.includes(server) && !this.#sources.isHost(server);
+  /** Whether a DNS server is neither configured for the container (`configured`), nor Docker's, nor on this host. */
+  #isForeign(server: string, configured: readonly string[]): boolean {
+    return (
+      configured.length > 0 &&
+      server !== DOCKER_DNS &&
+      !configured.includes(server) &&
+      !this.#sources.isHost(server)
+    );
   }
 
   #clientOf(name: string, { ip, labels }: DnsFlow['source']): Client {

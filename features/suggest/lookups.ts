@@ -1,7 +1,11 @@
 /**
- * Decides which containers get an item for DNS (port 53) in the rules of `weir policy suggest`. A container that looks
- * up external names must keep DNS. One that does not should lose it, because queries for arbitrary names can carry data
- * out. In this file, `own` are the recorded connections of one container or service.
+ * Decides which containers may still use DNS (port 53) under the rules that `weir policy suggest` proposes from
+ * recorded connections. A container that looks up external names must keep DNS. One that does not should lose it,
+ * because queries for arbitrary names can carry data out. So the functions here add and remove DNS traffic in the
+ * records, before these become rules.
+ *
+ * A record's `peer` is the other end as a rule would name it, and `other` is set if that end is a container. `own` are
+ * the records of one container or service.
  */
 import { type api, TCP, UDP } from '../../base/core/index.ts';
 import type { Named, SeenConnection } from '../../observe/index.ts';
@@ -37,9 +41,9 @@ export function answerEntry(client: Named, lastSeen: number): SeenConnection {
  */
 export function withoutUnansweredLookups(seen: readonly SeenConnection[]): SeenConnection[] {
   const answered = new Set(seen.filter(({ peer }) => peer === ANSWERED).map(serviceId));
-  const isLookup = ({ direction, other, protocol, port, isLookup: isName }: SeenConnection): boolean =>
+  const isQuery = ({ direction, other, protocol, port, isLookup: isName }: SeenConnection): boolean =>
     direction === 'egress' && isName !== true && other === undefined && protocol === UDP && port === DNS_PORT;
-  return seen.filter((each) => each.peer !== ANSWERED && (!isLookup(each) || answered.has(serviceId(each))));
+  return seen.filter((each) => each.peer !== ANSWERED && (!isQuery(each) || answered.has(serviceId(each))));
 }
 
 /** Whether the peer is an address whose DNS query weir may have missed. Only releases up to 0.2.0 have recorded these. */

@@ -1,6 +1,10 @@
 /**
- * Writes notes on where a suggestion cannot allow exactly what has worked. `weir policy suggest` prints them beside the
- * rules. `own` are the recorded connections of one container or service.
+ * Writes the notes that `weir policy suggest` prints beside its rules. The command proposes rules from recorded
+ * connections, but rules cannot always allow exactly what has worked. For example, no rule can name the next run of a
+ * container that has a random name from Docker. Each note says what would break, and what the user can do.
+ *
+ * `own` are the recorded connections of one container or service, which the notes call "it". In each, `peer` is the
+ * other end as a rule would name it, and `other` is set if that end is a container.
  */
 import { isGeneratedName, type Named, type SeenConnection } from '../../observe/index.ts';
 import type { Lookup } from './looked-up.ts';

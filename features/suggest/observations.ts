@@ -1,7 +1,7 @@
 /**
- * Collects this host's input for `weir policy suggest`: the recorded connections of the requested time, those that are
- * open now, the DNS lookups, and the running containers. all-hosts.ts requests these "observations" from every host of
- * the cluster, and combines them.
+ * Collects this host's input for `weir policy suggest`, which proposes rules that allow the traffic that was seen: the
+ * recorded connections of the requested time, those that are open now, the DNS lookups, and the running containers.
+ * all-hosts.ts requests these "observations" from every host of the cluster, and combines them.
  */
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { type api, flatMapInSteps, inTurns, SCTP, TCP, UDP } from '../../base/core/index.ts';
@@ -70,25 +70,25 @@ export async function collectObservations(
  */
 export async function openConnections(sources: NameSources): Promise<SeenConnection[]> {
   const { datapath } = sources;
-  const kinds = (await datapath.conntrack.list())
+  const keyed = (await datapath.conntrack.list())
     .filter(({ replied, closing, protocol }) => replied && !closing && WITH_PORTS.has(protocol))
     .map((each) => {
       const client = isOutside(each.sourceIdentity) ? 'world' : each.source;
       return [`${client} ${each.destination} ${each.protocol} ${each.destinationPort}`, each] as const;
     });
-  const numbers = new Map(
+  const endpointIds = new Map(
     datapath.endpoints
       .list()
       .flatMap(({ addresses, endpointId }) => addresses.map((address) => [address, endpointId])),
   );
   const names = endNameSources(sources);
-  return [...new Map(kinds).values()].flatMap((connection) => {
+  return [...new Map(keyed).values()].flatMap((connection) => {
     const { source, destination, protocol, destinationPort: port } = connection;
     const flow = {
       ...connection,
       // The endpoint number 0 stands for an end that is not a container of this host.
-      sourceEndpoint: numbers.get(source) ?? 0,
-      destinationEndpoint: numbers.get(destination) ?? 0,
+      sourceEndpoint: endpointIds.get(source) ?? 0,
+      destinationEndpoint: endpointIds.get(destination) ?? 0,
     };
     return (['ingress', 'egress'] as const).flatMap((direction) => {
       const ends = nameEnds(names, flow, direction);

@@ -1,6 +1,11 @@
 /**
- * Writes a container as a peer in suggested rules. `peer` is the container to write, and `own` is the container whose rule
- * it is. A `Named` has the name of a container or its service in `subject`.
+ * Chooses the text by which a rule of `weir policy suggest` names another container. A short name such as `db` is easy
+ * to read, but also matches a `db` of another Compose project on the same network. The exact form, such as `db@shop`,
+ * matches only one service. `clearPeers` uses the short form where it is unambiguous.
+ *
+ * Throughout, `peer` is the container to name, and `own` is the container whose rule it is. A `Named` describes a
+ * container: `subject` is its name or that of its service, `selector` has the labels that select it, and `cluster` is
+ * set if it runs in another, connected cluster. In a text, `+` joins conditions that must all hold.
  */
 import { eachInSteps, type Steps } from '../../base/core/index.ts';
 import {

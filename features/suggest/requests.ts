@@ -2,6 +2,9 @@
  * Turns the HTTP or Kafka requests that were seen on one port into L7 rules for `weir policy suggest`, and those into
  * items of a label. For example, a GET and a POST of `/orders` on port 80 of `web` become the item
  * `web:80 GET|POST /orders`. If no rule can express the requests, the item allows the whole port.
+ *
+ * Two more functions inspect the L7 rules that are in force now, called "filters". With them, the recording of
+ * connections finds out what those rules have allowed.
  */
 import type { SeenConnection } from '../../observe/index.ts';
 import {
@@ -43,7 +46,7 @@ function joinMethods(rules: readonly HttpRule[]): HttpRule[] {
  * undefined if no requests were seen, or no rule can limit them.
  */
 export function toRequestRules(connections: readonly SeenConnection[]): RequestRules | undefined {
-  if (!connections.every(hasForm)) return undefined;
+  if (!connections.every(isExpressible)) return undefined;
   const http = connections.flatMap(({ requests }) => requests?.http ?? []);
   const kafka = connections.flatMap(({ requests }) => requests?.kafka ?? []);
   if (http.length > 0) return kafka.length > 0 ? undefined : { http: joinMethods(http) };
@@ -55,7 +58,7 @@ export function toRequestRules(connections: readonly SeenConnection[]): RequestR
  * on port 443 of a DNS name, and plain text anywhere else. Requests that were seen otherwise, such as in TLS on port
  * 8443, would not match it.
  */
-function hasForm({ peer, port, requests, serverName }: SeenConnection): boolean {
+function isExpressible({ peer, port, requests, serverName }: SeenConnection): boolean {
   return (
     requests === undefined || serverName === (port === HTTPS_PORT && isPeerName(peer) ? peer : undefined)
   );

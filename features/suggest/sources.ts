@@ -1,4 +1,9 @@
-/** What this folder reads of a running agent. */
+/**
+ * The parts of a running agent that `weir policy suggest` reads to propose rules from recorded connections. Each
+ * interface lists only what one step needs: to name the ends of a connection (`NameSources`), to collect this host's
+ * records (`ObservationSources`), to collect those of all hosts (`SuggestSources`), and to suggest the rule of the
+ * host's firewall (`HostSources`).
+ */
 import type { Cluster } from '../../cluster/index.ts';
 import type { Datapath } from '../../network/datapath/index.ts';
 import type { Networks } from '../../network/endpoint/index.ts';

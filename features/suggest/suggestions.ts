@@ -1,14 +1,16 @@
 /**
- * Turns observed connections and requests into rules that allow exactly these.
+ * The core of `weir policy suggest`: turns recorded connections and requests into rules that allow exactly these, so
+ * that a user need not write them by hand. Each container or service gets its labels `weir.ingress` and `weir.egress`,
+ * which are lists of "items" of the form PEER:PORT, and the same rule for a policy file.
  *
  * The records of all hosts are grouped by service, or by container if it has none. In each direction, the connections
  * with the same peer and port become one item, with their requests if any were seen. Two things need care. Containers
  * with generated names that have stopped are left out, because no rule could match their next run. And a DNS name in a
  * rule changes how all of the container's queries travel, so items for DNS are added or removed (lookups.ts).
  *
- * For example, `web` has connected to `db` on TCP port 5432, and has resolved and reached `api.example.com` on port 443.
- * It gets the egress items `api.example.com:443` and `db:5432`, and none for port 53, because the name allows its own
- * query. `db` gets the ingress item `web:5432`.
+ * For example, `web` has connected to `db` on TCP port 5432, and has resolved and reached `api.example.com` on port
+ * 443. It gets the egress items `api.example.com:443` and `db:5432`, and none for port 53, because the name allows its
+ * own query. `db` gets the ingress item `web:5432`.
  */
 import { type api, eachInSteps, filterInSteps, SCTP, type Steps, UDP } from '../../base/core/index.ts';
 import { isPod, type Named, type SeenConnection } from '../../observe/index.ts';
@@ -97,8 +99,10 @@ export function* suggestionsFor(
   const suggestions: api.PolicySuggestion[] = [];
   for (const [id, { named, own }] of groups) {
     if (isGone(named)) continue;
-    const lasting = own.filter(({ other }) => other === undefined || !isGone(other));
-    const kept = withForwardedQueries(withUnseenLookups(lasting), (each) => forwarded.has(serviceId(each)));
+    const withoutGonePeers = own.filter(({ other }) => other === undefined || !isGone(other));
+    const kept = withForwardedQueries(withUnseenLookups(withoutGonePeers), (each) =>
+      forwarded.has(serviceId(each)),
+    );
     const gone = own.flatMap(({ other }) => (other && isGone(other) ? other.subject : []));
     const ownLookups = lookups.filter(({ client }) => client === id);
     const notes = [...notesOn(kept, gone), ...lookupNotes(kept, ownLookups, isWanted)];

@@ -1,4 +1,8 @@
-/** Writes suggested rules as the labels of a Compose file. */
+/**
+ * Formats the rules of `weir policy suggest` as the labels `weir.ingress` and `weir.egress` of a Compose service,
+ * quoted so that YAML, Compose and the shell read them unchanged. A label is a list of "items", each of which allows
+ * one peer and port, such as `db:5432`, or only certain requests, such as `web:80 GET /orders`.
+ */
 import { printable } from '../../../base/command/index.ts';
 import type { api } from '../../../base/core/index.ts';
 

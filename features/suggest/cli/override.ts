@@ -1,8 +1,8 @@
 /**
- * `weir policy suggest --override`: writes the suggested rules, as the labels `weir.ingress` and `weir.egress`, into a
- * file that the next `docker compose up` reads. That is usually an override file that weir owns, such as
- * `compose.override.yaml`. If the project is started with `-f` or COMPOSE_FILE, Compose reads no override by itself, so
- * weir adds the labels to the user's last file instead.
+ * `weir policy suggest --override`: writes the rules that weir proposes from observed connections, as the labels
+ * `weir.ingress` and `weir.egress`, into a file that the next `docker compose up` reads. That is usually an override
+ * file that weir owns, such as `compose.override.yaml`. If the project is started with `-f` or COMPOSE_FILE, Compose
+ * reads no override by itself, so weir adds the labels to the user's last file instead.
  */
 import { createHash } from 'node:crypto';
 import { existsSync } from 'node:fs';
@@ -160,7 +160,7 @@ function editedFiles(
  * containers, which loses these files.
  */
 async function servicesWithFiles({ host, config }: Target, names: readonly string[]): Promise<string[]> {
-  const own = (host?.containers ?? []).filter(
+  const containers = (host?.containers ?? []).filter(
     ({ Labels }) =>
       Labels?.[compose.PROJECT] === config.name && names.includes(Labels[compose.SERVICE] ?? ''),
   );
@@ -174,7 +174,7 @@ async function servicesWithFiles({ host, config }: Target, names: readonly strin
       .find((path) => !folders.has(path) && !SCRATCH.test(path) && !mounts.includes(path));
     return file === undefined ? [] : [`${Labels?.[compose.SERVICE]} (${file})`];
   };
-  return [...new Set((await Promise.all(own.map((each) => describe(each).catch(() => [])))).flat())];
+  return [...new Set((await Promise.all(containers.map((each) => describe(each).catch(() => [])))).flat())];
 }
 
 /**
