@@ -1,6 +1,7 @@
 /**
- * Key prefixes of the entries in a backup of a cluster. All other entries are secret, or belong to hosts, which publish
- * them again. A backup is the file of `weir cluster backup`, and the prefixes are those of the shared store (etcd).
+ * `weir cluster backup` saves a cluster's configuration from etcd to a file, from which a lost cluster can be created
+ * again. This list has the key prefixes of the entries that the file contains. All other entries are left out: they are
+ * secret, or belong to single hosts, which publish them again.
  */
 export const BACKED_UP = [
   'encryption/',

@@ -1,6 +1,9 @@
 /**
- * This host's view of its cluster: the shared store, the other hosts, and its own claims. A claim is a key in the
- * shared store that reserves identity numbers or a slice of a subnet for a host (cluster/claims/claims.ts).
+ * The types through which the rest of the agent uses its cluster, a group of hosts that run weir and share one etcd
+ * (the "shared store"). open-cluster.ts creates the `Cluster` when the agent starts.
+ *
+ * A "claim" is a key in etcd that reserves something for one host, so that no other host uses it: identity numbers, by
+ * which policy knows sets of container labels, or a "slice", which is a block of a subnet's addresses.
  */
 import type { EtcdOptions, Store } from '../base/kvstore/index.ts';
 import type { Confirmations } from './nodes/confirmations.ts';
@@ -23,7 +26,7 @@ export interface Cluster {
   store: Store;
   /** The hosts whose agents run. */
   nodes: Nodes;
-  /** Which changes are in force on which host. */
+  /** Shows how far each host has applied the policy and the containers of other hosts. */
   confirmations: Confirmations;
   /** All claims of this host. */
   claims: Claims;

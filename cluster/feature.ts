@@ -1,8 +1,11 @@
 /**
- * Connects the agent to its cluster. A subsystem is a part of the agent that is opened at its start, and whose results
- * other subsystems can list in `needs`. The three here provide the shared store (etcd), the settings of the mesh, and
- * remote calls to other hosts. This file also has the API behind `weir kvstore`, and the cluster's part of
- * `weir cleanup`.
+ * Registers the cluster code with the agent, weir's daemon. The agent is assembled from "subsystems": parts that it
+ * opens at its start, and whose results other subsystems can list in `needs`. This file defines three:
+ * - the connection to etcd, the store that the hosts of a cluster share;
+ * - the settings of the "mesh", which is the set of other clusters that this one is connected with;
+ * - remote calls to the agents of other hosts ("questions").
+ *
+ * It also has the API behind `weir kvstore`, and the step of `weir cleanup` that deletes this host's cluster files.
  */
 import { createLog, type Subsystem, type Task } from '../base/core/index.ts';
 import { defineSubsystem, type Feature, storeSubsystem } from '../base/feature/index.ts';
@@ -83,14 +86,14 @@ async function leaveCluster({
 }
 
 /** Returns an entry as the API shows it: with null in place of a secret value. */
-function shown({ key, revision, value }: Entry): api.StoreEntry {
+function withoutSecret({ key, revision, value }: Entry): api.StoreEntry {
   return { key, revision, value: SECRET.test(key) ? null : (value ?? null) };
 }
 
 function toStoreChanges(event: WatchEvent): api.StoreChange[] {
   if (event.type === 'delete') return [{ ...event, value: null }];
   const entries = event.type === 'put' ? [event.entry] : event.entries;
-  return entries.map((entry) => ({ type: 'put', ...shown(entry) }));
+  return entries.map((entry) => ({ type: 'put', ...withoutSecret(entry) }));
 }
 
 type ReadStore = Pick<Store, 'list' | 'watch' | 'probe'>;
@@ -99,7 +102,8 @@ type ReadStore = Pick<Store, 'list' | 'watch' | 'probe'>;
 export function storeRoutes(own: ReadStore, shared: ReadStore | undefined): Routes {
   const select = (local: boolean | undefined): ReadStore => (local === true ? own : (shared ?? own));
   return {
-    listKeys: async ({ query: { local, prefix = '' } }) => (await select(local).list(prefix)).map(shown),
+    listKeys: async ({ query: { local, prefix = '' } }) =>
+      (await select(local).list(prefix)).map(withoutSecret),
     watchKeys: async ({ query: { local, prefix = '' }, response }) => {
       await select(local).probe();
       beginStream(response);

@@ -1,8 +1,10 @@
 /**
- * The hosts of a cluster, which communicate through the shared store.
- * Guarantees: probes report a host that fails within three seconds. Names of hosts are unique. A host keeps its claims,
- * also while the store is not reachable. A claim is a key in the shared store that reserves identity numbers or a slice
- * of a subnet for a host (cluster/claims/claims.ts).
+ * The public interface of cluster/, which joins several hosts that run weir into a cluster. The hosts communicate
+ * through etcd, the "shared store". This package runs etcd, admits and evicts hosts, detects failed ones, and divides
+ * addresses and identity numbers (by which policy knows containers) among them.
+ *
+ * Guarantees: probes report a host that fails within three seconds. Names of hosts are unique. A host keeps the
+ * addresses and numbers that it has reserved (claims/claims.ts), also while etcd is not reachable.
  */
 export { BACKED_UP } from './backup.ts';
 export { FORMAT_VERSION, formatProblem } from './format.ts';

@@ -1,7 +1,10 @@
 /**
- * Tracks the address ranges of a mesh for this host. The range of a disconnected cluster stays blocked ("closed") for
- * some time. Otherwise packets of its former connections would leave by the default route, unencrypted. A mesh is a set
- * of connected clusters, each with its own ranges for containers.
+ * A "mesh" is a set of clusters that the user has connected with `weir mesh connect`. Each has its own address ranges
+ * for containers. This file tracks these ranges for this host: this cluster's (`own`) and the others' (`foreign`).
+ *
+ * After a cluster is disconnected, containers may still have connections to it. Their packets would leave by the
+ * default route, unencrypted. So the range stays in `foreign` for an hour, and is blocked ("closed") during that time,
+ * also across restarts. The caller ends the connections to the ranges that `due` returns, and then calls `noteEnded`.
  */
 import { isDeepStrictEqual } from 'node:util';
 import { type Clock, Listeners, systemClock } from '../base/core/index.ts';
@@ -71,14 +74,16 @@ export class MeshPrefixes {
   /** Records that a range of `due` was handled. It stays closed for another period if sockets are still connected to it. */
   noteEnded(range: ForeignRange, hasSockets: boolean): void {
     const { closedUntil = 0 } = range;
-    const isOver = closedUntil <= this.#now();
+    const hasExpired = closedUntil <= this.#now();
     const next = {
       ...range,
       isEnded: true as const,
-      ...(isOver && { closedUntil: this.#now() + CLOSED_MS }),
+      ...(hasExpired && { closedUntil: this.#now() + CLOSED_MS }),
     };
     // The range is forgotten if its time is over and no socket uses it. Otherwise `next` replaces it.
-    this.#update(this.foreign.flatMap((each) => (each !== range ? each : isOver && !hasSockets ? [] : next)));
+    this.#update(
+      this.foreign.flatMap((each) => (each !== range ? each : hasExpired && !hasSockets ? [] : next)),
+    );
   }
 
   /** Recomputes both lists from the settings. A range of `known` that no connected cluster has any more becomes closed. */

@@ -1,10 +1,11 @@
 /**
- * Keeps this cluster's mesh settings in memory: its name and address range, and the clusters that it is connected with.
- * A mesh is a set of connected clusters, and a "peer" here is another cluster.
+ * The user can connect this cluster with others (`weir mesh connect`), so that their containers reach each other. The
+ * connected clusters are a "mesh", and a "peer" here is another cluster. This file keeps the mesh settings in memory
+ * and follows their changes: this cluster's name and address range, and its peers.
  *
- * The settings are in this cluster's shared store. The local store has a copy, so that the agent can start while the
- * shared store is not reachable. This file is outside features/mesh, because that code is loaded only after
- * `weir mesh init`.
+ * The settings are in this cluster's etcd (`shared`). The store on this host's disk (`local`) has a copy, so that the
+ * agent can start while etcd is not reachable. This file is outside features/mesh, because that code is loaded only
+ * after `weir mesh init`.
  */
 import { createHash } from 'node:crypto';
 import { isDeepStrictEqual } from 'node:util';
@@ -18,7 +19,7 @@ export const MESH_KEYS = {
   /** The prefix for clusters that were connected before `weir cluster recover`, and must be connected again. */
   lost: 'mesh/lost/',
 } as const;
-/** The TCP port on which agents exchange records, and the UDP port of WireGuard. */
+/** The TCP port on which the agents of connected clusters communicate, and the UDP port of WireGuard. */
 export const MESH_PORTS = { tcp: 2483, udp: 8475 } as const;
 const PREFIX = 'mesh/';
 const COPY = 'cluster/mesh/settings';

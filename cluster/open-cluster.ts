@@ -1,8 +1,11 @@
 /**
- * Connects the agent to its cluster when it starts. `openCluster` finds out how to reach the shared store (etcd),
- * starts this host's member of etcd if it has one, and loads the host's ID and claims. A host that is in no cluster
- * skips all that. `prepare` makes the first claims of a host that enters a cluster. A claim is a key in the shared
- * store that reserves identity numbers or a slice of a subnet for a host (cluster/claims/claims.ts).
+ * Connects the agent to its cluster when it starts. `openCluster` finds out how to reach etcd (the "shared store"),
+ * starts this host's etcd server if it has one, and loads the host's ID and claims. A host that is in no cluster skips
+ * all that.
+ *
+ * A "claim" is a key in etcd that reserves something for one host (cluster/claims/claims.ts): a block of a subnet's
+ * addresses, or a block of identity numbers, by which policy knows sets of container labels. Every host needs a block
+ * of numbers before it can start in a cluster, so `prepare` claims the first one when the host enters a cluster.
  */
 import { randomUUID } from 'node:crypto';
 import { readFileSync } from 'node:fs';
@@ -24,7 +27,7 @@ import { firstWithName, IdentityBlocks } from './claims/identity-blocks.ts';
 import { Slices } from './claims/slices.ts';
 
 /** Prefix of the keys in the host's own store that belong to its cluster. */
-const LOCAL = 'cluster/';
+const CLUSTER_KEY_PREFIX = 'cluster/';
 /** Key of the host's id in its own store. */
 const ID = 'node/id';
 /** Key of the name with which the host has last used its id. */
@@ -113,7 +116,7 @@ async function loadNodeId(local: Store, name: string): Promise<string> {
   const id = (await local.get(ID))?.value as string | undefined;
   const isRenamed = (await local.get(NAME))?.value !== name;
   // Keys under "cluster/" show that the host is in a cluster already, and so is not entering one under the new name.
-  const isSameHost = !isRenamed || (await local.list(LOCAL)).length > 0;
+  const isSameHost = !isRenamed || (await local.list(CLUSTER_KEY_PREFIX)).length > 0;
   const kept = id !== undefined && isSameHost ? id : randomUUID();
   if (kept !== id) await local.put(ID, kept);
   // This also stores the name for a host of an earlier version, which had none. A full disk must not prevent the start.
@@ -198,7 +201,7 @@ export async function openCluster(
   const access = storeAccess(config, managed);
   if (access === undefined) {
     // This deletes what is left of a cluster that the host has left.
-    for (const { key } of await local.list(LOCAL)) await local.delete(key);
+    for (const { key } of await local.list(CLUSTER_KEY_PREFIX)) await local.delete(key);
     return { cluster: undefined, managed };
   }
   const node = config.kvstore === 'etcd' ? nodeName : managed.node;

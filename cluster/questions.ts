@@ -1,6 +1,7 @@
 /**
- * Remote calls to the agents of other hosts. A "question" is a named request with a JSON body. A feature registers a
- * handler for it with `handle`, and calls that on another host with `ask`. Without a cluster, there are no hosts to call.
+ * Some commands need data that only another host's agent has, such as `weir policy suggest`. This file provides remote
+ * calls for them. A "question" is a named request with a JSON body. A feature registers a handler for it with `handle`,
+ * and calls that handler on another host with `ask`. Without a cluster, there are no hosts to call.
  */
 import { PEER_CHANNEL_PORT, type PeerChannel } from './nodes/peer-channel.ts';
 

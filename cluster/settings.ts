@@ -1,6 +1,7 @@
 /**
- * The settings of a cluster. The arguments of `setting` are the form of the value, the help text, the default and the
- * parser.
+ * Declares the agent's settings for running in a cluster of several hosts: whether it uses an etcd that the user
+ * operates, and how `weir cluster join` finds other hosts. It also refuses combinations that contradict each other. The
+ * arguments of `setting` are the form of the value, the help text, the default and the parser.
  */
 import {
   defineSettings,

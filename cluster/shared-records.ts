@@ -1,10 +1,13 @@
 /**
- * Records that each host publishes for the others, for example about its containers. Every record has exactly one
- * writer: it belongs to one host, and has a name that is unique there. Records remain while their host is switched off.
+ * Every host of a cluster must know some facts about the others, for example which containers they run. This file
+ * replicates such facts through etcd, the "shared store". A "record" is one JSON value under the key PREFIX/HOST/NAME.
+ * Only that host writes it, and it remains while the host is switched off. "Node" means host, and the "local store" is
+ * the one on this host's disk.
  *
  * A host writes only the records that have changed, and watches those of the others. Two fallbacks cover an outage of
  * the shared store: the local store has a copy of the others' records for a restart, and a host can send its records
- * directly (`receive`). For 30 seconds, these take precedence over a listing of the shared store.
+ * directly (`receive`). For 30 seconds, records that were sent directly take precedence over a listing of the shared
+ * store.
  *
  * For example, the host `a` publishes its container at 10.77.0.2 under the key "containers/a/10.77.0.2". The host `b`
  * gets `onChange` for "a/10.77.0.2", and copies the record to "cluster/containers/a/10.77.0.2" in its local store.
@@ -65,13 +68,13 @@ export class SharedRecords<T> {
    * The hosts that have sent their records directly. Until the time in the map, these records take precedence over a
    * listing of the shared store. The time is 0 once the host has written them to the shared store again.
    */
-  readonly #received = new Map<string, number>();
+  readonly #directUntil = new Map<string, number>();
   #isWithdrawn = false;
   #watch: Watch | undefined;
   /** Revision of the last record that this host has written. */
-  #written = 0;
+  #writtenRevision = 0;
   /** The revision of the last change that the watch has delivered. */
-  #followed = 0;
+  #watchedRevision = 0;
   readonly #changes = new Changes();
   /** Called after the shared store has delivered a change of any host's records, and when `publish` may work again. */
   readonly onUpdate = new Listeners();
@@ -86,8 +89,8 @@ export class SharedRecords<T> {
    */
   async restore({ current = false } = {}): Promise<ReadonlyMap<string, T>> {
     const { local, store, prefix } = this.#options;
-    for (const { key, value } of await local.list(this.#copy))
-      this.#others.set(key.slice(this.#copy.length), value as T);
+    for (const { key, value } of await local.list(this.#copyPrefix))
+      this.#others.set(key.slice(this.#copyPrefix.length), value as T);
     if (this.#others.size > 0 && !current) return this.#others;
     const entries = store.list(prefix).catch((): Entry[] => []); // After a failure, `open` reads them later.
     const isLate = sleep(RESTORE_MS, [] as Entry[], { ref: false });
@@ -98,12 +101,12 @@ export class SharedRecords<T> {
 
   /** Whether the watch has delivered the records of the shared store since this process started. */
   get isFollowed(): boolean {
-    return this.#followed > 0;
+    return this.#watchedRevision > 0;
   }
 
   /** Whether any host currently sends its records directly, so that `review` must be called. */
   get isReceiving(): boolean {
-    return this.#received.size > 0;
+    return this.#directUntil.size > 0;
   }
 
   /** Starts to watch the records. */
@@ -127,7 +130,7 @@ export class SharedRecords<T> {
           .map(([name, value]) => ({ name, value })),
       ];
       for (const batch of splitIntoBatches(changes)) await this.#write(batch);
-      return this.#written;
+      return this.#writtenRevision;
     });
   }
 
@@ -143,7 +146,7 @@ export class SharedRecords<T> {
     const revision = await store.apply(operations);
     for (const { name, value } of changes) this.#setOwn(name, value, revision);
     // Only a put advances the revision that `followed` waits for, because deleting a missing key causes no event.
-    if (changes.some(({ value }) => value !== undefined)) this.#written = revision;
+    if (changes.some(({ value }) => value !== undefined)) this.#writtenRevision = revision;
   }
 
   /**
@@ -163,7 +166,7 @@ export class SharedRecords<T> {
    * container. `records` is undefined when the sender has written its records to the shared store again.
    */
   receive(node: string, records: readonly [string, T][] | undefined): void {
-    this.#received.set(node, records === undefined ? 0 : monotonicClock.now() + RECEIVED_MS);
+    this.#directUntil.set(node, records === undefined ? 0 : monotonicClock.now() + RECEIVED_MS);
     if (records === undefined) return;
     const keys = [...this.#others.keys()];
     const taken = new Set(
@@ -185,9 +188,9 @@ export class SharedRecords<T> {
    * as the shared store answers.
    */
   review(): void {
-    const ended = [...this.#received].filter(([, end]) => end < monotonicClock.now());
+    const ended = [...this.#directUntil].filter(([, end]) => end < monotonicClock.now());
     if (ended.length === 0) return;
-    for (const [node] of ended) this.#received.delete(node);
+    for (const [node] of ended) this.#directUntil.delete(node);
     this.close();
     this.open();
   }
@@ -201,7 +204,7 @@ export class SharedRecords<T> {
 
   async #copyAll(names: readonly string[]): Promise<void> {
     const operations = names.map((name): Operation => {
-      const [key, value] = [this.#copy + name, this.#others.get(name)];
+      const [key, value] = [this.#copyPrefix + name, this.#others.get(name)];
       return value === undefined ? { delete: key } : { put: key, value };
     });
     for (const name of names) this.#uncopied.delete(name);
@@ -215,7 +218,7 @@ export class SharedRecords<T> {
 
   /** Resolves when the watch has delivered all changes up to a revision that `publish` has returned, or on timeout. */
   async followed(revision: number, timeoutMs: number): Promise<void> {
-    await this.#changes.until(() => this.#followed >= revision, timeoutMs);
+    await this.#changes.until(() => this.#watchedRevision >= revision, timeoutMs);
   }
 
   /** Removes this host's records. Publishes none afterwards, until `resume`. */
@@ -235,7 +238,7 @@ export class SharedRecords<T> {
   }
 
   /** Key prefix of the copy in the local store. */
-  get #copy(): string {
+  get #copyPrefix(): string {
     return `cluster/${this.#options.prefix}`;
   }
 
@@ -245,24 +248,24 @@ export class SharedRecords<T> {
         ? undefined
         : this.#nameInKey(event.type === 'put' ? event.entry.key : event.key);
     const isOwn = changed !== undefined && this.#isOwn(changed);
-    this.#followed = event.type === 'put' ? event.entry.revision : event.revision;
+    this.#watchedRevision = event.type === 'put' ? event.entry.revision : event.revision;
     if (event.type === 'resync') this.#replace(event.entries);
     else if (event.type === 'put') this.#set(event.entry);
     else this.#setNamed(this.#nameInKey(event.key), undefined, event.revision);
     if (changed !== undefined && !isOwn) this.#uncopied.add(changed);
     this.onUpdate.emit();
     this.#options.onChange(this.#others, changed);
-    if (!isOwn && event.type !== 'delete') this.#options.onFollowed?.(this.#followed);
+    if (!isOwn && event.type !== 'delete') this.#options.onFollowed?.(this.#watchedRevision);
     this.#changes.notify();
   }
 
   /** Replaces all records with a full listing of the shared store, except those of hosts that send theirs directly. */
   #replace(entries: readonly Entry[]): void {
     const before = new Map(this.#others);
-    const isListed = (key: string): boolean => !this.isReceiving || !this.#received.has(nodeInKey(key));
-    for (const key of before.keys()) if (isListed(key)) this.#others.delete(key);
+    const usesListing = (key: string): boolean => !this.isReceiving || !this.#directUntil.has(nodeInKey(key));
+    for (const key of before.keys()) if (usesListing(key)) this.#others.delete(key);
     this.#own.clear();
-    for (const entry of entries) if (isListed(this.#nameInKey(entry.key))) this.#set(entry);
+    for (const entry of entries) if (usesListing(this.#nameInKey(entry.key))) this.#set(entry);
     for (const name of before.keys()) if (!this.#others.has(name)) this.#uncopied.add(name);
     for (const [name, value] of this.#others)
       if (!isSameJson(before.get(name), value)) this.#uncopied.add(name);

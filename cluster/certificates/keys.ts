@@ -1,4 +1,8 @@
-/** Keys and serial numbers for certificates. As texts, keys and certificates are PEM. */
+/**
+ * Creates, exports and imports private keys (ECDSA P-256), and creates serial numbers. weir's two certificate
+ * authorities use these helpers: that of a cluster's hosts (authority.ts) and that of TLS interception
+ * (root-issuer.ts). Keys and certificates are stored as PEM texts.
+ */
 import 'reflect-metadata';
 import { createPublicKey, randomBytes, webcrypto } from 'node:crypto';
 import * as x509 from '@peculiar/x509';

@@ -1,7 +1,8 @@
 /**
- * Creates and cross-signs root certificates for TLS servers whose clients can be any software. The roots have all
- * extensions that strict clients require: key identifiers, key usages and critical constraints. features/secrets uses
- * this for the CA of TLS interception, which is separate from the CA of the cluster.
+ * To add a secret to a container's HTTPS requests, weir intercepts its TLS connections (features/secrets). That needs a
+ * certificate authority (CA) that the container trusts, separate from the CA of the cluster. This file creates and
+ * cross-signs the root certificates of that CA. Any software can be the client, so they have all extensions that strict
+ * clients require: key identifiers, key usages and critical constraints.
  */
 import 'reflect-metadata';
 import type { webcrypto } from 'node:crypto';

@@ -1,15 +1,19 @@
 /**
- * Divides resources of the cluster among its hosts, so that containers also start while the shared store is down. A
- * "range" is such a resource, and a "part" is the unit in which it is divided: a block of identity numbers, or a slice
- * of a subnet. A host claims a part once, and then uses it without any communication.
+ * Two hosts of a cluster must never give out the same container address, or use one identity number (the number by
+ * which policy knows a set of container labels) for different labels. But containers must also start while etcd, the
+ * "shared store", is down. So each host reserves addresses and numbers in advance, and then uses them without any
+ * communication. This file makes, checks and releases these reservations, which are called "claims".
  *
- * A claim is a key in the shared store that only one host can create. The host also lists its parts in its local store,
- * and `confirm` compares both. A "share" is a second kind of claim: several hosts hold a whole range together, as long
- * as all of them claim it with the same value. Hosts use shares to give the same labels the same identity number, and
- * to record that they have containers on a network.
+ * A "range" is the name of a resource that hosts divide, such as a subnet. There are two kinds of claim:
+ * - A host alone holds one "part" of a range: a block of a subnet's addresses, or a block of identity numbers. The
+ *   claim is a key in etcd that only one host can create. For example, a host claims 10.77.0.32/27 of the subnet
+ *   10.77.0.0/16 by creating "claims/10.77.0.0/16 10.77.0.32/27" with its ID and name. If another host was faster, it
+ *   tries another part.
+ * - Several hosts hold a whole range together, as long as all of them claim it with the same value. That is a "share".
+ *   For example, all hosts with the same labels share the range "identity 8388608", with a hash of the labels as the
+ *   value. Hosts also use shares to record that they have containers on a network.
  *
- * For example, a host claims the slice 10.77.0.32/27 of the subnet 10.77.0.0/16 by creating the key
- * "claims/10.77.0.0/16 10.77.0.32/27" with its ID and name. If another host was faster, it tries another slice.
+ * A host lists its claims on its own disk too, so that it can start without etcd. `confirm` compares both lists.
  */
 import { KeyedLock, Listeners } from '../../base/core/index.ts';
 import type { Log } from '../../base/core/index.ts';
@@ -41,7 +45,7 @@ const LOCAL = 'cluster/claims/';
 export class Claims {
   readonly #options: ClaimsOptions;
   /** Parts of this host, by range. */
-  readonly #own = new Map<string, string[]>();
+  readonly #partsByRange = new Map<string, string[]>();
   readonly #lock = new KeyedLock();
   /**
    * Whether `confirm` has succeeded. Until then, the local list of parts may be outdated, for example on a disk that
@@ -62,17 +66,17 @@ export class Claims {
   /** Restores the claims from before a restart. */
   async load(): Promise<void> {
     for (const { key, value } of await this.#options.local.list(LOCAL))
-      this.#own.set(key.slice(LOCAL.length), value as string[]);
+      this.#partsByRange.set(key.slice(LOCAL.length), value as string[]);
   }
 
   /** Returns this host's parts of a range, in the order of their claims. */
   of(range: string): readonly string[] {
-    return this.#own.get(range) ?? [];
+    return this.#partsByRange.get(range) ?? [];
   }
 
   /** Returns the ranges with this prefix of which this host has parts. */
   ranges(prefix: string): string[] {
-    return [...this.#own.keys()].filter((range) => range.startsWith(prefix));
+    return [...this.#partsByRange.keys()].filter((range) => range.startsWith(prefix));
   }
 
   /** Whether this host shares a range with this value. */
@@ -85,12 +89,12 @@ export class Claims {
    * if a host has it with another value, and rejects if the shared store is not reachable. Durable when it resolves.
    */
   share(range: string, value: string): Promise<boolean> {
-    return this.#change(async () => {
+    return this.#serialized(async () => {
       if (this.#isLeaving) return false;
       if (this.of(range).length > 0) return this.isShared(range, value);
       const part = this.#sharePart(value);
       if (!(await this.#createShare(range, part))) return false;
-      await this.#set(range, [part]);
+      await this.#saveParts(range, [part]);
       return true;
     });
   }
@@ -100,7 +104,7 @@ export class Claims {
    * not reachable. Durable when it resolves.
    */
   claim(range: string, candidates: Iterable<string>): Promise<string | undefined> {
-    return this.#change(async () => {
+    return this.#serialized(async () => {
       const { shared, id } = this.#options;
       const prefix = `${SHARED}${range} `;
       const entries = await shared.list(prefix);
@@ -108,10 +112,10 @@ export class Claims {
       const isFree = (part: string): boolean =>
         // A part is a candidate if it is not in this host's list, and no other host has its key.
         !this.of(range).includes(part) && (taken.get(part)?.id ?? id) === id;
-      for (const part of spread(candidates, isFree)) {
+      for (const part of inRandomizedOrder(candidates, isFree)) {
         // A part that is taken here has this host's ID: an earlier claim has succeeded, but its response was lost.
         if (!taken.has(part) && !(await this.#create(range, part))) continue;
-        await this.#set(range, [...this.of(range), part]);
+        await this.#saveParts(range, [...this.of(range), part]);
         return part;
       }
       return undefined;
@@ -147,7 +151,7 @@ export class Claims {
    * then keeps the parts that are not released yet.
    */
   release(range: string, isUnused: (part: string) => boolean = () => true): Promise<void> {
-    return this.#change(async () => {
+    return this.#serialized(async () => {
       const { local, shared, id } = this.#options;
       for (const part of this.of(range).toReversed()) {
         if (!isUnused(part)) continue;
@@ -160,7 +164,7 @@ export class Claims {
       }
       if (this.of(range).length > 0) return;
       await local.delete(LOCAL + range);
-      this.#own.delete(range);
+      this.#partsByRange.delete(range);
     });
   }
 
@@ -169,10 +173,10 @@ export class Claims {
     this.#isLeaving = false;
   }
 
-  /** Releases all parts for which `isUnused` returns true, because the host leaves. */
+  /** Releases all parts for which `isUnused` returns true, because the host leaves the cluster. */
   async releaseAll(isUnused?: (part: string) => boolean): Promise<void> {
     this.#isLeaving = true;
-    const ranges = await this.#change(() => Promise.resolve([...this.#own.keys()]));
+    const ranges = await this.#serialized(() => Promise.resolve([...this.#partsByRange.keys()]));
     for (const range of ranges) await this.release(range, isUnused);
   }
 
@@ -181,11 +185,11 @@ export class Claims {
    * backup. Removes parts that another host has claimed in the meantime. Returns whether nothing was missing.
    */
   confirm(): Promise<boolean> {
-    return this.#change(async () => {
+    return this.#serialized(async () => {
       const { shared, id, log } = this.#options;
       const present = new Map((await shared.list(SHARED)).map(({ key, value }) => [key, value as Claim]));
       let isComplete = await this.#confirmShares(present);
-      for (const [range, parts] of [...this.#own])
+      for (const [range, parts] of [...this.#partsByRange])
         for (const part of parts.filter((each) => !this.#isShare(each))) {
           const owner = present.get(`${SHARED}${range} ${part}`);
           if (owner?.id === id) continue;
@@ -202,15 +206,15 @@ export class Claims {
   /** Confirms the shared ranges, and deletes what interrupted claims have left. Returns whether nothing was missing. */
   async #confirmShares(present: ReadonlyMap<string, Claim>): Promise<boolean> {
     const { shared, log } = this.#options;
-    const own = [...this.#own].flatMap(([range, [part = '']]) =>
+    const ownShares = [...this.#partsByRange].flatMap(([range, [part = '']]) =>
       this.#isShare(part) ? { range, part } : [],
     );
-    const keys = new Set(own.map(({ range, part }) => `${SHARED}${range} ${part}`));
+    const keys = new Set(ownShares.map(({ range, part }) => `${SHARED}${range} ${part}`));
     for (const key of present.keys()) if (this.#isShare(key) && !keys.has(key)) await shared.delete(key);
     // A share's key is "claims/RANGE VALUE ID". Without the ID, all hosts that agree on the value give the same text.
     const values = new Set([...present.keys()].map(withoutLastWord));
     let isComplete = true;
-    for (const { range, part } of own) {
+    for (const { range, part } of ownShares) {
       const prefix = `${SHARED}${range} `;
       const isPresent = present.has(prefix + part);
       isComplete &&= isPresent;
@@ -255,7 +259,7 @@ export class Claims {
   }
 
   /** Runs one change after the other, because each depends on the result of the previous one. */
-  #change<T>(task: () => Promise<T>): Promise<T> {
+  #serialized<T>(task: () => Promise<T>): Promise<T> {
     return this.#lock.run('', () => task().finally(() => this.onChange.emit()));
   }
 
@@ -270,13 +274,13 @@ export class Claims {
    */
   async #remove(range: string, part: string): Promise<void> {
     const parts = this.of(range).filter((other) => other !== part);
-    this.#own.set(range, parts);
-    await this.#set(range, parts);
+    this.#partsByRange.set(range, parts);
+    await this.#saveParts(range, parts);
   }
 
-  async #set(range: string, parts: string[]): Promise<void> {
+  async #saveParts(range: string, parts: string[]): Promise<void> {
     await this.#options.local.put(LOCAL + range, parts);
-    this.#own.set(range, parts);
+    this.#partsByRange.set(range, parts);
   }
 }
 
@@ -288,7 +292,10 @@ function withoutLastWord(key: string): string {
  * Yields all free parts: the first one, then random ones from a selection that doubles in size each time. So hosts that
  * claim parts at the same time rarely collide, and need few attempts.
  */
-function* spread(candidates: Iterable<string>, isFree: (part: string) => boolean): Generator<string> {
+function* inRandomizedOrder(
+  candidates: Iterable<string>,
+  isFree: (part: string) => boolean,
+): Generator<string> {
   const choice: string[] = [];
   const take = (): string => choice.splice(Math.floor(Math.random() * choice.length), 1)[0]!;
   let size = 1;

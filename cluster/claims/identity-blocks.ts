@@ -1,8 +1,8 @@
 /**
- * Assigns identity numbers in a cluster. An identity number stands for a set of container labels, and must not mean
- * other labels on another host. So a host claims a number before it uses it: it reserves the number with a key in the
- * shared store (claims.ts). There are two kinds of numbers:
- *
+ * Policy knows a container by its "identity number", which stands for a set of container labels. Packets between hosts
+ * carry that number, so it must not mean other labels on another host. This file gives a host numbers that it can use
+ * safely. The host "claims" a number first: it reserves the number with a key in etcd, the shared store (claims.ts).
+ * There are two kinds of numbers:
  * - A "common" number is derived from a hash of the labels, and all hosts with these labels use it
  *   (`CommonIdentities`). A host tries this first, because replicas on many hosts then add no policy entries.
  * - Each host also has its own blocks of 256 numbers, which it claims in advance (`IdentityBlocks`). It uses one of
@@ -137,7 +137,9 @@ export class CommonIdentities {
    */
   claim(labels: readonly string[]): Promise<number | undefined> {
     return this.#lock.run('', async () =>
-      this.#isStoreUnavailable ? undefined : this.#inTime(this.#claimFirst(labelDigest(labels))),
+      this.#isStoreUnavailable
+        ? undefined
+        : this.#withTimeout(this.#claimFirstAvailable(labelDigest(labels))),
     );
   }
 
@@ -147,7 +149,7 @@ export class CommonIdentities {
    */
   async review(): Promise<void> {
     // Any read would do: only whether it returns in time matters.
-    if (this.#isStoreUnavailable) await this.#inTime(this.#claims.ownerOf(COMMON_PREFIX, ''));
+    if (this.#isStoreUnavailable) await this.#withTimeout(this.#claims.ownerOf(COMMON_PREFIX, ''));
   }
 
   /** Releases the numbers for which `isUnused` returns true. Rejects if the shared store is not reachable. */
@@ -158,7 +160,8 @@ export class CommonIdentities {
     }
   }
 
-  async #claimFirst(digest: string): Promise<number | undefined> {
+  /** Claims the first of the digest's numbers that no host uses for other labels. Undefined if all are taken. */
+  async #claimFirstAvailable(digest: string): Promise<number | undefined> {
     const { first, last } = this.#numbers;
     for (let attempt = 0; attempt < ATTEMPTS; attempt++) {
       // Each attempt takes the next 4 of the digest's 16 bytes, so all hosts try the same numbers in the same order.
@@ -172,7 +175,7 @@ export class CommonIdentities {
    * Resolves to the result of a call to the shared store, or to undefined if it fails or times out. Sets
    * `#isStoreUnavailable`.
    */
-  async #inTime<T>(call: Promise<T>): Promise<T | undefined> {
+  async #withTimeout<T>(call: Promise<T>): Promise<T | undefined> {
     const answer = await Promise.race([
       call.then((value) => ({ value })).catch(() => undefined),
       sleep(TIMEOUT_MS, undefined, { ref: false }),

@@ -1,8 +1,11 @@
 /**
- * Divides subnets that several hosts use into slices. Containers of a host get addresses from its own slices. So two
- * hosts never assign the same address, and need not communicate when a container starts. For example, a host may have
- * 10.77.0.32/27 of 10.77.0.0/16. `Claims` (claims.ts) reserves each slice in the shared store. The manual calls a slice
- * an "address block".
+ * On a network that spans several hosts, each host assigns container addresses from the same subnet. To keep two hosts
+ * from assigning the same address, this file divides the subnet into "slices" (the manual says "address blocks"), each
+ * of which belongs to one host. For example, a host may have 10.77.0.32/27 of 10.77.0.0/16.
+ *
+ * A host "claims" a slice by creating a key for it in etcd, the shared store (claims.ts). After that, it needs no
+ * communication when a container starts. It claims slices in advance (`reserve`) or when its own are full (`extend`),
+ * and gives back those that it does not need (`trim`).
  */
 import {
   addressBits,
@@ -21,10 +24,11 @@ const LENGTH = { 4: 27, 6: 80 } as const;
 /** The limit for the slices of a subnet. An IPv6 subnet could have more slices than there can be hosts. */
 const MAX_SLICES = 65_536;
 /** The number of cached addresses per subnet at which `has` empties its cache. */
-const MAX_FOUND = 4096;
+const MAX_CACHED = 4096;
 /** The number of unusable addresses that this host's slices may contain: the first and the last one of the subnet. */
 const UNUSABLE = 2;
 
+/** The facts that decide how many slices of a subnet this host should have. */
 interface Demand {
   /** Number of hosts in the cluster. */
   hosts: number;
@@ -42,13 +46,16 @@ export class Slices {
    * Caches the results of `has` for each list of slices. `Claims` replaces the list on a change, which empties the
    * cache.
    */
-  readonly #found = new WeakMap<readonly string[], Set<string>>();
+  readonly #addressCache = new WeakMap<readonly string[], Set<string>>();
   /** Pending claims by subnet. */
   readonly #extending = new Map<string, Promise<string | undefined>>();
 
   readonly #shared: Pick<Store, 'list'> | undefined;
-  /** For each subnet, the part from which containers get addresses, and the number of addresses that this host uses. */
-  readonly #demands = new Map<string, { part: Cidr; used: number }>();
+  /**
+   * For each subnet, the prefix from which containers get addresses (`partAround`), and the number of addresses that
+   * this host uses.
+   */
+  readonly #usageBySubnet = new Map<string, { part: Cidr; used: number }>();
 
   /** Takes the shared store only for `problems`, which finds none without it. */
   constructor(claims: Claims, shared?: Pick<Store, 'list'>) {
@@ -61,7 +68,7 @@ export class Slices {
    * each time, because another host may just have taken the last slice. Rejects if the store is not reachable.
    */
   async problems(): Promise<string[]> {
-    const found = [...this.#demands].map(async ([subnet, { part, used }]) => {
+    const found = [...this.#usageBySubnet].map(async ([subnet, { part, used }]) => {
       const own = this.#countIn(subnet, part);
       // There is no problem if this host has a free address, or has all slices itself.
       if (own > 0 && (own * addressCount(part) - used > UNUSABLE || own === sliceCount(part))) return [];
@@ -86,11 +93,11 @@ export class Slices {
   /** Whether an address is in one of this host's slices. The agent checks all its addresses every second. */
   has(subnet: string, address: string): boolean {
     const slices = this.#claims.of(subnet);
-    const found = this.#found.get(slices) ?? new Set();
+    const found = this.#addressCache.get(slices) ?? new Set();
     if (found.has(address)) return true;
     if (!this.of(subnet).some((slice) => cidrContains(slice, address))) return false;
-    if (found.size >= MAX_FOUND) found.clear();
-    this.#found.set(slices, found.add(address));
+    if (found.size >= MAX_CACHED) found.clear();
+    this.#addressCache.set(slices, found.add(address));
     return true;
   }
 
@@ -139,7 +146,7 @@ export class Slices {
     { hosts, used = 0, isCreator = false, range = subnet }: Demand,
   ): Promise<void> {
     const cidr = partAround(subnet, range);
-    this.#demands.set(subnet, { part: cidr, used });
+    this.#usageBySubnet.set(subnet, { part: cidr, used });
     const size = addressCount(cidr);
     const share = fairShare(cidr, hosts);
     const isNeeded = (): boolean => {
@@ -174,7 +181,7 @@ export class Slices {
 
   /** Releases all slices of a subnet. */
   release(subnet: string): Promise<void> {
-    this.#demands.delete(subnet);
+    this.#usageBySubnet.delete(subnet);
     return this.#claims.release(subnet);
   }
 

@@ -1,24 +1,25 @@
 /**
- * Watches which hosts belong to the cluster: those that have claimed a block of identity numbers (identity-blocks.ts). A
- * host keeps that claim while it is switched off, so only joins, leaves and evictions are reported. The audit log records
- * them.
+ * Reports hosts that join the cluster, leave it or are evicted, for the audit log. A host that is only switched off
+ * must not be reported. So this file does not watch running agents, but the keys "claims/identities N" in etcd: every
+ * host of the cluster has at least one, which reserves a block of numbers for it (identity-blocks.ts), and keeps it
+ * while it is off.
  */
 import type { Entry, Store, Watch } from '../../base/kvstore/index.ts';
 import { type Claim, SHARED } from './claims.ts';
 
 /** Calls `onChange` for each host that joins or leaves after the first read. `isMember` is true if the host has joined. */
 export function watchHosts(store: Store, onChange: (name: string, isMember: boolean) => void): Watch {
-  const owners = new Map<string, string | undefined>();
-  const set = ({ key, value }: Entry): unknown => owners.set(key, (value as Claim | undefined)?.name);
+  const hostByKey = new Map<string, string | undefined>();
+  const set = ({ key, value }: Entry): unknown => hostByKey.set(key, (value as Claim | undefined)?.name);
   let known: Set<string> | undefined;
   return store.watch(`${SHARED}identities `, (event) => {
     if (event.type === 'put') set(event.entry);
-    else if (event.type === 'delete') owners.delete(event.key);
+    else if (event.type === 'delete') hostByKey.delete(event.key);
     else {
-      owners.clear();
+      hostByKey.clear();
       event.entries.forEach(set);
     }
-    const current = new Set([...owners.values()].filter((name) => name !== undefined));
+    const current = new Set([...hostByKey.values()].filter((name) => name !== undefined));
     // The first event lists the existing hosts. It is compared with itself, so it reports nothing.
     const before = known ?? current;
     known = current;

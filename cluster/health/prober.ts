@@ -1,7 +1,9 @@
 /**
- * Decides which hosts are reachable. Probing every host in every round would grow with the square of the cluster's
- * size, so the hosts form a ring, sorted by name. Each round probes the two nearest hosts on each side, and a few of
- * the others in rotation.
+ * Finds out within seconds that another host of the cluster has failed or returned, and how large a packet to it can be
+ * (the path MTU). It sends "probes", small request packets that the other host's kernel answers, in rounds of 400 ms.
+ * Probing every host in every round would grow with the square of the cluster's size, so the hosts form a ring, sorted
+ * by name. Each round probes the two nearest hosts on each side (the "neighbours"), and a few of the others in
+ * rotation.
  *
  * A host that gets no reply from a neighbour, or sees a host return, sends an alert to all hosts, and each of them
  * probes all hosts once. So every host relies only on its own probes, and the failure of many hosts is found as fast as
@@ -19,7 +21,7 @@ const FAST_ROUND_MS = 200;
 /** Hosts on each side of the ring that every round probes. */
 const NEIGHBOURS = 2;
 /** The number of hosts per round whose path MTU is checked, and the number of rounds until a host is checked again. */
-const CHECKS = 8;
+const MTU_CHECKS = 8;
 const CHECK_ROUNDS = 5;
 /** Unreachable hosts that one round probes. */
 const RETRIES = 4;
@@ -65,8 +67,8 @@ export class Prober {
   #neighbours: ProbedHost[] = [];
   /** The hosts of the last round. */
   #probed = new Set<ProbedHost>();
-  readonly #checks = new Rotation();
-  readonly #retries = new Rotation();
+  readonly #mtuCheckRotation = new Rotation();
+  readonly #retryRotation = new Rotation();
   #round = 0;
   /** Whether the last round went to all hosts. */
   #hasProbedAll = false;
@@ -108,7 +110,7 @@ export class Prober {
     }
     const kept = [...this.#probed].filter((host) => this.#hosts.get(host.name) === host);
     this.#probed = new Set(kept);
-    this.#arrange();
+    this.#rebuildRing();
   }
 
   /**
@@ -164,7 +166,7 @@ export class Prober {
       if ((hasReturned && !this.#hasProbedAll) || this.#isNewSuspect(host)) this.#mustAlert = true;
     }
     if (changed.size > 0) {
-      this.#arrange();
+      this.#rebuildRing();
       this.onChange.emit([...changed]);
     }
     return isAlerted;
@@ -182,21 +184,26 @@ export class Prober {
   /** Returns the hosts for this round, and starts the MTU checks that are due. */
   #choose(): Set<ProbedHost> {
     // The hosts whose state or MTU check is still undecided are probed again.
-    const open = [...this.#probed].filter((host) => host.isInDoubt || host.mtu.isChecking);
-    const free = CHECKS - open.filter(({ mtu }) => mtu.isChecking).length;
-    const due = this.#checks
-      .take(this.#live, free)
+    const undecidedHosts = [...this.#probed].filter((host) => host.isInDoubt || host.mtu.isChecking);
+    const freeChecks = MTU_CHECKS - undecidedHosts.filter(({ mtu }) => mtu.isChecking).length;
+    const due = this.#mtuCheckRotation
+      .take(this.#live, freeChecks)
       .filter(({ checkedIn }) => this.#round >= checkedIn + CHECK_ROUNDS);
     for (const host of due) {
       host.checkedIn = this.#round;
       host.mtu.start();
     }
     if (this.#hasProbedAll) return new Set(this.#hosts.values());
-    return new Set([...this.#neighbours, ...open, ...due, ...this.#retries.take(this.#unreachable, RETRIES)]);
+    return new Set([
+      ...this.#neighbours,
+      ...undecidedHosts,
+      ...due,
+      ...this.#retryRotation.take(this.#unreachable, RETRIES),
+    ]);
   }
 
   /** Rebuilds the ring and the neighbours after hosts or their states have changed. */
-  #arrange(): void {
+  #rebuildRing(): void {
     const sorted = [...this.#hosts.values()].toSorted((a, b) => (a.name < b.name ? -1 : 1));
     const ring = [
       ...sorted.filter(({ name }) => name > this.#node),

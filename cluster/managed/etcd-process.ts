@@ -1,8 +1,8 @@
 /**
- * Starts, watches and stops the etcd server on this host, if the host is one of the members of etcd in a cluster that
- * `weir cluster init` has created. It has its own ports and data, so it is independent of any etcd service of the
- * distribution. The process keeps running while the agent restarts, and the next agent finds it by its PID file. If
- * etcd exits, this file reads the reason from its log, for `weir status`.
+ * In a cluster that `weir cluster init` has created, weir itself runs etcd on up to three hosts. This file starts,
+ * watches and stops the etcd server of this host, which etcd calls a "member". The server has its own ports and data,
+ * so it is independent of any etcd service of the distribution. The process keeps running while the agent restarts, and
+ * the next agent finds it by its PID file. If etcd exits, this file reads the reason from its log, for `weir status`.
  */
 import { spawn } from 'node:child_process';
 import { closeSync, copyFileSync, existsSync, openSync, readFileSync, statSync, truncateSync } from 'node:fs';
@@ -98,7 +98,7 @@ export function hasEtcd(path = process.env['PATH'] ?? ''): boolean {
  * Returns the etcd process of the PID file in `folder`. The command line is checked, because the PID may have been
  * reused.
  */
-function runningIn(folder: string): { pid: number; command: string[] } | undefined {
+function findRunningEtcd(folder: string): { pid: number; command: string[] } | undefined {
   try {
     const pid = Number(readFileSync(join(folder, 'etcd.pid'), 'utf8'));
     const command = readCommandLine(pid);
@@ -112,7 +112,7 @@ function runningIn(folder: string): { pid: number; command: string[] } | undefin
  * Returns why etcd has exited, from the file `log` after byte `offset`, where its last start began. The log is JSON since
  * version 3.5.
  */
-function reasonIn(log: string, offset: number): string {
+function readExitReason(log: string, offset: number): string {
   if (!existsSync(log)) return ''; // this host has left the cluster
   const bytes = readFileSync(log);
   const lines = bytes
@@ -174,7 +174,7 @@ export class EtcdProcess {
     return {
       name: 'the program of etcd',
       differences: async () => {
-        const pid = runningIn(this.#folder)?.pid;
+        const pid = findRunningEtcd(this.#folder)?.pid;
         return pid !== undefined && (await this.#isPatched(pid)) ? replacedFilesWarning('etcd', pid) : [];
       },
     };
@@ -223,13 +223,13 @@ export class EtcdProcess {
    */
   async start(membership: Membership): Promise<void> {
     this.#limitLog();
-    const running = runningIn(this.#folder);
+    const running = findRunningEtcd(this.#folder);
     // A running member is kept only if its command line has both of these arguments.
-    const current = ['--client-crl-file', etcdUrl(membership.address, PEER_PORT)];
+    const requiredArguments = ['--client-crl-file', etcdUrl(membership.address, PEER_PORT)];
     const isUpdated = this.#isFirstStart && running && (await this.#isPatched(running.pid));
     this.#isFirstStart = false;
     // A member with other arguments was started by an earlier version of weir, or for the host's former address.
-    if (!isUpdated && current.every((argument) => running?.command.includes(argument))) return;
+    if (!isUpdated && requiredArguments.every((argument) => running?.command.includes(argument))) return;
     if (running !== undefined) await this.stop();
     this.#refusal = await this.#findRefusal();
     if (this.#refusal === undefined) await this.#spawn(membership);
@@ -264,7 +264,7 @@ export class EtcdProcess {
     child.unref();
     child.once('exit', (code) => {
       if (code === null || code === 0) return;
-      this.#problem = reasonIn(log, offset);
+      this.#problem = readExitReason(log, offset);
       const before = this.#hasLasted() ? 0 : (this.#exits?.count ?? 0);
       this.#exits = { count: before + 1, reason: this.#problem };
     });
@@ -295,7 +295,7 @@ export class EtcdProcess {
   /** Resolves when the member has ended. */
   async stop(): Promise<void> {
     for (let waited = 0; ; waited += RETRY_MS) {
-      const running = runningIn(this.#folder);
+      const running = findRunningEtcd(this.#folder);
       this.#problem = this.#exits = this.#refusal = undefined;
       if (running === undefined) return;
       try {

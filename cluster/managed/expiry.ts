@@ -1,7 +1,10 @@
 /**
- * Renews a certificate that has expired while the agent was off. etcd refuses that certificate, so the host cannot read
- * the CA's key from the store, and requests the renewal from another host. A member of etcd has a copy of the key and
- * renews its certificate itself, because all hosts may have been off.
+ * A host authenticates to its cluster's etcd with a certificate that is valid for a year. Normally it renews the
+ * certificate in time, with the key of the cluster's certificate authority (CA), which is stored in etcd. But if the
+ * certificate expires while the agent is off, etcd refuses the host, and the key is out of reach.
+ *
+ * This file renews such a certificate, by requesting that from another host. A host that runs etcd (a "member") keeps a
+ * copy of the CA's key and renews its certificate itself, because all hosts may have been off.
  */
 import { X509Certificate } from 'node:crypto';
 import { existsSync, readFileSync } from 'node:fs';

@@ -2,9 +2,10 @@
  * Checks the network between a new host and the cluster before the host joins. Without the check, a blocked port or a
  * small MTU would show only later, as containers that cannot reach each other.
  *
- * The new host sends a request to the join port of each member of etcd, and of the host that has admitted it. Both
- * sides then connect to each other's TCP ports, and send datagrams of several sizes to each other's tunnel ports. The
- * response reports what has arrived. A host whose version does not know the request is checked only for its TCP ports.
+ * The new host sends a request to the join server (TCP port 2481) of each host that runs etcd (a "member"), and of the
+ * host that has accepted its token. Both sides then connect to each other's TCP ports, and send datagrams of several
+ * sizes to each other's tunnel ports. The response reports what has arrived. A host whose version does not know the
+ * request is checked only for its TCP ports.
  *
  * For example, both hosts have an MTU of 1500, but only the datagrams of up to 1450 bytes arrive on UDP port 8472. The
  * join then fails with CLUSTER_PATH, and the message suggests an MTU of 1450.
@@ -156,7 +157,8 @@ async function checkHost(
   if ((await probePort(address, JOIN_PORT)) !== 'open') return [];
   const source = await sourceTo(joinHost(address)).catch(() => own.address);
   // Only members are checked here: the host that has admitted this one may have been reached at a secondary address.
-  if (isMember && source !== own.address && !own.isTranslated) return [otherNetwork(address, source, own)];
+  if (isMember && source !== own.address && !own.isTranslated)
+    return [describeOtherNetwork(address, source, own)];
   const ports = neededTcpPorts({ hasEtcd: isMember }).filter((port) => port !== PEER_PORT || own.hasEtcd);
   own.welcome(address);
   const exchanged = await exchangeWith(address, contact, own);
@@ -168,7 +170,7 @@ async function checkHost(
   if (translation !== undefined) return [translation];
   // this is a secondary address of the host, which packets of containers do not use
   if (result.address !== address) return [];
-  if (source !== own.address && !own.isTranslated) return [otherNetwork(address, source, own)];
+  if (source !== own.address && !own.isTranslated) return [describeOtherNetwork(address, source, own)];
   const [here, there] = [`this host (${own.address})`, `${result.name} (${address})`];
   // A port on which nothing has arrived is reported as blocked, and does not count for the MTU.
   const size = Math.min(...[...largest, ...result.largest].map((each) => each || result.mtu));
@@ -216,6 +218,6 @@ function blocked(tcp: readonly number[], udp: readonly number[], [from, to]: [st
   return [`${ports.join(', ')} ${verb} blocked from ${from} to ${to}: allow ${object} in the firewall`];
 }
 
-function otherNetwork(address: string, source: string, own: Side): string {
+function describeOtherNetwork(address: string, source: string, own: Side): string {
   return `the cluster has a host at ${address}, which this one reaches from ${source}, not from ${own.address}: join with --address ${source}, or move that host with its setting node-address`;
 }

@@ -1,9 +1,12 @@
 /**
- * The protocol for joining a cluster. The new host fetches the certificate of the cluster's authority and compares it
- * with the fingerprint in its token. Then it sends the token's secret with a certificate signing request. The server
- * speaks HTTPS on every host of a cluster that weir manages. It also checks network paths (/check), renews expired
- * certificates (/extend), and reports revoked ones (/revoked), because a host that etcd refuses cannot use the shared
- * store.
+ * The client and the server behind `weir cluster join TOKEN`, with which a new host gets the certificate that it needs
+ * for the cluster's etcd. The token contains a secret and the fingerprint of the cluster's certificate authority (CA).
+ * The new host fetches the CA's certificate and compares it with that fingerprint. Then it sends the secret with a
+ * certificate signing request.
+ *
+ * The server speaks HTTPS on every host of a cluster that weir manages. It also checks network paths (/check), renews
+ * expired certificates (/extend), and reports revoked ones (/revoked), because a host that etcd refuses cannot use the
+ * shared store.
  */
 import { constants } from 'node:crypto';
 import { once } from 'node:events';
@@ -31,7 +34,7 @@ const POST = { method: 'POST', headers: { 'content-type': 'application/json' } }
  * TLS options that keep the packets of the handshake below 1,280 bytes. If the path drops large packets, the request to
  * /check then still gets through, and can report that problem.
  */
-const SMALL = { ecdhCurve: 'X25519:P-256', secureOptions: constants.SSL_OP_NO_TICKET };
+const SMALL_HANDSHAKE = { ecdhCurve: 'X25519:P-256', secureOptions: constants.SSL_OP_NO_TICKET };
 
 /** The error for status 404, with which an older version of weir answers a request that it does not have. */
 class UnknownPath extends Error {}
@@ -84,7 +87,7 @@ export async function serveJoins(options: JoinServerOptions): Promise<Server> {
     connectionsCheckingInterval: 1_000,
   };
   const server = createServer(
-    { key: pair.key, cert: pair.certificate, ...limits, ...SMALL },
+    { key: pair.key, cert: pair.certificate, ...limits, ...SMALL_HANDSHAKE },
     await joinHandler(options),
   );
   server.maxConnections = MAX_CONNECTIONS;
@@ -244,7 +247,7 @@ async function call(host: string, options: RequestOptions, body?: string): Promi
     agent: false,
     // The name is not checked: the CA signs only hosts of the cluster, and they may be reached by any name or address.
     checkServerIdentity: () => undefined,
-    ...SMALL,
+    ...SMALL_HANDSHAKE,
     ...options,
   });
   const timer = setTimeout(() => {

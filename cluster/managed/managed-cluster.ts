@@ -1,8 +1,14 @@
 /**
- * Creates, joins and leaves a cluster that weir manages itself, with its own etcd and certificates. The agent restarts
- * after each of these. This file has the local side: the files in the folder `cluster` of the state folder, and the etcd
- * process. The commands that use it are in features/multi-host/cluster/commands.ts. Every host has a `Membership`, but
- * only the hosts that run etcd are "members of etcd".
+ * Does this host's part of `weir cluster init`, `join` and `leave`. In such a "managed" cluster, weir itself runs etcd
+ * and issues the certificates for it, so the user need not operate either. This file writes the files in the folder
+ * `cluster` of the state folder, renews this host's certificate, and starts or stops the local etcd. The agent restarts
+ * after each of the three commands, which are in features/multi-host/cluster/commands.ts.
+ *
+ * Every host of the cluster has a `Membership`: its name and address, and the URLs of etcd. Only the hosts that run an
+ * etcd server are "members of etcd". The "authority" is the cluster's certificate authority.
+ *
+ * A join takes three calls: `find` locates a host of the cluster, `apply` gets a certificate from that host, and
+ * `enter` stores the result.
  */
 import { X509Certificate } from 'node:crypto';
 import { existsSync, readFileSync } from 'node:fs';
@@ -114,7 +120,7 @@ export class ManagedCluster {
     return this.#lock.run('', async () => {
       const { membership } = this;
       if (membership?.etcd === undefined) return;
-      if (!existsSync(this.#revoked)) await this.#writeRevoked([]);
+      if (!existsSync(this.#revocationListPath)) await this.#writeRevoked([]);
       await this.#etcd.start({
         ...membership,
         etcd: { ...membership.etcd, state: isFirst ? 'new' : 'existing' },
@@ -171,15 +177,16 @@ export class ManagedCluster {
 
   async #writeRevoked(serials: readonly string[]): Promise<void> {
     const text = serials.toSorted().join();
-    const source = `${this.#revoked}.txt`; // this file has the serial numbers that are in the list
-    if (existsSync(this.#revoked) && existsSync(source) && readFileSync(source, 'utf8') === text) return;
+    const source = `${this.#revocationListPath}.txt`; // this file has the serial numbers that are in the list
+    if (existsSync(this.#revocationListPath) && existsSync(source) && readFileSync(source, 'utf8') === text)
+      return;
     const { createRevocationList } = await loadSigning();
-    await writeDurably(this.#revoked, await createRevocationList(this.ownPair(), serials));
+    await writeDurably(this.#revocationListPath, await createRevocationList(this.ownPair(), serials));
     await writeDurably(source, text);
   }
 
   /** The path of the revocation list that etcd reads. */
-  get #revoked(): string {
+  get #revocationListPath(): string {
     return join(this.folder.path, REVOKED_FILE);
   }
 
@@ -209,7 +216,7 @@ export class ManagedCluster {
     { address, card }: AdvertisedAddress,
     node = this.#options.node,
   ): Promise<KeyPair> {
-    this.#requireNone();
+    this.#requireNoCluster();
     const { createAuthority, createHostPair } = await loadSigning();
     const authority = await createAuthority(cluster);
     const own = await createHostPair(authority, { name: node, addresses: [address] });
@@ -244,7 +251,7 @@ export class ManagedCluster {
    * has typed it.
    */
   async find(text: string, hints: Hints): Promise<Contact> {
-    this.#requireNone();
+    this.#requireNoCluster();
     const token = decodeToken(text);
     const { findHost } = await import('./find-host.ts');
     return { ...(await findHost(token, hints, this.#options.log)), token };
@@ -389,7 +396,7 @@ export class ManagedCluster {
    * policy](../guides/operate-cluster.md#back-up-and-restore) from a backup, stay in the cluster and use
    * `weir policy import --replace-all`.
    */
-  #requireNone(): void {
+  #requireNoCluster(): void {
     const { membership } = this;
     if (membership !== undefined)
       throw new UserError('CLUSTER_EXISTS', `this host belongs to cluster ${membership.cluster} already`, {

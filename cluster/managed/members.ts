@@ -1,7 +1,8 @@
 /**
- * Keeps the members of etcd complete in a cluster that weir manages: etcd runs on one host at first, and on three as
- * soon as the cluster has three. No host coordinates that. Each agent calls `update` regularly, which takes the next
- * step for its own host.
+ * In a cluster that `weir cluster init` has created, weir itself runs etcd, and keeps it available without an operator:
+ * etcd runs on one host at first, and on three as soon as the cluster has three. This file adds, replaces, upgrades and
+ * moves these etcd servers, which are called "members". No host coordinates that. Each agent calls `update` regularly,
+ * which takes the next step for its own host.
  *
  * All hosts compute the same next member: the first host in alphabetical order that is no member, has etcd installed
  * and publishes no "obstacle", which is a reason why it cannot run etcd. That host also replaces a member that is lost,
@@ -50,7 +51,7 @@ export interface ClusterMembersOptions {
 }
 
 /** The number of members of etcd in a cluster with at least that many hosts. With three, one can fail. */
-const WANTED = 3;
+const WANTED_MEMBERS = 3;
 /**
  * The time for which a host must have lost its address before it uses another one. At boot, the address can be missing
  * for a while.
@@ -84,7 +85,7 @@ export class ClusterMembers {
   /** The reason why the last attempt to become a member has failed, and the time of the next one. */
   #failed: { reason: string; until: number } | undefined;
   /** The version of etcd that this host's member ran at the last check. */
-  #running: string | undefined;
+  #runningVersion: string | undefined;
   /** Whether the installed etcd has another version than the running member. */
   #isOutdated = false;
   /** The inputs of the last update if it left nothing to do, and the number of calls that were skipped since. */
@@ -123,7 +124,7 @@ export class ClusterMembers {
   /** Whether etcd has the wanted number of voting members, all of their hosts run, and this host has nothing to change. */
   #isSettled(): boolean {
     const { managed, nodes } = this.#options;
-    const wanted = nodes.list().length >= WANTED ? WANTED : 1;
+    const wanted = nodes.list().length >= WANTED_MEMBERS ? WANTED_MEMBERS : 1;
     return (
       this.known.length === wanted &&
       this.known.every(({ name, isLearner }) => !isLearner && nodes.isPresent(name)) &&
@@ -141,14 +142,15 @@ export class ClusterMembers {
     const members = (this.known = await this.#list());
     if (managed.isLeaving) return;
     if (this.#usesOnlyRemoved(members)) return this.#updateUrls(membership, members);
-    const own = this.#ownMember(membership, members);
-    if (own?.isLearner !== true) this.#learning = undefined;
+    const ownMember = this.#ownMember(membership, members);
+    if (ownMember?.isLearner !== true) this.#learning = undefined;
     const address = this.#newAddress(membership);
-    if (address !== undefined && (await this.#move(address, members, own))) return;
-    if (await this.#resignIfDamaged(members, own)) return;
-    await this.#assess(membership, members);
-    if (!(await this.#removeLost(membership, members))) await this.#change(membership, members, own);
-    if (address === undefined) await this.#upgrade(members, own);
+    if (address !== undefined && (await this.#move(address, members, ownMember))) return;
+    if (await this.#resignIfDamaged(members, ownMember)) return;
+    await this.#updateObstacle(membership, members);
+    if (!(await this.#removeLost(membership, members)))
+      await this.#reconcileOwnMember(membership, members, ownMember);
+    if (address === undefined) await this.#upgrade(members, ownMember);
   }
 
   /**
@@ -173,22 +175,25 @@ export class ClusterMembers {
    */
   #ownMember(membership: Membership, members: readonly EtcdMember[]): EtcdMember | undefined {
     const { managed } = this.#options;
-    const isAlone =
+    const isOnlyMember =
       members.length === 1 && membership.etcd !== undefined && members[0]!.name === membership.node;
-    return isAlone ? members[0] : members.find(({ peerUrl }) => peerUrl === managed.peerUrl(membership));
+    return isOnlyMember ? members[0] : members.find(({ peerUrl }) => peerUrl === managed.peerUrl(membership));
   }
 
   /** Removes the member of this host with its data if it cannot start, and the others have a majority without it. */
-  async #resignIfDamaged(members: readonly EtcdMember[], own: EtcdMember | undefined): Promise<boolean> {
+  async #resignIfDamaged(
+    members: readonly EtcdMember[],
+    ownMember: EtcdMember | undefined,
+  ): Promise<boolean> {
     const { etcd, managed, log } = this.#options;
-    if (own === undefined || own.isLearner || !managed.isDamaged) return false;
-    const others = members.filter((member) => member !== own && !member.isLearner);
+    if (ownMember === undefined || ownMember.isLearner || !managed.isDamaged) return false;
+    const others = members.filter((member) => member !== ownMember && !member.isLearner);
     const states = await Promise.all(
       others.map(({ clientUrl }) => etcd.stateOf(clientUrl).catch(() => undefined)),
     );
-    if (others.length < WANTED - 1 || !states.every(works)) return false;
+    if (others.length < WANTED_MEMBERS - 1 || !states.every(works)) return false;
     log.warn('the member of etcd on this host is replaced', { reason: managed.etcdProblem ?? '' });
-    await this.#resign(own);
+    await this.#resign(ownMember);
     return true;
   }
 
@@ -196,13 +201,14 @@ export class ClusterMembers {
    * Updates `obstacle`, the reason why this host cannot become a member. It checks only while the cluster needs a
    * further member, and only if this host is next in line or already has an obstacle.
    */
-  async #assess({ node, etcd }: Membership, members: readonly EtcdMember[]): Promise<void> {
+  async #updateObstacle({ node, etcd }: Membership, members: readonly EtcdMember[]): Promise<void> {
     const { nodes, obstacleOf, log } = this.#options;
     const working = members.filter(
       ({ name, isLearner }) => !isLearner && (name === node || !nodes.isLost(name)),
     );
     // A further member is needed if fewer voting members remain than the cluster should have.
-    const needsMember = working.length < (nodes.list().length >= WANTED ? WANTED : members.length);
+    const needsMember =
+      working.length < (nodes.list().length >= WANTED_MEMBERS ? WANTED_MEMBERS : members.length);
     const before = this.obstacle;
     if (etcd !== undefined || !needsMember) this.obstacle = undefined;
     else if (monotonicClock.now() < (this.#failed?.until ?? 0)) this.obstacle = this.#failed!.reason;
@@ -213,20 +219,20 @@ export class ClusterMembers {
   }
 
   /** Restarts the member of this host if another etcd was installed, while all others work. */
-  async #upgrade(members: readonly EtcdMember[], own: EtcdMember | undefined): Promise<void> {
+  async #upgrade(members: readonly EtcdMember[], ownMember: EtcdMember | undefined): Promise<void> {
     const { etcd, managed, turn, log } = this.#options;
     [this.problem, this.#isOutdated] = [undefined, false];
-    if (own === undefined || own.isLearner) return turn.release();
+    if (ownMember === undefined || ownMember.isLearner) return turn.release();
     const installed = await installedVersion();
-    if (installed === undefined || installed === this.#running) return turn.release();
+    if (installed === undefined || installed === this.#runningVersion) return turn.release();
     const states = await Promise.all(
       members.map(({ clientUrl }) => etcd.stateOf(clientUrl).catch(() => undefined)),
     );
-    const ownState = states[members.indexOf(own)];
+    const ownState = states[members.indexOf(ownMember)];
     if (ownState === undefined || !works(ownState)) return;
     const running = ownState.version;
     await managed.keepVersion(running);
-    this.#running = running;
+    this.#runningVersion = running;
     if (running === installed) return;
     this.#isOutdated = true;
     const versions = states.flatMap((state) => state?.version ?? []);
@@ -239,7 +245,7 @@ export class ClusterMembers {
     }
     if (!(await turn.take())) return;
     log.info('restarting etcd with the installed version', { running, installed });
-    this.#running = undefined;
+    this.#runningVersion = undefined;
     await managed.restartEtcd();
   }
 
@@ -261,24 +267,24 @@ export class ClusterMembers {
 
   /**
    * Takes one step to make this host's stored membership and etcd's list agree. `membership.etcd` is set if this host
-   * runs etcd, and `own` is its entry in etcd's list. If only one of them exists, that one is removed.
+   * runs etcd, and `ownMember` is its entry in etcd's list. If only one of them exists, that one is removed.
    */
-  async #change(
+  async #reconcileOwnMember(
     membership: Membership,
     members: readonly EtcdMember[],
-    own: EtcdMember | undefined,
+    ownMember: EtcdMember | undefined,
   ): Promise<void> {
     const { managed, etcd, log } = this.#options;
-    if (membership.etcd !== undefined && own === undefined) await managed.retire();
-    else if (membership.etcd === undefined && own !== undefined) await etcd.remove(own.id);
+    if (membership.etcd !== undefined && ownMember === undefined) await managed.retire();
+    else if (membership.etcd === undefined && ownMember !== undefined) await etcd.remove(ownMember.id);
     else if (membership.etcd === undefined && this.#isNext(membership, members)) {
       await etcd.add(managed.peerUrl(membership));
       const peers = members.map(({ name, peerUrl }) => `${name}=${peerUrl}`).join();
       await managed.becomeMember(peers);
       log.info('this host is a member of etcd now');
-    } else if (own?.isLearner === true) await this.#learn(own);
-    else if (own !== undefined && own.peerUrl !== managed.peerUrl(membership))
-      await etcd.update(own.id, managed.peerUrl(membership));
+    } else if (ownMember?.isLearner === true) await this.#promoteLearner(ownMember);
+    else if (ownMember !== undefined && ownMember.peerUrl !== managed.peerUrl(membership))
+      await etcd.update(ownMember.id, managed.peerUrl(membership));
     else await this.#updateUrls(membership, members);
   }
 
@@ -286,12 +292,12 @@ export class ClusterMembers {
    * Promotes the learner of this host to a voting member. Removes it if it keeps failing, because etcd allows only one
    * learner at a time.
    */
-  async #learn(own: EtcdMember): Promise<void> {
+  async #promoteLearner(ownMember: EtcdMember): Promise<void> {
     const { etcd, log } = this.#options;
     const now = monotonicClock.now();
     const { since, failures } = (this.#learning ??= { since: now, failures: [] });
     try {
-      await etcd.promote(own.id);
+      await etcd.promote(ownMember.id);
       return;
     } catch (error) {
       log.debug('cannot promote the new member of etcd yet', { reason: describeError(error) });
@@ -301,7 +307,7 @@ export class ClusterMembers {
       failures.length < MAX_STARTS
         ? `its etcd gets no data: allow TCP port ${PEER_PORT} to it in the firewall`
         : `its etcd ends after each start: ${failures.at(-1)}`;
-    await this.#resign(own);
+    await this.#resign(ownMember);
     this.#failed = { reason, until: now + PAUSE_MS };
     this.#learning = undefined;
   }
@@ -349,15 +355,15 @@ export class ClusterMembers {
   async #move(
     address: string,
     members: readonly EtcdMember[],
-    own: EtcdMember | undefined,
+    ownMember: EtcdMember | undefined,
   ): Promise<boolean> {
     const { nodes, move, restart } = this.#options;
-    await nodes.requireUnique(address); // On a cloned machine, `own` is the member of the original.
-    const isAlone = !members.some((member) => member !== own && !member.isLearner);
-    this.problem = isAlone ? this.#whyStays(address) : undefined;
-    if (this.problem !== undefined || (isAlone && members.length > 1)) return false;
-    if (own !== undefined && !(await this.#takeTurn(members))) return false;
-    if (!isAlone) await this.#resign(own);
+    await nodes.requireUnique(address); // On a cloned machine, `ownMember` is the member of the original.
+    const isOnlyMember = !members.some((member) => member !== ownMember && !member.isLearner);
+    this.problem = isOnlyMember ? this.#reasonToKeepAddress(address) : undefined;
+    if (this.problem !== undefined || (isOnlyMember && members.length > 1)) return false;
+    if (ownMember !== undefined && !(await this.#takeTurn(members))) return false;
+    if (!isOnlyMember) await this.#resign(ownMember);
     await move(address);
     restart();
     return true;
@@ -370,9 +376,9 @@ export class ClusterMembers {
   }
 
   /** Removes this host from the members, and stops its etcd. */
-  async #resign(own: EtcdMember | undefined): Promise<void> {
+  async #resign(ownMember: EtcdMember | undefined): Promise<void> {
     const { etcd, managed } = this.#options;
-    if (own !== undefined) await etcd.remove(own.id);
+    if (ownMember !== undefined) await etcd.remove(ownMember.id);
     if (managed.membership?.etcd !== undefined) await managed.retire();
   }
 
@@ -380,13 +386,14 @@ export class ClusterMembers {
    * Returns why the only member must keep its address, if it must. A host that is switched off would not find it at a
    * new one.
    */
-  #whyStays(address: string): string | undefined {
+  #reasonToKeepAddress(address: string): string | undefined {
     const { nodes, peers } = this.#options;
     const missing = [...peers().keys()].filter((name) => !nodes.isPresent(name));
     if (missing.length === 0) return undefined;
     return `etcd cannot move to ${address} while ${missing.join(', ')} cannot learn that: start or evict each of these hosts`;
   }
 
+  /** Whether this host is next in line to become a member, and has no obstacle. */
   #isCandidate({ node }: Membership, members: readonly EtcdMember[]): boolean {
     return this.obstacle === undefined && this.#candidate(members) === node;
   }
@@ -399,7 +406,11 @@ export class ClusterMembers {
     if (this.#options.managed.isTakingOver)
       return members.length === 1 && monotonicClock.now() >= (this.#failed?.until ?? 0);
     const nodes = this.#options.nodes.list();
-    if (nodes.length < WANTED || members.length >= WANTED || members.some(({ isLearner }) => isLearner))
+    if (
+      nodes.length < WANTED_MEMBERS ||
+      members.length >= WANTED_MEMBERS ||
+      members.some(({ isLearner }) => isLearner)
+    )
       return false;
     return this.#isCandidate(membership, members);
   }
@@ -421,7 +432,7 @@ export class ClusterMembers {
     if (urls.join() !== membership.urls.toSorted().join()) await managed.setUrls(urls);
     const isNew = urls.join() !== used.toSorted().join();
     const isUseless = this.#isCutOff || !used.some((url) => urls.includes(url));
-    if (isNew && !managed.isTakingOver && (urls.length >= WANTED || isUseless)) restart();
+    if (isNew && !managed.isTakingOver && (urls.length >= WANTED_MEMBERS || isUseless)) restart();
   }
 }
 
@@ -431,7 +442,7 @@ export class Turn {
   readonly #nodes: Pick<Nodes, 'isAbsent'>;
   readonly #node: string;
   /** Whether this host may hold the lock. True at first, because an earlier process may have taken it. */
-  #mayHave = true;
+  #mayHoldLock = true;
 
   constructor(store: Store, nodes: Pick<Nodes, 'isAbsent'>, node: string) {
     this.#store = store;
@@ -444,13 +455,14 @@ export class Turn {
     const found = await this.#store.get(KEY);
     const holder = found?.value as string | undefined;
     if (holder !== undefined && holder !== this.#node && !this.#nodes.isAbsent(holder)) return false;
-    this.#mayHave = true;
+    this.#mayHoldLock = true;
     return this.#store.compareAndSwap(KEY, this.#node, found?.revision ?? 0);
   }
 
   /** Releases the lock. Idempotent. */
   async release(): Promise<void> {
-    if (this.#mayHave && (await this.#store.get(KEY))?.value === this.#node) await this.#store.delete(KEY);
-    this.#mayHave = false;
+    if (this.#mayHoldLock && (await this.#store.get(KEY))?.value === this.#node)
+      await this.#store.delete(KEY);
+    this.#mayHoldLock = false;
   }
 }

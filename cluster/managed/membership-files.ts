@@ -1,6 +1,7 @@
 /**
- * Detects missing files that this host needs to find its cluster and authenticate to it after a restart. The running
- * agent stays connected to etcd without them, so `weir status` warns before the next start.
+ * Lets `weir status` warn if this host's membership.json or its certificates for etcd have been deleted. The running
+ * agent stays connected to its cluster without these files, so the loss would otherwise show only at the next start,
+ * when the host can no longer find the cluster or authenticate to it.
  */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';

@@ -1,7 +1,7 @@
 /**
- * Explains why a host cannot join through NAT. Hosts connect to the addresses that they have in the cluster, and a
- * member of etcd listens on that address. So forwarding port 2481 is enough to admit a host, but no forwarded port
- * makes a private address reachable.
+ * Builds the messages with which `weir cluster join` explains that NAT is between the new host and the cluster.
+ * Forwarding the join port, 2481, is enough to admit a host. But afterwards, hosts connect to the addresses that they
+ * have in the cluster, on which etcd also listens, and no forwarded port makes a private address reachable.
  */
 import { isIP } from 'node:net';
 import { cidrContains, parseCidr } from '../../base/core/index.ts';
@@ -33,15 +33,15 @@ interface Report {
 /** Returns the problem and its remedy if one end of a connection is behind NAT, and the other cannot reach its address. */
 export async function describeNatProblem(
   { address, source, own }: Connection,
-  { name, address: actual, source: seen = source, closed }: Report,
+  { name, address: clusterAddress, source: observedSource = source, closed }: Report,
   isReachable: (address: string) => Promise<boolean>,
 ): Promise<string | undefined> {
   // The other host has answered at an address that is not its own in the cluster, as through a forwarded port.
-  if (actual !== address && !(await isReachable(actual)))
-    return `${name} answers at ${address}, but this host cannot reach its address in the cluster, ${actual}, which is behind NAT or on another network: ${VPN}`;
+  if (clusterAddress !== address && !(await isReachable(clusterAddress)))
+    return `${name} answers at ${address}, but this host cannot reach its address in the cluster, ${clusterAddress}, which is behind NAT or on another network: ${VPN}`;
   // A translated source is a problem only if the other host also cannot connect back.
-  if (seen === source || seen === own || closed.length === 0) return undefined;
-  return `this host is behind NAT: ${name} sees it as ${seen}, and cannot reach ${own}: if all ports of ${seen} lead here, set node-address to it; otherwise ${VPN}`;
+  if (observedSource === source || observedSource === own || closed.length === 0) return undefined;
+  return `this host is behind NAT: ${name} sees it as ${observedSource}, and cannot reach ${own}: if all ports of ${observedSource} lead here, set node-address to it; otherwise ${VPN}`;
 }
 
 function isPrivate(address: string): boolean {

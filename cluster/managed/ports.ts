@@ -1,6 +1,8 @@
 /**
- * Tests whether TCP connections and datagrams of the tunnel get through to another host. The check before a join
- * (join-check.ts) and `weir health` use these tests.
+ * Finds firewalls and too small MTUs between this host and another one. It tests whether TCP ports accept connections,
+ * and which sizes of UDP datagram arrive at the ports of the tunnel that carries containers' packets: one host runs
+ * `sendDatagrams`, while the other collects them with `Arrivals`. The check before `weir cluster join` (join-check.ts)
+ * and `weir health` use these tests.
  */
 import { createSocket } from 'node:dgram';
 import { once } from 'node:events';

@@ -1,8 +1,10 @@
 /**
- * Publishes which changes are in force on this host, and waits until changes are in force on other hosts. A host reads
- * the confirmations of others only while it waits, so that traffic does not grow with the square of the number of hosts.
- * For example, the start of a container waits until the other hosts have it in their datapaths. Each host writes the key
- * "applied/NAME" in the shared store.
+ * Lets a command wait until its change is in force on the other hosts of the cluster. For example, the start of a
+ * container waits until the other hosts have it in their datapaths, so that they accept its first packets.
+ *
+ * Each host "confirms" its progress in the key "applied/NAME" in etcd, the shared store: the revisions up to which it
+ * has applied the policy and the containers of other hosts. A host reads the others' keys only while it waits, so that
+ * traffic does not grow with the square of the number of hosts.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Changes, Listeners, monotonicClock } from '../../base/core/index.ts';
@@ -47,8 +49,8 @@ const READ_MS = 1_000;
 export class Confirmations {
   readonly #options: ConfirmationsOptions;
   /** Last known state of each host. */
-  readonly #known = new Map<string, Applied>();
-  #own: Applied = { containers: 0, policy: 0 };
+  readonly #appliedByHost = new Map<string, Applied>();
+  #appliedHere: Applied = { containers: 0, policy: 0 };
   #written: Applied | undefined;
   readonly #changes = new Changes();
   /** The number of running calls of `wait`. The watch is open while there is one. */
@@ -63,9 +65,9 @@ export class Confirmations {
 
   /** Sets what is in force on this host. */
   report(change: Partial<Applied>): void {
-    const own = { ...this.#own, ...change };
-    if (own.containers === this.#own.containers && own.policy === this.#own.policy) return;
-    this.#own = own;
+    const own = { ...this.#appliedHere, ...change };
+    if (own.containers === this.#appliedHere.containers && own.policy === this.#appliedHere.policy) return;
+    this.#appliedHere = own;
     this.onReport.emit();
   }
 
@@ -74,7 +76,7 @@ export class Confirmations {
    * Rejects if the store is not reachable.
    */
   async publish(signal?: AbortSignal): Promise<void> {
-    const own = this.#own;
+    const own = this.#appliedHere;
     if (own === this.#written) return;
     const { put, node, count } = this.#options;
     await put(PREFIX + node, own);
@@ -89,7 +91,7 @@ export class Confirmations {
     const found = this.#options.store.list(PREFIX).catch(() => []);
     const entries = await Promise.race([found, sleep(READ_MS, [], { ref: false })]);
     for (const entry of entries) this.#set(entry);
-    return new Map([...this.#known, [this.#options.node, this.#own]]);
+    return new Map([...this.#appliedByHost, [this.#options.node, this.#appliedHere]]);
   }
 
   /**
@@ -99,17 +101,17 @@ export class Confirmations {
   async wait(what: keyof Applied, revision: number, { hosts, ...limits }: Awaited): Promise<string[]> {
     const missing = (): string[] =>
       hosts().filter(
-        (host) => (this.#known.get(host)?.[what] ?? 0) < revision && host !== this.#options.node,
+        (host) => (this.#appliedByHost.get(host)?.[what] ?? 0) < revision && host !== this.#options.node,
       );
     if (missing().length === 0) return [];
     const end = monotonicClock.now() + limits.timeoutMs;
     this.#open();
     try {
       for (let isReached = false; !isReached;) {
-        const left = end - monotonicClock.now();
-        const timeoutMs = Math.min(left, CHECK_MS);
+        const remainingMs = end - monotonicClock.now();
+        const timeoutMs = Math.min(remainingMs, CHECK_MS);
         isReached = await this.#changes.until(() => missing().length === 0, timeoutMs, limits.signal);
-        if (left <= CHECK_MS || limits.signal?.aborted === true) break;
+        if (remainingMs <= CHECK_MS || limits.signal?.aborted === true) break;
       }
       return missing();
     } finally {
@@ -137,6 +139,6 @@ export class Confirmations {
   #set({ key, value }: Entry): void {
     const { containers, policy } = (value ?? {}) as Partial<Applied>;
     if (typeof containers !== 'number' || typeof policy !== 'number') return;
-    this.#known.set(key.slice(PREFIX.length), { containers, policy });
+    this.#appliedByHost.set(key.slice(PREFIX.length), { containers, policy });
   }
 }

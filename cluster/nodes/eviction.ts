@@ -1,7 +1,9 @@
 /**
- * Evicts a host that cannot leave the cluster itself. `weir cluster evict` uses this. The key "evicted/NAME" stays in the
- * shared store, so that the host detects the eviction if it starts again. A claim is a key in the shared store that
- * reserves identity numbers or a slice of a subnet for a host (cluster/claims/claims.ts).
+ * Implements `weir cluster evict NAME`, for a host that is lost and so cannot leave the cluster itself. Otherwise its
+ * name and addresses would stay reserved forever. The eviction deletes the host's keys in etcd: its "records", which
+ * describe its containers and its own addresses, and its "claims", which reserve blocks of addresses and of identity
+ * numbers for it (cluster/claims/claims.ts). The key "evicted/NAME" stays, so that the host detects the eviction if it
+ * starts again.
  */
 import type { Entry, Store, Watch } from '../../base/kvstore/index.ts';
 import { SHARED as CLAIMS } from '../claims/claims.ts';

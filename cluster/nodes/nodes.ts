@@ -1,10 +1,11 @@
 /**
- * Publishes this host in the shared store, and watches the others. Each agent writes the key "nodes/NAME" with a lease,
- * so the entries show which agents run now. A host that is switched off has no entry, but still belongs to the cluster.
+ * Tracks which hosts ("nodes") of the cluster run now, and detects two hosts with the same name or ID. Each agent
+ * writes the key "nodes/NAME" with a lease in etcd, the shared store, and watches the keys of the others. A host that
+ * is switched off has no entry, but still belongs to the cluster.
  *
  * For example, the host `a` writes "nodes/a" with its address, version and subnets. If `a` loses power, the lease ends
  * and etcd deletes the key after 30 seconds: `a` is "absent". After 30 more seconds it is "lost". `weir node list`
- * shows these entries, and the choice of etcd's members depends on them.
+ * shows these entries, and the choice of the hosts that run etcd (its "members") depends on them.
  */
 import { describeError, Listeners, monotonicClock, UserError } from '../../base/core/index.ts';
 import type { Clock, Log } from '../../base/core/index.ts';
@@ -55,15 +56,15 @@ export class Nodes {
   /** The entries of the shared store by host name. They include the entry under this host's own name. */
   readonly #entries = new Map<string, NodeRecord>();
   /** When each missing host has disappeared. */
-  readonly #missing = new Map<string, number>();
+  readonly #missingSince = new Map<string, number>();
   /** When this process has read all hosts for the first time. */
-  #followedSince: number | undefined;
+  #firstReadAt: number | undefined;
   #facts: NodeFacts = { address: '', version: '', subnets: [], canStore: false };
   /** The entry that this process has last written, as JSON. It is empty if the entry must be written again. */
   #published = '';
   #isWithdrawn = false;
   /** Addresses that this process has published. */
-  readonly #addresses = new Set<string>();
+  readonly #publishedAddresses = new Set<string>();
   #lease: Promise<Lease> | undefined;
   #watch: Watch | undefined;
   /** Called when hosts may have appeared or disappeared. */
@@ -92,7 +93,7 @@ export class Nodes {
     if (text === this.#published || this.#isWithdrawn) return;
     const present = (await store.get(PREFIX + name))?.value as NodeRecord | undefined;
     if (present !== undefined && present.id !== id) throw this.#nameTakenError(present);
-    this.#addresses.add(facts.address);
+    this.#publishedAddresses.add(facts.address);
     await this.put(PREFIX + name, record);
     this.#published = text;
   }
@@ -127,7 +128,7 @@ export class Nodes {
     const { store, id } = this.#options;
     const hosts = this.isKnown ? this.#entries : await runningHosts(store);
     for (const [name, other] of hosts)
-      if (other.id === id && ![address, '', ...this.#addresses].includes(other.address))
+      if (other.id === id && ![address, '', ...this.#publishedAddresses].includes(other.address))
         throw new UserError('NODE_IS_COPY', `host ${name} at ${other.address} has the id of this host`, {
           hint: `if this host had that address, wait ${TTL_SECONDS} s; if it is a copy of that machine, stop the agent and run \`weir cleanup\``,
         });
@@ -150,7 +151,7 @@ export class Nodes {
 
   /** Whether the hosts have been read. */
   get isKnown(): boolean {
-    return this.#followedSince !== undefined;
+    return this.#firstReadAt !== undefined;
   }
 
   /** Returns the opposite of `isPresent`, but false until the hosts have been read. */
@@ -167,7 +168,7 @@ export class Nodes {
   /** Whether the entry of a host has been missing for more than 30 seconds. A restart of its agent takes less. */
   isLost(name: string): boolean {
     if (this.#entries.has(name)) return false;
-    const since = this.#missing.get(name) ?? this.#followedSince;
+    const since = this.#missingSince.get(name) ?? this.#firstReadAt;
     return since !== undefined && this.#now() - since > TTL_SECONDS * 1000;
   }
 
@@ -221,7 +222,7 @@ export class Nodes {
     if (event.type === 'put') this.#set(event.entry);
     else if (event.type === 'delete') this.#remove(nameInKey(event.key));
     else {
-      this.#followedSince ??= this.#now();
+      this.#firstReadAt ??= this.#now();
       const present = new Set(event.entries.map(({ key }) => nameInKey(key)));
       for (const name of [...this.#entries.keys()]) if (!present.has(name)) this.#remove(name);
       for (const entry of event.entries) this.#set(entry);
@@ -235,12 +236,12 @@ export class Nodes {
   #set({ key, value }: Entry): void {
     if (!isRecord(value)) return;
     this.#entries.set(nameInKey(key), value);
-    this.#missing.delete(nameInKey(key));
+    this.#missingSince.delete(nameInKey(key));
   }
 
   #remove(name: string): void {
     this.#entries.delete(name);
-    this.#missing.set(name, this.#now());
+    this.#missingSince.set(name, this.#now());
   }
 }
 

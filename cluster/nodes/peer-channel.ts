@@ -1,8 +1,11 @@
 /**
- * Messages between two hosts, over TLS with a key that only these two can derive (X25519). Each host publishes its public
- * key in the shared store. So the channel needs no certificates, which clusters with the user's etcd may not have, and it
- * refuses a host as soon as its record is deleted. Each connection carries one line of JSON and its answer. Agents use it
- * for remote calls (questions.ts), and to exchange their containers while etcd is down.
+ * A direct, authenticated channel between the agents of two hosts ("peers") of a cluster. Agents use it for remote
+ * calls (questions.ts), and to tell each other about their containers while etcd is down. Each connection carries one
+ * line of JSON and its answer.
+ *
+ * The channel uses TLS with a pre-shared key that only the two hosts can derive (X25519), from the public keys that
+ * they publish in etcd. So it needs no certificates, which a cluster on the user's own etcd may not have, and it
+ * refuses a host as soon as that host's entry in etcd is deleted.
  */
 import {
   createHmac,
@@ -82,7 +85,7 @@ export class PeerChannel {
     // The client sends its host name as the PSK identity. The handshake succeeds only if it has that host's key.
     const pskCallback = (socket: TLSSocket, sender: string): Buffer | null => {
       senders.set(socket, sender);
-      return this.#keyWith(sender, sender);
+      return this.#preSharedKey(sender, sender);
     };
     const server = createServer({ ...TLS, pskCallback, handshakeTimeout: TIMEOUT_MS }, (socket) => {
       const handle = async (): Promise<void> => {
@@ -95,7 +98,7 @@ export class PeerChannel {
       handle().catch(() => socket.destroy());
     });
     server.on('tlsClientError', (_error, socket) => socket.destroy());
-    server.on('connection', (socket: Socket) => this.#limit(socket));
+    server.on('connection', (socket: Socket) => this.#admitConnection(socket));
     await once(server.listen(port), 'listening');
     return server.on('error', () => {}); // a connection was not accepted, for example without free descriptors
   }
@@ -108,7 +111,7 @@ export class PeerChannel {
   /** Resolves to the answer of the other host; undefined if it has none. */
   async request(to: string, port: number, message: unknown, timeoutMs = ANSWER_MS): Promise<unknown> {
     const { node: identity, peers } = this.#options;
-    const [host, psk] = [peers().get(to)?.address, this.#keyWith(to, identity)];
+    const [host, psk] = [peers().get(to)?.address, this.#preSharedKey(to, identity)];
     if (host === undefined || psk === null) throw new Error('it has published no key');
     const socket = connect({
       secureContext: this.#secureContext,
@@ -123,7 +126,7 @@ export class PeerChannel {
   }
 
   /** Closes a connection that is not from a host of the cluster, or else the oldest one if its address has too many. */
-  #limit(socket: Socket): void {
+  #admitConnection(socket: Socket): void {
     const source = (socket.remoteAddress ?? '').replace(/^::ffff:/, '');
     const peers = [...this.#options.peers().values()];
     if (!peers.some(({ address, addresses = [] }) => address === source || addresses.includes(source))) {
@@ -140,7 +143,7 @@ export class PeerChannel {
    * Returns the pre-shared key for connections between this host and `peer` that `sender`, one of the two, opens. Returns
    * null if the peer has no valid public key.
    */
-  #keyWith(peer: string, sender: string): Buffer | null {
+  #preSharedKey(peer: string, sender: string): Buffer | null {
     try {
       const publicKey = createPublicKey(this.#options.peers().get(peer)?.publicKey ?? '');
       return createHmac('sha256', diffieHellman({ privateKey: this.#privateKey, publicKey }))
