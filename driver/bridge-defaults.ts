@@ -1,7 +1,10 @@
 /**
- * Applies dockerd's defaults for bridge networks to weir's networks. dockerd gives `default-network-opts` only to the
- * driver that they name. An operator who binds all published ports to 127.0.0.1 there expects that of every network, so a
- * move to weir would open these ports.
+ * An operator can set defaults for all bridge networks in dockerd (`default-network-opts`), for example to bind
+ * published ports to 127.0.0.1. dockerd passes them only to the driver that they name. So a network that changes from
+ * the driver `bridge` to weir would lose them, and its ports would be open to everyone.
+ *
+ * This file applies the defaults for bridges to new weir networks. It also builds the warnings of `weir status` about
+ * networks that lack a default, and about defaults that weir cannot apply.
  */
 import { isDeepStrictEqual } from 'node:util';
 import { describeError, UserError } from '../base/core/index.ts';
@@ -15,7 +18,7 @@ const ICC = 'com.docker.network.bridge.enable_icc';
 const TRUSTED = 'com.docker.network.bridge.trusted_host_interfaces';
 const ALL_OF_IPV4 = '0.0.0.0';
 /** The settings of a network that a default can change. */
-const FOLLOWED = [
+const AFFECTED_SETTINGS = [
   'mtu',
   'hostBinding',
   'isClosed',
@@ -80,7 +83,9 @@ function lacksDefaults({ network, options }: ListedNetwork, settings: DockerdSet
   const wanted = parseNetworkOptions(withBridgeDefaults(options, settings));
   const hostBinding = wanted.hostBinding ?? defaultBinding(network.pools, settings);
   const all = { ...wanted, hostBinding };
-  return FOLLOWED.some((key) => all[key] !== undefined && !isDeepStrictEqual(all[key], network[key]));
+  return AFFECTED_SETTINGS.some(
+    (key) => all[key] !== undefined && !isDeepStrictEqual(all[key], network[key]),
+  );
 }
 
 /**

@@ -1,7 +1,11 @@
 /**
- * Compares Docker's running containers with weir's endpoints, so that `weir status` reports rules, ports and interface
- * names that are configured but not in force. It reads Docker's files, which costs far less than its API. A guest is a
- * container that uses another container's network namespace (network/endpoint/guests.ts).
+ * Lets `weir status` report what a user has configured on a running Docker container, but is not in force: policy rules
+ * in its labels, ports of `-p`, and interface names. Each function returns a `Comparison`, a check that lists such
+ * differences and may have a repair. The configuration comes from Docker's files, which cost far less to read than its
+ * API.
+ *
+ * An "endpoint" is weir's state for one container on one network. A "guest" is a container that uses another
+ * container's network namespace (network/endpoint/guests.ts).
  */
 import type { Comparison } from '../base/core/index.ts';
 import { byContainer, missingPorts, unenforcedRules } from '../network/endpoint/index.ts';
@@ -68,7 +72,7 @@ export function compareInterfaceNames({ files, networks }: DockerSources): Compa
 /** Reports ports of `-p` and `-P` that weir has not published. That breaks traffic, so it is a failure (`isVital`). */
 export function compareDockerPorts(sources: DockerSources): Comparison {
   const { docker, files, endpoints, networks } = sources;
-  const find = (): { id: string; line: string }[] => {
+  const findMissingPorts = (): { id: string; line: string }[] => {
     const own = byContainer(endpoints.list());
     return onlyOnWeir(sources).flatMap((file) =>
       missingPorts(files.portsOf(file), own.get(file.id) ?? [], networks).map((line) => ({
@@ -79,15 +83,17 @@ export function compareDockerPorts(sources: DockerSources): Comparison {
   };
   // Resolves to the ID if Docker answers for the container. Resolves to '' if dockerd has locked the container to start
   // or stop it, because its ports may be changing.
-  const atRest = (id: string, stop: AbortSignal): Promise<string> =>
+  const idIfUnlocked = (id: string, stop: AbortSignal): Promise<string> =>
     withinMs(LOCKED_MS, (signal) => docker.details(id, signal), stop).then(
       () => id,
       () => '',
     );
   const differences = async (signal: AbortSignal): Promise<string[]> => {
-    const ids = await Promise.all(find().map(({ id }) => atRest(id, signal)));
+    const ids = await Promise.all(findMissingPorts().map(({ id }) => idIfUnlocked(id, signal)));
     // Compare again, because a start or stop may have finished during the wait.
-    return ids.length === 0 ? [] : find().flatMap(({ id, line }) => (ids.includes(id) ? line : []));
+    return ids.length === 0
+      ? []
+      : findMissingPorts().flatMap(({ id, line }) => (ids.includes(id) ? line : []));
   };
   return { name: "the ports of Docker's containers", differences, isVital: true };
 }

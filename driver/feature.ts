@@ -1,6 +1,8 @@
 /**
- * Registers Docker's subsystems with the agent, and the API routes of `weir network create` and `delete`. These routes
- * are here because they also create and remove networks in Docker.
+ * The entry point through which the agent loads its support for Docker. It lists the "subsystems", the parts that the
+ * agent starts and stops, and the steps with which `weir cleanup` removes weir's socket and networks from Docker. It
+ * also registers the API routes of `weir network create` and `delete`, because these create and remove networks in
+ * Docker too.
  */
 import { defineSubsystem, type Feature } from '../base/feature/index.ts';
 import {

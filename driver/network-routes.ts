@@ -1,6 +1,8 @@
 /**
- * Implements `weir network create` and `delete`. A network is either weir's "own" (`ownNetworks`), which exists without
- * Docker, for other runtimes, or a network of Docker, which is changed through Docker's API (`networkSpecs`).
+ * Implements the agent's side of `weir network create` and `delete`. Containers of other runtimes, such as Podman or
+ * Kubernetes, need networks too, also on a host without Docker. So there are two kinds: weir's "own" networks
+ * (`ownNetworks`), which exist only in weir, and Docker's networks, which are changed through Docker's API
+ * (`networkSpecs`). A new network is weir's own, unless it is to span all hosts of the cluster (`weir.span`).
  */
 import {
   type api,

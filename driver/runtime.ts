@@ -1,6 +1,8 @@
 /**
- * Implements `Runtime` (network/endpoint/) for Docker: finds the container behind an endpoint during the driver call
- * Join, in Docker's files or with its API. A `sandbox` is the path of a container's network namespace.
+ * When a container joins a network, weir needs its name and labels to apply policy, but dockerd's call Join has only
+ * IDs and the path of a network namespace (a `sandbox`). This class finds the container, in Docker's files or with its
+ * API, and also its DNS settings. It is Docker's implementation of `Runtime`, the interface through which
+ * network/endpoint/ queries any container runtime. An "endpoint" is one container's connection to one network.
  */
 import { existsSync } from 'node:fs';
 import { basename, join } from 'node:path';

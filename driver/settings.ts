@@ -1,4 +1,8 @@
-/** The settings for Docker. */
+/**
+ * Declares the agent's settings for working with Docker: the two sockets between dockerd and weir, the proxy of
+ * Docker's API, and whether networks are for Swarm. The arguments of `setting` are the form of the value, the help
+ * text, the default and the parser.
+ */
 import {
   defineSettings,
   type HostConfig,

@@ -1,3 +1,6 @@
+/**
+ * Checks the agent's connection to Docker's API for `weir status`. Without it, new containers wait for their labels.
+ */
 import type { api } from '../base/core/index.ts';
 import type { DockerClient } from './client/docker-client.ts';
 import { ignoredSwarmLabels } from './client/swarm-labels.ts';

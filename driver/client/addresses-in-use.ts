@@ -1,4 +1,8 @@
-/** Collects the subnets and addresses that Docker uses, so that IPAM can find leaked ones. */
+/**
+ * Extracts all subnets and addresses that Docker uses on this host from its API's descriptions of networks. If a
+ * container or network is removed while the agent is down, weir's address management (IPAM) misses the release. It
+ * compares its allocations with this list to find and free such leaks (lost-addresses.ts).
+ */
 import { parseCidr, tryAddress } from '../../base/core/index.ts';
 
 /** The fields with addresses in the responses to GET /networks and /networks/ID. */

@@ -64,13 +64,13 @@ export class ContainerStates {
     const { containers, isChanging, stateOf, runsWithoutHealthCheck } = this.#options;
     const run = async (): Promise<void> => {
       if (this.#stale.size === 0 && !isChanging()) return;
-      // The stop timeout is only in the details, so 0 stands in for it here. `#request` checks again with the real one.
+      // The stop timeout is only in the details, so 0 stands in for it. `#refreshState` checks with the real one.
       const unresolved = containers().filter(
         (id) => stateOf(id) === 'starting' || this.#stale.has(id) || this.#isPastStopTimeout(id, 0),
       );
       for (const id of unresolved)
         if (stateOf(id) === 'starting' && runsWithoutHealthCheck(id)) this.#options.onState(id, 'healthy');
-      await Promise.all(unresolved.map((id) => this.#request(id)));
+      await Promise.all(unresolved.map((id) => this.#refreshState(id)));
     };
     return { name: 'read the states of containers', everyMs: INTERVAL_MS, run };
   }
@@ -78,7 +78,7 @@ export class ContainerStates {
   /** Requests the states of newly tracked containers. Resolves when they are known, or after a second. */
   async refresh(ids: readonly string[]): Promise<void> {
     for (const id of ids) this.#stale.add(id);
-    await Promise.all(ids.map((id) => this.#request(id)));
+    await Promise.all(ids.map((id) => this.#refreshState(id)));
   }
 
   /**
@@ -97,7 +97,7 @@ export class ContainerStates {
     this.#stale.clear();
     for (const id of this.#options.containers()) {
       this.#stale.add(id);
-      void this.#request(id);
+      void this.#refreshState(id);
     }
   }
 
@@ -132,7 +132,7 @@ export class ContainerStates {
   /** Marks a container as `starting` until Docker's details show whether it has a health check to wait for. */
   #handleRunning(id: string): void {
     this.#options.onState(id, 'starting');
-    if (this.#options.stateOf(id) !== undefined) void this.#request(id);
+    if (this.#options.stateOf(id) !== undefined) void this.#refreshState(id);
   }
 
   /** Returns whether a signal stops the container. Others do not: SIGHUP, for example, often reloads its configuration. */
@@ -152,7 +152,7 @@ export class ContainerStates {
   }
 
   /** Requests the state of a container. Never rejects: the task repeats the request. */
-  async #request(id: string): Promise<void> {
+  async #refreshState(id: string): Promise<void> {
     const { hasEnded, onState, stateOf } = this.#options;
     const before = stateOf(id);
     let details: ContainerDetails | undefined;

@@ -1,9 +1,12 @@
 /**
- * Client of Docker's API.
+ * The agent's client of Docker's HTTP API. dockerd's calls to a network driver ("driver calls") contain little more
+ * than IDs and addresses, so weir gets the rest here: the names, labels and states of containers, networks, images, and
+ * the stream of events. An "endpoint" is one container's connection to one network.
  *
- * It never requests a container's details inside a driver call: dockerd locks a container while it starts
- * (RequestAddress, CreateEndpoint, Join and Leave) and responds to such a request only afterwards. `isLocked` is the
- * exception: it sends such a request without waiting for the answer, to detect the lock.
+ * Never wait for a container's details (GET /containers/ID/json) inside a driver call. dockerd locks the container
+ * during RequestAddress, CreateEndpoint, Join and Leave, and responds only afterwards, so both sides would wait for
+ * each other. `identify` therefore uses the list of containers, which needs no lock. `isLocked` does request the
+ * details, but without waiting for the answer, in order to detect the lock.
  */
 import { isIP } from 'node:net';
 import type { Readable } from 'node:stream';

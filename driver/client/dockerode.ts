@@ -1,6 +1,7 @@
 /**
- * dockerode without its code for builds and SSH. The agent does not use that code, which would take 17 MB of memory and
- * an eighth of the agent's start time.
+ * Loads dockerode, the library for Docker's API, without its dependencies for image builds and SSH. The agent does not
+ * use them, and they would take 17 MB of memory and an eighth of its start time. Import `Dockerode` from here instead
+ * of from the package.
  */
 import { createRequire, Module } from 'node:module';
 import type Docker from 'dockerode';

@@ -1,4 +1,8 @@
-/** Docker's stream of events. */
+/**
+ * Parses Docker's event stream (GET /events, one JSON object per line), and lists the events that the agent subscribes
+ * to. The agent needs them for changes that dockerd does not tell a network driver, such as a container that is
+ * renamed, paused or unhealthy.
+ */
 import type { Readable } from 'node:stream';
 
 export interface DockerEvent {
@@ -18,8 +22,8 @@ interface EventResponse {
 }
 
 /**
- * The events that the agent subscribes to. `archive-path` is a `docker cp` from a container
- * (files/started-containers.ts).
+ * The events that the agent subscribes to. `archive-path` is a `docker cp` from a container, whose mount must not be
+ * mistaken for a start (files/started-containers.ts).
  */
 export const EVENT_FILTERS = {
   type: ['container', 'network'],

@@ -1,7 +1,8 @@
 /**
- * Tracks "guests": containers with `--network container:NAME`, for which Docker does not call the network driver. A
- * guest shares the network namespace of NAME, its "owner". The rules in a guest's labels must apply there too, so this
- * lists the guests with Docker's API and passes them to network/endpoint/guests.ts.
+ * A container with `--network container:NAME` (a "guest") shares the network namespace of NAME (its "owner"). Docker
+ * does not call the network driver for a guest, so weir would never see the policy rules in its Docker labels. This
+ * file therefore lists the guests with Docker's API, after relevant events and every minute. It passes them to
+ * network/endpoint/guests.ts, which applies their rules in the owner's namespace.
  */
 import { KeyedLock, type Supervisor, type Task } from '../../base/core/index.ts';
 import type { Guests, ListedGuest } from '../../network/endpoint/index.ts';

@@ -1,7 +1,11 @@
 /**
- * Records for every Docker container which labels are its own, and not its image's. Docker merges both, but an image
- * must not be able to grant itself access with weir's labels (../labels/own-labels.ts). The record is made when the
- * container is created, because its image may be gone when it starts or joins a weir network.
+ * Users configure weir with Docker labels on containers. Docker merges an image's labels into those of its containers,
+ * but an image must not be able to grant itself access that way. So `OwnLabels` (../labels/own-labels.ts) stores which
+ * labels are a container's "own", and not its image's.
+ *
+ * This file triggers that as soon as a container is created, because the image may be gone when the container starts or
+ * joins a weir network. It also deletes the result when the container is removed, and checks all containers every
+ * minute.
  */
 import { describeError, type Log, type Supervisor, type Task } from '../../base/core/index.ts';
 import type { DockerClient, DockerEvent } from './docker-client.ts';
@@ -29,7 +33,7 @@ export class LabelSync {
   /** Starts a sync. Call it when the event stream connects, because earlier events may have been missed. */
   handleConnect(): void {
     const name = 'separate the labels of containers and images';
-    const run = (signal: AbortSignal): Promise<void> => this.#compare(signal);
+    const run = (signal: AbortSignal): Promise<void> => this.#syncAll(signal);
     if (this.#task === undefined)
       this.#task = this.#options.supervisor.start({ name, everyMs: PERIOD_MS, run });
     else this.#task.wake();
@@ -43,7 +47,7 @@ export class LabelSync {
   async handleEvent({ action, id }: Pick<DockerEvent, 'action' | 'id'>): Promise<void> {
     const { labels, log } = this.#options;
     try {
-      if (action === 'create') await this.#decide(id);
+      if (action === 'create') await this.#recordOwnLabels(id);
       else if (action === 'destroy') await labels.forget(id);
     } catch (error) {
       log.debug('cannot update the labels of a container', { container: id, reason: describeError(error) });
@@ -51,16 +55,16 @@ export class LabelSync {
   }
 
   /** Records the labels of all containers, and deletes the records of containers that Docker no longer has. */
-  async #compare(signal: AbortSignal): Promise<void> {
+  async #syncAll(signal: AbortSignal): Promise<void> {
     const { docker, labels } = this.#options;
     if (!docker.isWatching) return;
     const known = labels.ids(); // before Docker's list, so that a container that is created meanwhile stays
-    const present = await this.#decide(undefined, signal);
+    const present = await this.#recordOwnLabels(undefined, signal);
     for (const id of known) if (!present.has(id)) await labels.forget(id);
   }
 
   /** Records the own labels of one container, or of all if `id` is undefined. Resolves to their IDs. */
-  async #decide(id: string | undefined, stop?: AbortSignal): Promise<Set<string>> {
+  async #recordOwnLabels(id: string | undefined, stop?: AbortSignal): Promise<Set<string>> {
     const { docker, labels, log } = this.#options;
     const containers = await withinMs(REQUEST_MS, (signal) => docker.containers(id, signal), stop);
     const request = (image: string) =>

@@ -1,6 +1,7 @@
 /**
- * Releases leaked addresses and pools. They remain after a crash between two calls, or if a release failed because the
- * disk was full.
+ * A background task that frees the addresses and subnets ("pools") that weir's address management (IPAM) has allocated,
+ * but Docker no longer uses. Such leaks remain after a crash between two of Docker's calls, or if a release failed
+ * because the disk was full. Without this task, no container or network could get them again.
  */
 import type { Log, TaskOptions } from '../../base/core/index.ts';
 import { withinMs } from './time-limit.ts';
@@ -35,8 +36,8 @@ export function releaseLostAddresses(options: LostAddressesOptions): TaskOptions
     const { subnets, addresses } = await withinMs(REQUEST_MS, takeSnapshot, signal);
     // Docker does not list the addresses of other runtimes' containers, so those of all of weir's endpoints count as
     // used.
-    const own = endpoints.list().flatMap(({ ipv4, ipv6 }) => [ipv4, ipv6].filter(Boolean));
-    const released = await ipam.reconcile({ subnets, addresses: [...addresses, ...own] });
+    const endpointAddresses = endpoints.list().flatMap(({ ipv4, ipv6 }) => [ipv4, ipv6].filter(Boolean));
+    const released = await ipam.reconcile({ subnets, addresses: [...addresses, ...endpointAddresses] });
     if (released.addresses.length + released.subnets.length > 0)
       log.info('released leaked addresses', released);
   };

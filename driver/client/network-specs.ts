@@ -1,4 +1,8 @@
-/** Reads, creates and removes networks with Docker's API, to create a network of another host on this one. */
+/**
+ * Docker knows a network only on the host where it was created, but a cluster-wide network must exist on every host.
+ * This file has the calls to Docker's API with which weir copies it: read the network's "spec" (name, driver, subnets,
+ * options and labels) on one host, and create or remove a network with that spec on another.
+ */
 import { cidrsOverlap, parseCidr } from '../../base/core/index.ts';
 import type { DockerNetworkSpec } from '../../network/endpoint/index.ts';
 import type { Docker } from './dockerode.ts';

@@ -1,7 +1,12 @@
 /**
- * Reconciles weir's networks and endpoints with Docker's: removes those that Docker no longer has and updates names and
- * missing labels. Runs after Docker events, and repeatedly while an endpoint is incomplete, which is any state but
- * `ready`: for example, its container's labels are still unknown.
+ * weir stores Docker's networks and their "endpoints" (an endpoint is one container's connection to one network). That
+ * state can fall behind: Docker removes containers while the agent is down, renames them without calling the network
+ * driver, and sometimes cannot provide a container's labels when it joins.
+ *
+ * This file watches Docker's events and compares weir's state with Docker's API. It removes the networks and endpoints
+ * that Docker no longer has, and updates names and missing labels. It runs after events, every minute, and repeatedly
+ * while an endpoint is "incomplete", which is any state but `ready`. It also passes container events on to other parts
+ * of the agent.
  */
 import { describeError, type Log, type Supervisor, type Task } from '../../base/core/index.ts';
 import type { DockerClient, DockerEvent, DockerNetwork, DockerEndpoint } from './docker-client.ts';
@@ -23,7 +28,7 @@ export interface ReconcilerOptions {
   onConnect?: () => void;
   /** Called for each event about a container. */
   onContainerEvent?: (event: DockerEvent) => void;
-  /** Whether a container has rules and uses the network of another one. Default: none does. */
+  /** Whether a container has policy rules in its labels and uses `--network container:NAME`. Default: none does. */
   isGuest?: (containerId: string) => boolean;
   /** Called after the removal of an endpoint that Docker no longer has, so that its address can be released. */
   onEndpointLost?: (endpoint: EndpointView) => void | Promise<void>;
@@ -60,10 +65,10 @@ export class Reconciler {
     const retry = { maxRetryMs: MAX_PAUSE_MS };
     const compare = async (): Promise<number> => (hasDocker() ? this.#compareAll() : IDLE_MS);
     this.#comparing = supervisor.start({ name: 'compare endpoints with Docker', run: compare, ...retry });
-    // A returned number is the delay of the next run. `works` reports success to the supervisor while the stream stays
-    // open.
-    const watch = async (_signal: AbortSignal, works: () => void): Promise<number | void> =>
-      hasDocker() ? this.#watch(works) : MAX_PAUSE_MS;
+    // A returned number is the delay of the next run. `reportSuccess` tells the supervisor that the task works while
+    // the stream stays open.
+    const watch = async (_signal: AbortSignal, reportSuccess: () => void): Promise<number | void> =>
+      hasDocker() ? this.#watch(reportSuccess) : MAX_PAUSE_MS;
     const name = 'watch Docker events';
     this.#watching = supervisor.start({ name, everyMs: MIN_PAUSE_MS, run: watch, ...retry });
   }
@@ -96,7 +101,7 @@ export class Reconciler {
     let isSettled = true;
     for (const network of known.networks) {
       const members = known.endpoints.filter((endpoint) => endpoint.networkId === network.id);
-      isSettled = (await this.#compare(network, members, present)) && isSettled;
+      isSettled = (await this.#compareNetwork(network, members, present)) && isSettled;
     }
     return isSettled;
   }
@@ -105,7 +110,7 @@ export class Reconciler {
    * Compares one network and its endpoints (`members`) with Docker's networks (`present`). Resolves to false if it must
    * be checked again.
    */
-  async #compare(
+  async #compareNetwork(
     network: Network,
     members: EndpointView[],
     present: ReadonlyMap<string, DockerNetwork>,
@@ -129,10 +134,13 @@ export class Reconciler {
     return true;
   }
 
+  /**
+   * Updates or removes one endpoint, according to Docker's entry for it. Resolves to false if it must be checked again.
+   */
   async #compareEndpoint(member: EndpointView, dockerEndpoint: DockerEndpoint | undefined): Promise<boolean> {
     const { endpoints, docker } = this.#options;
     const { key, networkId, state, containerId } = member;
-    if (dockerEndpoint === undefined) return this.#collect(member);
+    if (dockerEndpoint === undefined) return this.#removeIfLost(member);
     if (state === 'waiting-for-identity') {
       const facts = await this.#request((signal) => docker.identify(networkId, key, signal));
       if (facts === undefined) return false;
@@ -147,7 +155,7 @@ export class Reconciler {
    * Removes an endpoint that Docker does not list: at once if no driver call for it can follow, otherwise after the
    * grace period. Resolves to whether it was removed.
    */
-  async #collect(member: EndpointView): Promise<boolean> {
+  async #removeIfLost(member: EndpointView): Promise<boolean> {
     const { endpoints, log, onEndpointLost } = this.#options;
     const isLost = endpoints.isIdle(member.key, GRACE_MS) || (await this.#isAbandoned(member));
     // A driver call for the endpoint may have begun during the wait above. `isIdle(key, 0)` checks that none is
@@ -198,10 +206,10 @@ export class Reconciler {
    * Watches Docker's events until the stream ends. Compares everything at the start of a stream, because events may
    * have been missed.
    */
-  async #watch(works: () => void): Promise<void> {
+  async #watch(reportSuccess: () => void): Promise<void> {
     const onOpen = (): void => {
       this.#options.log.info('connected to Docker events');
-      works();
+      reportSuccess();
       this.#options.onConnect?.();
       this.schedule();
     };
@@ -226,7 +234,7 @@ export class Reconciler {
 
   async #handleNetwork({ action, id, attributes }: DockerEvent): Promise<void> {
     const { networks, endpoints } = this.#options;
-    if (networks.find(id) === undefined) await this.#handleForeign(action, attributes);
+    if (networks.find(id) === undefined) await this.#handleOtherDriver(action, attributes);
     else if (action === 'create') await endpoints.setNetworkName(id, attributes['name'] ?? '');
     else {
       if (action === 'connect') endpoints.started(attributes['container'] ?? '');
@@ -260,7 +268,10 @@ export class Reconciler {
   }
 
   /** Records that a container joins or leaves a network of another driver. */
-  async #handleForeign(action: string, { container = '', name = '' }: Record<string, string>): Promise<void> {
+  async #handleOtherDriver(
+    action: string,
+    { container = '', name = '' }: Record<string, string>,
+  ): Promise<void> {
     if (action !== 'connect' && action !== 'disconnect') return;
     await this.#options.endpoints.foreignNetwork(container, name, action === 'connect');
   }

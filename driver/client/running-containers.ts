@@ -48,6 +48,7 @@ export function nameAmong(names: readonly string[] | null | undefined): string {
   return names?.find((each) => each.lastIndexOf('/') === 0)?.slice(1) ?? '';
 }
 
+/** Returns each container with the addresses and ports at which other machines can reach its published ports. */
 export function toRunningContainers({ containers, networks, version }: Listed): RunningContainer[] {
   const bridges = (networks as ListedNetwork[]).filter(({ Driver }) => Driver === 'bridge');
   const isRouted = (id: string | undefined, family: 4 | 6): boolean =>
@@ -55,14 +56,14 @@ export function toRunningContainers({ containers, networks, version }: Listed): 
       (bridge) => bridge.Id === id && (version < PROTECTS_ADDRESSES_SINCE || opensAddresses(bridge, family)),
     );
   return (containers as ListedContainer[]).map(({ Id, Names, Ports, NetworkSettings }) => {
-    const own = Object.values(NetworkSettings?.Networks ?? {}).flatMap((on) => [
+    const routedAddresses = Object.values(NetworkSettings?.Networks ?? {}).flatMap((on) => [
       ...(on.IPAddress && isRouted(on.NetworkID, 4) ? [on.IPAddress] : []),
       ...(on.GlobalIPv6Address && isRouted(on.NetworkID, 6) ? [on.GlobalIPv6Address] : []),
     ]);
     const published = (Ports ?? []).filter(({ IP, PublicPort }) => (IP ?? PublicPort) !== undefined);
     const ports = published.flatMap(({ IP = '0.0.0.0', PrivatePort, PublicPort, Type: protocol }) => [
       ...(PublicPort === undefined ? [] : [{ address: IP, port: PublicPort, protocol }]),
-      ...own.map((address) => ({ address, port: PrivatePort, protocol })),
+      ...routedAddresses.map((address) => ({ address, port: PrivatePort, protocol })),
     ]);
     return { id: Id, name: nameAmong(Names), ports };
   });

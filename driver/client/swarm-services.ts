@@ -1,4 +1,8 @@
-/** Reads the virtual addresses that Docker Swarm gives to services. */
+/**
+ * Docker Swarm gives each service a virtual IP address, to which its name resolves. On weir's networks, weir balances
+ * the connections to that address among the service's containers ("tasks"). Docker does not tell a network driver about
+ * the address, so this background job polls Docker's API for it.
+ */
 import type { TaskOptions } from '../../base/core/index.ts';
 import type { DockerClient, SwarmService } from './docker-client.ts';
 import { withinMs } from './time-limit.ts';

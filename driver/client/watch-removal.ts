@@ -1,4 +1,8 @@
-/** Notices that a file is removed. docker-client.ts uses it to see from Docker's socket that dockerd is stopping. */
+/**
+ * Notices that a file is removed, by inotify and by polling. dockerd removes its socket when it stops, and some
+ * versions then wait 5 s for open event streams. docker-client.ts watches the socket with this, and closes its stream
+ * at once.
+ */
 import { existsSync, type FSWatcher, realpathSync, watch } from 'node:fs';
 import { dirname } from 'node:path';
 import { alignedDelay } from '../../base/core/index.ts';

@@ -1,16 +1,16 @@
 /**
- * Finds the container for which dockerd requests an address, so that a container can get its previous address again.
- * Before Docker 29, the request does not contain the container's name.
+ * A container should get its previous address again when it restarts. But before Docker 29, dockerd's request for an
+ * address does not say which container it is for. This file infers that container, the "claimant", from Docker's files.
  *
- * The container is inferred from Docker's files. Candidates are the stopped containers that are configured with the
- * network and have no fixed address. dockerd mounts a container's root file system before it requests an address, so
- * started-containers.ts ranks the candidates by their mounts. `docker commit` mounts it too, so an uncertain candidate
- * counts only if dockerd has also locked it. The result stays "pending" until it joins the network, so that a
- * concurrent request is not attributed to the same container.
+ * Candidates are the stopped containers that are configured with the network and have no fixed address. dockerd mounts
+ * a container's root file system before it requests an address, so started-containers.ts ranks the candidates by their
+ * mounts. `docker commit` mounts it too, so an uncertain candidate counts only if dockerd has also locked it. The
+ * chosen container stays "pending" until it joins the network, so that a concurrent request is not attributed to the
+ * same container.
  *
  * Example: `docker start web` causes a request for 10.210.1.0/24. Both `web` and `db` are stopped and on that network,
- * but only `web` is mounted, so it is the claimant. A request for the network's IPv6 subnet, which follows before the
- * endpoint is created, is attributed to `web` too.
+ * but only `web` is mounted, so it is the claimant. A request for the network's IPv6 subnet, which follows before
+ * Docker creates the container's interface (its "endpoint"), is attributed to `web` too.
  */
 import { readFileSync } from 'node:fs';
 import { ipFamily, KeyedLock, Listeners, parseCidr } from '../../base/core/index.ts';
@@ -51,16 +51,14 @@ export class AddressClaimants {
   readonly #containers = new ContainerIndex();
   /** Runs one call at a time, because each result affects the next one. */
   readonly #calls = new KeyedLock();
-  /**
-   * The wall time in milliseconds of each container's last stop. The next field has that of the last `docker cp` from
-   * it.
-   */
+  /** The wall time in milliseconds of each container's last stop. */
   readonly #stoppedAt = new Map<string, number>();
+  /** The wall time in milliseconds of the last `docker cp` from each container. */
   readonly #copiedAt = new Map<string, number>();
   /** Pending containers by network, the oldest first. dockerd creates one endpoint of a network at a time. */
   readonly #pending = new Map<string, PendingContainer[]>();
   /** Containers that are or were on a network, by network id. `#reconnected` chooses among them. */
-  readonly #former = new Map<string, Set<string>>();
+  readonly #seenOnNetwork = new Map<string, Set<string>>();
   /** Containers that have joined a network since the last request for it, by network id. */
   readonly #arrived = new Map<string, Set<string>>();
 
@@ -81,7 +79,7 @@ export class AddressClaimants {
     for (const known of [
       this.#stoppedAt,
       this.#copiedAt,
-      ...this.#former.values(),
+      ...this.#seenOnNetwork.values(),
       ...this.#arrived.values(),
     ])
       known.delete(id);
@@ -122,7 +120,7 @@ export class AddressClaimants {
     try {
       const containers = this.#containers;
       containers.update(folder.path, () => this.#running(subnet, name));
-      const claimant = name === '' ? await this.#starting(subnet, folder) : containers.named(name);
+      const claimant = name === '' ? await this.#inferClaimant(subnet, folder) : containers.named(name);
       return {
         ...(claimant && { claimant: { id: claimant.id, name: claimant.name } }),
         existing: containers.existing,
@@ -134,7 +132,7 @@ export class AddressClaimants {
   }
 
   /** Returns the networks that have a subnet, and a test for their endpoints. */
-  #on(subnet: string): { networks: Network[]; isMember: (endpoint: EndpointView) => boolean } {
+  #networksWith(subnet: string): { networks: Network[]; isMember: (endpoint: EndpointView) => boolean } {
     const networks = this.#options.networks.list().filter(({ pools }) => pools.includes(subnet));
     const ids = new Set(networks.map(({ id }) => id));
     return { networks, isMember: (endpoint) => ids.has(endpoint.networkId) && isOfDocker(endpoint) };
@@ -147,15 +145,15 @@ export class AddressClaimants {
   #running(subnet: string, name: string): Set<string> {
     const running = this.#options.endpoints
       .list()
-      .filter(this.#on(subnet).isMember)
+      .filter(this.#networksWith(subnet).isMember)
       .filter(({ state, containerName }) => state === 'ready' && containerName !== name);
     return new Set(running.map(({ containerId }) => containerId));
   }
 
   /** Infers the container for a request without a name, as the head of this file describes. */
-  async #starting(subnet: string, folder: DockerFolder): Promise<ContainerFile | undefined> {
+  async #inferClaimant(subnet: string, folder: DockerFolder): Promise<ContainerFile | undefined> {
     const { endpoints } = this.#options;
-    const { networks, isMember } = this.#on(subnet);
+    const { networks, isMember } = this.#networksWith(subnet);
     const [network] = networks; // several networks share a subnet only if an earlier version created them
     if (network === undefined) return undefined;
     const hasJoined = (id: string): boolean => endpoints.ofContainer(id).some(isMember);
@@ -169,15 +167,15 @@ export class AddressClaimants {
     // Keep only as many pending containers as endpoints are joining. A wrong guess never joins and would stay pending,
     // so the oldest are dropped.
     this.#pending.set(network.id, pending.slice(Math.max(0, pending.length - joining)));
-    const former = this.#former.get(network.id) ?? new Set();
-    this.#former.set(network.id, former);
+    const former = this.#seenOnNetwork.get(network.id) ?? new Set();
+    this.#seenOnNetwork.set(network.id, former);
     for (const id of this.#takeArrived(networks).filter(hasJoined)) former.add(id);
-    const busy = new Set([...this.#pending.values()].flat().map(({ id }) => id));
+    const pendingIds = new Set([...this.#pending.values()].flat().map(({ id }) => id));
     const stopped = this.#containers
       .stopped()
       .filter((each) => networks.some((item) => needsAddress(each, item, subnet)))
-      .filter(({ id }) => !busy.has(id) && !hasJoined(id));
-    const first = await this.#firstLocked(startedContainers(stopped, this.#signs(folder)));
+      .filter(({ id }) => !pendingIds.has(id) && !hasJoined(id));
+    const first = await this.#firstLocked(startedContainers(stopped, this.#startSigns(folder)));
     if (first === undefined) return this.#reconnected(former, hasJoined);
     this.#pending.get(network.id)?.push({ id: first.id, subnet });
     former.add(first.id);
@@ -191,7 +189,7 @@ export class AddressClaimants {
     return arrived;
   }
 
-  #signs({ path, mounts }: DockerFolder): StartSigns {
+  #startSigns({ path, mounts }: DockerFolder): StartSigns {
     return {
       now: Date.now(),
       folder: path,
@@ -207,8 +205,8 @@ export class AddressClaimants {
   #reconnected(former: Set<string>, hasJoined: (id: string) => boolean): ContainerFile | undefined {
     for (const id of former) if (this.#containers.get(id) === undefined) former.delete(id);
     const files = [...former].flatMap((id) => this.#containers.get(id) ?? []);
-    const left = files.filter(({ id, isRunning }) => isRunning && !hasJoined(id));
-    return left.length === 1 ? left[0] : undefined;
+    const disconnectedFiles = files.filter(({ id, isRunning }) => isRunning && !hasJoined(id));
+    return disconnectedFiles.length === 1 ? disconnectedFiles[0] : undefined;
   }
 
   /**

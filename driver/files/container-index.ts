@@ -1,7 +1,10 @@
 /**
- * An index of all Docker containers, running or not, which address-claimants.ts updates for each address request. An
- * update reads only the files that the kernel reports as changed. If notifications may have been lost, it checks all
- * files. It always checks the files that it could not watch or read.
+ * Each time dockerd requests an address, address-claimants.ts needs the configuration of all containers, running or
+ * not, to find out which one is starting. Reading all their files each time would slow down every start. So this file
+ * keeps them in memory, indexed by ID, name and fixed address.
+ *
+ * An update reads only the files that the kernel reports as changed (inotify). If notifications may have been lost, it
+ * checks all files. It always checks the files that it could not watch or read.
  */
 import { readdirSync, statSync } from 'node:fs';
 import { Groups } from '../../base/core/index.ts';
@@ -24,7 +27,7 @@ export class ContainerIndex {
   readonly #stopped = new Set<ContainerFile>();
   readonly #existing = new Set<string>();
   /** The IDs that the next update checks, and for each whether the kernel has reported a change. */
-  readonly #due = new Map<string, boolean>();
+  readonly #toCheck = new Map<string, boolean>();
   #changes: Changes | undefined;
   /** Path, device and inode of the folder that is watched; empty if none is. */
   #watched = '';
@@ -67,16 +70,16 @@ export class ContainerIndex {
   update(folder: string, canWait?: () => ReadonlySet<string>): void {
     const parent = `${folder}/containers`;
     this.#noteChanges(parent);
-    const waiting = this.#due.size > FEW ? canWait?.() : undefined;
-    for (const [id, isReported] of this.#due) {
+    const waiting = this.#toCheck.size > FEW ? canWait?.() : undefined;
+    for (const [id, isReported] of this.#toCheck) {
       if (waiting?.has(id) === true && this.#entries.has(id)) continue;
       // the watch comes first, so that no change after the reading is missed
       const isWatched = this.#changes?.watch(`${parent}/${id}`, id) === true;
       const entry = readEntry(folder, id, isReported ? undefined : this.#entries.get(id));
       this.#replace(id, entry);
-      // A container stays due unless its folder is gone, or its file was read and is now watched.
-      if (entry === undefined ? isGone(`${parent}/${id}`) : isWatched) this.#due.delete(id);
-      else this.#due.set(id, false);
+      // A container stays in `#toCheck` unless its folder is gone, or its file was read and is now watched.
+      if (entry === undefined ? isGone(`${parent}/${id}`) : isWatched) this.#toCheck.delete(id);
+      else this.#toCheck.set(id, false);
     }
   }
 
@@ -86,25 +89,30 @@ export class ContainerIndex {
     this.#watched = '';
   }
 
-  /** Marks the changed containers as due. Starts over if events may be lost, or if the folder itself has changed. */
+  /**
+   * Adds the changed containers to `#toCheck`. Starts over if events may be lost, or if the folder itself has changed.
+   */
   #noteChanges(parent: string): void {
     const { dev, ino } = statSync(parent);
-    const place = `${parent} ${dev} ${ino}`;
-    const changes = place === this.#watched ? this.#changes?.take() : undefined;
+    const folderIdentity = `${parent} ${dev} ${ino}`;
+    const changes = folderIdentity === this.#watched ? this.#changes?.take() : undefined;
     if (changes === undefined || changes.some(({ key, name }) => key === PARENT && name === ''))
-      this.#restart(parent, place);
-    else for (const { key, name } of changes) this.#due.set(key === PARENT ? name : key, true);
+      this.#restart(parent, folderIdentity);
+    else for (const { key, name } of changes) this.#toCheck.set(key === PARENT ? name : key, true);
   }
 
-  /** Watches the folder anew, and marks all containers as due. `place` identifies the folder, as in `#watched`. */
-  #restart(parent: string, place: string): void {
+  /**
+   * Watches the folder anew, and adds all containers to `#toCheck`. `folderIdentity` identifies the folder, as in
+   * `#watched`.
+   */
+  #restart(parent: string, folderIdentity: string): void {
     this.close();
     const changes = this.#open();
     if (changes.watch(parent, PARENT)) this.#changes = changes;
     else changes.close();
     for (const id of [...this.#entries.keys(), ...readdirSync(parent)])
-      this.#due.set(id, this.#due.get(id) ?? false);
-    this.#watched = place;
+      this.#toCheck.set(id, this.#toCheck.get(id) ?? false);
+    this.#watched = folderIdentity;
   }
 
   #replace(id: string, entry: ContainerEntry | undefined): void {

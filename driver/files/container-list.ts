@@ -1,4 +1,8 @@
-/** Lists all containers of Docker, running or not. Reads only files that have changed since the last call. */
+/**
+ * Lists all of Docker's containers, running or not, from their files `containers/ID/config.v2.json` in Docker's data
+ * folder. Unlike Docker's API, that works while dockerd is starting or waits for weir. Callers such as status checks
+ * and DNS lookups need the list often, so only files that have changed since the last call are parsed again.
+ */
 import { readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { containerFile, type ContainerFile, readContainerFile } from './container-file.ts';

@@ -1,8 +1,8 @@
 /**
- * Finds the DNS servers to which Docker forwards a container's queries, from Docker's files. They come from `docker run
- * --dns`, or else from dockerd's settings or the host's resolv.conf. Docker stores them when a container starts, and
- * the container keeps them even if the host's servers change. weir needs them to allow and forward the queries of
- * containers with egress rules.
+ * weir allows and forwards the DNS queries of containers that have egress rules. For that, it must know the upstream
+ * servers to which Docker's built-in resolver sends a container's queries. This file finds them in Docker's files. They
+ * come from `docker run --dns`, or else from dockerd's settings or the host's resolv.conf. Docker stores them when a
+ * container starts, and the container keeps them even if the host's servers change.
  */
 import { statSync } from 'node:fs';
 import { basename, join } from 'node:path';
@@ -21,7 +21,7 @@ import { readDnsServers } from './container-file.ts';
 import type { DockerFolderSource } from './docker-folder.ts';
 import { databaseTime, readSandboxServers, type SandboxServers } from './sandbox-record.ts';
 
-/** The time within which changes of a file can have the same timestamp. */
+/** The time within which two changes of a file can have the same timestamp. */
 const SAME_TIME_MS = 100;
 const DOCKER_FILE = '/etc/docker/daemon.json';
 /** Docker's comment in the resolv.conf of a container. */
@@ -43,8 +43,8 @@ export class DnsServers {
    */
   of(containerId: string): string[] {
     const folder = this.#folder();
-    const own = folder === undefined ? [] : readDnsServers(folder.path, containerId);
-    if (own.length > 0) return own;
+    const ofDnsFlag = folder === undefined ? [] : readDnsServers(folder.path, containerId);
+    if (ofDnsFlag.length > 0) return ofDnsFlag;
     const stored = [...this.#read().values()].filter((each) => each.containerId === containerId);
     // `mounts` is /proc/PID/mounts of dockerd, so its command line is in the same folder.
     const defaults = defaultDnsServers(folder?.mounts.replace(/mounts$/, 'cmdline'));
@@ -66,8 +66,8 @@ export class DnsServers {
     const stored = this.#read().get(basename(sandbox));
     const folder = this.#folder()?.path;
     if (stored === undefined) return undefined;
-    const own = folder === undefined ? [] : readDnsServers(folder, containerId || stored.containerId);
-    return stored.isHost && own.length === 0 ? stored.servers : [];
+    const ofDnsFlag = folder === undefined ? [] : readDnsServers(folder, containerId || stored.containerId);
+    return stored.isHost && ofDnsFlag.length === 0 ? stored.servers : [];
   }
 
   /**

@@ -1,6 +1,8 @@
 /**
- * Reports when Docker's files cannot be read. Containers start nevertheless, but may get another address or the
- * identity `init`, which is for containers with unknown labels and is denied by default.
+ * A background task that makes `weir status` report when the agent cannot read Docker's data folder. weir uses those
+ * files to recognize a starting container and to read its labels. Without them, containers still start, so the problem
+ * would be easy to miss. But a container may get another address than before, or be treated as one with unknown labels
+ * (the identity `init`), whose traffic is denied by default.
  */
 import type { TaskOptions } from '../../base/core/index.ts';
 import type { DockerClient } from '../client/docker-client.ts';

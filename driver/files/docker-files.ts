@@ -1,6 +1,11 @@
 /**
- * Answers questions about containers from Docker's data folder. Unlike Docker's API, the files can be read while
- * dockerd starts or waits for a driver call, and reading them costs far less.
+ * weir needs a container's labels, DNS names and ports while the container starts, and Docker's API does not always
+ * answer then: dockerd may itself be starting, or be waiting for weir's network driver. So this class reads these facts
+ * from Docker's data folder, usually /var/lib/docker, which also costs far less than the API.
+ *
+ * If the files cannot be read, the queries return "unknown" (undefined, false or an empty list), and `verify` reports
+ * the cause. A "sandbox" is Docker's word for a container's network namespace. "Rules" are weir's policy rules, which
+ * users can write in Docker labels.
  */
 import { closeSync, existsSync, openSync, readdirSync, readFileSync } from 'node:fs';
 import { basename, join } from 'node:path';

@@ -1,4 +1,7 @@
-/** The location of Docker's files. */
+/**
+ * weir reads dockerd's files directly, because Docker's API does not always answer while a container starts. These
+ * types say where the files are. find-folders.ts finds that location on a real host.
+ */
 export interface DockerFolder {
   /** Docker's data folder, for example "/var/lib/docker". */
   path: string;

@@ -1,6 +1,8 @@
 /**
- * DNS names that Docker itself resolves for a container: those of the containers on its networks. features/names reads
- * them through `DockerFiles`, to distinguish names of containers from names outside.
+ * When weir handles a container's DNS query (features/names), it must know whether Docker's built-in resolver answers
+ * that name itself, or forwards it to an outside server. Docker answers for the containers on the client's networks:
+ * their names, aliases, links and reverse names. This file computes that set from Docker's files, and caches it
+ * briefly. Callers use it through `DockerFiles`.
  */
 import { addressBytes, ipFamily } from '../../base/core/index.ts';
 import type { ContainerFile } from './container-file.ts';
@@ -28,8 +30,8 @@ export class DockerNames {
   has(folder: string, containerId: string, name: string): boolean {
     const networks = this.#readNetworks(folder, containerId) ?? [];
     if (networks.some((network) => this.#names.get(network)?.has(name) === true)) return true;
-    const own = this.#files.find(({ id }) => id === containerId);
-    return own !== undefined && linkTargets(own, name).length > 0;
+    const clientFile = this.#files.find(({ id }) => id === containerId);
+    return clientFile !== undefined && linkTargets(clientFile, name).length > 0;
   }
 
   /** Whether the files have all names that Docker resolves for a container. They lack a swarm's services and remote tasks. */
@@ -48,14 +50,14 @@ export class DockerNames {
   ): boolean {
     const find = (): ContainerFile | undefined => this.#files.find(({ id }) => id === containerId);
     if (this.#now() - this.#readAt > MAX_AGE_MS || find() === undefined) this.#read(folder);
-    const own = find();
-    if (own === undefined) return false;
-    const others = [...own.networks.keys()].filter((key) => key !== network);
-    const targets = linkTargets(own, name);
+    const clientFile = find();
+    if (clientFile === undefined) return false;
+    const otherNetworks = [...clientFile.networks.keys()].filter((key) => key !== network);
+    const targets = linkTargets(clientFile, name);
     return this.#files.some(
       (file) =>
         file.isRunning &&
-        (targets.includes(file.name) || others.some((key) => hasName(file, key, name))) &&
+        (targets.includes(file.name) || otherNetworks.some((key) => hasName(file, key, name))) &&
         !hasName(file, network, name),
     );
   }

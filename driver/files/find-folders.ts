@@ -1,4 +1,8 @@
-/** Finds the data folders of dockerd and containerd without using their APIs. */
+/**
+ * Finds the data folders of dockerd and containerd, usually /var/lib/docker and /var/lib/containerd. weir reads
+ * containers and images from there when Docker's API does not answer, so it cannot ask the API for the location either.
+ * Instead, it looks at the files that the running process has open, and caches the result while the folder exists.
+ */
 import { existsSync } from 'node:fs';
 import type { DockerFolder } from './docker-folder.ts';
 import { processFolder } from '../../base/kernel/index.ts';

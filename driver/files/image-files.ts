@@ -1,6 +1,8 @@
 /**
- * Reads the labels of images from Docker's own image store, or from containerd's. labels/own-labels.ts needs them to
- * separate a container's labels from those of its image.
+ * Docker merges an image's labels into those of its containers, but an image must not be able to grant itself access
+ * with weir's labels. labels/own-labels.ts separates the two, and this file gives it the facts from disk, without
+ * Docker's API: the image's labels, from Docker's own image store or from containerd's. It also reads a container's DNS
+ * aliases and `--volumes-from`, which show to which Compose service the container really belongs.
  */
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';

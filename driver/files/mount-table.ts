@@ -1,7 +1,8 @@
 /**
- * Searches a file such as /proc/self/mounts. started-containers.ts uses it to see which containers dockerd has mounted.
- * The file has two lines for each running container, so only the lines that contain the wanted text are parsed. A
- * "position" is the offset of a line in the file, and is larger for a later mount.
+ * dockerd mounts a container's root file system and network namespace when it starts the container. So its mount table
+ * (/proc/PID/mounts) shows which containers are starting, and in which order (started-containers.ts). This class
+ * searches that table. It has two lines for each running container, so only the lines that contain the wanted text are
+ * parsed. A "position" is the offset of a line in the file, and is larger for a later mount.
  */
 export class MountTable {
   readonly #text: string;

@@ -1,8 +1,11 @@
 /**
- * Finds the container and the DNS servers of a network namespace in the database of libnetwork, Docker's network
- * library, which calls a namespace a "sandbox". The driver call Join names only the namespace, not the container. The
- * database contains plain JSON, so a regular expression finds the records. The name of a namespace is the first 12
- * digits of its sandbox ID, which is unique. Quotes in JSON strings are escaped, so a label cannot imitate a record.
+ * When a container joins a network, dockerd tells the driver only the path of its network namespace, not which
+ * container it is. weir needs the container for its labels. This file finds it, and the namespace's DNS servers, in the
+ * database file of libnetwork, Docker's network library, which calls a namespace a "sandbox".
+ *
+ * The database contains plain JSON, so a regular expression finds the records, which have `"ID":"<sandbox
+ * ID>","Cid":"<container ID>"`. The name of a namespace is the first 12 digits of its sandbox ID, which is unique.
+ * Quotes in JSON strings are escaped, so a container's label cannot imitate a record.
  */
 import { closeSync, openSync, readFileSync, readSync, statSync } from 'node:fs';
 import { join } from 'node:path';
@@ -33,14 +36,16 @@ export function readSandboxesOf(folder: string, containerIds: readonly string[])
   const sandboxes = new Map<string, string>();
   for (const part of readInParts(folder))
     for (const id of containerIds)
-      for (const [name, owner] of recordsWith(part, id, CONTAINER_OFFSET)) sandboxes.set(name, owner);
+      for (const [name, foundContainerId] of recordsWith(part, id, CONTAINER_OFFSET))
+        sandboxes.set(name, foundContainerId);
   return sandboxes;
 }
 
 /** Returns the ID of the container of one namespace. Throws if the database does not exist. */
 export function readSandbox(folder: string, name: string): string | undefined {
   for (const part of readInParts(folder))
-    for (const [found, owner] of recordsWith(part, name, NAME_OFFSET)) if (found === name) return owner;
+    for (const [found, foundContainerId] of recordsWith(part, name, NAME_OFFSET))
+      if (found === name) return foundContainerId;
   return undefined;
 }
 
@@ -52,10 +57,10 @@ function* recordsWith(
 ): Generator<[name: string, containerId: string]> {
   if (text === '') return;
   for (let at = part.indexOf(text, offset); at >= 0; at = part.indexOf(text, at + 1))
-    for (const [, name = '', owner = ''] of part
+    for (const [, name = '', foundContainerId = ''] of part
       .toString('latin1', at - offset, at - offset + RECORD_BYTES)
       .matchAll(RECORD))
-      yield [name, owner];
+      yield [name, foundContainerId];
 }
 
 /**

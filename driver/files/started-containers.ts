@@ -1,7 +1,14 @@
 /**
- * Finds the containers that dockerd is starting, the most advanced one first. address-claimants.ts uses this to infer
- * which container an address request is for. dockerd mounts the root file system before it requests an address; Docker
- * 28 also mounts the network namespace. `docker restart` keeps the root file system mounted.
+ * A container should get its previous address again, but before Docker 29, dockerd's request for an address does not
+ * name the container. This file guesses which of the stopped containers dockerd is starting, for address-claimants.ts.
+ * It returns the most advanced one first, because that one requests its address next.
+ *
+ * The evidence is dockerd's mounts. dockerd mounts a container's root file system (its "layer") before it requests an
+ * address, and Docker 28 also mounts the network namespace. Two things can mislead: `docker cp` and `docker commit`
+ * mount the layer without a start, and `docker restart` keeps it mounted, so the time of the stop counts instead.
+ *
+ * For example, `web` and `db` are stopped. `db` was mounted a minute ago by `docker commit`, and `web` 20 ms ago. The
+ * result is `web` (certain), then `db` (uncertain).
  */
 import { existsSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
@@ -24,6 +31,7 @@ const MAX_START_MS = 10_000;
  */
 const CERTAIN_MS = 100;
 
+/** The evidence from which a start is inferred. */
 export interface StartSigns {
   /** Wall time in milliseconds. */
   now: number;
@@ -65,9 +73,9 @@ export function startedContainers(stopped: ContainerFile[], signs: StartSigns): 
   const candidates = stopped
     .map((file) => ({ file, layer: readLayer(signs.folder, file) }))
     .filter((candidate) => mayBeMounted(signs.folder, candidate));
-  const [only] = candidates;
-  if (only !== undefined && candidates.length === 1 && isJustMounted(only, signs))
-    return [{ file: only.file, isCertain: true }];
+  const [firstCandidate] = candidates;
+  if (firstCandidate !== undefined && candidates.length === 1 && isJustMounted(firstCandidate, signs))
+    return [{ file: firstCandidate.file, isCertain: true }];
   const mounts = candidates.length === 0 ? new MountTable('') : signs.readMounts();
   const mounted = candidates.flatMap(({ file, layer }) => {
     const at = mounts.firstWithin(layer);
@@ -96,7 +104,7 @@ export function startedContainers(stopped: ContainerFile[], signs: StartSigns): 
     .filter((item) => !isCopied(item))
     .map(({ file, at }) => ({ file, at, rank: rankOf(file) }));
   return ranked
-    .toSorted((a, b) => compare(a.rank, b.rank) || a.at - b.at)
+    .toSorted((a, b) => compareRanks(a.rank, b.rank) || a.at - b.at)
     .map(({ file, rank: [kind, time] }) => ({
       file,
       isCertain: kind === 0 || signs.now - time < CERTAIN_MS,
@@ -175,7 +183,7 @@ function startTimes(mounted: Mounted[], { folder, stoppedAt }: StartSigns): Map<
   return times;
 }
 
-function compare([a, since]: Rank, [b, other]: Rank): number {
+function compareRanks([a, since]: Rank, [b, other]: Rank): number {
   if (a !== b) return a - b;
   return since === other ? 0 : since - other; // both can be infinite
 }

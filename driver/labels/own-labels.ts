@@ -1,14 +1,18 @@
 /**
- * Decides once for each container which labels are its own and which come from its image, and stores that decision
- * until the container is removed.
+ * Users configure weir with Docker labels on containers. But Docker merges an image's labels into those of its
+ * containers, and an image must not be able to grant itself access with weir's labels, or to pose as a Compose service.
+ * This file works out which labels are a container's "own", and from that which labels weir uses.
  *
- * Docker merges both into one list. But an image must not be able to grant itself access with weir's labels, or to pose
- * as a Compose service. Separating them needs the image, which can disappear before the container does: containerd's
- * image store deletes it when its tag moves to a new build. So the decision is made early and stored. If the image is
- * already gone, only labels for which there is other evidence count as the container's own.
+ * Separating the labels needs the image, which can disappear before the container does: containerd's image store
+ * deletes it when its tag moves to a new build. So the result (a "decision") is made once, early, and stored until the
+ * container is removed. If the image is already gone, only labels for which there is other evidence count as the
+ * container's own.
  *
  * Example: an image has `LABEL vendor=acme`, and `docker run -l role=web` starts it. Docker lists both labels, and the
  * stored decision is `{ own: ['role'] }`.
+ *
+ * Two kinds of Compose container are special. A "hook", which runs before its service starts (`pre_start`), gets the
+ * service's labels. A "one-off" container of `docker compose run` is marked, so that it gets no clients of the service.
  */
 import {
   describeError,
@@ -41,7 +45,11 @@ const HOOK = 'com.docker.compose.hook';
 /** A Compose label that the containers of a service have, but its hooks do not. */
 const CONFIG_HASH = 'com.docker.compose.config-hash';
 /** The labels that a hook does not inherit from its service, because it would then receive that service's connections. */
-const OF_SERVERS: readonly string[] = ['weir.service', 'weir.publish', 'weir.sources'] satisfies LabelKey[];
+const NOT_INHERITED_BY_HOOKS: readonly string[] = [
+  'weir.service',
+  'weir.publish',
+  'weir.sources',
+] satisfies LabelKey[];
 
 /** A container with all labels that Docker lists for it. */
 export interface LabelledContainer {
@@ -117,7 +125,7 @@ export class OwnLabels {
     const { labels, image } = container;
     if (!needsImage(labels, mode)) return { labels };
     const { own, isIncomplete } = await this.decide(container, request);
-    if (mode === 'ignore' && isIncomplete === true) throw unknown(image);
+    if (mode === 'ignore' && isIncomplete === true) throw imageUnknown(image);
     const counted = countedLabels(labels, own, mode);
     const service = serviceOfHook(container, own, files);
     if (service === undefined)
@@ -163,15 +171,15 @@ export class OwnLabels {
     if (mode === 'ignore' && this.#running.has(id)) return { own: counted };
     // If a label that configures weir was in effect, the image was read at the container's start, so all are verified.
     const verified = counted.some(configuresWeir) ? counted : [];
-    // `confirmed` has the labels of Compose and Swarm that the container's name or aliases bear out. `claims` has all
-    // labels that need evidence: weir's, and those of Compose and Swarm.
+    // `confirmed` has the labels of Compose and Swarm that the container's name or aliases bear out.
+    // `needingEvidence` has all labels of weir, Compose and Swarm.
     const confirmed = confirmedKeys(labels, name, files.namesOf(id));
-    const claims = Object.keys(labels).filter((key) => configuresWeir(key) || isOfManager(key));
-    const own = claims.filter((key) => verified.includes(key) || confirmed.includes(key));
-    if (own.length < claims.length)
+    const needingEvidence = Object.keys(labels).filter((key) => configuresWeir(key) || isOfManager(key));
+    const own = needingEvidence.filter((key) => verified.includes(key) || confirmed.includes(key));
+    if (own.length < needingEvidence.length)
       log.warn('labels cannot be verified: the image of the container was removed', {
         container: name,
-        labels: claims.filter((key) => !own.includes(key)).join(),
+        labels: needingEvidence.filter((key) => !own.includes(key)).join(),
         hint: 'create the container again',
       });
     return { own, isIncomplete: true };
@@ -204,7 +212,7 @@ export class OwnLabels {
  * therefore has the identity `init`, which is for unknown labels and whose traffic is denied by default. Remove the
  * container and create it again.
  */
-function unknown(image: string): HostError {
+function imageUnknown(image: string): HostError {
   return new HostError('IMAGE_UNKNOWN', `Docker no longer has image ${image.slice(0, 19)}`, {
     hint: 'its labels cannot be separated from those of the container: create the container again',
   });
@@ -258,7 +266,7 @@ export function hookLabels(hook: CountedLabels, service: CountedLabels, hookOf: 
   const all = Object.entries({ ...hook.labels, ...service.labels });
   const imageRules = { ...hook.imageRules, ...service.imageRules };
   return {
-    labels: Object.fromEntries(all.filter(([key]) => !OF_SERVERS.includes(key))),
+    labels: Object.fromEntries(all.filter(([key]) => !NOT_INHERITED_BY_HOOKS.includes(key))),
     ...(Object.keys(imageRules).length > 0 && { imageRules }),
     hookOf,
   };

@@ -1,6 +1,7 @@
 /**
- * Removes what unfinished calls of the previous dockerd have left. The new dockerd does not continue these calls, and
- * requests the same `--ip` again for a container that it starts.
+ * If dockerd ends while it starts a container, weir is left with an allocated address and a half-created "endpoint"
+ * (the container's interface on a network). The next dockerd does not continue that start. It requests the same `--ip`
+ * again, which would fail because the address is in use. This file removes such endpoints and frees their addresses.
  */
 import { describeError } from '../../base/core/index.ts';
 import type { Log } from '../../base/core/index.ts';
@@ -15,7 +16,7 @@ export interface InterruptedCallsOptions {
 
 /**
  * Call this when a new dockerd has started, before its first request. Removes endpoints without a container. Other
- * addresses and pools are released later, if Docker does not have them. Never rejects.
+ * addresses and subnets are released later, if Docker does not have them. Never rejects.
  */
 export async function removeInterrupted({ ipam, endpoints, log }: InterruptedCallsOptions): Promise<void> {
   ipam.expectLeaks();

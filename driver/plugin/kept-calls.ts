@@ -1,5 +1,6 @@
 /**
- * Serves Docker's calls so that they survive a crash of the agent.
+ * Serves dockerd's HTTP calls to weir's plugin socket so that they survive a crash of the agent, which would otherwise
+ * make a `docker run` fail.
  *
  * If a connection breaks, dockerd repeats the call without its body, so the request would be lost. Therefore systemd's
  * descriptor store keeps a copy of each connection, and the agent only peeks at the request, which stays in the socket
@@ -37,7 +38,7 @@ class KeptConnection extends Duplex {
   readonly #response: Buffer[] = [];
   #waiting: Disposable | undefined;
   /** The number of bytes in the socket that were already passed to the HTTP server. */
-  #known = 0;
+  #deliveredBytes = 0;
 
   constructor(fd: number) {
     super();
@@ -55,12 +56,12 @@ class KeptConnection extends Duplex {
       return;
     }
     const data = peekSocket(this.#fd);
-    const added = data.subarray(this.#known);
-    this.#known = data.length;
+    const added = data.subarray(this.#deliveredBytes);
+    this.#deliveredBytes = data.length;
     if (added.length > 0) this.push(added);
     if (data.length === PEEK_BYTES) this.#consume();
     // Peeked bytes keep a socket readable, so more data can then be noticed only by polling.
-    if (this.#known === 0) this.#waiting = onReadable(this.#fd, () => this.#receive());
+    if (this.#deliveredBytes === 0) this.#waiting = onReadable(this.#fd, () => this.#receive());
     else setTimeout(() => this.#receive(), CHECK_MS).unref(); // the socket stays readable
   }
 
@@ -71,8 +72,8 @@ class KeptConnection extends Duplex {
 
   /** Discards the peeked bytes from the socket, to make room for the rest of a very large request. */
   #consume(): void {
-    discardReceived(this.#fd, this.#known);
-    this.#known = 0;
+    discardReceived(this.#fd, this.#deliveredBytes);
+    this.#deliveredBytes = 0;
     this.emit('consumed');
   }
 
@@ -89,7 +90,7 @@ class KeptConnection extends Duplex {
   override _final(done: () => void): void {
     this.#socket.write(Buffer.concat(this.#response), (error) => {
       if (error) return; // the client has closed the connection
-      discardReceived(this.#fd, this.#known); // with unread data, the client would get ECONNRESET
+      discardReceived(this.#fd, this.#deliveredBytes); // with unread data, the client would get ECONNRESET
       this.#socket.end(done);
     });
   }

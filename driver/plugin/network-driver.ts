@@ -4,7 +4,9 @@
  * Join (return the interface and its routes) and ProgramExternalConnectivity (publish its ports). Its stop causes
  * RevokeExternalConnectivity, Leave and DeleteEndpoint.
  *
- * This file only translates between Docker's messages and `Networks` and `Endpoints`, which do the work.
+ * This file only translates between Docker's messages and `Networks` and `Endpoints`, which do the work. An "endpoint"
+ * is one container's connection to one network, and a "pool" is a subnet from the address (IPAM) driver. With the
+ * option `weir.span`, a network extends to all hosts of the cluster, or to the "mesh", a set of connected clusters.
  */
 import {
   bodyObject,
@@ -141,8 +143,8 @@ async function requirePossible(request: NetworkRequest, options: NetworkDriverOp
       hint: 'leave the option out, or start the agent with --scope local',
     });
   // weir itself may create a cluster-wide network before the host is in a cluster (`createBeforeCluster`).
-  const isEarly = request.pools.some((pool) => options.expected?.beforeCluster.has(pool));
-  await requireConditions(request.options, isEarly ? { ...options, isClustered: true } : options);
+  const isBeforeCluster = request.pools.some((pool) => options.expected?.beforeCluster.has(pool));
+  await requireConditions(request.options, isBeforeCluster ? { ...options, isClustered: true } : options);
   if (request.options.isSpanned === true && scope === 'local' && !request.pools.every(hasPool))
     throw new UserError(
       'IPAM_REQUIRED',
@@ -241,11 +243,15 @@ function staticRoutes({ gateway, needsGatewayRoute, routes, mesh }: FamilyRoutin
   // `hop` is the on-link route to the gateway. `mesh` has the routes to other clusters.
   const hop =
     gateway !== undefined && needsGatewayRoute ? [`${gateway}/${addressBits(ipFamily(gateway))}`] : [];
-  const [onLink, further] =
+  const [onLink, viaGateway] =
     routes.gateway === undefined ? [routes.destinations, []] : [[], routes.destinations];
   return [
     ...[...hop, ...onLink].map((Destination) => ({ Destination, RouteType: 1 as const, NextHop: '' })),
-    ...further.map((Destination) => ({ Destination, RouteType: 0 as const, NextHop: routes.gateway ?? '' })),
+    ...viaGateway.map((Destination) => ({
+      Destination,
+      RouteType: 0 as const,
+      NextHop: routes.gateway ?? '',
+    })),
     ...(mesh?.destinations.map((Destination) => ({
       Destination,
       RouteType: 0 as const,

@@ -1,4 +1,9 @@
-/** The driver options of single endpoints. */
+/**
+ * Reads the driver options that a user gives for one container on one network (an "endpoint"), as in `docker run
+ * --network name=web,driver-opt=…`. dockerd passes them in its call CreateEndpoint. weir refuses unknown `weir.…`
+ * options, warns about options that it cannot implement, and follows two: a MAC address, and the sysctl that turns IPv6
+ * off.
+ */
 import { isOwnOption, unknownOption } from '../../network/endpoint/index.ts';
 
 /** Endpoint options that Docker passes to the driver but a remote driver cannot implement. */
@@ -7,7 +12,8 @@ const MAC_OPTION = 'weir.mac';
 
 /**
  * Checks the options of one endpoint (`--network name=…,driver-opt=…`). Returns those without effect as `name=value`.
- * Throws UserError OPTION_UNKNOWN for weir.… options other than `weir.mac`, which `weir adopt` sets.
+ * Throws UserError OPTION_UNKNOWN for weir.… options other than `weir.mac`, which `weir adopt` sets when it moves a
+ * container from a bridge network to weir.
  */
 export function checkEndpointOptions(given: Record<string, unknown>): string[] {
   const unknown = Object.keys(given).find((name) => isOwnOption(name) && name !== MAC_OPTION);

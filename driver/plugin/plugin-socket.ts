@@ -1,10 +1,12 @@
 /**
- * Serves the plugin socket to which dockerd connects.
+ * Serves the Unix socket on which dockerd calls weir's drivers, in such a way that a restart of the agent does not make
+ * Docker commands fail.
  *
- * The service manager can keep the socket open while the agent restarts (plugin-config/weir.socket): new calls then wait
- * in the socket's backlog. If it also has a descriptor store, accepted calls continue too (kept-calls.ts). Otherwise
- * dockerd repeats an interrupted call without its body, so restarts must interrupt as few calls as possible: each call
- * has its own connection, and an agent that stops still answers the calls it has received.
+ * The service manager (systemd) can keep the socket open while the agent restarts (plugin-config/weir.socket): new
+ * calls then wait in the socket's backlog. If systemd also keeps the accepted connections (its "descriptor store"),
+ * running calls continue too (kept-calls.ts). Otherwise dockerd repeats an interrupted call without its body, so
+ * restarts must interrupt as few calls as possible: each call has its own connection, and an agent that stops still
+ * answers the calls it has received.
  */
 import type { RequestListener, Server } from 'node:http';
 import { rm } from 'node:fs/promises';
@@ -54,15 +56,15 @@ export async function listenForDocker(
     ? serveKept(createServer(app))
     : await listenAt(app, { fd: kept }, calls);
   // If the file of systemd's socket is deleted, that socket cannot be bound again. This process then listens itself.
-  let own: Listener | undefined;
+  let replacement: Listener | undefined;
   const replace = async (): Promise<void> => {
-    if (own === undefined) own = await listenAt(app, path, calls);
-    else await own.comparison?.repair?.();
+    if (replacement === undefined) replacement = await listenAt(app, path, calls);
+    else await replacement.comparison?.repair?.();
   };
   if (!(await isListening(path))) await replace().catch(() => {}); // the comparison reports it
   return {
     comparison: compareSocket(path, replace),
-    close: async () => void (await Promise.all([listener.close(), own?.close()])),
+    close: async () => void (await Promise.all([listener.close(), replacement?.close()])),
   };
 }
 

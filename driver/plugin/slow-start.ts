@@ -1,7 +1,8 @@
 /**
- * dockerd disables a managed plugin if it cannot connect to the plugin's socket within ten seconds. Once it has
- * connected, it retries its calls for half a minute more. So an agent that starts slowly, as on a busy host, accepts
- * that connection early.
+ * If weir is installed with `docker plugin install` (a "managed" plugin), dockerd disables it unless it can connect to
+ * the plugin's socket within ten seconds. On a busy host, the agent can take longer to start. But once dockerd has
+ * connected, it retries its calls for half a minute more. So during a slow start, this file listens on the socket in
+ * the agent's place, and accepts and closes one connection.
  */
 import { rmSync } from 'node:fs';
 import { createServer } from 'node:net';

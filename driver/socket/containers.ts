@@ -1,7 +1,11 @@
 /**
- * Answers the two calls of Docker's API that report ports, for proxy.ts: the list of containers, and the inspection of
- * one. Docker leaves out the ports on a plugin's networks, so each call goes to dockerd, and weir's ports are added to
- * the response.
+ * Docker does not report the ports that a network plugin publishes, so `docker ps` and `docker port` show none for
+ * containers on weir's networks. weir therefore offers a proxy of Docker's API (proxy.ts). This file handles the two
+ * calls that report ports: the list of containers, and the inspection of one. It sends each call to dockerd, and adds
+ * weir's ports to the response. It also applies the list's filters `publish` and `expose`, which depend on the ports.
+ *
+ * An "endpoint" is one container's connection to one network. A port is "exposed" if the container declares it
+ * (`EXPOSE`), and "published" if it has a port on the host (`-p`).
  */
 import { once } from 'node:events';
 import type { IncomingMessage } from 'node:http';
@@ -114,7 +118,9 @@ export class Containers {
       const own = endpointIds(container, bindings);
       return own[0] === undefined ? [] : [{ container, own, key: own[0] }];
     });
-    const waiting = members.flatMap(({ key, container }) => this.#learn(key, container.Id, headers) ?? []);
+    const waiting = members.flatMap(
+      ({ key, container }) => this.#fetchExposedPorts(key, container.Id, headers) ?? [],
+    );
     if (waiting.length > 0)
       await withinMs(INSPECT_MS, (signal) => Promise.race([Promise.all(waiting), once(signal, 'abort')]));
     for (const { container, own, key } of members) {
@@ -127,7 +133,7 @@ export class Containers {
   }
 
   /** Requests the exposed ports of a container once. Returns undefined if they are known. Never rejects. */
-  #learn(key: string, containerId: string, headers: string[]): Promise<void> | undefined {
+  #fetchExposedPorts(key: string, containerId: string, headers: string[]): Promise<void> | undefined {
     const known = this.#exposed.get(key);
     if (known !== undefined) return Array.isArray(known) ? undefined : known;
     const learning = this.#get(`/containers/${containerId}/json`, headers, this.#inspections)

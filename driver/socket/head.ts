@@ -1,4 +1,8 @@
-/** Reads and writes the heads (first line and headers) of HTTP/1 messages, for the proxy of Docker's API in proxy.ts. */
+/**
+ * Reads and writes the heads (first line and headers) of HTTP/1 messages, for weir's proxy of Docker's API (proxy.ts).
+ * The proxy needs only the head to choose between answering a call itself and passing it on. It passes the rest as raw
+ * bytes, so that streams such as `docker attach` work unchanged.
+ */
 import type { Socket } from 'node:net';
 import { http } from '../../base/core/index.ts';
 

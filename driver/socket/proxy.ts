@@ -1,6 +1,7 @@
 /**
- * The proxy for Docker's API. It adds the ports that containers publish on weir networks to lists and inspections of
- * containers, and tunnels all other calls to dockerd.
+ * Docker does not report the ports that a network plugin publishes, so `docker ps` and tools that look up a container's
+ * ports find none on weir's networks. Such clients can use this proxy's socket instead of Docker's. It adds weir's
+ * ports to lists and inspections of containers (containers.ts), and tunnels all other calls to dockerd.
  */
 import { once } from 'node:events';
 import { createServer, type Server, Socket } from 'node:net';

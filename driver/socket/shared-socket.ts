@@ -1,7 +1,7 @@
 /**
- * A socket that is open to exactly the users who can open Docker's socket. The proxy of Docker's API listens on one,
- * and must not give anyone more access than Docker does. A background task copies the owner and mode of Docker's
- * socket, and listens again if the file is deleted.
+ * weir serves a proxy of Docker's API on a Unix socket of its own. That API gives control of the host, so the socket
+ * must be open to exactly the users who can open Docker's socket. This file creates such a socket. A background task
+ * copies the owner and mode of Docker's socket to it, and listens again if its file is deleted.
  */
 import {
   chmodSync,

@@ -1,7 +1,10 @@
 /**
- * Defines the subsystems (the parts that the agent starts and stops) that read from Docker. They provide the clients
- * for Docker's API and files, restore which labels are a container's own, and tell IPAM which container requests an
- * address. The last one manages networks for other container runtimes, beside those of Docker.
+ * Creates and wires the objects with which the agent reads from Docker. Each `defineSubsystem` is a part that the agent
+ * starts and stops, and gets the results of the parts in its `needs`. The four here:
+ * - provide the clients for Docker's API and for its files on disk;
+ * - restore which Docker labels are a container's own, and not inherited from its image;
+ * - tell weir's address management (IPAM) which container requests an address, so that it gets its previous one;
+ * - manage the networks of other container runtimes, such as Podman, beside those of Docker.
  */
 import { existsSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -77,6 +80,7 @@ export const dockerLabelsSubsystem = defineSubsystem({
 });
 
 const VERSION_MS = 5_000;
+/** The answer to IPAM on a host without Docker: no container exists, and none has a fixed address. */
 const NO_CLAIMS: AddressClaims = { existing: new Set(), configured: new Set() };
 
 /** Tells IPAM for which container Docker requests an address. */

@@ -1,6 +1,8 @@
 /**
- * Compares dockerd's network settings with weir's networks, so that `weir status` reports defaults for bridges that
- * they lack.
+ * An operator can configure defaults for bridge networks in dockerd, for example to bind published ports to 127.0.0.1.
+ * weir applies them when it creates a network, so an older network can lack them and be more open than the operator
+ * expects. This part of the agent registers the check with which `weir status` reports that. ../bridge-defaults.ts
+ * makes the comparison.
  */
 import { defineSubsystem } from '../../base/feature/index.ts';
 import { isOfDocker } from '../../network/endpoint/index.ts';
