@@ -1,16 +1,17 @@
 /**
- * Allocates the addresses of one pool in memory. A container should keep its address across restarts, and an address should
- * go to another container as late as possible. So a released address is quarantined: it is kept for its last container.
- * "Claims" say which container requests an address, which containers exist, and which addresses they have configured
- * (address-claims.ts).
+ * Chooses the addresses for the containers of one "pool", which is the addresses of one network and address family. A
+ * container should keep its address across restarts, and an address should go to another container as late as possible.
+ * So a released address is "quarantined": it is kept for its last container, its "owner". This class works in memory
+ * only; address-book.ts stores the changes.
  *
- * A container gets its previous address back. Other requests get addresses that were never used, in ascending order, and
- * then quarantined addresses whose container no longer exists, the oldest release first.
+ * A container gets its previous address back. Other requests get addresses that were never used, in ascending order,
+ * and then quarantined addresses whose container no longer exists, the oldest release first. For example, `web` has
+ * 10.210.1.2 and stops. A new container `db` gets 10.210.1.3, although .2 is free. When `web` starts again, or is
+ * removed and created again with the same name, it gets 10.210.1.2.
  *
- * For example, `web` has 10.210.1.2 and stops. A new container `db` gets 10.210.1.3, although .2 is free. When `web` starts
- * again, or is removed and created again with the same name, it gets 10.210.1.2.
- *
- * Addresses are handled as integers here: `number` is always an address (address-number.ts).
+ * Each request comes with `Claims`, the facts about containers that the choice needs: which container requests the
+ * address (`claimant`), which ones exist (`existing`), and their addresses from `--ip` (`configured`). "Held" means
+ * allocated. Addresses are handled as integers here: `number` is always an address (address-number.ts).
  */
 import type { AddressClaims, AddressOwner } from './address-claims.ts';
 import { addressOf } from './address-number.ts';
@@ -88,15 +89,15 @@ export class AddressBlock {
 
   /** Returns the number of usable, allocated and quarantined addresses in a range. */
   count(range: NumberRange): { capacity: number; held: number; quarantined: number } {
-    const capacity = rangeSize(range) - amountIn(range, this.#reserved);
-    const quarantined = amountIn(range, this.#releases, (number) => !this.#held.has(number));
-    return { capacity, held: amountIn(range, this.#held), quarantined };
+    const capacity = rangeSize(range) - countIn(range, this.#reserved);
+    const quarantined = countIn(range, this.#releases, (number) => !this.#held.has(number));
+    return { capacity, held: countIn(range, this.#held), quarantined };
   }
 
   /** Returns whether no address of a range is allocated, or kept for an existing container. */
   isVacant(range: NumberRange, { existing }: Claims): boolean {
-    const owners = [...this.#free([range])].flatMap(([, { owner }]) => owner ?? []);
-    return amountIn(range, this.#held) === 0 && !owners.some(({ id }) => existing.has(id));
+    const owners = [...this.#quarantined([range])].flatMap(([, { owner }]) => owner ?? []);
+    return countIn(range, this.#held) === 0 && !owners.some(({ id }) => existing.has(id));
   }
 
   /**
@@ -104,8 +105,8 @@ export class AddressBlock {
    * configured with --ip.
    */
   choose(ranges: readonly NumberRange[], claims: Claims): bigint | undefined {
-    const own = this.#previousAddress(ranges, claims);
-    if (own !== undefined) return own;
+    const previousNumber = this.#previousAddress(ranges, claims);
+    if (previousNumber !== undefined) return previousNumber;
     if (this.#releases.size > MAX_RELEASES)
       return this.#reusable(ranges, claims) ?? this.#unused(ranges, claims);
     return this.#unused(ranges, claims) ?? this.#reusable(ranges, claims);
@@ -164,7 +165,7 @@ export class AddressBlock {
     if (claimant === undefined) return undefined;
     let sameName: bigint | undefined;
     let sameId: bigint | undefined;
-    for (const [number, { owner }] of this.#free(ranges)) {
+    for (const [number, { owner }] of this.#quarantined(ranges)) {
       if (owner === undefined || (owner.id !== claimant.id && owner.name !== claimant.name)) continue;
       if (configured.has(addressOf(number))) continue;
       if (owner.id === claimant.id) sameId = number;
@@ -175,30 +176,31 @@ export class AddressBlock {
 
   /** Returns the earliest released address whose container no longer exists, and that no container has configured. */
   #reusable(ranges: readonly NumberRange[], { existing, configured }: Claims): bigint | undefined {
-    for (const [number, { owner }] of this.#free(ranges)) {
-      const isOthers = owner !== undefined && existing.has(owner.id);
-      if (!isOthers && !configured.has(addressOf(number))) return number;
+    for (const [number, { owner }] of this.#quarantined(ranges)) {
+      const isKeptForOwner = owner !== undefined && existing.has(owner.id);
+      if (!isKeptForOwner && !configured.has(addressOf(number))) return number;
     }
     return undefined;
   }
 
   /** Yields the quarantined addresses in the ranges, the oldest release first. */
-  *#free(ranges: readonly NumberRange[]): Generator<[bigint, Release]> {
+  *#quarantined(ranges: readonly NumberRange[]): Generator<[bigint, Release]> {
     for (const [number, release] of this.#releases) {
       const isFree = !this.#held.has(number) && !this.isReserved(number);
       if (isFree && ranges.some((range) => isIn(range, number))) yield [number, release];
     }
   }
 
+  /** Returns the lowest address that was never used, and that no container has configured. */
   #unused(ranges: readonly NumberRange[], { configured }: Claims): bigint | undefined {
     for (const range of ranges) {
-      for (let number = this.#lowest(range); number <= range.last; number++)
+      for (let number = this.#advanceToUnused(range); number <= range.last; number++)
         if (this.#isUnused(number) && !configured.has(addressOf(number))) return number;
     }
     return undefined;
   }
 
-  #lowest({ first, last }: NumberRange): bigint {
+  #advanceToUnused({ first, last }: NumberRange): bigint {
     let number = this.#lowestUnused.get(first) ?? first;
     while (number <= last && !this.#isUnused(number)) number++;
     this.#lowestUnused.set(first, number);
@@ -220,7 +222,7 @@ function isIn({ first, last }: NumberRange, number: bigint): boolean {
 }
 
 /** Counts the numbers that are in the range and match the condition. Iterates over the smaller of both. */
-function amountIn(
+function countIn(
   range: NumberRange,
   numbers: ReadonlySet<bigint> | ReadonlyMap<bigint, unknown>,
   condition: (number: bigint) => boolean = () => true,

@@ -1,7 +1,11 @@
 /**
- * Records which addresses of all pools are allocated, and for which container, so that this survives a restart of the
- * agent. A pool is the addresses of one network and address family. address-block.ts chooses addresses in memory, and
- * this file writes each change to the store. An allocation or release is complete once the store has written it.
+ * Records which addresses are allocated, and for which container (the "owner"). So after a restart of the agent, no
+ * address is given out twice, and a stopped container still gets its previous address back. An allocation or release is
+ * complete once the store on this host's disk has written it.
+ *
+ * A "pool" is the addresses of one network and address family. Its "block" (address-block.ts) chooses among them in
+ * memory, and this file writes each change. To "hold" an address is to allocate it. Docker has two "address spaces",
+ * `local` for this host and `global` for a swarm manager, and one address can be allocated in both.
  */
 import { BugError, type Cidr, cidrSize, type Clock, tryAddress, UserError } from '../base/core/index.ts';
 import type { Operation, Store } from '../base/kvstore/index.ts';
@@ -29,7 +33,7 @@ export class AddressBook {
   /** The releases that are being written to the store, by address. Another request for the address waits for them. */
   readonly #freeing = new Map<bigint, Promise<boolean>>();
   /** The sequence number of the newest release. */
-  #releases = 0;
+  #lastReleaseOrder = 0;
 
   constructor(store: Store, clock: Clock) {
     this.#store = store;
@@ -42,7 +46,7 @@ export class AddressBook {
     for (const { number, holders, release } of records.toSorted(
       (a, b) => a.release.order - b.release.order,
     )) {
-      this.#releases = Math.max(this.#releases, release.order);
+      this.#lastReleaseOrder = Math.max(this.#lastReleaseOrder, release.order);
       const block = this.#blocks.find(number);
       for (const [addressSpace, poolId] of Object.entries(holders))
         block?.hold(number, addressSpace as AddressSpace, poolId);
@@ -161,7 +165,7 @@ export class AddressBook {
     const owner = this.#owners.get(number);
     const release: Release = {
       ...(owner && { owner }),
-      order: ++this.#releases,
+      order: ++this.#lastReleaseOrder,
       freedAt: this.#clock.now(),
     };
     const isFree = Object.keys(others).length === 0;

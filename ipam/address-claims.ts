@@ -1,7 +1,8 @@
 /**
- * What is known about the containers when an address is requested. Before version 29, Docker's request does not name its
- * container, so the caller of the IPAM finds out. With these "claims", a container gets its previous address back, and not
- * that of a stopped one.
+ * A container should get its previous address back, and not the address of another container that is only stopped. For
+ * that, weir's address management (IPAM) needs facts that Docker's request for an address lacks: before version 29, it
+ * does not even name the container. These types describe the facts, which are called "claims". The code that knows the
+ * container runtime provides them (driver/files/address-claimants.ts).
  */
 
 export interface AddressOwner {

@@ -1,4 +1,7 @@
-/** Converts addresses of both families to numbers, in order to iterate over a pool. */
+/**
+ * Represents IPv4 and IPv6 addresses as integers, and subnets as ranges of integers. So the code that allocates
+ * addresses and subnets can count, compare and iterate over them in the same way for both families.
+ */
 import { addressNumber, addressFromNumber, cidrSize } from '../base/core/index.ts';
 import type { Cidr } from '../base/core/index.ts';
 

@@ -1,7 +1,14 @@
 /**
- * Chooses the address of a gateway, a container or a service, and adds addresses to pools that are full. A slice is a
- * block of addresses in a cluster-wide subnet that belongs to one host (cluster/claims/slices.ts). "Claims" say which
- * container requests an address, which containers exist, and which addresses they have configured (address-claims.ts).
+ * Decides which address a network's gateway, a container or a service (a load balancer's virtual IP) gets, and what
+ * happens when the network is full. For a container, it tries in this order: a free address; an address that it adds to
+ * the network; the previous address of a stopped container; one that a container has configured with `--ip` but does
+ * not use now; and the address of a service that can be released. Only then does the request fail.
+ *
+ * A "pool" is the addresses of one network and address family. A pool on one host grows by another subnet. If several
+ * hosts use the subnet, each allocates only from its own blocks of it ("slices"), and grows by reserving another slice
+ * in the cluster's etcd. `Claims` are the facts about containers for one request: which one requests the address
+ * (`claimant`), which ones exist, and their `--ip` addresses (`configured`). With `existing: NONE`, the addresses of
+ * stopped containers count as free, and with `ANY`, the configured ones too.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { UserError, cidrContains, parseAddress } from '../base/core/index.ts';
@@ -61,7 +68,7 @@ export class Allocator {
     const first = numberRange(pool.cidr).first + 1n;
     const isFree = this.#pools.blockOf(pool).holders(first) === undefined;
     const named = wanted === '' && isFree ? addressOf(first) : wanted;
-    const gateway = named === '' ? await this.#next(pool, UNKNOWN) : await this.allocate(pool, named);
+    const gateway = named === '' ? await this.#allocateAny(pool, UNKNOWN) : await this.allocate(pool, named);
     try {
       await this.#pools.setGateway(pool, gateway);
       return gateway;
@@ -74,7 +81,7 @@ export class Allocator {
   /** Allocates the address `wanted`, or any if it is "". */
   async allocate(pool: Pool, wanted: string, { containerName, owner }: Claimant = {}): Promise<string> {
     if (wanted !== '') {
-      const address = this.#inside(pool, wanted);
+      const address = this.#parseInsidePool(pool, wanted);
       if (this.#sources.slices.of(pool.cidr.text) !== undefined)
         await this.#sources.slices.extendTo(pool.cidr.text, address);
       return this.#allocateNamed(pool, address, owner);
@@ -82,7 +89,7 @@ export class Allocator {
     // A swarm manager requests addresses for tasks that have no container yet.
     const claims =
       pool.addressSpace === 'local' ? await this.#sources.claims(pool.cidr.text, containerName) : undefined;
-    return this.#next(pool, { ...(claims ?? UNKNOWN), ...(owner && { claimant: owner }) });
+    return this.#allocateAny(pool, { ...(claims ?? UNKNOWN), ...(owner && { claimant: owner }) });
   }
 
   /** Allocates an address for a service. */
@@ -101,18 +108,18 @@ export class Allocator {
   }
 
   /** Allocates any address, and tries the least harmful choices first. Throws UserError POOL_EXHAUSTED. */
-  async #next(pool: Pool, claims: Claims): Promise<string> {
+  async #allocateAny(pool: Pool, claims: Claims): Promise<string> {
     let address = await this.#take(pool, claims);
     let failure: Error | undefined;
-    const ofStopped = { configured: claims.configured, existing: NONE };
+    const ignoringStopped = { configured: claims.configured, existing: NONE };
     try {
-      address ??= await this.#takeFurther(pool, claims, ofStopped);
+      address ??= await this.#growAndTake(pool, claims, ignoringStopped);
     } catch (error) {
       failure = error as Error; // Claiming a further slice fails while the shared store is down.
     }
     // If no other address is free, use that of a stopped container, and as a last resort one that a container is configured
     // with (--ip).
-    address ??= await this.#take(pool, ofStopped);
+    address ??= await this.#take(pool, ignoringStopped);
     if (address === undefined && failure !== undefined) throw failure;
     address ??= await this.#take(pool, ANY);
     // `reclaim` frees the address of a service, if it can
@@ -127,13 +134,13 @@ export class Allocator {
    * slow or down. If that takes longer than `GROW_MS`, this first tries the existing addresses again with the claims
    * `fallback`, which allow it to take the address of a stopped container.
    */
-  async #takeFurther(pool: Pool, claims: Claims, fallback: Claims): Promise<string | undefined> {
+  async #growAndTake(pool: Pool, claims: Claims, fallback: Claims): Promise<string | undefined> {
     const grown = this.#grow(pool);
     const isClusterWide = this.#sources.slices.of(pool.cidr.text) !== undefined;
     const isLate = isClusterWide && (await Promise.race([grown, sleep(GROW_MS)])) === undefined;
     const address = isLate ? await this.#take(pool, fallback) : undefined;
     if (address !== undefined || !(await grown)) return address;
-    return (await this.#take(pool, claims)) ?? this.#takeFurther(pool, claims, fallback);
+    return (await this.#take(pool, claims)) ?? this.#growAndTake(pool, claims, fallback);
   }
 
   /** Adds addresses to a full pool: a slice of its subnet, or a further subnet. */
@@ -170,7 +177,7 @@ export class Allocator {
    * @error ADDRESS_OUTSIDE The address that you have requested, for example with `--ip`, is not inside the network's
    * subnet.
    */
-  #inside(pool: Pool, text: string): string {
+  #parseInsidePool(pool: Pool, text: string): string {
     const address = parseAddress(text);
     if (this.#pools.subnetsOf(pool).some((cidr) => cidrContains(cidr, address))) return address;
     throw new UserError('ADDRESS_OUTSIDE', `address ${address} is not inside the pool ${pool.cidr.text}`);

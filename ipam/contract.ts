@@ -1,7 +1,11 @@
 /**
- * The types of IP address management (IPAM, ipam.ts): its requests and responses, and what it needs from other parts of
- * the agent. A pool is the addresses of one network and address family. A slice is a block of addresses in a
- * cluster-wide subnet that belongs to one host (cluster/claims/slices.ts).
+ * The types of weir's IP address management (IPAM, ipam.ts), which gives networks their subnets and containers their
+ * addresses: its requests and responses, and what it needs from other parts of the agent.
+ *
+ * A "pool" is the addresses of one network and address family. The "cluster CIDR" (the setting `cluster-cidr`) is the
+ * range from which a network without `--subnet` gets one. A "slice" is a block of addresses that belongs to one host,
+ * in a subnet that several hosts use. A "mesh" is a set of connected clusters. A "mesh network" reaches across them,
+ * and takes its subnet from a special range.
  */
 import type { Cidr, Clock } from '../base/core/index.ts';
 import type { Store } from '../base/kvstore/index.ts';
@@ -21,7 +25,10 @@ export interface IpamOptions {
   hostRoutes?: () => HostRoute[];
   /** Called when the subnet of a new network is inside a wider route of the host. */
   onConflict?: (conflict: RouteConflict) => void;
-  /** Subnets of networks that an earlier version created. If they have no pool, several networks share them. */
+  /**
+   * Subnets of networks that an earlier version created. One that has no stored pool is from the time when all networks
+   * shared a subnet (shared-pools.ts).
+   */
   legacySubnets?: readonly string[];
   /**
    * Finds out which container requests an address, and which containers exist (address-claims.ts). Called for each
@@ -30,7 +37,10 @@ export interface IpamOptions {
   claims?: ClaimsSource;
   /** Called when a subnet is full. Resolves to whether it has released an address of a service. */
   reclaim?: (subnet: string) => Promise<boolean>;
-  /** Called before Docker's pool or its gateway is released. Resolves to whether another runtime needs them. */
+  /**
+   * Called before Docker's pool or its gateway is released. Resolves to whether containers of another runtime, such as
+   * Podman, still need them.
+   */
   isNeeded?: (subnet: string) => Promise<boolean>;
   /** Resolves to the major version of dockerd. */
   dockerVersion?: () => Promise<number>;

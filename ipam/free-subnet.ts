@@ -1,4 +1,8 @@
-/** Finds a free subnet for a new network in the cluster CIDR (the setting `cluster-cidr`) or in another range. */
+/**
+ * A network that is created without `--subnet` needs a subnet that overlaps nothing else. These functions find one in a
+ * larger range, given the address ranges that are `taken`. That range is usually the "cluster CIDR" (the setting
+ * `cluster-cidr`, such as 10.210.0.0/16), which the parameter `cluster` stands for.
+ */
 import { addressBits, cidrSize, parseCidr } from '../base/core/index.ts';
 import type { Cidr } from '../base/core/index.ts';
 import { addressOf, numberRange } from './address-number.ts';
@@ -16,11 +20,12 @@ const MIN_HOST_BITS = 2;
  */
 export function freeSubnet(cluster: Cidr, length: number, taken: readonly NumberRange[]): Cidr | undefined {
   const all = numberRange(cluster);
-  const most = { first: all.first, last: all.last - cidrSize(cluster) / 4n };
-  const smaller = Math.min(length + SMALLER_BITS, addressBits(cluster.family) - MIN_HOST_BITS);
+  const firstThreeQuarters = { first: all.first, last: all.last - cidrSize(cluster) / 4n };
+  const smallerLength = Math.min(length + SMALLER_BITS, addressBits(cluster.family) - MIN_HOST_BITS);
   const sorted = inOrder(taken);
   return (
-    lowestFree(most, { cluster, length }, sorted) ?? lowestFree(all, { cluster, length: smaller }, sorted)
+    lowestFree(firstThreeQuarters, { cluster, length }, sorted) ??
+    lowestFree(all, { cluster, length: smallerLength }, sorted)
   );
 }
 

@@ -1,10 +1,15 @@
 /**
- * Implements the requests of container runtimes for pools and addresses. A slice is a block of addresses in a cluster-wide
- * subnet that belongs to one host (cluster/claims/slices.ts).
+ * weir's IP address management (IPAM). A container runtime such as Docker requests a subnet here when it creates a
+ * network, and an address when it starts a container. weir's services (load balancers) get their virtual addresses here
+ * too. Allocations are stored, and a container gets its previous address back when it restarts.
  *
- * A pool is the addresses of one network and address family. `PoolRegistry` keeps the pools, `AddressBook` stores their
- * addresses, and `Allocator` chooses among them. A pool is in one of Docker's two address spaces: `local` for this host, or
- * `global` for a swarm manager.
+ * A "pool" is the addresses of one network and address family. This class is the entry point: `PoolRegistry` keeps the
+ * pools, `AddressBook` stores their addresses, and `Allocator` chooses among them. A pool is in one of Docker's two
+ * address spaces: `local` for this host, or `global` for a swarm manager.
+ *
+ * The "cluster CIDR" is the range from which networks without `--subnet` get one. A "slice" is a block of addresses
+ * that belongs to one host, in a subnet that several hosts use. `claims` looks up which container requests an address,
+ * and which containers exist.
  */
 import {
   addressBits,
@@ -131,11 +136,12 @@ export class Ipam {
     // the subnet "0.0.0.0/26" requests any subnet of that size, and a length of 0 leaves the size to weir too
     const wanted = wantedLength(request.subnet);
     const { runtime } = request;
-    const takesSizes = async (): Promise<boolean> =>
+    const canRequestBySize = async (): Promise<boolean> =>
       runtime !== undefined || (await this.dockerVersion()) >= SIZES_SINCE;
-    const length = wanted !== undefined && (await takesSizes()) ? wanted : undefined;
-    const isOpen = request.addressSpace === 'local' && (request.subnet === '' || length !== undefined);
-    const use = request.use ?? (isOpen ? this.#useOfPool() : 'other');
+    const length = wanted !== undefined && (await canRequestBySize()) ? wanted : undefined;
+    const choosesLocalSubnet =
+      request.addressSpace === 'local' && (request.subnet === '' || length !== undefined);
+    const use = request.use ?? (choosesLocalSubnet ? this.#useOfPool() : 'other');
     const pool = newPool(parsePoolRequest({ ...request, use }, this.#pools, length));
     const { cidr } = pool;
     // networks of earlier versions share a subnet (shared-pools.ts); such a pool needs no record, and its gateway is fixed
@@ -349,8 +355,8 @@ export function parsePoolRequest(
   pools: PoolRegistry,
   length?: number,
 ): Omit<Pool, 'id'> {
-  const isFree = subnet === '' || length !== undefined;
-  if (isFree && range !== '')
+  const choosesSubnet = subnet === '' || length !== undefined;
+  if (choosesSubnet && range !== '')
     throw new UserError('RANGE_INVALID', `IP range ${range} has no subnet`, {
       hint: 'add --subnet with an address',
     });
@@ -358,7 +364,7 @@ export function parsePoolRequest(
   const family = ipv6 ? 6 : subnet === '' ? 4 : ipFamily(subnet);
   pools.requireFamily(family);
   if (length !== undefined) requireSpace(parseCidr(subnet));
-  const cidr = isFree
+  const cidr = choosesSubnet
     ? pools.freeSubnet({ family, length: length === 0 ? undefined : length, use })
     : parseSubnet(subnet);
   if (cidr.family !== family)

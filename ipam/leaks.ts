@@ -1,8 +1,8 @@
 /**
- * Finds leaked pools and addresses: those that Docker no longer uses, but that are still allocated in weir. That
- * happens if a container or network is removed while the agent is not running, or if a release fails, because Docker
- * does not repeat it. Such allocations are marked as unconfirmed, and `Ipam.reconcile` later compares them with
- * Docker's.
+ * Finds leaked addresses and "pools" (the subnets of networks): those that Docker no longer uses, but that are still
+ * allocated in weir. That happens if a container or network is removed while the agent is not running, or if a release
+ * fails, because Docker does not repeat it. Such allocations are marked as unconfirmed, and `Ipam.reconcile` later
+ * compares them with Docker's.
  */
 import type { AddressBook } from './address-book.ts';
 import type { InUse } from './contract.ts';
@@ -32,11 +32,13 @@ export class Leaks {
   /** Marks all of Docker's pools and their addresses as possible leaks, which `find` checks. */
   expect(): void {
     const pools = this.#pools.all();
-    const others = new Set(pools.filter((pool) => !this.#pools.isOfDocker(pool)).map(({ id }) => id));
-    for (const { id } of pools) if (!others.has(id)) this.#unconfirmed.add(id);
+    const ofOtherRuntimes = new Set(
+      pools.filter((pool) => !this.#pools.isOfDocker(pool)).map(({ id }) => id),
+    );
+    for (const { id } of pools) if (!ofOtherRuntimes.has(id)) this.#unconfirmed.add(id);
     for (const { address, holders } of this.#book.held())
       for (const poolId of Object.values(holders))
-        if (!others.has(poolId)) this.#unconfirmed.add(allocationKey(address, poolId));
+        if (!ofOtherRuntimes.has(poolId)) this.#unconfirmed.add(allocationKey(address, poolId));
   }
 
   /** Records that Docker uses an address and its pool, so that neither counts as a possible leak. */
@@ -67,13 +69,15 @@ export class Leaks {
     const used = new Set(inUse.addresses);
     const gateways = new Set(this.#pools.all().map((pool) => this.#pools.gatewayOf(pool)));
     const addresses = [...this.#book.held()].filter(({ address, holders }) => {
-      const isOld =
+      const isUnconfirmed =
         holders.local !== undefined && this.#unconfirmed.has(allocationKey(address, holders.local));
-      return isOld && !used.has(address) && !gateways.has(address) && !isOfService(this.#book, address);
+      return (
+        isUnconfirmed && !used.has(address) && !gateways.has(address) && !isOfService(this.#book, address)
+      );
     });
     const pools = this.#pools.all().filter((pool) => {
-      const isOld = this.#unconfirmed.has(pool.id) && pool.addressSpace === 'local';
-      return isOld && !inUse.subnets.includes(pool.cidr.text) && !this.#isUsedBySwarm(pool);
+      const isUnconfirmed = this.#unconfirmed.has(pool.id) && pool.addressSpace === 'local';
+      return isUnconfirmed && !inUse.subnets.includes(pool.cidr.text) && !this.#isUsedBySwarm(pool);
     });
     return {
       addresses: addresses.map(({ address, holders }) => ({ address, poolId: holders.local! })),

@@ -1,6 +1,8 @@
 /**
- * Finds subnets for mesh networks, whose containers reach those of connected clusters. Each cluster of a mesh has its own
- * address range for them.
+ * Users can connect several clusters into a "mesh". Containers on a "mesh network" then reach those of the other
+ * clusters, so their addresses must be unique in the whole mesh. Each cluster therefore has its own address range for
+ * such networks. This file picks a new mesh network's subnet from this cluster's range, and refuses any subnet that
+ * overlaps another cluster's range. A "pool" is Docker's word for the subnet that it requests for a network.
  */
 import { cidrsOverlap, parseCidr, UserError } from '../base/core/index.ts';
 import type { Cidr, Family } from '../base/core/index.ts';
@@ -47,14 +49,14 @@ const MIN_NETWORK_BITS = 2;
 /** Returns the prefix length of a subnet in this range, for a request that names none. */
 function usualLength({ family, length }: Cidr, use: PoolUse): number {
   if (family === 6) return LENGTH.ipv6;
-  const roomy = Math.min(Math.max(length + NETWORK_BITS, LENGTH.largest), LENGTH.ordinary);
-  return Math.max(use === 'mesh' ? roomy : LENGTH.ordinary, length + MIN_NETWORK_BITS);
+  const meshLength = Math.min(Math.max(length + NETWORK_BITS, LENGTH.largest), LENGTH.ordinary);
+  return Math.max(use === 'mesh' ? meshLength : LENGTH.ordinary, length + MIN_NETWORK_BITS);
 }
 
 /**
  * Returns a free subnet of this cluster's mesh range if the network is or may be a mesh network, and otherwise
- * undefined. An unknown network gets one too, because a subnet cannot be changed later, and one of this range works for
- * every network. Throws UserError POOLS_EXHAUSTED if there is none for a mesh network.
+ * undefined. A network whose `use` is unknown gets one too, because a subnet cannot be changed later, and a subnet of
+ * this range works for every network. Throws UserError POOLS_EXHAUSTED if there is none for a mesh network.
  */
 export function meshSubnet(
   { own }: MeshRanges,

@@ -1,4 +1,8 @@
-/** Errors of requests to a pool. */
+/**
+ * Builds the errors that a user sees when a container cannot get an address: its "pool", the addresses of its network,
+ * is full or unknown. If several hosts use the subnet, each has its own blocks of it ("slices"), so the message for a
+ * full pool also names the hosts that have the other blocks.
+ */
 import { UserError } from '../base/core/index.ts';
 import type { AddressBlock } from './address-block.ts';
 import { numberRange } from './address-number.ts';
@@ -19,8 +23,8 @@ export async function exhausted(
   block: AddressBlock,
   slices: SubnetSlices,
 ): Promise<UserError> {
-  const isPart = range !== undefined && range.text !== cidr.text;
-  const name = isPart ? `IP range ${range.text} of pool ${cidr.text}` : `pool ${cidr.text}`;
+  const hasIpRange = range !== undefined && range.text !== cidr.text;
+  const name = hasIpRange ? `IP range ${range.text} of pool ${cidr.text}` : `pool ${cidr.text}`;
   const { capacity } = block.count(numberRange(range ?? cidr));
   const owners =
     slices.of(cidr.text) === undefined ? [] : await slices.otherOwners(cidr.text).catch(() => []);
@@ -31,7 +35,7 @@ export async function exhausted(
     'POOL_EXHAUSTED',
     `${name} is full: all of its ${capacity} addresses are in use${others}`,
     {
-      hint: `remove containers${eviction}, or create the network again with a larger ${isPart ? '--ip-range' : '--subnet'}`,
+      hint: `remove containers${eviction}, or create the network again with a larger ${hasIpRange ? '--ip-range' : '--subnet'}`,
       retryable: true,
     },
   );

@@ -1,8 +1,12 @@
 /**
- * Keeps the pools of a host, and stores them. A pool is the addresses of one network and address family. For a network
- * without `--subnet`, this file finds a subnet that overlaps no other network and no route of the host, and adds
- * further subnets when the pool is full. It takes them from the "cluster CIDR" (the setting `cluster-cidr`), or from
- * dockerd's `default-address-pools` if these are set. address-book.ts stores the single addresses.
+ * Gives each new network its subnet, and stores that, so that no two networks of a host overlap. A "pool" is the
+ * addresses of one network and address family. For a network without `--subnet`, this file finds a subnet that overlaps
+ * no other network and no route of the host, and adds further subnets when the pool is full. It takes them from the
+ * "cluster CIDR" (the setting `cluster-cidr`), or from dockerd's `default-address-pools` if these are set. A network
+ * that reaches other clusters (a "mesh network") takes its subnet from a range of its own.
+ *
+ * The single addresses are in the `book` (address-book.ts), which has one "block" for each pool. A "shared" subnet is a
+ * leftover of early versions, in which all networks used the same subnet (shared-pools.ts).
  */
 import { BugError, HostError, UserError, cidrContains, cidrsOverlap, parseCidr } from '../base/core/index.ts';
 import type { Cidr, Family } from '../base/core/index.ts';
@@ -120,7 +124,7 @@ export class PoolRegistry {
 
   /** Returns the first subnet and those that were added later. */
   subnetsOf(pool: Pool): Cidr[] {
-    return [pool.cidr, ...(this.#toRecord(pool)?.further ?? []).map(parseCidr)];
+    return [pool.cidr, ...(this.#recordOf(pool)?.further ?? []).map(parseCidr)];
   }
 
   blockOf(pool: Pool): AddressBlock {
@@ -139,7 +143,7 @@ export class PoolRegistry {
 
   /** Whether weir has chosen the pool's subnet and size. Only such a pool may get further subnets. */
   isAutomatic(pool: Pool): boolean {
-    return this.#toRecord(pool)?.grows === true;
+    return this.#recordOf(pool)?.grows === true;
   }
 
   async setGateway(pool: Pool, gateway: string): Promise<void> {
@@ -213,19 +217,19 @@ export class PoolRegistry {
    */
   async open(pool: Pool, record: PoolRecord): Promise<void> {
     const { store } = this.#options;
-    const unused = this.all().find((other) => this.#isUnfinished(other, pool));
-    const before = unused && this.#records.get(unused.id);
+    const abandoned = this.all().find((other) => this.#isUnfinished(other, pool));
+    const before = abandoned && this.#records.get(abandoned.id);
     requireNotForeign(this.#options.mesh, pool.cidr);
-    requireNoOverlap(pool.cidr, this.#usedPrefixes(pool, unused));
+    requireNoOverlap(pool.cidr, this.#usedPrefixes(pool, abandoned));
     this.#add(pool, record);
-    if (unused !== undefined) this.#forget(unused);
+    if (abandoned !== undefined) this.#forget(abandoned);
     try {
       await store.apply([
         { put: POOLS + pool.id, value: record },
-        ...(unused === undefined ? [] : [{ delete: POOLS + unused.id }]),
+        ...(abandoned === undefined ? [] : [{ delete: POOLS + abandoned.id }]),
       ]);
     } catch (error) {
-      if (unused !== undefined) this.#add(unused, before!);
+      if (abandoned !== undefined) this.#add(abandoned, before!);
       this.#forget(pool);
       throw error;
     }
@@ -317,17 +321,17 @@ export class PoolRegistry {
   async #grow(pool: Pool): Promise<boolean> {
     if (!this.canGrow(pool)) return false;
     const subnet = this.#findSubnet(pool.cidr.family)!;
-    const main = this.#pools.get(pool.id) ?? this.#pools.get(sharedId(pool.cidr))!;
-    const record = this.#records.get(main.id)!;
+    const recordedPool = this.#pools.get(pool.id) ?? this.#pools.get(sharedId(pool.cidr))!;
+    const record = this.#records.get(recordedPool.id)!;
     const grown = { ...record, further: [...(record.further ?? []), subnet.text] };
-    this.#records.set(main.id, grown); // This comes before the write, so that no other pool gets the subnet.
+    this.#records.set(recordedPool.id, grown); // This comes before the write, so that no other pool gets the subnet.
     try {
-      await this.#write(main, grown);
+      await this.#write(recordedPool, grown);
     } catch (error) {
-      this.#records.set(main.id, record);
+      this.#records.set(recordedPool.id, record);
       throw error;
     }
-    if (this.#pools.has(main.id)) this.#options.book.extendBlock(this.blockOf(main), subnet);
+    if (this.#pools.has(recordedPool.id)) this.#options.book.extendBlock(this.blockOf(recordedPool), subnet);
     return true;
   }
 
@@ -345,9 +349,9 @@ export class PoolRegistry {
   }
 
   async #remove(pool: Pool): Promise<void> {
-    const isLast = !this.#isSubnetShared(pool);
-    const left = isLast ? this.#options.book.deleteReleases(this.blockOf(pool)) : [];
-    await this.#options.store.apply([{ delete: POOLS + pool.id }, ...left]);
+    const isLast = !this.#hasOtherPoolWithSubnet(pool);
+    const addressDeletions = isLast ? this.#options.book.deleteReleases(this.blockOf(pool)) : [];
+    await this.#options.store.apply([{ delete: POOLS + pool.id }, ...addressDeletions]);
     this.#forget(pool);
   }
 
@@ -355,15 +359,15 @@ export class PoolRegistry {
     const subnets = this.subnetsOf(pool);
     this.#pools.delete(pool.id);
     this.#records.delete(pool.id);
-    if (!this.#isSubnetShared(pool)) this.#options.book.dropBlock(subnets);
+    if (!this.#hasOtherPoolWithSubnet(pool)) this.#options.book.dropBlock(subnets);
   }
 
-  #toRecord(pool: Pool): PoolRecord | undefined {
+  #recordOf(pool: Pool): PoolRecord | undefined {
     return this.#records.get(pool.id) ?? this.#records.get(sharedId(pool.cidr));
   }
 
   /** Returns whether another pool has the same subnet, as in both address spaces of a swarm. */
-  #isSubnetShared({ id, cidr }: Pool): boolean {
+  #hasOtherPoolWithSubnet({ id, cidr }: Pool): boolean {
     return this.all().some((other) => other.id !== id && other.cidr.text === cidr.text);
   }
 

@@ -1,4 +1,7 @@
-/** Keys of IPAM's records in the store. */
+/**
+ * The key prefixes under which weir's IP address management (IPAM) saves its allocations in the host's store, so that
+ * they survive a restart of the agent. A "pool" is the addresses of one network and address family.
+ */
 
 /** One record for each pool, by pool ID. */
 export const POOLS = 'ipam/pools/';

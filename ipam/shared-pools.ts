@@ -1,6 +1,18 @@
 /**
- * Supports networks of earlier versions, which share the first subnet of the cluster CIDR. Their pools have no records.
- * Instead, one record represents the subnet (`sharedId`) as long as Docker has such networks.
+ * Keeps networks working that an early version of weir has created. Docker requests a "pool" of addresses for each
+ * network. Today each pool has its own subnet, and a record under "ipam/pools/" in the store. In early versions, all
+ * networks shared the first subnet of the setting `cluster-cidr`, and their pools had no records. After an upgrade,
+ * Docker still sends the old pool IDs. Without a record, weir would refuse these IDs, and could give the subnet to a
+ * new network.
+ *
+ * So at the agent's start, this file writes one stand-in record for each such shared subnet. The record reserves the
+ * subnet, and makes every pool ID with that subnet valid (pool-registry.ts). It stays as long as Docker has such
+ * networks.
+ *
+ * For example, the store has the addresses 10.210.0.2 and 10.210.9.2, both allocated by the pool
+ * "local/10.210.0.0/24/<token>", which has no record. The second is from a subnet that the pool got when its first was
+ * full. The result is the record "local/10.210.0.0/24/000000000000" with `{ grows: true, further: ['10.210.9.0/24'] }`:
+ * the pool may get more subnets, and has got this one.
  */
 import { cidrContains, parseCidr, prefixAround } from '../base/core/index.ts';
 import type { Cidr } from '../base/core/index.ts';
@@ -8,11 +20,15 @@ import type { Store } from '../base/kvstore/index.ts';
 import { parsePoolId } from './pool-id.ts';
 import { ADDRESSES, POOLS } from './records.ts';
 
-/** The token in the pool ID of such a record. The tokens of other pools are random (pool-id.ts). */
+/** The last part of a stand-in record's pool ID. In other pool IDs, that part is random (pool-id.ts). */
 const TOKEN = '0'.repeat(12);
-/** The key prefix of the records of old versions, which had one pool for all networks. */
+/**
+ * The keys under which early versions listed the subnets that they added, such as "ipam/prefixes/10.210.9.0/24". They
+ * are deleted.
+ */
 const LEGACY_PREFIXES = 'ipam/prefixes/';
 
+/** Returns the pool ID of the stand-in record for a shared subnet. */
 export function sharedId(cidr: Cidr): string {
   return `local/${cidr.text}/${TOKEN}`;
 }
@@ -22,34 +38,35 @@ export function isSharedId(poolId: string): boolean {
 }
 
 /**
- * Creates records for the shared subnets of an earlier version: those in `subnets` (of existing networks), and those of
- * allocated addresses without a pool record. Idempotent.
+ * Writes a stand-in record for each subnet that is in use but has no pool record. It finds these among `subnets`, the
+ * subnets of existing networks, and in the pool IDs of allocated addresses. Idempotent.
  */
 export async function recordSharedPools(store: Store, subnets: readonly string[]): Promise<void> {
-  const ids = new Set((await store.list(POOLS)).map(({ key }) => key.slice(POOLS.length)));
-  const known = new Set([...ids].map((id) => parsePoolId(id)?.cidr.text));
-  // for each shared subnet, the subnets that were added to it; they are derived from allocated addresses outside of it
-  const further = new Map(
-    subnets.filter((subnet) => !known.has(subnet)).map((subnet) => [subnet, new Set<string>()]),
+  const recordedIds = new Set((await store.list(POOLS)).map(({ key }) => key.slice(POOLS.length)));
+  const recordedSubnets = new Set([...recordedIds].map((id) => parsePoolId(id)?.cidr.text));
+  // Maps each shared subnet to the extra subnets of its pools, found from allocated addresses outside of it.
+  const extraSubnets = new Map(
+    subnets.filter((subnet) => !recordedSubnets.has(subnet)).map((subnet) => [subnet, new Set<string>()]),
   );
   for (const { key, value } of await store.list(ADDRESSES)) {
+    // The IDs of the pools that have allocated the address: for this host (`local`), or for a swarm manager (`global`).
     const { local, global } = value as { local?: string; global?: string };
     for (const id of [local, global]) {
-      const cidr = id === undefined || ids.has(id) ? undefined : parsePoolId(id)?.cidr;
-      if (cidr === undefined || known.has(cidr.text)) continue;
-      const own = further.get(cidr.text) ?? new Set();
-      further.set(cidr.text, own);
+      const cidr = id === undefined || recordedIds.has(id) ? undefined : parsePoolId(id)?.cidr;
+      if (cidr === undefined || recordedSubnets.has(cidr.text)) continue;
+      const extras = extraSubnets.get(cidr.text) ?? new Set();
+      extraSubnets.set(cidr.text, extras);
       const address = key.slice(ADDRESSES.length);
-      if (!cidrContains(cidr, address)) own.add(prefixAround(address, cidr.length).text);
+      if (!cidrContains(cidr, address)) extras.add(prefixAround(address, cidr.length).text);
     }
   }
-  const former = await store.list(LEGACY_PREFIXES);
-  if (further.size + former.length === 0) return;
+  const legacyEntries = await store.list(LEGACY_PREFIXES);
+  if (extraSubnets.size + legacyEntries.length === 0) return;
   await store.apply([
-    ...[...further].map(([subnet, more]) => ({
+    ...[...extraSubnets].map(([subnet, extras]) => ({
       put: POOLS + sharedId(parseCidr(subnet)),
-      value: { grows: true, further: [...more] },
+      value: { grows: true, further: [...extras] },
     })),
-    ...former.map(({ key }) => ({ delete: key })),
+    ...legacyEntries.map(({ key }) => ({ delete: key })),
   ]);
 }

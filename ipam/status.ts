@@ -1,3 +1,7 @@
+/**
+ * Lets `weir status` show the state of IP address management (IPAM): how many addresses containers use, and which
+ * networks' subnets ("pools") need attention.
+ */
 import type { api } from '../base/core/index.ts';
 import type { Ipam } from './ipam.ts';
 
