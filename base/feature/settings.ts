@@ -206,8 +206,18 @@ export const portRange: Reader<PortRange> = (text) => {
 };
 
 const HOST = {
-  nodeName: setting('<name>', 'name of this host', () => toNodeName(hostname()), nodeName),
-  nodeAddress: setting('<ip>', 'address of this host (default: that of the uplink)', '', optional(address)),
+  nodeName: setting(
+    '<name>',
+    'name of this host in flows, in rules and in a cluster',
+    () => toNodeName(hostname()),
+    nodeName,
+  ),
+  nodeAddress: setting(
+    '<ip>',
+    'address at which other hosts reach this one (default: that of the uplink)',
+    '',
+    optional(address),
+  ),
   stateDir: setting('<path>', 'folder for state that is kept across reboots', '/var/lib/weir', directory),
   runDir: setting(
     '<path>',

@@ -10,6 +10,7 @@ import { Mesh } from '../../features/mesh/mesh.ts';
 import type { MeshOptions } from '../../features/mesh/options.ts';
 import { Paths } from '../../features/mesh/paths.ts';
 import { HOST_RECORD, US } from '../../features/mesh/peer.test-support.ts';
+import { NameMap } from '../../network/datapath/index.ts';
 import * as rig from './datapath-rig.ts';
 import { enterEmptyNamespace } from './empty-namespace.ts';
 import { loadedBpffs } from './loaded-bpffs.ts';
@@ -58,7 +59,8 @@ function lonelyHost(datapath: MeshOptions['datapath'], folder: string): MeshOpti
     address: () => undefined,
   };
   // Restoring uses only these parts.
-  return { ...options, datapath, folder, log: silentLog } as unknown as MeshOptions;
+  const nameMap = new NameMap(datapath.object.maps.name);
+  return { ...options, datapath, nameMap, folder, log: silentLog } as unknown as MeshOptions;
 }
 
 test('finding the paths, telling the services and writing the paths each have a turn of the event loop', async (context) => {

@@ -72,8 +72,8 @@ export const podNetworkSubsystem = defineSubsystem({
       const id = missingNetworkId();
       const remedy =
         id === refusedId
-          ? 'remove its network with that name or subnet, and restart the agent'
-          : 'it gets it when this node has no pods';
+          ? "remove Docker's network that has the same name or subnet, and restart the agent"
+          : 'weir creates it there as soon as this node has no pods';
       return id === undefined
         ? undefined
         : { state: 'ok', message: `Docker lacks the network ${POD_NETWORK}: ${remedy}` };
