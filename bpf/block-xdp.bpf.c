@@ -1,8 +1,11 @@
 /* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
 /*
- * Drops packets of blocked sources in the driver (XDP), with the maps of block.bpf.c. VLAN frames, clients that another
- * host relays through the tunnel (lib/service/relay.h), and lists that drop only some packets are left to the tc
- * programs in that file.
+ * The cheapest way to enforce `weir block`, with which a user lists source addresses that must not reach the host. This
+ * program runs in the network driver (XDP), so it drops a packet before the kernel's network stack spends time on it.
+ *
+ * It handles only the simple case: a source on a list that drops all packets. The tc programs of block.bpf.c, whose
+ * maps it shares, handle the rest: VLAN frames, lists that drop only some packets, and clients whose packets another
+ * host forwards inside weir's tunnel (lib/service/relay.h).
  */
 #include <linux/if_ether.h>
 #include <linux/ip.h>

@@ -1,9 +1,15 @@
 /* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
 /*
- * Drops packets of blocked sources, before the programs of the datapath see them. Only hosts with a block list load it.
- * A "relayed" client has connected to a published port of another host, which sends its packets on through the tunnel
- * with RELAY_IDENTITY (lib/service/relay.h). Its address is then in the inner header. "Rules" describe the lists that
- * drop only some packets (lib/block-scope.h).
+ * Enforces `weir block`, with which a user lists source addresses that must reach neither the host nor its containers.
+ * These tc programs drop such packets before weir's other programs (the datapath) see them. Only hosts with a block
+ * list load them.
+ *
+ * Two cases need more than a lookup of the source address:
+ * - A "relayed" client has connected to a published port of another host, which forwards its packets to a container
+ *   here through a tunnel (lib/service/relay.h). The tunnel header then has RELAY_IDENTITY, and the client's address is
+ *   in the inner IP header.
+ * - A list may drop only some packets, such as new connections to port 22. A "rule" describes these packets
+ *   (lib/block-scope.h), and matching it needs the ports and the direction of the connection.
  */
 #include <linux/pkt_cls.h>
 #include "lib/block-scope.h"

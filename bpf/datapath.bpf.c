@@ -1,13 +1,18 @@
 /* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
 /*
- * Entry programs of the datapath. Each parses a packet, resolves its source and destination, gets a verdict and
- * forwards the packet. Only entry programs turn a drop reason into an event and a counter. All endpoints share these
- * programs; what differs between endpoints is in maps.
+ * The entry points of the datapath: the eBPF programs that forward and filter the traffic of containers in place of
+ * Docker's bridge. weir's daemon, the agent, attaches each to the tc hook that its comment names. A program parses a
+ * packet, finds out who its source and destination are, asks policy for a verdict, and forwards the packet. All
+ * containers share these programs; what differs between containers is in maps.
  *
- * Names give the direction: `from_container` gets what a container sends, `to_container` what the host's stack sends to
- * it. `context` is the per-CPU state of the current packet (lib/context.h). Functions return 0 or a drop reason, and
- * leave the tc action in `context->outcome.action`. The fast path (lib/connection/fast.h) forwards packets of known
- * connections, and returns FAST_MISS for all others.
+ * Names give the direction: `from_container` gets what a container sends, `to_container` what the host's network stack
+ * sends to a container. An "uplink" is a device of the host that leads outside, and the "L7 proxy" enforces rules on
+ * requests, such as HTTP paths.
+ *
+ * The fast path (lib/connection/fast.h) forwards packets of known connections, and returns FAST_MISS for all others.
+ * These take the slow path, which keeps the state of the current packet in the per-CPU `context` (lib/context.h). Its
+ * functions return 0 or a drop reason, and leave the tc action in `context->outcome.action`. Only the entry programs
+ * turn a drop reason into an event and a counter.
  */
 #include "lib/overlay/arrival.h"
 #include "lib/container.h"
@@ -220,8 +225,8 @@ int to_uplink(struct __sk_buff *skb)
 }
 
 /*
- * Egress of the VXLAN device: packets of the host's own processes, and of relayed clients. Packets of containers are
- * not changed.
+ * Egress of the VXLAN device: packets of the host's own processes, and of clients of a published port whose container
+ * is on another host (lib/service/relay.h). Packets of containers are not changed.
  */
 SEC("tc")
 int to_overlay(struct __sk_buff *skb)

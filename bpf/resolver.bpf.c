@@ -1,8 +1,13 @@
 /* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
 /*
- * Programs for the loopback device of a container, on which it reaches Docker's DNS server. They pass its queries to
- * the agent, or copy Docker's answers (lib/dns/resolver.h). A container gets one of the three ingress programs. They
- * differ in what they drop while the agent is not running, so that no query bypasses the DNS rules.
+ * A container queries Docker's DNS server at 127.0.0.11, so its queries stay on its loopback device. The agent, weir's
+ * daemon, must see them to enforce rules that allow DNS names, and to show names in flows. These programs run on that
+ * loopback device. They pass the queries to the agent while it listens there, and otherwise copy Docker's answers to
+ * the agent (lib/dns/resolver.h).
+ *
+ * A container gets the egress program and one of the three ingress programs. These differ in which queries they drop
+ * while the agent is not running, so that no query bypasses the DNS rules. "The datapath" is weir's programs on the
+ * container's veth pair.
  */
 #include "lib/dns/resolver.h"
 

@@ -1,9 +1,14 @@
 /* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
 /*
- * Programs for the root cgroup. They are a separate object, so that the datapath also works on a kernel that refuses
- * them. They run in the system calls of every process. For the host's own sockets, they replace a published port or a
- * service by the container's address, and show the original address in results (lib/service/socket.h). For other
- * sockets, they record the process, so that flows can name it (lib/process.h).
+ * Programs for the root cgroup, which run in the socket system calls of every process. They have two jobs:
+ * - They let the host's own processes reach published ports and services. `connect` and `sendmsg` get the container's
+ *   address as their destination, and `recvmsg` and `getpeername` show the original address again
+ *   (lib/service/socket.h).
+ * - For the sockets of containers, they record the process, so that a flow can name the command that has opened it
+ *   (lib/process.h).
+ *
+ * They are an object of their own, so that weir's packet programs also work on a kernel that refuses these. The boolean
+ * argument of `socket_translate4` and `socket_translate6` says whether the call is `connect`.
  */
 #include "lib/service/socket.h"
 

@@ -1,8 +1,13 @@
 /* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
 /*
- * Block lists that drop only new inbound connections, or only packets to some ports. Lists that drop the same packets
- * form a group (block.h). For example, a list that closes TCP port 22 to new connections has a rule with `first` and
- * `last` 22 and the flag BLOCK_OPENS. block.bpf.c evaluates the rules.
+ * `weir block` lists source addresses whose packets the host drops. A list can be limited to new inbound connections,
+ * so that the host can still connect to these addresses, or to some ports. This file has the maps and lookups for such
+ * lists, which block.bpf.c calls for each packet.
+ *
+ * Lists that drop the same kind of packets form a numbered "group", whose addresses are in the maps of block.h. A
+ * "rule" describes packets that one group drops. For example, a list that closes TCP port 22 to new connections has a
+ * rule with `first` and `last` 22 and the flag BLOCK_OPENS. UDP does not show which end has opened a flow, so the flows
+ * that the host sends on are recorded, and their replies pass.
  */
 #pragma once
 #include "block.h"
@@ -15,7 +20,7 @@
 enum block_flag {
 	BLOCK_OPENS = 1,   /* it opens a connection */
 	BLOCK_DIRECT = 2,  /* it is from the client itself, and has the port of the host */
-	BLOCK_RELAYED = 4, /* another host has relayed it, so it has the port of the backend */
+	BLOCK_RELAYED = 4, /* another host has forwarded it from a published port, so it has the container's port */
 	BLOCK_OPAQUE = 8,  /* its ports cannot be read, so they match each rule */
 };
 

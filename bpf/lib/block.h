@@ -1,9 +1,12 @@
 /* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
 /*
- * Block lists: source addresses whose packets the host drops. Lists that drop the same packets form a group, and the
- * maps have the union of each group. Group 0 drops all packets; weir_block_rules describes the others. `weir block`
- * manages the lists, and the agent writes them into the maps of this file. The programs of block.bpf.c and
- * block-xdp.bpf.c look up each packet's source address there.
+ * `weir block` manages lists of source addresses and prefixes whose packets the host drops, for ever or until a given
+ * time. This file has the maps into which the agent (weir's daemon) writes them, and the lookups that block.bpf.c and
+ * block-xdp.bpf.c do for each packet's source address.
+ *
+ * The maps do not know the single lists. Lists that drop the same kind of packets form a numbered "group", and the maps
+ * have the union of each group's addresses. Group 0 drops all packets of its sources. The other groups drop only some,
+ * such as those to port 22 (block-scope.h).
  */
 #pragma once
 #include <linux/in.h>

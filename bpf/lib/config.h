@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
 /*
- * Settings of the host, which the agent writes (network/datapath/config.ts). Changing `generation` puts a new policy
- * into force atomically.
+ * The host-wide settings that the BPF programs read for each packet. The agent, weir's daemon, writes them
+ * (network/datapath/config.ts). A "generation" is the number of one version of the policy: the agent first writes the
+ * entries of a new version, and then changes `generation`, which puts them into force atomically. An "uplink" is a
+ * device that leads out of the host, and "the world" is every machine outside weir's cluster.
  *
  * Packets between containers and the world take one of two paths. With CONFIG_HOST_STACK, the host's stack forwards
  * them and netfilter translates them. Without it ("direct host routing"), the programs do both. After a switch to the
@@ -16,10 +18,10 @@ enum config_flag {
 	CONFIG_DENY_ICMP = 2,	   /* reply to denied packets of containers with an ICMP error */
 	CONFIG_ENCRYPTED = 4,	   /* no packet in the clear is sent to other hosts or accepted from them */
 	CONFIG_HOST_STACK = 8,	   /* new connections with the world pass the host's stack */
-	CONFIG_HANDED_OVER = 16,   /* so do those that began with direct host routing: netfilter knows them now */
+	CONFIG_HANDED_OVER = 16,   /* netfilter has also taken over those that began with direct host routing */
 	CONFIG_NAMED_UPLINKS = 32, /* only the devices in weir_uplink carry traffic of containers */
-	CONFIG_HOST_POLICY = 64,   /* the generation has entries for the host (policy/host.h) */
-	CONFIG_HOST_AUDIT = 128,   /* denials of these entries are only logged */
+	CONFIG_HOST_POLICY = 64,   /* the policy has rules for the host's firewall (policy/host.h) */
+	CONFIG_HOST_AUDIT = 128,   /* denials by these rules are only logged */
 	CONFIG_EXTERNAL = 256,	   /* services have external addresses (service/external.h) */
 	CONFIG_REPLACING = 512,	   /* some devices may still have the programs of another version */
 };

@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
 /*
- * Delivery of admitted packets: to a container of this host, to the host's stack, or to the world. "Admitted" means
- * that policy or the connection's entry has let the packet pass.
+ * The last step for a packet that policy or its connection's entry has let pass ("admitted"): translates its addresses
+ * and delivers it to a container of this host, to the host's network stack, or to "the world", which is any machine
+ * outside. `deliver_local` and `deliver_world` are the entry points. `context` is the state of the current packet
+ * (context.h), and an "uplink" is a device of the host that leads outside.
  *
  * Packets for the world take one of two paths, which `context->stack.way` selects. Normally the host's stack forwards
  * them and netfilter masquerades them (`stack_send`). With direct host routing (WAY_DIRECT), the programs look up the
@@ -201,7 +203,10 @@ static __noinline bool nat_is_shared(struct __sk_buff *skb)
 	return socket;
 }
 
-/* Releases the masquerade port that was just claimed, if the host uses it. Returns whether the container can use it. */
+/*
+ * Returns whether the container can use the masquerade port that was just chosen. If a socket of the host has that
+ * port, it deletes the port's entry in weir_nat again and returns false.
+ */
 static __always_inline bool nat_confirm(struct __sk_buff *skb, const struct context *context)
 {
 	const struct rewrite *rewrite = &context->rewrite;
@@ -342,8 +347,9 @@ __noinline int frontend_store(void)
 }
 
 /*
- * Whether the packet is from the initiator and not for a CIDR of the setting `native-cidr`, so that it may need
- * masquerading. Replies keep the address that the client connected to, and packets to native CIDRs keep theirs.
+ * Whether the packet goes from the end that has opened the connection to the world, so that it may need masquerading.
+ * Replies do not, because they keep the address that the client connected to. Neither do packets to a CIDR of the
+ * setting `native-cidr`, which keep the container's address.
  */
 static __always_inline bool world_is_opened(const struct context *context)
 {
@@ -375,7 +381,11 @@ static __always_inline int world_translate(struct __sk_buff *skb, struct context
 	return reason;
 }
 
-/* Passes a reply to the host's stack. See `deliver_forward` for `is_foreign`. Returns 0 or a drop reason. */
+/*
+ * Passes a reply to the host's stack. If the programs have translated the request (WAY_INPUT), it first restores the
+ * published address. `is_foreign` means that the route to the packet's source does not lead to the device on which the
+ * packet arrived (`deliver_forward`). Returns 0 or a drop reason.
+ */
 static __always_inline int stack_reply(struct __sk_buff *skb, struct context *context, bool is_foreign)
 {
 	const bool translates = context->stack.way == WAY_INPUT;

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
 /*
- * Counters of forwarded and dropped packets. The agent adds up the values of all CPUs for its metrics. A reason is an
- * enum drop_reason, and a direction an enum policy_direction.
+ * Counts the packets that the BPF programs forward, and those that they drop, by drop reason (enum drop_reason) and
+ * direction (enum policy_direction). Each CPU has its own counters, so counting needs no lock. The agent, weir's
+ * daemon, adds them up for its metrics.
  */
 #pragma once
 #include <linux/bpf.h>

@@ -1,8 +1,10 @@
 /* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
 /*
- * Replies to masqueraded connections, from an uplink or from a backend on another host. Such a reply is addressed to
- * the host and a masquerade port. The caller has found that port's entry in weir_nat, `nat`, which has the container's
- * address and port (connection/nat.h).
+ * Delivers the replies to a container's masqueraded connections. The container's request has left with the host's
+ * address and a "masquerade port", so the reply is addressed to these. It comes from outside, or from a service's
+ * container (a backend) on another host. The caller has found that port's entry in weir_nat, `nat`, which has the
+ * container's own address and port (connection/nat.h). This file checks that the packet is a reply of an allowed
+ * connection, and restores that destination.
  */
 #pragma once
 #include "deliver.h"

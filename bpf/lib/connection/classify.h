@@ -1,11 +1,15 @@
 /* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
 /*
- * Classifies a packet against the connection entry that has the same addresses and ports: it may belong to that
- * connection, replace it, or collide with it. These functions change nothing. policy/verdict.h acts on the result.
+ * A packet that has the addresses and ports of an entry in the connection table does not always belong to that
+ * connection. The client may reuse the port of a closed connection, the server may connect in the opposite direction,
+ * or two published ports may lead to the same server port. If such a packet used the entry, it would get the other
+ * connection's verdict and translation. `flow_classify` tells these cases apart. It changes nothing: policy/verdict.h
+ * acts on the result.
  *
- * The initiator is the end that opened the connection, and the responder is the other one. A frontend is the published
- * port or service address that the client has used; `service.translated` means that the packet uses one, and CT_SERVICE
- * that the entry does. An entry is "answered" once the connection has continued after a reply (state.h).
+ * The "initiator" is the end that has opened the connection, and the "responder" is the other one. A "frontend" is the
+ * published port or service address that the client has used; `service.translated` means that the packet uses one, and
+ * CT_SERVICE that the entry does. An entry is "answered" once the connection has continued after a reply (state.h).
+ * "Relayed" means that the frontend is on another host, which forwards the packets.
  */
 #pragma once
 #include "../context.h"
@@ -19,7 +23,10 @@ enum flow_kind {
 	FLOW_CLASH,	/* has the same ends through another frontend, so it needs another source port (remap.h) */
 };
 
-/* Compares the position of the packet's source in the key with that of the initiator. */
+/*
+ * Whether the responder has sent the packet. The key holds both ends in a fixed order, so this compares the position of
+ * the packet's source in the key with the position of the initiator.
+ */
 static __always_inline bool ct_is_from_responder(const struct ct_entry *entry, const struct context *context)
 {
 	return context->ct.high != (entry->flags & CT_INITIATOR_HIGH);
@@ -50,7 +57,10 @@ static __always_inline bool ct_frontend_matches(const struct ct_entry *entry, co
 	       addr_equal(&entry->frontend, &context->service.frontend);
 }
 
-/* Classifies a SYN without ACK. */
+/*
+ * Classifies a SYN without ACK. It opens a new connection if the entry's one has ended or never came about. It is a
+ * retransmission (FLOW_KNOWN) if the same initiator sends it to the same frontend, and nothing has begun to close.
+ */
 static __always_inline enum flow_kind syn_classify(const struct ct_entry *entry, const struct context *context,
 						   bool from_responder)
 {

@@ -1,8 +1,12 @@
 /* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
 /*
- * An edge is all connections from one client to one port of a server. traffic.h counts them together. The totals are
- * for the history, `weir top` and metrics. This file has the key of an edge, and finds the outcome of each connection:
- * accepted or refused. `attempt` in the connection's entry ensures that the outcome is counted once.
+ * `weir top`, the traffic history and the metrics show who talks to whom, with how many bytes, and whether the server
+ * accepts the connections. Their unit is the "edge", as in a graph: all connections from one client to one port of a
+ * server, such as web -> db:5432.
+ *
+ * This file defines the key and the counters of an edge, and finds the outcome of each connection from the server's
+ * first answer: accepted, or refused by a reset or an ICMP error. `attempt` in the connection's entry (conntrack.h)
+ * ensures that the outcome is counted once. traffic.h keeps the counters.
  */
 #pragma once
 #include "../policy/ipcache.h"
@@ -56,8 +60,9 @@ static __always_inline void edge_key_of(const struct tuple *tuple, const struct 
 }
 
 /*
- * Whether the packets of a connection are counted here. A host that only relays it leaves that to the server's host. A
- * stray segment, such as a late FIN of a server, would make an edge in the wrong direction.
+ * Whether this host counts the packets of a connection. It does not if neither end is one of its containers: it then
+ * only forwards the packets, and the server's host counts them. Nor does it count an unanswered connection that began
+ * without a SYN, because a stray segment, such as a late FIN of a server, would make an edge in the wrong direction.
  */
 static __always_inline bool edge_counts(const struct ct_entry *entry)
 {

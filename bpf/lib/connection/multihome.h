@@ -1,10 +1,16 @@
 /* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
 /*
- * UDP servers in containers on several networks. A socket that is not bound to an address replies from the address of
- * the route to the client, which may differ from the address that the client sent to. The client's kernel would drop
- * that reply. So weir_multihome stores which address each client uses, and replies get it as their source. TCP does not
- * need this, and neither do clients on a network of the container, because the route to them has the address that they
- * use.
+ * Makes UDP servers work in "multihomed" containers, which are on several networks and so have several addresses. A
+ * socket that is not bound to an address replies from the address of the route to the client. That may differ from the
+ * address to which the client has sent, and the client's kernel would drop the reply. So weir_multihome stores which
+ * address each client uses, and the programs write that address into the source of the replies.
+ *
+ * For example, a DNS server has 10.210.0.3 and 10.210.1.3. A client outside reaches the first address through a
+ * published port, but the container's default route has the second one. `multihome_track` stores 10.210.0.3 for the
+ * query, and `multihome_reply` puts it into the answer.
+ *
+ * TCP does not need this. Neither do clients on a network of the container, because the route to them has the address
+ * that they use.
  */
 #pragma once
 #include "../packet/fragment.h"
@@ -64,8 +70,9 @@ static __always_inline void multihome_track(const struct context *context)
 }
 
 /*
- * Returns the entry with the address to which the datagram's receiver has sent its request. Returns NULL if there is
- * none, if that address is already the source, or if the datagram belongs to a connection as it is.
+ * Looks up which address the client has used, for a datagram that the container sends to that client. Returns NULL if
+ * nothing has to change: no address is stored, the stored one is already the source, or the datagram matches a tracked
+ * connection with the source that it has.
  */
 static __always_inline struct nat_entry *multihome_find(const struct context *context)
 {

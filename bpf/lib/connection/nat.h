@@ -1,12 +1,15 @@
 /* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
 /*
- * Masquerading: packets from containers to the world get the uplink's address and a port (TCP, UDP) or id (ICMP echo)
- * from a range that the host itself never uses. The connection entry stores the port, and a "mapping" in weir_nat
- * (translation.h) leads replies back to the container. Both entries expire at the same time.
+ * Chooses the source ports for masquerading (source NAT). Machines outside cannot reply to a container's private
+ * address, so its packets get an address of the host, and a port (TCP, UDP) or id (ICMP echo) from a range that the
+ * host itself never uses. The connection's entry (conntrack.h) stores the port, and a "mapping" in weir_nat
+ * (translation.h) leads replies back to the container. Both expire at the same time. A port only has to be unique for
+ * one remote address and port. `nat_choose_port` is the entry point.
  *
- * The programs masquerade only what netfilter does not: connections with direct host routing, and clients whose address
- * a container cannot reply to. `context->nat` has the address and port that the connection had before this packet, and
- * `context->rewrite` gets the new ones.
+ * Normally netfilter masquerades. The programs do it only for connections that bypass the host's network stack
+ * (`host-routing: direct`), and for clients whose address a container cannot reply to, such as 127.0.0.1. `context` is
+ * the state of the current packet: `context->nat` has the address and port that the connection had before this packet,
+ * and `context->rewrite` gets the new ones. Times are in ticks of 1.07 s.
  */
 #pragma once
 #include "../policy/verdict.h"
@@ -30,7 +33,10 @@ static __always_inline bool uplink_is_bridge(const struct uplink *uplink)
 /* Also takes the port of an incomplete TCP handshake. That is safe, because TCP ignores the reply to another SYN. */
 #define NAT_UNANSWERED (CT_TICKS_SYN + 1)
 
-/* Whether a port is published for another container, whose clients would reach this one. */
+/*
+ * Whether the port in `key` is a published port of another container than `container`. It must not become a masquerade
+ * port then, because the clients of that port would reach the wrong container.
+ */
 static __always_inline bool nat_is_published(const struct nat_key *key, const struct addr *container)
 {
 	const struct service *service =

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
 /*
- * Source port remapping. A client may use one source port for two frontends that lead to the same server. After
- * translation both connections would have the same addresses and ports, and the server could not tell them apart.
+ * Gives a connection another source port if it would collide with an existing one. A client may use one source port for
+ * two "frontends" (published ports or service addresses) that lead to the same server. After translation both
+ * connections would have the same addresses and ports, and the server could not tell them apart.
  *
  * As in netfilter, the second connection gets another source port. Its entry has that port in the key, and the client's
  * own in `client_port`. Replies find the entry by their ports. The client's packets find it by trying a few candidate
@@ -23,8 +24,8 @@
 #define REMAP_TRIES_TCP 16
 #define REMAP_TRIES_UDP 8
 /*
- * This many candidates, the first ones, are the same for all frontends and relays, so that a connection can move
- * (move.h).
+ * This many candidates, the first ones, depend only on the client's port. So a connection is still found if its packets
+ * begin to arrive through another host (service/move.h).
  */
 #define REMAP_TRIES_SHARED 4
 
@@ -78,7 +79,10 @@ static __always_inline void remap_use(struct context *context, __be16 port)
 	tuple->source_port = own;
 }
 
-/* Returns whether a candidate port is free if `is_new` is set, else whether the packet's connection has it. */
+/*
+ * Sets the context's key to the candidate port with the index `try`. With `is_new`, returns whether that port is free.
+ * Without it, returns whether the packet's connection already uses that port.
+ */
 __noinline int remap_try(__u32 try, __u32 is_new)
 {
 	struct context *context = context_get();
@@ -122,7 +126,10 @@ __noinline int remap_search(__u32 is_new)
 	return false;
 }
 
-/* Returns the entry of the packet's connection, else any other with its addresses and ports, and sets the context's key. */
+/*
+ * Looks up the packet's connection, also under a replaced source port, and sets the context's key. If the connection
+ * has no entry, returns the entry of another connection with the same addresses and ports, or NULL.
+ */
 static __always_inline struct ct_entry *connection_find(struct context *context)
 {
 	const struct packet *packet = &context->packet;

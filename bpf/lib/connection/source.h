@@ -1,8 +1,13 @@
 /* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
 /*
- * Source addresses for masquerading that depend on the destination: a network interface may have addresses on several
- * subnets, and a route may have a preferred source. Other destinations get the uplink's address. The agent copies these
- * source addresses from the routing table, because BPF_FIB_LOOKUP_SRC needs Linux 6.7.
+ * Finds the address of the host with which a container's packet is masqueraded, if the main address of the outgoing
+ * interface (the uplink) would be wrong. An interface may have addresses on several subnets, and a route may name a
+ * preferred source (`ip route add ... src ADDRESS`). Containers should then use the address that the host itself would
+ * use.
+ *
+ * BPF programs can ask the kernel for that address only since Linux 6.7 (BPF_FIB_LOOKUP_SRC). So the agent, weir's
+ * daemon, copies the source addresses from the routing table into weir_source. Destinations without an entry get the
+ * uplink's address.
  */
 #pragma once
 #include "../packet/addr.h"
@@ -43,8 +48,9 @@ static __always_inline const struct addr *source_find(__u32 ifindex, const struc
 }
 
 /*
- * Returns the source address for packets to a router that only routes outside the main routing table use, or NULL for
- * any other next hop.
+ * Returns the source address for packets via a router that is used only by policy routing, that is, by routes outside
+ * the main table. Such an entry is stored under the router's address instead of the destination. Returns NULL for any
+ * other next hop.
  */
 static __always_inline const struct addr *source_of_router(__u32 ifindex, const struct bpf_redir_neigh *next_hop)
 {

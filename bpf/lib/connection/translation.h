@@ -1,8 +1,12 @@
 /* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
 /*
- * The maps of address translations. A key has the addresses and ports of a packet as it arrives, and the entry has its
- * real destination. weir_nat leads a reply from a masquerade port to the container (nat.h), and weir_balance leads a
- * request from a service's address to the backend (service/balance.h).
+ * When the programs translate the addresses of a connection, some of its packets arrive with a destination that is not
+ * the real one, so they do not match the connection's entry (conntrack.h). The two maps of this file give the real
+ * destination. Their key has the addresses and ports of a packet as it arrives.
+ * - weir_nat leads a reply from the host's masquerade port to the container that has opened the connection (nat.h).
+ * - weir_balance leads a request from a service's address to the backend that was chosen for it (service/balance.h).
+ *
+ * The functions at the end delete these entries together with their connection.
  */
 #pragma once
 #include "conntrack.h"

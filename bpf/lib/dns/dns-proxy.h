@@ -1,15 +1,18 @@
 /* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
 /*
- * Redirects DNS to the agent. In this file, "proxy" is the agent's DNS proxy, not the L7 proxy. There are two cases.
+ * Redirects DNS traffic of containers to the agent, weir's daemon. In this file, "proxy" is the agent's DNS proxy, not
+ * the L7 proxy. It listens in a network namespace of its own, in which every address is local, so the packets need no
+ * translation. There are two cases.
  *
- * The agent is optional for DNS over TCP (`proxy_takes`). New connections of containers to port 53 are redirected to
- * the agent, which answers queries for names in weir_name and forwards all others. It listens in a network namespace of
- * its own, in which every address is local, so packets need no translation. A connection is redirected while the agent
- * has a socket for it there. So if the agent is not running, connections go directly to their server. Connections of
- * containers on networks without names always do.
+ * The agent is required for containers whose rules allow DNS names, such as github.com (`proxy_require`). It must see
+ * each answer in order to allow the addresses in it. So their queries over UDP and TCP are dropped while the agent is
+ * not running.
  *
- * The agent is required for containers with DNS rules (`proxy_require`), because it must see each answer to allow its
- * addresses. Their queries over UDP and TCP are dropped while it is not running.
+ * The agent is optional for DNS over TCP of other containers (`proxy_takes`). The programs answer queries for weir's
+ * own names, those in weir_name, only over UDP (dns.h). So new connections to port 53 go to the agent, which answers
+ * these names and forwards all other queries. A connection is redirected only while the agent has a socket for it.
+ * Connections go directly to their server if the agent is not running, or if the container's networks have no such
+ * names.
  */
 #pragma once
 #include "../deliver.h"

@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
 /*
- * Answers DNS queries of containers for names of services (RFC 1035). Docker's resolver in a container forwards names
- * that Docker does not know as UDP packets through the container's device. A query for a name in weir_name, and for any
- * name that ends in ".weir", becomes the response and returns to the container. All other queries are forwarded
- * unchanged. A response is at most 28 bytes longer than its query.
+ * Lets containers resolve the names that Docker's DNS server does not know, such as those of weir's services and of
+ * containers on other hosts. Docker's resolver in a container forwards a query for an unknown name as a UDP packet
+ * through the container's device, where the programs see it. If the name is in weir_name (name.h), or ends in ".weir",
+ * `dns_answer` turns the query into its response (RFC 1035) and returns it to the container. All other queries are
+ * forwarded unchanged. A response is at most 28 bytes longer than its query.
  *
  * For example, a query of type A for `web.weir` is rewritten in place: addresses and ports are exchanged, and one
  * record with the address from weir_name is appended. The agent is not involved, so this also works while it is

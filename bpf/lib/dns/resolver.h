@@ -1,8 +1,13 @@
 /* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
 /*
- * Docker's DNS server has an address in the network namespace of each container. It may forward queries from the host's
- * network namespace, where the datapath does not see them. So filters on the container's loopback device pass the
- * queries to the agent while it has sockets in that namespace, and otherwise copy Docker's answers.
+ * The agent, weir's daemon, has to see the DNS traffic of containers: to enforce rules that allow names such as
+ * github.com, and to show names in flows. But a container queries Docker's DNS server at 127.0.0.11, inside its own
+ * network namespace, and Docker may forward the query from the host's namespace. Then no packet passes the container's
+ * veth pair, where weir's other programs (the datapath) run.
+ *
+ * So tc filters run on the container's loopback device. While the agent has sockets in that namespace, they pass the
+ * queries to these sockets (`resolver_receive`). Otherwise they let Docker answer, and copy its answers to the agent
+ * (`resolver_send`). A "guarded" query must not reach Docker's server, because the container has DNS rules.
  *
  * Docker listens on random ports, to which netfilter redirects port 53 before the filters see a packet. netfilter would
  * undo a change of the destination, so packets are assigned to the agent's sockets as they are.

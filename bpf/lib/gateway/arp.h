@@ -1,11 +1,14 @@
 /* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
 /*
- * ARP (RFC 826). The gateway and all other endpoints are reached through the host side of the veth pair, so ARP
- * requests are answered here: with its MAC for the host's addresses, else with a MAC that encodes the requested address
- * (next-hop.h).
+ * Answers the ARP requests (RFC 826) of containers. weir has no bridge that would carry a request to the other
+ * containers: the gateway and all neighbours are reached through the host side of the container's veth pair. So the
+ * program there replies itself. For the host's addresses it gives the MAC address of that device. For any other address
+ * it gives a MAC address that encodes the requested one, which later shows through which neighbour the container has
+ * routed a packet (router/next-hop.h).
  *
- * The encoded address later shows through which neighbour the container has routed a packet. An address is "claimed" if
- * the container uses it in addition to its own, which the label weir.sources must allow (router/claims.h).
+ * An address is "claimed" if the container uses it in addition to its own, such as a virtual IP of keepalived. The
+ * label weir.sources must allow that. The container that has last announced such an address is its "holder", and gets
+ * its packets (router/claims.h).
  */
 #pragma once
 #include "../deliver.h"

@@ -1,9 +1,13 @@
 /* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
 /*
- * Broadcast and multicast between containers and the host's own sockets. With Docker's bridge driver, these sockets use
- * the bridge of each network. weir has no bridges, so one device of the host, weir0, stands for all networks. Its
- * egress program gets both the host's datagrams and the copies of containers' datagrams. The per-CPU map weir_multicast
- * tells them apart: it is 0 unless a datagram is being copied (multicast.h).
+ * Carries broadcast and multicast, such as mDNS, between containers and the host's own processes. With Docker's bridge
+ * driver, these processes use the bridge of each network. weir has no bridges, so one device of the host, weir0, stands
+ * for all networks.
+ *
+ * `host_group_frame` runs at the egress of weir0, and gets two kinds of datagrams. One that the host sends is copied to
+ * the containers. A copy of a container's datagram is checked against policy, and passed to the host's sockets. The
+ * per-CPU map weir_multicast (`multicast_sender`) tells them apart: it is 0 unless a datagram is being copied
+ * (multicast.h). In the names here, "group" means a multicast group or the broadcast address.
  */
 #pragma once
 #include "../packet/parse.h"
@@ -61,7 +65,10 @@ static __always_inline bool is_for_link(const struct packet *packet)
 	return bpf_ntohl(packet->destination.word[3]) >> 8 == 0xe00000;
 }
 
-/* Returns the value for weir_multicast while a datagram of the host is copied, or 0 if no network gets the datagram. */
+/*
+ * Chooses the networks that get a datagram of the host, by its source and destination. Returns them as a value for
+ * weir_multicast: all networks, or the first device of the network whose gateway is the source. Returns 0 for none.
+ */
 static __always_inline __u32 host_sender(const struct packet *packet, const struct config *config)
 {
 	const __u32 *first = bpf_map_lookup_elem(&weir_rings, &packet->source);

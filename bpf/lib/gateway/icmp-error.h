@@ -1,9 +1,12 @@
 /* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
 /*
- * ICMP errors that the gateway sends to containers, as a router would: destination unreachable, so that a connection
- * fails at once, or packet too large for the route (RFC 1191, RFC 8201). The error replaces the frame and quotes its IP
- * header and the next eight bytes. Packets that policy denies get an error only with CONFIG_DENY_ICMP, which is set for
- * the whole host by `policy-deny-response: icmp`, or for one packet by the label weir.deny-response (ENDPOINT_REJECTS).
+ * When weir drops a container's packet, the sender would wait for a timeout. So the programs reply with an ICMP error
+ * from the gateway's address, as a router would: destination unreachable, so that a connection fails at once, time
+ * exceeded, or packet too large for the route (RFC 1191, RFC 8201). `icmp_error_reply` chooses the error for a drop
+ * reason. The error overwrites the dropped frame, and quotes its IP header and the next eight bytes.
+ *
+ * Packets that policy denies get an error only with CONFIG_DENY_ICMP, which is set for the whole host by
+ * `policy-deny-response: icmp`, or for one packet by the label weir.deny-response (ENDPOINT_REJECTS).
  */
 #pragma once
 #include "reply.h"

@@ -1,12 +1,16 @@
 /* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
 /*
- * Broadcast and multicast among the containers of one Docker network and the host, as on a bridge without snooping.
- * `from_container` sends a copy to the device of each other member, and to weir0. There `to_container` handles the copy
- * as if it were sent to the receiver's own address. Copies open no connections: a few senders could fill the table. So
- * the receiver's reply is a flow of its own.
+ * Delivers broadcast and multicast, which service discovery and VRRP need, to the other containers of a Docker network
+ * and to the host. weir has no bridge that would flood such a packet, so the programs copy it, as a bridge without
+ * snooping would.
  *
- * A "member" is the device of a container on the network. `next` in struct device links the members in a ring, which
- * the sender's program follows.
+ * A "member" is the host-side device of a container on the network. `next` in struct device links the members in a
+ * ring. The sender's program (`multicast_send`) follows that ring, and sends a copy to each other member and to weir0,
+ * the host's own device. At each member, `multicast_receive` applies policy to the copy as if it were sent to the
+ * receiver's own address.
+ *
+ * Copies get no entry in the connection table, because a few senders could fill it. So policy treats a receiver's reply
+ * as a new flow.
  */
 #pragma once
 #include "../deliver.h"

@@ -1,8 +1,13 @@
 /* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
 /*
- * Neighbour discovery (RFC 4861). The gateway and all other endpoints are reached through the host side of the veth
- * pair, so solicitations are answered here: with its MAC for the host's addresses, else with a MAC that encodes the
- * requested address (next-hop.h). All other link-local messages of a container are dropped.
+ * Answers the IPv6 neighbour solicitations (RFC 4861) of containers, the counterpart of ARP. weir has no bridge that
+ * would carry them to the other containers: the gateway and all neighbours are reached through the host side of the
+ * container's veth pair. So the program there replies itself. For the host's addresses it gives the MAC address of that
+ * device. For any other address it gives a MAC address that encodes the requested one, which later shows through which
+ * neighbour the container has routed a packet (router/next-hop.h).
+ *
+ * All other link-local messages of a container are dropped, so that it cannot change the routes or neighbours of
+ * others, for example by a router advertisement.
  */
 #pragma once
 #include "../deliver.h"

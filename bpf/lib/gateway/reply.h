@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
 /*
- * Frames that the gateway sends to a container in reply to its packet: Ethernet and IP headers, and checksums. The
- * gateway is not a real router: the programs build its ICMP errors (icmp-error.h) and TCP resets (tcp-reset.h) by
- * overwriting the dropped packet.
+ * Helpers for the packets with which weir tells a container that its packet was dropped: ICMP errors (icmp-error.h) and
+ * TCP resets (tcp-reset.h). The container's gateway is not a real router that could send them, so the BPF programs
+ * overwrite the dropped packet with the reply and send it back. This file fills the Ethernet and IP headers, computes
+ * checksums, and returns the frame to the container.
  */
 #pragma once
 #include "../packet/rewrite.h"

@@ -1,12 +1,17 @@
 /* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
 /*
- * Leads connections with L7 rules through the proxy, without the client or the server seeing its address. Such a
- * connection has two legs, each with its own entry. The downstream leg is the client's connection, with policy and
- * translations as any other; the proxy replaces its responder. The upstream leg is the proxy's connection to the
- * server, with the client's address; the proxy replaces its initiator, and no policy applies.
+ * L7 rules restrict requests, such as HTTP paths, which only a proxy process can check. This file leads the TCP
+ * connections that have such rules through that proxy, without the client or the server seeing the proxy's address.
+ *
+ * Such a connection has two "legs", each with its own entry in the connection table. The downstream leg is the client's
+ * connection, with policy and translations as any other; the proxy answers in place of the server. The upstream leg is
+ * the proxy's connection to the server, with the client's address as its source; no policy applies to it.
+ *
+ * A "set" is the number for the L7 rules of one side: the client's egress rules or the server's ingress rules. A "slot"
+ * is the number of the proxy's listener that enforces one pair of sets (sets.h).
  *
  * Only the delivery changes: `proxy_place` gives one end the proxy's device and MAC addresses. The source MAC address
- * carries the slot, the number of the listener that has the connection's rules (sets.h, listener.h).
+ * carries the slot to the program in the proxy's namespace (listener.h).
  *
  * Example: web (10.210.0.2) connects to api (10.210.0.3:80), and their rules have slot 5. The SYN is delivered to the
  * proxy's device with the source MAC address 02:77:6c:37:00:05. The proxy opens its own connection from 10.210.0.2 to
@@ -80,8 +85,9 @@ __noinline int slot_find(void)
 }
 
 /*
- * Returns the number of the set of L7 rules (sets.h) for an open connection: `now`, or `before` if its rules were
- * removed and the set is in weir_released.
+ * Returns the set that one side of an open connection uses from now on. That is `now`, the set of the policy in force.
+ * But if the side no longer has L7 rules, it keeps `before` while that set is in weir_released: the proxy then lets all
+ * requests pass, and the connection does not break.
  */
 static __always_inline __u16 set_keep(__u32 before, __u16 now)
 {
@@ -89,8 +95,9 @@ static __always_inline __u16 set_keep(__u32 before, __u16 now)
 }
 
 /*
- * Whether the egress set of the open connection is the one that its client's identity before `weir allow` has for this
- * server. The connection then keeps that set (weir_former in sets.h).
+ * Whether `weir allow` has given the client a new identity since the connection was opened, and the connection has the
+ * egress set of the former identity. It then keeps that set, which allows no more than the new one (weir_former in
+ * sets.h).
  */
 static __always_inline bool set_is_former(const struct context *context, const struct side *initiator,
 					  const struct side *responder)
@@ -135,8 +142,9 @@ __noinline int sets_find(void)
 }
 
 /*
- * Whether an open downstream leg no longer has L7 rules, and its server is not a container of this host. That server
- * has never seen this leg, and a firewall on the path would drop its segments without an answer.
+ * Whether a client's connection to the proxy has lost its L7 rules, and its server is not a container of this host. The
+ * client then needs a reset from weir: its segments would now go to a server that has never seen this leg, and a
+ * firewall on the path would drop them without an answer.
  */
 static __always_inline bool leg_is_orphaned(const struct ct_entry *entry, struct context *context)
 {

@@ -1,9 +1,15 @@
 /* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
 /*
- * Runs in the L7 proxy's namespace, and assigns each new connection to the listener of its slot. A slot is the number
- * of one combination of L7 rules, and arrives in the source MAC address (legs.h). The connection's socket keeps the
- * slot as its mark. Segments without a matching socket go to the listener too, which answers them with a reset. That
- * ends connections that were opened without the proxy or under other rules.
+ * The L7 proxy enforces rules on requests, such as HTTP paths. Packets reach its network namespace with the real
+ * server's address and port, on which the proxy does not listen. This code runs in that namespace, and assigns each new
+ * connection to the listening socket that has the connection's rules. `listener_receive` is the entry point.
+ *
+ * A "slot" is the number of one combination of L7 rules, and selects the listener. It arrives in the packet's source
+ * MAC address (legs.h), and the accepted socket keeps it as its mark. For example, a SYN to 10.210.0.3:80 with slot 5
+ * goes to the listener on 127.0.0.1:10005.
+ *
+ * Segments without a socket of their slot go to the listener too, which answers them with a reset. That ends
+ * connections that were opened without the proxy or under other rules.
  */
 #pragma once
 #include "../packet/parse.h"
@@ -99,8 +105,9 @@ static __always_inline bool is_overdue(struct __sk_buff *skb, const struct packe
 }
 
 /*
- * Whether the packet's connection has a socket that may receive it. An open socket with the mark of another slot may
- * not, because the rules have changed since it was accepted.
+ * Whether the packet's connection has a socket that may receive it. A socket with the mark of another slot may not,
+ * because the rules have changed since it was accepted. Nor may one whose client is late with TLS (`is_overdue`). SYNs
+ * and resets always pass, and so do packets for a socket in the handshake or in TIME_WAIT, which has no mark.
  */
 static __always_inline bool socket_takes(struct __sk_buff *skb, const struct packet *packet, __u32 slot)
 {
@@ -156,7 +163,8 @@ static __always_inline int listener_assign(struct __sk_buff *skb, struct context
 }
 
 /*
- * Handles a packet that enters the proxy's namespace, and returns the tc action. Packets of upstream legs have no slot.
+ * Handles a packet that enters the proxy's namespace, and returns the tc action. A packet without a slot is a server's
+ * reply: to the proxy's own connection, or to a SYN that was sent ahead to test the server (probe.h).
  */
 static __always_inline int listener_receive(struct __sk_buff *skb)
 {

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
 /*
- * Runs in the L7 proxy's namespace, and checks that a server is reachable before the proxy accepts its client.
- * Otherwise the client's connect() would succeed, and it would not try the server's other addresses.
+ * The L7 proxy, which enforces rules on requests, accepts a client's connection in place of the server. So the client's
+ * connect() would succeed even if the server is down, and the client would not try the server's other addresses. This
+ * code runs in the proxy's network namespace, and checks first that the server is reachable.
  *
  * So the client's SYN is stored and sent to the server first, as a probe, unless the server has accepted a connection
  * of this client recently. A reset or an ICMP error goes to the client unchanged. After a SYN-ACK, the proxy gets the

@@ -1,8 +1,14 @@
 /* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
 /*
- * weir's implementation of the options of Docker's bridge driver for traffic with other machines: the gateway mode,
- * trusted devices and the address for masquerading. They differ between the address families, so they are stored by
- * subnet. Networks without such options have no entry.
+ * Docker's bridge driver has network options that change how containers and other machines reach each other. weir
+ * accepts the same options, and this file applies them to packets:
+ * - The gateway mode says whether containers are masqueraded, and which ports are open on their own addresses.
+ * - From a trusted device of the host, published ports are also open on the container's own address.
+ * - A network can name the host's address with which its containers are masqueraded.
+ *
+ * For example, with the mode "routed" and a published port 80, another machine can connect to 10.210.0.3:80 directly.
+ * The options differ between IPv4 and IPv6, so they are stored by subnet. Networks without such options have no entry.
+ * `context` is the state of the current packet, and "the world" is every machine outside.
  */
 #pragma once
 #include "../context.h"

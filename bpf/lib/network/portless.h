@@ -1,13 +1,16 @@
 /* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
 /*
- * Masquerading of tunnels without ports, such as GRE. Only the protocol and the remote address lead a reply back, so
- * only one container at a time can use a protocol with a remote address. Its mapping in weir_nat has port 0.
+ * Lets a container run a tunnel without ports, such as GRE or ESP, to a machine outside, although it is masqueraded
+ * behind the host's address. Masquerading normally tells containers apart by a port. Here only the protocol and the
+ * remote address lead a reply back, so only one container at a time can use a protocol with a remote address. Its entry
+ * in the map of masqueraded connections, weir_nat, has port 0. A second container's packets are dropped with
+ * DROP_TUNNEL_IN_USE, and so are those of a protocol that the host itself uses.
  */
 #pragma once
 #include "../connection/nat.h"
 
 /*
- * IP protocol -> 1, if the host itself has such tunnels. Containers would get their packets, and could forge them.
+ * IP protocol -> 1, if the host itself has such tunnels. A container could receive and forge their packets.
  * @map tunnel protocols without ports, such as GRE, that the host itself uses, so that masqueraded containers may not
  * use them | agent | rebuilt
  */

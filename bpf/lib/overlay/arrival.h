@@ -1,9 +1,13 @@
 /* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
 /*
- * Packets from containers of other hosts that arrive on an uplink, with and without a tunnel. They are taken from the
- * uplink before the kernel's VXLAN device sees them, which is faster. This file checks which host has sent a packet,
- * removes the VXLAN or WireGuard headers, and tries the fast path. `context->arrival` keeps what these headers said:
- * the sending host, and the identity of the sending container.
+ * The first step for packets that containers of other hosts send to this host. They arrive on a network interface (an
+ * uplink) in a VXLAN tunnel or unchanged ("native routing"), or on a WireGuard device. The programs take VXLAN packets
+ * from the uplink before the kernel's VXLAN device sees them, which is faster.
+ *
+ * This file checks which host has sent a packet, removes the tunnel's headers, and tries the fast path, which delivers
+ * packets of known connections. Other packets take the slow path (overlay.h). For that path, `context->arrival` keeps
+ * what the removed headers said: the sending host, and the sending container's "identity", the number by which policy
+ * refers to it. A "node" is another host, and "mesh" refers to other clusters.
  */
 #pragma once
 #include <linux/if_packet.h>

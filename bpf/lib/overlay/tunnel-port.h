@@ -1,9 +1,12 @@
 /* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
 /*
- * Protects the UDP port of the VXLAN tunnel, 8472, through which a sender could claim any identity. Hosts accept
- * packets on it if the source address is that of another host. Packets of containers of other drivers and of machines
- * behind a host get such an address by masquerading, and containers may spoof it. So their packets to this port are
- * dropped.
+ * Keeps others from injecting packets into the VXLAN tunnel between weir's hosts. A tunnel packet names its sender's
+ * identity, by which policy decides, so a forged one could pass as any container. A host accepts packets on the
+ * tunnel's UDP port, 8472, if their source address is that of another host.
+ *
+ * But others can get such an address too. Containers of other Docker drivers and machines behind a host get it by
+ * masquerading, and containers may spoof it. `tunnel_is_misused` recognizes their packets to this port when they enter
+ * the host, and its caller drops them.
  */
 #pragma once
 #include "../config.h"
@@ -80,8 +83,9 @@ static __always_inline bool is_from_bridge(__u32 ifindex)
 }
 
 /*
- * Whether a packet is for the tunnel port of a host, but comes from a bridge, or is forwarded to another host and has a
- * source address that belongs to no host.
+ * Whether a packet to the tunnel port of this or another host must be dropped. That is so if it comes from a bridge,
+ * behind which are containers of other drivers. It is also so if this host would forward it to another host, and its
+ * source address belongs to no other host.
  */
 static __noinline bool tunnel_is_misused(struct __sk_buff *skb)
 {

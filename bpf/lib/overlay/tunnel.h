@@ -1,9 +1,12 @@
 /* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
 /*
- * VXLAN headers (RFC 7348). The programs add and remove them where they can, because the kernel's VXLAN device needs a
- * route lookup, the host's netfilter rules and another softirq for each packet. The device handles what the programs
- * cannot, such as packets to a host on another Ethernet segment. `identity` is that of the sending container, and is
- * sent as the VXLAN network identifier.
+ * Sends packets of containers to other hosts in VXLAN (RFC 7348), and unpacks those that arrive. The programs add and
+ * remove the headers themselves where they can, because the kernel's VXLAN device needs a route lookup, the host's
+ * netfilter rules and another softirq for each packet. The device handles the rest, such as packets to a host on
+ * another Ethernet segment. `node_send` chooses between these paths.
+ *
+ * A `node` is the path to another host (node.h). `identity` is the number by which policy refers to the sending
+ * container, and is sent as the VXLAN network identifier.
  */
 #pragma once
 #include "../config.h"

@@ -1,13 +1,18 @@
 /* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
 /*
- * Encrypted traffic between hosts. A WireGuard device has no address and no route: the programs hand packets to it, and
- * take them from it. Inside WireGuard, a packet has an IP header and a GRE header (RFC 2890) whose key is the identity.
- * The addresses in that IP header are the numbers of both hosts' keys. WireGuard chooses the peer by the destination,
- * and accepts a source only from the peer that has this key.
+ * Sends and receives the packets of containers through WireGuard, if traffic between hosts is encrypted or goes to
+ * another cluster (the "mesh"). weir's WireGuard devices have no address and no route: the programs hand packets to
+ * them, and take packets from them.
  *
- * Between clusters, the IP header also has a tag of the identity that the sender expects at the destination. The tag is
- * a short hash. The sender's egress policy has allowed the packet for that identity, but the address may belong to
- * another container by now. The receiver then drops the packet.
+ * The receiver must learn the sender's "identity", the number by which policy refers to a container. So inside
+ * WireGuard, a packet gets a further IP header and a GRE header (RFC 2890), whose key field is the identity. The
+ * addresses in that IP header are no real ones, but numbers that stand for the WireGuard keys of both hosts. WireGuard
+ * chooses the peer by the destination, and accepts a source only from the peer that has this key. So the source proves
+ * which host has sent the packet.
+ *
+ * Between clusters, the sender's egress policy may have allowed a packet for a container whose address belongs to
+ * another container by now. So the IP header also has a "tag", a short hash of the identity that the sender expects at
+ * the destination. The receiver drops a packet with the wrong tag.
  */
 #pragma once
 #include "../config.h"

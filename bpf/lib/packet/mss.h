@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
 /*
- * The maximum segment size that a TCP handshake announces (RFC 9293 section 3.7.1). The programs lower it for
- * connections through a tunnel whose MTU is less than that of the client or the server.
+ * Keeps TCP segments small enough for a tunnel between hosts whose MTU is less than that of the client or the server.
+ * The programs lower the maximum segment size (MSS) that the handshake announces (RFC 9293 section 3.7.1), so that the
+ * segments need no fragmentation. This is known as MSS clamping.
  */
 #pragma once
 #include "packet.h"

@@ -1,6 +1,9 @@
 /* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
 /*
- * A parsed packet, and the flow that it belongs to.
+ * The definitions on which all packet handling builds: header offsets, `struct packet` with the parsed headers of one
+ * packet, and `struct tuple` with the addresses and ports of its flow, by which policy and connection tracking decide.
+ * An ICMP error contains ("quotes") the start of the packet that caused it, and belongs to that packet's flow. The
+ * programs accept these layouts, with offsets in bytes:
  *
  *   0        14     34                42            62
  *   Ethernet | IPv4 | TCP, UDP, SCTP

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
 /*
- * Parses a frame of either IP version into the context. The result is `context->packet` (packet.h), on which all later
- * steps of the slow path work.
+ * The first step for a packet that needs a full decision: parses a frame of either IP version, and rejects other
+ * protocols. The result is `context->packet` (packet.h) in the per-CPU state of the current packet, from which policy
+ * and connection tracking take its addresses and ports.
  */
 #pragma once
 #include "parse4.h"

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
 /*
- * Parses an IPv4 frame into the context. It returns a drop reason for packets that policy cannot be applied to, such as
- * those with IP options. The result is `context->packet` (packet.h). `extent` has the offsets of the L4 header and of
- * the packet's end, which may be before the end of a padded frame.
+ * Parses an IPv4 frame, so that policy and connection tracking have its addresses and ports. The result is
+ * `context->packet` (packet.h), in the per-CPU state of the current packet. Packets that policy cannot be applied to,
+ * such as those with IP options, get a drop reason. `extent` has the offsets of the L4 header and of the packet's end,
+ * which may be before the end of a padded frame.
  */
 #pragma once
 #include "transport.h"

@@ -1,8 +1,11 @@
 /* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
 /*
- * Parses an IPv6 frame into the context. Two extension headers (RFC 8200) are supported, alone and directly after the
- * IPv6 header: the fragment header, and the hop-by-hop header of a jumbo payload. Drops packets that policy cannot be
- * applied to, each with a specific reason.
+ * Parses an IPv6 frame, so that policy and connection tracking have its addresses and ports. The result is
+ * `context->packet` (packet.h), in the per-CPU state of the current packet. `parse6` is the entry point.
+ *
+ * Two extension headers (RFC 8200) are supported, alone and directly after the IPv6 header: the fragment header, and
+ * the hop-by-hop header of a jumbo payload. Packets that policy cannot be applied to, such as those with other
+ * extension headers, get a specific drop reason. `extent` has the offsets of the L4 header and of the packet's end.
  */
 #pragma once
 #include "transport.h"

@@ -1,10 +1,16 @@
 /* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
 /*
- * Changes to packet headers. The L4 checksum is updated with kernel helpers, because only the kernel knows whether it
- * is complete or left to checksum offload. Fields that only the IPv4 header checksum covers are written directly.
- * Address translation uses them. The caller writes the old and the new address and port of one end into
- * `context->rewrite`, and calls `rewrite_apply`. An ICMP error is harder, because it also contains ("quotes") the start
- * of the packet that caused it, with that end in the opposite position.
+ * Writes address translations into packets, for masquerading, published ports and services, and decrements their TTL.
+ * The caller puts the old and the new address and port of one end into `context->rewrite`, and calls `rewrite_apply`.
+ * An ICMP error is harder, because it also contains ("quotes") the start of the packet that caused it, with that end in
+ * the opposite position.
+ *
+ * Each change must keep the checksums right. The L4 checksum is updated with kernel helpers, because only the kernel
+ * knows whether it is complete or left to checksum offload. Fields that only the IPv4 header checksum covers are
+ * written directly.
+ *
+ * The `remap_` functions at the end serve connections whose client port was replaced by a "mapped" one, because another
+ * connection had the same addresses and ports (connection/remap.h).
  */
 #pragma once
 #include "../connection/nat.h"

@@ -1,8 +1,10 @@
 /* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
 /*
- * Checks rules that require authentication, that is, a proven identity of the peer. The identity of a container of this
- * host is proven, because it cannot spoof its address. That of a container of another host is proven while packets are
- * accepted from that host only with its WireGuard key.
+ * A policy rule can require authentication: it then allows a peer only if the peer's identity is proven. weir needs no
+ * handshake for that. The identity of a container of this host is proven, because the container cannot spoof its
+ * address. The identity of a container of another host is proven while this host accepts that host's packets only
+ * through WireGuard. `authentication_check` denies all other peers. A `side` is the source or the destination of the
+ * current packet (context.h).
  */
 #pragma once
 #include "../context.h"
@@ -26,8 +28,9 @@ static __always_inline bool is_local(const struct side *side)
 }
 
 /*
- * Whether the flow is between this host and another one, on an encrypted path. Another host's own processes use that
- * path only to connect to the address of a container on a network of the cluster.
+ * Whether the flow is between this host and another one, on an encrypted path. The remote end must be a container, or
+ * else a process of the other host that has opened the connection directly to a container on a cluster-wide network
+ * (ENDPOINT_SPANNED). Other traffic of a host's own processes does not use that path.
  */
 __noinline int flow_is_encrypted(void)
 {

@@ -1,9 +1,13 @@
 /* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
 /*
- * Evaluates policy for a flow: that of the initiator for egress, and that of the responder for ingress. The initiator
- * is the end that opens the connection, and the responder the other one. Only the ends on this host are evaluated. In
- * each lookup, the "subject" is the identity whose rules apply, and the "peer" that of the other end. `flow_decide` is
- * the entry point; verdict.h caches its result.
+ * Decides whether the user's rules allow a connection. Both ends have a say: the egress rules of the "initiator", which
+ * opens the connection, and the ingress rules of the "responder". This host evaluates only the ends that are its own
+ * containers, which have an `endpoint` number. `flow_decide` is the entry point, and verdict.h caches its result.
+ *
+ * Rules refer to "identities": numbers that stand for all containers with the same labels, for the host, or for
+ * addresses outside ("the world"). In each lookup, the "subject" is the identity whose rules apply, and the "peer" that
+ * of the other end. For example, web -> db:5432 needs an egress lookup with subject web and peer db, and an ingress
+ * lookup with subject db and peer web. A `side` is what is known about one end (context.h).
  */
 #pragma once
 #include "../service/balance.h"
@@ -132,7 +136,10 @@ static __always_inline bool is_internal(const struct side *initiator, const stru
 	       (identity_is_world(responder->identity) || responder->identity == IDENTITY_REMOTE_NODE);
 }
 
-/* Whether `peer` is a container of another cluster, and `own` is no address on a mesh network. */
+/*
+ * Whether `peer` is a container of another cluster, and `own` is not on a network that is visible to other clusters (a
+ * mesh network). No rule can allow such a flow.
+ */
 static __always_inline bool is_outside_mesh(const struct side *peer, const struct side *own)
 {
 	return peer->identity >= IDENTITY_MESH && !(own->flags & ENDPOINT_MESH);

@@ -1,9 +1,12 @@
 /* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
 /*
- * The host firewall, for the flows that its table in nftables does not decide on: those from the host's containers to
- * its processes, and those from outside to published ports with direct host routing. The host's rules are in
- * weir_policy like those of a container, with IDENTITY_HOST as their subject. Direct host routing means that the
- * programs forward these packets, so that they bypass netfilter.
+ * The host firewall applies the user's rules to connections to the host itself. An nftables table enforces most of it.
+ * This file decides on the flows that the table does not decide on: those from the host's containers to its processes,
+ * and those from outside to published ports with `host-routing: direct`, where the BPF programs forward packets past
+ * netfilter.
+ *
+ * The host's rules are in weir_policy like those of a container. Their "subject", the identity whose rules apply, is
+ * IDENTITY_HOST. The "peer" is the client's identity, and its "class" a wider group, such as all addresses outside.
  */
 #pragma once
 #include "../event.h"

@@ -1,9 +1,13 @@
 /* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
 /*
- * IP cache: identities of addresses that are not endpoints of this host, by longest prefix match. They belong to the
- * host, to endpoints of other nodes, to CIDRs of the policy, or to the world. An identity is the number by which policy
- * refers to a peer. The numbers in enum identity are reserved; the agent gives containers a number for each set of
- * labels. Despite the name, the kernel evicts nothing: only the agent adds and removes entries.
+ * Policy refers to "identities", but a packet has only addresses. An identity is a number: those in enum identity are
+ * reserved, and the agent (weir's daemon) gives containers one for each set of labels. The IP cache finds the identity
+ * of every address that is not a container of this host, by longest prefix match. Such an address belongs to this host,
+ * to another host or a container there, to a CIDR that a rule names, or to "the world", which is everything else.
+ *
+ * Despite the name, the kernel evicts nothing: only the agent adds and removes entries. A "floating address" is an
+ * address for published ports that can move between hosts. A "network group" is a set of networks whose containers
+ * reach each other without rules.
  */
 #pragma once
 #include "../packet/addr.h"

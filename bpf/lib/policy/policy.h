@@ -1,15 +1,19 @@
 /* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
 /*
- * Policy map: (generation, subject, peer, direction, protocol, port) -> verdict.
+ * The user's rules in the form in which the BPF programs look them up. The agent, weir's daemon, compiles them into one
+ * trie for the whole host: (generation, subject, peer, direction, protocol, port) -> verdict.
  *
- * The subject is the identity whose rules apply, and the peer is the other end. There is one trie for the whole host. A
- * new policy revision is written beside the current one, under a new generation number. Then the host's config is set
- * to that generation, so each packet sees exactly one revision. Protocol and port come last in the key because only
- * they can be wildcards: the trie returns the longest match.
+ * Subject and peer are "identities": numbers that stand for all containers with the same labels, for the host, or for a
+ * CIDR. The subject is the one whose rules apply, and the peer is the other end. For example, "db accepts web on TCP
+ * port 5432" is (7, db, web, ingress, TCP, 5432) -> allow. Protocol and port come last in the key because only they can
+ * be wildcards: the trie returns the longest match.
  *
- * Each connection needs three lookups: by the peer's identity, by the peer's class (NETWORK: the initiator is on the
- * network of the address that it connects to; WORLD: a CIDR identity) and for any peer. A deny in any of them wins,
- * then an allow. Without a match the connection is denied.
+ * The generation numbers the revisions of the policy. A new revision is written beside the current one, and then the
+ * host's config is set to its generation, so each packet sees exactly one revision.
+ *
+ * Each connection needs three lookups (`policy_decide`): by the peer's identity, by the peer's "class", and for any
+ * peer. A class is a wider group: NETWORK if the client is on the network of the address that it connects to, and WORLD
+ * for the identity of a CIDR. A deny in any lookup wins, then an allow. Without a match the connection is denied.
  */
 #pragma once
 #include "../packet/addr.h"

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
 /*
- * Claims are secondary source addresses that the label weir.sources allows a container. Those in the subnet of its
- * network are virtual addresses. Several containers may claim the same virtual address. The last one that has announced
- * it, by ARP or neighbour discovery, is its holder and gets its packets.
+ * weir drops a container's packets if their source address is not its own. Some containers need further addresses,
+ * which the label weir.sources allows. A "claim" is one prefix of that label. A claimed address in the subnet of the
+ * container's network is a "virtual address", which several containers may claim. The last one that has announced it,
+ * by ARP or neighbour discovery, is its "holder" and gets its packets. This file checks claims and tracks the holders.
  *
  * For example, two containers that run keepalived both claim its virtual address, and the active one holds it. A claim
  * outside the subnet lets a router forward packets from the addresses behind it.

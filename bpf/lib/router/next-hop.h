@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
 /*
- * Finds the next hop through which a container has routed a packet. Only the destination MAC address of the frame shows
- * it. So ARP and neighbour discovery answer for each address other than the gateway's with a MAC address that encodes
- * it, and no table is needed:
+ * A container may route packets via another container of its network, such as a VPN gateway. weir has no bridge, so the
+ * programs must find out that next hop themselves, and only the frame's destination MAC address shows it. So weir
+ * answers ARP and neighbour discovery for each address other than the gateway's with a MAC address that encodes the
+ * address, and needs no table:
  *
  *   0e | kind | last four bytes of the address
  *

@@ -1,13 +1,16 @@
 /* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
 /*
- * Packets that a container routes via a neighbour, and those from or to a secondary address (claims.h). They go to a
- * container of the same network on this host, or are dropped. Policy sees the two containers. For an address behind one
- * of them, `range` of its side has the identity that the address has in the world; the initiator's egress rules have to
- * allow that, too. These packets never take the fast path, which checks neither claims nor next hops.
+ * Lets a container act as a router for its "neighbours", the other containers of its network on this host, as a VPN
+ * container does. This file decides on packets that a container routes via a neighbour, and on those from or to a
+ * secondary address, which the label weir.sources allows (claims.h). Such packets go to a neighbour or are dropped.
+ * They never take the fast path, which checks neither secondary addresses nor next hops.
+ *
+ * Policy sees the two containers. An address is "behind" a container if the container forwards for it. So that a router
+ * is no way around egress rules, the client's rules must allow that address too. Its identity, the number by which
+ * policy refers to it, is put into `range` of the source or destination ("side") in the context.
  *
  * For example, a container routes 192.168.7.0/24 via a VPN container. Its packet to 192.168.7.9 is delivered to the VPN
- * container if policy allows both that container and 192.168.7.9 as its destination. In this file, a "side" is the
- * source or the destination in the context, and "behind" a container is any address that it forwards for.
+ * container if policy allows both that container and 192.168.7.9 as its destination.
  */
 #pragma once
 #include "../dns/dns-proxy.h"

@@ -1,12 +1,14 @@
 /* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
 /*
- * Load balancing: several backends behind one frontend. The hash of a new connection selects its backend, so repeated
- * packets select the same one. When the backend has replied, weir_balance stores the choice. So a later change of the
- * backends does not move the connection.
+ * Load balancing: chooses one of several containers ("backends") for a connection to a "frontend", which is a published
+ * port or a port of a service. A service has a list of "slots" in weir_backend, one for each unit of a backend's
+ * weight. The hash of a new connection selects a slot, so repeated packets select the same one (`balance_choose`). When
+ * the backend has replied, weir_balance stores the choice (`balance_store`), and later packets use it
+ * (`balance_continue`). So a change of the backends does not move open connections.
  *
- * A frontend is a published port or a port of a service. A service has a list of "slots" in weir_backend, one for each
- * unit of a backend's weight, and the hash selects a slot. With "affinity", all connections of a client get the same
- * backend. A backend "drains" if it has no slot any more, but keeps its open connections.
+ * With "affinity", all connections of a client get the same backend. A backend is "open" while it takes new
+ * connections. It "drains" if it has no slot any more, but keeps the connections that it has. Times are in ticks of
+ * 1.07 s.
  */
 #pragma once
 #include "../context.h"
@@ -120,9 +122,12 @@ static __always_inline bool balance_drains(const struct packet *packet, const st
 }
 
 /*
- * Replaces the flow's destination by the backend of its connection, or of the client if the service has affinity.
- * Returns whether one is stored that can be used: a backend that takes no new connections keeps its existing ones,
- * without TCP only if it drains. `flags` are those of the service.
+ * Replaces the flow's destination by the stored backend of its connection, or of its client if the service has
+ * affinity. Returns false if none can be used, so that the caller chooses one. `flags` are those of the service.
+ *
+ * A later TCP segment or an ICMP error always uses the connection's backend. Any other packet uses it while the stored
+ * choice has not expired and the backend is open. After that, only a flow other than TCP stays: if it still gets
+ * replies, and its backend is open or drains.
  */
 __noinline int balance_continue(__u32 has_affinity, __u32 flags)
 {
@@ -156,8 +161,9 @@ __noinline int balance_continue(__u32 has_affinity, __u32 flags)
 }
 
 /*
- * Replaces the flow's destination by the backend of a slot, if it is suitable or `is_required` is set. Returns
- * FIT_CONNECTED if it did, else FIT_CLASH.
+ * Replaces the flow's destination by the backend of a slot, if that suits the packet or `is_required` is set. A backend
+ * suits a packet that may open a connection unless the ports clash. It suits a later TCP segment or an ICMP error only
+ * if it has that connection. Returns FIT_CONNECTED if it has replaced the destination, else FIT_CLASH.
  */
 __noinline int balance_try(__u32 service, __u32 slot, __u32 is_required)
 {

@@ -1,8 +1,10 @@
 /* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
 /*
- * Lets containers reach a service on an external address: a further address of the service, besides its virtual IP. The
- * address need not be this host's. It may belong to another host or machine, so it keeps its entry in weir_ipcache, and
- * only the service's ports are translated. Clients outside are translated by netfilter instead.
+ * Lets containers reach a service on an "external address": a further address of the service besides its virtual IP,
+ * such as an external IP of a Kubernetes Service. Only the service's ports on that address lead to its backends. The
+ * address may belong to another host or machine, which must stay reachable on all other ports. So it cannot be marked
+ * as a service's address in weir_ipcache, the map that classifies addresses, and this file looks up address and port
+ * instead. Clients outside are translated by netfilter.
  */
 #pragma once
 #include "../connection/nat.h"

@@ -1,9 +1,12 @@
 /* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
 /*
- * Leads packets for a frontend, which is a published port or a port of a service, to the container behind it. A packet
- * to a published port goes to the container with its source address unchanged. The connection entry stores the
- * frontend, and replies get it as their source. After `frontend_resolve` the context contains the flow between client
- * and container, which policy and events use.
+ * Finds the container behind a "frontend": a published port of the host, or a port of a service. For example, with `-p
+ * 8080:80`, `frontend_resolve` replaces the destination 192.0.2.10:8080 by 10.210.0.3:80. It changes only `context`,
+ * the state of the current packet, so that policy and events see the flow between client and container; the frame is
+ * rewritten after the verdict. The connection's entry stores the frontend, and replies get it as their source.
+ *
+ * The container sees the client's own address, unless it could not reply to that address, as with an IPv6 link-local
+ * one. The functions at the end masquerade such clients.
  */
 #pragma once
 #include "../stack/output.h"
@@ -11,8 +14,9 @@
 #include "service.h"
 
 /*
- * Returns how many slots (service.h) of a balanced service the packet's client may use. The backends of this host have
- * the first slots, so a smaller number keeps the connection on this host.
+ * Returns among how many slots the backend for this client is chosen. A slot is a position in the service's list of
+ * backends (service.h). The backends of this host have the first slots, so a smaller number keeps the connection on
+ * this host.
  */
 static __always_inline __u32 frontend_slots(const struct context *context, const struct service *service)
 {

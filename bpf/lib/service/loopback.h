@@ -1,9 +1,12 @@
 /* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
 /*
- * IPv6 connections from the host's own sockets to published ports of containers without IPv6. Their packets pass the
- * loopback device, for all addresses of the host. Other published ports are translated in the socket (see socket.h).
- * That does not work here: the kernel refuses to send a datagram of an IPv6 socket to an IPv4 address, and so does a
- * socket with IPV6_V6ONLY.
+ * Lets a process of the host connect over IPv6 to a published port whose container has only IPv4, as `curl
+ * http://[::1]:8080` does. The host's other connections to published ports get the container's address in the socket,
+ * before there is a packet (socket.h). That does not work here: the kernel refuses to send a datagram of an IPv6 socket
+ * to an IPv4 address, and so does a socket with IPV6_V6ONLY.
+ *
+ * Packets to any address of the host pass the loopback device. So a program there takes these packets, applies policy,
+ * translates them to IPv4 (family.h) and delivers them to the container.
  */
 #pragma once
 #include "family.h"

@@ -1,13 +1,16 @@
 /* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
 /*
- * Runs on the host of a backend, and handles connections to a floating address that continue through another host,
- * because the address or the router's next hop has changed. netfilter on that host has chosen the same backend
- * (network/datapath/floating). The entry keeps its verdict, so a denied connection stays denied. Only the path of its
- * replies changes.
+ * Keeps connections open when their packets begin to arrive through another host. That happens with a "floating
+ * address": a service's address that can move between hosts. The host that receives a client's packet forwards
+ * ("relays") it to the container that serves it, the backend (relay.h). Replies must return through the same host,
+ * which is what "path" means here.
  *
- * A floating address is a service's address that moves between hosts. The host that receives a client's packet relays
- * it to the backend's host (relay.h), and replies must return through the same host. That host is what "path" means
- * here.
+ * For example, a client reaches a backend on host c through host a. Then the address moves to host b, or the router
+ * chooses b as its next hop. netfilter on b picks the same backend (network/datapath/floating). On c, the packet has
+ * the addresses and ports of an existing connection but another path, and would be dropped as a clash.
+ * `connection_move` instead points the connection's entry at b.
+ *
+ * This code runs on the backend's host. The entry keeps its verdict, so a denied connection stays denied.
  */
 #pragma once
 #include "relayed.h"

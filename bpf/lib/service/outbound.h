@@ -1,9 +1,12 @@
 /* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
 /*
- * If a container opens a connection to the world from a port that is published, the connection leaves from the
- * published port instead of a masquerade port. So the remote end sees the port on which it can reach the container. The
- * programs do this only with direct host routing. The published address and port are the connection's "frontend", and
- * weir_frontend finds them by the container's port.
+ * If a container opens a connection to a machine outside from a port that is published, the connection leaves from the
+ * published port instead of a masquerade port. So the remote end sees the port on which it can reach the
+ * container. For example, with `-p 6000:5000/udp`, a datagram from the container's port 5000 leaves from the host's
+ * port 6000.
+ *
+ * The programs do this only with `host-routing: direct`, where they translate addresses instead of netfilter. The
+ * published address and port are the connection's "frontend", and weir_frontend finds them by the container's port.
  */
 #pragma once
 #include "../context.h"

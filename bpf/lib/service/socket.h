@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
 /*
- * Socket-level load balancing for the host's own sockets: if a socket connects or sends to a published port of the
- * host, the destination is replaced by the container's address before there is a packet. The programs are attached to
- * the root cgroup, which contains all processes of the machine, so they ignore sockets outside the host's network
+ * Lets the host's own processes reach published ports and services, without a proxy process such as docker-proxy. If a
+ * socket connects or sends to such a port (the "frontend"), the programs replace the destination by the address of a
+ * container (the "backend") before there is a packet. `socket_resolve` decides that. The programs are attached to the
+ * root cgroup, which contains all processes of the machine, so they ignore sockets outside the host's network
  * namespace.
  *
  * For example, `curl 127.0.0.1:8080` on the host really connects to 10.210.0.3:80. `getpeername` and `recvmsg`
@@ -184,8 +185,9 @@ static __always_inline const struct backend *socket_choose(const struct service 
 }
 
 /*
- * As socket_choose, but keeps the backend for as long as it takes new connections. With affinity, the host is one client, so
- * all of its sockets get the same one.
+ * Returns the backend that is stored under `key` while that one takes new connections, else chooses and stores another.
+ * So the datagrams of a UDP socket keep their backend. With session affinity, the host is one client, so all its
+ * sockets share one key. Returns NULL if the service has no backend.
  */
 static __always_inline const struct backend *socket_continue(const struct service *service, const struct peer_key *key)
 {

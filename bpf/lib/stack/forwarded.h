@@ -1,9 +1,13 @@
 /* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
 /*
- * Packets that the host's stack sends or forwards to containers. netfilter has translated them already. They reach
- * `to_container`, or `to_overlay` if the container is on another host. The programs cannot see netfilter's connections,
- * so weir's nftables tables pass their result as a tag in `skb->priority` (enum stack_tag in handover.h), for example
- * STACK_PUBLISHED for a client of a published port.
+ * Applies policy to packets that reach a container through the host's network stack: from a process of the host, or
+ * forwarded from outside, as for a published port. They arrive at the program `to_container`, or at `to_overlay` if the
+ * container is on another host; this host then forwards ("relays") them through the tunnel.
+ *
+ * netfilter has already translated these packets, and the programs cannot see its connections. But policy must know
+ * whether the client has used a published port, and whether the host's own firewall has accepted the packet. So weir's
+ * nftables tables pass that as a "tag" in `skb->priority` (enum stack_tag in handover.h), for example STACK_PUBLISHED
+ * for a client of a published port.
  */
 #pragma once
 #include "../uplink.h"
@@ -14,7 +18,10 @@ static __always_inline bool is_refusal(const struct packet *packet)
 	return packet->is_error || (packet->tcp_flags & TCP_FLAG_RST_BIT);
 }
 
-/* Whether a container has sent the packet. Then a rule of the host has changed its destination. */
+/*
+ * Whether the host has received the packet from a container of weir. weir delivers packets between containers without
+ * the stack, so a rule of the host must have changed this one's destination.
+ */
 static __always_inline bool is_from_container(const struct __sk_buff *skb)
 {
 	const __u32 input = skb->ingress_ifindex;

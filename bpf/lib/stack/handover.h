@@ -1,8 +1,13 @@
 /* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
 /*
- * Hands admitted packets to the host's stack. It forwards them by its own routes, firewall and IPsec policies, and
- * netfilter translates them by the rules in weir's nftables tables (network/datapath/stack). "Direct host routing" is
- * the alternative, in which the programs forward and translate packets themselves (deliver.h).
+ * By default, traffic between containers and other machines passes the host's network stack, so that the host's routes,
+ * firewall and IPsec policies apply to it. netfilter translates its addresses, by the rules in weir's nftables tables
+ * (network/datapath/stack). This file hands packets that policy has allowed to the stack, and defines the tags by which
+ * the tables report back to the BPF programs.
+ *
+ * The alternative is "direct host routing", in which the programs forward and translate packets themselves (deliver.h).
+ * Even then, an IPv4 packet that needs fragmenting passes the stack. A "frontend" is the published port or service
+ * address that a client has used.
  */
 #pragma once
 #include "../connection/nat.h"

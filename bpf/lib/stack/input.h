@@ -1,10 +1,13 @@
 /* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
 /*
- * Clients of published ports that netfilter does not lead to a container: IPv6 clients of a container without IPv6,
- * those with a link-local address, and those that a rule of the host has redirected. With its bridge driver, Docker
- * serves them by docker-proxy, a process of the host, so the host's firewall rules for input apply to them. weir keeps
- * that behaviour. After these rules, weir's table sends their packets to the loopback device, and they are translated
- * by the programs, as with direct host routing.
+ * Serves the clients of published ports that netfilter does not lead to a container: IPv6 clients of a container
+ * without IPv6, clients with a link-local address, and those that a rule of the host has redirected. With its bridge
+ * driver, Docker serves them by docker-proxy, a process of the host, so the host's firewall rules for input apply to
+ * them. weir keeps that behaviour without such a process.
+ *
+ * Their packets first pass the host's input rules. Then weir's nftables table sets a tag in `skb->priority`, and sends
+ * them to the loopback device. There `input_receive` finds the container behind the port, applies policy, and
+ * translates and delivers the packet.
  */
 #pragma once
 #include "../service/loopback.h"

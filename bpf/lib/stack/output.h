@@ -1,9 +1,13 @@
 /* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
 /*
- * Replies to the clients of input.h, such as IPv6 clients of a container without IPv6. With Docker's bridge driver,
- * docker-proxy sends them from a socket of the host, so the host's rules for output and its IPsec policies apply. A
- * program cannot send such a packet, but netfilter can: the reply goes to the loopback device, where weir's table sends
- * a copy as the host's own (network/datapath/stack/port-rules.ts).
+ * Sends a container's reply so that the host's firewall sees it as the host's own packet. This is for the clients of
+ * published ports that netfilter cannot translate, such as IPv6 clients of a container without IPv6 (input.h). With
+ * Docker's bridge driver, docker-proxy sends their replies from a socket of the host, so the host's rules for output
+ * and its IPsec policies apply, and weir keeps that behaviour.
+ *
+ * A BPF program cannot send such a packet, but netfilter can. So the reply goes to the loopback device with the
+ * priority STACK_OUTPUT, and there weir's nftables table sends a copy as the host's own
+ * (network/datapath/stack/port-rules.ts).
  */
 #pragma once
 #include "../packet/rewrite.h"
