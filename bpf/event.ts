@@ -1,7 +1,13 @@
+/**
+ * The type of the events from which the agent, weir's daemon, makes the flows of `weir observe`. Most come from the BPF
+ * programs (the datapath), and describe a verdict, a drop or a forwarded packet. The agent creates some itself, so the
+ * fields that only the programs know are optional.
+ */
 import type { Event as DatapathEvent } from './layout.gen.ts';
 
 /** The fields that only the datapath can fill. */
-type OfPacket = 'pid' | 'command' | 'encrypted' | 'proxied';
+type DatapathOnly = 'pid' | 'command' | 'encrypted' | 'proxied';
 
 /** An event of the datapath, or one that the agent creates, which has no process and is neither encrypted nor proxied. */
-export interface Event extends Omit<DatapathEvent, OfPacket>, Partial<Pick<DatapathEvent, OfPacket>> {}
+export interface Event
+  extends Omit<DatapathEvent, DatapathOnly>, Partial<Pick<DatapathEvent, DatapathOnly>> {}

@@ -1,9 +1,11 @@
 /**
- * The datapath in C, its map layouts in TypeScript, and the loader.
- * Guarantees: layouts are generated from BTF. Programs are replaced without a gap. Maps and links are pinned and
- * survive the process. This folder makes no policy decisions and does not know Docker.
- * Note: addresses in maps have 16 bytes, with IPv4 mapped into IPv6; identities and generations are in host byte
- * order.
+ * The entry of the package bpf/, through which the agent (weir's daemon) uses the "datapath": the eBPF programs,
+ * written in C, that forward and filter the packets of containers. It exports their loader, typed access to their maps,
+ * and the stream of their events. This package makes no policy decisions and does not know Docker.
+ *
+ * The TypeScript layouts of the maps are generated from the C types (BTF). Programs are replaced without a gap. Maps
+ * and links are pinned, so traffic continues while the agent is stopped. Addresses in maps have 16 bytes, with IPv4
+ * mapped into IPv6; identities and policy generations are in host byte order.
  */
 export { Conversion } from './loader/conversion.ts';
 export * from './drop-reason.ts';

@@ -1,4 +1,7 @@
-/** The compiled programs. The paths are valid from dist/bpf and from dist/bundle. */
+/**
+ * The files into which the build compiles the BPF programs (*.bpf.c), and from which the loaders read them. The paths
+ * are relative to this module after the build, and are valid both from dist/bpf and from dist/bundle.
+ */
 export const DATAPATH_ELF = new URL('../bpf/datapath.bpf.o', import.meta.url);
 export const SOCKET_ELF = new URL('../bpf/socket.bpf.o', import.meta.url);
 export const RESOLVER_ELF = new URL('../bpf/resolver.bpf.o', import.meta.url);

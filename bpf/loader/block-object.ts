@@ -1,7 +1,10 @@
 /**
- * Loads the programs for block lists. Their maps are their own, so a migration of the datapath's maps does not affect
- * them. They are in block.bpf.c and block-xdp.bpf.c, and features/block attaches them. `room` is always the capacity of
- * the hash map for single IPv4 addresses.
+ * Loads the BPF programs that enforce `weir block`, with which a user lists source addresses whose packets the host
+ * drops (block.bpf.c and block-xdp.bpf.c). features/block attaches the programs and fills their maps. These maps are
+ * separate from those of weir's other programs, so an upgrade that replaces those does not affect the block lists.
+ *
+ * `capacity` is always the size of the hash map for single IPv4 addresses. A hash map cannot grow, so a new capacity
+ * needs a new map.
  */
 import { readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
@@ -14,8 +17,8 @@ export type BlockMaps = Record<'address' | 'prefix' | 'exempt' | 'rules', BpfMap
 
 const ADDRESSES = 'weir_block_address';
 /** The maps that the XDP program shares with the tc programs. */
-const OF_XDP = [ADDRESSES, 'weir_block_prefix', 'weir_block_exempt'];
-const MAPS = [...OF_XDP, 'weir_block_rules', 'weir_block_flows'];
+const XDP_MAPS = [ADDRESSES, 'weir_block_prefix', 'weir_block_exempt'];
+const MAPS = [...XDP_MAPS, 'weir_block_rules', 'weir_block_flows'];
 
 export class BlockObject {
   readonly maps: BlockMaps;
@@ -24,16 +27,16 @@ export class BlockObject {
 
   /**
    * Uses the maps that are pinned in `folder`. Replaces them by empty ones if they have another layout: attached
-   * programs keep the former ones. If `room` is given, replaces the map of addresses by an empty one of that size.
-   * Drops are counted in `metrics`, if it is given.
+   * programs keep the former ones. If `capacity` is given, replaces the map of addresses by an empty one of that size.
+   * Drops are counted in `metrics`, if it is given. `loaded` is the object that `loadAsync` has loaded already.
    */
-  constructor(folder: string, metrics?: BpfMap, room?: number, loaded?: BpfObject) {
+  constructor(folder: string, metrics?: BpfMap, capacity?: number, loaded?: BpfObject) {
     try {
-      this.#tc = loaded ?? BpfObject.load(...prepareLoad(folder, metrics, room));
+      this.#tc = loaded ?? BpfObject.load(...prepareLoad(folder, metrics, capacity));
     } catch (error) {
       if (!isIncompatible(error)) throw error;
       rmSync(folder, { recursive: true, force: true });
-      this.#tc = BpfObject.load(...prepareLoad(folder, metrics, room));
+      this.#tc = BpfObject.load(...prepareLoad(folder, metrics, capacity));
     }
     const map = (name: keyof BlockMaps): BpfMap => this.#tc.map(`weir_block_${name}`);
     this.maps = {
@@ -45,20 +48,22 @@ export class BlockObject {
   }
 
   /** Like the constructor, but the kernel creates the maps and verifies the programs on a worker thread. */
-  static async loadAsync(folder: string, metrics?: BpfMap, room?: number): Promise<BlockObject> {
-    const loaded = await BpfObject.loadAsync(...prepareLoad(folder, metrics, room)).catch(
+  static async loadAsync(folder: string, metrics?: BpfMap, capacity?: number): Promise<BlockObject> {
+    const loaded = await BpfObject.loadAsync(...prepareLoad(folder, metrics, capacity)).catch(
       (error: unknown) => {
         if (isIncompatible(error)) return undefined;
         throw error;
       },
     );
-    return new BlockObject(folder, metrics, room, loaded);
+    return new BlockObject(folder, metrics, capacity, loaded);
   }
 
   /** Returns the descriptor of a program. Loads the XDP program at its first use, and throws if the kernel refuses it. */
   program(name: BlockProgram): number {
     if (name !== 'xdp') return this.#tc.program(`block_${name}`);
-    const sharedMaps = Object.fromEntries([...OF_XDP, 'weir_metrics'].map((map) => [map, this.#tc.map(map)]));
+    const sharedMaps = Object.fromEntries(
+      [...XDP_MAPS, 'weir_metrics'].map((map) => [map, this.#tc.map(map)]),
+    );
     this.#xdp ??= BpfObject.load(readFileSync(BLOCK_XDP_ELF), { name: 'weir_block_xdp', sharedMaps });
     return this.#xdp.program('block_xdp');
   }
@@ -70,7 +75,7 @@ export class BlockObject {
 }
 
 /** Returns the capacity of the pinned address map; undefined if there is none. */
-function pinnedRoom(folder: string): number | undefined {
+function pinnedCapacity(folder: string): number | undefined {
   const map = BpfMap.openPinned(join(folder, ADDRESSES));
   map?.close();
   return map?.maxEntries;
@@ -81,19 +86,23 @@ function isIncompatible(error: unknown): boolean {
 }
 
 /**
- * Returns the arguments for `BpfObject.load`. If `newRoom` is given, it removes the pin of the address map, so that a
- * map of that size is created.
+ * Returns the arguments for `BpfObject.load`. If `newCapacity` is given, it removes the pin of the address map, so that
+ * a map of that size is created.
  */
-function prepareLoad(folder: string, metrics?: BpfMap, newRoom?: number): Parameters<typeof BpfObject.load> {
-  if (newRoom !== undefined) rmSync(join(folder, ADDRESSES), { force: true });
-  const room = newRoom ?? pinnedRoom(folder);
+function prepareLoad(
+  folder: string,
+  metrics?: BpfMap,
+  newCapacity?: number,
+): Parameters<typeof BpfObject.load> {
+  if (newCapacity !== undefined) rmSync(join(folder, ADDRESSES), { force: true });
+  const capacity = newCapacity ?? pinnedCapacity(folder);
   return [
     readFileSync(BLOCK_ELF),
     {
       name: 'weir_block',
       mapPins: Object.fromEntries(MAPS.map((name) => [name, join(folder, name)])),
       sharedMaps: metrics === undefined ? {} : { weir_metrics: metrics },
-      maxEntries: room === undefined ? {} : { [ADDRESSES]: room },
+      maxEntries: capacity === undefined ? {} : { [ADDRESSES]: capacity },
     },
   ];
 }

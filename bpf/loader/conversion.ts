@@ -1,8 +1,10 @@
 /**
- * Copies entries between maps of different layouts. A field with the same name and type in both layouts is copied, all
- * others are zero. So a field whose meaning changes needs a new name in C. A map migration uses this after an upgrade or
- * a change of size (map-migration.ts). The layouts come from the type information (BTF) that the kernel keeps with each
- * map, so no code is needed for a particular old version.
+ * Copies the entries of a BPF map into a new map whose C structs or size differ. An upgrade or a change of a map's size
+ * needs new maps, and without their old entries open connections would break (map-migration.ts).
+ *
+ * A "layout" lists the fields of a map's key and value. It comes from the type information (BTF) that the kernel keeps
+ * with each map, so no code is needed for a particular old version. A field with the same name and type in both layouts
+ * is copied, wherever it is, and all other fields are zero. So a field whose meaning changes needs a new name in C.
  */
 import {
   type BpfMap,
@@ -61,6 +63,7 @@ function fieldId({ type, path }: Fields[number]): string {
   return `${type} ${path.replace(/\w+$/, (name) => RENAMED[name] ?? name)}`;
 }
 
+/** How to convert a key or a value: the byte ranges to copy. */
 interface Plan {
   parts: Part[];
   /** Whether every field of the new layout is in the old one, or was padding there. */
@@ -108,13 +111,13 @@ export class Conversion {
   readonly #seen = new SeenEntries();
 
   private constructor(from: BpfMap, to: BpfMap, layouts: [MapLayout, MapLayout], amendment?: Amendment) {
-    const [one, other] = layouts;
+    const [oldLayout, newLayout] = layouts;
     this.#from = from;
     this.#to = to;
-    this.#amend = amendment?.(one, other);
-    this.#key = planConversion(one.key, other.key);
-    this.#value = planConversion(one.value, other.value);
-    this.#expiry = expiryOffset(one.value) === undefined ? undefined : expiryOffset(other.value);
+    this.#amend = amendment?.(oldLayout, newLayout);
+    this.#key = planConversion(oldLayout.key, newLayout.key);
+    this.#value = planConversion(oldLayout.value, newLayout.value);
+    this.#expiry = expiryOffset(oldLayout.value) === undefined ? undefined : expiryOffset(newLayout.value);
   }
 
   /**
@@ -122,10 +125,10 @@ export class Conversion {
    * the maps has no BTF.
    */
   static between(from: BpfMap, to: BpfMap, amendment?: Amendment): Conversion | undefined {
-    const [one, other] = [mapLayout(from.fd), mapLayout(to.fd)];
+    const [oldLayout, newLayout] = [mapLayout(from.fd), mapLayout(to.fd)];
     const isAlike = from.type === to.type || (HASHES.includes(from.type) && HASHES.includes(to.type));
-    if (one === undefined || other === undefined || !isAlike) return undefined;
-    const conversion = new Conversion(from, to, [one, other], amendment);
+    if (oldLayout === undefined || newLayout === undefined || !isAlike) return undefined;
+    const conversion = new Conversion(from, to, [oldLayout, newLayout], amendment);
     return conversion.#key.isWhole ? conversion : undefined;
   }
 
@@ -160,6 +163,7 @@ export class Conversion {
     return this.#amend?.({ key, value, former }) === false ? undefined : { key, value };
   }
 
+  /** Writes an entry, unless the new map has one that does not expire earlier, or is full. */
   #add(key: Buffer, value: Buffer): void {
     const present = this.#to.lookup(key);
     if (present !== undefined && !this.#expiresLater(value, present)) return;

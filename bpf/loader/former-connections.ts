@@ -1,7 +1,9 @@
 /**
- * Adjusts connection entries during a map migration, where copying the fields of the same name is not enough. A migration
- * moves the entries of an older version's maps into new ones (map-migration.ts). An `Amendment` corrects each copied
- * entry, and returns false to leave it out. The fields are those of `struct ct_entry` in bpf/lib/connection/conntrack.h.
+ * Keeps connections open across an upgrade from a version of weir that stored them differently. An upgrade copies the
+ * entries of the old BPF maps into new ones, field by field under the same name (map-migration.ts). This file has the
+ * corrections for the cases in which that is not enough. An `Amendment` gets the old and the new layout, and returns a
+ * function that corrects one copied entry, or returns false to leave it out. That function gets the new `key` and
+ * `value`, and the old value as `former`. The fields are those of `struct ct_entry` in bpf/lib/connection/conntrack.h.
  */
 import { TCP } from '../../base/core/index.ts';
 import type { MapLayout } from '../../base/kernel/index.ts';
@@ -31,12 +33,15 @@ function findFields<Name extends string>(fields: MapLayout['value'], ...names: N
 }
 
 /**
- * Adjusts an entry of weir_ct. The ticket queues (bpf/lib/connection/table.h) start empty, so each connection must take a
- * new ticket with its next packet. `serial` 0 means that it has none, and `stamp` 0 sends that packet to the slow path.
+ * Adjusts an entry of the connection table, weir_ct. The programs delete an ended connection only if it has a "ticket"
+ * in an eviction queue (bpf/lib/connection/table.h), and the new queues start empty. `serial` 0 means that the entry
+ * has no ticket, and `stamp` 0 sends its next packet to the slow path, which issues one.
  */
 export const amendConnection: Amendment = (from, to) => {
   const { serial, stamp } = findFields(to.value, 'serial', 'stamp');
-  const splitState = from.value.some(({ path }) => path === 'acknowledged') ? stateOf(from, to) : undefined;
+  const splitState = from.value.some(({ path }) => path === 'acknowledged')
+    ? convertOldState(from, to)
+    : undefined;
   return (entry) => {
     serial.set(entry.value, 0);
     stamp.set(entry.value, 0);
@@ -45,10 +50,13 @@ export const amendConnection: Amendment = (from, to) => {
 };
 
 /**
- * Converts the state from an old layout, in which `expected` also served as `handshake` and `replied_at`, and `flags`
- * had the FINs.
+ * Converts an entry from the old layout that has the field `acknowledged`. There, two bits of `flags` recorded the
+ * FINs, which now have a field each. And `expected` held one of three numbers that now have a field each:
+ * - TCP with `acknowledged` set: the sequence number against which resets are checked. It stays in `expected`.
+ * - Other TCP: the number that acknowledges the server's SYN-ACK, now `handshake`.
+ * - Other protocols: the time of the last reply, now `replied_at`.
  */
-const stateOf: Amendment = (from, to) => {
+const convertOldState: Amendment = (from, to) => {
   const old = findFields(from.value, 'flags', 'acknowledged', 'answered', 'expected');
   const state = findFields(to.value, 'flags', 'answered', 'initiator_closed', 'responder_closed');
   const numbers = findFields(to.value, 'expected', 'handshake', 'replied_at');
@@ -63,7 +71,6 @@ const stateOf: Amendment = (from, to) => {
     state.initiator_closed.set(value, Number((flags & FIN_INITIATOR) !== 0));
     state.responder_closed.set(value, Number((flags & FIN_RESPONDER) !== 0));
     state.answered.set(value, Number(isAnswered));
-    // Without `acknowledged`, the old `expected` held the handshake number for TCP, and else the time of the last reply.
     if (isAcknowledged) return true;
     numbers.expected.set(value, 0);
     (isTcp ? numbers.handshake : numbers.replied_at).set(value, old.expected.get(former));
@@ -72,8 +79,9 @@ const stateOf: Amendment = (from, to) => {
 };
 
 /**
- * Selects the backends of clients with affinity from weir_balance, where former versions have stored them. Such an entry
- * applies to all connections of a client, so it has no client port.
+ * Selects the entries of the old weir_balance that now belong in weir_affinity. With session affinity, all connections
+ * of a client go to the same backend of a service. Former versions stored that backend in weir_balance, among those of
+ * single connections, under the client port 0.
  */
 export const selectAffinity: Amendment = (_, to) => {
   const port = findField(to.key, 'remote_port');

@@ -1,6 +1,8 @@
 /**
- * Migrates to maps of another layout without packet loss. The current programs keep using the old maps while new maps
- * are created and filled beside them. Then every hook gets its new program, and the old maps are deleted.
+ * Replaces the BPF maps without losing packets or connections, when an upgrade has changed their structs or the user
+ * has changed their size. A loaded program is bound to its maps, so maps and programs must change together. The old
+ * programs keep using the old maps while new maps are created and filled beside them. Then every hook gets its new
+ * program, and the old maps are deleted.
  *
  * The folders of the pins record the progress, so that the next process can continue after a crash at any point:
  *   maps/        in use; the only folder unless a migration is running
@@ -157,9 +159,10 @@ export class MapMigration {
     copy(flows, { onlyNew });
     const hooks = [...this.#hooks.values()];
     hooks.filter(({ attachBeside }) => !attachBeside).forEach(swap);
+    // Copy the connections that the old programs have opened meanwhile, before the hooks with two programs lose theirs.
     copy(flows, { onlyNew: true });
     hooks.filter((hook) => attached.has(hook)).forEach(swap);
-    for (const both of attached.values()) both[Symbol.dispose]();
+    for (const secondProgram of attached.values()) secondProgram[Symbol.dispose]();
     this.#folders.finish();
     this.close();
   }
@@ -173,10 +176,10 @@ export class MapMigration {
     const attached = new Map<Hook, Disposable>();
     for (const hook of this.#hooks.values()) {
       try {
-        const both = await hook.attachBeside?.();
-        if (both !== undefined) attached.set(hook, both);
+        const secondProgram = await hook.attachBeside?.();
+        if (secondProgram !== undefined) attached.set(hook, secondProgram);
       } catch (error) {
-        if (!hasGone(error)) throw error;
+        if (!isDeviceGone(error)) throw error;
       }
     }
     return attached;
@@ -195,7 +198,7 @@ function copy(conversions: readonly Conversion[], options: { onlyNew: boolean })
 }
 
 /** Whether an error means that the device of a hook was deleted. */
-function hasGone(error: unknown): boolean {
+function isDeviceGone(error: unknown): boolean {
   return error instanceof KernelError && ['ENOLINK', 'ENODEV'].includes(error.errno);
 }
 
@@ -203,6 +206,6 @@ function swap(hook: Hook): void {
   try {
     hook.swap();
   } catch (error) {
-    if (!hasGone(error)) throw error;
+    if (!isDeviceGone(error)) throw error;
   }
 }

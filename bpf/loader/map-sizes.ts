@@ -1,7 +1,8 @@
 /**
- * Chooses the sizes of the BPF maps that the agent loads. A size from the setting `bpf-map-size` comes first. Otherwise
- * the maps for connections are sized by the host's memory and by `nf_conntrack_max`, much as Linux sizes its own
- * connection table.
+ * A BPF map has a fixed size, and a full connection table drops new connections. This file chooses the sizes when the
+ * agent, weir's daemon, loads the maps. A size from the setting `bpf-map-size` comes first. Otherwise the connection
+ * table, weir_ct, is sized by the host's memory and by `nf_conntrack_max`, much as Linux sizes its own. The maps for
+ * its address translations (weir_nat, weir_balance) and its eviction queues (weir_young, weir_old) follow from that.
  */
 import { totalmem } from 'node:os';
 import { join } from 'node:path';
@@ -36,11 +37,11 @@ const LARGE_HOST = 1 << 18;
  */
 const MEMORY_PER_CONNECTION = 8192;
 /** The most open connections for which the table is sized automatically. */
-const MOST = 1 << 23;
+const MAX_CONNECTIONS = 1 << 23;
 /** The part of weir_ct that open connections may use; see bpf/lib/connection/table.h. */
-const OPEN = 3 / 4;
+const OPEN_FRACTION = 3 / 4;
 /** The size of weir_young, the eviction queue of the latest connections, as a fraction of weir_ct. */
-const YOUNG = 1 / 16;
+const YOUNG_FRACTION = 1 / 16;
 
 export function readHostSize(): HostSize {
   return { memory: totalmem(), conntrackMax: Number(readSysctl('net.netfilter.nf_conntrack_max') ?? 0) };
@@ -50,7 +51,7 @@ export function readHostSize(): HostSize {
 export function connectionsFor({ memory, conntrackMax }: HostSize): number {
   const wanted = 2 ** Math.ceil(Math.log2(conntrackMax));
   const affordable = 2 ** Math.floor(Math.log2(memory / MEMORY_PER_CONNECTION));
-  return Math.max(memory > 4 * GB ? LARGE_HOST : SMALL_HOST, Math.min(wanted, affordable, MOST));
+  return Math.max(memory > 4 * GB ? LARGE_HOST : SMALL_HOST, Math.min(wanted, affordable, MAX_CONNECTIONS));
 }
 
 /**
@@ -60,14 +61,14 @@ export function connectionsFor({ memory, conntrackMax }: HostSize): number {
  */
 export function mapSizesFor(configured: MapSizes, host: HostSize, pinned: MapSizes = {}): MapSizes {
   const atLeast = (name: string, size: number): number => Math.max(size, pinned[name] ?? 0);
-  const automatic = atLeast('weir_ct', Math.ceil(connectionsFor(host) / OPEN));
+  const automatic = atLeast('weir_ct', Math.ceil(connectionsFor(host) / OPEN_FRACTION));
   const { weir_ct: ct = automatic, weir_service: services } = configured;
   return {
     weir_ct: ct,
     weir_old: ct,
-    weir_young: Math.ceil(ct * YOUNG),
+    weir_young: Math.ceil(ct * YOUNG_FRACTION),
     weir_nat: atLeast('weir_nat', ct),
-    weir_balance: atLeast('weir_balance', Math.floor(ct * OPEN)),
+    weir_balance: atLeast('weir_balance', Math.floor(ct * OPEN_FRACTION)),
     // weir_frontend has at most one entry for each of weir_service
     ...(services !== undefined && { weir_frontend: services }),
     ...configured,
@@ -83,7 +84,7 @@ export function mapSizesOfHost(configured: MapSizes, folder: string): MapSizes {
   );
 }
 
-/** Returns the sizes of those of the maps that are pinned in the folder. */
+/** Returns the size of each named map that is pinned in the folder. Maps without a pin are left out. */
 export function pinnedSizes(folder: string, names: readonly string[]): MapSizes {
   const sizes: MapSizes = {};
   for (const name of names) {

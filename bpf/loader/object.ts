@@ -1,7 +1,11 @@
 /**
- * Loads the compiled datapath with its pinned maps, and attaches programs to devices with links that survive the process.
- * A link is the kernel's handle of an attached program, and a pin is a file in the BPF file system (bpffs) that keeps a
- * map or link alive. Kernels without tcx have no such links, so the programs are attached as tc filters there.
+ * Loads the "datapath", the eBPF programs that forward and filter the packets of containers, and attaches them to
+ * network devices. Traffic must continue while the agent (weir's daemon) restarts, so programs and maps outlive the
+ * process, and the next process takes them over.
+ *
+ * A "link" is the kernel's handle of an attached program, and a "pin" is a file in the BPF file system (bpffs) that
+ * keeps a map or link alive. Kernels without tcx (before 6.6) have no such links, so the programs are attached as tc
+ * filters there. An "uplink" is a device of the host on which packets from outside arrive.
  *
  * If the pinned maps have another layout, as after an upgrade, the object is loaded with new maps beside them. Old
  * programs are then not replaced at once, but all together in `migrateMaps` (map-migration.ts).
@@ -181,7 +185,7 @@ export class DatapathObject {
     const pin = this.#pin(device.name, direction);
     if (this.#replace(pin, program, device)) return;
     const link = await attachTcxAsync(this.program(program), device.ifindex, direction).catch((error) => {
-      if (!isAttachedAlready(error) || !this.#takeOver(pin, device, direction)) throw error;
+      if (!isAttachedAlready(error) || !this.#repinRenamed(pin, device, direction)) throw error;
     });
     if (link === undefined) return;
     try {
@@ -195,7 +199,7 @@ export class DatapathObject {
    * Finds the link of a device that was renamed while no agent ran, and pins it under the device's name. Returns false if
    * there is none.
    */
-  #takeOver(pin: string, { ifindex }: { ifindex: number }, direction: Direction): boolean {
+  #repinRenamed(pin: string, { ifindex }: { ifindex: number }, direction: Direction): boolean {
     const pins = readdirSync(this.#links).filter((name) => name.endsWith(`-${direction}`));
     const former = pins.map((name) => join(this.#links, name)).find((path) => pinnedTarget(path) === ifindex);
     if (former !== undefined) renameSync(former, pin);
@@ -288,11 +292,11 @@ export class DatapathObject {
     const link = openPinnedLink(pin);
     if (link === undefined) return false;
     try {
-      const isOurs = linkTarget(link).ifindex === ifindex;
-      if (!isOurs) unpin(pin);
+      const isSameDevice = linkTarget(link).ifindex === ifindex;
+      if (!isSameDevice) unpin(pin);
       else if (this.#migration === undefined) updateLink(link, this.program(program));
-      else this.#migration.add(pin, this.#parseHook(pin, program, ifindex));
-      return isOurs;
+      else this.#migration.add(pin, this.#migrationHook(pin, program, ifindex));
+      return isSameDevice;
     } finally {
       closeFd(link);
     }
@@ -302,7 +306,7 @@ export class DatapathObject {
    * Returns the migration's steps for a pinned link. On an uplink, both programs run for a moment, because replies arrive
    * there for connections that only one of them knows.
    */
-  #parseHook(pin: string, program: ProgramName, ifindex: number): Hook {
+  #migrationHook(pin: string, program: ProgramName, ifindex: number): Hook {
     if (!UPLINK_PROGRAMS.includes(program)) return { swap: () => this.#update(pin, program) };
     let link = -1;
     return {
@@ -381,9 +385,10 @@ export interface EarlyLoad {
 }
 
 /**
- * Loads the object again on a worker thread, while the process does other things. Resolves to undefined if it was never
- * loaded, or if another process uses the datapath. Pass `object` as the option `loaded`. If loading fails, it is
- * undefined, and the constructor of `DatapathObject` loads again and reports the error.
+ * Speeds up a restart of the agent: loads the programs with their pinned maps on a worker thread, while the process
+ * does other things. Resolves to undefined if no earlier process has pinned maps, or if another process uses the
+ * datapath. Pass the result's `object` as the option `loaded`. If loading fails, `object` is undefined, and the
+ * constructor of `DatapathObject` loads again and reports the error.
  */
 export async function loadEarly(options: Sizes): Promise<EarlyLoad | undefined> {
   const root = join(options.bpffs, 'weir');

@@ -1,6 +1,11 @@
 /**
- * Loads the programs for the loopback devices of containers (bpf/resolver.bpf.c). They pass queries for Docker's DNS
- * server to the agent, or copy its answers. They share three maps with the datapath.
+ * Loads the BPF programs for the loopback devices of containers (bpf/resolver.bpf.c). A container queries Docker's DNS
+ * server on that device, where weir's other programs do not see the traffic. The agent, weir's daemon, needs it to
+ * enforce rules that allow DNS names, and to show names in flows.
+ *
+ * While the agent listens in a container, the programs pass the queries to the agent. Otherwise they copy Docker's
+ * answers into the ring buffer `answers`, which the agent reads. They share that map with weir's other programs, and
+ * also `metrics` (packet counters) and `unanswered` (pending queries, which the agent answers after a restart).
  */
 import { readFileSync } from 'node:fs';
 import { BpfObject } from '../../base/kernel/index.ts';

@@ -1,7 +1,10 @@
 /**
- * Attaches the socket programs to the root cgroup with pinned links, and finds out which sockets belong to the host. The
- * programs (bpf/socket.bpf.c) lead the host's own sockets to published ports and services. They see the sockets of
- * containers too, and tell them apart by the cookie of the network namespace, the kernel's unique number for it.
+ * Loads and attaches the BPF programs that let the host's own processes reach published ports and services, as in `curl
+ * 127.0.0.1:8080` (bpf/socket.bpf.c). They replace the destination of a socket by the container's address. They are
+ * attached to the root cgroup with pinned links, so they stay in force while the agent, weir's daemon, is stopped.
+ *
+ * The programs see the sockets of containers too, and must not redirect those. They tell them apart by the "cookie" of
+ * the network namespace, the kernel's unique number for it. This file also finds out the host's cookie.
  */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -34,7 +37,7 @@ const OWN = ['weir_socket_route', 'weir_connected', 'weir_peer'];
 /** The key of the only element of an array map: 0. */
 const FIRST = Buffer.alloc(4);
 
-/** Folders of the pins. */
+/** Folders of the pins: `maps` has the maps of the datapath, and `own` the links and maps of the socket programs. */
 interface Folders {
   maps: string;
   own: string;
@@ -124,6 +127,7 @@ function loadOnto({ maps, own }: Folders): BpfObject {
   });
 }
 
+/** Attaches the program for one hook to the cgroup `group`, or replaces the program of that hook's pinned link. */
 function attach(
   object: BpfObject,
   group: number,

@@ -1,6 +1,8 @@
 /**
- * Reads the datapath's flow events from the ring buffer. The agent makes flows of them (observe/monitor/subsystem.ts). A
- * busy host emits tens of thousands a second, so they are read in batches, and decoded only on demand.
+ * Reads the events that the BPF programs write into a ring buffer: policy verdicts, dropped packets and traces. The
+ * agent, weir's daemon, turns them into the flows that `weir observe` shows (observe/monitor/subsystem.ts). A busy host
+ * emits tens of thousands a second, so they are read in batches and decoded only on demand, and the texts of frequent
+ * addresses are cached.
  */
 import { addressFromBytes, type Supervisor, type Task } from '../../base/core/index.ts';
 import { type BpfMap, RingBuffer } from '../../base/kernel/index.ts';
@@ -12,7 +14,7 @@ import { type Event, eventOffset, eventOffset as at, eventSize } from '../layout
  */
 const BUSY_MS = 30;
 /** Events processed per batch before yielding to other tasks. */
-const LIMIT = 4_000;
+const BATCH_SIZE = 4_000;
 /** A cache of texts has 2 ** CELL_BITS cells. */
 const CELL_BITS = 12;
 /** The size in bytes of an address or a command name in an event. */
@@ -41,9 +43,9 @@ export class EventStream {
     this.read = (): number | undefined => {
       const count = this.#ring.consume(
         (record) => onEvent({ type: record[eventOffset.type]!, decode: () => decode(record) }),
-        LIMIT,
+        BATCH_SIZE,
       );
-      if (count === LIMIT) return 0;
+      if (count === BATCH_SIZE) return 0;
       return count > 0 ? BUSY_MS : undefined;
     };
     this.#task = this.#ring.follow(supervisor, { name: 'read flow events', read: this.read });

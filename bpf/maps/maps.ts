@@ -1,7 +1,8 @@
 /**
- * Gives the agent typed access to the maps of the datapath. A codec converts between an object and the bytes of a C
- * struct. docs/reference/maps.md says what each map holds. A map has the same name everywhere: for example, weir_policy
- * is defined in lib/policy/policy.h, is `policy` here, and gives its packet tests their name.
+ * The agent, weir's daemon, controls the BPF programs (the datapath) by writing their maps: containers, policy,
+ * services and so on. This file lists these maps, and gives each a codec, which converts between an object and the
+ * bytes of a C struct. docs/reference/maps.md says what each map holds. A map has the same name everywhere: for
+ * example, weir_policy is defined in lib/policy/policy.h, is `policy` here, and gives its packet tests their name.
  */
 import { addressBytes, addressFromBytes } from '../../base/core/index.ts';
 import { possibleCpus } from '../../base/kernel/index.ts';
@@ -126,7 +127,8 @@ export function openMaps(object: Pick<BpfObject, 'map'>) {
   ): TypedMap<K, V> => new TypedMap(object.map(name), ...rest);
   const l = layout;
   const epoch = typed('weir_epoch', number32, number32);
-  // The fast path only uses connections of the current epoch, so a write to these maps makes it look them up again.
+  // The programs cache the results of lookups in each connection's entry, together with the "epoch", a counter. A write
+  // to a map with `startEpoch` increases the counter, so that the programs discard these results and look up again.
   const startEpoch = (): void => epoch.set(0, ((epoch.get(0) ?? 0) + 1) >>> 0);
   return {
     config: typed('weir_config', number32, codec(l.configSize, l.encodeConfig, l.decodeConfig)),
