@@ -4,6 +4,10 @@
  *
  * The rule jumps to the chain WEIR-FORWARD. It is placed after Docker's own rules, so that the same rules of the host
  * come before it as for a bridge network.
+ *
+ * Accepting everything would let any machine on the LAN reach all containers. So WEIR-FORWARD "restricts" the packets
+ * to containers: it tags them as accepted by weir only, and the BPF programs then decide on them (tags.ts). The tag is
+ * a class (the packet's priority field), or a bit of the mark on a kernel that cannot set classes.
  */
 import type { Family } from '../../../base/core/index.ts';
 import { KernelError, removeBranch, setBranch } from '../../../base/kernel/index.ts';
@@ -28,15 +32,15 @@ export interface AcceptFacts {
 /** Adds, moves or repairs the rule in each FORWARD chain of iptables. Writes nothing if it is in place. Throws KernelError. */
 export function ensureAcceptRule(chains: readonly Chain[], facts: AcceptFacts, write = setBranch): void {
   for (const forward of chains.filter(isForwardChain)) {
-    const others = forward.rules.filter(({ jump }) => jump !== ACCEPT_CHAIN);
-    const position = positionIn(others);
+    const otherRules = forward.rules.filter(({ jump }) => jump !== ACCEPT_CHAIN);
+    const position = positionIn(otherRules);
     // Whether the host's policy or later rules might drop what weir's rule accepts. Only then are packets tagged.
-    const mayDrop = forward.drops || position < others.length;
-    const isReached =
-      forward.rules.length === others.length + 1 && forward.rules[position]?.jump === ACCEPT_CHAIN;
+    const mayDrop = forward.drops || position < otherRules.length;
+    const isJumpInPlace =
+      forward.rules.length === otherRules.length + 1 && forward.rules[position]?.jump === ACCEPT_CHAIN;
     const ensure = (action: NewFirewallRule['action']): void => {
       const rules = acceptRules(forward, facts, mayDrop ? action : undefined);
-      if (!isReached || !hasRules(findAcceptChain(chains, forward), rules))
+      if (!isJumpInPlace || !hasRules(findAcceptChain(chains, forward), rules))
         write(forward, { name: ACCEPT_CHAIN, rules, position });
     };
     try {

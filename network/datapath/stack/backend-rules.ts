@@ -1,9 +1,13 @@
 /**
- * Builds the nftables rules that choose a backend, for published ports, floating addresses and Kubernetes' ports. A few
- * backends get a rule each. A map is used where all hosts must choose the same backend, or where there are many ports.
- * Pure functions.
+ * Builds the nftables rules that spread the clients of a service's published port over its containers, with DNAT. The
+ * same building blocks serve ports of the host, ports on floating addresses (which move between hosts), and Kubernetes'
+ * node ports. A frontend is the address and port that clients use, and its targets are the backends. Pure functions.
  *
- * Affinity means that a client keeps its backend for some time; names with "keeping" and "kept" refer to it.
+ * A hash of the client selects the backend. A few backends get a rule each. A map is used where all hosts must choose
+ * the same backend, or where there are many ports.
+ *
+ * Affinity means that a client keeps its backend for some time; names with "keeping" and "kept" refer to it. Each
+ * backend then has an nftables set with the addresses of its clients, which expire unless they are renewed.
  */
 import { createHash } from 'node:crypto';
 import { type Family, ipFamily, parseCidr } from '../../../base/core/index.ts';
@@ -37,17 +41,17 @@ function clientSet(service: Frontend, target: Target): NftSet {
 }
 
 /** Returns the backends that need a set of clients: all if the frontend has affinity, otherwise none. */
-function keepingTargets({ targets, affinitySeconds }: Frontend): readonly Target[] {
+function affinityTargets({ targets, affinitySeconds }: Frontend): readonly Target[] {
   return affinitySeconds ? targets : [];
 }
 
 export function clientSets(service: Frontend): NftSet[] {
-  return keepingTargets(service).map((target) => clientSet(service, target));
+  return affinityTargets(service).map((target) => clientSet(service, target));
 }
 
 /** Returns the rules that send clients with affinity to their backend. */
 export function keptRules(service: Frontend): nft.Rule[] {
-  return keepingTargets(service).map((target) => [
+  return affinityTargets(service).map((target) => [
     nft.protocol(service.protocol),
     nft.inSet(clientSet(service, target)),
     nft.dnat(target),
@@ -57,7 +61,7 @@ export function keptRules(service: Frontend): nft.Rule[] {
 /** Returns the rules that renew the affinity of clients. */
 export function affinityRules(service: Frontend): nft.Rule[] {
   const { protocol, affinitySeconds = 0 } = service;
-  return keepingTargets(service).map((target) => [
+  return affinityTargets(service).map((target) => [
     nft.within(nft.DESTINATION, parseCidr(target.address)),
     ...matchPort({ protocol, port: target.port }),
     nft.remember(clientSet(service, target), affinitySeconds),
@@ -76,10 +80,13 @@ function weightedChoices(
   fields: readonly nft.Field[],
 ): [Target, nft.Rule][] {
   const total = targets.reduce((sum, { weight }) => sum + weight, 0);
-  let below = 0;
+  let cumulativeWeight = 0;
   return targets.map((target) => {
-    below += target.weight;
-    return [target, [nft.protocol(protocol), below < total ? nft.hashed(fields, below, total) : []]];
+    cumulativeWeight += target.weight;
+    return [
+      target,
+      [nft.protocol(protocol), cumulativeWeight < total ? nft.hashed(fields, cumulativeWeight, total) : []],
+    ];
   });
 }
 
@@ -88,7 +95,7 @@ function weightedChoices(
  * affinity.
  */
 export function keepingChain(service: Frontend): NftChain {
-  const lead = ([target, condition]: [Target, nft.Rule]): nft.Rule[] => [
+  const rememberAndTranslate = ([target, condition]: [Target, nft.Rule]): nft.Rule[] => [
     // These are two rules, because a rule stops at `remember` if the set is full.
     [...condition, nft.remember(clientSet(service, target), service.affinitySeconds ?? 0)],
     [...condition, nft.dnat(target)],
@@ -98,7 +105,10 @@ export function keepingChain(service: Frontend): NftChain {
     [nft.protocol(service.protocol), nft.inSet(clientSet(service, target))],
   ]);
   const chosen = weightedChoices(service, [nft.SOURCE[ipFamily(service.address)], nft.SOURCE_PORT]);
-  return { name: `keeping-${frontendName(service)}`, rules: [...kept, ...chosen].flatMap(lead) };
+  return {
+    name: `keeping-${frontendName(service)}`,
+    rules: [...kept, ...chosen].flatMap(rememberAndTranslate),
+  };
 }
 
 /**

@@ -1,6 +1,8 @@
 /**
- * Recognizes Docker's rules in the host's firewall. Pure functions. weir's published ports must pass the same rules of
- * the host as those of Docker's bridge, and these depend on how dockerd is configured.
+ * A port that weir publishes must be exactly as open or closed in the host's firewall as it would be on Docker's
+ * bridge. That depends on which rules dockerd has written, and so on its version and settings. This file recognizes
+ * Docker's rules among the chains that were read from the firewall, and derives how they treat published ports. Pure
+ * functions.
  */
 import type { Family } from '../../../base/core/index.ts';
 import type { Chain, FirewallRule } from '../../../base/kernel/index.ts';
@@ -45,13 +47,17 @@ export function isOfFamily(chain: Chain, family: Family): boolean {
 }
 
 /**
- * Returns how clients reach Docker's published ports. `isOff` says that dockerd is configured to write no rules for
- * this family.
+ * Returns how clients reach Docker's published ports. `writesNoRules` says that dockerd is configured to write no rules
+ * for this family.
  */
-export function findDockerPortMode(family: Family, all: readonly Chain[], isOff: boolean): DockerPortMode {
+export function findDockerPortMode(
+  family: Family,
+  all: readonly Chain[],
+  writesNoRules: boolean,
+): DockerPortMode {
   const chains = all.filter((chain) => isOfFamily(chain, family));
-  if (!isOff && chains.some(({ table }) => table === DOCKER_TABLE)) return 'translated';
-  if (isOff || !chains.some(({ table, name }) => table === 'nat' && name === 'DOCKER'))
+  if (!writesNoRules && chains.some(({ table }) => table === DOCKER_TABLE)) return 'translated';
+  if (writesNoRules || !chains.some(({ table, name }) => table === 'nat' && name === 'DOCKER'))
     // The second pass through the stack (host-consent.ts) loses a fragmented first IPv6 datagram, so it is avoided
     // where INPUT filters nothing. By default, Docker before 27 has no rules for IPv6.
     return family === 4 || chains.some(isHostInput) ? 'proxied' : 'unfiltered';

@@ -1,7 +1,14 @@
 /**
- * Builds the part of weir's nftables table for Kubernetes' node ports and external addresses. There may be thousands,
- * so they are elements of sets, and changing one costs the same however many there are. Only ports with affinity or
- * source ranges have chains of their own.
+ * Builds the part of weir's nftables table that sends clients of Kubernetes Services from other machines to a backend,
+ * with DNAT. It covers node ports and ports on external addresses, which the code calls "exposed". There may be
+ * thousands, so they are elements of sets and maps, and changing one costs the same however many there are. Only ports
+ * with session affinity or with a list of allowed source ranges have chains of their own.
+ *
+ * A frontend is one such port, and its targets are the backends. They form a list in which each appears in proportion
+ * to its weight, and a hash of the client selects a position in it, a "slot". For example, the node port 30080/tcp with
+ * two equal backends has the elements "6 30080 0" and "6 30080 1" in the map `node-ports-choice-of-2`.
+ *
+ * A `LiveSet` is an nftables set that records its changes, so that only these are written to the kernel.
  */
 import type { Family } from '../../../base/core/index.ts';
 import { LiveSet, nft, type NftSet, type TableContent } from '../../../base/kernel/index.ts';
@@ -78,10 +85,10 @@ class PortGroup {
       chains: [
         {
           name: this.name,
-          rules: [...labels, ...special.map(({ entry }) => entry), [nft.goTo(this.#choice)]],
+          rules: [...labels, ...special.map(({ entry }) => entry), [nft.goTo(this.#choiceChain)]],
         },
         {
-          name: this.#choice,
+          name: this.#choiceChain,
           rules: [...choose, [nft.inSet(this.#refused), nft.reject(family)], [nft.drop]],
         },
         ...special.flatMap(({ chains }) => chains),
@@ -95,21 +102,25 @@ class PortGroup {
     for (const [slots, map] of this.#choices) if (map.elements.size === 0) this.#choices.delete(slots);
   }
 
-  get #choice(): string {
+  get #choiceChain(): string {
     return `${this.name}-choice`;
   }
 
   #choiceMap(slots: number): LiveSet {
     const map =
       this.#choices.get(slots) ??
-      new LiveSet(backendMap(`${this.#choice}-of-${slots}`, this.#family, this.#key));
+      new LiveSet(backendMap(`${this.#choiceChain}-of-${slots}`, this.#family, this.#key));
     this.#choices.set(slots, map);
     return map;
   }
 
   #specialChains(frontend: Frontend): (TableContent & { entry: nft.Rule }) | undefined {
-    const keeping = frontend.affinitySeconds && frontend.targets.length > 0 ? [keepingChain(frontend)] : [];
-    const chains = [...sourceChain(frontend, keeping[0]?.name ?? this.#choice), ...keeping];
+    const affinityChains =
+      frontend.affinitySeconds && frontend.targets.length > 0 ? [keepingChain(frontend)] : [];
+    const chains = [
+      ...sourceChain(frontend, affinityChains[0]?.name ?? this.#choiceChain),
+      ...affinityChains,
+    ];
     if (chains[0] === undefined) return undefined;
     return {
       sets: clientSets(frontend),
@@ -120,24 +131,24 @@ class PortGroup {
 }
 
 export class ExposedRules {
-  readonly #everywhere: PortGroup;
-  readonly #single: PortGroup;
+  readonly #nodePorts: PortGroup;
+  readonly #externalPorts: PortGroup;
   /** The external addresses, and the number of ports of each. */
   readonly #addresses: LiveSet;
   readonly #uses = new Map<string, number>();
 
   constructor(family: Family) {
     const port = [nft.PROTOCOL, nft.PORT];
-    this.#everywhere = new PortGroup('node-ports', family, port);
-    this.#single = new PortGroup('external-ports', family, [nft.DESTINATION[family], ...port]);
+    this.#nodePorts = new PortGroup('node-ports', family, port);
+    this.#externalPorts = new PortGroup('external-ports', family, [nft.DESTINATION[family], ...port]);
     this.#addresses = new LiveSet({ name: 'external', key: [nft.DESTINATION[family]] });
   }
 
   /** Adds a frontend of this family, or removes one that was added. */
   put(frontend: Frontend, isPresent: boolean): void {
     const { address } = frontend;
-    if (isWildcard(address)) return this.#everywhere.put(frontend, isPresent);
-    this.#single.put(frontend, isPresent);
+    if (isWildcard(address)) return this.#nodePorts.put(frontend, isPresent);
+    this.#externalPorts.put(frontend, isPresent);
     const uses = (this.#uses.get(address) ?? 0) + (isPresent ? 1 : -1);
     if (uses > 0) this.#uses.set(address, uses);
     else this.#uses.delete(address);
@@ -145,10 +156,10 @@ export class ExposedRules {
   }
 
   content(): ExposedContent {
-    const parts = [this.#single.content(), this.#everywhere.content()];
+    const parts = [this.#externalPorts.content(), this.#nodePorts.content()];
     return {
-      nodePorts: this.#everywhere.ports,
-      externalPorts: this.#single.ports,
+      nodePorts: this.#nodePorts.ports,
+      externalPorts: this.#externalPorts.ports,
       addresses: this.#addresses,
       sets: [this.#addresses, ...parts.flatMap(({ sets }) => sets)],
       chains: parts.flatMap(({ chains }) => chains),
@@ -157,7 +168,7 @@ export class ExposedRules {
 
   /** Marks the changes as written. Call it after the content was written. */
   settle(): void {
-    for (const each of [this.#everywhere, this.#single, this.#addresses]) each.settle();
+    for (const each of [this.#nodePorts, this.#externalPorts, this.#addresses]) each.settle();
   }
 }
 

@@ -2,11 +2,14 @@
  * Lets the host's firewall decide on the clients of a published port wherever it would for the bridge of the
  * container's runtime. Only Docker's iptables rules open ports regardless of that firewall. Without this, moving a
  * container to weir could expose a port that was closed. In the names here, to "ask" a chain means to send a
- * connection's first packet through it. Pure functions.
+ * connection's first packet through it, and "consent" is that chain's accept. A frontend is a published address and
+ * port, "exposed" ports are those of Kubernetes Services, and labels are conntrack labels. Pure functions, which build
+ * parts of weir's nftables tables.
  *
- * For FORWARD, weir's accept rule must leave the first packet to the later rules. That rule is in iptables, and not
- * every build of iptables can list a match on conntrack labels. So the packet has the mark bit `FORWARD_FLAG` while it
- * passes the filter, and gets the host's value of that bit back afterwards. For INPUT, see `inputConsent`.
+ * For FORWARD, weir's accept rule (accept-rule.ts), which normally accepts all packets for containers, must leave the
+ * first packet to the later rules. That rule is in iptables, and not every build of iptables can list a match on
+ * conntrack labels. So the packet has the mark bit `FORWARD_FLAG` while it passes the filter, and gets the host's value
+ * of that bit back afterwards. For INPUT, see `inputConsent`.
  *
  * For example, with `"iptables": false`, clients of `-p 8080:80` on a bridge reach docker-proxy through INPUT, so ufw
  * blocks them until `ufw allow 8080/tcp`. On a weir network, their first packet passes INPUT too, and the same command
@@ -54,21 +57,23 @@ export function obeysPolicy(family: Family, { dockerPortModes, hasDocker }: Cons
 }
 
 /**
- * Returns the ports on which the host's firewall decides. `others` has the addresses of this host's containers that are
- * not Docker's. Leaves out ports that netfilter does not translate.
+ * Returns the ports on which the host's firewall decides. INPUT decides on a port of a Docker container if docker-proxy
+ * would get its clients. FORWARD decides on the ports of other runtimes, and on all ports if `obeysPolicy`.
+ * `nonDockerAddresses` are those of this host's other containers. Leaves out ports that netfilter does not translate.
  */
 export function consentPorts(
   frontends: readonly Frontend[],
   facts: ConsentFacts,
-  others: ReadonlySet<string>,
+  nonDockerAddresses: ReadonlySet<string>,
 ): ConsentPort[] {
   return frontends.flatMap((frontend) => {
     const { address, targets, isKubernetes } = frontend;
     const family = ipFamily(address);
     if (targets[0] === undefined || ipFamily(targets[0].address) !== family) return [];
-    const ofOthers = !facts.hasDocker || targets.some((target) => others.has(target.address));
-    const asksInput = !ofOthers && !isKubernetes && facts.dockerPortModes[family] === 'proxied';
-    const asksForward = obeysPolicy(family, facts) || (ofOthers && !isKubernetes);
+    const isOfOtherRuntime =
+      !facts.hasDocker || targets.some((target) => nonDockerAddresses.has(target.address));
+    const asksInput = !isOfOtherRuntime && !isKubernetes && facts.dockerPortModes[family] === 'proxied';
+    const asksForward = obeysPolicy(family, facts) || (isOfOtherRuntime && !isKubernetes);
     return asksInput || asksForward ? { frontend, asksInput, asksForward } : [];
   });
 }

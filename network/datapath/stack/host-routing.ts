@@ -1,7 +1,8 @@
 /**
- * Lets the host's stack forward and translate the traffic between containers and the world. This needs weir's nftables
- * tables (tables.ts) and an accept rule in the FORWARD chain of iptables (accept-rule.ts). Other programs, such as
- * dockerd, ufw and firewalld, can reorder or flush rules at any time.
+ * By default, traffic between containers and other machines ("the world") passes the host's network stack, so that the
+ * host's routes, firewall and IPsec policies apply to it. The stack forwards and translates it only with weir's
+ * nftables tables (tables.ts) and an accept rule in the FORWARD chain of iptables (accept-rule.ts). Other programs,
+ * such as dockerd, ufw and firewalld, can reorder or flush these at any time.
  *
  * So this class watches the firewall: nf_tables sends notifications, and iptables-legacy is polled. After a change it
  * reads all chains, derives `HostFacts` from them and from the host's devices, and writes what differs. Then it deletes
@@ -10,6 +11,10 @@
  * For example, a script runs `iptables -F`, which removes the jump to WEIR-FORWARD. The next check notices it, but
  * waits until the firewall has been unchanged for 500 ms, so that the script's `iptables -X` still succeeds. Then it
  * adds the chain and the jump again.
+ *
+ * With `host-routing: direct` (`skipsStack`), the BPF programs forward that traffic themselves. A frontend is a
+ * published address and port. "Exposed" ports are Kubernetes' node ports and external addresses, and a floating address
+ * is a service's address that moves between hosts. An uplink is an interface that leads to other machines.
  */
 import { describeError, Listeners, parseCidr } from '../../../base/core/index.ts';
 import type { Family, Log, Supervisor, Task } from '../../../base/core/index.ts';
@@ -140,7 +145,7 @@ export class HostRouting {
    * The published ports whose new connections the host's own firewall rules must accept (host-consent.ts), as last
    * written.
    */
-  #asked: readonly ConsentPort[] = [];
+  #consentPorts: readonly ConsentPort[] = [];
   readonly #tracked = new TrackedConnections(PUBLISHED);
   readonly #stale: StaleConnections;
   #state: HostRoutingState;
@@ -148,7 +153,7 @@ export class HostRouting {
   #facts: HostFacts | undefined;
   #watch: Disposable | undefined;
   #task: Task | undefined;
-  #draining: Task | undefined;
+  #cleanupTask: Task | undefined;
   readonly #polled = new PolledFiles();
   readonly #ipv6Forwarding = sysctlPath(IPV6_FORWARDING);
   /** A summary of the forwarding settings and the firewalls' state. If it changes, the rules are read again. */
@@ -159,7 +164,7 @@ export class HostRouting {
   #hasExposed = false;
   /** Times of `performance.now()`: the earliest check after an event, and the next one without an event. */
   #pauseEnd = 0;
-  #due = 0;
+  #nextCheckAt = 0;
   /** Since when the repair of the accept rule waits for the end of a series of changes. */
   #deferredSince: number | undefined;
 
@@ -199,10 +204,10 @@ export class HostRouting {
       isVital: true,
       run: () => this.#poll(),
     });
-    this.#draining = supervisor.start({
+    this.#cleanupTask = supervisor.start({
       name: 'delete outdated connections of netfilter',
       everyMs: 60_000,
-      run: () => this.#drain(),
+      run: () => this.#deleteStaleConnections(),
     });
   }
 
@@ -226,7 +231,7 @@ export class HostRouting {
   noteDevices(): void {
     if (this.#facts === undefined) return;
     if (JSON.stringify(this.#readFacts(this.#state.chains)) === JSON.stringify(this.#facts)) return;
-    this.#due = 0;
+    this.#nextCheckAt = 0;
     this.update();
   }
 
@@ -244,7 +249,7 @@ export class HostRouting {
       // rule.
       if (!canAsk(published.asked, facts)) this.noteDevices();
       this.#tables.update(this.#facts ?? facts, published);
-      if (this.#stale.follow(published.frontends)) this.#draining?.wake();
+      if (this.#stale.follow(published.frontends)) this.#cleanupTask?.wake();
     });
   }
 
@@ -254,7 +259,7 @@ export class HostRouting {
       all.filter(({ isFloating }) => !isFloating),
     );
     this.#tables.expose(before, now);
-    if (this.#stale.followExposed(before, now)) this.#draining?.wake();
+    if (this.#stale.followExposed(before, now)) this.#cleanupTask?.wake();
     this.#hasExposed = true;
     if (this.#facts?.hasExposed === false) this.noteDevices();
     else this.notePorts();
@@ -268,7 +273,7 @@ export class HostRouting {
   /** Schedules the deletion of the conntrack entries of a removed endpoint. */
   noteRemoved(addresses: readonly string[]): void {
     this.#stale.noteRemoved(addresses);
-    this.#draining?.wake();
+    this.#cleanupTask?.wake();
   }
 
   /** Returns the uplinks whose IPv4 packets the host does not forward, if a network needs that. */
@@ -301,7 +306,7 @@ export class HostRouting {
     const subnets = this.#options.skipsStack ? [] : this.#options.subnets();
     const families = [...new Set(subnets.map(({ cidr }) => parseCidr(cidr).family))];
     const hasPorts = this.#options.frontends().some(isPublic);
-    return { chains: this.update().chains, families, asked: this.#asked, hasPorts };
+    return { chains: this.update().chains, families, asked: this.#consentPorts, hasPorts };
   }
 
   /** See `OwnTables.foreignClasses`. */
@@ -313,7 +318,7 @@ export class HostRouting {
   async close(): Promise<void> {
     this.#facts = undefined;
     this.#watch?.[Symbol.dispose]();
-    await Promise.all([this.#task?.stop(), this.#draining?.stop()]);
+    await Promise.all([this.#task?.stop(), this.#cleanupTask?.stop()]);
     this.#tables.close();
     this.#tracked.close();
     this.#polled.close();
@@ -327,8 +332,12 @@ export class HostRouting {
   #published(facts: HostFacts): Published {
     const frontends = this.#options.frontends();
     const translated = frontends.filter((each) => isPublic(each) && (!facts.skipsStack || each.isFloating));
-    this.#asked = consentPorts(translated, facts, new Set(this.#options.owners?.().otherAddresses?.()));
-    return { frontends, asked: this.#asked };
+    this.#consentPorts = consentPorts(
+      translated,
+      facts,
+      new Set(this.#options.owners?.().otherAddresses?.()),
+    );
+    return { frontends, asked: this.#consentPorts };
   }
 
   /** Checks the firewall unless the pause after the last check still lasts. Returns the delay until the next run. */
@@ -340,15 +349,19 @@ export class HostRouting {
   }
 
   /** Deletes outdated conntrack entries. Returns the delay until the next run if some ports must be checked again. */
-  #drain(): number | undefined {
+  #deleteStaleConnections(): number | undefined {
     if (this.#stale.isPending) this.#stale.sweep();
     return this.#stale.isPending ? DRAIN_MS : undefined;
   }
 
+  /**
+   * Checks the firewall if it has changed or a check is due. While changes continue, the repair of the accept rule is
+   * deferred for at most `maxDeferralMs`; 0 repairs it at once.
+   */
   #refresh(maxDeferralMs: number): void {
     const started = performance.now();
     const hasChanged = this.#hasChanged();
-    if (!hasChanged && started < this.#due) return;
+    if (!hasChanged && started < this.#nextCheckAt) return;
     const since = this.#deferredSince ?? started;
     this.#deferredSince = hasChanged && started - since < maxDeferralMs ? since : undefined;
     const hadRedirects = this.hasRedirects;
@@ -356,7 +369,7 @@ export class HostRouting {
     if (this.hasRedirects && !hadRedirects) this.onRedirects.emit();
     const now = performance.now();
     this.#pauseEnd = now + Math.min(Math.max((now - started) * PAUSE_FACTOR, MIN_PAUSE_MS), POLL_MS);
-    this.#due = now + this.#validityMs();
+    this.#nextCheckAt = now + this.#validityMs();
   }
 
   /** Returns how long the last check holds if no change is noticed. */
@@ -379,6 +392,7 @@ export class HostRouting {
     return this.#fingerprint !== before;
   }
 
+  /** Reads all chains, and repairs the tables and the accept rule. A failed step does not stop the later ones. */
   #check(): void {
     const { problem: before, ...state } = this.#state;
     this.#state = state;
@@ -404,9 +418,9 @@ export class HostRouting {
     enableIpv4Forwarding(facts.closesIpv4From);
     const isChanged = this.#stale.follow(published.frontends);
     // Until `takeOver` is done, programs of an earlier release may still translate connections that netfilter has not.
-    const isEarly = this.#flags !== STACK_FLAGS;
-    if (wasDamaged) this.#stale.sweepAll((connection) => isEarly || keepsAddress(connection, facts));
-    if (wasDamaged || isChanged) this.#draining?.wake();
+    const isBeforeTakeOver = this.#flags !== STACK_FLAGS;
+    if (wasDamaged) this.#stale.sweepAll((connection) => isBeforeTakeOver || keepsAddress(connection, facts));
+    if (wasDamaged || isChanged) this.#cleanupTask?.wake();
   }
 
   /** Runs a task, and records a failure for `weir status`. The failure is logged unless it equals `known`. */
@@ -417,10 +431,11 @@ export class HostRouting {
       const problem = `cannot ${what}: ${describeError(error)}`;
       if (this.#state.problem === undefined && problem !== known) this.#options.log.warn(problem);
       this.#state.problem ??= problem;
-      this.#due = 0;
+      this.#nextCheckAt = 0;
     }
   }
 
+  /** Collects everything that the tables depend on, except published ports. tables.ts explains each field. */
   #readFacts(chains: readonly Chain[]): HostFacts {
     const { skipsStack, netlink, uplinks, namedUplinks, nativeCidrs, masqueradePorts } = this.#options;
     const subnets = this.#options.subnets();
@@ -433,7 +448,7 @@ export class HostRouting {
     const owners = this.#options.owners?.() ?? { docker: true, others: false };
     const exits = uplinks.exits.map(({ name }) => name);
     const closesIpv4From = forwardedForWeir(exits, forwarded.length > 0 && owners.others);
-    const plain = uplinks.current
+    const nonBridgeUplinks = uplinks.current
       .map(({ name }) => name)
       .filter((name) => this.#hasExposed && !bridges.includes(name));
     const modeOf = (family: Family): DockerPortMode =>
@@ -459,7 +474,7 @@ export class HostRouting {
       internalSubnets: subnets.flatMap(({ cidr, isInternal }) => (isInternal ? cidr : [])),
       floating,
       hasExposed: this.#hasExposed,
-      plainUplinks: plain,
+      plainUplinks: nonBridgeUplinks,
       hasFirewalld: chains.some(({ table }) => table === 'firewalld'),
     };
   }

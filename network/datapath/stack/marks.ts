@@ -1,6 +1,11 @@
 /**
- * The names and numbers by which weir's firewall rules recognize its devices, packets and connections. A mark belongs to
- * one packet. A conntrack label stays with a connection; the constants for labels are bit numbers.
+ * The names and numbers by which weir's firewall rules recognize its tables, devices, packets and connections. They are
+ * in one place because weir's nftables tables, its rule in iptables and its host firewall pass facts to each other with
+ * them, and no two may use the same bit.
+ *
+ * A mark belongs to one packet. A label is a conntrack label, and stays with a connection; the constants for labels are
+ * bit numbers. The "accept rule" is weir's rule in the FORWARD chain of iptables, which lets the traffic of containers
+ * pass (accept-rule.ts). The "host firewall" is weir's optional policy for the host's own ports.
  */
 
 /** The name of weir's tables in nf_tables. */
@@ -10,7 +15,7 @@ export const HOST_FIREWALL_TABLE = 'weir-firewall';
 /** The tables in which features/firewall/ notes the host's clients. They drop nothing. */
 export const HOST_CLIENTS_TABLE = 'weir-clients';
 
-/** Whether a table is one of these, or the guard of the host firewall. */
+/** Whether weir has written a table: one of the three above, or a further one of the host firewall. */
 export function isOwnTable(name: string): boolean {
   return (
     [TABLE, HOST_FIREWALL_TABLE, HOST_CLIENTS_TABLE].includes(name) ||
@@ -21,8 +26,10 @@ export function isOwnTable(name: string): boolean {
 /** Matches all devices whose names start with "weir", in the notation of iptables. */
 export const OWN_DEVICES = 'weir+';
 /**
- * The bit of the mark that means the same as the class STACK_UNWANTED. Users' own rules of nftables may set it, and weir's
- * accept rule does on a kernel without the target CLASSIFY. Same as STACK_UNWANTED_MARK in handover.h.
+ * The bit of the mark that says that a packet was accepted only by a rule for all of weir's devices, not by one of the
+ * host's own. Usually the packet's priority says that (STACK_UNWANTED in tags.ts). Users' own rules of nftables may set
+ * this bit instead, and weir's accept rule does on a kernel without the target CLASSIFY. Same as STACK_UNWANTED_MARK in
+ * handover.h.
  */
 export const RESTRICTED = 0x4000_0000;
 /** The bit of the mark with which weir's tables pass a decision on a first packet to its accept rule; see host-consent.ts. */

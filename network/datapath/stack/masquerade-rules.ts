@@ -5,6 +5,10 @@
  * Connections from containers to the world are masqueraded: they get the host's address, and a source port from the
  * setting `masquerade-ports`. Connections that the host forwards to a container must keep the client's address, because
  * policy depends on it, so other rules keep them from being masqueraded.
+ *
+ * "The world" is everything outside weir's networks. A frontend is a published address and port, and its targets are
+ * the containers behind it. "Exposed" ports are those of Kubernetes Services, whose backend may be another machine.
+ * Labels are conntrack labels (marks.ts).
  */
 import { cidrContains, parseCidr, SCTP, TCP, UDP } from '../../../base/core/index.ts';
 import type { Cidr, Family } from '../../../base/core/index.ts';
@@ -38,11 +42,11 @@ const TO_MACHINE = 'to-machine';
 const KEEP = 'keep-client';
 
 /** The ports to which source ports below 1024 are masqueraded. The same as RESERVED_LOW and RESERVED_HIGH in config.h. */
-const RESERVED = { first: 512, last: 599 };
+const PRIVILEGED_PORTS = { first: 512, last: 599 };
 
 /** Returns the source ports that tell containers from the processes of their host. */
 export function masqueradeRanges(masqueradePorts: PortRange): PortRange[] {
-  return [RESERVED, masqueradePorts];
+  return [PRIVILEGED_PORTS, masqueradePorts];
 }
 
 function rangeSize({ first, last }: PortRange): number {
@@ -87,7 +91,7 @@ function sourcePorts({ family, frontends }: MasqueradeOptions): NftSet {
  * Returns the rules that choose the source port. Other hosts distinguish containers from the host's own processes by
  * these port ranges. A port that is already in its range is kept.
  */
-function translations(
+function sourcePortRules(
   all: PortRange,
   map: NftSet,
   translate: (ports?: nft.SourcePorts) => nft.Term,
@@ -96,7 +100,7 @@ function translations(
     const protocol = nft.protocol(number);
     return [
       [protocol, translate(map)],
-      [protocol, nft.ports(nft.SOURCE_PORT, { first: 0, last: 1023 }), translate(RESERVED)],
+      [protocol, nft.ports(nft.SOURCE_PORT, { first: 0, last: 1023 }), translate(PRIVILEGED_PORTS)],
       ...usableRanges(number, all).map((range, at, { length }) => [
         protocol,
         at < length - 1 ? nft.ports(nft.SOURCE_PORT, range) : [],
@@ -129,7 +133,7 @@ function keptClients(options: MasqueradeOptions): NftChain[] {
   );
   // These sources may be masqueraded. The programs drop what arrives masqueraded, which separates Docker's networks
   // from weir's.
-  const others = [[nft.isLocal(nft.SOURCE)], [nft.input(OWN_DEVICES)], ...fromDocker];
+  const mayBeMasqueraded = [[nft.isLocal(nft.SOURCE)], [nft.input(OWN_DEVICES)], ...fromDocker];
   return [
     {
       name: 'keep-clients',
@@ -139,7 +143,7 @@ function keptClients(options: MasqueradeOptions): NftChain[] {
         [nft.hasLabel(PUBLISHED), keep],
         [nft.notOutput(OWN_DEVICES), nft.accept],
         ...trusted,
-        ...others.map((rule) => [...rule, nft.accept]),
+        ...mayBeMasqueraded.map((rule) => [...rule, nft.accept]),
         [keep],
       ],
     },
@@ -168,15 +172,15 @@ export function masqueradeRules(options: MasqueradeOptions): TableContent {
     ...nativeCidrs.map((cidr) => [nft.within(nft.DESTINATION, cidr)]),
     ...subnets.flatMap(({ cidr, source }) => (source === undefined ? [[from(cidr)]] : [])),
   ];
-  const own = subnets.flatMap(({ cidr, source }) =>
+  const toFixedSource = subnets.flatMap(({ cidr, source }) =>
     source === undefined
       ? []
-      : translations(masqueradePorts, map, (ports) => nft.snat(family, source, ports)).map((rule) => [
+      : sourcePortRules(masqueradePorts, map, (ports) => nft.snat(family, source, ports)).map((rule) => [
           from(cidr),
           ...rule,
         ]),
   );
-  const masquerading = translations(masqueradePorts, map, nft.masquerade);
+  const masquerading = sourcePortRules(masqueradePorts, map, nft.masquerade);
   return {
     sets: [map],
     chains: [
@@ -188,7 +192,7 @@ export function masqueradeRules(options: MasqueradeOptions): TableContent {
       },
       {
         name: 'leaving',
-        rules: [[nft.jump(UNMASQUERADED)], ...own, ...masquerading],
+        rules: [[nft.jump(UNMASQUERADED)], ...toFixedSource, ...masquerading],
       },
       ...(options.hasExposed ? [{ name: TO_MACHINE, rules: masquerading }] : []),
       { name: UNMASQUERADED, rules: exceptions.map((rule) => [...rule, nft.accept]) },

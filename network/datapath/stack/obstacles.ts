@@ -1,9 +1,13 @@
 /**
- * Finds firewall rules of the host that block weir's containers, or that apply to Docker's bridges but miss weir's
- * devices. The results are only reported; no rule is changed. Pure functions.
+ * Explains to the administrator why the host's firewall treats weir's containers differently from what they expect,
+ * mostly in `weir status`. It only reads the chains of iptables and nftables, and changes no rule. It finds:
+ * - forward chains of nftables that drop by default and so cut containers off (`closedChains`);
+ * - rules that name Docker's bridges, such as `-i docker0 -j DROP`, and so do not apply to weir's devices, whose names
+ *   start with "weir" (`bridgeRules`, `rulesForBridge`);
+ * - published ports that the firewall closes, with the command that opens them (`closedPorts`).
  *
- * `weir status` shows most of them. A rule's `shape` describes its conditions and target, and `affects` says that it does
- * more than to accept.
+ * Of a rule, `devices` are all devices that it names, and `outputs` those among them that are output devices. `shape`
+ * is a fingerprint of its other conditions and its target. `affects` says that it does more than accept, count or jump.
  */
 import { ipFamily, SCTP, TCP, UDP } from '../../../base/core/index.ts';
 import type { api, Family } from '../../../base/core/index.ts';
@@ -90,6 +94,7 @@ export function closedChains(
       const rules = sameTable(chain, chains).flatMap(liveRules);
       const count = (side: 'devices' | 'outputs'): number =>
         rules.flatMap((rule) => rule[side]).filter(isWeir).length;
+      // `devices` includes `outputs`, so a higher count means that a rule names a weir device as its input.
       const lacking = [
         ...(count('devices') > count('outputs') ? [] : ['from']),
         ...(count('outputs') > 0 || !hasPorts ? [] : ['to']),
@@ -112,18 +117,22 @@ function mayAcceptContainers({ devices, outputs, excludesDevice = false, shape }
  * by their number, not by their content.
  */
 function lacksRule(device: string, chain: Chain, chains: readonly Chain[]): boolean {
-  const theirs = chain.rules.filter((rule) => rule.devices.includes(device) && matters(rule, chain, chains));
-  const ours = chain.rules.filter(namesWeir);
+  const forBridge = chain.rules.filter(
+    (rule) => rule.devices.includes(device) && matters(rule, chain, chains),
+  );
+  const forWeir = chain.rules.filter(namesWeir);
   const isNeutral = (name: string): boolean => !isWeir(name) && !BRIDGES.includes(name);
   const key = ({ shape, devices, outputs }: FirewallRule): string =>
     [shape, ...devices.filter(isNeutral), outputs.some((name) => !isNeutral(name))].join();
-  const known = new Set(ours.map(key));
-  const unmatched = theirs.filter(
+  const known = new Set(forWeir.map(key));
+  const unmatched = forBridge.filter(
     (rule) => (rule.affects || rule.jump !== undefined) && !known.has(key(rule)),
   );
   // A user can silence the warning about a rule that is meant only for the bridges, by adding an empty rule for weir's
   // devices: one without conditions or target. Each empty rule excuses one unmatched rule.
-  return theirs.length > ours.length || unmatched.length > ours.filter(({ shape }) => shape === '').length;
+  return (
+    forBridge.length > forWeir.length || unmatched.length > forWeir.filter(({ shape }) => shape === '').length
+  );
 }
 
 /** Describes the chains with rules of the host for Docker's bridges that weir's devices lack. */
@@ -134,16 +143,16 @@ export function bridgeRules(chains: readonly Chain[], families: readonly Family[
     if (!families.some((family) => isOfFamily(chain, family))) return [];
     const device = BRIDGES.find((each) => lacksRule(each, chain, chains));
     if (device === undefined) return [];
-    const [theirs, ours] = [device, 'weir+'].map((name) =>
+    const [bridgeName, weirName] = [device, 'weir+'].map((name) =>
       isOfIptables(chain) ? name : `"${name.replace('+', '*')}"`,
     );
-    return `${chainTitle(chain)} has rules for ${theirs} that miss weir's containers: add each for ${ours} too (${GUIDE}#rules-for-dockers-bridges)`;
+    return `${chainTitle(chain)} has rules for ${bridgeName} that miss weir's containers: add each for ${weirName} too (${GUIDE}#rules-for-dockers-bridges)`;
   });
 }
 
 /**
- * Returns the chains whose rules for one of Docker's bridges would stop matching if its network moved to weir. `restricts`
- * says whether such a rule does more than to accept.
+ * Returns the chains whose rules for one of Docker's bridges would stop matching if its network moved to weir.
+ * `restricts` says whether such a rule does more than to accept.
  */
 export function rulesForBridge(chains: readonly Chain[], bridge: string): api.BridgeRules[] {
   const matches = (device: string): boolean =>
@@ -205,10 +214,11 @@ export function closedPorts(chains: readonly Chain[], ports: readonly ConsentPor
     const isUfw = rules.some(({ jump = '' }) => /^ufw6?-user-/.test(jump));
     return ports.flatMap(({ frontend: { address, protocol, port, targets }, asksInput, asksForward }) => {
       if (!(isInput ? asksInput : asksForward) || !isOfFamily(chain, ipFamily(address))) return [];
-      const [seen, name] = [isInput ? port : targets[0]!.port, PROTOCOLS[protocol]!];
+      // INPUT sees the port of the host. FORWARD comes after DNAT, and sees the container's.
+      const [portInChain, name] = [isInput ? port : targets[0]!.port, PROTOCOLS[protocol]!];
       const named = rules.flatMap((rule) => ([0, protocol].includes(rule.protocol) ? rule.ports : []));
-      if (named.some(({ first, last }) => first <= seen && seen <= last)) return [];
-      const [allow, deny] = commandsFor(chain, isUfw, name, seen);
+      if (named.some(({ first, last }) => first <= portInChain && portInChain <= last)) return [];
+      const [allow, deny] = commandsFor(chain, isUfw, name, portInChain);
       return `the host's firewall closes the published port ${port}/${name}, as it would on a bridge: run \`${allow}\`, or \`${deny}\` to keep it closed`;
     });
   });

@@ -1,6 +1,10 @@
 /**
- * Keeps weir's tables in nf_tables. Each address family has one, whose content tables.ts builds. `HostRouting` calls
- * `update` when ports change, and `repair` when another program may have changed the firewall.
+ * weir has one nftables table for IPv4 and one for IPv6, with the rules that masquerade containers and forward
+ * published ports. tables.ts builds their content, and this file writes it to the kernel. `HostRouting` calls `update`
+ * when ports change, and `repair` when another program may have changed the firewall, as with `nft flush ruleset`.
+ *
+ * If the kernel refuses a table, `repair` writes it without the chains for the hook input (`takesInput`), which need an
+ * optional kernel module. "Exposed" refers to Kubernetes' node ports and external addresses.
  */
 import { ipFamily } from '../../../base/core/index.ts';
 import type { Family } from '../../../base/core/index.ts';
@@ -91,9 +95,9 @@ export class OwnTables {
   }
 
   /**
-   * Returns the table of a family. It is the same object while its inputs are equal, because most checks follow a change
-   * of other tables, and building and comparing the rules would take half of their time. Kubernetes' ports change in place,
-   * so a table with them is always built.
+   * Returns the table of a family. It is the same object while its inputs are equal, because most checks follow a
+   * change of other tables, and building and comparing the rules would take half of their time. Kubernetes' ports
+   * change in place, so a table with them is always built.
    */
   #content(family: Family, facts: HostFacts, published: Published, takesInput: boolean): TableContent {
     const build = (exposed?: TablePorts['exposed']): TableContent =>
@@ -106,7 +110,10 @@ export class OwnTables {
   }
 }
 
-/** Removes weir's tables of these families. Releases up to a5d2c4af have one of the family `inet`. Idempotent. */
+/**
+ * Removes weir's tables of these families. Old releases (0.1.0, up to commit a5d2c4af) had one of the family `inet`.
+ * Idempotent.
+ */
 export function removeTables(chains: readonly Chain[], families: readonly Chain['family'][]): void {
   for (const family of families)
     if (chains.some((chain) => chain.family === family && chain.table === TABLE))

@@ -1,12 +1,14 @@
 /**
- * The part of weir's tables that leads clients of published ports to containers. Pure functions.
+ * Builds the nftables rules that lead clients from other machines to the ports that containers and services publish. A
+ * frontend is a published address and port, and its targets are the containers behind it. Pure functions; tables.ts
+ * adds the result to weir's tables.
  *
  * Usually DNAT does that (`translationRules`). With `-p 8080:80`, a packet to 192.0.2.1:8080 gets the destination
  * 10.210.0.2:80 in prerouting, and the host forwards it through its own firewall, as for Docker's bridge.
  *
- * DNAT cannot serve some clients, such as an IPv6 client of a container without IPv6. Docker leaves them to its proxy, so
- * they pass the host's rules for input. After those rules, `inputRules` copies their packets to the loopback device with
- * the expression `dup`, and weir's BPF programs translate them there (bpf/lib/stack/input.h).
+ * DNAT cannot serve some clients, such as an IPv6 client of a container without IPv6. Docker leaves them to its proxy,
+ * so they pass the host's rules for input. After those rules, `inputRules` copies their packets to the loopback device
+ * with the expression `dup`, and weir's BPF programs translate them there (bpf/lib/stack/input.h).
  */
 import { ICMP, ICMP6, ipFamily, parseCidr, TCP, UDP } from '../../../base/core/index.ts';
 import type { Family } from '../../../base/core/index.ts';
@@ -70,8 +72,11 @@ export function translationRules(options: PortOptions, skipsStack: boolean): Tab
   );
   // Only the ports of services have `affinitySeconds`. Those of containers have one target each, and go into a map.
   const services = frontends.filter(({ affinitySeconds }) => affinitySeconds !== undefined);
-  const plain = frontends.filter(({ affinitySeconds }) => affinitySeconds === undefined);
-  const maps = portSets('ports', { ...options, frontends: plain }, [nft.DESTINATION[family], nft.PORT]);
+  const containerPorts = frontends.filter(({ affinitySeconds }) => affinitySeconds === undefined);
+  const maps = portSets('ports', { ...options, frontends: containerPorts }, [
+    nft.DESTINATION[family],
+    nft.PORT,
+  ]);
   const chains = services.map(serviceChain);
   const sets = portSets(PORTS, options);
   const asking = options.asking?.length
@@ -108,7 +113,7 @@ const IS_OUTPUT = nft.priority(StackTag.STACK_OUTPUT);
 const BEFORE_RAW = -350;
 const HOP_LIMIT = 64;
 
-/** The chains for replies that the programs hand to the loopback device (bpf/lib/stack/output.h ). */
+/** The chains for replies that the programs hand to the loopback device (bpf/lib/stack/output.h). */
 const REPLY_CHAINS: readonly NftChain[] = [
   {
     name: 'replies',

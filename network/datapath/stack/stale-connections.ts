@@ -4,7 +4,8 @@
  *
  * Listing entries walks netfilter's whole table. So changes only record the affected ports and addresses, and `sweep`
  * checks them later. A service's removed backend keeps its TCP connections while its container runs, and its UDP
- * clients while it replies.
+ * clients while it replies ("draining"). A frontend is a published address and port, and its targets are the backends,
+ * the containers behind it. "Exposed" frontends are the node ports and external addresses of Kubernetes.
  *
  * For example, a client keeps sending to the published port 53/udp while the container behind it is replaced. Without
  * the deletion, its datagrams would go to the old address for as long as it keeps sending.
@@ -73,7 +74,7 @@ export class StaleConnections {
   follow(frontends: readonly Frontend[]): boolean {
     const before = this.#frontends;
     this.#frontends = byKey(frontends);
-    return this.#compare(before, this.#frontends);
+    return this.#recordChanges(before, this.#frontends);
   }
 
   /** Does the same as `follow` for a change of some node ports and ports on external addresses. */
@@ -81,21 +82,26 @@ export class StaleConnections {
     const [before, after] = [byKey(former), byKey(frontends)];
     for (const key of before.keys()) this.#exposed.delete(key);
     for (const [key, frontend] of after) this.#exposed.set(key, frontend);
-    return this.#compare(before, after);
+    return this.#recordChanges(before, after);
   }
 
-  #compare(before: ReadonlyMap<string, Frontend>, after: ReadonlyMap<string, Frontend>): boolean {
-    const reduced = [...before].filter(([key, { targets, protocol }]) => {
+  /**
+   * Records the ports whose entries may have become stale, and returns whether there are any. A service that has only
+   * lost a TCP backend is not recorded: those connections may finish, and `noteRemoved` handles their end.
+   */
+  #recordChanges(before: ReadonlyMap<string, Frontend>, after: ReadonlyMap<string, Frontend>): boolean {
+    const withLostTarget = [...before].filter(([key, { targets, protocol }]) => {
       const now = after.get(key);
       if (now === undefined) return true;
       const drains = now.affinitySeconds !== undefined && protocol !== UDP;
       return !drains && !targets.every((target) => leadsTo(now, target));
     });
-    const opened = [...after].filter(
+    const newUdpPorts = [...after].filter(
       ([key, { protocol }]) => protocol === UDP && !before.get(key)?.targets[0],
     );
-    for (const [, { protocol, port }] of [...reduced, ...opened]) this.#note(protocol, port);
-    return reduced.length + opened.length > 0;
+    for (const [, { protocol, port }] of [...withLostTarget, ...newUdpPorts])
+      this.#recordPort(protocol, port);
+    return withLostTarget.length + newUdpPorts.length > 0;
   }
 
   /**
@@ -113,8 +119,8 @@ export class StaleConnections {
   sweep(): void {
     this.#sweepRemoved();
     const pending = this.#pending;
-    const own = this.#options.ownAddresses();
-    const isStale = (connection: TrackedConnection): boolean => this.#isStale(connection, own);
+    const hostAddresses = this.#options.ownAddresses();
+    const isStale = (connection: TrackedConnection): boolean => this.#isStale(connection, hostAddresses);
     for (const [protocol, ports] of [...pending]) {
       const listings =
         ports.size > MAX_LISTINGS ? [{ protocol }] : [...ports].map((port) => ({ protocol, port }));
@@ -128,13 +134,17 @@ export class StaleConnections {
    * or outdated.
    */
   sweepAll(keepsAddress: (connection: TrackedConnection) => boolean): void {
-    const own = this.#options.ownAddresses();
+    const hostAddresses = this.#options.ownAddresses();
     this.#pending = new Map();
     this.#tracked.delete('all', (connection) => {
       const { source, destination, newSource } = connection;
       const isLeaving =
-        this.#options.isOurs(source.address) && !own.has(source.address) && !own.has(destination.address);
-      return (isLeaving && !newSource && !keepsAddress(connection)) || this.#isStale(connection, own);
+        this.#options.isOurs(source.address) &&
+        !hostAddresses.has(source.address) &&
+        !hostAddresses.has(destination.address);
+      return (
+        (isLeaving && !newSource && !keepsAddress(connection)) || this.#isStale(connection, hostAddresses)
+      );
     });
   }
 
@@ -152,44 +162,44 @@ export class StaleConnections {
     this.#removed.clear();
   }
 
-  #note(protocol: number, port: number): void {
+  #recordPort(protocol: number, port: number): void {
     this.#pending.set(protocol, (this.#pending.get(protocol) ?? new Set<number>()).add(port));
   }
 
   #findFrontend(
     { protocol, destination }: TrackedConnection,
-    own: ReadonlySet<string>,
+    hostAddresses: ReadonlySet<string>,
   ): Frontend | undefined {
     const exact = portKey(protocol, destination);
     const anywhere = portKey(protocol, { ...destination, address: ANY[ipFamily(destination.address)] });
-    const nodePort = own.has(destination.address) ? this.#exposed.get(anywhere) : undefined;
+    const nodePort = hostAddresses.has(destination.address) ? this.#exposed.get(anywhere) : undefined;
     return (
       this.#frontends.get(exact) ?? this.#exposed.get(exact) ?? this.#frontends.get(anywhere) ?? nodePort
     );
   }
 
-  #isStale(connection: TrackedConnection, own: ReadonlySet<string>): boolean {
-    const frontend = this.#findFrontend(connection, own);
+  #isStale(connection: TrackedConnection, hostAddresses: ReadonlySet<string>): boolean {
+    const frontend = this.#findFrontend(connection, hostAddresses);
     return frontend?.isKubernetes
-      ? this.#hasLeft(connection, frontend)
-      : this.#isOutdated(connection, frontend, own);
+      ? this.#isStaleForKubernetes(connection, frontend)
+      : this.#isStaleForWeir(connection, frontend, hostAddresses);
   }
 
   /**
-   * Whether an entry is stale under weir's rules. `own` has the host's addresses. `newDestination` is the result of DNAT,
+   * Whether an entry is stale under weir's rules. `newDestination` is the result of DNAT,
    * and `hasLabel` says that weir's table has made it. An untranslated UDP entry is stale once its port is published.
    */
-  #isOutdated(
+  #isStaleForWeir(
     connection: TrackedConnection,
     frontend: Frontend | undefined,
-    own: ReadonlySet<string>,
+    hostAddresses: ReadonlySet<string>,
   ): boolean {
     const { protocol, destination, newDestination, hasLabel } = connection;
     if (newDestination === undefined)
-      return protocol === UDP && frontend !== undefined && own.has(destination.address);
+      return protocol === UDP && frontend !== undefined && hostAddresses.has(destination.address);
     if (!hasLabel || (frontend !== undefined && leadsTo(frontend, newDestination))) return false;
     if (frontend?.affinitySeconds === undefined || !this.#isDraining(connection, newDestination)) return true;
-    if (protocol === UDP) this.#note(protocol, destination.port);
+    if (protocol === UDP) this.#recordPort(protocol, destination.port);
     return false;
   }
 
@@ -197,7 +207,7 @@ export class StaleConnections {
    * Whether an entry is stale under Kubernetes' rules. UDP leaves a removed backend at once, other protocols when its
    * container is gone.
    */
-  #hasLeft(connection: TrackedConnection, frontend: Frontend): boolean {
+  #isStaleForKubernetes(connection: TrackedConnection, frontend: Frontend): boolean {
     const { protocol, destination, newDestination, hasLabel } = connection;
     const { isOurs, isLive } = this.#options;
     if (!hasLabel) return protocol === UDP && newDestination === undefined;

@@ -2,6 +2,9 @@
  * Reports on the host's firewall for `weir status`. The line `firewall` says whether traffic between containers and the
  * world passes the host's network stack, and what blocks it there, such as disabled forwarding or a missing zone of
  * firewalld. Further checks report rules of the administrator that block weir's containers or miss them (obstacles.ts).
+ *
+ * With `host-routing: direct` (`skipsStack`), BPF programs forward that traffic past the stack. Only the traffic of
+ * floating addresses, the addresses of services that move between hosts, then still needs it.
  */
 import type { api, Comparison } from '../../../base/core/index.ts';
 import type { HostRouting, HostRoutingState } from './host-routing.ts';
@@ -28,12 +31,12 @@ export function hostRoutingStatus(
   const state = routing.update();
   const stack = (): api.Component =>
     throughStack(state, routing.unforwarded(), routing.usage(), hasContainers ? 'failure' : 'warning');
-  const found = state.skipsStack ? direct(state, hasFloating ? stack() : undefined) : stack();
+  const found = state.skipsStack ? directStatus(state, hasFloating ? stack() : undefined) : stack();
   return { ...found, details: { hostRouting: state.skipsStack ? 'direct' : 'kernel' } };
 }
 
 /** Returns the status for direct host routing. `floating` is the status of the stack, if floating addresses need it. */
-function direct({ problem }: HostRoutingState, floating: api.Component | undefined): api.Component {
+function directStatus({ problem }: HostRoutingState, floating: api.Component | undefined): api.Component {
   if (floating !== undefined && floating.state !== 'ok') return floating;
   if (problem === undefined) return { state: 'ok', message: DIRECT };
   return {
@@ -78,6 +81,7 @@ function throughStack(
   return { state: 'ok', message: passes };
 }
 
+/** Describes a packet priority ("class") with which a rule of the host has overwritten weir's own value (tags.ts). */
 function describeForeignClass(priority: number): string {
   const name = `${(priority >>> 16).toString(16)}:${(priority & 0xffff).toString(16)}`;
   return `connections to containers were refused in the last ${FOREIGN_CLASS_SECONDS} s, because a rule of the host's filter gives them the class ${name}: set it in the table mangle (docs/reference/host.md#marks-and-classes)`;

@@ -1,7 +1,16 @@
 /**
- * The content of weir's tables in nf_tables, one for each family. Pure functions. `buildTable` joins the parts that the
- * other files of this folder build, and own-tables.ts writes the result. "Exposed" refers to Kubernetes' node ports and
- * external addresses.
+ * Builds the content of weir's two nftables tables, one for IPv4 and one for IPv6. They do for weir's containers what
+ * Docker's iptables rules do for a bridge: forward published ports, masquerade outgoing connections, and drop what must
+ * not be forwarded, such as new connections into Docker's bridges. `buildTable` joins the parts that the other files of
+ * this folder build with the forward chains of this file, and own-tables.ts writes the result. Pure functions.
+ *
+ * Terms:
+ * - A frontend is a published address and port, and its targets are the containers behind it.
+ * - "Exposed" refers to Kubernetes' node ports and external addresses.
+ * - A floating address is a service's address that moves between hosts.
+ * - A port "asks" if the host's own firewall rules must accept its new connections (host-consent.ts).
+ * - An uplink is an interface that leads to other machines.
+ * - "The programs" are weir's BPF programs, and labels are conntrack labels (marks.ts).
  */
 import { type Family, ipFamily, parseCidr } from '../../../base/core/index.ts';
 import { nft, type NftChain, type TableContent } from '../../../base/kernel/index.ts';
@@ -141,8 +150,8 @@ function beforeHostChain(family: Family, facts: HostFacts): NftChain {
  * accepted.
  */
 function forwardChain(family: Family, facts: HostFacts): NftChain {
-  const leave = [nft.input(OWN_DEVICES), nft.goTo('from-containers')];
-  const named = namedDevices(facts)?.map((name) => [nft.output(name), ...leave]);
+  const fromContainerRule = [nft.input(OWN_DEVICES), nft.goTo('from-containers')];
+  const named = namedDevices(facts)?.map((name) => [nft.output(name), ...fromContainerRule]);
   const bridged = facts.bridges.map((name) => [nft.input(name), nft.output(name), nft.accept]);
   const exposed = facts.hasExposed ? [[nft.hasLabel(EXPOSED), nft.accept]] : [];
   const closing = {
@@ -155,12 +164,15 @@ function forwardChain(family: Family, facts: HostFacts): NftChain {
     rules: [
       ...flagRules(family, facts, 'restore-mark'),
       [nft.output(OWN_DEVICES), nft.goTo('to-containers')],
-      ...(named ? [...named, [nft.input(OWN_DEVICES), nft.drop]] : [leave]),
+      ...(named ? [...named, [nft.input(OWN_DEVICES), nft.drop]] : [fromContainerRule]),
       ...(closing.length > 0 ? [...bridged, ...exposed, ...closing] : []),
     ],
   };
 }
 
+/**
+ * Returns the rules that tag the packets which the input chains have copied to the loopback device for the programs.
+ */
 function copyRules(family: Family, asksInput: boolean): nft.Rule[] {
   return [...(asksInput ? [acceptedCopyRule(family)] : []), ...inputCopyRules(family)];
 }
@@ -181,18 +193,20 @@ export function buildTable(
   const asked = allAsked.filter(({ frontend }) => ipFamily(frontend.address) === family);
   const asking = asked.flatMap(({ frontend, asksInput }) => (asksInput ? frontend : []));
   const frontends = ofFamily.filter(({ isFloating }) => !isFloating);
-  const ordinary = asking.filter(({ isFloating }) => !isFloating);
-  const addresses = facts.floating.filter((address) => ipFamily(address) === family);
-  const floating = ofFamily.filter(({ address, isFloating }) => isFloating && addresses.includes(address));
+  const askingOnHostAddresses = asking.filter(({ isFloating }) => !isFloating);
+  const floatingAddresses = facts.floating.filter((address) => ipFamily(address) === family);
+  const floating = ofFamily.filter(
+    ({ address, isFloating }) => isFloating && floatingAddresses.includes(address),
+  );
   const translated = facts.skipsStack ? [] : frontends;
   const nativeCidrs = facts.nativeCidrs.map(parseCidr).filter((cidr) => cidr.family === family);
   const subnets = facts.subnets.filter(({ cidr }) => cidr.includes(':') === (family === 6));
   const devices = namedDevices(facts);
   const parts = [
-    translationRules({ family, frontends, devices, asking: ordinary }, facts.skipsStack),
+    translationRules({ family, frontends, devices, asking: askingOnHostAddresses }, facts.skipsStack),
     forwardConsent(family, facts, asked),
     ...(asking.length > 0 ? [inputConsent(family, takesInput)] : []),
-    floatingRules(addresses, { family, frontends: floating, devices, asking }),
+    floatingRules(floatingAddresses, { family, frontends: floating, devices, asking }),
     masqueradeRules({
       ...facts,
       family,
@@ -272,7 +286,7 @@ export interface HookOptions {
 }
 
 /** Returns the chains that lead packets for node ports and external addresses to their DNAT rules. */
-function translating({ family, devices }: HookOptions, content: ExposedContent): NftChain[] {
+function exposedEntryChains({ family, devices }: HookOptions, content: ExposedContent): NftChain[] {
   const { nodePorts, externalPorts } = content;
   const exempt = [OF_CONTAINERS, ...(family === 6 ? [[FROM_LINK, nft.accept]] : [])];
   return [
@@ -309,7 +323,7 @@ function translating({ family, devices }: HookOptions, content: ExposedContent):
 }
 
 /** Returns the chain that drops what arrives for an external address, but for none of its ports. */
-function forwarding({ plainUplinks }: HookOptions, { addresses }: ExposedContent): NftChain {
+function exposedForwardChain({ plainUplinks }: HookOptions, { addresses }: ExposedContent): NftChain {
   return {
     name: 'exposed-forward',
     base: { hook: 'forward', type: 'filter', priority: -5 },
@@ -329,6 +343,10 @@ function forwarding({ plainUplinks }: HookOptions, { addresses }: ExposedContent
 export function exposedRules(options: HookOptions, content: ExposedContent): TableContent {
   return {
     sets: content.sets,
-    chains: [...content.chains, ...translating(options, content), forwarding(options, content)],
+    chains: [
+      ...content.chains,
+      ...exposedEntryChains(options, content),
+      exposedForwardChain(options, content),
+    ],
   };
 }

@@ -1,7 +1,9 @@
 /**
- * Builds the nftables rules that tell the BPF programs how a packet to a container has passed the host's firewall:
- * through a published port, because a rule of the host has accepted it, or only because of weir's accept rule. This tag
- * is a number in the packet's priority field (bpf/lib/stack/handover.h). Pure functions.
+ * weir's accept rule in the FORWARD chain lets all packets for containers through the host's firewall, and leaves the
+ * decision to the BPF programs. These need to know how a packet has got there: through a published port, because a rule
+ * of the host has accepted it, or only because of that accept rule. They cannot see what netfilter has decided. So the
+ * nftables rules that this file builds write a "tag", a number in the packet's priority field
+ * (bpf/lib/stack/handover.h). Pure functions.
  *
  * The host's own rules may write marks and priorities too, and that must not change what reaches a container. So weir
  * keeps its facts in conntrack labels, and writes the tag from them after all other rules, for each packet to a
@@ -42,18 +44,19 @@ export const BEFORE_FILTER: readonly nft.Rule[] = [
 ];
 
 /**
- * Returns the rules for a packet to a container that the host's filter has accepted. `acceptsAll` says that the host
- * would not have forwarded it without weir's settings.
+ * Returns the rules for a packet to a container that the host's filter has accepted. They label its connection WANTED
+ * if the packet still has that tag. `acceptsAll` says that the host would not have forwarded it without weir's
+ * settings, so that passing the filter proves nothing, and only replies count as wanted.
  */
 export function afterFilter({ restrictsByMark }: TagFacts, acceptsAll: boolean): nft.Rule[] {
-  const [isWanted, refuse] = [nft.priority(STACK_WANTED), nft.setPriority(STACK_UNWANTED)];
-  const note = [isWanted, nft.addLabel(WANTED)];
+  const [isWanted, tagUnwanted] = [nft.priority(STACK_WANTED), nft.setPriority(STACK_UNWANTED)];
+  const labelIfWanted = [isWanted, nft.addLabel(WANTED)];
   return [
     ...(acceptsAll ? [] : [[nft.state('new'), nft.jump(NOTE_CLASS)]]),
-    [isWanted, nft.hasMark(RESTRICTED), refuse, restrictsByMark ? nft.removeMark(RESTRICTED) : []],
+    [isWanted, nft.hasMark(RESTRICTED), tagUnwanted, restrictsByMark ? nft.removeMark(RESTRICTED) : []],
     // If the packet already had the bit RESTRICTED, there is no way to tell whether an accept rule has set it again.
-    [nft.priority(STACK_MARKED), restrictsByMark ? refuse : nft.setPriority(STACK_WANTED)],
-    ...(acceptsAll ? [[nft.isReply, ...note], [refuse]] : [note]),
+    [nft.priority(STACK_MARKED), restrictsByMark ? tagUnwanted : nft.setPriority(STACK_WANTED)],
+    ...(acceptsAll ? [[nft.isReply, ...labelIfWanted], [tagUnwanted]] : [labelIfWanted]),
     [nft.isReply, nft.accept],
   ];
 }

@@ -1,9 +1,11 @@
 /**
- * Creates conntrack entries in netfilter for connections that began with direct host routing, so that they continue
- * through the host's stack.
+ * Keeps the open connections of containers alive when the agent restarts with another `host-routing` than `direct`.
+ * With `direct`, weir's BPF programs have translated their addresses, and netfilter never saw them. From now on they
+ * pass the host's network stack, where netfilter would not know their translation.
  *
- * That is needed when the agent restarts with another `host-routing`: until then the BPF programs translated these
- * connections, and netfilter never saw them. `isOurs` says whether an address is in a network of weir.
+ * So this file reads the connections from weir's own connection map (`Conntrack`, `Flow`), and creates an entry with
+ * the same translation in netfilter's conntrack table (`TrackedConnections`). `isOurs` says whether an address is in a
+ * network of weir.
  */
 import { ipFamily, SCTP, TCP, UDP } from '../../../base/core/index.ts';
 import { CtFlag, CtWay } from '../../../bpf/index.ts';
@@ -14,7 +16,9 @@ import type { Conntrack, Flow } from '../conntrack.ts';
 import { isWildcard } from '../service/port-table.ts';
 
 /**
- * Returns the connection as netfilter would have translated it, or undefined if the BPF programs continue to handle it.
+ * Returns the connection as netfilter would have translated it: with DNAT for another machine's connection to a
+ * published port, and with SNAT for one that a container has opened. Returns undefined if the BPF programs continue to
+ * handle it.
  */
 function flowTranslation(flow: Flow, isOurs: (address: string) => boolean): TrackedConnection | undefined {
   const { protocol, source, destination, entry } = flow;
@@ -23,6 +27,7 @@ function flowTranslation(flow: Flow, isOurs: (address: string) => boolean): Trac
     (entry.flags & CtFlag.CT_SERVICE) !== 0 && !isWildcard(frontend.address) && !entry.isVirtual;
   if (isOurs(destination.address)) {
     const isInside = isOurs(source.address) || entry.sourceIdentity === RESERVED.host;
+    // `link` is set for a client with a link-local IPv6 address.
     if (!isPublished || isInside || entry.link !== 0) return undefined;
     // `hasLabel` gives the entry the conntrack label PUBLISHED (marks.ts).
     const translated = { protocol, destination: frontend, newDestination: destination, hasLabel: true };

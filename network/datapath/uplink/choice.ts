@@ -102,7 +102,7 @@ function hasAddress({ index }: Link, { addresses }: HostView): boolean {
 }
 
 /** The kinds of devices that take over the packets of their ports. */
-const UNIONS = ['bridge', 'bond', 'team'];
+const MASTER_KINDS = ['bridge', 'bond', 'team'];
 /** Devices of virtual machines that libvirt runs. Other TUN devices, such as OpenVPN's, may lead to remote networks. */
 const VIRTUAL_MACHINE = /^vnet\d+$/;
 
@@ -114,7 +114,7 @@ function hasOutsidePort({ index }: Link, links: readonly Link[]): boolean {
 
 /** Returns the device on which the host gets the packets of a link: the bridge or bond that it is a port of, or itself. */
 function receiverOf(link: Link, links: readonly Link[]): Link {
-  const master = links.find(({ index, kind = '' }) => index === link.master && UNIONS.includes(kind));
+  const master = links.find(({ index, kind = '' }) => index === link.master && MASTER_KINDS.includes(kind));
   return master === undefined ? link : receiverOf(master, links);
 }
 
@@ -123,23 +123,23 @@ function receiverOf(link: Link, links: readonly Link[]): Link {
  * the default for containers.
  */
 function choose(host: HostView, names: string[]): Link[] {
-  const foreign = host.links.filter(({ name }) => !isOwnDevice(name));
+  const hostLinks = host.links.filter(({ name }) => !isOwnDevice(name));
   if (names.length > 0) {
-    const named = foreign.filter((link) => names.includes(link.name));
-    return [...new Set(named.map((link) => receiverOf(link, foreign)))];
+    const named = hostLinks.filter((link) => names.includes(link.name));
+    return [...new Set(named.map((link) => receiverOf(link, hostLinks)))];
   }
   // An interface that has joined a bridge may keep its addresses and routes, but the host no longer receives on it.
-  const links = foreign.filter((link) => receiverOf(link, foreign) === link);
+  const links = hostLinks.filter((link) => receiverOf(link, hostLinks) === link);
   const routes = host.routes.filter(({ ifindex }) => links.some(({ index }) => index === ifindex));
   const devices = FAMILIES.map((family) => defaultDevice(family, routes));
   const byRoute = devices.flatMap((index) => links.filter((link) => link.index === index));
-  const further = links.filter(
+  const otherUplinks = links.filter(
     (link) =>
       isCandidate(link) &&
       (link.kind !== 'bridge' || hasOutsidePort(link, host.links)) &&
       hasAddress(link, host),
   );
-  return [...new Set([...byRoute, ...further])];
+  return [...new Set([...byRoute, ...otherUplinks])];
 }
 
 /**
@@ -167,7 +167,10 @@ export function chooseBridges(host: HostView): Uplink[] {
   return bridges.map(toDevice);
 }
 
-/** Returns weir's devices that a network manager has configured: it finds no DHCP server, and falls back to 169.254/16. */
+/**
+ * Returns weir's devices that a network manager has configured by mistake. They have an address in 169.254/16, to which
+ * it falls back when it finds no DHCP server.
+ */
 export function takenDevices({ links, addresses }: Omit<HostView, 'routes'>): string[] {
   const fallbacks = addresses.filter(
     ({ address, length }) => address.startsWith('169.254.') && length === 16,

@@ -1,8 +1,11 @@
 /**
- * Finds containers to which the kernel does not use weir's route. Those routes are in the main table, and a routing rule
- * can put another table first, as Tailscale does for the routes that it accepts from its peers.
+ * Explains in `weir status` why containers get no packets although weir's routes to them exist. These routes are in the
+ * main table, and a routing rule can put another table first, as Tailscale does for the routes that it accepts from its
+ * peers. The code calls such a route "diverted".
  *
- * Such a route is called diverted. `weir status` reports it, with a command that fixes it.
+ * This file asks the kernel which route it would really use for a sample of the containers. If that is not the
+ * container's own device, it names the routing rule and a command that fixes it. Marks are the firewall marks (fwmark)
+ * that routing rules match.
  */
 import { cidrContains, ipFamily, parseCidr, prefixAround } from '../../../base/core/index.ts';
 import { type Netlink, type Rule, TABLE } from '../../../base/kernel/index.ts';

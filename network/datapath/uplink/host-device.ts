@@ -1,6 +1,10 @@
 /**
- * Manages device weir0, which has the host's addresses towards containers, and the routes to the subnets of
- * containers. On each network's subnet the host has the gateway's address, as on the bridge of a Docker network.
+ * On a Docker bridge network, the host has the gateway's address on the bridge. weir connects containers without a
+ * bridge, so it puts the gateway addresses of all its networks on one device without ports, `weir0`. This file keeps
+ * that device and its addresses as they should be. It also adds two routes for each network's subnet: one that handles
+ * its addresses (subnet-routes.ts), and an unused one that keeps dockerd from giving the subnet to another network.
+ *
+ * `tearDownHost` removes all this, and weir's other devices and firewall rules, when weir is removed from a host.
  */
 import { addressBits, cidrContains, ipFamily, parseCidr } from '../../../base/core/index.ts';
 import type { Cidr, Family } from '../../../base/core/index.ts';
@@ -61,9 +65,12 @@ export class HostDevice {
    */
   setUp(): void {
     const { netlink, nodeAddresses, subnets, problems } = this.#options;
-    const own: Subnet[] = [...foreignRanges(this.#options.mesh).map((cidr) => ({ cidr })), ...subnets()];
+    const weirSubnets: Subnet[] = [
+      ...foreignRanges(this.#options.mesh).map((cidr) => ({ cidr })),
+      ...subnets(),
+    ];
     const tunnel = this.#options.tunnel();
-    const gateways = own.flatMap(({ gateway }) => gateway ?? []);
+    const gateways = weirSubnets.flatMap(({ gateway }) => gateway ?? []);
     const addresses = [...nodeAddresses, ...gateways, ...(tunnel?.ipv6 === undefined ? [] : [tunnel.ipv6])];
     problems.attempt(`set up device ${HOST_DEVICE}`, () => {
       const index = netlink.link(HOST_DEVICE)?.index ?? netlink.createBridge({ name: HOST_DEVICE });
@@ -79,9 +86,11 @@ export class HostDevice {
         setAddresses(netlink, family, wanted);
       });
     }
-    problems.attempt('route subnets of containers', () => setSubnetRoutes(netlink, { subnets: own, tunnel }));
+    problems.attempt('route subnets of containers', () =>
+      setSubnetRoutes(netlink, { subnets: weirSubnets, tunnel }),
+    );
     problems.attempt('reserve subnets of containers', () =>
-      reserveSubnets(netlink, new Set(own.map(({ cidr }) => cidr))),
+      reserveSubnets(netlink, new Set(weirSubnets.map(({ cidr }) => cidr))),
     );
     this.#addresses = new Set(readAddresses(netlink).map(({ address }) => address));
   }
@@ -89,9 +98,9 @@ export class HostDevice {
   /** Returns the prefixes inside these ranges that the host reaches without weir, such as its LAN. */
   routesWithin(ranges: readonly Cidr[]): string[] {
     const { netlink } = this.#options;
-    const own = netlink.link(HOST_DEVICE)?.index;
+    const hostDeviceIndex = netlink.link(HOST_DEVICE)?.index;
     const isOther = (route: Route): boolean =>
-      !isOwnRoute(route) && route.type === 'unicast' && route.ifindex !== own;
+      !isOwnRoute(route) && route.type === 'unicast' && route.ifindex !== hostDeviceIndex;
     const destinations = netlink
       .routes()
       .filter(isOther)

@@ -1,6 +1,7 @@
 /**
- * Tracks configuration of the host that failed, such as writing a read-only kernel setting. The rest of the datapath
- * continues to work. Each problem is logged once and listed until it is fixed.
+ * Some steps of configuring the host can fail, such as writing a sysctl that is read-only, while most traffic still
+ * works. Such a failure should not stop the agent, but the operator must learn of it. This class runs these steps, logs
+ * each failure once, and lists it for `weir status` until the step succeeds.
  */
 import { describeError } from '../../../base/core/index.ts';
 import type { Log } from '../../../base/core/index.ts';

@@ -1,6 +1,8 @@
 /**
- * Identifies weir's routes. Like those of Docker's bridges, they are in the main table, because the routing rules of
- * VPNs exempt only that table from their tunnel. Their metrics distinguish them from the host's routes.
+ * Tells the routes that weir has added for containers from the host's other routes, so that weir repairs and deletes
+ * only its own. They are recognized by two unusually high metrics. A routing table of their own would not do, because
+ * the routing rules of VPNs exempt only the main table from their tunnel. Earlier releases had such a table, which this
+ * file also removes.
  */
 import { TABLE } from '../../../base/kernel/index.ts';
 import type { Netlink, Route } from '../../../base/kernel/index.ts';

@@ -41,7 +41,7 @@ import { HOST_DEVICE } from './host-device.ts';
  * The bit in a key's interface index that says that its address is a router, not a destination. The same as
  * SOURCE_OF_ROUTER in source.h.
  */
-const OF_ROUTER = 2 ** 31;
+const ROUTER_KEY_BIT = 2 ** 31;
 
 export interface UplinkOptions {
   netlink: Pick<Netlink, 'link' | 'routeTo' | 'links' | 'addresses' | 'routes'>;
@@ -85,7 +85,7 @@ export class Uplinks {
   /** All devices with a program: uplinks, bridges and the loopback device. */
   readonly #devices = new Map<number, Uplink>();
   readonly #kinds = new Map<number, Kind>();
-  #isFirst = true;
+  #isFirstRefresh = true;
   #hostDevice: number | undefined;
 
   constructor(options: UplinkOptions) {
@@ -128,7 +128,7 @@ export class Uplinks {
   addresses(): string[] {
     const { netlink } = this.#options;
     const inside = new Set(netlink.links().flatMap((link) => (this.#isInside(link) ? link.index : [])));
-    return this.#own()
+    return this.#nonFloatingAddresses()
       .filter(({ ifindex, scope }) => !inside.has(ifindex) && scope === 'global')
       .map(({ address }) => address);
   }
@@ -141,15 +141,15 @@ export class Uplinks {
     return link !== undefined && this.#isInside(link);
   }
 
-  /** Returns the host's addresses without the floating ones. */
-  #own(): InterfaceAddress[] {
+  /** Returns the host's addresses, without the floating addresses of services, which move between hosts. */
+  #nonFloatingAddresses(): InterfaceAddress[] {
     const { netlink, ownOf = (all) => all } = this.#options;
     return ownOf(netlink.addresses());
   }
 
   /** Whether a link leads only to containers or virtual machines: it is weir's, or a bridge that is no uplink. */
   #isInside({ index, name, kind }: Link): boolean {
-    return isOwnDevice(name) || (kind === 'bridge' && !has(this.#current, { ifindex: index }));
+    return isOwnDevice(name) || (kind === 'bridge' && !includesDevice(this.#current, { ifindex: index }));
   }
 
   /**
@@ -158,22 +158,26 @@ export class Uplinks {
    */
   async refresh(): Promise<void> {
     const { netlink, names } = this.#options;
-    const host = { links: netlink.links(), addresses: this.#own(), routes: netlink.routes() };
+    const host = {
+      links: netlink.links(),
+      addresses: this.#nonFloatingAddresses(),
+      routes: netlink.routes(),
+    };
     const uplinks = chooseUplinks(host, names);
-    const bridges = chooseBridges(host).filter((bridge) => !has(uplinks, bridge));
+    const bridges = chooseBridges(host).filter((bridge) => !includesDevice(uplinks, bridge));
     const loopback = chooseLoopback(host);
     const found = [...uplinks, ...bridges, ...loopback];
     const tasks = new Tasks();
     // Removed devices are released first, because another device may have their name now.
     for (const device of this.#devices.values())
-      if (!has(found, device)) await tasks.run(() => this.#release(device));
-    if (this.#isFirst) await tasks.run(() => this.#releaseFormer(found));
+      if (!includesDevice(found, device)) await tasks.run(() => this.#release(device));
+    if (this.#isFirstRefresh) await tasks.run(() => this.#releaseFormer(found));
     await tasks.run(() => this.#rename(found));
-    for (const uplink of uplinks) await tasks.run(() => this.#adopt(uplink, 'uplink'));
+    for (const uplink of uplinks) await tasks.run(() => this.#setUpDevice(uplink, 'uplink'));
     this.#current = uplinks.filter(({ ifindex }) => this.#devices.has(ifindex));
     this.#setDefault(this.#current[0]?.ifindex ?? 0);
-    for (const bridge of bridges) await tasks.run(() => this.#adopt(bridge, 'bridge'));
-    for (const device of loopback) await tasks.run(() => this.#adopt(device, 'loopback'));
+    for (const bridge of bridges) await tasks.run(() => this.#setUpDevice(bridge, 'bridge'));
+    for (const device of loopback) await tasks.run(() => this.#setUpDevice(device, 'loopback'));
     await tasks.run(() => this.#attachHostDevice(host.links));
     await tasks.run(() => {
       const sources = this.exits.flatMap((exit) => [
@@ -186,7 +190,8 @@ export class Uplinks {
     tasks.throwFirstError();
   }
 
-  async #adopt(device: Uplink, kind: Kind): Promise<void> {
+  /** Attaches the programs to a device, and writes its addresses for masquerading if they have changed. */
+  async #setUpDevice(device: Uplink, kind: Kind): Promise<void> {
     const { object, log } = this.#options;
     const { ifindex, name, ipv4, ipv6 } = device;
     const old = this.#devices.get(ifindex);
@@ -220,7 +225,8 @@ export class Uplinks {
   }
 
   /**
-   * Renames the pins in two steps, through names that no device can have, because two devices may have swapped their
+   * Follows devices that were renamed. The files that keep their programs attached (BPF pins) are named after the
+   * device. These are renamed in two steps, through names that no device can have, because two devices may have swapped
    * names.
    */
   #rename(found: Uplink[]): void {
@@ -243,7 +249,7 @@ export class Uplinks {
     this.#forget(ifindex);
     await object.detach(name);
     this.#devices.delete(ifindex);
-    if (!has(this.#current, device)) return;
+    if (!includesDevice(this.#current, device)) return;
     this.#current = this.#current.filter((uplink) => uplink.ifindex !== ifindex);
     log.warn('uplink removed', { name });
   }
@@ -252,10 +258,10 @@ export class Uplinks {
   async #releaseFormer(found: Uplink[]): Promise<void> {
     const { object } = this.#options;
     for (const [ifindex] of [...object.maps.uplink.entries()])
-      if (!has(found, { ifindex })) this.#forget(ifindex);
+      if (!includesDevice(found, { ifindex })) this.#forget(ifindex);
     const names = object.attached().filter((name) => !isOwnDevice(name));
     for (const name of names) if (!found.some((item) => item.name === name)) await object.detach(name);
-    this.#isFirst = false;
+    this.#isFirstRefresh = false;
   }
 
   #forget(ifindex: number): void {
@@ -293,7 +299,7 @@ class Tasks {
   }
 }
 
-function has(devices: readonly Uplink[], { ifindex }: Pick<Uplink, 'ifindex'>): boolean {
+function includesDevice(devices: readonly Uplink[], { ifindex }: Pick<Uplink, 'ifindex'>): boolean {
   return devices.some((device) => device.ifindex === ifindex);
 }
 
@@ -330,10 +336,10 @@ function addressNear(next: string, ifindex: number, addresses: HostView['address
 
 /** Returns the routes of an uplink, the least specific first. Routes to the same prefix are ordered by metric. */
 function routesOfUplink({ ifindex }: Uplink, { routes, addresses }: HostView): Target[] {
-  const own = routes.filter(
+  const uplinkRoutes = routes.filter(
     (route) => route.ifindex === ifindex && route.table === MAIN_TABLE && route.type === 'unicast',
   );
-  const targets = own.map(({ destination, family, gateway, source, metric = 0 }) => {
+  const targets = uplinkRoutes.map(({ destination, family, gateway, source, metric = 0 }) => {
     const [base = '', length] = destination.split('/');
     const preferred = source ?? addressNear(gateway ?? base, ifindex, addresses);
     return { destination, family, length: Number(length), metric, source: preferred };
@@ -361,9 +367,11 @@ export function findRouteSources(uplink: Uplink, host: HostView): RouteSource[] 
  * routing rules.
  */
 export function findRouterSources({ ifindex }: Uplink, { routes, addresses }: HostView): RouteSource[] {
-  const own = routes.filter((route) => route.ifindex === ifindex);
-  const seen = new Set(own.filter(({ table }) => table === MAIN_TABLE).map(({ gateway }) => gateway));
-  return own.flatMap(({ gateway, family, source: preferred }) => {
+  const uplinkRoutes = routes.filter((route) => route.ifindex === ifindex);
+  const seen = new Set(
+    uplinkRoutes.filter(({ table }) => table === MAIN_TABLE).map(({ gateway }) => gateway),
+  );
+  return uplinkRoutes.flatMap(({ gateway, family, source: preferred }) => {
     if (gateway === undefined || seen.has(gateway)) return [];
     seen.add(gateway);
     const source = preferred ?? addressNear(gateway, ifindex, addresses);
@@ -381,7 +389,11 @@ function sourceKey({ ifindex, destination, isRouter }: RouteSource): {
   const [address = '', length] = text.split('/');
   // The key has 32 bits of ifindex, and then an address of 128 bits.
   const prefixLength = 32 + 128 - addressBits(family) + Number(length);
-  return { prefixLength, ifindex: isRouter === true ? OF_ROUTER + ifindex : ifindex, destination: address };
+  return {
+    prefixLength,
+    ifindex: isRouter === true ? ROUTER_KEY_BIT + ifindex : ifindex,
+    destination: address,
+  };
 }
 
 /** Makes the map contain exactly these sources. */
