@@ -1,8 +1,11 @@
 /**
- * Keeps the list of the floating addresses that this host may hold or reach, and writes it to the datapath and to
- * weir's nftables tables. A floating address belongs to a service, and moves between hosts. The host that answers for
- * it at the moment "holds" it. Such an address answers ping and the ports of its service, and nothing else, so the
- * host's own servers are not reachable on it.
+ * A floating address belongs to a service, and moves to another host when the host that has it fails. While it is on a
+ * device of this host, Linux would treat it like any other address, so that sshd, for example, would be reachable on
+ * it. But it must answer only ping and the ports of its service.
+ *
+ * So this file keeps the list of the floating addresses that this host may get or connect to. It writes the list to the
+ * ipcache, the BPF map that classifies addresses, and has the nftables rules for them written (rules.ts). It also tells
+ * them from the host's ordinary addresses, and refuses `docker run -p` on them.
  */
 import { Listeners, UserError } from '../../../base/core/index.ts';
 import type { HostPort, InterfaceAddress } from '../../../base/kernel/index.ts';

@@ -1,6 +1,7 @@
 /**
- * Keeps connections to a floating address open when the address moves to another host. bpf/lib/service/move.h has the
- * BPF side.
+ * A floating address is a service's address that moves to another host when the host that has it fails. This file keeps
+ * the clients' connections open when that happens. It runs on the host of the backend, the container that serves a
+ * connection. bpf/lib/service/move.h has the BPF side.
  *
  * For example, host A holds the address, and forwards a client's packets to a backend on this host. A is then called
  * the relay, and the replies go back through it. If A fails, the replies would be lost. So this host changes these
@@ -32,7 +33,7 @@ export class Handover {
   /** The task of the check, while there are floating addresses. */
   #task: Task | undefined;
   /** Addresses of the hosts that were reachable in the last run. */
-  #relays: ReadonlySet<string> | undefined;
+  #reachableHosts: ReadonlySet<string> | undefined;
   #isClosed = false;
 
   constructor(options: HandoverOptions) {
@@ -40,8 +41,8 @@ export class Handover {
   }
 
   /**
-   * Starts or stops the check. Call it after the floating addresses or the health of a host have changed. The check keeps
-   * the sysctl of tcp-tracking.ts set, and takes over the connections whose relay is unreachable.
+   * Starts or stops the check. Call it after the floating addresses or the health of a host have changed. The check
+   * keeps the sysctl of tcp-tracking.ts set, and takes over the connections whose relay is unreachable.
    */
   update(): void {
     const { datapath, supervisor, runDir } = this.#options;
@@ -66,9 +67,10 @@ export class Handover {
     relaxTcpTracking(runDir);
     const hosts = [...(datapath.hosts.facts ?? [])];
     const relays = new Set(hosts.flatMap(([name, { address }]) => (isLost(name) ? [] : address)));
-    const hasLost = this.#relays === undefined || [...this.#relays].some((relay) => !relays.has(relay));
+    const hasLost =
+      this.#reachableHosts === undefined || [...this.#reachableHosts].some((relay) => !relays.has(relay));
     const connections = hasLost ? await replaceLostRelays(datapath, relays) : 0;
-    this.#relays = relays;
+    this.#reachableHosts = relays;
     if (connections > 0) log.info('this host answers the clients of a lost host itself', { connections });
   }
 }
@@ -80,8 +82,8 @@ export interface LostRelayParts {
 }
 
 /**
- * Returns the frontend of a relayed connection. The relay does not report which one the client used, so it is known
- * only if exactly one frontend leads to the backend.
+ * Returns the frontend, the floating address and port, to which the client of a relayed connection has connected. The
+ * relay does not report it, so it is known only if exactly one frontend leads to the backend.
  */
 function findFrontend({ protocol, destination }: Flow, frontends: readonly Frontend[]): Frontend | undefined {
   const [found, ...others] = frontends.filter(
@@ -113,6 +115,8 @@ export async function replaceLostRelays(parts: LostRelayParts, relays: ReadonlyS
       // Skip clients that were containers of the lost host: they are gone, and a local one may have the same address.
       if (!destination || uplinks.leadsInside(source.address)) continue;
       const seconds = Math.max(flow.expiresSeconds, 1);
+      // Add the entry with which netfilter gives the replies the floating address as their source. Then make the BPF
+      // programs pass the replies to netfilter instead of to the relay.
       tracked.replace({ protocol, source, destination, newDestination, hasLabel: true }, seconds);
       conntrack.amend(flow, { isRelayed: 0, node: '::', way: CtWay.WAY_NETFILTER });
       count++;

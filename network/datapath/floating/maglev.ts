@@ -1,10 +1,10 @@
 /**
- * Chooses the backends for the clients of a floating address, with Maglev's consistent hashing (Eisenbud et al., NSDI
- * 2016). The address can move between hosts with different versions of weir, so the result of this algorithm must never
- * change.
+ * A floating address is a service's address that moves between hosts. A client's connection survives such a move only
+ * if the new host chooses the same backend (container) for it as the old one, although they share no state.
  *
- * It assigns the slots of a table to backends, and the hash of a client selects a slot. So all hosts choose the same
- * backend for a client, and few clients move when a backend is added or removed.
+ * So each host builds the same table with Maglev's consistent hashing (Eisenbud et al., NSDI 2016). Each position of
+ * the table, a "slot", has a backend, and the hash of a client selects a slot. Few slots change when a backend is added
+ * or removed. The hosts may run different versions of weir, so the result of this algorithm must never change.
  */
 import { createHash } from 'node:crypto';
 import type { Target } from '../service/frontend.ts';

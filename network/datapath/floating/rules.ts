@@ -3,6 +3,10 @@
  * this host has such an address, the rules send the clients of its ports to backends with DNAT, let ICMP through, and
  * drop everything else. netfilter does this even with `host-routing: direct`. Pure functions; ../stack/tables.ts adds
  * the result to weir's tables.
+ *
+ * A frontend is one port on a floating address, and its targets are the backends, the containers that serve it. A hash
+ * of the client selects a "slot" in a table of backends that is the same on all hosts (maglev.ts), so a connection
+ * keeps its backend when the address moves. The labels are conntrack labels (../stack/marks.ts).
  */
 import { type Family, ICMP, ICMP6 } from '../../../base/core/index.ts';
 import { nft, type NftChain, type NftSet, type TableContent } from '../../../base/kernel/index.ts';

@@ -1,4 +1,9 @@
-/** Manages the netfilter settings that let this host continue TCP connections which began on another host. */
+/**
+ * When a service's floating address moves to this host, the open TCP connections of its clients arrive here in
+ * mid-stream. netfilter's conntrack has not seen their start, and by default may treat their segments as invalid, so
+ * that they stall. This file sets the sysctl that prevents this, undoes that when it is no longer needed, and warns if
+ * a needed sysctl is off.
+ */
 import { existsSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { ensureSysctl, readSysctl, writeSysctl } from '../../../base/kernel/index.ts';

@@ -1,11 +1,12 @@
 /**
- * Leads the connections of containers to the connector, the process that relays them to a company's HTTP proxy, the
- * upstream proxy (features/l7/upstream/connector.ts).
+ * In some companies, the internet is reachable only through an HTTP proxy, the "upstream proxy". weir lets containers
+ * use it without any proxy settings: a DNS name that needs the proxy resolves to a synthetic address from the setting
+ * `upstream-proxy-range`. A helper process, the "connector", accepts the connections to these addresses and relays them
+ * to the proxy (features/l7/upstream/connector.ts).
  *
- * A DNS name that is reached through that proxy resolves to a synthetic address from the setting
- * `upstream-proxy-range`. This file routes that range through the device `weirup` into a network namespace, where the
- * connector accepts connections to any address. The connector process keeps the namespace and the device alive while no
- * agent runs.
+ * This file leads those connections to the connector. It creates a network namespace in which the connector accepts
+ * connections to any address, and routes the range there through the veth pair `weirup`. It also checks and repairs
+ * that setup. The connector keeps the namespace and the pair alive while no agent runs.
  */
 import { closeSync, openSync } from 'node:fs';
 import { parseCidr } from '../../../base/core/index.ts';
@@ -104,6 +105,7 @@ export class ConnectorDevice {
 
   #faultIn(netlink: Netlink): string | undefined {
     const link = netlink.link(DEVICE);
+    // `false`: the host's end needs no BPF program. Only the end in the namespace has one.
     const fault = findLinkFault(link, this.#pair, false);
     if (fault !== undefined || link === undefined) return fault;
     if (!hasProgramInside(this.#pair, link)) return `device ${INSIDE}: the programs are not attached`;

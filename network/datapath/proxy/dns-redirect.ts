@@ -1,7 +1,8 @@
 /**
- * Sets up the network namespace and the sockets with which the agent's DNS proxy receives the queries that containers
- * send to DNS servers other than Docker's, over TCP and UDP. The BPF programs redirect such queries to the device
- * `weirdns`, which leads into that namespace.
+ * Rules on DNS names, such as "allow example.com", work only if the agent sees a container's queries and their answers.
+ * So the BPF programs redirect the queries that a container sends to a server such as 8.8.8.8, over TCP or UDP, to the
+ * agent's DNS proxy. (docker-dns.ts handles those to Docker's own server.) This file sets up where they arrive: the
+ * device `weirdns`, the network namespace behind it, and the proxy's sockets there.
  *
  * Every address is local there, so the proxy can answer from the address of the server that the container has asked.
  * The namespace disappears with the agent's process.
@@ -42,14 +43,14 @@ const SOCKETS_PER_SERVER = 16;
 /**
  * The range from which the namespace's id is chosen. It is high, because the kernel gives low ids to other namespaces.
  */
-const NUMBERS = { first: 2 ** 20, last: 2 ** 30 } as const;
+const NAMESPACE_IDS = { first: 2 ** 20, last: 2 ** 30 } as const;
 const MAC = { host: '02:77:64:6e:73:01', inside: '02:77:64:6e:73:02' } as const;
 /**
  * Always use SYN cookies. Half-open connections then need no memory, so a container cannot keep others from connecting.
  */
 const ALWAYS_COOKIES = '2';
 /** The entry of the map `proxy` while there is no namespace. */
-const NONE = { ifindex: 0, netns: 0, mac: MAC.inside };
+const NO_PROXY = { ifindex: 0, netns: 0, mac: MAC.inside };
 
 /**
  * Skips the name lookup when sending. Clients are always IP addresses, and Node's lookup would wait for the next tick.
@@ -67,7 +68,7 @@ export class DnsRedirect {
     this.#namespace = namespace;
   }
 
-  /** Creates the namespace and its device. No packet reaches it before `start`. Throws KernelError. */
+  /** Creates the namespace and its device. Throws KernelError. */
   static async open(object: DatapathObject): Promise<DnsRedirect> {
     const redirect = new DnsRedirect(object, createNetworkNamespace());
     const netlink = Netlink.open();
@@ -133,8 +134,8 @@ export class DnsRedirect {
   }
 
   /**
-   * Opens a connection from a container to its DNS server, which is not redirected: policy, routes and addresses are those
-   * of the container. `sandbox` is the path of its network namespace. Throws KernelError.
+   * Opens a connection from a container to its DNS server, which is not redirected: policy, routes and addresses are
+   * those of the container. `sandbox` is the path of its network namespace. Throws KernelError.
    */
   connect(sandbox: string, address: string, server: { host: string; port: number }): Socket {
     const { direct } = this.#object.maps;
@@ -155,17 +156,17 @@ export class DnsRedirect {
   }
 
   /** Redirects new connections of an address, which is the default, or lets them reach their server directly. */
-  set(address: string, isOn: boolean): void {
+  set(address: string, isRedirected: boolean): void {
     const { direct } = this.#object.maps;
     // The map `direct` lists what is not redirected. Port 0 stands for all connections of the address.
     const key = { address, port: 0, protocol: 0 };
-    if (isOn) direct.delete(key);
+    if (isRedirected) direct.delete(key);
     else direct.set(key, 0);
   }
 
   close(): void {
     this.#isClosed = true;
-    this.#object.maps.proxy.set(0, NONE);
+    this.#object.maps.proxy.set(0, NO_PROXY);
     closeSync(this.#namespace);
   }
 
@@ -176,7 +177,7 @@ export class DnsRedirect {
   #createDevice(netlink: Netlink): void {
     const { direct, proxy } = this.#object.maps;
     // The id must differ from that of the previous agent, whose namespace the kernel may still be deleting.
-    const netns = randomInt(NUMBERS.first, NUMBERS.last);
+    const netns = randomInt(NAMESPACE_IDS.first, NAMESPACE_IDS.last);
     netlink.numberNamespace(this.#namespace, netns);
     const pair = { name: DEVICE, peer: INSIDE, mac: MAC.host, peerMac: MAC.inside, mtu: MTU };
     const { index, peerIndex } = netlink.createVeth({ ...pair, withoutLinkLocal: true });

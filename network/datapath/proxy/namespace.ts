@@ -1,7 +1,8 @@
 /**
  * Sets up and checks the network namespace in which a proxy runs. The DNS proxy, the L7 proxies and the connector for
  * an upstream proxy each have one. A proxy gets connections that containers have addressed to other servers, so every
- * address is local in its namespace. All its packets leave through one veth pair, which leads to the host.
+ * address is local in its namespace. All its packets leave through one veth pair, which leads to the host. "Inside" is
+ * the end of that pair in the namespace, and "outside" the end on the host.
  */
 import type { Family } from '../../../base/core/index.ts';
 import { hasClsact, hasIpv6, inNetworkNamespace, Netlink } from '../../../base/kernel/index.ts';

@@ -1,9 +1,10 @@
 /**
- * Manages the network namespace in which the L7 proxies run, and the veth pair `weirl7` that leads there. The BPF
- * programs redirect a connection to this device if it has rules on HTTP, gRPC or Kafka requests. The proxy processes
- * keep the namespace and the pair alive while no agent runs.
+ * Rules on HTTP, gRPC or Kafka requests, such as "allow only GET /api", cannot be checked in the kernel. So the BPF
+ * programs redirect connections with such rules to proxy processes, the L7 proxies. This file creates, checks and
+ * repairs the way there: the network namespace in which the proxies run, and the veth pair `weirl7` that leads into it.
  *
- * A "slot" is a listener of a proxy, with the rules for the connections that it gets (features/l7/engine.ts).
+ * The proxies keep the namespace and the pair alive while no agent runs, and the next agent continues with them
+ * (`adopt`).
  */
 import { closeSync, openSync } from 'node:fs';
 import { KeyedLock } from '../../../base/core/index.ts';
@@ -38,7 +39,8 @@ const ADDRESS = '127.77.0.1/32';
 const INSIDE_SETTINGS = {
   // Without TIME_WAIT sockets, a client can reuse its port at once.
   'net.ipv4.tcp_max_tw_buckets': '0',
-  // Accepted sockets inherit the mark of the SYN, and so keep their slot (bpf/lib/l7/listener.h).
+  // Accepted sockets inherit the mark of the SYN, which says which of the proxy's listeners, and so which rules, the
+  // connection belongs to (bpf/lib/l7/listener.h).
   'net.ipv4.tcp_fwmark_accept': '1',
 };
 
@@ -174,6 +176,7 @@ export class RequestRedirect {
     for (const [name, value] of Object.entries(INSIDE_SETTINGS)) ensureSysctl(name, value);
   }
 
+  /** Tells the BPF programs the index of the device to redirect to; 0 for none. */
   #configure(proxy: number): void {
     const { config } = this.#object.maps;
     const current = config.get(0);

@@ -1,4 +1,8 @@
-/** The UDP queries of containers that an earlier agent has not answered (bpf/lib/dns/unanswered.h). */
+/**
+ * The agent answers DNS queries of containers. If it restarts, the queries of that moment would be lost, and clients
+ * would repeat them only after seconds. So the BPF programs keep each UDP query in a map until it is answered
+ * (bpf/lib/dns/unanswered.h). This file takes them out of the map, so that the new agent can answer them.
+ */
 import { decodeUnanswered, decodeUnansweredKey, type Maps, unansweredSize } from '../../../bpf/index.ts';
 
 /** Older queries are dropped, because no client still waits for them: 30 s is the longest timeout of glibc. */
@@ -11,8 +15,9 @@ export interface UnansweredQuery {
 }
 
 /**
- * Removes and returns the queries of an endpoint to Docker's DNS server. With `endpointId` 0, it takes the queries to
- * all other servers instead. Call it once the sockets for new queries are open.
+ * Removes and returns the queries that one container has sent to Docker's DNS server. `endpointId` is the number of the
+ * container's interface. With 0, it takes the queries of all containers to other servers instead. It also deletes all
+ * queries that are too old. Call it once the sockets for new queries are open.
  */
 export function takeUnanswered({ unanswered }: Maps, endpointId: number): UnansweredQuery[] {
   const oldest = process.hrtime.bigint() - MAX_AGE_NS;

@@ -1,12 +1,16 @@
 /**
- * Gives each backend of a service a number, by which the BPF programs can tell whether it still takes new connections.
- * With session affinity, they remember the number of a client's backend. That number is in the map only while the
- * backend takes new connections, so the client gets another backend once this one has stopped. The numbers survive a
- * restart of the agent.
+ * With session affinity, a client of a load-balanced service keeps its backend (a container's address and port), but
+ * only while that backend takes new connections. The BPF programs need a quick test for that. So this file gives each
+ * backend a number from 1 to 65,535, which the programs remember for the client, and keeps the number in a BPF map only
+ * while the backend takes new connections. The numbers survive a restart of the agent.
  *
- * The map `backend` has two kinds of keys. `{ service: 0, slot: N }` exists while backend number N takes new connections.
- * Any other `service` is the id of a set of backends (balancer.ts). A `key` parameter identifies one port of a service,
- * such as "shop/web:80/tcp".
+ * That map, `backend`, has two kinds of keys:
+ * - `{ service: 0, slot: N }` exists while backend number N takes new connections. This file writes these.
+ * - `{ service: ID, slot: I }` is position I in a "set", the list of backends from which a new connection gets one.
+ *   balancer.ts writes these.
+ *
+ * A `key` parameter identifies one port of a service, such as "shop/web:80/tcp". A frontend is an address and port at
+ * which clients reach it.
  */
 import { UserError } from '../../../base/core/index.ts';
 import { ServiceFlag } from '../../../bpf/index.ts';
@@ -92,12 +96,12 @@ export class BackendNumbers {
       ];
     });
     this.#maps.backend.setAll(added);
-    this.#drop([...numbers].filter(([name]) => !wanted.has(name)).map(([, number]) => number));
+    this.#releaseNumbers([...numbers].filter(([name]) => !wanted.has(name)).map(([, number]) => number));
     for (const name of numbers.keys()) if (!wanted.has(name)) numbers.delete(name);
   }
 
   release(key: string): void {
-    this.#drop([...(this.#byKey.get(key)?.values() ?? [])]);
+    this.#releaseNumbers([...(this.#byKey.get(key)?.values() ?? [])]);
     this.#byKey.delete(key);
   }
 
@@ -112,7 +116,7 @@ export class BackendNumbers {
     for (const numbers of this.#byKey.values()) for (const number of numbers.values()) this.#used.add(number);
   }
 
-  #drop(numbers: readonly number[]): void {
+  #releaseNumbers(numbers: readonly number[]): void {
     this.#maps.backend.deleteAll(numbers.map((slot) => ({ service: 0, slot })));
     for (const number of numbers) {
       this.#active.delete(number);

@@ -1,7 +1,12 @@
 /**
- * Writes the ports of services to the load balancer's maps. One port can have several frontends (`PortFrontend`): the
- * service's own addresses, ports of the host, and floating or external addresses. Each frontend refers by an id to a
- * set of backends, in which a backend fills slots in proportion to its weight.
+ * A service is one address for several containers, its backends. The BPF programs choose a backend for each new
+ * connection, and this file writes the maps from which they choose, one port of a service at a time. It also binds the
+ * ports of the host on which a service is published ("holds" them), so that no other process takes them.
+ *
+ * A frontend is an address and port at which clients reach the service. One port can have several, of these kinds: the
+ * service's virtual address (`own`), an address of the host, a floating address, which moves between hosts, or an
+ * external address of a Kubernetes Service. Each frontend refers by an id to a "set", a list of backends. Its positions
+ * are "slots", and a backend fills slots in proportion to its weight.
  *
  * A set takes many writes, and no packet may see half of one. So sets are never changed. The new set is written under a
  * new id, one write points each frontend to it, and then the old set is deleted.
@@ -53,6 +58,7 @@ interface BackendSet {
   family: Family;
 }
 
+/** One port of a service, and what was written and reserved for it. */
 interface Entry {
   port: BalancedPort;
   id: number;
@@ -77,6 +83,7 @@ function toTicks(seconds: number): number {
   return Math.ceil((seconds * 1e9) / TICK_NS);
 }
 
+/** Returns the backends on this host to which other hosts may forward clients of their published ports. */
 function relayedBackends({ protocol, relayed = [], floating = [] }: BalancedPort): Relayed {
   const keys =
     protocol === 'icmp' ? [] : relayed.map((target) => ({ ...target, protocol: PROTOCOL[protocol] }));
@@ -94,11 +101,11 @@ export class Balancer {
   readonly #relayed: RelayedBackends;
   readonly #public: PublicPorts;
   /** What `frontends` returns, by key. */
-  readonly #ordinary = new Map<string, Frontend[]>();
+  readonly #hostFrontends = new Map<string, Frontend[]>();
   /** What `forDns` returns, by key. */
   readonly #forDns = new Map<string, BalancedPort>();
   /** Number of ports that use an address. */
-  readonly #uses = new Map<string, number>();
+  readonly #addressUses = new Map<string, number>();
   #lastId = FIRST_ID - 1;
   #lastSet: number;
 
@@ -106,7 +113,8 @@ export class Balancer {
     this.#options = options;
     this.#numbers = new BackendNumbers(options.maps);
     this.#relayed = new RelayedBackends(options.maps.relayed);
-    const isInternal = (address: string): boolean => this.#uses.has(address) || options.isContainer(address);
+    const isInternal = (address: string): boolean =>
+      this.#addressUses.has(address) || options.isContainer(address);
     this.#public = new PublicPorts({ map: options.maps.service, isInternal });
     this.#lastSet = this.#numbers.lastSet;
   }
@@ -117,7 +125,7 @@ export class Balancer {
 
   /** Returns the ports of the host that lead to services, without node ports and external addresses. */
   frontends(): Frontend[] {
-    return [...this.#ordinary.values()].flat();
+    return [...this.#hostFrontends.values()].flat();
   }
 
   /** Returns the ports that a query to port 53 of some address may reach. */
@@ -226,7 +234,7 @@ export class Balancer {
       maps.config,
       entries.some(({ port }) => port.external?.[0] !== undefined),
     );
-    for (const address of ipcache.services) if (!this.#uses.has(address)) ipcache.remove(address);
+    for (const address of ipcache.services) if (!this.#addressUses.has(address)) ipcache.remove(address);
     this.#options.sockets?.noteChange();
   }
 
@@ -245,10 +253,10 @@ export class Balancer {
       if (sets.has(backendSetKey(frontend))) continue;
       const all = spreadByWeight(backendsAt(frontend, port, this.#options.isContainer));
       const family = all[0] === undefined ? frontend.family : ipFamily(all[0].address);
-      const [far = [], near = []] = [true, false].map((isFar) =>
+      const [remoteBackends = [], localBackends = []] = [true, false].map((isFar) =>
         all.filter(({ isRemote = false }) => isRemote === isFar),
       );
-      const slots = [...near, ...far];
+      const slots = [...localBackends, ...remoteBackends];
       const id = ++this.#lastSet;
       const backends = slots.map(({ address, port: target }, slot) => {
         const number = this.#numbers.of(port.key, { address, port: target });
@@ -257,7 +265,7 @@ export class Balancer {
           { address, port: target, number },
         ] as const;
       });
-      sets.set(backendSetKey(frontend), { id, slots: slots.length, far: far.length, family });
+      sets.set(backendSetKey(frontend), { id, slots: slots.length, far: remoteBackends.length, family });
       maps.backend.setAll(backends);
     }
     this.#writeFrontends(entry);
@@ -305,13 +313,13 @@ export class Balancer {
   #useAddresses({ addresses, isKubernetes }: BalancedPort, change: 1 | -1): void {
     const { ipcache } = this.#options;
     for (const address of addresses) {
-      const uses = (this.#uses.get(address) ?? 0) + change;
+      const uses = (this.#addressUses.get(address) ?? 0) + change;
       if (uses === 0) {
-        this.#uses.delete(address);
+        this.#addressUses.delete(address);
         ipcache.remove(address);
         continue;
       }
-      this.#uses.set(address, uses);
+      this.#addressUses.set(address, uses);
       if (uses === 1 && change === 1) ipcache.addService(address, isKubernetes);
     }
   }
@@ -334,19 +342,20 @@ export class Balancer {
   }
 
   /**
-   * Describes a `PortFrontend` other than the service's own addresses as a `Frontend`, with the backends that outside
-   * clients get.
+   * Describes a frontend for the nftables rules, which handle the clients from other machines. These clients get the
+   * backends on this host if there are any. On a floating address or a port of Kubernetes, they get those of all hosts.
    */
   #toFrontend(frontend: PortFrontend, port: BalancedPort): Frontend {
     const { key, kind, sourceRanges } = frontend;
     const { affinitySeconds, isKubernetes, outsideBackends: backends = port.backends } = port;
     const usable = backendsAt(frontend, { ...port, backends }, this.#options.isContainer);
-    const near = kind === 'floating' || isKubernetes ? [] : usable.filter(({ isRemote }) => !isRemote);
-    const chosen = near.length > 0 ? near : usable;
+    const localBackends =
+      kind === 'floating' || isKubernetes ? [] : usable.filter(({ isRemote }) => !isRemote);
+    const chosen = localBackends.length > 0 ? localBackends : usable;
     const ordered = kind === 'floating' ? chosen : [...new Set(spreadByWeight(chosen))];
-    const targets = ordered.map(({ address, port: own, weight }) => ({
+    const targets = ordered.map(({ address, port: backendPort, weight }) => ({
       address,
-      port: own || key.port,
+      port: backendPort || key.port,
       weight,
     }));
     const isDropped =
@@ -362,11 +371,12 @@ export class Balancer {
     };
   }
 
-  #index(key: string, before: Entry | undefined, now: Entry | undefined): void {
+  /** Updates the lookup tables after a port was added (no `before`), changed, or removed (no `now`). */
+  #updateIndexes(key: string, before: Entry | undefined, now: Entry | undefined): void {
     const { portFrontends = [], published = [] } = now ?? {};
     const ordinary = published.filter(({ isKubernetes, isFloating }) => !isKubernetes || isFloating);
-    if (ordinary.length > 0) this.#ordinary.set(key, ordinary);
-    else this.#ordinary.delete(key);
+    if (ordinary.length > 0) this.#hostFrontends.set(key, ordinary);
+    else this.#hostFrontends.delete(key);
     if (now && portFrontends.some((frontend) => DNS_PORTS.includes(frontend.key.port)))
       this.#forDns.set(key, now.port);
     else this.#forDns.delete(key);
@@ -376,7 +386,7 @@ export class Balancer {
   /** Records the new frontends, and calls the listeners. */
   #announce(key: string, before: Entry | undefined, now: Entry | undefined): void {
     const [former = [], published = []] = [before?.published, now?.published];
-    this.#index(key, before, now);
+    this.#updateIndexes(key, before, now);
     if (before?.port.isKubernetes && before.port.protocol === 'udp') this.#options.sockets?.noteChange();
     const changed = [...former, ...published];
     if (changed.some(({ isKubernetes }) => isKubernetes)) this.onExposed.emit(former, published);

@@ -1,7 +1,7 @@
 /**
- * Aborts connected UDP sockets of the host whose backend is gone. Such a socket stores the address of its backend, so
- * it cannot move to another one. When a Kubernetes Service loses that backend, the socket's process gets ECONNABORTED,
- * and can connect again.
+ * When a process of the host connects a UDP socket to a Kubernetes Service, weir's BPF programs replace the Service's
+ * address with that of one backend (a pod). The socket keeps that address, so after the backend is gone, it would send
+ * there for ever. This file finds such sockets and aborts them. Their process gets ECONNABORTED, and can connect again.
  */
 import { describeError, ipFamily } from '../../../base/core/index.ts';
 import type { Log } from '../../../base/core/index.ts';
@@ -50,6 +50,10 @@ export class ConnectedSockets {
     }
   }
 
+  /**
+   * Whether the Service's address and port (`frontend`) still lead to the backend that a socket was given. The backends
+   * of a Service are in the map `backend`, at the positions ("slots") 0 to `slots` - 1.
+   */
   #hasBackend({ frontend, frontendPort, backend, backendPort }: SocketRoute): boolean {
     const { maps } = this.#options;
     const key = { address: frontend, port: frontendPort, protocol: PROTOCOL.udp };

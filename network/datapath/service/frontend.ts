@@ -1,6 +1,7 @@
 /**
- * A published port of a container or of a service, in the form that both have in common. The nftables rules in ../stack/
- * are built from it. A frontend is the address and port that clients use, and a target is a backend behind it.
+ * A published port of a container or of a service, in the form that both have in common. The nftables rules in
+ * ../stack/ are built from it. A frontend is the address and port that clients use, and a target is a backend behind
+ * it.
  */
 
 export interface Target {
@@ -16,11 +17,14 @@ export interface Frontend {
   protocol: number;
   /** The backends that take new connections. All have the same family, which may differ from that of `address`. */
   targets: readonly Target[];
-  /** The session affinity; 0 for none. It is undefined for the port of a container, and so identifies a service. */
+  /**
+   * How long a client keeps its backend; 0 for no affinity. Every port of a service has this field, and a port of a
+   * single container (`docker run -p`) never has, so callers use it to tell the two apart.
+   */
   affinitySeconds?: number;
-  /** Whether the address is a floating one. Its targets are those of all hosts. */
+  /** Whether the address is a floating one, which moves between hosts. The targets are then those of all hosts. */
   isFloating?: true;
-  /** Whether it follows Kubernetes' rules. */
+  /** Whether it is a port of a Kubernetes Service, such as a node port. */
   isKubernetes?: true;
   /** Whether packets are dropped, instead of rejected, if there are no targets. */
   isDropped?: true;

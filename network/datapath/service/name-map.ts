@@ -6,7 +6,8 @@
  * Each entry belongs to a network group, a set of networks whose containers reach each other without rules, and only
  * those containers can resolve it. Several things can have the same name. A service comes first, then containers of
  * this host, then those of other hosts. Names from other clusters come last, and may fill the map only to three
- * quarters. A change of one container usually writes only that container's names.
+ * quarters. The code calls them names "of the mesh", since a mesh is several connected weir clusters, and a "peer" is
+ * another cluster in it. A change of one container usually writes only that container's names.
  *
  * For example, a service `web` has the entries "web" and "web.weir" in its network's group. If a container on another
  * host is also named `web`, queries still get the service's address.
@@ -81,8 +82,8 @@ function nameEntry({ name, group, addresses }: ServiceName): Entry {
 }
 
 /**
- * Returns an entry with the empty name, the root, for each network group that has names. It marks the groups in which the
- * datapath uses the DNS proxy.
+ * Returns an entry with the empty name, the root, for each network group that has names. It marks the groups in which
+ * the datapath uses the DNS proxy.
  */
 function rootEntries(names: readonly ServiceName[]): Entry[] {
   const groups = new Set(names.map(({ group }) => group));
@@ -115,7 +116,8 @@ export class NameMap {
   readonly onMeshQuery = new Listeners<[name: string, group: number], readonly string[] | null | undefined>();
   readonly #map: Maps['name'];
   readonly #mesh = new MeshNames();
-  #ofPeerServices: readonly ServiceName[] = [];
+  /** The names of services that only other clusters declare. */
+  #peerServices: readonly ServiceName[] = [];
   /** "GROUP NAME" of the names of a mesh for which the map had no room. */
   readonly #omitted = new Set<string>();
   /** The network groups with names of this cluster or of a mesh. */
@@ -134,7 +136,7 @@ export class NameMap {
   /** "GROUP NAME.NETWORK" → addresses, also of names that are not in the map. */
   readonly #qualified = new Map<string, readonly string[]>();
   /** The names of services, in the form of the keys of `#written`. */
-  #ofServices: ReadonlySet<string> = new Set();
+  #serviceKeys: ReadonlySet<string> = new Set();
   /** The content of the map, if it is known. */
   #written: Map<string, Entry> | undefined;
 
@@ -175,7 +177,7 @@ export class NameMap {
    * service or container of this cluster has it.
    */
   ofMesh(name: string, groups: readonly number[]): readonly string[] | null | undefined {
-    if (this.#mesh.isEmpty || !name.endsWith(DOMAIN) || this.#isOwn(name)) return undefined;
+    if (this.#mesh.isEmpty || !name.endsWith(DOMAIN) || this.#isNameOfThisCluster(name)) return undefined;
     const answers = groups.flatMap((group) => [
       ...this.onMeshQuery.emit(name, group),
       this.#mesh.find({ name, group })?.addresses,
@@ -193,8 +195,8 @@ export class NameMap {
    */
   complete(): void {
     const isDue =
-      this.#written === undefined || (this.#omitted.size > 0 && this.#written.size < this.#meshRoom);
-    if (isDue && !this.#isPaused) this.#attempt(() => this.#write());
+      this.#written === undefined || (this.#omitted.size > 0 && this.#written.size < this.#meshEntryLimit);
+    if (isDue && !this.#isPaused) this.#attempt(() => this.#writeAll());
   }
 
   /** Adds, replaces or removes a name of containers in a mesh. Ignores one that is too long. Throws MapFullError. */
@@ -209,13 +211,13 @@ export class NameMap {
   setSearchGroups(groups: readonly number[]): void {
     if (groups.join() === this.#searchGroups.join()) return;
     this.#searchGroups = groups;
-    if (!this.#isPaused && !this.#mesh.isEmpty) this.#attempt(() => this.#write());
+    if (!this.#isPaused && !this.#mesh.isEmpty) this.#attempt(() => this.#writeAll());
   }
 
   /** Returns whether a service on networks of these groups has a name. */
   hasService(name: string, groups: readonly number[]): boolean {
     if (!isValid(name)) return false;
-    return groups.some((group) => this.#ofServices.has(entryText([{ group, name: encode(name) }])));
+    return groups.some((group) => this.#serviceKeys.has(entryText([{ group, name: encode(name) }])));
   }
 
   /** Returns whether containers on networks of these groups can resolve names. */
@@ -230,17 +232,17 @@ export class NameMap {
   }
 
   /**
-   * Replaces the names of services, and deletes those of an earlier process. Writes only differences. If several services of a
-   * network group have the same name, the first one counts. Throws MapFullError.
+   * Replaces the names of services, and deletes those of an earlier process. Writes only differences. If several
+   * services of a network group have the same name, the first one counts. Throws MapFullError.
    */
   set(names: readonly ServiceName[]): void {
     if (this.#isCurrent(names)) return this.complete();
-    for (const name of this.#ofPeerServices) this.#mesh.delete(name);
-    this.#ofPeerServices = names.filter(({ isOfPeer }) => isOfPeer);
-    for (const name of this.#ofPeerServices) this.#mesh.set(name);
+    for (const name of this.#peerServices) this.#mesh.delete(name);
+    this.#peerServices = names.filter(({ isOfPeer }) => isOfPeer);
+    for (const name of this.#peerServices) this.#mesh.set(name);
     this.#services = names.filter(({ isOfPeer }) => !isOfPeer);
     this.#isPaused = false;
-    this.#attempt(() => this.#write());
+    this.#attempt(() => this.#writeAll());
   }
 
   /**
@@ -280,7 +282,7 @@ export class NameMap {
   setPodGroups(groups: readonly number[]): void {
     if (groups.join() === this.#podGroups.join()) return;
     this.#podGroups = groups;
-    if (!this.#isPaused) this.#attempt(() => this.#write());
+    if (!this.#isPaused) this.#attempt(() => this.#writeAll());
   }
 
   /**
@@ -290,7 +292,7 @@ export class NameMap {
    */
   #isCurrent(services: readonly ServiceName[]): boolean {
     const given = [false, true].map((side) => services.filter(({ isOfPeer = false }) => isOfPeer === side));
-    if (this.#isPaused || !isDeepStrictEqual(given, [this.#services, this.#ofPeerServices])) return false;
+    if (this.#isPaused || !isDeepStrictEqual(given, [this.#services, this.#peerServices])) return false;
     const unused = new Set(this.#groups);
     for (const names of [services, this.#local.values(), this.#remote.values(), this.#mesh.all()])
       for (const { group } of names) unused.delete(group);
@@ -302,19 +304,24 @@ export class NameMap {
     return this.#localCounts.has(group) || this.#podGroups.includes(group);
   }
 
+  /**
+   * Writes the entries that a change of one name affects: its own, and those of equal names of the mesh, which it hides
+   * or no longer hides. Writes the whole map instead if that is not enough. `hasGroupChanged` says that the network
+   * group has got its first local name or lost its last, which can add or remove NAME.weir for all its containers.
+   */
   #update(name: GroupName, hasGroupChanged: boolean): void {
     if (this.#isPaused) return;
     // The first name of a network group also needs an entry for the root.
     const root = entryText([{ group: name.group, name: '' }]);
     this.#attempt(() => {
       const written = this.#written;
-      if (hasGroupChanged || written?.has(root) !== true || this.#isCrowded(written)) return this.#write();
+      if (hasGroupChanged || written?.has(root) !== true || this.#isCrowded(written)) return this.#writeAll();
       const hidden = [name.name, name.name + DOMAIN].flatMap((text) => this.#mesh.withName(text));
       for (const form of [...this.#nameForms(name), ...hidden]) this.#writeOne(written, form);
     });
   }
 
-  get #meshRoom(): number {
+  get #meshEntryLimit(): number {
     return Math.floor(this.#map.map.maxEntries * MESH_FILL);
   }
 
@@ -327,7 +334,7 @@ export class NameMap {
    * Whether a service or container of this cluster has the name. All network groups count, since a client may be on
    * several.
    */
-  #isOwn(name: string): boolean {
+  #isNameOfThisCluster(name: string): boolean {
     const isOfContainer = this.#groups.some((group) => this.#nameAddresses({ name, group }) !== undefined);
     return isOfContainer || this.hasService(name, this.#groups);
   }
@@ -337,17 +344,17 @@ export class NameMap {
    * container with the search domain "weir" tries `db.weir` when it looks up `db`. Another cluster must not be able to
    * redirect that look-up by declaring a service `db`.
    */
-  #isFree({ name, group, isOfPeer }: MeshName): boolean {
-    if (this.#isOwn(name)) return false;
+  #isSafeToAdd({ name, group, isOfPeer }: MeshName): boolean {
+    if (this.#isNameOfThisCluster(name)) return false;
     if (isOfPeer !== true || !this.#searchGroups.includes(group)) return true;
     const searched = name.slice(0, -DOMAIN.length);
-    return searched.includes('.') && !this.#isOwn(searched);
+    return searched.includes('.') && !this.#isNameOfThisCluster(searched);
   }
 
   /** Returns the addresses of a name of a mesh if it belongs into the map. */
   #meshAddresses(name: GroupName, hasRoom: boolean): readonly string[] | undefined {
     const found = this.#mesh.find(name);
-    const isWanted = found !== undefined && this.#isFree(found);
+    const isWanted = found !== undefined && this.#isSafeToAdd(found);
     if (isWanted && !hasRoom) this.#omitted.add(groupNameKey(name));
     else this.#omitted.delete(groupNameKey(name));
     return isWanted && hasRoom ? found.addresses : undefined;
@@ -373,6 +380,7 @@ export class NameMap {
     return isForm ? this.#nameAddresses(short) : undefined;
   }
 
+  /** Runs a write. A failure is recorded for `problem` and thrown again, and the next write then reads the map anew. */
   #attempt(write: () => void): void {
     try {
       write();
@@ -386,8 +394,8 @@ export class NameMap {
 
   #writeOne(written: Map<string, Entry>, name: GroupName): void {
     const text = entryText([{ group: name.group, name: encode(name.name) }]);
-    if (this.#ofServices.has(text)) return;
-    const ofMesh = this.#meshAddresses(name, written.has(text) || written.size < this.#meshRoom);
+    if (this.#serviceKeys.has(text)) return;
+    const ofMesh = this.#meshAddresses(name, written.has(text) || written.size < this.#meshEntryLimit);
     const addresses = this.#nameAddresses(name) ?? ofMesh;
     const entry = nameEntry({ ...name, addresses: addresses ?? [] });
     if (addresses === undefined) {
@@ -399,20 +407,21 @@ export class NameMap {
     }
   }
 
-  #write(): void {
+  /** Computes all entries in their order of precedence, and writes those that differ from the map. */
+  #writeAll(): void {
     const services = this.#services.map(nameEntry);
-    this.#ofServices = new Set(services.map(entryText));
+    this.#serviceKeys = new Set(services.map(entryText));
     const containers = [...this.#local.values(), ...this.#remote.values()]
       .flatMap((name) => this.#nameForms(name))
       .map((name) => ({ ...name, addresses: this.#nameAddresses(name) ?? [] }));
-    const ofMesh = [...this.#ofPeerServices, ...this.#mesh.all()];
+    const ofMesh = [...this.#peerServices, ...this.#mesh.all()];
     const roots = rootEntries([...this.#services, ...containers, ...ofMesh]);
     this.#groups = roots.map(([{ group }]) => group);
     const wanted = byKey([...services, ...containers.map(nameEntry), ...roots]);
     this.#omitted.clear();
     for (const name of ofMesh) {
       const entry = nameEntry(name);
-      const hasRoom = wanted.size < this.#meshRoom || wanted.has(entryText(entry));
+      const hasRoom = wanted.size < this.#meshEntryLimit || wanted.has(entryText(entry));
       if (this.#meshAddresses(name, hasRoom) !== undefined) wanted.set(entryText(entry), entry);
     }
     const written = this.#written ?? byKey([...this.#map.entries()]);

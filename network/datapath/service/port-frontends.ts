@@ -1,7 +1,10 @@
 /**
- * Lists the frontends of one port of a service, and the backends that each may use. A frontend is an address and a port
- * at which clients reach the service. For example, port 80 of a service with `weir.publish=8080:80` has the frontends
- * 10.210.0.5:80 (its virtual IP), 0.0.0.0:8080 and [::]:8080. Pure functions, for balancer.ts.
+ * Lists the frontends of one port of a load-balanced service, and the backends (containers) that each may use. A
+ * frontend is an address and a port at which clients reach the service. For example, port 80 of a service with
+ * `weir.publish=8080:80` has the frontends 10.210.0.5:80 (its virtual IP), 0.0.0.0:8080 and [::]:8080. Not every
+ * backend suits every frontend: it may have the wrong IP version, or be on a host that accepts no forwarded clients.
+ *
+ * A floating address is one that moves between hosts. Pure functions, for balancer.ts.
  */
 import { ICMP, ICMP6, ipFamily, SCTP, TCP, UDP } from '../../../base/core/index.ts';
 import type { Family } from '../../../base/core/index.ts';
@@ -14,7 +17,8 @@ export interface PortFrontend {
   key: ServiceKey;
   family: Family;
   /**
-   * Whose address it has: the service's virtual IP (`own`), the host's, a floating one, or an external one of Kubernetes.
+   * Whose address it has: the service's virtual IP (`own`), the host's, a floating one, or an external one of
+   * Kubernetes.
    */
   kind: 'own' | 'host' | 'floating' | 'external';
   /**
@@ -35,13 +39,13 @@ function isRelayable({ isRemote, acceptsRelay }: Backend): boolean {
 
 export function listPortFrontends(balanced: BalancedPort, hasIpv6: boolean): PortFrontend[] {
   const { protocol, addresses, port, hostPorts, bound = [], floating = [], external = [] } = balanced;
-  const isMixed = !balanced.backends.every(isRelayable);
+  const hasUnrelayable = !balanced.backends.every(isRelayable);
   const everywhere = hasIpv6 ? [ANY[4], ANY[6]] : [ANY[4]];
   const frontendOf = (kind: PortFrontend['kind'], at: PublicPort): PortFrontend => {
     const family = ipFamily(at.address);
     const number = protocol === 'icmp' ? ICMP_PROTOCOL[family] : PROTOCOL[protocol];
     const key = { address: at.address, port: at.port, protocol: number };
-    return { key, family, kind, isLimited: isMixed && kind !== 'own', sourceRanges: at.sourceRanges };
+    return { key, family, kind, isLimited: hasUnrelayable && kind !== 'own', sourceRanges: at.sourceRanges };
   };
   return [
     ...addresses.map((address) => frontendOf('own', { address, port })),
@@ -64,13 +68,13 @@ export function backendsAt(
   isContainer: (address: string) => boolean,
 ): readonly Backend[] {
   const backends = frontend.isLimited ? all.filter(isRelayable) : all;
-  const own = backends.filter(({ address }) => ipFamily(address) === frontend.family);
+  const ofSameFamily = backends.filter(({ address }) => ipFamily(address) === frontend.family);
   // A backend outside the containers must not have a UDP port of VXLAN or WireGuard. Its clients are masqueraded to
   // this host's address, and other hosts accept tunnel packets from that address, so a client could forge them.
   const isTunnel = ({ address, port }: Backend): boolean =>
     protocol === 'udp' && port >= TUNNEL_PORTS.first && port <= TUNNEL_PORTS.last && !isContainer(address);
-  if (isKubernetes) return own.filter((backend) => !isTunnel(backend));
-  if (own.length > 0 || frontend.family === 4 || frontend.kind === 'floating') return own;
+  if (isKubernetes) return ofSameFamily.filter((backend) => !isTunnel(backend));
+  if (ofSameFamily.length > 0 || frontend.family === 4 || frontend.kind === 'floating') return ofSameFamily;
   // An IPv6 frontend without IPv6 backends uses the IPv4 containers of this host.
   return backends.filter(({ address, isRemote }) => isRemote !== true && isContainer(address));
 }

@@ -70,7 +70,7 @@ export class PortTable {
     return [...this.#entries];
   }
 
-  /** Returns the entries of the endpoint with this id. */
+  /** Returns the ports of an endpoint, a container's interface on one network. `key` is Docker's id for it. */
   of(key: string): Entry[] {
     return [...(this.#byEndpoint.get(key) ?? [])];
   }
@@ -81,7 +81,7 @@ export class PortTable {
    */
   findOverlap(port: HostPort): Entry | undefined {
     const { address } = port;
-    return this.#at(port).find((entry) => {
+    return this.#entriesOnPort(port).find((entry) => {
       const { hostAddress } = entry;
       if (hostAddress === address) return true;
       if (isOnOwnAddress(entry)) return false;
@@ -111,7 +111,7 @@ export class PortTable {
     removeFrom(this.#byPort, portKey(entry.protocol, entry.hostPort), entry);
   }
 
-  #at({ protocol, port }: HostPort): Entry[] {
+  #entriesOnPort({ protocol, port }: HostPort): Entry[] {
     return [...(this.#byPort.get(portKey(protocol, port)) ?? [])];
   }
 }

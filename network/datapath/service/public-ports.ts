@@ -1,7 +1,10 @@
 /**
- * Detects whether two services want the same port on a floating address or on an external address of Kubernetes. For an
- * ordinary port of the host, the agent binds a socket, and the kernel reports a conflict. No socket is bound to these
- * addresses, so this file keeps track of their ports.
+ * Refuses a port of a load-balanced service if another service or a container already has it on the same address.
+ * Otherwise one would overwrite the other's entry in the BPF map, and take its clients.
+ *
+ * For an ordinary port of the host, the agent binds a socket, and the kernel reports a conflict. That does not cover
+ * floating addresses, which move between hosts, or the external addresses of Kubernetes Services: no socket is bound to
+ * them. So this file records which service has each of their ports. A frontend is an address and port that clients use.
  */
 import { UserError } from '../../../base/core/index.ts';
 import type { Maps, ServiceKey } from '../../../bpf/index.ts';
@@ -49,6 +52,7 @@ export class PublicPorts {
         throw new UserError('PORT_IN_USE', `port ${key.port}/${protocol} of ${key.address} ${reason}`);
       };
       const other = this.#owners.get(frontendName(key));
+      // Between two ports on the host's own addresses, the bound sockets detect the conflict.
       const hasSockets = kind === 'host' && other?.kind === 'host';
       if (other !== undefined && other.owner !== owner && !hasSockets) refuse('is in use by another service');
       if (kind !== 'external') continue;

@@ -9,8 +9,9 @@
  * For example, `-p 8080:80` on a host with IPv6 gives two entries, for 0.0.0.0:8080 and [::]:8080, and one socket
  * reserves both. If nginx already listens there, nothing is published, and the error PORT_IN_USE names that process.
  *
- * The ports of load-balanced services are in balancer.ts. To hold a port means to bind that
- * socket. A `key` parameter is Docker's id of an endpoint.
+ * To "hold" a port means to bind such a socket. A `key` parameter is Docker's id of an endpoint, a container's
+ * interface on one network. The ports of load-balanced services are in balancer.ts, and only reserve their host ports
+ * here.
  */
 import { describeError, ipFamily, Listeners, TCP, UDP, UserError } from '../../../base/core/index.ts';
 import type { Log } from '../../../base/core/index.ts';
@@ -111,7 +112,7 @@ function targetKey({ address, port, protocol }: PublishedPort): ServiceKey {
 }
 
 /** Whether a container's packets to other machines can have the published address as their source. */
-function isFrontend({ address, hostAddress }: PublishedPort): boolean {
+function needsReverseEntry({ address, hostAddress }: PublishedPort): boolean {
   return (
     address !== hostAddress && ipFamily(address) === ipFamily(hostAddress) && !LOOPBACK.test(hostAddress)
   );
@@ -182,7 +183,7 @@ export class PublishedPorts {
       for (const request of requests) added.push(...this.#choose(key, request));
       this.#write(added);
     } catch (error) {
-      this.#end(added);
+      this.#unpublishEntries(added);
       throw error;
     }
     return added.map(({ key: _key, held: _held, ...port }) => port);
@@ -229,7 +230,7 @@ export class PublishedPorts {
 
   /** Removes all published ports of an endpoint. Idempotent. */
   unpublish(key: string): void {
-    this.#end(this.#table.of(key));
+    this.#unpublishEntries(this.#table.of(key));
   }
 
   /** Deletes map entries without a published port, which a crash may leave. */
@@ -240,7 +241,7 @@ export class PublishedPorts {
       isBalanced(flags) || known.has(serviceKeyText(key)) ? [] : [key],
     );
     map.deleteAll(leaked);
-    const targets = new Set(this.#table.all().filter(isFrontend).map(targetKey).map(serviceKeyText));
+    const targets = new Set(this.#table.all().filter(needsReverseEntry).map(targetKey).map(serviceKeyText));
     frontends.deleteAll(
       [...frontends.entries()].flatMap(([key]) => (targets.has(serviceKeyText(key)) ? [] : [key])),
     );
@@ -249,17 +250,17 @@ export class PublishedPorts {
 
   /** Returns one line for each published port that the map lacks, or leads elsewhere. */
   differences(): string[] {
-    return this.#changed().map(
+    return this.#entriesThatDiffer().map(
       (entry) => `the datapath lacks the published ${hostPortName(toHostPort(entry))}: restart the agent`,
     );
   }
 
   /** Rewrites the ports that `differences` reports. */
   repair(): void {
-    this.#write(this.#changed());
+    this.#write(this.#entriesThatDiffer());
   }
 
-  #changed(): Entry[] {
+  #entriesThatDiffer(): Entry[] {
     return this.#table.all().filter((entry) =>
       mapEntries(entry).some(([key, { address, port }]) => {
         const present = this.#options.map.get(key);
@@ -286,14 +287,21 @@ export class PublishedPorts {
   }
 
   /**
+   * Reserves the port of the host for one request: the one that it names, the first free one of its range, or any.
    * @error PORT_IN_USE A port cannot be published, because another container, a service or a process of the host
    * already uses it. Choose another port of the host. With `-p`, you can also leave the host's port out, as in `-p 80`,
    * and weir chooses a free one.
    */
   #choose(key: string, request: PortRequest): Entry[] {
-    const { hostAddress: address, port: own } = request;
+    const { hostAddress: address, port: containerPort } = request;
     if (this.#options.ownerOf(key).addresses.includes(address)) {
-      const direct = { protocol: request.protocol, hostAddress: address, hostPort: own, address, port: own };
+      const direct = {
+        protocol: request.protocol,
+        hostAddress: address,
+        hostPort: containerPort,
+        address,
+        port: containerPort,
+      };
       const entry: Entry = { id: this.#table.freeId(), ...direct, key, held: undefined };
       this.#table.add(entry);
       return [entry];
@@ -305,10 +313,10 @@ export class PublishedPorts {
       this.onWanted.emit(hostPort, protocol);
     let taken: PortTaken | undefined;
     for (let port = hostPort; port <= Math.max(hostPort, hostPortEnd); port++) {
-      const held = this.#try(key, request, { bindings, port });
+      const held = this.#tryPort(key, request, { bindings, port });
       if (!(held instanceof PortTaken)) return held;
-      const beside = this.#publishExceptLoopback(key, request, bindings, held);
-      if (beside !== undefined) return beside;
+      const exceptLoopback = this.#publishExceptLoopback(key, request, bindings, held);
+      if (exceptLoopback !== undefined) return exceptLoopback;
       taken = held;
     }
     const cause = taken && this.#explainTaken(taken);
@@ -329,7 +337,7 @@ export class PublishedPorts {
     const count = last - first + 1;
     for (let tried = 0; tried < count; tried++) {
       const port = first + ((this.#next + tried) % count);
-      const held = this.#try(key, request, { bindings, port });
+      const held = this.#tryPort(key, request, { bindings, port });
       if (held instanceof PortTaken) continue;
       this.#next = port - first + 1;
       return held;
@@ -355,7 +363,7 @@ export class PublishedPorts {
     if (bound.length === 0 || !bound.every((address) => LOOPBACK.test(address) && isOfProcess(address)))
       return undefined;
     const unheld = bindings.map((binding): PortBinding => ({ ...binding, socket: 'none' }));
-    const added = this.#try(key, request, { bindings: unheld, port: port.port });
+    const added = this.#tryPort(key, request, { bindings: unheld, port: port.port });
     if (added instanceof PortTaken) return undefined;
     for (const entry of added)
       entry.except = bound.filter((address) => ipFamily(address) === ipFamily(entry.hostAddress));
@@ -366,7 +374,7 @@ export class PublishedPorts {
    * Reserves one port number on all addresses of `bindings`, or returns the conflict. Throws errors that another number
    * would not avoid.
    */
-  #try(
+  #tryPort(
     key: string,
     { protocol, isHeld }: PortRequest,
     { bindings, port }: { bindings: PortBinding[]; port: number },
@@ -453,9 +461,10 @@ export class PublishedPorts {
     this.#noteChange(entries);
   }
 
-  #end(entries: readonly Entry[]): void {
+  /** Deletes the map entries of these ports, and closes their sockets. */
+  #unpublishEntries(entries: readonly Entry[]): void {
     this.#options.map.deleteAll(mapKeys(entries).toReversed());
-    this.#options.frontends.deleteAll(entries.filter(isFrontend).map(targetKey));
+    this.#options.frontends.deleteAll(entries.filter(needsReverseEntry).map(targetKey));
     for (const entry of entries) this.#release(entry);
     this.#noteChange(entries);
   }
@@ -468,7 +477,7 @@ export class PublishedPorts {
   /** Writes the reverse entries of the endpoints that these ports belong to. Of several ports, the first one counts. */
   #writeFrontends(changed: readonly Entry[]): void {
     const keys = new Set(changed.map(({ key }) => key));
-    const entries = [...keys].flatMap((key) => this.#table.of(key).filter(isFrontend).reverse());
+    const entries = [...keys].flatMap((key) => this.#table.of(key).filter(needsReverseEntry).reverse());
     this.#options.frontends.setAll(
       entries.map((entry) => {
         const { hostAddress, hostPort, id } = entry;
@@ -505,8 +514,8 @@ function ownerBindings({ addresses }: PortOwner, request: PortRequest, hasIpv6: 
   const wanted = hostAddress === '' ? (hasIpv6 ? [ANY[4], ANY[6]] : [ANY[4]]) : [hostAddress];
   const bindings = wanted.flatMap((frontend) => {
     const family = ipFamily(frontend);
-    const own = addresses.find((address) => ipFamily(address) === family);
-    const address = own ?? (family === 6 ? addresses[0] : undefined);
+    const ofSameFamily = addresses.find((address) => ipFamily(address) === family);
+    const address = ofSameFamily ?? (family === 6 ? addresses[0] : undefined);
     return address === undefined ? [] : [{ hostAddress: frontend, address, port }];
   });
   const sockets = hostAddress === '' && bindings.length === 2 ? (['both', 'none'] as const) : [];

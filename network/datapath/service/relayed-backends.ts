@@ -1,6 +1,11 @@
 /**
- * The backends of this host to which other hosts may relay clients of their published ports. A host relays a client
- * when it receives the client's packets and forwards them to a backend on another host.
+ * A service's port can be published on one host while its backend, the container that serves it, runs on another. The
+ * first host then "relays" the client: it forwards the client's packets to the backend's host. There, the BPF programs
+ * accept relayed packets only for the backends in the map `relayed`, so that they reach no unpublished port
+ * (bpf/lib/service/relayed.h). This file writes that map.
+ *
+ * Several services can have the same backend, so it counts the uses of each. An entry also says whether one of these
+ * services has a floating address, which moves between hosts, so that a connection may continue through another host.
  */
 import { RelayedFlag } from '../../../bpf/index.ts';
 import type { Maps, ServiceKey } from '../../../bpf/index.ts';

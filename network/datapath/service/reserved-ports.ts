@@ -1,7 +1,8 @@
 /**
- * Adds the source ports of masqueraded connections (the setting `masquerade-ports`) to the sysctl
- * `net.ipv4.ip_local_reserved_ports`, so that the kernel does not choose them for the host's own sockets. Ports that
- * other programs have reserved stay reserved, also when weir removes its range again.
+ * Connections of containers to other machines are masqueraded: they get the host's address, and a source port from the
+ * setting `masquerade-ports`. The host's own sockets must not get the same ports. So this file adds that range to the
+ * sysctl `net.ipv4.ip_local_reserved_ports`, which the kernel skips when it chooses a port, and takes it out again when
+ * weir is removed. Ports that other programs have reserved stay reserved throughout.
  */
 import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -29,11 +30,14 @@ export function withoutRange(reserved: string, { first: low, last: high }: PortR
     .flatMap((text) => {
       const [first = 0, last = first] = text.split('-').map(Number);
       if (last < low || first > high) return [text];
-      return [...part(first, Math.min(last, low - 1)), ...part(Math.max(first, high + 1), last)];
+      return [
+        ...formatRange(first, Math.min(last, low - 1)),
+        ...formatRange(Math.max(first, high + 1), last),
+      ];
     });
 }
 
-function part(first: number, last: number): string[] {
+function formatRange(first: number, last: number): string[] {
   if (first > last) return [];
   return [first === last ? String(first) : `${first}-${last}`];
 }
@@ -51,7 +55,7 @@ export function localPorts(): PortRange {
 export function reservePorts(range: PortRange, before?: PortRange): void {
   const present = readSysctl(RESERVED_PORTS) ?? '';
   const others = before === undefined ? present : withoutRange(present, before).join(',');
-  const wanted = [...withoutRange(others, range), ...part(range.first, range.last)].join(',');
+  const wanted = [...withoutRange(others, range), ...formatRange(range.first, range.last)].join(',');
   if (wanted !== present) writeSysctl(RESERVED_PORTS, wanted);
 }
 
@@ -75,9 +79,9 @@ export function noteReservedPorts(range: PortRange, runDir: string): void {
 export function releasePorts(range: PortRange, runDir: string): string[] {
   const [file, present] = [join(runDir, FORMER_FILE), readSysctl(RESERVED_PORTS) ?? ''];
   const former = existsSync(file) ? readFileSync(file, 'utf8') : '';
-  const left = [...withoutRange(present, range), former].filter(Boolean).join(',');
+  const remaining = [...withoutRange(present, range), former].filter(Boolean).join(',');
   // The newline matters: only an empty line clears the list.
-  if (left !== present) writeSysctl(RESERVED_PORTS, `${left}\n`);
+  if (remaining !== present) writeSysctl(RESERVED_PORTS, `${remaining}\n`);
   rmSync(file, { force: true });
   const now = readSysctl(RESERVED_PORTS) ?? '';
   return now === present ? [] : [`${RESERVED_PORTS} set to "${now}"`];

@@ -1,6 +1,7 @@
 /**
- * Distributes the slots of a service over its backends by weight. The slots are a list of backends, from which the hash
- * of a new connection selects one. So a backend with twice the slots gets twice the connections.
+ * Lets the backends of a load-balanced service get connections in proportion to their weights. The BPF programs and the
+ * nftables rules just select a position in a list, a "slot", by the hash of a new connection. This file builds that
+ * list, in which a backend with twice the weight appears twice as often: A with 20 and B with 10 give A, B, A.
  */
 
 /** A service has at most this number of slots, plus one per backend. */
