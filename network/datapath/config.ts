@@ -1,6 +1,10 @@
 /**
- * Writes the agent's settings to the config map, whose only entry (key 0) the BPF programs read. bpf/lib/config.h
- * explains each field and flag. Other modules write other fields of that entry, so each function reads it first.
+ * weir's BPF programs in the kernel cannot read the settings of the agent, weir's daemon. So the agent writes them to
+ * the BPF map `config`, which has one entry (key 0). This file writes the general ones, such as audit mode and the
+ * source ports for masquerading. bpf/lib/config.h explains each field and flag.
+ *
+ * Other modules write other fields of that entry, and the entry survives a restart of the agent. So each function reads
+ * the entry first, and changes only its own fields.
  */
 import { addressBytes, ipFamily } from '../../base/core/index.ts';
 import type { Link } from '../../base/kernel/index.ts';
@@ -46,7 +50,10 @@ export function configure(config: Maps['config'], options: DatapathOptions): Por
   return { first: before.natLow, last: before.natHigh };
 }
 
-/** Configures the device through which the programs pass packets to the host's stack. */
+/**
+ * Writes the index and MAC address of weir0, through which the programs pass packets to the host's network stack, and
+ * weir's IPv4 address on this host. Does nothing if that device is missing.
+ */
 export function configureHostDevice(
   config: Maps['config'],
   link: Pick<Link, 'index' | 'mac'> | undefined,
@@ -77,8 +84,9 @@ export function configureExternal(config: Maps['config'], isUsed: boolean): void
 }
 
 /**
- * Turns trace events, which report forwarded packets, on or off. `isRead` says whether a client, such as `weir observe`,
- * reads events now. TRACE_MEDIUM emits a trace when a connection's state changes, and TRACE_LOW emits none.
+ * Turns trace events, which report forwarded packets, on or off. `isRead` says whether a client, such as
+ * `weir observe`, reads events now. TRACE_MEDIUM emits a trace when a connection's state changes, and TRACE_LOW emits
+ * none.
  */
 export function configureTraces(config: Maps['config'], isRead: boolean): void {
   const current = config.get(0);

@@ -1,11 +1,12 @@
 /**
- * Warns in `weir status` and in the log when the connection table, or one container's quota in it, is nearly full.
- * bpf/lib/connection/table.h enforces these limits.
+ * The BPF programs track each connection in a table of fixed size, and refuse new connections when it is full
+ * (bpf/lib/connection/table.h). This file warns of that in `weir status` and in the log, and names the containers with
+ * the most connections, so that the operator can close some or enlarge the table.
  *
- * The code calls a quota a "share". Each endpoint has one for the connections that it opens and one for those that it
- * accepts, so that one container cannot fill the table. A quota does not count the table's entries directly, but
- * references to them in a queue, called "tickets". So after the agent has deleted entries, `review` must have their
- * tickets discarded too.
+ * So that one container cannot fill the table, each endpoint (a container's interface on one network) has two quotas:
+ * one for the connections that it opens, and one for those that it accepts. The code calls a quota a "share". A quota
+ * does not count the table's entries directly, but references to them in a queue, called "tickets". So when the agent
+ * has deleted entries (a "sweep"), they still count until `review` has their tickets discarded.
  */
 import { setImmediate } from 'node:timers/promises';
 import type { Log } from '../../base/core/index.ts';
@@ -18,12 +19,12 @@ const NEARLY_FULL = 0.9;
 /** The fraction of the table that each share may always use, however full the table is. */
 const MIN_SHARE = 1 / 256;
 /** Number of shares that a warning names. */
-const NAMED = 3;
+const SHARES_IN_WARNING = 3;
 /**
  * The number of tickets (table.h) that one run of the program `reclaim` checks, and the number of runs before yielding
  * to the event loop.
  */
-const [TICKETS, RUNS] = [64, 16];
+const [TICKETS_PER_RUN, RUNS_PER_BATCH] = [64, 16];
 /** A dummy packet. The kernel needs one to run `reclaim` on demand. */
 const FRAME = Buffer.alloc(64);
 const METRIC_DIRECTIONS = [0, 1, 2, 3];
@@ -109,15 +110,22 @@ export class ConnectionLimits {
     // No share has more connections than the whole table, so the containers' shares need not be read.
     if ((share.get(0)?.open ?? 0) < Math.floor(ct.map.maxEntries * MIN_SHARE) * NEARLY_FULL) return [];
     const { table, shares } = this.read();
-    return [table, ...shares.slice(0, NAMED)].filter(({ open, limit }) => open >= limit * NEARLY_FULL);
+    return [table, ...shares.slice(0, SHARES_IN_WARNING)].filter(
+      ({ open, limit }) => open >= limit * NEARLY_FULL,
+    );
   }
 
   /** Runs the BPF program that discards the tickets of deleted connections, often enough to check every ticket. */
   async #reclaim(): Promise<void> {
     const { object } = this.#options;
+    // `open` counts the connections that were answered and are not closed, and `brief` all others.
     const { open = 0, brief = 0 } = object.maps.share.get(0) ?? {};
-    for (let left = Math.ceil((open + brief) / TICKETS); left > 0; left -= RUNS) {
-      testRun(object.program('reclaim'), { data: FRAME, repeat: Math.min(left, RUNS) });
+    for (
+      let runsLeft = Math.ceil((open + brief) / TICKETS_PER_RUN);
+      runsLeft > 0;
+      runsLeft -= RUNS_PER_BATCH
+    ) {
+      testRun(object.program('reclaim'), { data: FRAME, repeat: Math.min(runsLeft, RUNS_PER_BATCH) });
       await setImmediate();
     }
   }

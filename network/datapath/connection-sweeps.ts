@@ -25,9 +25,9 @@ export interface ConnectionSweepsOptions {
 
 export class ConnectionSweeps {
   readonly #options: ConnectionSweepsOptions;
-  readonly #removed = new Set<string>();
-  #regular: Task | undefined;
-  #collecting: NodeJS.Timeout | undefined;
+  readonly #removedAddresses = new Set<string>();
+  #periodicSweep: Task | undefined;
+  #removalTimer: NodeJS.Timeout | undefined;
   /** The sweep that runs now, or the last one. At most one runs at a time. */
   #inProgress: Promise<void> = Promise.resolve();
   #isClosed = false;
@@ -37,7 +37,7 @@ export class ConnectionSweeps {
   }
 
   start(): void {
-    this.#regular = this.#options.supervisor.start({
+    this.#periodicSweep = this.#options.supervisor.start({
       name: 'sweep connections',
       afterMs: EVERY_MS,
       everyMs: EVERY_MS,
@@ -45,13 +45,16 @@ export class ConnectionSweeps {
     });
   }
 
-  /** Removes the connections of deleted endpoints. One sweep is for all that are deleted within a short time. */
+  /**
+   * Schedules a sweep for the connections of these addresses, which a removed container had. Calls within `SETTLE_MS`
+   * share one sweep.
+   */
   soon(addresses: readonly string[]): void {
-    for (const address of addresses) this.#removed.add(address);
-    this.#collecting ??= setTimeout(() => {
-      this.#collecting = undefined;
-      const removed = [...this.#removed];
-      this.#removed.clear();
+    for (const address of addresses) this.#removedAddresses.add(address);
+    this.#removalTimer ??= setTimeout(() => {
+      this.#removalTimer = undefined;
+      const removed = [...this.#removedAddresses];
+      this.#removedAddresses.clear();
       void this.run(removed);
     }, SETTLE_MS).unref();
   }
@@ -64,15 +67,15 @@ export class ConnectionSweeps {
     return this.#enqueue(removed).catch((error: unknown) => {
       if (this.#isClosed) return;
       this.#options.log.error('cannot sweep connections', { reason: describeError(error) });
-      this.#regular?.wake();
+      this.#periodicSweep?.wake();
     });
   }
 
   /** Waits for a sweep in progress. */
   async close(): Promise<void> {
     this.#isClosed = true;
-    clearTimeout(this.#collecting);
-    await this.#regular?.stop();
+    clearTimeout(this.#removalTimer);
+    await this.#periodicSweep?.stop();
     await this.#inProgress;
   }
 

@@ -1,7 +1,8 @@
 /**
- * Gives the agent access to the datapath's own connection tracking map, which is separate from netfilter's. It lists
- * connections, as for `weir bpf ct list`, looks up single ones, and removes expired entries. Large maps are processed
- * in batches that do not block the agent.
+ * weir's BPF programs track the connections of containers in a BPF map of their own, separate from netfilter's
+ * conntrack. This file is the agent's access to that map. It lists connections, as for `weir bpf ct list`, and looks up
+ * single ones. It also deletes expired entries and those of removed containers (`sweep`). Large maps are processed in
+ * batches that do not block the agent.
  *
  * A connection has one key for both directions, in which its ends are sorted into `low` and `high`. The flag
  * CT_INITIATOR_HIGH says that the high end is the client.
@@ -34,6 +35,7 @@ export interface Connection {
   destination: string;
   destinationPort: number;
   protocol: number;
+  /** An identity is the number that stands for a set of labels in policy. */
   sourceIdentity: number;
   destinationIdentity: number;
   expiresSeconds: number;
@@ -108,7 +110,7 @@ function toConnection({
  * Returns a test for whether an address in a map entry is one of `addresses`. It compares the last four bytes first,
  * which rules out nearly all other addresses.
  */
-function isAmong(addresses: readonly string[]): AddressTest {
+function matcherForList(addresses: readonly string[]): AddressTest {
   const endOf = (bytes: Buffer, at: number): number => bytes.readInt32LE(at + ADDRESS_BYTES - 4);
   const ends = new Set(addresses.map((address) => endOf(addressBytes(address), 0)));
   const all = new Set(addresses.map((address) => addressBytes(address).toString('latin1')));
@@ -120,7 +122,7 @@ function isAmong(addresses: readonly string[]): AddressTest {
  * Turns a test for addresses as text into a test for addresses in map entries. It calls `isRemoved` only once for each
  * address.
  */
-function byBytes(isRemoved: (address: string) => boolean): AddressTest {
+function matcherForTest(isRemoved: (address: string) => boolean): AddressTest {
   const known = new Map<string, boolean>();
   return (bytes, at) => {
     const name = bytes.toString('latin1', at, at + ADDRESS_BYTES);
@@ -149,7 +151,7 @@ export class Conntrack {
   /** Number of entries after the last sweep, by the map's name in the kernel. */
   readonly counts = new Map<string, number>();
   readonly #ct: Maps['ct'];
-  /** Maps whose entries have the layout of weir_nat. */
+  /** The maps with address translations and with the backends that clients were given. All have the layout of `nat`. */
   readonly #translations: Maps['nat'][];
   #isClosed = false;
 
@@ -224,8 +226,9 @@ export class Conntrack {
       for (let index = 0; index < count; index++) {
         const at = index * ctEntrySize;
         if (isExpired(values, at, now)) continue;
-        const isLow = (values.readUInt8(at + ctEntryOffset.flags) & CtFlag.CT_INITIATOR_HIGH) !== 0;
-        const start = index * ctKeySize + (isLow ? 0 : ADDRESS_BYTES);
+        const isDestinationLow =
+          (values.readUInt8(at + ctEntryOffset.flags) & CtFlag.CT_INITIATOR_HIGH) !== 0;
+        const start = index * ctKeySize + (isDestinationLow ? 0 : ADDRESS_BYTES);
         found.add(keys.toString('latin1', start, start + ADDRESS_BYTES));
       }
     return new Set(Array.from(found, (bytes) => addressFromBytes(Buffer.from(bytes, 'latin1'))));
@@ -234,7 +237,7 @@ export class Conntrack {
   /** Removes expired connections and all connections of removed addresses. */
   async sweep(removed: Removed = []): Promise<void> {
     const now = tickNow();
-    const isRemoved = typeof removed === 'function' ? byBytes(removed) : isAmong(removed);
+    const isRemoved = typeof removed === 'function' ? matcherForTest(removed) : matcherForList(removed);
     for (const { map } of this.#translations)
       await this.#sweep(
         map,
@@ -255,18 +258,18 @@ export class Conntrack {
     this.#isClosed = true;
   }
 
-  async #sweep(map: BpfMap, isOver: EntryTest): Promise<void> {
+  async #sweep(map: BpfMap, shouldDelete: EntryTest): Promise<void> {
     const { keySize, valueSpan } = map;
-    let left = 0;
+    let remaining = 0;
     for await (const batch of this.#batches(map)) {
-      const over: Buffer[] = [];
+      const keysToDelete: Buffer[] = [];
       for (let index = 0; index < batch.count; index++)
-        if (isOver(batch, index * keySize, index * valueSpan))
-          over.push(batch.keys.subarray(index * keySize, (index + 1) * keySize));
-      map.deleteBatch(Buffer.concat(over), over.length);
-      left += batch.count - over.length;
+        if (shouldDelete(batch, index * keySize, index * valueSpan))
+          keysToDelete.push(batch.keys.subarray(index * keySize, (index + 1) * keySize));
+      map.deleteBatch(Buffer.concat(keysToDelete), keysToDelete.length);
+      remaining += batch.count - keysToDelete.length;
     }
-    this.counts.set(map.name, left);
+    this.counts.set(map.name, remaining);
   }
 
   /** Yields the entries in batches, and lets the event loop run between them. */

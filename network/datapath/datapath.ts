@@ -1,7 +1,20 @@
 /**
- * The datapath of this host: devices, uplinks, endpoints, policy, published ports and connection tracking. This class
- * creates the parts and connects them. The agent calls `start`, restores its endpoints and its policy, and then calls
- * `commit`. Until then, the state that the previous agent left in the kernel stays in force.
+ * The datapath is what forwards and filters the packets of containers in the kernel: weir's BPF programs and their
+ * maps, with the devices, routes and firewall rules that they need. The class `Datapath` is the agent's one handle on
+ * all of it. It creates the parts, connects them, and coordinates the steps that involve several, such as starting or
+ * removing a container.
+ *
+ * Traffic must continue while the agent restarts. So a new agent calls `start`, restores its endpoints and its policy,
+ * and then calls `commit`. Until then, the state that the previous agent left in the kernel stays in force.
+ *
+ * Terms:
+ * - An endpoint is a container's interface on one network. Its `key` is Docker's id for it, and its `owner` is the
+ *   container.
+ * - An identity is the number that stands for a container's labels in policy. The ipcache is the map from addresses to
+ *   identities.
+ * - An uplink is an interface of the host that leads to other machines.
+ * - A floating address is a service's address that moves between hosts.
+ * - A mesh is several weir clusters that are connected with each other.
  *
  * The parts in this class need each other in cycles. For example, the host's firewall rules depend on the published
  * ports, which depend on the endpoints, whose devices depend on those rules. Parts outside these cycles are subsystems
@@ -91,7 +104,7 @@ export class Datapath {
   readonly onActivated = new Listeners<[], Promise<void>>();
   readonly #options: DatapathOptions;
   readonly #devices: EndpointDevices;
-  readonly #host: HostDevice;
+  readonly #hostDevice: HostDevice;
   readonly #sweeps: ConnectionSweeps;
   /** The networks that the host's configuration and the ipcache were last updated for. */
   #configuredNetworks = '';
@@ -104,7 +117,7 @@ export class Datapath {
    * Whether the previous agent was an old version that enabled `ip_forward` for the whole host. Its routing table 210
    * shows that.
    */
-  #isUpgraded = false;
+  #followsOldVersion = false;
   #isRestoring = false;
   #isClosed = false;
 
@@ -132,7 +145,14 @@ export class Datapath {
     this.#pins = new Pins(this.object, options);
     this.repairs = new Repairs(supervisor);
     this.problems = new HostProblems(log);
-    this.#host = new HostDevice({ netlink, subnets, mesh, nodeAddresses, problems: this.problems, tunnel });
+    this.#hostDevice = new HostDevice({
+      netlink,
+      subnets,
+      mesh,
+      nodeAddresses,
+      problems: this.problems,
+      tunnel,
+    });
     this.localSegments = options.localSegments === true && hasLocalSegments();
     this.#devices = new EndpointDevices({
       netlink,
@@ -140,7 +160,7 @@ export class Datapath {
       tcx,
       log,
       localSegments: this.localSegments,
-      host: this.#host,
+      host: this.#hostDevice,
       needsAddresses: () => this.hostRouting.hasRedirects,
       problems: this.problems,
     });
@@ -236,7 +256,7 @@ export class Datapath {
     await this.endpoints.sweep();
     configureFlag(this.object.maps.config, ConfigFlag.CONFIG_REPLACING, false);
     this.problems.attempt('remove routing table 210', () => {
-      this.#isUpgraded = removeFormerRoutes(this.netlink);
+      this.#followsOldVersion = removeFormerRoutes(this.netlink);
     });
     this.ports.sweep();
     this.balancer.sweep();
@@ -251,7 +271,9 @@ export class Datapath {
    * firewall chain drops forwarded packets by default. `weir status` warns about that.
    */
   isLeftOpen(): boolean {
-    return this.#isUpgraded && readSysctl('net.ipv4.ip_forward') === '1' && !closesForwarding(readChains());
+    return (
+      this.#followsOldVersion && readSysctl('net.ipv4.ip_forward') === '1' && !closesForwarding(readChains())
+    );
   }
 
   /** Whether policy denials of all endpoints are only logged. */
@@ -269,7 +291,7 @@ export class Datapath {
    * network has changed.
    */
   updateNetworks(): void {
-    if (this.#networks() !== this.#configuredNetworks) this.#setUpHost();
+    if (this.#networksFingerprint() !== this.#configuredNetworks) this.#setUpHost();
   }
 
   /** Returns the addresses that packets of this host's own processes may have when other hosts receive them. */
@@ -428,8 +450,8 @@ export class Datapath {
       return endpoints.repair();
     });
     add('repair the device to other hosts', overlay, () => overlay.open());
-    const ofUplinks = add('update the uplinks', uplinks, () => this.#updateUplinks());
-    if (!isSetUp) ofUplinks.request(); // The repair task tries again, and reports the error.
+    const uplinkRepair = add('update the uplinks', uplinks, () => this.#updateUplinks());
+    if (!isSetUp) uplinkRepair.request(); // The repair task tries again, and reports the error.
   }
 
   /** Detects the uplinks, and updates what depends on them. Without an uplink, containers cannot reach the world. */
@@ -441,8 +463,8 @@ export class Datapath {
     this.hostRouting.noteDevices();
   }
 
-  /** Returns the networks as text, to detect changes. */
-  #networks(): string {
+  /** Returns the subnets and the tunnel as text. `updateNetworks` compares it to detect changes. */
+  #networksFingerprint(): string {
     const { clusterCidrs, subnets, mesh } = this.#options;
     return JSON.stringify([clusterCidrs(), subnets?.(), this.#tunnel(), mesh?.own, mesh?.foreign]);
   }
@@ -455,8 +477,8 @@ export class Datapath {
 
   /** Configures the host's device and the addresses of host and cluster in the ipcache. */
   #setUpHost(): void {
-    const networks = this.#networks();
-    this.#host.setUp();
+    const networks = this.#networksFingerprint();
+    this.#hostDevice.setUp();
     configureHostDevice(this.object.maps.config, this.netlink.link(HOST_DEVICE), this.#options);
     writeSubnetOptions(this.object.maps.subnet, this.#options.subnets?.() ?? [], this.netlink);
     this.#updateAddresses();
@@ -466,7 +488,7 @@ export class Datapath {
 
   #updateAddresses(): void {
     const cluster = this.#options.clusterCidrs();
-    const external = this.#host.routesWithin(cluster.map(parseCidr));
+    const external = this.#hostDevice.routesWithin(cluster.map(parseCidr));
     this.ipcache.update({
       ...withMeshRanges({ cluster, external }, this.#options.mesh),
       native: this.#options.nativeCidrs,

@@ -6,8 +6,8 @@ import type { Netlink } from '../../base/kernel/index.ts';
 
 /** The delay after the first change, so that one check covers several. */
 const SETTLE_MS = 200;
-/** Both ends of an endpoint's veth pair. */
-const OF_ENDPOINT = /^weir[1-9]\d*c?$/;
+/** The names of both ends of the veth pair of an endpoint, a container's interface on one network: weir7 and weir7c. */
+const ENDPOINT_DEVICE = /^weir[1-9]\d*c?$/;
 
 export interface HostChangesOptions {
   netlink: Pick<Netlink, 'watch'>;
@@ -16,7 +16,7 @@ export interface HostChangesOptions {
   /** Repairs the links with these names, which have changed. If it throws, everything is checked. */
   repairEndpoints: (links: ReadonlySet<string>) => void;
   /** Called at once, with the names of the links if all of them belong to endpoints. */
-  onLink: (ofEndpoints?: readonly string[]) => void;
+  onLink: (endpointLinks?: readonly string[]) => void;
 }
 
 /**
@@ -30,21 +30,21 @@ export class HostChanges {
   #timer: NodeJS.Timeout | undefined;
   #links = new Set<string>();
   /** Whether a pending change concerns more than the links of endpoints, and so needs the full check. */
-  #isGeneral = false;
+  #needsFullCheck = false;
 
   constructor(options: HostChangesOptions) {
     this.#options = options;
     this.#watch = options.netlink.watch((what, links) => {
-      const ofEndpoints = links?.every((name) => OF_ENDPOINT.test(name)) === true ? links : undefined;
-      if (what !== 'address' && ofEndpoints !== undefined) this.#scheduleCheck(ofEndpoints);
+      const endpointLinks = links?.every((name) => ENDPOINT_DEVICE.test(name)) === true ? links : undefined;
+      if (what !== 'address' && endpointLinks !== undefined) this.#scheduleCheck(endpointLinks);
       else this.note();
-      if (what === 'link') options.onLink(ofEndpoints);
+      if (what === 'link') options.onLink(endpointLinks);
     });
   }
 
   /** Checks everything when the changes have settled. */
   note(): void {
-    this.#isGeneral = true;
+    this.#needsFullCheck = true;
     this.#scheduleCheck([]);
   }
 
@@ -56,11 +56,11 @@ export class HostChanges {
   #scheduleCheck(links: readonly string[]): void {
     for (const name of links) this.#links.add(name);
     this.#timer ??= setTimeout(() => {
-      const [isGeneral, changed] = [this.#isGeneral, this.#links];
+      const [needsFullCheck, changed] = [this.#needsFullCheck, this.#links];
       this.#links = new Set();
       this.#timer = undefined;
-      this.#isGeneral = false;
-      if (isGeneral || !this.#repairEndpoints(changed)) this.#options.checkAll();
+      this.#needsFullCheck = false;
+      if (needsFullCheck || !this.#repairEndpoints(changed)) this.#options.checkAll();
     }, SETTLE_MS).unref();
   }
 

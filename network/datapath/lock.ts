@@ -1,4 +1,7 @@
-/** Prevents two agents from using the same datapath. */
+/**
+ * Keeps a second weir agent from starting while one runs. Both would write the same BPF maps, and undo each other's
+ * changes. The lock is on the folder of the BPF file system in which these maps are pinned.
+ */
 import { mkdirSync } from 'node:fs';
 import { HostError } from '../../base/core/index.ts';
 import { lockFolder } from '../../base/kernel/index.ts';

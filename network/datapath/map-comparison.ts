@@ -1,14 +1,15 @@
 /**
- * Undoes what other programs write to the maps that only the agent should write. It keeps a copy of each map, reports
- * differences for `weir status`, and writes the copy back.
+ * Policy and forwarding depend on BPF maps that only the agent should write, but any privileged program, such as
+ * `bpftool`, can change them. This file detects and undoes that. It keeps a copy of each map (`MapCopy`, which follows
+ * the agent's own writes), reports differences for `weir status`, and writes the copy back.
  */
 import type { Comparison } from '../../base/core/index.ts';
 import { MapCopy } from '../../base/kernel/index.ts';
 import type { Maps } from '../../bpf/index.ts';
 
 /**
- * The maps that are compared with a copy. Those for published ports and the proxy's slots are compared with their
- * sources instead.
+ * The maps that are compared with a copy. The maps of published ports and of the L7 proxy's listeners are missing here,
+ * because other code compares them with the data that they are built from.
  */
 const COPIED = [
   ...[
@@ -31,12 +32,12 @@ export class MapComparison implements Comparison {
   readonly name = 'the maps of the datapath';
   /** A difference can break traffic or policy, so one that remains is a failure in `weir status`, not a warning. */
   readonly isVital = true;
-  readonly #decideAgain: () => void;
+  readonly #recheckConnections: () => void;
   #copies: MapCopy[] = [];
 
-  /** `decideAgain` applies the policy to the open connections, which the wrong entries may have admitted. */
-  constructor(decideAgain: () => void) {
-    this.#decideAgain = decideAgain;
+  /** `recheckConnections` applies the policy to the open connections, which the wrong entries may have admitted. */
+  constructor(recheckConnections: () => void) {
+    this.#recheckConnections = recheckConnections;
   }
 
   /** Copies the current entries as the reference. Call it when the agent has written its whole state. */
@@ -55,6 +56,6 @@ export class MapComparison implements Comparison {
   }
 
   repair(): void {
-    if (this.#copies.map((copy) => copy.repair()).includes(true)) this.#decideAgain();
+    if (this.#copies.map((copy) => copy.repair()).includes(true)) this.#recheckConnections();
   }
 }

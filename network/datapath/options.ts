@@ -1,6 +1,10 @@
 /**
- * The options with which the agent creates the `Datapath`. ../subsystems/datapath.ts fills them from the agent's
- * settings. Those that change while the agent runs, such as the subnets of networks, are functions.
+ * The options with which the agent creates the `Datapath`, its handle on the BPF programs that forward and filter the
+ * packets of containers. ../subsystems/datapath.ts fills them from the agent's settings. Those that change while the
+ * agent runs, such as the subnets of networks, are functions.
+ *
+ * An uplink is an interface of the host that leads to other machines. An endpoint is a container's interface on one
+ * network. A cluster is a group of hosts that share weir networks, and a mesh is several connected clusters.
  */
 import type { Log, Supervisor } from '../../base/core/index.ts';
 import type { EarlyLoad } from '../../bpf/index.ts';
@@ -56,7 +60,8 @@ export interface DatapathOptions {
   /** Whether containers get an ICMP error for packets that policy denies. */
   denyIcmp?: boolean;
   /**
-   * Whether containers of this host use larger TCP segments with each other, if the kernel supports them. Default: false.
+   * Whether containers of this host use larger TCP segments with each other, if the kernel supports them. Default:
+   * false.
    */
   localSegments?: boolean;
   /** How this host exchanges packets of containers with other hosts. Default: vxlan. */

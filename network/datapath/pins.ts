@@ -1,6 +1,10 @@
 /**
- * Attaches the programs for sockets, through which the host's own processes reach published ports, and keeps them and the
- * maps pinned. A pin is a file in the BPF file system. Without its pin, a BPF link detaches its program.
+ * Keeps weir's BPF maps and socket programs in the kernel while no agent runs. That needs a pin, a file in the BPF file
+ * system, for each of them. Another program may delete these files, so repairs.ts regularly calls `faults` and
+ * `repair`.
+ *
+ * The socket programs let the host's own processes reach published ports, as with `curl localhost:8080`. This file also
+ * attaches them to the control group. The attachment is a BPF link, which detaches its program when it loses its pin.
  */
 import { describeError, type Log } from '../../base/core/index.ts';
 import { attachSockets, type DatapathObject, lacksSocketPrograms } from '../../bpf/index.ts';

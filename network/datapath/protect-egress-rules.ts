@@ -1,28 +1,30 @@
 /**
- * Keeps the checksum guard on exactly those containers that have egress rules, while containers and policy change.
+ * Closes a way around egress rules, the rules on where a container may connect. With checksum offload, a packet's
+ * checksum is filled in after the rules have checked the packet, at a position that the sender chooses. A container
+ * with a raw socket could use that to overwrite a checked field, such as the port.
  *
- * With checksum offload, a packet's checksum is filled in after the rules have checked it, at a position that the
- * sender chooses. A container with a raw socket could use that to overwrite a checked field, such as the port. The
- * guard completes the checksum before the rules apply (bpf/lib/policy/checksum-guard.h).
+ * The "checksum guard" prevents that: it completes the checksum before the rules apply
+ * (bpf/lib/policy/checksum-guard.h). This file keeps the guard on exactly those containers that have egress rules,
+ * while containers and policy change. An endpoint is a container's interface on one network.
  */
 import type { Datapath } from './datapath.ts';
 import type { Endpoint } from './endpoint/table.ts';
 import type { ChecksumGuard } from './policy/checksum-guard.ts';
 import { changeEach, type ContainerInterfaces } from './policy/container-interfaces.ts';
 
-/** Protects egress rules against raw sockets. The datapath must be committed. */
+/** Protects egress rules against raw sockets. Call it once, after `Datapath.commit`. */
 export function protectEgressRules(
   datapath: Datapath,
   checksumGuard: ChecksumGuard,
   interfaces: ContainerInterfaces,
 ): void {
   const { endpoints, enforcement, problems, repairs } = datapath;
-  const restricted = (): Endpoint[] => endpoints.withIdentity(enforcement.restricted());
+  const withEgressRules = (): Endpoint[] => endpoints.withIdentity(enforcement.restricted());
   const isGuarded = ({ ifindex }: Endpoint): boolean => checksumGuard.has(ifindex);
-  const guard = (): void => checksumGuard.guard(restricted().map(({ ifindex }) => ifindex));
+  const guard = (): void => checksumGuard.guard(withEgressRules().map(({ ifindex }) => ifindex));
   // Earlier versions had no guard, and turned off checksum offload in containers with egress rules instead. It is
   // turned on again in these containers only. All others keep their own setting.
-  const withoutOffload = new Set(restricted().filter((endpoint) => !isGuarded(endpoint)));
+  const withoutOffload = new Set(withEgressRules().filter((endpoint) => !isGuarded(endpoint)));
   const restoreOffload = (endpoint: Endpoint): void => {
     interfaces.restoreOffload(endpoint);
     withoutOffload.delete(endpoint);
@@ -35,11 +37,11 @@ export function protectEgressRules(
   update();
   enforcement.onApplied.add(update);
   datapath.onRemoving.add(() => queueMicrotask(update)); // The update runs after the endpoint is gone.
-  const started = new WeakSet(endpoints.list());
+  const knownEndpoints = new WeakSet(endpoints.list());
   datapath.onActivated.add(async () => {
     update();
-    const added = restricted().filter((endpoint) => !started.has(endpoint));
-    for (const endpoint of added) started.add(endpoint);
+    const added = withEgressRules().filter((endpoint) => !knownEndpoints.has(endpoint));
+    for (const endpoint of added) knownEndpoints.add(endpoint);
     // `update` only records a failure as a warning, which is right for running containers. A new container must not
     // start without the guard, so try again here, where a failure throws.
     if (!added.every(isGuarded)) guard();

@@ -1,6 +1,10 @@
 /**
- * Compares parts of the datapath with what the kernel has, and repairs them until that succeeds. Other programs, such as
- * network managers, can delete weir's devices, routes and programs at any time.
+ * Other programs, such as network managers, can delete weir's devices, routes and BPF programs at any time, which cuts
+ * containers off. This file schedules the checks that notice this, and the repairs.
+ *
+ * Each `Part`, such as the devices of containers or the tunnel to other hosts, can list its faults and repair itself.
+ * It gets a background task that checks it every 30 seconds and after each change of the host's network, and that
+ * repeats a failed repair until it succeeds.
  */
 import type { Supervisor, Task } from '../../base/core/index.ts';
 

@@ -10,11 +10,11 @@ import { tcpTrackingWarning } from './floating/tcp-tracking.ts';
 import { hostRoutingStatus } from './stack/status.ts';
 
 /** Warns before the policy map is full, because a policy that does not fit is rejected. */
-const NEARLY_FULL = 0.8;
+const POLICY_NEARLY_FULL = 0.8;
 /** The fraction of a map's entries at which its usage becomes a warning. */
 const HIGH_USAGE = 0.9;
 /** The most entries that are counted each time the status is read; more would take too long. */
-const MANY = 16_384;
+const MAX_COUNTED = 16_384;
 
 /** Returns the checks of the datapath. `enlargedMaps` are larger than configured. */
 export function datapathChecks(datapath: Datapath, enlargedMaps: readonly SizableMap[] = []): Checks {
@@ -30,7 +30,7 @@ function programs(datapath: Datapath): api.Component {
   const { generation, size, capacity } = datapath.policyMap;
   const warnings = datapath.problems.list();
   const faults = [...datapath.repairs.faults(), ...datapath.divertedRoutes()];
-  if (size > capacity * NEARLY_FULL) warnings.push(`policy uses ${size} of ${capacity} entries`);
+  if (size > capacity * POLICY_NEARLY_FULL) warnings.push(`policy uses ${size} of ${capacity} entries`);
   const details = { generation, policyEntries: size, policyCapacity: capacity };
   if (faults.length > 0) return { state: 'failure', message: [...faults, ...warnings].join('; '), details };
   const attached = `programs attached to ${datapath.endpoints.list().length} endpoints`;
@@ -85,6 +85,10 @@ function uplink(datapath: Datapath): api.Component {
   };
 }
 
+/**
+ * Returns the line on the host's firewall. If nothing else is wrong, it warns of sysctls that would stall connections
+ * when a floating address, a service's address that moves between hosts, comes to this host.
+ */
 function firewall(datapath: Datapath): api.Component {
   if (datapath.isLeftOpen()) {
     const fix = 'unless it is meant to be a router, run `iptables -P FORWARD DROP` or reboot';
@@ -107,11 +111,11 @@ export interface MapUsage {
   size: number;
 }
 
-/** Counts the entries of each map. For maps with many connections, it returns the count of the last sweep. */
+/** Counts the entries of each map. For large connection maps, it uses the count from their last cleanup. */
 export function measureMaps({ object, conntrack }: Pick<Datapath, 'object' | 'conntrack'>): MapUsage[] {
   return SIZABLE.map((name) => {
     const { map } = object.maps[name];
     const swept = conntrack.counts.get(map.name) ?? 0;
-    return { name, used: swept > MANY ? swept : map.count(), size: map.maxEntries };
+    return { name, used: swept > MAX_COUNTED ? swept : map.count(), size: map.maxEntries };
   });
 }

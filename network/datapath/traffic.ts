@@ -1,7 +1,10 @@
 /**
- * Reads and resets the counts of bytes and connections that the BPF programs keep for each combination of client,
- * server and port (bpf/lib/connection/traffic.h). The code calls such a combination an "edge". The flow history
- * (observe/history/) collects the counts every few seconds.
+ * weir's history shows how much traffic went from which container to which. The BPF programs count bytes and
+ * connections for each combination of client, server and port, which the code calls an "edge"
+ * (bpf/lib/connection/traffic.h). This file takes these counts out of the BPF map, without losing or repeating any
+ * while the programs continue to count. observe/history/ calls it every few seconds.
+ *
+ * An identity is the number that stands for a container's labels, and an endpoint is its interface on one network.
  */
 import { Listeners } from '../../base/core/index.ts';
 import { decodeEdgeCount, decodeEdgeKey, EdgeFlag } from '../../bpf/index.ts';
@@ -54,7 +57,7 @@ export class Traffic {
   take(): TrafficCount[] {
     if (this.#object.isMigrating) return [];
     const counts: TrafficCount[] = [];
-    for (const [key, count] of this.#remove(this.#endTurn())) {
+    for (const [key, count] of this.#takeEntriesOf(this.#endTurn())) {
       if (key.flags & EdgeFlag.EDGE_MISSED) this.#missed += count.opened;
       else counts.push(toTrafficCount(key, count));
     }
@@ -79,7 +82,8 @@ export class Traffic {
     return ended;
   }
 
-  #remove(turn: number): [EdgeKey, EdgeCount][] {
+  /** Deletes and returns the entries of a counting period that has ended. */
+  #takeEntriesOf(turn: number): [EdgeKey, EdgeCount][] {
     const map = this.#object.maps.traffic;
     if (map.isEmpty()) return [];
     const keys: Buffer[] = [];

@@ -1,7 +1,10 @@
 /**
- * Gives each container a number, which is written into the map entries of all its endpoints. A container on two
- * networks has two endpoints, and may send from either address on either interface. The BPF programs allow that if both
- * endpoints have the same number. A number is never used for two containers, as long as the maps exist.
+ * The BPF programs drop a packet whose source address is not that of the interface that sends it. But a container on
+ * two networks has two endpoints (an interface with its addresses), and may send from either address on either one. So
+ * the programs must know which endpoints belong to the same container.
+ *
+ * This file gives each container a number, which is written into the map entries of all its endpoints. A number is
+ * never used for two containers, as long as the maps exist. Endpoints and containers are given by their ids.
  */
 import { Groups } from '../../../base/core/index.ts';
 
@@ -59,7 +62,10 @@ export class ContainerNumbers {
     return container === '' ? undefined : this.#byContainer.get(container)[0]?.number;
   }
 
-  /** Returns the endpoint's current number, unless another container has it. */
+  /**
+   * Returns the endpoint's current number, unless it might be shared with another container. Other endpoints with that
+   * number are harmless only if `container` is known and their own container is still unknown, as after a restart.
+   */
   #reusableNumber(known: Assignment | undefined, container: string): number | undefined {
     if (known === undefined) return undefined;
     const others = this.#byNumber.get(known.number).filter((assignment) => assignment !== known);

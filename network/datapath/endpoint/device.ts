@@ -1,7 +1,8 @@
 /**
- * Creates, repairs and deletes the veth pairs that connect containers to the host. One end is the container's
- * interface. The other end, `weirN` for endpoint N, stays on the host. It gets the BPF programs, and the route and the
- * neighbour entry by which the host reaches the container. table.ts decides when each step happens.
+ * Creates, repairs and deletes the veth pairs that connect containers to the host. There is no bridge: each endpoint, a
+ * container's attachment to one network, has a pair and a route of its own. One end is the container's interface. The
+ * other end, `weirN` for endpoint N, stays on the host. It gets the BPF programs that enforce policy, and the route and
+ * the neighbour entry by which the host reaches the container. table.ts decides when each step happens.
  */
 import { closeSync, openSync } from 'node:fs';
 import { addressBits, ipFamily, IPV6_MTU } from '../../../base/core/index.ts';
@@ -19,8 +20,8 @@ import { HOST_MTU, LOCAL_GSO, MAX_MTU, localSegments } from './local-segments.ts
 
 const FAMILIES: readonly Family[] = [4, 6];
 /** Up to this number of links, looking up each one is faster than listing all. */
-const FEW = 16;
-const NAME = /^weir\d+$/;
+const MAX_SINGLE_LOOKUPS = 16;
+const DEVICE_NAME = /^weir\d+$/;
 
 export interface EndpointDevicesOptions {
   netlink: Netlink;
@@ -179,9 +180,10 @@ export class EndpointDevices {
   /** Repairs devices that were set down, and their MTU, addresses, routes and neighbours. Returns their names. */
   #repairLinks(configs: DeviceConfig[]): string[] {
     const { netlink } = this.#options;
-    const few = configs.length > FEW ? undefined : configs.map(({ ifindex }) => ifindex);
-    const links = linksByIndex(netlink, few);
-    const isReached = reachability(netlink, few);
+    const indexesToRead =
+      configs.length > MAX_SINGLE_LOOKUPS ? undefined : configs.map(({ ifindex }) => ifindex);
+    const links = linksByIndex(netlink, indexesToRead);
+    const isReached = reachability(netlink, indexesToRead);
     const hasSources = this.#sourceCheck();
     for (const config of configs) {
       const { ifindex, addresses } = config;
@@ -229,14 +231,14 @@ export class EndpointDevices {
   }
 
   /**
-   * Deletes leaked devices and links, which a crash may leave. `mine` has the interface indexes of the existing
+   * Deletes leaked devices and links, which a crash may leave. `usedIndexes` has the interface indexes of the existing
    * endpoints, and `names` their device names. A link is here a pinned tcx attachment of a program.
    */
-  async sweep(mine: ReadonlySet<number>, names: ReadonlySet<string>): Promise<void> {
+  async sweep(usedIndexes: ReadonlySet<number>, names: ReadonlySet<string>): Promise<void> {
     const { netlink, object } = this.#options;
-    const candidates = netlink.links().filter(({ name, kind }) => NAME.test(name) && kind === 'veth');
-    for (const { index } of candidates) if (!mine.has(index)) await netlink.deleteLink(index);
-    for (const name of object.attached()) if (NAME.test(name) && !names.has(name)) object.forget(name);
+    const candidates = netlink.links().filter(({ name, kind }) => DEVICE_NAME.test(name) && kind === 'veth');
+    for (const { index } of candidates) if (!usedIndexes.has(index)) await netlink.deleteLink(index);
+    for (const name of object.attached()) if (DEVICE_NAME.test(name) && !names.has(name)) object.forget(name);
   }
 
   close(): Promise<void> {

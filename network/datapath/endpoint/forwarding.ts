@@ -28,12 +28,13 @@ export function isForwardingDisabled(family: Family, device: string): boolean {
 export function enableForwarding(family: Family, devices: readonly string[]): void {
   const disabled = devices.filter((device) => isForwardingDisabled(family, device));
   if (disabled.length === 0) return;
-  const kept = family === 6 ? advertisementSettings() : [];
+  // These sysctls are 2 for a moment, or the host could lose its IPv6 default route.
+  const acceptRaSettings = family === 6 ? advertisementSettings() : [];
   try {
-    for (const name of kept) ensureSysctl(name, '2');
+    for (const name of acceptRaSettings) ensureSysctl(name, '2');
     for (const device of disabled) ensureSysctl(setting(family, device), '1');
   } finally {
-    for (const name of kept) ensureSysctl(name, '1');
+    for (const name of acceptRaSettings) ensureSysctl(name, '1');
   }
 }
 

@@ -1,7 +1,10 @@
 /**
- * Lets broadcasts and multicasts reach all containers of a network, although there is no bridge to flood them. The
- * endpoints of each network are linked into a ring, along which the BPF programs copy such a packet. Each member stores
- * the interface index of the next one, in ascending order, and the last one stores that of the first.
+ * Lets broadcasts and multicasts reach all containers of a network on this host, although weir has no bridge to flood
+ * them. The containers' interfaces on each network (its endpoints) are linked into a ring, along which the BPF programs
+ * copy such a packet. Each member stores the interface index of the next one: with the indexes 5, 8 and 9, the ring is
+ * 5 → 8 → 9 → 5.
+ *
+ * This file keeps the rings in memory, and tells table.ts which members' map entries it must write again.
  */
 import type { Maps } from '../../../bpf/index.ts';
 

@@ -1,8 +1,12 @@
 /**
- * Attaches the programs to the host side of an endpoint. On a new device they are tc filters (clsact), because
- * creating a tcx link blocks all other network changes of the host for about 12 ms. When no endpoint was created for
- * a while, they are replaced by pinned tcx links, which cannot be removed by accident and cost less per packet. Both
- * survive the process. While a device has both, the links take precedence.
+ * Attaches the two BPF programs that check a container's packets, one for each direction, to the host's end of its veth
+ * pair, without slowing down the start of containers. Linux has two ways to attach them, and both survive the agent:
+ * - tc filters (clsact) are quick to attach. A new device gets these.
+ * - Pinned tcx links cannot be removed by accident and cost less per packet. But creating one blocks all other network
+ *   changes of the host for about 12 ms.
+ *
+ * So the filters are replaced by links later, when no container's interface (endpoint) was created for two seconds.
+ * While a device has both, the links take precedence.
  */
 import { describeError } from '../../../base/core/index.ts';
 import type { Log } from '../../../base/core/index.ts';
@@ -42,7 +46,7 @@ export class EndpointPrograms {
   readonly #options: EndpointProgramsOptions;
   readonly #filters: Filters;
   /** The devices whose filters are still to be replaced by links, by name. */
-  readonly #filtered = new Map<string, Device>();
+  readonly #awaitingLinks = new Map<string, Device>();
   #timer: NodeJS.Timeout | undefined;
   #linking: Promise<void> | undefined;
 
@@ -58,7 +62,7 @@ export class EndpointPrograms {
     const { object, tcx } = this.#options;
     const isPinned = tcx && object.isAttached(device.name);
     if (isPinned && this.areLinked(device)) this.#detachFilters(device);
-    else if (isPinned || !this.#filter(device)) await this.#link(device);
+    else if (isPinned || !this.#attachFilters(device)) await this.#attachLinks(device);
     else if (tcx) this.#linkSoon(device);
   }
 
@@ -69,19 +73,19 @@ export class EndpointPrograms {
 
   /** Removes the pins of a device. Call it after the device was deleted. */
   async forget(name: string): Promise<void> {
-    this.#filtered.delete(name);
+    this.#awaitingLinks.delete(name);
     await this.#linking;
     this.#options.object.forget(name);
   }
 
   async close(): Promise<void> {
     clearTimeout(this.#timer);
-    this.#filtered.clear();
+    this.#awaitingLinks.clear();
     await this.#linking;
   }
 
   /** Attaches the programs as filters. Returns false if the kernel supports links but no filters. */
-  #filter({ ifindex }: Device): boolean {
+  #attachFilters({ ifindex }: Device): boolean {
     const { object, tcx } = this.#options;
     try {
       for (const [program, direction] of HOOKS)
@@ -93,7 +97,7 @@ export class EndpointPrograms {
     }
   }
 
-  async #link(device: Device): Promise<void> {
+  async #attachLinks(device: Device): Promise<void> {
     const { object } = this.#options;
     await Promise.all(HOOKS.map(([program, direction]) => object.attach(program, device, direction)));
     this.#detachFilters(device);
@@ -104,7 +108,7 @@ export class EndpointPrograms {
   }
 
   #linkSoon(device: Device): void {
-    this.#filtered.set(device.name, device);
+    this.#awaitingLinks.set(device.name, device);
     clearTimeout(this.#timer);
     this.#timer = setTimeout(() => void this.#linkNext(), QUIET_MS);
     this.#timer.unref();
@@ -112,15 +116,16 @@ export class EndpointPrograms {
 
   /** Replaces filters by links, one device at a time, until a new endpoint is created. */
   async #linkNext(): Promise<void> {
-    const [device] = this.#filtered.values();
+    const [device] = this.#awaitingLinks.values();
     if (device === undefined) return;
+    // Wait while an upgrade copies the BPF maps to a new layout.
     if (this.#options.object.isMigrating) {
       this.#linkSoon(device);
       return;
     }
-    this.#filtered.delete(device.name);
+    this.#awaitingLinks.delete(device.name);
     const timer = this.#timer;
-    this.#linking = this.#attempt(device);
+    this.#linking = this.#tryLinks(device);
     await this.#linking;
     this.#linking = undefined;
     // Another timer means that an endpoint was created meanwhile. That timer continues the work.
@@ -130,9 +135,9 @@ export class EndpointPrograms {
   /**
    * Replaces a device's filters by links. If that fails, for example because the device was deleted, the filters stay.
    */
-  async #attempt(device: Device): Promise<void> {
+  async #tryLinks(device: Device): Promise<void> {
     try {
-      await this.#link(device);
+      await this.#attachLinks(device);
     } catch (error) {
       this.#options.log.debug('cannot replace tc filters by tcx links', {
         device: device.name,

@@ -8,7 +8,7 @@ import { type Link, Netlink, TABLE } from '../../../base/kernel/index.ts';
 
 const DEFAULT_ROUTE = { 4: '0.0.0.0/0', 6: '::/0' } as const;
 /** Kinds of interfaces that runtimes give to containers. */
-const OF_NETWORKS = ['veth', 'macvlan', 'ipvlan', 'netkit'];
+const NETWORK_INTERFACE_KINDS = ['veth', 'macvlan', 'ipvlan', 'netkit'];
 
 /** The routes of one address family. */
 interface Routing {
@@ -47,12 +47,14 @@ export class SandboxLink {
 
   /** Returns the container's interfaces that lead to a network. */
   siblings(): Link[] {
-    return this.#open((netlink) => netlink.links().filter(({ kind = '' }) => OF_NETWORKS.includes(kind)));
+    return this.#open((netlink) =>
+      netlink.links().filter(({ kind = '' }) => NETWORK_INTERFACE_KINDS.includes(kind)),
+    );
   }
 
   /**
-   * Sets the interface up with these addresses, such as "10.210.0.2/24", and returns its routes. Its default routes come
-   * after those that the container has. Idempotent.
+   * Sets the interface up with these addresses, such as "10.210.0.2/24", and returns its routes. Its default routes
+   * come after those that the container has. Idempotent.
    */
   configure(prefixes: readonly string[], routing: readonly Routing[]): LinkRoute[] {
     return this.#open((netlink) => {

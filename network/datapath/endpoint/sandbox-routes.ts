@@ -1,9 +1,13 @@
 /**
  * Changes routes inside running containers. Docker sets static routes only when a container joins a network, and cannot
- * change them later. ../../endpoint/container-routes.ts decides which routes are needed.
- *
- * For example, a container is on a weir network and on a bridge, and its default route leads to the bridge. Replies to
- * clients of the weir network would leave by the bridge, so the container gets a routing table for each weir network.
+ * change them later. ../../endpoint/container-routes.ts decides what a container needs, and this file enters the
+ * container's network namespace and does it:
+ * - `set` updates the routes through weir's gateways.
+ * - `useLocalMtu` and `limitMtu` change the size of packets.
+ * - `setReplyRoutes` adds a routing table for each weir network. If a container's default route leads to a Docker
+ *   bridge, its replies to clients of a weir network would otherwise leave by that bridge.
+ * - `setMeshRoutes` adds routes to the address ranges of other weir clusters. A mesh is several connected clusters, and
+ *   a mesh network is a network that they share.
  *
  * `sandbox` is Docker's word for a container's network namespace. It has nothing to do with `weir run`.
  */
@@ -104,10 +108,10 @@ export class SandboxRoutes {
    * Routes replies through the interface that has their source address, since another one may have the default route.
    * Does nothing in a namespace that does not exist. Idempotent. Throws KernelError.
    */
-  setReplyRoutes(sandbox: string, meshAddresses: readonly { address: string; gateway: string }[]): void {
+  setReplyRoutes(sandbox: string, ownAddresses: readonly { address: string; gateway: string }[]): void {
     this.#open(sandbox, (netlink) => {
       const interfaces = new Map(netlink.addresses().map(({ address, ifindex }) => [address, ifindex]));
-      for (const { address, gateway } of meshAddresses) {
+      for (const { address, gateway } of ownAddresses) {
         const ifindex = interfaces.get(address);
         if (ifindex === undefined) continue;
         const table = FIRST_TABLE + ifindex;

@@ -1,9 +1,17 @@
 /**
- * The endpoints of this host and their map entries. All traffic of an endpoint is dropped until it has an identity.
- * The host side of its veth pair is down until then.
+ * Manages the life of this host's endpoints. An endpoint is a container's interface on one weir network: a veth pair
+ * (device.ts), and entries in the BPF maps that tell the programs whose packets these are.
  *
- * An endpoint's owner is its container, with the identity. An endpoint is active once it has an owner. A network group is
- * a set of networks whose containers reach each other without rules.
+ * Docker asks for the interface before it says which container it is for, and no packet may pass unchecked meanwhile.
+ * So there are two steps. `create` makes the pair, with the host's side down and all traffic dropped. `activate` sets
+ * the endpoint's "owner", which is its container, and lets traffic pass. After a restart of the agent, `create` takes
+ * over the existing pair instead, so that the container stays connected.
+ *
+ * Terms:
+ * - An identity is the number that stands for a container's labels in policy.
+ * - A network group is a set of networks whose containers reach each other without rules.
+ * - A network is "spanned" if it exists on all hosts of the cluster, and "mesh" if other clusters share it too.
+ * - A ring links the endpoints of one network, so that broadcasts reach them all (multicast-rings.ts).
  */
 import { randomBytes } from 'node:crypto';
 import { BugError, describeError, Groups, ipFamily, Listeners, UserError } from '../../../base/core/index.ts';
@@ -181,25 +189,26 @@ export class EndpointTable {
   /** Numbers that give the order of `list`. */
   readonly #order = new WeakMap<Endpoint, number>();
   #inserted = 0;
+  /** The endpoint numbers in use, including those of removed endpoints whose device is not deleted yet. */
   readonly #ids = new Set<number>();
   /** The deletions of devices that are in progress. */
   readonly #deletions = new Set<Promise<void>>();
   readonly #containers: ContainerNumbers;
   readonly #rings = new MulticastRings<Endpoint>();
   /** The first members of the rings, as the map has them. */
-  #firsts: string | undefined;
+  #writtenRingStarts: string | undefined;
   #lastId = 0;
 
   constructor(options: EndpointTableOptions) {
     this.#options = options;
     const { endpoint, device } = options.maps;
     // New numbers start above those that an earlier process left in the maps.
-    const left = [
+    const existing = [
       ...[...endpoint.entries()].map(([, value]) => value),
       ...[...device.entries()].map(([, value]) => value.endpoint),
     ];
-    this.#containers = new ContainerNumbers(Math.max(0, ...left.map(({ container }) => container)));
-    this.#lastId = Math.max(0, ...left.map(({ id }) => id));
+    this.#containers = new ContainerNumbers(Math.max(0, ...existing.map(({ container }) => container)));
+    this.#lastId = Math.max(0, ...existing.map(({ id }) => id));
   }
 
   list(): Endpoint[] {
@@ -247,7 +256,7 @@ export class EndpointTable {
    */
   async create(spec: EndpointSpec): Promise<Attachment> {
     const known = this.#byKey.get(spec.key) ?? this.#adopt(spec);
-    if (known === undefined) return this.#make(spec);
+    if (known === undefined) return this.#createNew(spec);
     await this.#options.devices.attach(endpointDevice(known), known.addresses);
     return known;
   }
@@ -341,14 +350,14 @@ export class EndpointTable {
     this.#writeRings();
     this.#containers.release(key);
     this.#erase(endpoint);
-    const going = this.#attempt(endpoint, async () => {
+    const deletion = this.#tryDeletion(endpoint, async () => {
       devices.shut(endpointDevice(endpoint), endpoint.addresses);
       await devices.delete(endpointDevice(endpoint));
     });
-    this.#deletions.add(going);
-    void going.then(() => {
+    this.#deletions.add(deletion);
+    void deletion.then(() => {
       this.#ids.delete(endpoint.endpointId);
-      this.#deletions.delete(going);
+      this.#deletions.delete(deletion);
     });
     return endpoint;
   }
@@ -362,18 +371,19 @@ export class EndpointTable {
   async sweep(): Promise<void> {
     const { maps, devices } = this.#options;
     await this.settled();
-    const mine = new Set(this.list().map((endpoint) => endpoint.ifindex));
+    const usedIndexes = new Set(this.list().map((endpoint) => endpoint.ifindex));
     const addresses = new Map(
       this.list().flatMap((endpoint) => endpoint.addresses.map((address) => [address, endpoint.ifindex])),
     );
-    for (const [ifindex] of [...maps.device.entries()]) if (!mine.has(ifindex)) maps.device.delete(ifindex);
+    for (const [ifindex] of [...maps.device.entries()])
+      if (!usedIndexes.has(ifindex)) maps.device.delete(ifindex);
     for (const [address, { ifindex }] of [...maps.endpoint.entries()])
       if (addresses.get(address) !== ifindex) maps.endpoint.delete(address);
     const names = new Set(this.list().map((endpoint) => endpoint.hostInterface));
-    await devices.sweep(mine, names);
+    await devices.sweep(usedIndexes, names);
   }
 
-  async #make(spec: EndpointSpec): Promise<Attachment> {
+  async #createNew(spec: EndpointSpec): Promise<Attachment> {
     const { devices, mtu } = this.#options;
     const names = attachmentNames(this.#nextId());
     const { namespace, name: peer = names.containerInterface } = spec.peer ?? {};
@@ -445,6 +455,7 @@ export class EndpointTable {
     return { key, networkId: network.id, mac, addresses, gateways, ...span, ...names, ...device };
   }
 
+  /** Writes an endpoint's map entries. The entries by address exist only once it has an owner. */
   #write(endpoint: Endpoint): void {
     const { maps } = this.#options;
     const { addresses, owner } = endpoint;
@@ -468,9 +479,9 @@ export class EndpointTable {
   #writeRings(): void {
     const { firsts } = this.#rings;
     const text = firsts.map(({ ifindex }) => ifindex).join();
-    if (text === this.#firsts) return;
+    if (text === this.#writtenRingStarts) return;
     writeRings(this.#options.maps.rings, firsts);
-    this.#firsts = text;
+    this.#writtenRingStarts = text;
   }
 
   #erase({ addresses, ifindex }: Endpoint): void {
@@ -492,7 +503,7 @@ export class EndpointTable {
   }
 
   /** Runs the deletion of a device, and logs a failure. The next start of the agent then deletes the leaked device. */
-  async #attempt(endpoint: Endpoint, task: () => Promise<void>): Promise<void> {
+  async #tryDeletion(endpoint: Endpoint, task: () => Promise<void>): Promise<void> {
     try {
       await task();
     } catch (error) {

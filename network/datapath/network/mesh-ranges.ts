@@ -1,4 +1,10 @@
-/** Adds the address ranges of a mesh to the ipcache and the host's routes. */
+/**
+ * A mesh is several weir clusters that are connected, so that their containers reach each other. Each cluster has
+ * address ranges for the networks that it shares. A packet for such a range must go to a known container or be dropped,
+ * and must never leave by the default route as if it were for the internet.
+ *
+ * These helpers list the ranges for the host's routes, and for the ipcache, the BPF map that classifies addresses.
+ */
 import { cidrContains, ipFamily, parseCidr } from '../../../base/core/index.ts';
 import { hasIpv6 } from '../../../base/kernel/index.ts';
 import type { IpcacheSources } from '../policy/ipcache.ts';
@@ -23,8 +29,11 @@ export function isForeign(mesh: MeshRanges | undefined, address: string): boolea
 }
 
 /**
- * Adds the ranges of a mesh to those of the cluster. No part of them counts as external, even if the host has a route to
- * it. External prefixes are those inside the cluster's ranges that the host reaches without weir, such as its LAN.
+ * Returns the ipcache's ranges with those of the mesh added.
+ * - `cluster` has the ranges in which only containers are reachable. All ranges of the mesh join them.
+ * - `external` has exceptions inside them that the host reaches without weir, such as its LAN. No part of the mesh is
+ *   an exception, even if the host has a route to it.
+ * - `disconnected` has the ranges of clusters that were disconnected.
  */
 export function withMeshRanges(
   { cluster, external }: Omit<RangeSources, 'disconnected'>,

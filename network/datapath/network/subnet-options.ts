@@ -54,7 +54,8 @@ function masqueradeSource(
 }
 
 /**
- * Returns the subnets without default masquerading: those that are not masqueraded, and those with their own `source`.
+ * Returns the subnets that are not masqueraded to the host's usual address. One with `source` is masqueraded to that
+ * address, and one without is not masqueraded at all.
  */
 export function specialSubnets(
   subnets: readonly SubnetWithOptions[],

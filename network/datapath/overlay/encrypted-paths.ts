@@ -1,5 +1,8 @@
 /**
- * Chooses the WireGuard device and the peer's key with which packets to each other host are encrypted. Pure functions.
+ * With encryption turned on, the packets between the containers of two hosts go through WireGuard. This file chooses,
+ * for each other host, which WireGuard device of this host and which of that host's public keys to use. It also derives
+ * the addresses that packets have inside WireGuard from the keys. Pure functions; hosts.ts writes the result to BPF
+ * maps.
  *
  * The cluster's keys can be rotated, and the keys of one rotation are a "generation". Each host has two WireGuard
  * devices, one for even and one for odd generations, so that the old and the new keys both work during a rotation.
@@ -93,6 +96,7 @@ export function encryptedPaths(
   const paths = new Map<string, EncryptedPath>();
   for (const device of mode === 'off' ? [] : devices)
     for (const { host, generation, publicKey } of keys) {
+      // If encryption is required, there is no unencrypted path, so the oldest key is used even without a handshake.
       const isUsable = device.connected.has(publicKey) || (mode === 'required' && !paths.has(host));
       if (generation === device.generation && isUsable) paths.set(host, { device, publicKey });
     }

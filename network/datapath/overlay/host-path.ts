@@ -2,7 +2,11 @@
  * Chooses how packets of containers get to one other host of the cluster, and how large they may be. The result, a
  * `HostPath`, is a VXLAN tunnel by default. It is native routing, without a tunnel, if both hosts have
  * `routing: native` and share an Ethernet segment. With encryption it is WireGuard. Pure functions; hosts.ts writes the
- * result to the maps.
+ * result to the BPF maps.
+ *
+ * The inputs are what the other host has published about itself (`HostFacts`), and this host's own routes and
+ * neighbours (`View`). An uplink is an interface that leads to other machines, and a mesh is several connected weir
+ * clusters.
  */
 import { ipFamily, IPV6_MTU } from '../../../base/core/index.ts';
 import type { Link, Neighbour, Route } from '../../../base/kernel/index.ts';
@@ -99,29 +103,32 @@ export interface View {
 }
 
 /** Bytes that VXLAN adds to an IP packet: IP, UDP, VXLAN and Ethernet header. */
-const ADDED = { 4: 50, 6: 70 } as const;
+const VXLAN_BYTES = { 4: 50, 6: 70 } as const;
 /** Bytes that WireGuard adds: IP, UDP and its own header, and the tag. */
-const WIREGUARD = { 4: 60, 6: 80 } as const;
+const WIREGUARD_BYTES = { 4: 60, 6: 80 } as const;
 /** WireGuard pads packets to a multiple of this. */
 const BLOCK = 16;
 /** Bytes of the IPv6 and GRE header inside WireGuard. */
-const INNER = 48;
+const INNER_HEADER_BYTES = 48;
 export const DEFAULT_MTU = 1500;
 export const NO_MAC = '00:00:00:00:00:00';
 export const NO_ADDRESS = '::';
 
 /** Returns the largest packet of a container that WireGuard carries to a host without fragmentation. */
 export function encryptedMtu(linkMtu: number, address: string | undefined): number {
-  const room = linkMtu - WIREGUARD[address === undefined ? 4 : ipFamily(address)];
-  return room - (room % BLOCK) - INNER;
+  const room = linkMtu - WIREGUARD_BYTES[address === undefined ? 4 : ipFamily(address)];
+  return room - (room % BLOCK) - INNER_HEADER_BYTES;
 }
 
 /** Returns the number of bytes that VXLAN adds to packets to a host with this address. */
 export function tunnelBytes(address: string | undefined): number {
-  return ADDED[address === undefined ? 4 : ipFamily(address)];
+  return VXLAN_BYTES[address === undefined ? 4 : ipFamily(address)];
 }
 
-/** Returns the path to a host. A host whose version has no native routing publishes no `links`. */
+/**
+ * Returns the unencrypted path to a host: native routing if both hosts have that setting and share an Ethernet segment,
+ * otherwise VXLAN. A host whose version has no native routing publishes no `links`, and so gets VXLAN.
+ */
 export function pathTo(host: HostFacts, view: View): HostPath {
   const { address, routing } = host;
   const route = view.routeTo(address);

@@ -1,7 +1,12 @@
 /**
- * Keeps the datapath's data about the other hosts of the cluster up to date. For each host it chooses a path
- * (host-path.ts): VXLAN, native routing or WireGuard. It writes the paths to the maps, and the hosts' addresses to the
- * ipcache.
+ * To send a packet to a container on another host of the cluster, the BPF programs must know how to reach that host.
+ * This file gets what the other hosts have published about themselves (`HostFacts`), and chooses a path to each
+ * (host-path.ts): a VXLAN tunnel, native routing without a tunnel, or WireGuard. It writes the paths to the BPF maps,
+ * and chooses again when hosts, keys or this host's routes change. It also computes the MTU that containers get.
+ *
+ * "Node" in the names of maps means host. The ipcache is the map that says whom an address belongs to, and gets the
+ * hosts' addresses. An uplink is an interface that leads to other machines. A network is "spanned" if it exists on all
+ * hosts of the cluster, and "mesh" if other clusters share it too.
  */
 import { isDeepStrictEqual } from 'node:util';
 import {
@@ -161,8 +166,8 @@ export class Hosts {
   tunnelMtu(isEncrypted = this.isEncrypting): number {
     const address = this.#options.hostAddress?.();
     const { mtu, ipv4, ipv6 } = this.interfaceOf(address);
-    const own = address ?? ipv4 ?? ipv6;
-    return isEncrypted ? encryptedMtu(mtu, own) : mtu - tunnelBytes(own);
+    const tunnelSource = address ?? ipv4 ?? ipv6;
+    return isEncrypted ? encryptedMtu(mtu, tunnelSource) : mtu - tunnelBytes(tunnelSource);
   }
 
   /** Returns the uplink that has an address, or else the default one. */
@@ -182,12 +187,12 @@ export class Hosts {
     const addresses = netlink
       .addresses()
       .filter(({ address }) => !ipcache.sources.floating.includes(address));
-    const own = ({ index }: { index: number }): string[] =>
+    const addressesOfLink = ({ index }: { index: number }): string[] =>
       addresses
         .filter(({ ifindex, scope, usable }) => ifindex === index && scope === 'global' && usable)
         .map(({ address }) => address);
     const ethernetUplinks = this.#uplinks().filter(({ framed }) => framed);
-    return ethernetUplinks.map((link) => ({ mac: link.mac, addresses: own(link) }));
+    return ethernetUplinks.map((link) => ({ mac: link.mac, addresses: addressesOfLink(link) }));
   }
 
   close(): void {
@@ -208,6 +213,7 @@ export class Hosts {
     return this.#routes.get(address);
   }
 
+  /** Chooses the path to each host, and writes the paths unless the same ones were written within `REWRITE_MS`. */
   #choosePaths(): void {
     const { maps } = this.#options;
     const hosts = this.#facts;

@@ -1,8 +1,11 @@
 /**
- * Tells the BPF programs how to reach the hosts of the other clusters of a mesh. Packets to them always use the
- * WireGuard device `weir-wgmesh`. The paths go into the same maps as those to this cluster's hosts (hosts.ts), whose
- * key is a host's address. For a host of another cluster, the key is a synthetic IPv6 address that ends in the number
- * of its WireGuard key.
+ * A mesh is several weir clusters that are connected, so that their containers reach each other. This file tells the
+ * BPF programs how to reach the hosts of the other clusters. Packets to them always use the WireGuard device
+ * `weir-wgmesh`.
+ *
+ * The paths go into the maps `node` and `wireguard`, like those to this cluster's hosts (hosts.ts). These maps are
+ * indexed by a host's address. A host of another cluster gets a synthetic IPv6 address for that, which ends in the
+ * "number" of its WireGuard public key, a 32-bit value that stands for the key in packets.
  */
 import { addressFromBytes } from '../../../base/core/index.ts';
 import { type DatapathObject, type Maps, NodeFlag } from '../../../bpf/index.ts';
@@ -52,13 +55,13 @@ export function writeMeshPaths(
   const ifindex = maps.config.get(0)?.mesh ?? 0;
   const hosts = ifindex === 0 ? [] : paths.map((path) => ({ ...path, address: meshHostKey(path.number) }));
   const flags = NodeFlag.NODE_ENCRYPTED | NodeFlag.NODE_WIREGUARD;
-  const plain = { ownAddress: NO_ADDRESS, ifindex: 0, mac: NO_MAC, ownMac: NO_MAC };
+  const withoutSegment = { ownAddress: NO_ADDRESS, ifindex: 0, mac: NO_MAC, ownMac: NO_MAC };
   maps.wireguard.replace(
     hosts.map(({ address, number, ownNumber }) => [address, { ifindex, number, ownNumber }]),
     isMeshHost,
   );
   maps.node.replace(
-    hosts.map(({ address, mtu }) => [address, { ...plain, address, flags, mtu }]),
+    hosts.map(({ address, mtu }) => [address, { ...withoutSegment, address, flags, mtu }]),
     isMeshHost,
   );
 }

@@ -3,6 +3,9 @@
  * programs. It also keeps the list of the other hosts' containers, and writes each one's address, identity and host to
  * the datapath, which needs them to apply policy and to choose the tunnel's destination. hosts.ts has the paths to the
  * hosts themselves.
+ *
+ * An identity is the number that stands for a set of labels in policy, and several containers can have the same one.
+ * The ipcache is the BPF map from an address to its identity and host.
  */
 import { Listeners } from '../../../base/core/index.ts';
 import { isDeepStrictEqual } from 'node:util';
@@ -134,8 +137,8 @@ export class Overlay {
   }
 
   /**
-   * Adds or replaces the container that has an address. In force when this returns. Throws UserError POLICY_TOO_LARGE if
-   * the policy map has no space for its identity, and an error if containers with other labels have that number.
+   * Adds or replaces the container that has an address. In force when this returns. Throws UserError POLICY_TOO_LARGE
+   * if the policy map has no space for its identity, and an error if containers with other labels have that identity.
    */
   add(address: string, remote: Remote): void {
     if (isDeepStrictEqual(this.#remotes.get(address), remote)) return;
@@ -150,7 +153,7 @@ export class Overlay {
     this.onChange.emit();
     const { labels, identity } = remote;
     this.#identities.set(identity, { labels, count: (this.#identities.get(identity)?.count ?? 0) + 1 });
-    if (before !== undefined) this.#release(before.identity);
+    if (before !== undefined) this.#releaseIdentity(before.identity);
   }
 
   /** Removes the container that has an address. Idempotent. */
@@ -160,7 +163,7 @@ export class Overlay {
     this.#options.ipcache.remove(address);
     this.#remotes.delete(address);
     this.onChange.emit();
-    if (remote !== undefined) this.#release(remote.identity);
+    if (remote !== undefined) this.#releaseIdentity(remote.identity);
   }
 
   /** Removes the containers that an earlier process knew and that were not added since. */
@@ -195,7 +198,8 @@ export class Overlay {
     this.#options.onDevice();
   }
 
-  #release(identity: number): void {
+  /** Counts one container less for an identity, and removes the identity from the policy after its last one. */
+  #releaseIdentity(identity: number): void {
     const known = this.#identities.get(identity);
     if (known !== undefined && --known.count > 0) return;
     this.#identities.delete(identity);

@@ -1,7 +1,11 @@
 /**
- * Sends health probes to other hosts and reads their replies, to measure whether a host is reachable, how fast, and
- * with which packet size. The probes take the same path as the packets of containers. The other host's BPF programs
- * answer them, also while no agent runs there (bpf/lib/overlay/health.h).
+ * `weir health`, and the decision whether another host's containers get traffic, depend on whether packets of
+ * containers really reach that host. This file sends the probes that test it, and reads the replies, which also give
+ * the latency and show whether a packet size passes.
+ *
+ * The probes take the same path as the packets of containers. The other host's BPF programs answer them, also while no
+ * agent runs there (bpf/lib/overlay/health.h). This host's programs pass the replies to the agent through a ring
+ * buffer.
  */
 import { randomInt } from 'node:crypto';
 import { addressBytes } from '../../../base/core/index.ts';

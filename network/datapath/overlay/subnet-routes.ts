@@ -1,6 +1,10 @@
 /**
- * Routes of this host to the subnets of containers. Packets to containers of this host use routes of their own, which are more
- * specific.
+ * Gives the host a route for the whole subnet of each weir network. Each container of this host has a more specific
+ * route of its own, so the subnet's route handles all other addresses in it.
+ *
+ * If the network exists on all hosts of the cluster (`isSpanned`), the route leads into the tunnel, so that the host's
+ * processes reach the containers of other hosts. Otherwise it is `unreachable`, so that a connection to an unused
+ * address fails at once instead of taking the default route.
  */
 import { parseCidr } from '../../../base/core/index.ts';
 import type { Netlink, NewRoute } from '../../../base/kernel/index.ts';
@@ -21,10 +25,7 @@ interface RoutedSubnet {
   isSpanned?: true;
 }
 
-/**
- * Routes cluster-wide subnets through the tunnel. Other subnets get an `unreachable` route, so that connections to
- * their unused addresses fail at once instead of taking the default route. Changes only what differs.
- */
+/** Adds the routes of these subnets, and deletes those of former ones. Changes only what differs. */
 export function setSubnetRoutes(
   netlink: Pick<Netlink, 'routes' | 'addRoute' | 'deleteRoute'>,
   { subnets, tunnel }: { subnets: readonly RoutedSubnet[]; tunnel: Tunnel | undefined },

@@ -36,7 +36,7 @@ export class TunnelUse {
   /** Resolved MAC addresses of hosts, by IP address. */
   readonly #resolvedMacs = new Map<string, string>();
   /** The description of the firewall or IPsec policy that was found last; undefined if there is none. */
-  #filter: string | undefined;
+  #foundFirewall: string | undefined;
   #watch: Disposable | undefined;
   #settling: NodeJS.Timeout | undefined;
 
@@ -68,17 +68,17 @@ export class TunnelUse {
   }
 
   /**
-   * Whether the programs add and remove the tunnel headers for a host. They address frames to the MAC address that this
-   * host has published (`mac`). So in the mode `auto`, the result is false if ARP or NDP gives another one, as in some
-   * clouds.
+   * Whether the programs add and remove the tunnel headers for the host with this address. They would send frames to
+   * the MAC address that the other host has published (`mac`). So in the mode `auto`, the result is false until ARP or
+   * NDP confirms it. In some clouds they give another one.
    */
   skipsDevice(address: string, { ifindex, mac }: Segment): boolean {
     const { mode, netlink } = this.#options;
     if (mode !== 'auto') return mode === 'direct';
-    const answered = this.#resolvedMacs.get(address);
-    // `note` is called with the result later.
-    if (answered === undefined) netlink.resolveNeighbour({ ifindex, address });
-    return this.#filter === undefined && answered === mac;
+    const resolvedMac = this.#resolvedMacs.get(address);
+    // Start ARP or NDP. The caller passes the result to `note` later.
+    if (resolvedMac === undefined) netlink.resolveNeighbour({ ifindex, address });
+    return this.#foundFirewall === undefined && resolvedMac === mac;
   }
 
   close(): void {
@@ -99,8 +99,8 @@ export class TunnelUse {
   /** Searches for firewall rules and IPsec policies. Returns whether the result has changed. */
   #search(): boolean {
     const reason = this.#options.findFilter();
-    if (reason === this.#filter) return false;
-    this.#filter = reason;
+    if (reason === this.#foundFirewall) return false;
+    this.#foundFirewall = reason;
     if (reason !== undefined)
       this.#options.log.info("packets to other hosts use the kernel's VXLAN device", { reason });
     return true;
