@@ -1,6 +1,7 @@
 /**
- * The agent, weir's daemon on each host. It consists of subsystems, such as the datapath or Docker's plugin socket
- * (features.ts lists them), and this file starts and stops them for `weir agent`.
+ * The agent is weir's daemon on each host, and this file starts and stops it for `weir agent`. It consists of
+ * subsystems (features.ts lists them), such as the datapath, which is weir's BPF programs and maps in the kernel, or
+ * the plugin socket, on which dockerd calls weir as its network driver.
  *
  * The agent restores its state and enforces policy before dockerd can connect to the plugin socket. It never waits for
  * Docker.
@@ -67,12 +68,12 @@ export class Agent {
     requireHost({ bpffs: config.bpffs });
     await checkSockets(config);
     // dockerd disables a managed plugin whose socket appears too late, so a placeholder listens there during a slow start
-    const endCover = isContained() ? coverSlowStart(config.pluginSocket) : undefined;
+    const stopPlaceholder = isContained() ? coverSlowStart(config.pluginSocket) : undefined;
     try {
       await this.#open(loading);
       await this.#lifecycle.restore();
     } finally {
-      endCover?.();
+      stopPlaceholder?.();
     }
     await this.#lifecycle.serve();
   }
@@ -101,7 +102,7 @@ async function checkSockets(config: AgentConfig): Promise<void> {
  * An enlarged map gets at least this multiple of the required size (rounded up to a power of two), to leave space for new
  * entries.
  */
-const RESERVE = 2;
+const HEADROOM_FACTOR = 2;
 
 /**
  * Returns the configuration for another start if this one failed because a map was too small, else undefined. A map
@@ -114,7 +115,7 @@ function enlargeMap(
   const [map, required] = requiredSize(error);
   const name = SIZABLE.find((each) => map === `weir_${each}`);
   if (name === undefined) return undefined;
-  const size = 2 ** Math.ceil(Math.log2(required * RESERVE));
+  const size = 2 ** Math.ceil(Math.log2(required * HEADROOM_FACTOR));
   log.warn(
     `map ${name} is too small for the stored state and is enlarged, set --bpf-map-size ${name}=${size}`,
   );

@@ -1,4 +1,8 @@
-/** Entry point of `weir cleanup`. It needs no running agent and therefore does not use the API. */
+/**
+ * Entry point of `weir cleanup`, which removes from a host everything that weir has created there. This file reads the
+ * options, prints each change and sets the exit code; cleanup.ts does the removal. The agent must be stopped for this,
+ * so the command does not use the agent's API.
+ */
 import { describeError, UserError } from '../base/core/index.ts';
 import { cleanUp } from './cleanup.ts';
 import { type HelpHeading, loadConfig } from './config/config.ts';

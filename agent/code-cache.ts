@@ -1,7 +1,11 @@
 /**
- * Keeps the agent's compiled code for the next start. The cache of Node.js has only the top level of each module, and V8
- * would compile each function at its first call. So the agent is one script, whose code is saved at the end of its start.
- * Node.js keeps the code of the few packages outside of that script.
+ * Shortens a restart of the agent, weir's daemon, by saving the code that V8 has compiled for its JavaScript, and
+ * reusing it at the next start.
+ *
+ * The compile cache of Node.js is not enough: it has only the top level of each module, so V8 would still compile each
+ * function at its first call. Instead, the agent is bundled into one script, and `CachedScript` saves that script's
+ * code at the end of the start, with all functions that have run by then. The cache of Node.js is used only for the few
+ * packages outside of the bundle.
  */
 import type { Script } from 'node:vm';
 
@@ -84,9 +88,9 @@ function isPrivate(file: string): boolean {
 }
 
 /**
- * Finds the setting `run-dir` in the arguments, the environment or the configuration file, in its common spellings only.
- * The real parser is not available yet, because its code is in the cache in that folder. A wrong guess only makes the start
- * slower.
+ * Finds the setting `run-dir` in the arguments, the environment or the configuration file. It recognizes only the
+ * common ways to write it: the real parser is not available yet, because its code is in the cache in that very folder.
+ * A wrong guess only makes the start slower.
  */
 export function guessRunDir(argv: readonly string[], env: Record<string, string | undefined>): string {
   const words = argv.flatMap((word) => word.split('='));

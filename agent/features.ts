@@ -69,7 +69,7 @@ const COMPARE_MS = 30_000;
 const RELEASE_MS = 30_000;
 
 const build = readBuild();
-const ofFeatures = FEATURES.flatMap(({ subsystems }) => subsystems);
+const featureSubsystems = FEATURES.flatMap(({ subsystems }) => subsystems);
 
 /**
  * Serves the API for `weir` and scripts, and a part of it (`sharedRoutes`) for users of Docker.
@@ -83,7 +83,7 @@ const apiSubsystem = defineSubsystem({
   needs: [
     auditLogSubsystem,
     dockerSettings,
-    ...ofFeatures.filter((each) => !withNeeds([each]).has(readySubsystem)),
+    ...featureSubsystems.filter((each) => !withNeeds([each]).has(readySubsystem)),
   ],
   precedes: [readySubsystem],
   open: (inputs) => {
@@ -151,7 +151,7 @@ const memorySubsystem = defineSubsystem({
 /** All subsystems, in the order in which the agent opens them as far as their needs allow. */
 export const SUBSYSTEMS: readonly SubsystemDefinition[] = [
   apiSubsystem,
-  ...ofFeatures,
+  ...featureSubsystems,
   memorySubsystem,
   driftSubsystem, // last, so that no repair runs while the others close
 ];

@@ -1,4 +1,8 @@
-/** Entry point of `weir agent`: sets up V8, and runs the agent's script with the code that an earlier start has compiled. */
+/**
+ * Entry point of `weir agent`, the daemon on each host. It tunes V8 for less memory and CPU time, and then runs the
+ * agent, which is bundled into one script (run.ts). To start faster, it reuses the code that V8 has compiled for that
+ * script at an earlier start (code-cache.ts).
+ */
 import { CachedScript, guessRunDir } from './code-cache.ts';
 import type * as Run from './run.ts';
 
@@ -12,11 +16,12 @@ const { setFlagsFromString } = process.getBuiltinModule('node:v8');
 
 // On a host with much memory, V8 lets the heap grow to four times its live size before it collects garbage.
 setFlagsFromString('--heap-growing-percent=25');
-// After some flows have stayed in memory, V8 would create all further ones in the old generation, although most end at once.
+// The agent creates an object for each flow (a report of traffic). After some of these have stayed in memory, V8 would
+// create all further ones in the old generation, although most become garbage at once.
 setFlagsFromString('--no-allocation-site-pretenuring');
 // These garbage collection and compilation jobs are so small that waking four threads takes longer than the work.
 setFlagsFromString('--no-parallel-scavenge --no-concurrent-array-buffer-sweeping --no-concurrent-sparkplug');
-// V8 would discard the code that has run only once before it is saved.
+// V8 would discard the bytecode of functions that have run only once, before the agent has saved it for the next start.
 setFlagsFromString('--no-flush-bytecode');
 
 const argv = process.argv.slice(3);

@@ -1,5 +1,6 @@
 /**
- * Runs functions when the agent stops, in reverse order and with a time limit. A failing hook does not stop the others.
+ * Closes the parts of the agent when it stops, so that a part that hangs or fails cannot keep the others open or the
+ * process alive. Each part adds a function, its hook. The hooks run in reverse order, within one common time limit.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { describeError, monotonicClock } from '../base/core/index.ts';

@@ -1,4 +1,7 @@
-/** Loads Express only after the start, so that containers do not wait for it. */
+/**
+ * Defers loading the router of the agent's HTTP API (router.ts). The router needs Express, and containers cannot start
+ * until the agent has started, so loading Express during that start would make them wait longer.
+ */
 import type { RequestListener } from 'node:http';
 import type { Routes } from '../../base/core/index.ts';
 import type { RouterOptions } from './router.ts';

@@ -1,4 +1,8 @@
-/** Serves the part of the API that `weir run` needs to everyone who may use Docker's socket. */
+/**
+ * Lets users without root run commands such as `weir run`. The agent's main API socket is only for root, so this file
+ * opens a second Unix socket, which everyone who may use Docker's socket can use too. The caller's router decides which
+ * part of the API it serves.
+ */
 import type { RequestListener } from 'node:http';
 import type { Socket } from 'node:net';
 import { join } from 'node:path';

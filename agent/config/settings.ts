@@ -1,6 +1,9 @@
 /**
- * The settings of all folders. They are separate from features.ts, because the agent reads them, and begins to load the
- * BPF programs, before it loads the rest of its code.
+ * Collects the settings of the agent into one table, from which its flags, environment variables, configuration keys
+ * and the manual's list are derived. Each part of the source tree defines its own settings.
+ *
+ * The list is separate from ../features.ts, which imports nearly all code, because the agent reads its settings and
+ * begins to load the BPF programs before it loads the rest of its code.
  */
 import { hostSettings, type InputsOf, type SettingTable } from '../../base/feature/index.ts';
 import { clusterSettings } from '../../cluster/settings.ts';
