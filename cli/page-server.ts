@@ -1,8 +1,11 @@
 /**
- * The server of `weir ui`: the files of the page and a fixed list of the agent's read-only calls, on loopback.
+ * The web server of `weir ui`, which shows a live map of the containers' traffic in the browser. A browser cannot reach
+ * the agent's Unix socket, so this server listens on loopback, serves the files of the page, and forwards a fixed list
+ * of read-only calls to the agent. A flow is one of the agent's reports of traffic, with its verdict.
  *
- * Other users of the host and other sites in the browser can reach the port. So each path starts with a random token,
- * and the Host header must name loopback. The token is no cookie, because browsers send those to every port.
+ * Other users of the host, and other websites in the browser, can reach the port too. So each path starts with a random
+ * token, and the Host header must name loopback. The token is not a cookie, because browsers send cookies to every
+ * port.
  */
 import { randomBytes, timingSafeEqual } from 'node:crypto';
 import { once } from 'node:events';
@@ -25,7 +28,7 @@ const FILES = new Map([
 type Answer = (client: Client, seconds: number) => Promise<unknown>;
 
 /** Returns an `Answer` that calls an operation without parameters, and passes its response on unchanged. */
-const passed =
+const forwardedCall =
   (operation: OperationId): Answer =>
   (client) =>
     client.call(operation);
@@ -38,16 +41,16 @@ const history: Answer = async (client, seconds) => {
 
 /** The calls that the page may make, by path. Of the browser's query string, only `seconds` reaches the agent. */
 const CALLS = new Map<string, Answer>([
-  ['v1/connections', passed('listOpenConnections')],
+  ['v1/connections', forwardedCall('listOpenConnections')],
   ['v1/endpoints', (client) => client.call('listEndpoints', { query: { scope: 'cluster' } })],
-  ['v1/flows/hosts', passed('flowHosts')],
+  ['v1/flows/hosts', forwardedCall('flowHosts')],
   ['v1/history', history],
-  ['v1/nodes', passed('listNodes')],
-  ['v1/policy', passed('getPolicy')],
+  ['v1/nodes', forwardedCall('listNodes')],
+  ['v1/policy', forwardedCall('getPolicy')],
   ['v1/policy/suggestions', (client, seconds) => client.call('suggestPolicy', { query: { seconds } })],
   ['v1/policy/suggestions/coverage', (client, seconds) => suggestionCoverage(client, seconds)],
-  ['v1/services', passed('listServices')],
-  ['v1/status', passed('getStatus')],
+  ['v1/services', forwardedCall('listServices')],
+  ['v1/status', forwardedCall('getStatus')],
 ]);
 const FLOWS: api.FlowQuery = { follow: true, last: 5000 };
 const DENIALS: api.FlowQuery = { allow: [{ verdict: ['DROPPED', 'AUDIT'] }], last: 5000 };
@@ -86,11 +89,11 @@ const isFlow = (record: api.FlowRecord): record is api.Flow =>
 async function* pageRecords(client: Client, signal: AbortSignal): AsyncGenerator<object[]> {
   const query = (body: api.FlowQuery): AsyncGenerator<api.FlowRecord[]> =>
     client.batches('flows', { body }, signal);
-  let hasBegun = false;
+  let hasSentOlderDenials = false;
   for await (const records of query(FLOWS)) {
-    const time: string | undefined = hasBegun ? undefined : records.find(isFlow)?.time;
+    const time: string | undefined = hasSentOlderDenials ? undefined : records.find(isFlow)?.time;
     if (time !== undefined) {
-      hasBegun = true;
+      hasSentOlderDenials = true;
       for await (const older of query({ ...DENIALS, until: time }))
         yield older.filter((record) => isFlow(record) && record.time < time);
     }
@@ -126,7 +129,7 @@ async function serve(client: Client, path: string, query: string, response: Serv
   send(response, 200, JSON.stringify(answer), 'application/json');
 }
 
-function isSame(given: string, token: string): boolean {
+function matchesToken(given: string, token: string): boolean {
   const [a, b] = [Buffer.from(given), Buffer.from(token)];
   return a.length === b.length && timingSafeEqual(a, b);
 }
@@ -134,7 +137,7 @@ function isSame(given: string, token: string): boolean {
 function handle(client: Client, token: string, request: IncomingMessage, response: ServerResponse): void {
   const [, given = '', path, query = ''] =
     /^\/([^/?]*)(?:\/([^?]*))?(?:\?(.*))?$/.exec(request.url ?? '') ?? [];
-  if (!LOOPBACK.test(request.headers.host ?? '') || !isSame(given, token))
+  if (!LOOPBACK.test(request.headers.host ?? '') || !matchesToken(given, token))
     return send(response, 403, 'Open the whole address that weir ui has printed; it is new at each start\n');
   if (request.method !== 'GET') return send(response, 405, 'weir ui only reads\n');
   if (path === undefined) return void response.writeHead(307, { ...HEADERS, location: `/${token}/` }).end();

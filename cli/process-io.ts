@@ -1,4 +1,7 @@
-/** Connects commands with the streams and signals of this process. */
+/**
+ * The real implementation of `Io`, the interface through which `weir` commands print, read their input and notice
+ * Ctrl-C. It uses the streams, the environment and the signals of this process.
+ */
 import { type Io, openScreen } from '../base/command/index.ts';
 
 async function readStdin(): Promise<string> {

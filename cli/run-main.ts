@@ -1,4 +1,7 @@
-/** Entry point of `weir run`. Its start delays the container, so it loads no other command. */
+/**
+ * Entry point of `weir run`, which starts a container that reaches only the destinations that the user allows. The
+ * container has to wait while this program loads, so it is separate from main.ts and loads no other command.
+ */
 import type { Command } from 'commander';
 // past the index: it has other commands too
 import { addRun } from '../features/sandbox/cli/run-command.ts';

@@ -1,4 +1,7 @@
-/** Something that `weir bugtool` collects as one file. */
+/**
+ * `weir bugtool` writes an archive for a bug report. This file defines a source: something that yields one file of that
+ * archive, such as the output of a command or a response of the agent.
+ */
 
 /** Text, one JSON value, or JSON lines. */
 export type Content = { text: string } | { data: unknown } | { lines: unknown[] };

@@ -1,4 +1,7 @@
-/** weir bugtool: one archive with what a maintainer needs. */
+/**
+ * `weir bugtool`: writes one archive that a user can attach to a bug report, with the state of the agent, the host's
+ * network and Docker. This file defines the command; ../bugtool/report.ts collects the files and hides their secrets.
+ */
 import type { Command } from 'commander';
 import { type Context, DEFAULT_HOST, chooseSocket, usage } from '../../base/command/index.ts';
 

@@ -1,4 +1,7 @@
-/** weir ui: serves the page with the live map until it is interrupted. */
+/**
+ * `weir ui`: starts a web server on 127.0.0.1 for the page that shows a live map of the containers' connections and
+ * denials. It prints the page's address, and runs until the user interrupts it. ../page-server.ts is the server.
+ */
 import { once } from 'node:events';
 import { type Command, InvalidArgumentError } from 'commander';
 import type { Context } from '../../base/command/index.ts';
