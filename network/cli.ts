@@ -1,4 +1,8 @@
-/** The commands for the network. */
+/**
+ * Exports the `weir` commands of this folder, such as `weir policy` and `weir service`, for cli/program.ts. Each `add…`
+ * function adds commands to the program. The other exports are for features whose commands read files or change the
+ * policy too.
+ */
 export { addBpf } from './cli/bpf.ts';
 export { addEndpoint } from './cli/endpoint.ts';
 export { addIdentity } from './cli/identity.ts';

@@ -1,7 +1,10 @@
 /**
  * The extension points through which features and container runtimes add behaviour to the code in network/. That code
- * must not import them, so they register functions here instead. For example, the feature for floating addresses fills
- * `floatingAddresses`, and the registry of services calls whatever it finds there.
+ * must not import them, so they register functions here instead. For example, the feature for floating addresses
+ * (addresses of services that can move between hosts) fills `floatingAddresses`, and the registry of services calls
+ * whatever it finds there.
+ *
+ * A subsystem is a part of the agent. The agent opens its subsystems one after the other when it starts.
  */
 import { type api, type Call, ExtensionSlot } from '../base/core/index.ts';
 import { defineSubsystem, storeSubsystem } from '../base/feature/index.ts';

@@ -1,8 +1,11 @@
 /**
- * Connects the code in network/ to the agent. It defines the subsystem that serves the API routes, the metrics and the
- * lines `policy`, `presets` and `guests` of `weir status`, and the one with the background tasks of services. It also
- * has the clean-up that removes weir's devices, rules and BPF objects from a host. The other subsystems are in
- * subsystems/, and are exported from here.
+ * Makes the code in network/ a part of the agent. The agent consists of subsystems, which it starts and stops in the
+ * order of their `needs`, and a feature bundles subsystems with their clean-up.
+ *
+ * This file defines two subsystems. One serves the network's API routes, its metrics and the lines `policy`, `presets`
+ * and `guests` of `weir status`. The other runs the background tasks of services. It also has the step of `weir
+ * cleanup` that removes weir's devices, rules and BPF objects from a host. The other subsystems are in subsystems/, and
+ * are exported from here.
  */
 import { existsSync, rmSync } from 'node:fs';
 import { join } from 'node:path';

@@ -1,7 +1,10 @@
 /**
- * Finds what overlaps an address range of a mesh: the settings `cluster-cidr` and `cluster-cidr6`, the subnets of networks
- * on this host and on the cluster's other hosts, and this host's routes. A mesh is a group of connected clusters, each
- * with address ranges for its mesh networks.
+ * Checks that an address range of a mesh is not used for something else on this host, because one address cannot lead
+ * to two places. A mesh is a group of connected weir clusters. Each cluster has address ranges for its mesh networks,
+ * and the others route these ranges to it.
+ *
+ * A range is compared with the settings `cluster-cidr` and `cluster-cidr6`, with the subnets of networks on this host
+ * and on the cluster's other hosts, and with this host's routes.
  */
 import { type Cidr, cidrsOverlap, parseCidr } from '../base/core/index.ts';
 import type { MeshPrefixes } from '../cluster/index.ts';

@@ -1,4 +1,9 @@
-/** The address at which other hosts reach this one. */
+/**
+ * Chooses the IP address at which the other hosts of a cluster reach this one. A host may have several addresses, and
+ * may lose the one with which it joined the cluster, so there is an order of preference.
+ *
+ * "Node" means host. An uplink is a network interface of the host that leads to other machines.
+ */
 import type { Membership } from '../cluster/index.ts';
 import type { Datapath } from './datapath/index.ts';
 
@@ -11,18 +16,19 @@ export interface AddressSources {
   datapath: Pick<Datapath, 'uplinks'>;
 }
 
-/** Whether a network interface of this host has an address. */
+/** Whether `address` is one of this host's addresses. */
 export function hasAddress(
   { datapath: { uplinks } }: Pick<AddressSources, 'datapath'>,
   address: string,
 ): boolean {
-  const isFirst = uplinks.current.some(({ ipv4, ipv6 }) => address === ipv4 || address === ipv6);
-  return isFirst || uplinks.addresses().includes(address);
+  const isMainUplinkAddress = uplinks.current.some(({ ipv4, ipv6 }) => address === ipv4 || address === ipv6);
+  return isMainUplinkAddress || uplinks.addresses().includes(address);
 }
 
 /**
- * Returns the address of this host: the configured one, the one with which it has joined, or that of an uplink. Undefined
- * if it has none.
+ * Returns the setting `node-address` if it is set, or else the address with which this host has joined its cluster, if
+ * the host still has it. Otherwise returns the address of an uplink, preferably of the one with which it joined.
+ * Returns undefined if there is none.
  */
 export function addressOfNode(sources: AddressSources): string | undefined {
   const { nodeAddress, joined } = sources.config;

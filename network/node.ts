@@ -1,7 +1,10 @@
 /**
- * Finds the facts that this host publishes for the other hosts of its cluster, such as its address, version and
- * subnets, and the addresses from which it talks to them. It also notices if the host has lost the address with which
- * it joined the cluster. `joined.card` is the name of the network interface that had this address.
+ * Finds the facts that this host (a "node") publishes for the other hosts of its cluster, such as its address, version
+ * and subnets, and the source addresses with which it talks to them. It also notices if the host has lost the address
+ * with which it joined the cluster.
+ *
+ * `joined.card` is the name of the network interface that had this address. An uplink is an interface of the host that
+ * leads to other machines.
  */
 import { readBuild } from '../base/core/index.ts';
 import { hasIpv6 } from '../base/kernel/index.ts';
@@ -29,9 +32,9 @@ export function missingJoinedAddress(parts: Pick<Sources, 'config' | 'datapath'>
   // The setting `node-address` may be the address of a NAT router in front of this host, which no interface has. So
   // that address counts as missing only if the interface has no address of its family at all.
   const uplink = parts.datapath.uplinks.current.find(({ name }) => name === joined.card);
-  const isBare =
+  const lacksAddressOfFamily =
     joined.card !== undefined && uplink?.[nodeAddress.includes(':') ? 'ipv6' : 'ipv4'] === undefined;
-  return nodeAddress === joined.address && isBare ? joined : undefined;
+  return nodeAddress === joined.address && lacksAddressOfFamily ? joined : undefined;
 }
 
 /** Returns the IPv4 address of each uplink. */
@@ -54,6 +57,10 @@ export function tunnelSources(
   return { ...(ipv4 !== undefined && { ipv4 }), ...(hasIpv6() && { ipv6: uniqueLocalAddress(hostId) }) };
 }
 
+/**
+ * Returns what this host publishes about itself. `hasSets` tells the others that its version of the host firewall
+ * supports named sets of addresses, and `canStore` that it can run a member of etcd.
+ */
 export function nodeFacts(parts: Sources): NodeFacts {
   return {
     address: addressOfNode(parts) ?? '',

@@ -1,9 +1,10 @@
 /**
- * Finds out whether the subnet that Docker requests is for a mesh network (`weir.span=mesh`). The address allocator
- * must know, because such a network gets its subnet from the mesh's range, but Docker's request has no network options.
+ * Finds out whether the subnet (in Docker's terms, the pool) that Docker requests for a new network is for a mesh
+ * network. That is a network with `weir.span=mesh`, which other clusters can reach, so it must get its subnet from a
+ * special range. The address allocator has to choose the range, but Docker's request has no network options.
  *
- * Since version 28, Docker announces the network's options beforehand. With earlier versions, this file looks for a
- * running `docker network create` command and reads its arguments.
+ * Since version 28, Docker announces the network's options beforehand (`expected`). With earlier versions, this file
+ * looks for a running `docker network create` command and reads its arguments.
  */
 import type { ExpectedNetworks } from './endpoint/index.ts';
 import type { PoolUse } from '../ipam/index.ts';
@@ -22,6 +23,6 @@ function poolUses(args: readonly string[]): PoolUse[] {
 export function poolUse(expected: Pick<ExpectedNetworks, 'isMesh'>, clients: () => string[][]): PoolUse {
   const { isMesh } = expected;
   if (isMesh !== undefined) return isMesh ? 'mesh' : 'other';
-  const [use = 'unknown', other] = new Set(clients().flatMap(poolUses));
-  return other === undefined ? use : 'unknown';
+  const [use = 'unknown', conflictingUse] = new Set(clients().flatMap(poolUses));
+  return conflictingUse === undefined ? use : 'unknown';
 }

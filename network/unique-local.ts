@@ -23,8 +23,9 @@ export function uniqueLocalPrefix(clusterName: string): string {
 }
 
 /**
- * Returns the source address of a host's own IPv6 packets to containers on other hosts (`tunnelSources` in node.ts). It
- * is a hash of the host's unique id within fd00::/8, and is unrelated to the cluster's prefix.
+ * Returns the source address of the IPv6 packets that a host itself sends through the tunnel to containers on other
+ * hosts. Without such an address, it cannot send any. The address is the byte `fd` followed by a hash of the host's
+ * unique ID, so it is unrelated to the cluster's prefix.
  */
 export function uniqueLocalAddress(hostId: string): string {
   const digest = createHash('sha256').update(`weir host ${hostId}`).digest();

@@ -1,7 +1,8 @@
 /**
  * The API routes behind `weir endpoint`, `weir identity` and `weir ip`. They list the endpoints (the interfaces of
- * containers on weir networks), the identities, and the addresses with their identities. They also switch an endpoint's
- * audit mode.
+ * containers on weir networks), the identities (the numbers that stand for sets of container labels in the policy), and
+ * the addresses with their identities. They also switch an endpoint's audit mode, in which denials are logged but not
+ * enforced.
  *
  * A "view" is an object in the format of the API. Responses go through `withoutLabelCredentials`, because a label's
  * value may contain a password.
@@ -38,7 +39,7 @@ export function endpointRoutes(parts: Sources): Routes {
   const { endpoints } = parts;
   const keysOf = (id: string): string[] =>
     selectEndpoints(endpointViews(parts), id).map(({ endpointId }) => endpointId);
-  const identities = (): api.Identity[] => withNodes(parts, identityViews(parts));
+  const identities = (): api.Identity[] => withHostsOfIdentities(parts, identityViews(parts));
   return {
     listEndpoints: async ({ query }) => withoutLabelCredentials(await listEndpoints(parts, query)),
     getEndpoint: ({ id }) => withoutLabelCredentials(selectEndpoint(endpointViews(parts), id)),
@@ -60,7 +61,7 @@ export function endpointRoutes(parts: Sources): Routes {
       if (found === undefined) throw new UserError('IDENTITY_NOT_FOUND', `no identity ${id} on this host`);
       return withoutLabelCredentials(found);
     },
-    listAddresses: () => withoutLabelCredentials(withNode(parts, addressViews(parts))),
+    listAddresses: () => withoutLabelCredentials(withHostOfAddresses(parts, addressViews(parts))),
   };
 }
 
@@ -82,7 +83,7 @@ async function listEndpoints(
 const withoutValue = (label: string): string => label.split('=', 1)[0]!;
 
 /** Returns all forms in which a user can write a label, for example "container:id=app1", "id=app1" and "id". */
-function spellings(label: string): string[] {
+function labelForms(label: string): string[] {
   const bare = label.slice(label.indexOf(':') + 1);
   return [label, bare, withoutValue(label), withoutValue(bare)];
 }
@@ -90,7 +91,7 @@ function spellings(label: string): string[] {
 /** Returns the items that have all given labels. A given label can omit its source or its value. */
 function withLabels<T>(items: T[], labelsOf: (item: T) => string[], wanted: readonly string[]): T[] {
   return items.filter((item) => {
-    const known = new Set(labelsOf(item).flatMap(spellings));
+    const known = new Set(labelsOf(item).flatMap(labelForms));
     return wanted.every((label) => known.has(label));
   });
 }
@@ -143,7 +144,7 @@ function remoteContainers({ extensions }: Sources): { node: string; address: str
 }
 
 /** Adds the name of its host to each address of a container. Changes nothing outside a cluster. */
-function withNode(parts: Sources, addresses: api.Address[]): api.Address[] {
+function withHostOfAddresses(parts: Sources, addresses: api.Address[]): api.Address[] {
   if (parts.extensions.remoteContainers.value === undefined) return addresses;
   const nodes = new Map(remoteContainers(parts).map(({ address, node }) => [address, node]));
   return addresses.map((item) => {
@@ -154,7 +155,7 @@ function withNode(parts: Sources, addresses: api.Address[]): api.Address[] {
 }
 
 /** Adds to each identity the names of the hosts whose containers have it. Changes nothing outside a cluster. */
-function withNodes(parts: Sources, identities: api.Identity[]): api.Identity[] {
+function withHostsOfIdentities(parts: Sources, identities: api.Identity[]): api.Identity[] {
   if (parts.extensions.remoteContainers.value === undefined) return identities;
   const own = parts.endpoints.list().map(({ identity }) => ({ identity, node: parts.config.nodeName }));
   const nodes = new Map<number, Set<string>>();

@@ -1,6 +1,9 @@
 /**
- * The API routes behind `weir config` and `weir ipam list`, and the conversion of a network for `weir network list`.
- * `weir config` shows the agent's settings. The only one that it can change is audit mode, until the agent restarts.
+ * The API routes behind `weir config`, which shows the agent's settings, and `weir ipam list`, which shows how full the
+ * networks' address pools are. This file also converts a network to the API's format, for `weir network list`.
+ *
+ * The only setting that `weir config` can change is audit mode, in which policy denials are logged but not enforced.
+ * The change lasts until the agent restarts.
  */
 import type { api, Routes } from '../../base/core/index.ts';
 import type { Ipam } from '../../ipam/index.ts';

@@ -117,12 +117,12 @@ function statusMetrics({ components }: api.Status): Metric[] {
  */
 function readCounters({ datapath, labelsOf }: Sources): api.BpfMetric[] {
   const counted = bpfViews(datapath, labelsOf).metrics();
-  const common = [0, DropReason.DROP_POLICY].flatMap((reasonCode) =>
+  const zeroCounters = [0, DropReason.DROP_POLICY].flatMap((reasonCode) =>
     (['ingress', 'egress'] as const)
       .filter((side) => !counted.some((item) => item.reasonCode === reasonCode && item.direction === side))
       .map((direction) => ({ reason: dropReason(reasonCode), reasonCode, direction, packets: 0, bytes: 0 })),
   );
-  return [...counted, ...common];
+  return [...counted, ...zeroCounters];
 }
 
 function packetMetrics(parts: Sources): Metric[] {

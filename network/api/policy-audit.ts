@@ -1,10 +1,11 @@
 /**
- * Writes each revision of the policy to the audit log, with who has caused it.
+ * Writes each change of the policy to the audit log, so that an administrator can see who has changed which rules. Each
+ * change creates a numbered version of the rules, a revision.
  *
- * The policy reports a change before the API request that made it has its result. So while requests run, new revisions
- * are held back. If a request returns the number of such a revision, the log names that request's caller. Any other
- * revision, such as an automatic rollback or an import on another host, gets the origin `agent` on a single host, and
- * `cluster` in a cluster.
+ * The difficulty is to name the author: the policy reports a new revision before the API request that made it has its
+ * result. So while requests run, new revisions are held back. If a request returns the number of such a revision, the
+ * log names that request's caller. Any other revision, such as an automatic rollback or an import on another host, gets
+ * the origin `agent` on a single host, and `cluster` in a cluster.
  */
 import type { Call } from '../../base/core/index.ts';
 import type { AuditLog } from '../../base/feature/index.ts';
@@ -30,11 +31,11 @@ export type AuditedChange = <Result extends { revision: number }>(
 /** Starts to log changes, relative to the policy that is loaded now. */
 export function auditPolicy({ policy, rollback, cluster, auditLog: log }: Sources): AuditedChange {
   let { rules, revision } = policy;
-  let running = 0;
+  let runningRequests = 0;
   /** Revisions that are not logged yet, because they may belong to a request that is still running. */
   const unlogged = new Map<number, object>();
   const writeUnlogged = (): void => {
-    if (running > 0) return;
+    if (runningRequests > 0) return;
     const origin = cluster === undefined ? 'agent' : 'cluster';
     for (const change of unlogged.values()) log.write({ origin }, { event: 'policy.change', ...change });
     unlogged.clear();
@@ -54,14 +55,14 @@ export function auditPolicy({ policy, rollback, cluster, auditLog: log }: Source
     writeUnlogged();
   });
   return async (call, event, change) => {
-    running++;
+    runningRequests++;
     try {
       const result = await change();
       call.audit({ event, revision: result.revision, ...unlogged.get(result.revision) });
       unlogged.delete(result.revision);
       return result;
     } finally {
-      running--;
+      runningRequests--;
       writeUnlogged();
     }
   };

@@ -141,7 +141,8 @@ export async function waitForPolicy(
 }
 
 /**
- * Confirms or undoes the pending changes of the policy and of features. Throws UserError POLICY_NOT_PENDING if there
+ * Confirms or undoes the changes that were made with `--rollback` and still wait for a confirmation: the change of the
+ * policy, and any that a feature has made (`Extensions.pendingChanges`). Throws UserError POLICY_NOT_PENDING if there
  * are none.
  */
 async function endPending(
@@ -149,8 +150,8 @@ async function endPending(
   outcome: 'confirm' | 'undo',
   { audit }: Pick<Call<'confirmPolicy'>, 'audit'>,
 ): Promise<api.Revision> {
-  const hadOthers = (await extensions.pendingChanges.value?.(outcome, audit)) ?? false;
-  return hadOthers && rollback.waiting === undefined
+  const hadFeatureChanges = (await extensions.pendingChanges.value?.(outcome, audit)) ?? false;
+  return hadFeatureChanges && rollback.waiting === undefined
     ? { revision: policy.revision, count: 0 }
     : rollback[outcome]();
 }

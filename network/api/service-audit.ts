@@ -1,7 +1,10 @@
 /**
- * Logs changes of the services that commands define, on this host or on another one. The audit log gets one event for
- * each changed port. Changes are found by comparing the definitions with those that were logged last, because another
- * host's changes arrive without an API request.
+ * Writes to the audit log what `weir service create`, `update` and `delete` have changed, so that an administrator can
+ * see who has changed a service (a load balancer in front of containers). The log gets one event for each changed port.
+ *
+ * In a cluster, the command may run on another host, and its change then arrives here without an API request. So this
+ * file finds changes by comparing the settings of each port, its "definition", with those that it has logged last. A
+ * change names the caller if it belongs to a request on this host, and has the origin `agent` or `cluster` otherwise.
  */
 import { isDeepStrictEqual } from 'node:util';
 import type { AuditChange, Call } from '../../base/core/index.ts';
@@ -33,9 +36,9 @@ type Write = (change: AuditChange) => void;
 /** Starts to log changes, relative to the services that are loaded now. */
 export function auditServices(parts: Sources): AuditedServiceChange {
   const logged = definedPorts(parts);
-  let running = 0;
+  let runningRequests = 0;
   /** Logs the ports that have changed. `writerFor` returns undefined for a port whose change is logged later. */
-  const compare = (writerFor: (port: Port) => Write | undefined): void => {
+  const logChanges = (writerFor: (port: Port) => Write | undefined): void => {
     const current = definedPorts(parts);
     for (const key of new Set([...logged.keys(), ...current.keys()])) {
       const [before, after] = [logged.get(key), current.get(key)];
@@ -52,24 +55,24 @@ export function auditServices(parts: Sources): AuditedServiceChange {
     }
   };
   /** Logs the changes that no API request has caused. It waits until no request runs, since that may be their cause. */
-  const compareOthers = (): void => {
-    if (running > 0) return;
-    compare(({ networkId }) => (change) => {
-      const isOwn = parts.cluster === undefined || parts.networks.find(networkId) === undefined;
-      parts.auditLog.write({ origin: isOwn ? 'agent' : 'cluster' }, change);
+  const logChangesWithoutCaller = (): void => {
+    if (runningRequests > 0) return;
+    logChanges(({ networkId }) => (change) => {
+      const isByThisAgent = parts.cluster === undefined || parts.networks.find(networkId) === undefined;
+      parts.auditLog.write({ origin: isByThisAgent ? 'agent' : 'cluster' }, change);
     });
   };
-  parts.services.onChange.add(compareOthers);
-  parts.networks.onChange.add(compareOthers);
+  parts.services.onChange.add(logChangesWithoutCaller);
+  parts.networks.onChange.add(logChangesWithoutCaller);
   return async (call, change, changed) => {
-    running++;
+    runningRequests++;
     try {
       const result = await change();
-      compare((port) => (port.name === changed(result) ? call.audit : undefined));
+      logChanges((port) => (port.name === changed(result) ? call.audit : undefined));
       return result;
     } finally {
-      running--;
-      compareOthers();
+      runningRequests--;
+      logChangesWithoutCaller();
     }
   };
 }

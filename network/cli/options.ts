@@ -1,4 +1,7 @@
-/** Parses the options of `weir config` and `weir endpoint config`: Name=value. */
+/**
+ * Parses the argument with which `weir config` and `weir endpoint config` change an option, as in
+ * `PolicyAuditMode=enable`. That is the only option so far. It makes weir log policy denials without enforcing them.
+ */
 import { usage } from '../../base/command/index.ts';
 import type { api } from '../../base/core/index.ts';
 

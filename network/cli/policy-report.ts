@@ -1,4 +1,8 @@
-/** Formats what the imported rules select now, with warnings about likely mistakes. */
+/**
+ * Formats the report that `weir policy import` and `validate` print, so that a user sees at once whether new rules
+ * apply to the intended containers. It is a table of what each rule selects now, followed by the agent's warnings about
+ * likely mistakes.
+ */
 import { table } from '../../base/command/index.ts';
 import type { api } from '../../base/core/index.ts';
 

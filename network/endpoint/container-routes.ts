@@ -1,20 +1,21 @@
 /**
- * Decides which routes a container needs besides its default route. Docker adds the routes that weir returns when the
- * container joins a network. Later changes are made directly in the container's network namespace.
+ * Decides which routes a container needs inside its network namespace. A default route is not always enough: a
+ * container can be on several networks, also of other drivers, but only one of them provides that route. Docker adds
+ * the routes that weir returns from Join, the call that connects a container to a network. Later changes are made
+ * directly in the namespace.
  *
- * A container reaches its network's subnet on-link. If the network has further subnets, static on-link routes lead to
- * them, because the default route may belong to another network or not exist.
+ * There are three kinds of additional routes:
+ * - A container reaches its own subnet on-link, without a gateway. If its network has further subnets, static on-link
+ *   routes lead to them, because the default route may belong to another network or not exist.
+ * - A container on a mesh network (`weir.span=mesh`, which other clusters can reach) gets routes to the address ranges
+ *   of the other clusters through that network.
+ * - Networks that an earlier version of weir has created all share one subnet, and their containers have no on-link
+ *   subnet: all traffic uses the default route. If such a container is also on a network of another driver, one of its
+ *   weir networks gets static routes to the shared subnet. These leave out the container's own addresses, because
+ *   dockerd rejects an address that a route covers.
  *
- * A container on a mesh network (`weir.span=mesh`) gets routes to the address ranges of the other clusters through that
- * network, because its default route may lead to another one.
- *
- * Networks that an earlier version of weir has created all share one subnet, and their containers have no on-link
- * subnet: all traffic uses the default route. If such a container is also on a network of another driver, that network
- * may provide the default route. So one of the container's weir networks gets static routes to the shared subnet. These
- * routes leave out the container's own addresses, because dockerd rejects an address that a route covers.
- *
- * `members` are the endpoints of one container, and `sandbox` is the path of its network namespace. Join is the call with
- * which Docker connects a container to a network.
+ * An endpoint is a container's interface on one weir network. `members` are all endpoints of one container, and
+ * `sandbox` is the path of its network namespace.
  */
 import {
   addressBits,
@@ -68,12 +69,12 @@ export class ContainerRoutes {
 
   /** Returns the routing for the Join response of an endpoint whose container also has the endpoints `others`. */
   routingOf(endpoint: Endpoint, others: Endpoint[]): FamilyRouting[] {
-    const isLast = this.#isJoined([...others, endpoint]);
-    const known = others
+    const hasJoinedAll = this.#hasJoinedAllNetworks([...others, endpoint]);
+    const gatewaysOfOthers = others
       .flatMap((other) => this.#familyRouting(other, others, true))
       .map(({ gateway }) => gateway);
-    return this.#familyRouting(endpoint, [...others, endpoint], isLast).map((family) => {
-      const needsGatewayRoute = !isOnLink(family, endpoint) && !known.includes(family.gateway);
+    return this.#familyRouting(endpoint, [...others, endpoint], hasJoinedAll).map((family) => {
+      const needsGatewayRoute = !isOnLink(family, endpoint) && !gatewaysOfOthers.includes(family.gateway);
       const mesh = this.#meshRoutes(endpoint, ipFamily(family.routes.address), others);
       return { ...family, ...(needsGatewayRoute && { needsGatewayRoute }), ...(mesh && { mesh }) };
     });
@@ -231,18 +232,21 @@ export class ContainerRoutes {
     const { ipv4, ipv6, onLink, onLink6, networkId } = endpoint;
     const { internal, gateway4, gateway6, pools } = this.#options.networks.get(networkId);
     const routing: FamilyRouting[] = [];
-    for (const [address, own, gateway] of [
+    for (const [address, onLinkSubnet, gateway] of [
       [ipv4, onLink, gateway4],
       [ipv6, onLink6, gateway6],
     ]) {
       if (address === undefined) continue;
-      const subnets = pools.filter((pool) => parseCidr(pool).family === ipFamily(address) && pool !== own);
+      const subnets = pools.filter(
+        (pool) => parseCidr(pool).family === ipFamily(address) && pool !== onLinkSubnet,
+      );
       const next = gateway === undefined ? {} : { gateway };
       // As with Docker's bridge, connections from an internal network to the world fail immediately.
-      if (own !== undefined)
+      if (onLinkSubnet !== undefined)
         routing.push({ ...(internal ? {} : next), routes: { address, destinations: subnets } });
       else {
-        const hasRoutes = isComplete && this.isMixed(members) && members.findLast(isHostPrefix) === endpoint;
+        const hasRoutes =
+          isComplete && this.isMixed(members) && members.findLast(lacksOnLinkSubnet) === endpoint;
         const excluded = members.filter((other) => other !== endpoint).flatMap(endpointAddresses);
         const destinations = hasRoutes ? subnets.flatMap((subnet) => cutOut(subnet, excluded)) : [];
         routing.push({ ...next, routes: { address, ...next, destinations } });
@@ -252,7 +256,7 @@ export class ContainerRoutes {
   }
 
   /** Returns whether the container has joined all weir networks with which it is configured. */
-  #isJoined(members: Endpoint[]): boolean {
+  #hasJoinedAllNetworks(members: Endpoint[]): boolean {
     const { networks } = this.#options;
     const joined = new Set(members.map(({ networkId }) => networks.get(networkId).name));
     const configured = members.flatMap(({ container }) => container?.networks ?? []);
@@ -279,7 +283,7 @@ function isOnLink({ gateway, routes }: FamilyRouting, { onLink, onLink6 }: Endpo
 }
 
 /** Returns whether the endpoint has no on-link subnet. */
-function isHostPrefix({ onLink, onLink6 }: Endpoint): boolean {
+function lacksOnLinkSubnet({ onLink, onLink6 }: Endpoint): boolean {
   return onLink === undefined && onLink6 === undefined;
 }
 

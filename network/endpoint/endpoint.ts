@@ -1,7 +1,10 @@
 /**
  * The agent's record of an endpoint, which is a container's interface on one weir network. This file has its type, and
  * converts it to the forms that others need: the stored record, the view for other parts of the agent, and the
- * specification for the datapath. endpoints.ts has the life cycle.
+ * specification for the datapath (weir's BPF programs and maps). endpoints.ts has the life cycle.
+ *
+ * An identity is the number that stands for a container's labels in the policy. An endpoint's `owner` is what the
+ * datapath knows about its container, including that identity. `Owned` is unrelated: it names the container runtime.
  */
 import { UserError } from '../../base/core/index.ts';
 import { POD_NAMESPACE_KEY, POD_SOURCE, RESERVED, WORKLOAD_KEY } from '../../base/identity/index.ts';

@@ -1,14 +1,16 @@
 /**
- * Manages the life cycle of endpoints: create, join, leave, remove and restore. A runtime may repeat any call, so every
- * call is idempotent, and a failed one is rolled back.
+ * Connects containers to weir's networks when a runtime such as Docker starts them, and disconnects them again. An
+ * endpoint is a container's interface on one network, and this file manages its life cycle: create, join, leave, remove
+ * and restore. A runtime may repeat any call, so every call is idempotent, and a failed one is rolled back.
  *
- * An endpoint connects a container to one network, but the identity belongs to the whole container and includes all its
- * networks. So each join or leave also updates the identity and the routes of the container's other endpoints, which
- * share its sandbox (its network namespace). Calls hold a lock for the endpoint, and then one for the sandbox.
+ * Rules apply to a container by its identity, a number that stands for its labels and all its networks. So each join or
+ * leave also updates the identity and the routes of the container's other endpoints, which share its sandbox (its
+ * network namespace). Calls hold a lock for the endpoint, and then one for the sandbox. An endpoint's "owner" is its
+ * container and identity, as the BPF maps have them.
  *
  * For example, `docker network connect back web` creates an endpoint that passes no traffic. When it joins, both
  * endpoints of web get a new identity with the label `weir:network=back`. If weir cannot learn a new container's labels
- * in time, the container starts with the identity `init`, and `resolve` sets the real one later.
+ * in time, the container starts with the placeholder identity `init`, and `resolve` sets the real one later.
  */
 import { BugError, describeError, KeyedLock, Listeners, type Log, UserError } from '../../base/core/index.ts';
 import type { Attachment } from '../datapath/index.ts';
@@ -460,7 +462,7 @@ export class Endpoints {
 
   /**
    * Returns the container, or undefined if it is not found in time. A query to the runtime also sets the network's
-   * name.
+   * name. `isNamed` says that weir knows that name already.
    * @error LABELS_UNKNOWN A container does not start, because weir cannot read its labels, and so does not know which
    * rules apply to it. The message has the cause. For containerd, Podman and Nomad, see [where weir reads the
    * labels](cni.md). With Docker, this happens to a `pre_start` hook of Compose if weir does not find the container of

@@ -1,4 +1,8 @@
-/** The line of `weir status` for guests: containers that use another container's network namespace (guests.ts). */
+/**
+ * Builds the line `guests` of `weir status`. A guest is a container that uses the network namespace of another one, its
+ * owner, as with `--network container:NAME`. weir cannot tell their packets apart, so the rules in a guest's labels
+ * also restrict the owner (guests.ts). This line warns about that, since nothing in the owner's own labels shows it.
+ */
 import { type api, describeError } from '../../base/core/index.ts';
 import { checkRestriction, POLICY_KEYS, type Presets } from '../../policy/index.ts';
 import type { Container } from './contract.ts';

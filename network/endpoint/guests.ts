@@ -1,8 +1,11 @@
 /**
- * Tracks guests: containers that use the network namespace of another container, their owner, as with `--network
- * container:NAME`. No runtime calls weir for a guest, and its packets look like the owner's. So the rules in its labels
- * restrict the owner's endpoints for as long as the guest exists. The rules are stored, so that they apply from the
- * owner's first packet even if the runtime does not answer when the owner starts.
+ * Makes the rules in a container's labels (`weir.ingress`, `weir.egress`) apply even if it uses the network namespace
+ * of another container, as with `--network container:NAME`. Such a container is called a guest, and the other its
+ * owner.
+ *
+ * No runtime calls weir for a guest, and its packets look like the owner's. So a guest's rules restrict the owner's
+ * interfaces (endpoints) for as long as the guest exists. This file keeps these rules by owner. It also stores them, so
+ * that they apply from the owner's first packet even if the runtime does not answer when the owner starts.
  */
 import { isDeepStrictEqual } from 'node:util';
 import { Listeners } from '../../base/core/index.ts';
@@ -56,8 +59,8 @@ export class Guests {
 
   /** Returns the rules of a container's guests. A rule that the container itself has with the same text is left out. */
   rulesOn({ id, labels, imageRules }: Container): GuestRule[] {
-    const own = { ...imageRules, ...readPolicyTexts(labels) };
-    return this.all().filter(({ owner, direction, text }) => owner === id && own[direction] !== text);
+    const ownersRules = { ...imageRules, ...readPolicyTexts(labels) };
+    return this.all().filter(({ owner, direction, text }) => owner === id && ownersRules[direction] !== text);
   }
 
   /**

@@ -91,9 +91,9 @@ export function countedLabels(all: Labels, own: readonly string[], mode: ImageLa
     countsFromImage(key, all[key] ?? '') ||
     (mode === 'count' && !configuresWeir(key) && !unconfirmed.some((prefix) => key.startsWith(prefix)));
   const entries = Object.entries(all);
-  const missing = entries.filter(([key]) => configuresWeir(key) && !counts(key));
-  const imageRules = readPolicyTexts(Object.fromEntries(missing));
-  const ignoredLabels = missing.map(([key]) => key).filter((key) => !isPolicyKey(key));
+  const rejectedWeirLabels = entries.filter(([key]) => configuresWeir(key) && !counts(key));
+  const imageRules = readPolicyTexts(Object.fromEntries(rejectedWeirLabels));
+  const ignoredLabels = rejectedWeirLabels.map(([key]) => key).filter((key) => !isPolicyKey(key));
   return {
     labels: Object.fromEntries(entries.filter(([key]) => counts(key))),
     ...(ignoredLabels.length > 0 && { ignoredLabels }),

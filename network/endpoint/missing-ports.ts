@@ -1,6 +1,7 @@
 /**
- * Compares the ports that a runtime has requested with the published ports of the container's endpoints. `weir status`
- * warns about those that are missing.
+ * Finds running containers that were started with a published port (`-p`) which weir has not published, so that `weir
+ * status` can tell the user to restart them. It compares the ports that the container runtime has requested with those
+ * of the container's endpoints, its interfaces on weir networks.
  */
 import type { PortRequest, PublishedPort } from '../datapath/index.ts';
 import type { EndpointView } from './endpoint.ts';
@@ -17,10 +18,10 @@ export function missingPorts(
   endpoints: readonly EndpointView[],
   networks: Pick<Networks, 'find'>,
 ): string[] {
-  const open = endpoints
+  const nonInternal = endpoints
     .flatMap(({ networkId }) => networks.find(networkId) ?? [])
     .filter(({ internal }) => !internal);
-  if (open.length === 0 || open.some(({ ports }) => ports === 'ignore')) return [];
+  if (nonInternal.length === 0 || nonInternal.some(({ ports }) => ports === 'ignore')) return [];
   const present = new Map<string, PublishedPort[]>();
   for (const each of endpoints.flatMap(({ ports }) => ports))
     present.set(portName(each), [...(present.get(portName(each)) ?? []), each]);

@@ -1,6 +1,7 @@
 /**
- * The interface for reading networks from this host's container runtime, and for creating copies of other hosts'
- * networks with it.
+ * The interface through which weir itself reads, creates and removes networks in this host's container runtime. A
+ * cluster-wide network needs this: the user creates it on one host, weir reads its settings there, and each other host
+ * creates a copy from them. The settings have the format of Docker's API.
  */
 
 /** The settings of `docker network create`. */

@@ -1,9 +1,13 @@
 /**
- * Keeps this host's weir networks, with their subnets, gateways and options, in memory and in the store.
+ * Keeps this host's weir networks, with their subnets (`pools`), gateways and options, in memory and in the store, so
+ * that they survive a restart of the agent. Most networks belong to Docker. The others exist only in weir, for runtimes
+ * such as Podman.
  *
  * Docker does not send a network's name to the driver that creates it, so weir reads the name later from Docker's API.
- * The name matters because it is a label of each container on the network, and rules refer to it. Each network also
- * belongs to a network group, whose containers reach each other without rules.
+ * The name matters because it is a label of each container on the network, and rules refer to it.
+ *
+ * Each network also belongs to a network group, whose containers reach each other without rules. A network normally has
+ * a group of its own, and all networks with `weir.isolation=none` share one.
  */
 import { isDeepStrictEqual } from 'node:util';
 import {
@@ -103,7 +107,7 @@ export class Networks {
   /** When this process created or loaded each network. */
   readonly #since = new Map<string, number>();
   /** The names that Docker's networks could not get because another runtime's network has them, by network ID. */
-  readonly #taken = new Map<string, string>();
+  readonly #refusedNames = new Map<string, string>();
   readonly #locks = new KeyedLock();
 
   constructor(options: NetworksOptions) {
@@ -146,15 +150,15 @@ export class Networks {
       await this.#records.delete(PREFIX + id);
       this.#byId.delete(id);
       this.#since.delete(id);
-      this.#taken.delete(id);
+      this.#refusedNames.delete(id);
       this.onChange.emit();
     });
   }
 
   /**
-   * Call it when Docker removes a network. Makes weir the network's owner, so that it stays, if a function in `lasting`
-   * asks for that or if containers of other runtimes use it (`isUsed`). Does nothing for other networks. Durable when
-   * it resolves.
+   * Call it when Docker removes a network. If containers of other runtimes still use the network (`isUsed`), or if a
+   * function in `lasting` wants to keep it, it stays as a network that exists only in weir. Does nothing for other
+   * networks. Durable when it resolves.
    */
   takeOver(id: string, isUsed: boolean): Promise<void> {
     return this.#locks.run(id, async () => {
@@ -199,17 +203,17 @@ export class Networks {
   }
 
   /**
-   * Returns the subnets of all networks, each with the gateway if it contains it. The host gets the gateways'
-   * addresses.
+   * Returns the subnets of all networks, with their options for the datapath. A subnet that contains its network's
+   * gateway has the field `gateway`, and the host gets that address.
    */
   subnets(): (Subnet & { outside?: Outside; isRouted?: true; isInternal?: true })[] {
     return this.list().flatMap(({ pools, gateway4, gateway6, isSpanned, ...options }) =>
       [gateway4, gateway6].flatMap((gateway) => {
         if (gateway === undefined) return [];
-        const own = pools.map(parseCidr).filter(({ family }) => family === ipFamily(gateway));
-        if (!own.some((pool) => cidrContains(pool, gateway))) return []; // An earlier version created this network.
+        const ofFamily = pools.map(parseCidr).filter(({ family }) => family === ipFamily(gateway));
+        if (!ofFamily.some((pool) => cidrContains(pool, gateway))) return []; // An earlier version created this network.
         const outside = createOutside(options, ipFamily(gateway));
-        return own.map((pool) => ({
+        return ofFamily.map((pool) => ({
           cidr: pool.text,
           ...(cidrContains(pool, gateway) && { gateway }),
           ...(isSpanned && { isSpanned }),
@@ -257,10 +261,10 @@ export class Networks {
    * Returns the subnets of networks that earlier versions created. These have link-local gateways and share one subnet.
    */
   legacySubnets(): string[] {
-    const isFormer = ({ gateway4, gateway6 }: Network): boolean =>
+    const hasLinkLocalGateway = ({ gateway4, gateway6 }: Network): boolean =>
       [gateway4, gateway6].some((gateway) => gateway !== undefined && /^(169\.254\.|fe80:)/.test(gateway));
     return this.list()
-      .filter(isFormer)
+      .filter(hasLinkLocalGateway)
       .flatMap(({ pools }) => pools);
   }
 
@@ -295,10 +299,10 @@ export class Networks {
     const network = this.#byId.get(id);
     if (network === undefined || network.name === name) return [];
     if (this.#isTaken(name, network)) {
-      this.#taken.set(id, name);
+      this.#refusedNames.set(id, name);
       return [];
     }
-    this.#taken.delete(id);
+    this.#refusedNames.delete(id);
     const groups = new Map(this.list().map((item) => [item, item.group]));
     const oldName = network.name;
     network.name = name;
@@ -326,7 +330,7 @@ export class Networks {
    * `docker network rm` or `weir network delete`.
    */
   nameConflicts(id?: string): UserError[] {
-    return [...this.#taken]
+    return [...this.#refusedNames]
       .filter(([key, name]) => (id ?? key) === key && this.#isTaken(name, this.get(key)))
       .map(
         ([, name]) =>
@@ -353,8 +357,10 @@ export class Networks {
    */
   #shareGroup(name: string): Network[] {
     const namesakes = this.list().filter((network) => network.name === name);
-    const own = namesakes.map((network) => network.group).filter((group) => group !== COMMON_GROUP);
-    const group = own.length === 0 ? COMMON_GROUP : Math.min(...own);
+    const isolatedGroups = namesakes
+      .map((network) => network.group)
+      .filter((group) => group !== COMMON_GROUP);
+    const group = isolatedGroups.length === 0 ? COMMON_GROUP : Math.min(...isolatedGroups);
     const moved = namesakes.filter((network) => network.group !== group);
     for (const network of moved) network.group = group;
     return moved;

@@ -1,7 +1,8 @@
 /**
- * Applies the options of Docker's bridge that decide how other machines reach containers: the gateway mode
- * (`gateway_mode_ipv4` and `gateway_mode_ipv6`), the trusted devices (`trusted_host_interfaces`) and the address for
- * masquerading.
+ * Supports the options of Docker's bridge driver that decide how containers and other machines reach each other, so
+ * that they also work on a weir network: the gateway mode (`gateway_mode_ipv4` and `gateway_mode_ipv6`), the host's
+ * interfaces from which machines may connect directly to containers (`trusted_host_interfaces`), and the source address
+ * for masquerading. This file converts them for the datapath, and adjusts a container's published ports.
  *
  * For example, in the gateway mode `routed` there is no NAT, so `-p 8080:80` opens port 80 on the container's own
  * address instead of port 8080 on the host. An address family with this mode is called routed here.

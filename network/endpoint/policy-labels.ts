@@ -3,8 +3,12 @@
  * checks them when a container starts, so that a mistake stops the start with an error. It also returns them as rules
  * for the datapath, and collects warnings for `weir status`.
  *
- * A container's name is normally not part of its identity, so that the replicas of a service share one identity. When a
- * rule names a container, as `db:5432` may, this file has that name added to the identity.
+ * The datapath applies rules by identity, a number that stands for a set of container labels. A container's name is
+ * normally not in that set, so that the replicas of a service share one identity. When a rule names a container, as
+ * `db:5432` may, this file has that name added, or the rule could not tell the container from others.
+ *
+ * A member is a container on one network, and its `key` is the ID of its endpoint (interface) there. A preset is a
+ * named list of destinations, such as `@npm`.
  */
 import {
   CONTAINER_LABELS,
@@ -79,7 +83,7 @@ export class PolicyLabels {
    */
   readonly #restored = new Set<string>();
   /** The names of restored containers with a mistake in their labels, by endpoint. */
-  readonly #mistaken = new Map<string, string>();
+  readonly #invalidContainers = new Map<string, string>();
   readonly #mistakes = new LabelMistakes();
   readonly #mode: PolicyLabelsMode;
   readonly #networks: Pick<Networks, 'find' | 'policyOf'>;
@@ -87,7 +91,7 @@ export class PolicyLabels {
   /** The container names that rules use, and that are therefore part of identities. */
   readonly #names = new Set<string>();
   /** The container names that could not be added to identities, each with the error. */
-  readonly #missed = new Map<string, string>();
+  readonly #unaddedNames = new Map<string, string>();
   readonly #changes = new KeyedLock();
   readonly #log: Log;
   readonly #proxy: RequestProxy;
@@ -126,10 +130,10 @@ export class PolicyLabels {
 
   /** The warning about rules that miss containers, or about running containers that cannot start again. */
   get problem(): string | undefined {
-    const missed = [...this.#missed].find(([name]) => !this.#names.has(name));
+    const missed = [...this.#unaddedNames].find(([name]) => !this.#names.has(name));
     if (missed !== undefined) return `rules for the container name ${missed[0]} do not apply: ${missed[1]}`;
-    if (this.#mistaken.size === 0) return undefined;
-    const names = [...new Set(this.#mistaken.values())].join(', ');
+    if (this.#invalidContainers.size === 0) return undefined;
+    const names = [...new Set(this.#invalidContainers.values())].join(', ');
     return `${names} cannot start again because of a mistake in weir's labels: the agent's log has the correct form`;
   }
 
@@ -192,7 +196,7 @@ export class PolicyLabels {
     return this.use(rules).catch((error: unknown) => {
       const reason = describeError(error);
       this.#log.error('cannot include container names in identities', { reason });
-      for (const name of containerNamesIn(rules)) this.#missed.set(name, reason);
+      for (const name of containerNamesIn(rules)) this.#unaddedNames.set(name, reason);
     });
   }
 
@@ -220,7 +224,7 @@ export class PolicyLabels {
       },
       leave: (key) => {
         this.#restored.delete(key);
-        this.#mistaken.delete(key);
+        this.#invalidContainers.delete(key);
         this.#mistakes.delete(key);
         return next.leave(key);
       },
@@ -234,7 +238,7 @@ export class PolicyLabels {
       checkPolicyLabels(labels, this.#restored.has(key) ? undefined : this.#presets?.current);
     } catch (error) {
       if (!this.#restored.has(key)) throw error;
-      this.#mistaken.set(key, container);
+      this.#invalidContainers.set(key, container);
       const reason = describeError(error);
       this.#log.warn('a running container has a mistake in its labels, and cannot start again', {
         container,

@@ -1,7 +1,12 @@
 /**
- * Assigns identities to containers. All endpoints of a container are in one sandbox (network namespace) and share its
- * identity, which consists of the container's labels and all its networks. After every change, all endpoints of the
- * sandbox are updated. A guest is a container that uses another container's network namespace (guests.ts).
+ * Computes the identity of each container, and writes it to the datapath (weir's BPF maps). An identity is the number
+ * that stands for a set of labels, and rules apply to a container by that number. The set has the container's labels
+ * and the names of all its networks, so it changes whenever the container joins or leaves a network.
+ *
+ * A container has one endpoint (interface) on each network. These endpoints are the `members` of its sandbox (network
+ * namespace), and must all have the same identity, so every change updates all of them. `Owner` is what the datapath
+ * gets for an endpoint: its container, identity and flags. A guest is a container that uses another container's network
+ * namespace (guests.ts).
  */
 import { UserError } from '../../base/core/index.ts';
 import { NAME_LABEL, networkLabel, podIdentityLabels, RESERVED } from '../../base/identity/index.ts';
@@ -65,16 +70,18 @@ export class Sandboxes {
    */
   async update(members: Endpoint[]): Promise<void> {
     const networks = members.map((member) => this.#options.networks.get(member.networkId));
-    const own = this.#identityLabels(members, networks);
-    const labels = own && [
-      ...own,
-      ...(this.#options.addressLabels?.(own, members.flatMap(endpointAddresses)) ?? []),
+    const containerLabels = this.#identityLabels(members, networks);
+    const labels = containerLabels && [
+      ...containerLabels,
+      ...(this.#options.addressLabels?.(containerLabels, members.flatMap(endpointAddresses)) ?? []),
     ];
     // Containers of one network group reach each other without rules. On a network with enable_icc=false they must not,
     // so its group is left out.
-    const open = networks.filter((network) => network.isClosed !== true).map((network) => network.group);
+    const openGroups = networks
+      .filter((network) => network.isClosed !== true)
+      .map((network) => network.group);
     const shared = {
-      groups: labels === undefined ? [] : [...new Set(open)].sort((a, b) => a - b),
+      groups: labels === undefined ? [] : [...new Set(openGroups)].sort((a, b) => a - b),
       noWorld: networks.every((network) => network.internal),
       ...(members.length > 1 && { isMultihomed: true as const }),
     };

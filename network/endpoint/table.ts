@@ -1,6 +1,9 @@
 /**
- * Keeps all endpoints of this host in memory and in the store. A sandbox is a container's network namespace, identified
- * by its path. ../datapath/endpoint/table.ts has the endpoints' state in the kernel.
+ * Keeps all endpoints of this host, which are the interfaces of containers on weir networks. They are in the store, so
+ * that the agent can restore them after a restart, and in memory, with indexes by address, container, label and
+ * sandbox. A sandbox is a container's network namespace, identified by its path.
+ *
+ * ../datapath/endpoint/table.ts has the endpoints' state in the kernel.
  */
 import { Groups, UserError } from '../../base/core/index.ts';
 import type { Container, Records } from './contract.ts';

@@ -41,10 +41,10 @@ export function unenforcedRules(
   sources: EnforcementSources,
 ): string[] {
   const connected = new Set(sources.endpoints.containers().map(({ id }) => id));
-  const others = running.filter(({ id, labels }) => !connected.has(id) && hasRules(labels));
-  if (others.length === 0) return [];
+  const withoutEndpoint = running.filter(({ id, labels }) => !connected.has(id) && hasRules(labels));
+  if (withoutEndpoint.length === 0) return [];
   const owners = ownersByNamespace(sources);
-  return others.flatMap((container) => {
+  return withoutEndpoint.flatMap((container) => {
     const inode = readInode(`/proc/${container.pid}/ns/net`);
     const reason = owners.has(inode)
       ? faultOfGuest(container, owners.get(inode), sources)
@@ -90,9 +90,9 @@ function faultOfGuest(
     return undefined;
   if (!guests.all().some((rule) => rule.guest.id === id && rule.owner === owner.id))
     return `it is in the network namespace of ${owner.name}, so give these labels to that one`;
-  const own = new Set(datapath.endpoints.list().map(({ ifindex }) => ifindex));
+  const weirIfindexes = new Set(datapath.endpoints.list().map(({ ifindex }) => ifindex));
   const links = unlessEnded(() => new SandboxLink(`/proc/${pid}/ns/net`, '').siblings()) ?? [];
-  return links.every(({ peerIndex = 0 }) => own.has(peerIndex))
+  return links.every(({ peerIndex = 0 }) => weirIfindexes.has(peerIndex))
     ? undefined
     : `it uses the networks of ${owner.name}, so disconnect that one from those that are not weir's`;
 }

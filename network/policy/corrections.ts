@@ -1,6 +1,9 @@
 /**
- * Finds stored rules that this version enforces differently than the version that has stored them. After an upgrade,
- * `weir status` warns about these rules until they are imported again.
+ * Warns the user when an upgrade of weir has changed the effect of a policy rule that was imported earlier. Without
+ * that, traffic that an unchanged rule used to allow could be denied with no explanation.
+ *
+ * `CORRECTIONS` lists each such change of weir, with a test for the rules that it affects. `weir status` warns about
+ * these rules until the user imports them again. The rules themselves are not modified.
  */
 import { clusterDnsSelectors } from '../../policy/index.ts';
 import type { Rule } from '../../policy/index.ts';
@@ -12,6 +15,7 @@ import type { Rule } from '../../policy/index.ts';
  */
 export const MEANING = 2;
 
+/** One entry of a rule's `ingress` or `egress` list. */
 type Item = NonNullable<Rule['ingress']>[number] & NonNullable<Rule['egress']>[number];
 
 const MAX_LISTED = 10;
@@ -23,12 +27,12 @@ interface Correction {
   text: string;
 }
 
-const LESS = 'may deny more than in the version that imported the policy: ';
+const MAY_DENY_MORE = 'may deny more than in the version that imported the policy: ';
 const CORRECTIONS: readonly Correction[] = [
   {
     since: 1,
     concerns: restrictsOtherPeers,
-    text: `${LESS}fromRequires and toRequires also restrict entities, CIDRs and items without a peer`,
+    text: `${MAY_DENY_MORE}fromRequires and toRequires also restrict entities, CIDRs and items without a peer`,
   },
   {
     since: 1,
@@ -39,19 +43,19 @@ const CORRECTIONS: readonly Correction[] = [
     since: 2,
     concerns: (rule) =>
       rulePorts(rule).some(({ rules }) => rules?.http?.some(({ path = '' }) => hasInnerWildcard(path))),
-    text: `${LESS}a wildcard in a path reaches into the query only at the end, and [^/]+ does not match %2F`,
+    text: `${MAY_DENY_MORE}a wildcard in a path reaches into the query only at the end, and [^/]+ does not match %2F`,
   },
   {
     since: 2,
     concerns: (rule) =>
       rulePorts(rule).some(({ serverNames = [], rules }) => serverNames.length > 0 && !rules?.http),
-    text: `${LESS}serverNames allows only TLS`,
+    text: `${MAY_DENY_MORE}serverNames allows only TLS`,
   },
   {
     since: 2,
     concerns: (rule) =>
       rulePorts(rule).some(({ rules }) => rules?.kafka?.some(({ role }) => role === 'produce')),
-    text: `${LESS}to commit offsets in a transaction, a Kafka client needs the role consume for their topics`,
+    text: `${MAY_DENY_MORE}to commit offsets in a transaction, a Kafka client needs the role consume for their topics`,
   },
 ];
 

@@ -1,8 +1,7 @@
 /**
- * Describes what a change of the policy has added, replaced and removed. It leaves out the content of rules, which may
- * be secret.
- *
- * The result goes into the audit log.
+ * Summarizes a change of the policy for the audit log: which rules were added, replaced and removed. Rules are
+ * identified by their own `labels` field, so rules with the same labels and a new content count as replaced. The
+ * summary leaves out the content of rules, which may be secret.
  */
 import { isSameJson } from '../../base/core/index.ts';
 import type { Rule } from '../../policy/index.ts';

@@ -1,4 +1,8 @@
-/** Warns about rules that select by labels which are not part of identities, and so match no container. */
+/**
+ * Warns about policy rules that can never match. The agent's setting `--labels` filters which container labels weir
+ * considers; only those become part of a container's identity, by which rules are applied. A rule that selects by a
+ * label that the filter excludes would silently select no container.
+ */
 import { LabelFilter } from '../../base/identity/index.ts';
 import { usedLabelKeys } from '../../policy/index.ts';
 import type { Rule } from '../../policy/index.ts';

@@ -1,6 +1,7 @@
 /**
- * Updates the policy when the mesh changes. Rules depend on the name of this cluster, and the default isolation depends
- * on which networks other clusters see.
+ * Recomputes the policy in the kernel when this cluster's part in a mesh, a group of connected weir clusters, changes.
+ * The same rules then have another effect: rules can refer to this cluster by its name in the mesh, and the default
+ * isolation depends on which networks other clusters see (`weir.span=mesh`).
  */
 import type { Supervisor } from '../../base/core/index.ts';
 import type { MeshSettings } from '../../cluster/index.ts';

@@ -1,4 +1,7 @@
-/** The thread that parses large policy files. It sends a ParseResult and ends. */
+/**
+ * The worker thread that parses large policy files, so that the agent's main thread can keep answering DNS queries and
+ * Docker's calls. large-files.ts starts it with the files as `workerData`. It sends one `ParseResult` and ends.
+ */
 import { parentPort, workerData } from 'node:worker_threads';
 import { type api, UserError } from '../../base/core/index.ts';
 import { parsePolicy } from '../../policy/index.ts';

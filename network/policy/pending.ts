@@ -1,14 +1,15 @@
 /**
- * Keeps the record of a policy change that is rolled back unless it is confirmed (`--rollback`). Such a change may cut
- * a host off from etcd and from the administrator, so the rollback must not depend on either.
+ * Keeps what is needed to undo a policy change that was made with `--rollback`. Such a change is "pending": weir
+ * restores the former rules unless the user confirms it in time, which protects against being locked out. The change
+ * may cut a host off from etcd and from the administrator, so the rollback must not depend on either.
  *
- * The importing host publishes the record, with the last confirmed policy, before it publishes the change. Each host
- * stores its own copy, with the time at which it got the change, before it enforces the change. The copy survives a
- * restart and a reboot. rollback.ts acts on the deadline.
+ * The "record" (`Pending`) has the last confirmed policy and the time limit. The importing host writes it to etcd
+ * before it writes the change. Each host stores its own copy (`Kept`), with the time at which it got the change, before
+ * it enforces the change. The copy survives a restart and a reboot. rollback.ts acts on the deadline.
  *
- * For example, revision 7 is in force, and `weir policy import --rollback 60s` creates revision 8. Unless `weir policy
- * confirm` follows within 60 s, the rules of revision 7 return as revision 9. A host that cannot reach etcd restores
- * them from its own copy.
+ * For example, revision 7 of the policy is in force, and `weir policy import --rollback 60s` creates revision 8. Unless
+ * `weir policy confirm` follows within 60 s, the rules of revision 7 return as revision 9. A host that cannot reach
+ * etcd restores them from its own copy.
  */
 import { Listeners, UserError } from '../../base/core/index.ts';
 import type { Store } from '../../base/kvstore/index.ts';

@@ -77,7 +77,7 @@ export class PolicyRepository {
   /**
    * Revision of the last entry that this host has received from the shared store. It orders the changes of all hosts.
    */
-  #followed = 0;
+  #appliedStoreRevision = 0;
   #problem: string | undefined;
   /**
    * The stored rules that this version enforces differently than the version that imported them (corrections.ts).
@@ -187,7 +187,9 @@ export class PolicyRepository {
    * store has no entry.
    */
   hasFollowed(revision: number): Promise<boolean> {
-    return this.#inTurn(async () => (revision === 0 ? this.rules.length === 0 : revision === this.#followed));
+    return this.#inTurn(async () =>
+      revision === 0 ? this.rules.length === 0 : revision === this.#appliedStoreRevision,
+    );
   }
 
   /**
@@ -266,7 +268,7 @@ export class PolicyRepository {
       if (state === undefined) return;
       const problem = `revision ${this.revision} is rolled back on this host only, until etcd answers`;
       await this.#enforce(state);
-      this.#followed = 0;
+      this.#appliedStoreRevision = 0;
       if (this.#shared !== undefined) this.#problem = problem;
     });
   }
@@ -324,8 +326,9 @@ export class PolicyRepository {
     if (next === undefined) return this.#catchUp(found).then(() => this.#state);
     this.#target.check(next.rules);
     await pauseIfMany(next.rules);
-    if (!(await this.#replace(shared, next, found?.revision ?? 0))) return this.#changeShared(shared, step);
-    this.#followed = Math.max(this.#followed, found?.revision ?? 0);
+    if (!(await this.#writeSharedEntry(shared, next, found?.revision ?? 0)))
+      return this.#changeShared(shared, step);
+    this.#appliedStoreRevision = Math.max(this.#appliedStoreRevision, found?.revision ?? 0);
     await this.pending.follow(next);
     await this.#enforce(next);
     return next;
@@ -356,7 +359,7 @@ export class PolicyRepository {
    * change may or may not take effect on all hosts. When etcd answers again, look at `weir policy get`, and repeat the
    * change if it is missing there.
    */
-  async #replace(shared: Store, next: PolicyState, revision: number): Promise<boolean> {
+  async #writeSharedEntry(shared: Store, next: PolicyState, revision: number): Promise<boolean> {
     try {
       return await shared.compareAndSwap(KEY, next, revision);
     } catch (error) {
@@ -391,8 +394,8 @@ export class PolicyRepository {
 
   /** Handles an event of the watch on the shared store. Never rejects. */
   async #follow(event: WatchEvent): Promise<void> {
-    if (event.type === 'put' && event.entry.revision <= this.#followed) return;
-    if (event.type === 'resync') this.#followed = 0;
+    if (event.type === 'put' && event.entry.revision <= this.#appliedStoreRevision) return;
+    if (event.type === 'resync') this.#appliedStoreRevision = 0;
     await this.#catchUp(event.type === 'put' ? event.entry : undefined);
   }
 
@@ -401,7 +404,7 @@ export class PolicyRepository {
     try {
       const found = entry ?? (await this.#shared?.get(KEY));
       if (found === undefined) await this.#publishOwnRules();
-      else if (found.revision !== this.#followed) await this.#adopt(found);
+      else if (found.revision !== this.#appliedStoreRevision) await this.#applySharedEntry(found);
       this.isCaughtUp = true;
     } catch (error) {
       this.#problem = describeError(error);
@@ -419,7 +422,7 @@ export class PolicyRepository {
     else this.#problem = undefined;
   }
 
-  async #adopt(entry: Entry): Promise<void> {
+  async #applySharedEntry(entry: Entry): Promise<void> {
     const state = await readLargeState(entry.value);
     if (state === undefined)
       throw new Error('its entry in etcd is damaged: import the policy again with --replace-all');
@@ -434,7 +437,7 @@ export class PolicyRepository {
       });
       await Promise.all(this.onApplied.emit());
     }
-    this.#followed = entry.revision;
+    this.#appliedStoreRevision = entry.revision;
     await this.#installWithCopy(state);
   }
 

@@ -1,6 +1,10 @@
 /**
- * Ends a pending change of the policy: confirms it, or restores the former rules. A change is pending if it was made with
- * `--rollback` and is not confirmed yet. pending.ts keeps its record.
+ * Protects an administrator from being locked out by a policy change. A change that was made with `--rollback 60s` is
+ * "pending", and this file ends it in one of three ways: `weir policy confirm` keeps it, `weir policy rollback`
+ * restores the former rules, and so does the end of the 60 seconds.
+ *
+ * A revision is a numbered version of the policy. `kept` is this host's stored copy of the former revision and of the
+ * deadline (pending.ts).
  */
 import { type api, describeError, isSameJson, type Log, UserError } from '../../base/core/index.ts';
 import type { Kept, PendingChange } from './pending.ts';
@@ -13,7 +17,7 @@ export class Rollback {
   readonly #policy: PolicyRepository;
   readonly #pending: PendingChange;
   readonly #log: Log;
-  #last: { undone: number; revision: number } | undefined;
+  #lastRollback: { undone: number; revision: number } | undefined;
 
   constructor({ policy, log }: { policy: PolicyRepository; log: Log }) {
     this.#policy = policy;
@@ -35,13 +39,13 @@ export class Rollback {
    * undefined otherwise, and also if that rollback happened before the agent started.
    */
   get undone(): number | undefined {
-    return this.#last?.revision === this.#policy.revision ? this.#last.undone : undefined;
+    return this.#lastRollback?.revision === this.#policy.revision ? this.#lastRollback.undone : undefined;
   }
 
   /** Keeps the pending change. Throws UserError POLICY_NOT_PENDING. */
   async confirm(): Promise<api.Revision> {
     const { revision } = await this.#policy.update(async (current) => {
-      await this.#require(current);
+      await this.#requirePending(current);
       if (this.#pending.isOverdue(current))
         throw notPending(`revision ${current.revision} was not confirmed in time`);
       return { revision: current.revision, rules: current.rules };
@@ -53,7 +57,7 @@ export class Rollback {
   /** Restores the former rules now, as a new revision. Throws UserError POLICY_NOT_PENDING. */
   async undo(): Promise<api.Revision> {
     const { revision } = await this.#policy.update(async (current) =>
-      restored(current, await this.#require(current)),
+      restored(current, await this.#requirePending(current)),
     );
     await this.#pending.withdraw(revision - 1);
     return { revision, count: 0 };
@@ -85,7 +89,7 @@ export class Rollback {
     return undefined;
   }
 
-  async #require(current: PolicyState): Promise<Kept> {
+  async #requirePending(current: PolicyState): Promise<Kept> {
     await this.#pending.follow(current);
     const { kept } = this.#pending;
     if (kept !== undefined && this.#pending.covers(current)) return kept;
@@ -106,8 +110,8 @@ export class Rollback {
     const isHereOnly = state === kept.previous;
     const fields = { revision: kept.revision, previous: kept.previous.revision };
     if (isHereOnly || (state.revision > kept.revision && isSameJson(state.rules, kept.previous.rules))) {
-      if (this.#last?.undone !== kept.revision) this.count++;
-      this.#last = { undone: kept.revision, revision: state.revision };
+      if (this.#lastRollback?.undone !== kept.revision) this.count++;
+      this.#lastRollback = { undone: kept.revision, revision: state.revision };
       this.#log.warn(
         `rolled back an unconfirmed change of the policy${isHereOnly ? ' on this host' : ''}`,
         fields,

@@ -1,6 +1,8 @@
 /**
- * Builds the line `policy` of `weir status`, with all warnings about rules. It also finds Compose projects that have
- * the same name as a cluster of the mesh, because a rule that uses such a name is ambiguous.
+ * Builds the line `policy` of `weir status`, with all warnings about rules.
+ *
+ * One warning is computed here. In a mesh, a group of connected weir clusters, a rule can name another cluster as well
+ * as a Compose project. If a project has the same name as a cluster, such a rule is ambiguous.
  */
 import type { api } from '../../base/core/index.ts';
 import { clusterNames, type MeshSettings } from '../../cluster/index.ts';

@@ -1,6 +1,10 @@
 /**
- * The presets of this host: the built-in ones and the user's files, which are read again when they change. A preset is a
- * named list of egress entries, such as `@npm`.
+ * Keeps the presets of this host. A preset is a named list of destinations, so that a user can allow all that a tool
+ * needs with a label such as `weir.egress=@npm`. Some come with weir, and the user can add or replace presets with
+ * files in a folder.
+ *
+ * This file reads that folder again on `refresh`, so that an edit applies to running containers. A preset that cannot
+ * be read or enforced allows nothing.
  */
 import { existsSync, lstatSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -78,7 +82,7 @@ export class HostPresets {
         await sleep(SETTLE_MS);
         [before, read] = [read, readFolder(this.#options.folder)];
       }
-      if (!isDeepStrictEqual(this.#folder, read)) this.#change(read);
+      if (!isDeepStrictEqual(this.#folder, read)) this.#applyFolder(read);
     });
   }
 
@@ -91,7 +95,7 @@ export class HostPresets {
     return this.#options.builtIn.map(({ name }) => ({ name, path: this.#options.folder, problem }));
   }
 
-  #change(folder: Folder): void {
+  #applyFolder(folder: Folder): void {
     const [before, files] = [this.#current, this.#presetFiles(folder)];
     try {
       this.#apply(files);

@@ -1,6 +1,9 @@
 /**
- * Finds the built-in presets that differ from those with which the agent last ran. An upgrade can change what a preset
- * such as `@npm` allows, so the log and `weir status` report it.
+ * Tells the user when an upgrade of weir has changed what containers may reach. A built-in preset, such as `@npm`, is a
+ * named list of allowed destinations (its `items`) that comes with weir, so a new version can change it.
+ *
+ * This file stores the items of each built-in preset, and compares them at the next start of the agent. The log and
+ * `weir status` report the differences.
  */
 import { createHash } from 'node:crypto';
 import { isDeepStrictEqual } from 'node:util';

@@ -1,6 +1,7 @@
 /**
- * The API routes of `weir preset`, and the presets' line of `weir status`. A preset is a named list of egress entries,
- * such as `@npm`.
+ * The API routes of `weir preset list` and `show`, and the line `presets` of `weir status`. A preset is a named list of
+ * destinations that a container may reach, as in `weir.egress=@npm`. A preset that is missing or broken allows nothing,
+ * so this file finds the containers that use each one, and warns about those that do not work.
  */
 import { type api, describeError, type Routes, UserError } from '../../base/core/index.ts';
 import { type Preset, presetVersion } from '../../policy/index.ts';
@@ -74,7 +75,7 @@ export function presetRoutes(parts: Sources): Routes {
 
 export function presetsStatus(parts: Sources, now = Date.now()): api.Component {
   const { current, problems, upgrades } = parts.presets;
-  const warnings = [...problems, ...missing(parts), ...unsupported(parts)];
+  const warnings = [...problems, ...missingPresetWarnings(parts), ...unsupportedRuleWarnings(parts)];
   const names = current.list().map(({ name }) => name);
   const notes = names
     .filter((name) => now - Date.parse(upgrades.of(name)?.at ?? '') < RECENT_MS)
@@ -84,7 +85,7 @@ export function presetsStatus(parts: Sources, now = Date.now()): api.Component {
 }
 
 /** Returns a warning for each preset that running containers use, but that does not exist. */
-function missing(parts: Sources): string[] {
+function missingPresetWarnings(parts: Sources): string[] {
   return [...findUsers(parts)]
     .filter(([name]) => parts.presets.current.find(name) === undefined)
     .map(([name, users]) => {
@@ -98,7 +99,7 @@ function missing(parts: Sources): string[] {
  * Returns warnings about L7 rules from presets that the proxy's engine does not support. A new container with such
  * rules is refused. But if they are added to a preset while a container uses it, they are just not in force.
  */
-function unsupported({ datapath, policyLabels, extensions }: Sources): string[] {
+function unsupportedRuleWarnings({ datapath, policyLabels, extensions }: Sources): string[] {
   if (extensions.requestProxy.value?.isLimited !== true) return [];
   return datapath.enforcement.declared.flatMap((rule) => {
     try {

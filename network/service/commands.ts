@@ -1,9 +1,11 @@
 /**
- * Carries out `weir service create`, `update` and `delete` in the agent. These commands manage definitions: a
- * definition is one port of a service with its settings.
+ * Carries out `weir service create`, `update` and `delete` in the agent. A service is a load balancer with a virtual
+ * address and a DNS name in front of containers. These commands manage definitions: a definition is one port of a
+ * service with its settings.
  *
- * Container labels, Swarm or another cluster can declare the same service, and a command cannot change their part. So a
- * command that would have no effect for this reason fails with an error that says where to make the change.
+ * Container labels, Swarm or another cluster can declare the same service, which means to ask for it to exist, and a
+ * command cannot change their part. So a command that would have no effect for this reason fails with an error that
+ * says where to make the change.
  */
 import { type api, KeyedLock, UserError } from '../../base/core/index.ts';
 import type { Networks } from './contract.ts';
@@ -123,8 +125,10 @@ export class ServiceCommands {
         hint: 'stop these containers first',
       });
     await this.#registry.undefine(service, definitions);
-    const left = this.#serviceViews(service).filter((view) => ports.some((port) => isSamePort(port, view)));
-    return { count: ports.length - left.length, containers: labelledBy(left) };
+    const remaining = this.#serviceViews(service).filter((view) =>
+      ports.some((port) => isSamePort(port, view)),
+    );
+    return { count: ports.length - remaining.length, containers: labelledBy(remaining) };
   }
 
   /**

@@ -1,7 +1,8 @@
 /**
- * Knows which services are declared now, and by what. It merges three sources: container labels, `weir service create`
- * and Docker Swarm (sources/). The registry asks it for the ports and backends of a service, and for the services of a
- * container.
+ * Knows which services should exist now. A service is a load balancer in front of containers, its backends. Three
+ * sources can ask for one, or "declare" it: container labels such as `weir.service=web:80`, `weir service create`, and
+ * Docker Swarm (sources/). This file merges them, so that the registry (registry.ts) can get the ports and backends of
+ * a service, and the services of a container, without knowing the sources.
  *
  * A member is a container on one network. A definition is a port that `weir service create` has set.
  */

@@ -1,3 +1,7 @@
+/**
+ * Names a service (a load balancer in front of containers) in messages for users, such as the error that a port is
+ * already published for it. Internally, each port of a service has a key with IDs that users do not know.
+ */
 import type { Networks } from './contract.ts';
 import { serviceInPortKey } from './service-port.ts';
 

@@ -1,4 +1,7 @@
-/** Finds a network by the name or ID that a user has given. */
+/**
+ * Finds the weir network that a user names in a command, as in `weir service create --network shop`. The argument is
+ * the network's name, or at least four characters of its ID.
+ */
 import { UserError } from '../../base/core/index.ts';
 import type { Network, Networks } from './contract.ts';
 

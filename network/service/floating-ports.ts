@@ -1,10 +1,15 @@
 /**
- * Manages the ports that services publish on a single address, either a floating one or one of the host's: finds their
- * addresses, checks new ones, and lists them.
+ * Publishes services (load balancers in front of containers) on a single address instead of all addresses of the host.
+ * With `weir.publish=lan:80:80`, for example, the service gets a floating address, one that can move between hosts,
+ * from the range named "lan". With `weir.publish=192.168.1.245:80:80`, the user names the address, which may also be an
+ * ordinary one of the host. The field `on` has that first part of the label.
  *
- * With `weir.publish=lan:80:80`, for example, the field `on` is "lan", the name of a range from which the service gets
- * a floating address. That is an address that can move between hosts. `on` can also be an address. An entry is "remote"
- * if only containers of other hosts declare it.
+ * This file finds the address for each such port, refuses a port that conflicts with another service, and explains in
+ * `weir status` why a port does not work.
+ *
+ * An `Entry` is one such port. It is "remote" if only containers of other hosts ask for it, and "in force" if the
+ * datapath has it now. A frontend is an address with a port. It is `bound` if the address is an ordinary one of this
+ * host.
  */
 import { describeError, ipFamily, Listeners, parseCidr, UserError } from '../../base/core/index.ts';
 import type { BalancedPort, FloatingAddresses, FloatingService, Networks, PortProtocol } from './contract.ts';
@@ -80,16 +85,16 @@ export class FloatingPorts {
     const known = new Set(this.#entries.get(serviceKey(service))?.map(floatingText));
     for (const entry of this.#serviceEntries(service, ports)) {
       const isKnown = known.has(floatingText(entry));
-      if (entry.isRemote || this.#isInForce(entry) || (isKnown && this.#isElsewhere(entry))) continue;
+      if (entry.isRemote || this.#isInForce(entry) || (isKnown && this.#isOnOtherHost(entry))) continue;
       this.#check(entry);
     }
   }
 
   /** Gives a service the addresses that it lacks, and writes it. Rejects if a range is full or cannot be changed. */
   async assign(service: ServiceRef): Promise<void> {
-    const own = this.#entries.get(serviceKey(service))?.filter(({ isRemote }) => !isRemote) ?? [];
-    for (const entry of own) await this.#options.addresses.assign(entry.service, entry.on);
-    if (own.length > 0) this.#options.update(service);
+    const localEntries = this.#entries.get(serviceKey(service))?.filter(({ isRemote }) => !isRemote) ?? [];
+    for (const entry of localEntries) await this.#options.addresses.assign(entry.service, entry.on);
+    if (localEntries.length > 0) this.#options.update(service);
   }
 
   /** Rewrites all services that have ports on single addresses. Call it after ranges or their addresses have changed. */
@@ -101,7 +106,7 @@ export class FloatingPorts {
   /** Whether all ports that this host declares for a service are in force. */
   isComplete(service: ServiceRef): boolean {
     const entries = this.#entries.get(serviceKey(service)) ?? [];
-    return entries.every((entry) => entry.isRemote || this.#isInForce(entry) || this.#isElsewhere(entry));
+    return entries.every((entry) => entry.isRemote || this.#isInForce(entry) || this.#isOnOtherHost(entry));
   }
 
   /** Returns the ranges and addresses that services name. `isRemote`: only containers of other hosts do. */
@@ -130,7 +135,7 @@ export class FloatingPorts {
   }
 
   #findProblem(entry: Entry): string | undefined {
-    if (this.#isElsewhere(entry) || (entry.isRemote && entry.found === undefined)) return undefined;
+    if (this.#isOnOtherHost(entry) || (entry.isRemote && entry.found === undefined)) return undefined;
     try {
       this.#check(entry);
     } catch (error) {
@@ -162,8 +167,9 @@ export class FloatingPorts {
   }
 
   /**
-   * Whether the service that already has the port is the same service on another network. A container on two networks
-   * declares its services on both. That is no conflict: the address leads to the service on the first network.
+   * Whether `owner`, the key of the service port that already has the address and port, belongs to the same service on
+   * another network. A container on two networks declares its services on both. That is no conflict: the address leads
+   * to the service on the first network.
    */
   #isSameOnOtherNetwork({ ref, service }: Entry, owner: string): boolean {
     const [networkId = '', name] = serviceInPortKey(owner).split('/');
@@ -172,7 +178,7 @@ export class FloatingPorts {
   }
 
   /** Whether the port is on an address of another host, so that this one has nothing to publish. */
-  #isElsewhere({ on, found }: Entry): boolean {
+  #isOnOtherHost({ on, found }: Entry): boolean {
     return found === undefined && this.#options.addresses.isOfOtherHost(on);
   }
 

@@ -1,8 +1,10 @@
 /**
- * Writes a service's port with only some of its frontends, so that one frontend that is in use elsewhere does not block
- * the others.
+ * Keeps a service (a load balancer) reachable when one of its frontends cannot be used. A frontend is an address or
+ * port at which clients reach the service. The datapath refuses a service's port as a whole if one frontend is taken,
+ * so the functions here write the port with only some of its frontends.
  *
- * A frontend is an address or port at which clients reach the service. One is in force if the datapath has it now.
+ * For example, a service is published on the host's ports 80 and 8080, and another process has 8080. The service then
+ * still works on port 80 and on its virtual address. A frontend is "in force" if the datapath has it now.
  */
 
 interface PublicPort {
@@ -12,10 +14,14 @@ interface PublicPort {
 }
 
 type Frontends = { addresses: readonly string[]; hostPorts: readonly number[] } & {
-  [List in (typeof LISTS)[number]]?: readonly PublicPort[];
+  [List in (typeof ADDRESS_FIELDS)[number]]?: readonly PublicPort[];
 };
 
-const LISTS = ['external', 'floating', 'bound'] as const;
+/**
+ * The fields with frontends on single addresses: `external` has those of Kubernetes that are routed to this host,
+ * `floating` those on addresses that can move between hosts, and `bound` those on an ordinary address of this host.
+ */
+const ADDRESS_FIELDS = ['external', 'floating', 'bound'] as const;
 
 function publicFrontendId(list: string, { address, port, sourceRanges }: PublicPort): string {
   return `${list} ${address} ${port} ${sourceRanges?.join()}`;
@@ -24,7 +30,9 @@ function publicFrontendId(list: string, { address, port, sourceRanges }: PublicP
 /** Returns a text for each frontend of a port. */
 function frontendIds(port: Frontends | undefined): string[] {
   if (port === undefined) return [];
-  const others = LISTS.flatMap((list) => (port[list] ?? []).map((each) => publicFrontendId(list, each)));
+  const others = ADDRESS_FIELDS.flatMap((list) =>
+    (port[list] ?? []).map((each) => publicFrontendId(list, each)),
+  );
   return [...port.addresses, ...port.hostPorts.map(String), ...others];
 }
 
@@ -33,7 +41,7 @@ function withFrontends<Port extends Frontends>(port: Port, ids: readonly string[
     addresses: port.addresses.filter((address) => ids.includes(address)),
     hostPorts: port.hostPorts.filter((hostPort) => ids.includes(String(hostPort))),
   };
-  for (const list of LISTS) {
+  for (const list of ADDRESS_FIELDS) {
     const frontends = port[list];
     if (frontends !== undefined)
       narrowed[list] = frontends.filter((each) => ids.includes(publicFrontendId(list, each)));

@@ -1,7 +1,11 @@
 /**
- * Checks that no other service has the host ports on which a service is to be published. It runs when a container with
- * `weir.publish` starts, and for `weir service create --publish`, so that a conflict is an error for the user instead
- * of a port that does not work.
+ * Refuses to publish a service (a load balancer in front of containers) on a port of the host that another service has.
+ * The check runs when a container with `weir.publish` starts, and for `weir service create --publish`, so that a
+ * conflict is an error for the user instead of a port that does not work.
+ *
+ * The check can also change something: if the other service has the port only because containers of other hosts ask for
+ * it, that service loses the port on this host. A member is a container on one network, and `known` has the stored
+ * services.
  */
 import { UserError } from '../../base/core/index.ts';
 import type { Networks } from './contract.ts';
@@ -25,13 +29,11 @@ export class HostPortCheck {
     this.#options = options;
   }
 
-  /**
-   * Throws UserError PORT_IN_USE if another service has one of the host ports. If only containers of other hosts
-   * declare that other service, it loses the port on this host instead.
-   */
+  /** Throws UserError PORT_IN_USE if another service has one of the host ports in `ports`, and keeps it. */
   require(service: ServiceRef, ports: readonly ServicePort[]): void {
     for (const port of ports) {
       for (const hostPort of port.publish) {
+        // This frees the port only if its service has it for containers of other hosts alone.
         this.#options.writer.release(hostPort, port.protocol);
         const key = this.#options.writer.ownerOf(hostPort, port.protocol);
         if (key === undefined || key === portKey(service, port)) continue;
@@ -46,10 +48,12 @@ export class HostPortCheck {
   }
 
   /**
-   * Whether the service that already has the host port is the same service on another network. A container on two
-   * networks declares its services on both, which is no conflict. The host port leads to the service on the network
-   * that was joined first. It may have been another replica that joined it, so a network also counts if this container
-   * is configured for it but has not joined it yet.
+   * Whether `owner`, the service that already has the host port, is the same service on another network of one of its
+   * containers. That is no conflict: a container on two networks declares its services on both, and the host port leads
+   * to the service on the network that was joined first.
+   *
+   * Another replica may have joined the owner's network first. So it is enough that a container is configured for that
+   * network, even if it has not joined yet.
    */
   #isSameOnOtherNetwork({ networkId, name }: ServiceRef, port: ServicePort, owner: ServiceRef): boolean {
     // On the same network, the owner is another port of the service, or another service.

@@ -1,7 +1,13 @@
 /**
- * Stores each service with its virtual addresses, and reserves and releases these addresses. A service stays here when
- * nothing declares it any more, so that it has the same address when its containers are created again. It is deleted by
- * `weir service delete`, with its network, or by removals.ts, usually after a day without use.
+ * Gives each service a virtual address that stays the same while its containers come and go. A service is a load
+ * balancer in front of containers. It is "declared" while a container label, `weir service create` or Docker Swarm asks
+ * for it, and "known" while this file has it in the store, with its addresses.
+ *
+ * A service stays known when nothing declares it any more, so that it has the same address when its containers are
+ * created again. It is deleted, and its addresses are released, by `weir service delete`, with its network, or by
+ * removals.ts, usually after a day without use.
+ *
+ * In the names here, `virtual` refers only to the addresses that Docker Swarm allocates for its services.
  */
 import { ipFamily, parseCidr } from '../../base/core/index.ts';
 import type { Addresses, Networks, PortProtocol, Records } from './contract.ts';
@@ -80,8 +86,8 @@ export class KnownServices {
     const { networkId, name } = service;
     const key = serviceKey(service);
     const before = this.#byKey.get(key);
-    const own = ownAddresses(before);
-    const addresses = virtual ?? own ?? (needsAddresses ? await this.#reserve(service) : []);
+    const reserved = reservedAddresses(before);
+    const addresses = virtual ?? reserved ?? (needsAddresses ? await this.#reserve(service) : []);
     const known = {
       networkId,
       name,
@@ -99,10 +105,10 @@ export class KnownServices {
     try {
       await this.#records.put(PREFIX + serviceKey(known), known);
     } catch (error) {
-      if (known.addresses !== ownAddresses(before)) await this.#release(known.addresses);
+      if (known.addresses !== reservedAddresses(before)) await this.#release(known.addresses);
       throw error;
     }
-    if (before !== undefined && before.addresses !== known.addresses) await this.#remove(before);
+    if (before !== undefined && before.addresses !== known.addresses) await this.#dropAddresses(before);
     // A service that so far only another cluster has declared counts as new, and moves to the end of the order. The
     // older of two services gets a contested host port, and another cluster must not influence that.
     if (!isOwn(before)) this.#byKey.delete(serviceKey(known));
@@ -116,7 +122,7 @@ export class KnownServices {
     if (known === undefined) return;
     await this.#records.delete(PREFIX + key);
     this.#byKey.delete(key);
-    await this.#remove(known);
+    await this.#dropAddresses(known);
   }
 
   #nextOrder(): number {
@@ -146,7 +152,7 @@ export class KnownServices {
     }
   }
 
-  async #remove({ addresses }: KnownService): Promise<void> {
+  async #dropAddresses({ addresses }: KnownService): Promise<void> {
     for (const address of addresses) this.#byAddress.delete(address);
     await this.#release(addresses);
   }
@@ -168,7 +174,7 @@ export function isVirtual({ ports }: Pick<KnownService, 'ports'>): boolean {
 }
 
 /** Returns the addresses that were reserved for a service; undefined if there are none. */
-function ownAddresses(service: KnownService | undefined): readonly string[] | undefined {
+function reservedAddresses(service: KnownService | undefined): readonly string[] | undefined {
   return !service?.addresses.length || isVirtual(service) ? undefined : service.addresses;
 }
 

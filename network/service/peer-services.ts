@@ -1,7 +1,12 @@
 /**
- * Applies what the other clusters of a mesh (peers) report about their services. If this cluster has the same service,
- * their backends are added to it. If only another cluster has a service, say `web`, it is created here with an address
- * and the DNS name `web.weir`. It does not get the plain name `web`.
+ * Lets containers use the services (load balancers) of other clusters. In a mesh, a group of connected weir clusters,
+ * the other clusters ("peers") report their services, and this file applies the reports.
+ *
+ * If this cluster has the same service, their backends are added to it. If only another cluster has a service, say
+ * `web`, it is created here with an address and the DNS name `web.weir`. It does not get the plain name `web`.
+ *
+ * `declared` has what labels, commands and peers ask for now. `known` has the services that are stored with their
+ * addresses; there, `cluster` is set for a service that exists only because of that peer.
  */
 import { UserError } from '../../base/core/index.ts';
 import type { Declarations } from './declarations.ts';
@@ -102,9 +107,9 @@ export class PeerServices {
     for (const cluster of clusters) {
       const created = known.all().filter((each) => each.cluster === cluster);
       if (created.length < MAX_SERVICES) return cluster;
-      const left = created.find((each) => this.#isUndeclared(each));
-      if (left === undefined) continue;
-      await remove(left);
+      const abandoned = created.find((each) => this.#isUndeclared(each));
+      if (abandoned === undefined) continue;
+      await remove(abandoned);
       return cluster;
     }
     throw new UserError(

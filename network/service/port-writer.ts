@@ -1,7 +1,12 @@
 /**
- * Writes the changed ports of services to the datapath. It also decides which service gets a host port that several
- * declare. A port key identifies one port of a service, such as "NETWORK-ID/web:80/tcp"; the service's key is the part
- * before the colon.
+ * Writes the ports of services (load balancers in front of containers) to the datapath, weir's BPF maps, if they have
+ * changed. A service's port can also be published on ports of the host, and several services may ask for the same host
+ * port. This file gives it to the first one, its owner, and passes it to the next when the owner releases it. It also
+ * records why a port could not be written, for `weir status`.
+ *
+ * A port key identifies one port of a service, such as "NETWORK-ID/web:80/tcp"; the service's key is the part before
+ * the last colon. Ports in `floating` and `bound` are published on a single address. A port is "in force" if the
+ * datapath has it now.
  */
 import { describeError, HostError, type Log, UserError } from '../../base/core/index.ts';
 import type { BalancedPort, Balancer } from './contract.ts';
@@ -102,8 +107,8 @@ export class PortWriter {
     }
     for (const port of ports) {
       claim(port);
-      const own = publishedIds(port).filter((id) => this.ownerOf(id, port.protocol) === port.key);
-      this.#set(written, withOnly(port, own), isStrict);
+      const ownedIds = publishedIds(port).filter((id) => this.ownerOf(id, port.protocol) === port.key);
+      this.#set(written, withOnly(port, ownedIds), isStrict);
     }
     if (written.size === 0) this.#written.delete(service);
     return newOwners;

@@ -1,16 +1,18 @@
 /**
- * Keeps the services of this host, with their addresses and backends. Several independent sources can declare the same
- * service: container labels, `weir service create` and Docker Swarm. Other clusters can add backends. Containers come
- * and go, but clients need an address that stays. A slice is a block of addresses in a cluster-wide subnet that belongs
- * to one host (cluster/claims/slices.ts).
+ * Keeps the services of this host. A service is a load balancer in front of containers, its backends: containers come
+ * and go, but clients need an address that stays. Several independent sources can ask for the same service, or
+ * "declare" it: container labels, `weir service create` (whose ports are called definitions) and Docker Swarm. Other
+ * clusters can add backends.
  *
- * So declarations and services are kept apart. `Declarations` has what the sources declare now, `KnownServices` stores
- * each service with its addresses, and `BackendStates` has the health of the backends. `ServiceWriter` combines the
- * three and writes the result to the datapath. Changes run one at a time, and a change that fails is undone.
+ * `Declarations` has what the sources declare now, `KnownServices` stores each service with its addresses, and
+ * `BackendStates` has the health of the backends. `ServiceWriter` combines the three and writes the result to the
+ * datapath, weir's BPF maps. This file coordinates them: changes run one at a time, and a change that fails is undone.
  *
  * For example, the first container with `weir.service=web:80` creates the service and reserves its address. The
  * container is `starting`, and gets connections once it is `healthy`. After the last container has left, port 80
  * refuses connections, and the service keeps its address for a day, unless its subnet runs out of addresses.
+ *
+ * A member is a container on one network; its `node` is set if it runs on another host.
  */
 import {
   type Clock,
@@ -54,8 +56,8 @@ export interface RegistryOptions {
   names: Names;
   floating: FloatingAddresses;
   /**
-   * Whether this host has a slice of a network's subnets. Only on a cluster-wide network can it have none. Default:
-   * true.
+   * Whether this host has addresses to allocate on a network. On a cluster-wide network it has none until it has taken
+   * a block of the subnet (a slice, cluster/claims/slices.ts). Default: true.
    */
   hasSubnets?: (networkId: string) => boolean;
   log: Log;
@@ -433,7 +435,7 @@ export class ServiceRegistry {
   ): Promise<void> {
     const added: ServiceRef[] = [];
     const before = services.map((service) => this.#known.find(serviceKey(service)));
-    const isUnnamed = before.some((known) => !isOwn(known) || known.addresses.length === 0);
+    const mayGetDnsName = before.some((known) => !isOwn(known) || known.addresses.length === 0);
     try {
       for (const service of services) {
         const ports = this.#declared.portsOf(service);
@@ -447,7 +449,7 @@ export class ServiceRegistry {
         this.#writer.update(service, isStrict);
         if (isStrict) await this.floating.assign(service);
       }
-      if (isUnnamed) this.#writer.updateNames();
+      if (mayGetDnsName) this.#writer.updateNames();
     } catch (error) {
       await undo();
       for (const service of services) this.#writer.update(service);

@@ -1,7 +1,11 @@
 /**
- * Removes services that nothing declares any more. An ordinary service keeps its address for a day, so that it has the
- * same one when its containers are created again. It is removed earlier if its subnet runs out of addresses. The
- * services of a removed network, and those of Docker Swarm, are removed at once.
+ * Decides when an unused service is removed, so that its virtual address returns to the subnet. A service is a load
+ * balancer in front of containers. It is unused when nothing "declares" it any more: no container label, no `weir
+ * service create`, no task of Docker Swarm and no other cluster.
+ *
+ * An ordinary service keeps its address for a day, so that it has the same one when its containers are created again.
+ * It is removed earlier if its subnet runs out of addresses. The services of a removed network, and those of Docker
+ * Swarm (`isVirtual`), are removed at once. `known` has all stored services.
  */
 import type { Clock } from '../../base/core/index.ts';
 import type { Networks } from './contract.ts';
@@ -75,13 +79,13 @@ export class Removals {
    */
   async oldest(subnet: string): Promise<boolean> {
     const { known, networks, remove } = this.#options;
-    const isThere = ({ networkId }: ServiceRef): boolean =>
+    const isInSubnet = ({ networkId }: ServiceRef): boolean =>
       networks.find(networkId)?.pools.includes(subnet) === true;
     const service =
-      this.#unused.oldest(this.#undeclared().filter(isThere)) ??
+      this.#unused.oldest(this.#undeclared().filter(isInSubnet)) ??
       known
         .all()
-        .findLast((each) => each.cluster !== undefined && each.addresses.length > 0 && isThere(each));
+        .findLast((each) => each.cluster !== undefined && each.addresses.length > 0 && isInSubnet(each));
     if (service !== undefined) await remove(service);
     return service !== undefined;
   }

@@ -1,6 +1,11 @@
 /**
- * Computes a port of a service: merges what the sources declare, such as labels and commands, and turns the result into
- * the list of usable backends that the datapath gets.
+ * Computes what the datapath needs to balance one port of a service (a load balancer in front of containers). Container
+ * labels, `weir service create` and Docker Swarm can all declare the same port. `declaredPorts` merges what these
+ * sources say, and `balancedPort` reduces the result to the backends that may get new connections.
+ *
+ * A backend's `member` is its container, whose `node` is set if it runs on another host. `publish` has the ports of the
+ * host that lead to the service, and `floating` those on single addresses. "Peers" are other clusters, whose backends
+ * are used only while this cluster has no usable one.
  */
 import { cidrContains, parseCidr } from '../../base/core/index.ts';
 import type { BackendStates } from './backend-states.ts';
@@ -99,8 +104,8 @@ export function serviceInPortKey(key: string): string {
 
 /** Returns the port for pings, which any backend answers. */
 export function pingPort(service: KnownService, ports: readonly BalancedPort[]): BalancedPort {
-  const own = ports.filter(({ isOnPeers }) => !isOnPeers).flatMap((port) => port.backends);
-  const all = own.length > 0 ? own : ports.flatMap((port) => port.backends);
+  const ofThisCluster = ports.filter(({ isOnPeers }) => !isOnPeers).flatMap((port) => port.backends);
+  const all = ofThisCluster.length > 0 ? ofThisCluster : ports.flatMap((port) => port.backends);
   const backends = new Map(all.map((backend) => [backend.address, backend]));
   return {
     key: `${serviceKey(service)}:0/icmp`,
@@ -110,7 +115,7 @@ export function pingPort(service: KnownService, ports: readonly BalancedPort[]):
     affinitySeconds: 0,
     addresses: service.addresses,
     backends: [...backends.values()].map((backend) => ({ ...backend, port: 0, weight: 1 })),
-    ...(all.length > own.length && { isOnPeers: true }),
+    ...(all.length > ofThisCluster.length && { isOnPeers: true }),
   };
 }
 
@@ -144,7 +149,7 @@ export function balancedPort(
       })),
     ),
     ...(ofPeers.length > 0 && { backends: ofPeers, isOnPeers: true }),
-    ...(isPublished(port) && { relayed: ownTargets(port) }),
+    ...(isPublished(port) && { relayed: localTargets(port) }),
   };
 }
 
@@ -180,7 +185,7 @@ export function isOfOtherHosts({ origins, backends }: ServicePort): boolean {
 }
 
 /** Returns the addresses and ports of all backends that are not containers of other hosts, in any state. */
-function ownTargets({ backends }: ServicePort): { address: string; port: number }[] {
+function localTargets({ backends }: ServicePort): { address: string; port: number }[] {
   return backends
     .filter(({ member }) => member?.node === undefined)
     .flatMap(({ addresses, port }) => addresses.map((address) => ({ address, port })));

@@ -1,9 +1,11 @@
 /**
- * Stores services with their ports, and decides which of them get a virtual address on this host.
+ * Decides which services (load balancers in front of containers) get a virtual address on this host, and which of their
+ * ports are stored. `known` (known-services.ts) then stores the service and reserves the address. `declared` has the
+ * ports that labels, commands and other clusters ("peers") ask for now.
  *
- * The addresses of a cluster-wide network come from a slice, a block of its subnet that belongs to one host
- * (cluster/claims/slices.ts). A host that does not use the network takes no slice. So on that host, the network's
- * services have no virtual address, and work only through their published ports.
+ * Not every service gets an address. The addresses of a cluster-wide network come from a slice, a block of its subnet
+ * that belongs to one host (cluster/claims/slices.ts). A host that does not use the network takes no slice. So on that
+ * host, the network's services have no virtual address, and work only through their published ports.
  */
 import { describeError, type Log, UserError } from '../../base/core/index.ts';
 import type { Networks } from './contract.ts';
@@ -31,34 +33,44 @@ export class ServiceStore {
   }
 
   /**
-   * Stores a service, and returns whether it is new. With `isWanted`, it gets addresses even if this host does not use
-   * its network. If its subnet is full, it gets the address of an unused service. It keeps former ports that another
-   * cluster still has.
+   * Stores a service, and returns whether it is new. With `mustHaveAddresses`, it gets addresses even if this host does
+   * not use its network. If its subnet is full, it gets the address of an unused service. Stored ports that are not in
+   * `ports` stay if another cluster still has them.
    */
-  set(service: ServiceRef, ports: readonly KnownPort[], isWanted = false): Promise<boolean> {
+  set(service: ServiceRef, ports: readonly KnownPort[], mustHaveAddresses = false): Promise<boolean> {
     const { known, declared } = this.#options;
     const before = known.find(serviceKey(service));
     const kept = (isOwn(before) ? before.ports : []).filter(
       (port) => declared.peers.has(service, port) && !ports.some((each) => isSamePort(each, port)),
     );
-    return this.setOnly(service, [...ports, ...kept], isWanted);
+    return this.setOnly(service, [...ports, ...kept], mustHaveAddresses);
   }
 
   /** Does the same as `set`, but keeps no former ports. */
-  async setOnly(service: ServiceRef, ports: readonly KnownPort[], isWanted = false): Promise<boolean> {
+  async setOnly(
+    service: ServiceRef,
+    ports: readonly KnownPort[],
+    mustHaveAddresses = false,
+  ): Promise<boolean> {
     const { known, declared, networks, removals } = this.#options;
     const virtual = declared.swarm.addressesOf(service);
     try {
-      return await known.set(service, ports, { virtual, needsAddresses: isWanted || this.isUsed(service) });
+      return await known.set(service, ports, {
+        virtual,
+        needsAddresses: mustHaveAddresses || this.isUsed(service),
+      });
     } catch (error) {
       const [subnet = ''] = networks.find(service.networkId)?.pools ?? [];
       const isFull = error instanceof UserError && error.code === 'POOL_EXHAUSTED';
       if (!isFull || !(await removals.oldest(subnet))) throw error;
-      return this.setOnly(service, ports, isWanted);
+      return this.setOnly(service, ports, mustHaveAddresses);
     }
   }
 
-  /** Stores which ports remain. A failure does not matter: the next container that declares the service repeats it. */
+  /**
+   * Stores the ports that are now declared for each service, and notes a service without any as unused. A failure is
+   * only logged: the next container that declares the service repeats the write.
+   */
   async setPorts(services: readonly ServiceRef[]): Promise<void> {
     const { declared, removals, log } = this.#options;
     try {

@@ -1,8 +1,11 @@
 /**
- * Writes services to the datapath's load balancer, and their names to its DNS map. For each service it combines the
- * stored addresses, the ports and backends that are declared now, and the health of those backends. The registry
- * (registry.ts) calls it after each change. It also lists the result for `weir service list`, and the ports that could
- * not be published for `weir status`.
+ * Makes services work: writes them to the load balancer in weir's BPF maps (the datapath), and their names to its DNS
+ * map. A service is a virtual address in front of containers, its backends. For each one, this file combines the stored
+ * addresses (`known`), the ports and backends that labels and commands ask for now (`declared`), and the health of
+ * those backends (`states`). The registry (registry.ts) calls it after each change.
+ *
+ * It also lists the result for `weir service list`, and the ports that could not be published for `weir status`. A host
+ * port is published on all addresses of the host, and a `floating` one on a single address.
  */
 import { describeError, type Log } from '../../base/core/index.ts';
 import type { BackendStates } from './backend-states.ts';

@@ -1,3 +1,8 @@
+/**
+ * Builds the line `services` of `weir status`, which tells the user whether published ports work. It covers the ports
+ * of `docker run -p` and those of services, weir's load balancers. It also names the services that currently send their
+ * connections to another cluster, because they have no usable backend in this one.
+ */
 import type { api } from '../../base/core/index.ts';
 import type { ServiceRegistry } from './registry.ts';
 import type { ServiceView } from './view.ts';
@@ -13,7 +18,7 @@ interface Ports {
 const MAX_NAMED = 5;
 
 /** Returns a text for each service that uses backends of other clusters. Those that this cluster has declared come first. */
-function onPeers(found: readonly ServiceView[]): string[] {
+function failoverNotes(found: readonly ServiceView[]): string[] {
   const ordered = found.toSorted((a, b) => Number(a.cluster !== undefined) - Number(b.cluster !== undefined));
   const all = ordered.flatMap(({ name, network, peers = [] }) => {
     const clusters = [...new Set(peers.filter(({ isUsed }) => isUsed).map(({ cluster }) => cluster))];
@@ -37,8 +42,10 @@ export function servicesStatus(services: ServiceRegistry, datapath: Ports): api.
   const ofServices = found.reduce((sum, { hostPorts }) => sum + hostPorts.length, 0);
   return {
     state: warnings.length > 0 ? 'warning' : 'ok',
-    message: [`${datapath.ports.count + ofServices} ports published`, ...onPeers(found), ...warnings].join(
-      ', ',
-    ),
+    message: [
+      `${datapath.ports.count + ofServices} ports published`,
+      ...failoverNotes(found),
+      ...warnings,
+    ].join(', '),
   };
 }

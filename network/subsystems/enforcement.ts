@@ -1,7 +1,10 @@
 /**
- * Completes the agent's start. Up to this point, the datapath has worked with the state that the previous agent left.
- * This subsystem puts the restored endpoints, services and policy into force, and removes every other entry as leaked.
- * So each subsystem that restores entries in the datapath must precede this one.
+ * Completes a start of the agent without interrupting running containers. While the agent restores its state, the
+ * datapath (weir's BPF programs and maps) keeps working with the entries that the previous agent process has left.
+ *
+ * `enforcementSubsystem` then switches over: it puts the restored endpoints, services and policy into force, and
+ * removes every other entry as leaked. So each subsystem (part of the agent) that restores entries in the datapath must
+ * be opened before this one, or its entries are removed.
  */
 import { defineSubsystem } from '../../base/feature/index.ts';
 import {

@@ -16,7 +16,10 @@ import { poolUse } from '../pool-use.ts';
 import { clusterRanges, dockerPools, hostRoutes, openIpam } from '../prefixes.ts';
 import { networkSettings } from '../settings.ts';
 
-/** The callbacks through which IPAM queries the subsystems that use it. The result of the first listener is used. */
+/**
+ * Lets the address allocator ask questions of subsystems that are opened after it, and so cannot be passed to it. These
+ * add listeners here. The result of the first listener is used.
+ */
 export class AddressEvents {
   /**
    * Called when Docker requests an address. A listener finds out which container it is for, and which addresses other

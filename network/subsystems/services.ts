@@ -1,5 +1,8 @@
 /**
- * Connects the registry of services (../service/) to the store, the address allocator and the datapath's load balancer.
+ * The part of the agent that runs services, weir's load balancers in front of containers. ../service/ has their logic.
+ * This file connects it to the store, to the address allocator for virtual addresses, and to the BPF maps that balance
+ * connections and answer DNS names. It also provides `weir service create`, `update` and `delete` to the API, and the
+ * line `services` of `weir status`.
  */
 import { BugError, type Checks } from '../../base/core/index.ts';
 import { defineSubsystem, storeSubsystem } from '../../base/feature/index.ts';
@@ -17,7 +20,7 @@ import { nameMapSubsystem } from './datapath-parts.ts';
 import { datapathSubsystem } from './datapath.ts';
 import { networksSubsystem } from './networks.ts';
 
-/** The fallback for an agent without the feature of floating addresses. */
+/** The fallback for an agent without the feature of floating addresses, which can move between hosts. */
 const NO_FLOATING: FloatingAddresses = {
   find: () => undefined,
   check: () => {

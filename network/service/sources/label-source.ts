@@ -1,6 +1,10 @@
 /**
- * The source of the services that containers declare with the labels `weir.service` and `weir.publish`. Each such
- * container is a backend. A member is a container on one network; its `node` is set if it runs on another host.
+ * Finds the services (load balancers) that containers ask for with the labels `weir.service` and `weir.publish`. For
+ * example, all containers of a network with `weir.service=web:80` become the backends of port 80 of the service `web`.
+ * This file keeps the parsed labels of running containers, and returns them by service and by container.
+ *
+ * A member is a container on one network; its `node` is set if it runs on another host. `floating` has the ports that
+ * are published on a single address instead of all addresses of the host.
  */
 import type { Member } from '../contract.ts';
 import { type LabelledPort, parseLabels } from './labels.ts';

@@ -1,7 +1,8 @@
 /**
- * A source declares services. There are three: labels of containers (`LabelSource`), `weir service create`
- * (`DefinitionSource`) and Docker Swarm (`SwarmSource`). A service can have several: its ports and backends are those of
- * all sources.
+ * The common interface of everything that can ask for a service, which is a load balancer in front of containers, its
+ * backends. There are three such sources: labels of containers (`LabelSource`), `weir service create`
+ * (`DefinitionSource`) and Docker Swarm (`SwarmSource`). Several can declare the same service, which then has the ports
+ * and backends of all of them.
  */
 import type { Member, PortProtocol } from '../contract.ts';
 import type { FloatingPort } from './floating-port.ts';

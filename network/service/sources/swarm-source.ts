@@ -1,7 +1,10 @@
 /**
- * Services of Docker Swarm. On networks of the swarm, Docker resolves the name of a service to a virtual address, which
- * stands for all ports of its tasks. Backends are the tasks that weir connects: those on this host and, in a cluster, on
- * others.
+ * Makes the services of Docker Swarm reachable on weir networks. Docker resolves the name of such a service to a
+ * virtual address, and weir has to balance all ports of that address over the service's containers (tasks). This file
+ * keeps the virtual addresses that Docker has reported, and presents each as a weir service.
+ *
+ * The backends are the tasks on weir networks: those on this host and, in a cluster, on others. A member is a container
+ * on one network.
  */
 import type { Member } from '../contract.ts';
 import { declaredBackend } from './label-source.ts';
