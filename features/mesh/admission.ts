@@ -1,7 +1,8 @@
 /**
- * Decides whether this cluster can have a name and range in a mesh, and whether it can connect with another one. `weir
- * mesh init` and `weir mesh connect` run these checks first. Each host has its own routes and addresses, so every host is
- * checked.
+ * A mesh connects several weir clusters, each with a name and an address range for its containers. A name or range that
+ * is already in use would make rules match the wrong containers, or send packets to the wrong place. So
+ * `weir mesh init` and `weir mesh connect` first run the checks of this file, which throw on such a conflict. Each host
+ * has its own routes and addresses, so every host of this cluster is checked, also for whether it can use WireGuard.
  */
 import { cidrsOverlap, HostError, parseCidr, UserError } from '../../base/core/index.ts';
 import { type MeshMember, meshRanges, type Questions } from '../../cluster/index.ts';
@@ -91,19 +92,19 @@ export async function checkHosts(hosts: OwnHosts, query: HostQuery): Promise<str
   const asked = Promise.allSettled(
     others.map((name) => questions.askIfKnown(name, checkQuestion, query, ANSWER_MS)),
   );
-  requireFit(await hosts.check(query), `host ${hosts.node} of cluster ${query.self.name}`);
+  requireNoProblem(await hosts.check(query), `host ${hosts.node} of cluster ${query.self.name}`);
   const answers = await asked;
   return others.filter((name, at) => {
     // The filter keeps the hosts that have not answered. A problem in an answer throws.
     const answer = answers[at];
     if (answer?.status !== 'fulfilled') return true;
-    requireFit(answer.value as HostAnswer | undefined, `host ${name} of cluster ${query.self.name}`);
+    requireNoProblem(answer.value as HostAnswer | undefined, `host ${name} of cluster ${query.self.name}`);
     return false;
   });
 }
 
 /** Throws the problem in a host's answer. The answer is undefined if the host's version does not know the request. */
-function requireFit(answer: HostAnswer | undefined, host: string): void {
+function requireNoProblem(answer: HostAnswer | undefined, host: string): void {
   if (answer === undefined)
     throw new UserError('HOST_OUTDATED', `${host} has a version of weir without meshes`, {
       hint: 'upgrade weir on all hosts',

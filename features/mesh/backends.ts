@@ -1,8 +1,11 @@
 /**
- * Collects the backends that one other cluster has for the services on mesh networks. A service fails over to them
- * while it has no healthy backend in this cluster. The time that a change takes depends on the limits in this file, and
- * not on the number of containers. services.ts passes in each container that has changed, and `flush` writes the
- * affected services.
+ * Lets a load-balanced service fail over to another cluster of the mesh while it has no healthy backend in this
+ * cluster. For that, this file collects the backends that one other cluster (a "peer") has for each service port. They
+ * are its containers on mesh networks, the networks that connected clusters share.
+ *
+ * That cluster may have thousands, so only a limited number is used. The time that a change takes depends on these
+ * limits, and not on the number of containers. services.ts calls `set` for each container that has changed, and then
+ * `flush`, which writes the affected services.
  */
 import { ipFamily } from '../../base/core/index.ts';
 import {
@@ -44,7 +47,7 @@ export interface PeerBackendsOptions {
   write: (service: ServiceRef, ports: readonly PeerPort[]) => void;
 }
 
-/** A container, as this host sees it. */
+/** A container of the other cluster that may become a backend. `networkId` is this host's ID for its network. */
 export interface Candidate {
   container: PeerContainer;
   networkId: string;
@@ -78,7 +81,7 @@ export class PeerBackends {
   /** The containers that declare a service but are no backends, by address. */
   readonly #refused = new Map<string, { candidate: Candidate; reason: string }>();
   /** The addresses that were refused because of a limit. */
-  readonly #waiting = new Map<string, Candidate>();
+  readonly #refusedAtLimit = new Map<string, Candidate>();
   /** Whether a port was removed since the last `review`. */
   #hasNewRoom = false;
   #portCount = 0;
@@ -113,7 +116,7 @@ export class PeerBackends {
     const reason = this.#findLimit(candidate.networkId, declared.ports);
     if (reason === undefined) return this.#add(address, candidate, declared);
     this.#refused.set(address, { candidate, reason });
-    this.#waiting.set(address, candidate);
+    this.#refusedAtLimit.set(address, candidate);
   }
 
   /**
@@ -122,10 +125,11 @@ export class PeerBackends {
    */
   review(clusters: number): void {
     const budget = Math.floor(MAX_BACKENDS / Math.max(1, clusters));
-    const isDue = this.#hasNewRoom || budget > this.#budget;
+    const shouldRetry = this.#hasNewRoom || budget > this.#budget;
     this.#budget = budget;
     this.#hasNewRoom = false;
-    if (isDue) for (const [address, candidate] of [...this.#waiting]) this.set(address, candidate);
+    if (shouldRetry)
+      for (const [address, candidate] of [...this.#refusedAtLimit]) this.set(address, candidate);
   }
 
   /** Calls `write` for each service that has changed, or for all services if `#perPort` has changed. */
@@ -193,7 +197,7 @@ export class PeerBackends {
 
   #remove(address: string): void {
     this.#refused.delete(address);
-    this.#waiting.delete(address);
+    this.#refusedAtLimit.delete(address);
     for (const { service, id, port } of this.#portsOf.get(address) ?? []) {
       const groups = Object.values(port.groups);
       for (const group of groups) group.delete(address);

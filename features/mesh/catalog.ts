@@ -1,8 +1,10 @@
 /**
- * The records that this cluster exports to the other clusters of a mesh: one for each of its hosts, and one for each
- * address of a container on a mesh network. The other clusters need them to reach these containers, and to apply rules
- * to them. Each host has all records, so another cluster can read them from any host. feed.ts sends a `snapshot`, and
- * then each change.
+ * Builds the records that this cluster sends to the other clusters of a mesh, which need them to reach its containers
+ * and to apply rules to them. There is one record for each host of this cluster ("host/NAME"), and one for each address
+ * of a container on a mesh network, a network that the clusters share ("container/ADDRESS").
+ *
+ * Each host of this cluster keeps all records, so another cluster can read them from any host. feed.ts sends a
+ * `snapshot`, and then each change.
  */
 import { isDeepStrictEqual } from 'node:util';
 import { Listeners } from '../../base/core/index.ts';
@@ -64,11 +66,11 @@ export class Catalog {
   /** The records of containers, by address. */
   readonly #containers = new Map<string, ContainerRecord | OversizedRecord>();
   /** The containers of this host, by address. */
-  #own: ReadonlyMap<string, SharedContainer> = new Map();
+  #localContainers: ReadonlyMap<string, SharedContainer> = new Map();
 
   constructor(options: CatalogOptions) {
     this.#options = options;
-    options.containers.onPublishing.add(() => this.#updateOwn());
+    options.containers.onPublishing.add(() => this.#updateLocal());
     options.containers.onOthers.add((key) => this.#updateOthers(key));
   }
 
@@ -87,7 +89,7 @@ export class Catalog {
 
   /** Reads all containers again. */
   refresh(): void {
-    this.#updateOwn();
+    this.#updateLocal();
     this.#updateOthers(undefined);
   }
 
@@ -98,12 +100,12 @@ export class Catalog {
     this.#emit(changes);
   }
 
-  #updateOwn(): void {
+  #updateLocal(): void {
     const { node, containers } = this.#options;
-    const before = this.#own;
-    this.#own = containers.ownRecords();
-    const addresses = [...new Set([...before.keys(), ...this.#own.keys()])];
-    this.#emit(addresses.flatMap((address) => this.#set(node, address, this.#own.get(address))));
+    const before = this.#localContainers;
+    this.#localContainers = containers.ownRecords();
+    const addresses = [...new Set([...before.keys(), ...this.#localContainers.keys()])];
+    this.#emit(addresses.flatMap((address) => this.#set(node, address, this.#localContainers.get(address))));
   }
 
   /** Follows the containers of this cluster's other hosts. `changed` is a key "NODE/ADDRESS", or undefined for all. */
@@ -113,7 +115,7 @@ export class Catalog {
     const keys = changed === undefined ? [...new Set([...known(), ...others.keys()])] : [changed];
     const changes = keys.flatMap((key) => {
       const [node = '', address = ''] = key.split('/');
-      return this.#own.has(address) ? [] : this.#set(node, address, others.get(key));
+      return this.#localContainers.has(address) ? [] : this.#set(node, address, others.get(key));
     });
     this.#emit(changes);
   }

@@ -1,7 +1,10 @@
 /**
- * The agent's side of `weir mesh init`, `token`, `connect`, `disconnect` and `status`. The commands work on any host of
- * a cluster. A "peer" is a connected cluster. The commands change the shared store (registry.ts), and every host then
- * follows that change (mesh.ts).
+ * The agent's side of `weir mesh init`, `token`, `connect`, `disconnect` and `status`. These commands connect separate
+ * weir clusters to a "mesh", so that their containers reach each other. Each cluster gets a name and an address range
+ * (`init`), one prints a token, and the other connects with it. A "peer" is a connected cluster.
+ *
+ * The commands work on any host of a cluster: they change the cluster's etcd (registry.ts), and every host then follows
+ * that change (mesh.ts).
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type api, HostError, UserError } from '../../base/core/index.ts';
@@ -123,7 +126,7 @@ export class MeshCommands {
     const registered = await registry.read();
     const self = requireSelf(registered);
     const peer = registered.peers.find((each) => each.name === name);
-    // A "lost" peer is one whose connection has ended with `weir cluster recover`.
+    // `weir cluster recover` ends all connections, and lists the former peers as "lost" until the user removes them.
     const known = peer ?? (await registry.removeLost(name));
     if (known === undefined)
       throw new UserError('MESH_PEER_NOT_FOUND', `cluster ${self.name} is not connected with ${name}`, {
@@ -197,7 +200,7 @@ export function describeMember(
  * Merges the views that all hosts have of another cluster. Its state is `connected` or `unreachable` only if all hosts
  * that answer agree.
  */
-function merged(own: api.MeshCluster, others: readonly api.MeshCluster[]): api.MeshCluster {
+function mergeViews(own: api.MeshCluster, others: readonly api.MeshCluster[]): api.MeshCluster {
   return {
     ...own,
     state: others.every(({ state }) => state === own.state) ? own.state : 'partial',
@@ -221,18 +224,18 @@ export async function meshReport(sources: ReportSources): Promise<Omit<api.MeshS
       if (answer?.status !== 'fulfilled') return [];
       return describeMember(
         peer,
-        answer.value === undefined ? outdated(peer) : among(answer.value as PeerState[]),
+        answer.value === undefined ? stateOnOutdatedHost(peer) : among(answer.value as PeerState[]),
         host,
       );
     });
-    return merged(describeMember(peer, among(sources.states()), node), seen);
+    return mergeViews(describeMember(peer, among(sources.states()), node), seen);
   });
   const healthy = clusters.every(({ state, faults }) => state === 'connected' && faults.length === 0);
   return { healthy, clusters: clusters.toSorted((a, b) => (a.name < b.name ? -1 : 1)), unchecked };
 }
 
 /** Returns the state of a peer for a host of this cluster whose version of weir has no meshes. */
-function outdated({ name, cidr }: MeshMember): PeerState {
+function stateOnOutdatedHost({ name, cidr }: MeshMember): PeerState {
   const message = `cluster ${name} is not reachable with a version of weir without meshes: upgrade it`;
   return { name, cidr, state: 'unreachable', hosts: [], containers: 0, faults: [{ message }] };
 }

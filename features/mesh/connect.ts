@@ -1,6 +1,8 @@
 /**
- * Connects this cluster with the one that has made a token. This is the side that runs `weir mesh connect`. joining.ts
- * has the other side, and describes the exchange.
+ * Runs `weir mesh connect TOKEN`, which connects this cluster with the cluster that has printed the token, so that
+ * their containers reach each other. This file checks for conflicting names and ranges, and opens a TLS connection (a
+ * "link") to one of the hosts that the token lists. It sends this cluster's name and range, gets a shared secret, and
+ * stores the other cluster as a "peer". joining.ts has the other cluster's side of this exchange.
  */
 import { HostError, UserError } from '../../base/core/index.ts';
 import { tokenExpiry, MESH_KEYS, type MeshMember, type MeshPeer } from '../../cluster/index.ts';
@@ -132,14 +134,14 @@ async function reach(options: ConnectOptions, token: Token): Promise<Link> {
   for (const link of links) link.then((each) => each === first || each.close()).catch(() => {});
   if (first !== undefined) return first;
   const failures = (await Promise.all(attempts)).filter((result) => typeof result === 'string');
-  throw unreached(options, token, failures);
+  throw unreachableError(options, token, failures);
 }
 
 /**
  * Returns the error for a token whose hosts all failed. The other cluster decides whether a token has expired, so this
  * host's clock is used only to explain the failure.
  */
-function unreached(
+function unreachableError(
   options: ConnectOptions,
   { name, addresses, expires }: Token,
   failures: DialFailure[],

@@ -1,7 +1,8 @@
 /**
- * Checks the services that a container of another cluster declares. A declaration lists the service ports for which the
- * container is a backend, such as port 80 of `web`. It comes from the other cluster, so it is not trusted. Published
- * ports and selectors of that cluster are never read.
+ * A container of another cluster of the mesh can be a backend of load-balanced services here. The record that its
+ * cluster sends then has a "declaration", which lists the service ports that the container serves, such as port 80 of
+ * `web`, and its health. The other cluster is not trusted, so this file validates the declaration and limits its size.
+ * Published ports and selectors of that cluster are never read.
  */
 import { describeError } from '../../base/core/index.ts';
 import {

@@ -1,6 +1,8 @@
 /**
- * Maintains the WireGuard device to other clusters, and its peers. When a remote host has lost its sessions, WireGuard
- * recovers slowly: it repeats a handshake after 5 s, and begins a new one only after 15 s without a reply.
+ * Maintains the WireGuard device that carries containers' packets to the other clusters of a mesh. Each host of those
+ * clusters is a WireGuard peer. When such a host has lost its WireGuard sessions, as after a reboot, its containers are
+ * unreachable until the next handshake. WireGuard alone recovers slowly: it repeats a handshake after 5 s, and begins a
+ * new one only after 15 s without a reply.
  *
  * A peer that is removed and added again begins a handshake at once. This file calls that to "renew" the peer, and
  * renews each peer that does not answer probes. It does so every second in a "quick phase" of 15 s after the peer was
@@ -35,13 +37,14 @@ export interface DevicePeer extends WireguardPeer {
   /** Whether it answers probes. */
   isAnswering: boolean;
   /**
-   * Whether this host has ever opened a link to the peer's cluster. If not, there is no quick phase, because a renewal
-   * could only destroy a handshake that the peer has just begun.
+   * Whether this host has ever opened a TCP connection to the peer's cluster. If not, there is no quick phase, because
+   * a renewal could only destroy a handshake that the peer has just begun.
    */
   canDial: boolean;
 }
 
-interface Known {
+/** What decides when a peer is renewed next. */
+interface PeerTimers {
   /** The peer's endpoint, allowed IPs and session as JSON, to detect a change. */
   facts: string;
   /** The time at which `facts` last changed, by the monotonic clock. */
@@ -67,7 +70,7 @@ export class Device {
   /** The index of the device. It is 0 after `remove`, and undefined while the state of the device is unknown. */
   #ifindex: number | undefined;
   /** The state of each peer, by public key. */
-  #known = new Map<string, Known>();
+  #known = new Map<string, PeerTimers>();
 
   constructor(netlink: Netlink, object: Datapath['object'], key: { file: string; publicKey: string }) {
     [this.#netlink, this.#object, this.#key] = [netlink, object, key];
@@ -82,7 +85,7 @@ export class Device {
       this.#object.hasProgram({ name, ifindex: link.index }, 'ingress')
     )
       return;
-    [this.#ifindex, this.#known] = [undefined, new Map<string, Known>()];
+    [this.#ifindex, this.#known] = [undefined, new Map<string, PeerTimers>()];
     this.dueAt = 0;
     setMeshDevice(this.#object.maps, link?.index ?? 0);
     const ifindex = await openDevice(this.#netlink, this.#object, name);
@@ -102,7 +105,7 @@ export class Device {
   /** Replaces the peers, by public key. Those that stay keep their sessions, and the endpoints from which they send. */
   async setPeers(wanted: ReadonlyMap<string, DevicePeer>): Promise<void> {
     const before = this.#known;
-    const known = new Map([...wanted].map(([key, peer]) => [key, this.#note(before.get(key), peer)]));
+    const known = new Map([...wanted].map(([key, peer]) => [key, this.#updateTimers(before.get(key), peer)]));
     const isChanged =
       known.size !== before.size || [...known].some(([key, each]) => before.get(key) !== each);
     const due = chooseDue([...known.values()]);
@@ -114,8 +117,8 @@ export class Device {
   /** Writes the peers to the device, and renews those in `due` that need it. */
   async #write(
     wanted: ReadonlyMap<string, DevicePeer>,
-    known: ReadonlyMap<string, Known>,
-    due: ReadonlySet<Known>,
+    known: ReadonlyMap<string, PeerTimers>,
+    due: ReadonlySet<PeerTimers>,
   ): Promise<void> {
     const { peers: present } = await readDevice(MESH_DEVICE);
     const kept = new Map<string, WireguardPeer>();
@@ -133,7 +136,7 @@ export class Device {
   }
 
   /** Returns the updated state of a peer. It is a new object only if the peer is new, or its facts have changed. */
-  #note(known: Known | undefined, peer: DevicePeer): Known {
+  #updateTimers(known: PeerTimers | undefined, peer: DevicePeer): PeerTimers {
     const [facts, now] = [peerFacts(peer), monotonicClock.now()];
     const { canDial, isAnswering } = peer;
     if (known?.facts !== facts) return { facts, newAt: now, freshAt: now, canDial, isAnswering };
@@ -143,12 +146,12 @@ export class Device {
 }
 
 /** Whether a peer is in the quick phase, in which it is renewed every second. */
-function isQuick({ newAt, canDial }: Known): boolean {
+function isQuick({ newAt, canDial }: PeerTimers): boolean {
   return canDial && monotonicClock.now() < newAt + QUICK_MS;
 }
 
 /** Returns the peers that have neither answered nor been added within their interval. */
-function chooseDue(all: readonly Known[]): Set<Known> {
+function chooseDue(all: readonly PeerTimers[]): Set<PeerTimers> {
   const now = monotonicClock.now();
   const due = all.filter((known) => now >= known.freshAt + (isQuick(known) ? RENEW_MS : SLOW_MS));
   const slow = due.filter((known) => !isQuick(known)).toSorted((a, b) => a.freshAt - b.freshAt);
@@ -156,7 +159,7 @@ function chooseDue(all: readonly Known[]): Set<Known> {
 }
 
 /** Returns the time at which the next renewal may be due. It is Infinity if all peers answer. */
-function nextDue(all: readonly Known[]): number {
+function nextDue(all: readonly PeerTimers[]): number {
   const [silent, now] = [all.filter(({ isAnswering }) => !isAnswering), monotonicClock.now()];
   // This also applies to peers without `canDial`, because that can change at any time.
   if (silent.some(({ newAt }) => now < newAt + QUICK_MS)) return now;
@@ -164,9 +167,9 @@ function nextDue(all: readonly Known[]): number {
   return Math.min(...silent.map(({ freshAt }) => freshAt)) + SLOW_MS;
 }
 
-type Found = NonNullable<ReturnType<WireguardConfiguration['peers']['get']>>;
+type ConfiguredPeer = NonNullable<ReturnType<WireguardConfiguration['peers']['get']>>;
 
-function hasAddresses(found: Found, peer: DevicePeer): boolean {
+function hasAddresses(found: ConfiguredPeer, peer: DevicePeer): boolean {
   return found.allowedIps.toSorted().join() === peer.allowedIps.toSorted().join();
 }
 
@@ -175,7 +178,7 @@ function hasAddresses(found: Found, peer: DevicePeer): boolean {
  * works. If only the peer can reach this host, and not the reverse, the peer would not notice that the session has
  * ended.
  */
-function hasNewHandshake(found: Found, known: Known): boolean {
+function hasNewHandshake(found: ConfiguredPeer, known: PeerTimers): boolean {
   const since = isQuick(known)
     ? Math.floor(Date.now() / 1000) - PROOF_SECONDS
     : (Date.now() - SLOW_MS) / 1000;
@@ -186,6 +189,6 @@ function hasNewHandshake(found: Found, known: Known): boolean {
  * Returns whether a peer is still as it was added. Renewing it would change nothing but the moment of its next
  * handshake.
  */
-function isUntouched(found: Found, peer: DevicePeer, known: Known): boolean {
+function isUntouched(found: ConfiguredPeer, peer: DevicePeer, known: PeerTimers): boolean {
   return !isQuick(known) && !found.hasHandshake && found.endpoint === peer.endpoint;
 }

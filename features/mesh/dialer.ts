@@ -1,6 +1,7 @@
 /**
- * Opens links to the hosts of one other cluster of the mesh. A link is a TLS connection between two agents (link.ts),
- * over which they exchange the records of their containers. To "dial" is to open one.
+ * Decides which hosts of one other cluster of the mesh this host connects to, and retries failed attempts. Such a
+ * connection is a "link": TLS between two weir agents (link.ts), over which they tell each other their hosts and
+ * containers. To "dial" is to open a link. Without any link, this host does not learn of that cluster's containers.
  *
  * The hosts of the other cluster may be unable to connect to this one, for example if this cluster is behind NAT. So
  * two hosts of this cluster dial each of them. In addition, a host of this cluster that has no link at all dials the
@@ -18,9 +19,9 @@ const DIALERS = 2;
 /** The number of addresses that are dialled each second while there is no link at all. */
 const ATTEMPTS = 3;
 /** The maximum number of hosts without a link that one run considers. */
-const MISSING = 64;
+const MAX_MISSING_PER_RUN = 64;
 /** The maximum number of hosts that one run dials although they have been failing for longer than `QUICK_MS`. */
-const RETRIES = 4;
+const MAX_SLOW_RETRIES = 4;
 /** A host that has failed is dialled again each second for `QUICK_MS`, and then after each `SLOW_MS`. */
 const [QUICK_MS, SLOW_MS] = [30_000, 5_000];
 
@@ -104,13 +105,17 @@ export class Dialer {
     const { all, missing } = this.#findTargets();
     const isUsable = (address: string): boolean => !this.#options.isOwnAddress(address);
     const any = this.#options.feed.hasLinks ? [] : this.#turns.all.take(all, ATTEMPTS);
-    for (const address of [...any, ...this.#due(missing)].filter(isUsable)) void this.#dial(address);
+    for (const address of [...any, ...this.#dueAddresses(missing)].filter(isUsable)) void this.#dial(address);
   }
 
   /** Returns the addresses of `missing` to dial in this run. It continues in the list where the last run has ended. */
-  #due(missing: readonly string[]): string[] {
+  #dueAddresses(missing: readonly string[]): string[] {
     const [due, now]: [string[], number] = [[], monotonicClock.now()];
-    for (let seen = 0, retries = 0; seen < Math.min(missing.length, MISSING) && retries < RETRIES; seen++) {
+    for (
+      let seen = 0, retries = 0;
+      seen < Math.min(missing.length, MAX_MISSING_PER_RUN) && retries < MAX_SLOW_RETRIES;
+      seen++
+    ) {
       const [address = ''] = this.#turns.missing.take(missing, 1);
       const { lastAt = 0, failure } = this.#attempts.get(address) ?? {};
       const isSlow = failure !== undefined && now > failure.since + QUICK_MS;
@@ -121,6 +126,9 @@ export class Dialer {
     return due;
   }
 
+  /**
+   * Returns `all` addresses of the other cluster, and in `missing` those that this host must dial and has no link with.
+   */
   #findTargets(): { all: string[]; missing: string[] } {
     const { feed, hosts } = this.#options;
     // The addresses from `weir mesh connect` are needed only while there is no link, or no host is known.

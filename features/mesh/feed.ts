@@ -1,7 +1,9 @@
 /**
- * Manages the links of this host with one other cluster. A link is a TLS connection between two agents (link.ts), over
- * which they exchange records of hosts and containers. Every host of a cluster has all of its records, so this host
- * reads them from only one link, the "source". It sends its own cluster's records on every link that subscribes.
+ * Keeps this host informed of the hosts and containers of one other cluster of the mesh, even when single hosts of that
+ * cluster fail. Each host or container is described by a "record". Agents exchange records over "links", which are TLS
+ * connections (link.ts), and a `Session` runs the protocol on one link. Every host of a cluster has all records of that
+ * cluster, so this host reads them from only one link, the "source". It sends its own cluster's records on every link
+ * that subscribes.
  *
  * The best source is a host that answers and reaches its etcd. After each change of the source, the feed subscribes
  * again, gets a snapshot and then single changes. Records that a snapshot lacks are deleted, but only if the sender
@@ -56,7 +58,7 @@ export class Feed {
     step: 'asked',
   };
   /** The number of records that were sent in snapshots since the last beat. */
-  #served = 0;
+  #sentRecords = 0;
   /** The cached result of `linked`. */
   #linked: Set<string> | undefined;
   /** The sessions that the next call of `beat` has to look at. */
@@ -105,10 +107,10 @@ export class Feed {
       snapshot: () => this.#snapshot(),
       onBeat: () => {
         this.#linked = undefined;
-        this.#choose();
+        this.#chooseSource();
       },
       onDelivery: (delivery) => {
-        if (session === this.#source && !this.#isClosed) this.#take(delivery);
+        if (session === this.#source && !this.#isClosed) this.#applyDelivery(delivery);
       },
     });
     this.#sessions.add(session);
@@ -124,7 +126,7 @@ export class Feed {
 
   /** Sends the beats that are due, closes overfull links, and chooses the source. Call it each second. */
   beat(): void {
-    this.#served = 0;
+    this.#sentRecords = 0;
     const beat = JSON.stringify(this.#options.beat());
     // The interval for the other links is at least 2 s, so only the source gets a beat every second.
     const seconds = Math.max(2, Math.ceil(this.#sessions.size / LINKS_PER_SECOND));
@@ -140,7 +142,7 @@ export class Feed {
     this.#beating.add(sessions);
     const buffered = sessions.reduce((sum, session) => sum + session.buffered, 0);
     if (buffered > MAX_BUFFERED) this.#closeFullest();
-    this.#choose();
+    this.#chooseSource();
   }
 
   /** Requests that the other cluster removes this one. Resolves to whether it has. */
@@ -173,9 +175,9 @@ export class Feed {
 
   /** Returns this cluster's records for a subscriber, or undefined if too many were sent since the last beat. */
   #snapshot(): Change[] | undefined {
-    if (this.#served >= SERVED_PER_BEAT) return undefined;
+    if (this.#sentRecords >= SERVED_PER_BEAT) return undefined;
     const records = this.#options.snapshot();
-    this.#served += records.length;
+    this.#sentRecords += records.length;
     return records;
   }
 
@@ -183,7 +185,7 @@ export class Feed {
     this.#sessions.delete(session);
     this.#linked = undefined;
     if (session === this.#source) this.#source = undefined;
-    this.#choose();
+    this.#chooseSource();
   }
 
   /**
@@ -197,7 +199,7 @@ export class Feed {
   }
 
   /** Makes the best session the source. The present source stays unless another one is better. */
-  #choose(): void {
+  #chooseSource(): void {
     let [next, rank] = [this.#source, this.#rank(this.#source)];
     for (const session of this.#sessions) {
       if (rank === 0) break;
@@ -205,14 +207,14 @@ export class Feed {
     }
     const { step } = this.#reading;
     // The same source is subscribed to again if its snapshot was partial, or if refused records fit now.
-    const isLacking = step === 'partial' || (step === 'complete' && this.#options.records.hasRoomAgain);
-    if (next === this.#source && !(isLacking && rank < 2)) return;
+    const lacksRecords = step === 'partial' || (step === 'complete' && this.#options.records.hasRoomAgain);
+    if (next === this.#source && !(lacksRecords && rank < 2)) return;
     this.#source?.unsubscribe();
     [this.#source, this.#reading] = [next, { step: 'asked' }];
     next?.subscribe();
   }
 
-  #take(delivery: Delivery): void {
+  #applyDelivery(delivery: Delivery): void {
     const { records } = this.#options;
     const reading = this.#reading;
     if (delivery.type === 'begin') {

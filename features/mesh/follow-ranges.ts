@@ -1,7 +1,11 @@
 /**
- * Reacts to changes of the other clusters' ranges: updates the routes in containers, ends the connections with a
- * disconnected cluster, and reports overlaps. Each cluster of a mesh has its own address ranges. `meshPrefixes`
- * (cluster/mesh-prefixes.ts) lists them, and keeps the ranges of a disconnected cluster blocked for a while.
+ * Reacts when `weir mesh connect` or `disconnect` adds or removes another cluster. Each cluster of a mesh has its own
+ * address ranges. This file updates the routes to these ranges inside running containers, ends the open connections
+ * with a disconnected ("former") cluster, and warns in `weir status` if a range overlaps a route or subnet of this
+ * host.
+ *
+ * `meshPrefixes` (cluster/mesh-prefixes.ts) lists the ranges of this cluster (`own`) and of the others (`foreign`). It
+ * keeps those of a former cluster blocked ("closed") for a while, until `closedUntil`.
  */
 import { existsSync } from 'node:fs';
 import {
@@ -84,7 +88,7 @@ function rangeTasks(sources: Sources): TaskOptions[] {
       ...retry,
       everyMs: CHECK_MS,
       name: 'end connections with a former cluster',
-      run: () => (meshPrefixes.due().length > 0 ? endDue(sources) : undefined),
+      run: () => (meshPrefixes.due().length > 0 ? endConnectionsToFormerRanges(sources) : undefined),
     },
   ];
 }
@@ -93,7 +97,12 @@ function rangeTasks(sources: Sources): TaskOptions[] {
  * Ends the connections to the ranges of disconnected clusters that `meshPrefixes.due` lists. A range stays in that list
  * while the datapath has containers in it, so this runs again until they are gone.
  */
-async function endDue({ meshPrefixes, datapath, endpoints, runtime }: Sources): Promise<void> {
+async function endConnectionsToFormerRanges({
+  meshPrefixes,
+  datapath,
+  endpoints,
+  runtime,
+}: Sources): Promise<void> {
   for (const range of meshPrefixes.due()) {
     const connected = meshPrefixes.foreign.filter(({ closedUntil }) => closedUntil === undefined);
     const isFormer = formerAddresses(
@@ -136,21 +145,21 @@ export async function endFormerConnections(options: FormerConnections): Promise<
   // of the backend.
   const clients = new Set<string>();
   for await (const { source, destination } of datapath.conntrack.flows())
-    if (isFormer(destination.address)) clients.add(endText(source));
+    if (isFormer(destination.address)) clients.add(addressAndPort(source));
   const { services } = datapath.ipcache;
   const shouldEnd = (local: ConnectionEnd, remote: ConnectionEnd): boolean =>
-    isFormer(endAddress(remote)) || (services.has(endAddress(remote)) && clients.has(endText(local)));
+    isFormer(endAddress(remote)) || (services.has(endAddress(remote)) && clients.has(addressAndPort(local)));
   const end = (): boolean => {
     for (const transport of ['tcp', 'udp'] as const) selectConnections(shouldEnd, transport);
     return establishedSockets(() => true).some(({ remote }) => isFormer(endAddress(remote)));
   };
-  const left = [end(), ...namespaces.map((path) => endIn(path, end))];
+  const hasSocketsLeft = [end(), ...namespaces.map((path) => runInNamespace(path, end))];
   await datapath.conntrack.sweep(isFormer);
-  return left.includes(true);
+  return hasSocketsLeft.includes(true);
 }
 
 /** Runs `end` in a container's network namespace. Returns its result, or false if the namespace is gone. */
-function endIn(namespace: string, end: () => boolean): boolean {
+function runInNamespace(namespace: string, end: () => boolean): boolean {
   try {
     return inNetworkNamespace(namespace, end);
   } catch (error) {
@@ -165,6 +174,6 @@ function endAddress({ address }: ConnectionEnd): string {
   return parseAddress(address.replace(/^::ffff:(?=.*\.)/, ''));
 }
 
-function endText(end: ConnectionEnd): string {
+function addressAndPort(end: ConnectionEnd): string {
   return `${endAddress(end)} ${end.port}`;
 }

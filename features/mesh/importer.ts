@@ -1,6 +1,8 @@
 /**
- * Writes the containers of one other cluster to the datapath. There may be thousands, so each change is applied on its
- * own. A container that cannot be added, for example because a map is full, is retried later.
+ * Makes the containers of one other cluster of the mesh reachable from this host, and subject to its rules. For that,
+ * it writes each container's address, host and identity to the datapath (weir's BPF maps). An identity is the number
+ * that stands for a set of labels. There may be thousands of containers, so each change is applied on its own. A
+ * container that cannot be added, for example because a map is full, is retried later.
  *
  * Each cluster numbers its identities independently, so the numbers of two clusters collide. The importer adds the
  * label `weir:cluster`, and changes the number: this cluster gives each connected cluster an index (indexes.ts), which
@@ -62,7 +64,7 @@ export class Importer {
   readonly #options: ImporterOptions;
   readonly #identities: PeerIdentities;
   /** The addresses of this other cluster that the datapath has, each with its identity. */
-  readonly #held = new Map<string, PeerIdentity>();
+  readonly #inDatapath = new Map<string, PeerIdentity>();
   /** The reason why each address could not be added, starting with the one that has waited longest. */
   readonly #failed = new Map<string, string>();
   #isClosed = false;
@@ -89,7 +91,7 @@ export class Importer {
     try {
       await this.#options.onChange(changed);
     } finally {
-      for (const address of changed.filter((each) => !imported.has(each) && this.#held.has(each))) {
+      for (const address of changed.filter((each) => !imported.has(each) && this.#inDatapath.has(each))) {
         datapath.overlay.remove(address);
         this.#release(address);
       }
@@ -108,7 +110,7 @@ export class Importer {
    * the policy map.
    */
   async noteDisplaced(identity: number): Promise<void> {
-    const addresses = [...this.#held].flatMap(([address, { id }]) => (id === identity ? address : []));
+    const addresses = [...this.#inDatapath].flatMap(([address, { id }]) => (id === identity ? address : []));
     for (const address of addresses) {
       this.#release(address);
       if (this.#options.imported.delete(address))
@@ -120,13 +122,13 @@ export class Importer {
 
   /** Tries again some of the containers that have failed. */
   retry(): Promise<void> {
-    return this.update(this.#inTime([...this.#failed.keys()]));
+    return this.update(this.#untilTimeLimit([...this.#failed.keys()]));
   }
 
   /** Removes all containers. */
   close(): Promise<void> {
     this.#isClosed = true;
-    return this.update([...this.#held.keys()]);
+    return this.update([...this.#inDatapath.keys()]);
   }
 
   /** Yields addresses until `RETRY_MS` has passed. The caller handles each one before it takes the next. */
@@ -145,7 +147,7 @@ export class Importer {
     const host = record && this.#options.hostOf(record.node);
     this.#failed.delete(address);
     if (record === undefined || host === undefined)
-      return this.#held.has(address) && imported.delete(address);
+      return this.#inDatapath.has(address) && imported.delete(address);
     try {
       const { labels } = this.#add(address, record, host);
       const { identity: _, ...named } = record;
@@ -154,14 +156,14 @@ export class Importer {
       return !isDeepStrictEqual(before, container);
     } catch (error) {
       this.#failed.set(address, describeError(error));
-      return this.#held.has(address) && imported.delete(address);
+      return this.#inDatapath.has(address) && imported.delete(address);
     }
   }
 
   /** Writes a container to the datapath, and returns its identity. Throws an error if it is refused or does not fit. */
   #add(address: string, { name, identity: announced, labels }: ContainerRecord, host: string): PeerIdentity {
     const { datapath, peer } = this.#options;
-    const isNew = !this.#held.has(address);
+    const isNew = !this.#inDatapath.has(address);
     if (isNew) this.#options.admit(address);
     const named = this.#options.hasName(name) ? [`${NAME_LABEL}=${name}`] : [];
     const all = [...labels, ...named, `${CLUSTER_LABEL}=${peer.name}`].toSorted((a, b) => (a < b ? -1 : 1));
@@ -185,14 +187,14 @@ export class Importer {
       throw error;
     }
     this.#release(address);
-    this.#held.set(address, identity);
+    this.#inDatapath.set(address, identity);
     return identity;
   }
 
   #release(address: string): void {
-    const identity = this.#held.get(address);
+    const identity = this.#inDatapath.get(address);
     if (identity !== undefined) this.#identities.release(identity);
-    this.#held.delete(address);
+    this.#inDatapath.delete(address);
   }
 }
 

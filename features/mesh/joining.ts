@@ -1,6 +1,7 @@
 /**
- * Accepts another cluster that connects with a token of this one. The "caller" is the host that runs
- * `weir mesh connect` (connect.ts), and a "peer" is a connected cluster.
+ * Handles a host of another cluster on which the user runs `weir mesh connect` with a token of this cluster. That host
+ * is the "caller" (connect.ts). If the token is valid and names and ranges do not conflict, each cluster stores the
+ * other as a "peer", so that their containers can reach each other. A "link" is a TLS connection between two agents.
  *
  * The caller sends a `Hello`. This side stores the caller's cluster as a peer and sends a `Welcome`, or it sends a
  * `Refusal`. It keeps the peer only if the caller then confirms that it has stored this cluster too. The `Welcome` has

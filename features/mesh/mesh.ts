@@ -1,6 +1,7 @@
 /**
- * Runs this host's part of the mesh. Connected clusters share no store, so each host exchanges records directly with
- * hosts of the other clusters, and sends its containers' packets to them over WireGuard.
+ * Runs this host's part of a mesh, which connects separate weir clusters so that their containers reach each other.
+ * Connected clusters share no etcd. So each host exchanges "records", which describe hosts and containers, directly
+ * with hosts of the other clusters, and sends its containers' packets to them over WireGuard.
  *
  * `OwnCluster` holds the records that this cluster exports. For each connected cluster, a `Peer` opens TCP links
  * (`Dialer`), reads records from one of them (`Feed`), checks these (`PeerRecords`), and writes the containers to the
@@ -78,7 +79,7 @@ export class Mesh {
   /** The runs that are left until the next check of the kernel's routes. See `ROUTE_RUNS`. */
   #runsLeft = 0;
   /** Whether the paths to remote hosts must be computed again, because a cluster, host or route has changed. */
-  #hasOtherPaths = true;
+  #arePathsOutdated = true;
 
   /** Creates the key of this host, and connects the containers that were known before a restart. */
   static async restore(options: MeshOptions): Promise<Mesh> {
@@ -114,10 +115,10 @@ export class Mesh {
     });
     settings.onChange.add(() => this.#tasks.peers?.wake());
     policyLabels.onNames.add((names) =>
-      this.#each(({ importer }) => importer.updateWhere(({ name }) => names.includes(name))),
+      this.#forEachPeer(({ importer }) => importer.updateWhere(({ name }) => names.includes(name))),
     );
     datapath.enforcement.onMeshDisplaced.add(
-      (identity) => void this.#each(({ importer }) => importer.noteDisplaced(identity)),
+      (identity) => void this.#forEachPeer(({ importer }) => importer.noteDisplaced(identity)),
     );
   }
 
@@ -149,7 +150,7 @@ export class Mesh {
     await Promise.all(Object.values(this.#tasks).map((task) => task.stop()));
     this.#server?.close();
     for (const { feed } of this.#peers.values()) feed.close();
-    await this.#each(({ records }) => records.keepCopy(this.#options.store)).finally(() =>
+    await this.#forEachPeer(({ records }) => records.keepCopy(this.#options.store)).finally(() =>
       this.#paths.close(),
     );
   }
@@ -192,7 +193,7 @@ export class Mesh {
     );
   }
 
-  async #each(act: (peer: Peer) => void | Promise<void>): Promise<void> {
+  async #forEachPeer(act: (peer: Peer) => void | Promise<void>): Promise<void> {
     await Promise.all(Array.from(this.#peers.values(), async (peer) => act(peer)));
   }
 
@@ -214,7 +215,7 @@ export class Mesh {
       }
       const added = [...wanted.values()].filter(({ name }) => !this.#peers.has(name));
       for (const peer of added.toSorted((a, b) => a.index - b.index)) await this.#add(peer);
-      this.#hasOtherPaths = true;
+      this.#arePathsOutdated = true;
       for (const name of ['store', 'links', 'paths', 'probes', 'retry', 'indexes'] as const)
         this.#tasks[name]?.wake();
       await deleteOtherCopies(store, [...settings.peers.values()]);
@@ -238,7 +239,7 @@ export class Mesh {
         void (await Promise.all(this.view.onChange.emit(addresses).map(async (result) => result))),
       isSilent: (node) => this.#paths.isSilent(settings.name, node),
       onHosts: () => {
-        this.#hasOtherPaths = true;
+        this.#arePathsOutdated = true;
         this.#tasks.paths?.wake();
       },
     });
@@ -255,9 +256,9 @@ export class Mesh {
     const paths = this.#paths;
     if (this.#runsLeft-- <= 0) {
       this.#runsLeft = ROUTE_RUNS;
-      this.#hasOtherPaths ||= paths.hasOtherRoutes();
+      this.#arePathsOutdated ||= paths.hasOtherRoutes();
     }
-    if (this.#hasOtherPaths) return this.#setPaths();
+    if (this.#arePathsOutdated) return this.#setPaths();
     return paths.isDue ? this.#applyPaths() : undefined;
   }
 
@@ -267,9 +268,9 @@ export class Mesh {
       hosts,
       dialer,
     }));
-    this.#hasOtherPaths = false;
+    this.#arePathsOutdated = false;
     await inTurns(this.#paths.set(clusters)).catch((error: unknown) => {
-      this.#hasOtherPaths = true;
+      this.#arePathsOutdated = true;
       throw error;
     });
     // With hundreds of hosts, each of the following steps takes tens of milliseconds.
@@ -294,10 +295,12 @@ export class Mesh {
   async #retry(): Promise<number> {
     const peers = [...this.#peers.values()];
     if (peers.some(({ importer }) => importer.problem !== undefined))
-      await this.#each(({ importer }) => importer.retry());
+      await this.#forEachPeer(({ importer }) => importer.retry());
     await this.#services.retry();
     if (peers.some(({ records }) => !records.isCopied))
-      await this.#changes.run('', () => this.#each(({ records }) => records.keepCopy(this.#options.store)));
+      await this.#changes.run('', () =>
+        this.#forEachPeer(({ records }) => records.keepCopy(this.#options.store)),
+      );
     return BEAT_MS;
   }
 

@@ -1,7 +1,11 @@
 /**
- * Maintains the DNS names NAME.CLUSTER.weir for the containers of one cluster of a mesh. For example, `api.us.weir`
- * resolves to the addresses of `api` in the cluster `us`. The datapath answers the names that fit into its BPF map, and
- * the agent answers the rest with `resolve`. The time that a change takes does not depend on the number of containers.
+ * Lets containers find those of any cluster of a mesh by DNS, as NAME.CLUSTER.weir. For example, `api.us.weir` resolves
+ * to the addresses of `api` in the cluster `us`. One `ClusterNames` maintains the names of one cluster. The datapath
+ * (weir's BPF programs) answers the names that fit into its map, and the agent answers the rest with `resolve`. The
+ * time that a change takes does not depend on the number of containers.
+ *
+ * A name resolves only for clients in its "network group", a set of networks whose containers reach each other without
+ * rules.
  */
 import { describeError, ipFamily } from '../../base/core/index.ts';
 import type { NameMap } from '../../network/datapath/index.ts';
@@ -50,14 +54,14 @@ export class ClusterNames {
   readonly #domain: string;
   /** The names by "GROUP NAME", where GROUP is the number of the network group. */
   readonly #names = new Map<string, Name>();
-  readonly #ofAddress = new Map<string, Name[]>();
+  readonly #namesByAddress = new Map<string, Name[]>();
   readonly #changed = new Set<Name>();
   /** The names that the datapath's map has. */
   readonly #written = new Set<Name>();
   /** The names that do not fit into this cluster's share of the datapath's map. */
   readonly #omitted = new Set<Name>();
   /** The number of names that this cluster may have in the datapath's map: its equal part of `MAX_NAMES`. */
-  #share = MAX_NAMES;
+  #maxWritten = MAX_NAMES;
   #failure: string | undefined;
 
   constructor(options: ClusterNamesOptions) {
@@ -73,7 +77,7 @@ export class ClusterNames {
     const { cluster } = this.#options;
     if (this.#failure !== undefined) return `cannot update the names of cluster ${cluster}: ${this.#failure}`;
     if (this.#omitted.size === 0) return undefined;
-    return `cluster ${cluster} has more than ${this.#share} names: ${this.#omitted.size} resolve only for containers of Docker, while the agent runs`;
+    return `cluster ${cluster} has more than ${this.#maxWritten} names: ${this.#omitted.size} resolve only for containers of Docker, while the agent runs`;
   }
 
   /**
@@ -88,7 +92,7 @@ export class ClusterNames {
 
   /** Sets the container that has an address, or none. `flush` writes the change. */
   set(address: string, named: Named | undefined): void {
-    const before = this.#ofAddress.get(address) ?? [];
+    const before = this.#namesByAddress.get(address) ?? [];
     const names = named === undefined ? [] : this.#meshNames(named);
     const kind = named?.isLost ? 'lost' : ipFamily(address);
     for (const name of before)
@@ -96,8 +100,8 @@ export class ClusterNames {
         if (each !== kind || !names.includes(name)) name.addresses[each].delete(address);
     for (const name of names) name.addresses[kind].add(address);
     for (const name of [...before, ...names]) this.#changed.add(name);
-    if (names.length > 0) this.#ofAddress.set(address, names);
-    else this.#ofAddress.delete(address);
+    if (names.length > 0) this.#namesByAddress.set(address, names);
+    else this.#namesByAddress.delete(address);
   }
 
   /**
@@ -105,13 +109,13 @@ export class ClusterNames {
    * number of clusters that share the map.
    */
   review(clusters: number): void {
-    this.#share = Math.floor(MAX_NAMES / clusters);
-    const excess = this.#written.size > this.#share ? [...this.#written].slice(this.#share) : [];
+    this.#maxWritten = Math.floor(MAX_NAMES / clusters);
+    const excess = this.#written.size > this.#maxWritten ? [...this.#written].slice(this.#maxWritten) : [];
     for (const name of excess) {
       this.#written.delete(name);
       this.#changed.add(name);
     }
-    let room = this.#share - this.#written.size;
+    let room = this.#maxWritten - this.#written.size;
     for (const name of this.#omitted) {
       if (room-- <= 0) break;
       this.#changed.add(name);
@@ -135,7 +139,7 @@ export class ClusterNames {
     const { names, isOfPeer } = this.#options;
     const { name, group, addresses: all } = item;
     const exists = Object.values(all).some(({ size }) => size > 0);
-    const isWritten = exists && (this.#written.has(item) || this.#written.size < this.#share);
+    const isWritten = exists && (this.#written.has(item) || this.#written.size < this.#maxWritten);
     // The datapath gets one address of each family.
     const [[ip4], [ip6]] = [all[4], all[6]];
     const addresses = [ip4, ip6].filter((address) => address !== undefined);

@@ -6,7 +6,10 @@ import type { Store } from '../../base/kvstore/index.ts';
 import type { ServiceRegistry } from '../../network/service/index.ts';
 import type { ClusterContainers, ClusterHosts } from '../multi-host/index.ts';
 
-/** What this folder needs from the rest of the agent. */
+/**
+ * The parts of the running agent that `Mesh` (mesh.ts) and its helpers need. A mesh connects this cluster with other
+ * weir clusters, so that their containers reach each other.
+ */
 export interface MeshOptions {
   /** This cluster's name and range in the mesh, and the connected clusters. */
   settings: MeshSettings;

@@ -1,7 +1,8 @@
 /**
- * Maintains what this host reports about its own cluster to the other clusters of a mesh: the records of its hosts and
- * containers (catalog.ts), and whether its etcd answers. Without etcd, these records may be outdated. So the other
- * cluster then reads them from another host if it can, and shows a warning otherwise.
+ * Maintains what this host reports about its own cluster to the other clusters of a mesh, so that they can reach its
+ * containers: a record for each host and container (catalog.ts), and a heartbeat ("beat") that says whether this
+ * cluster's etcd answers. While etcd does not answer this host, its records may be outdated. The other cluster then
+ * reads them from another host if it can, and shows a warning otherwise.
  */
 import type { HostMesh } from '../../network/datapath/index.ts';
 import { Catalog } from './catalog.ts';
@@ -15,13 +16,13 @@ const STORE_MS = 1_500;
  * The number of failed checks in a row after which etcd counts as not answering. Checks are counted instead of time,
  * because this process may be stalled.
  */
-const MISSES = 2;
+const MAX_FAILED_CHECKS = 2;
 
 /**
  * While etcd answers, only every third call of `check` sends a request, because that costs more than all other work of
  * that second. Without any request, the watches on etcd would detect the failure about five seconds later.
  */
-const CALLS = 3;
+const CALLS_PER_CHECK = 3;
 /** The problem that is reported for a host of this cluster that has published no key for the mesh. */
 const OUTDATED = 'its agent has not started the mesh: start or upgrade it';
 
@@ -43,10 +44,10 @@ export class OwnCluster {
   readonly catalog: Catalog;
   readonly #options: MeshOptions;
   /**
-   * The failed checks in a row. It starts at the limit, because until the first answer the records are only those of
-   * the local copy.
+   * The failed checks in a row. It starts at the limit, because until etcd has answered once, this host knows only the
+   * records that it has saved before its restart.
    */
-  #misses = MISSES;
+  #failedChecks = MAX_FAILED_CHECKS;
   /** Whether `describe` has made a change that `check` has not passed on to the shared store yet. */
   #isUnpublished = false;
   #calls = 0;
@@ -61,7 +62,9 @@ export class OwnCluster {
   /** Returns this host's heartbeat for its links. It lists the members of etcd only while they do not answer. */
   beat(): Beat {
     const { node, urls } = this.#options.cluster;
-    return this.#misses < MISSES ? { node } : { node, silentStore: urls.map((url) => new URL(url).host) };
+    return this.#failedChecks < MAX_FAILED_CHECKS
+      ? { node }
+      : { node, silentStore: urls.map((url) => new URL(url).host) };
   }
 
   /** Sets what other clusters need to know of this host. */
@@ -77,14 +80,14 @@ export class OwnCluster {
 
   /** Checks etcd, and publishes a change of this host sooner than the cluster's own task would. */
   check(): Promise<void> | undefined {
-    const isDue = ++this.#calls % CALLS === 0 || this.#misses > 0 || this.#isUnpublished;
+    const isDue = ++this.#calls % CALLS_PER_CHECK === 0 || this.#failedChecks > 0 || this.#isUnpublished;
     return isDue ? this.#check() : undefined;
   }
 
   async #check(): Promise<void> {
     const { cluster, hosts } = this.#options;
     const isAnswered = await answersInTime(cluster.store);
-    this.#misses = isAnswered ? 0 : this.#misses + 1;
+    this.#failedChecks = isAnswered ? 0 : this.#failedChecks + 1;
     // `namesake` is another host with this one's name, whose record must not be overwritten.
     if (!isAnswered || !this.#isUnpublished || !cluster.nodes.isKnown || cluster.nodes.namesake !== undefined)
       return;

@@ -1,7 +1,11 @@
 /**
- * The encrypted paths from this host to the hosts of all other clusters, and what probes show about them. A path is a
- * WireGuard peer with its MTU. The datapath identifies a remote host by a number that is derived from the host's public
- * key. The host's addresses inside the tunnel are computed from that number too.
+ * Lets this host's containers send packets to the hosts of the other clusters in a mesh, and finds out which of those
+ * hosts are reachable. A "path" is the WireGuard peer for one remote host, with its MTU. This file writes the paths to
+ * the WireGuard device (device.ts) and to the BPF maps, and sends probes along them. The remote kernel answers a probe
+ * even while its agent is stopped, and reports how long ago that agent has last sent one (`idleSeconds`).
+ *
+ * The BPF programs identify a remote host by a number that is derived from the host's public key. The host's addresses
+ * inside the tunnel are computed from that number too.
  */
 import { createHmac } from 'node:crypto';
 import { isDeepStrictEqual } from 'node:util';
@@ -92,15 +96,15 @@ export class Paths {
   /** The device and the paths that were last written to the maps, so that an identical write is skipped. */
   #written: unknown;
   /**
-   * The index of the device for which the paths were last written to the maps. `#hasPeers` is whether the device has
-   * the current peers. A change resets both.
+   * The index of the device for which the paths were last written to the maps. `#arePeersCurrent` is whether the device
+   * has the current peers. A change resets both.
    */
   #writtenFor: number | undefined;
-  #hasPeers = false;
+  #arePeersCurrent = false;
   /** The probe results that were last applied for each host. */
   readonly #seen = new WeakMap<ProbedHost, { isStopped: boolean; mtu: number | undefined }>();
   /** Whether the next round probes all hosts, because the paths have changed. */
-  #wantsAll = false;
+  #shouldProbeAll = false;
   /** The last check of the device. */
   #checked = { at: -Infinity, hostChanges: 0 };
   /**
@@ -118,7 +122,7 @@ export class Paths {
     this.#probes = new Probes({ ...object.maps, probes: object.maps.meshProbes });
     this.#prober.onChange.add((hosts) => {
       for (const { name, state } of hosts) this.onReachability.emit(name, state === 'reachable');
-      this.#hasPeers = false;
+      this.#arePeersCurrent = false;
       this.onHealth.emit();
     });
   }
@@ -178,7 +182,7 @@ export class Paths {
     }
     this.#paths = paths;
     this.#routes = [...this.#paths.values()];
-    [this.#writtenFor, this.#hasPeers, this.#wantsAll] = [undefined, false, true];
+    [this.#writtenFor, this.#arePeersCurrent, this.#shouldProbeAll] = [undefined, false, true];
     this.#prober.set(
       new Map(
         [...this.#paths].map(([name, { number, mtu }]) => [
@@ -193,7 +197,7 @@ export class Paths {
   /** Whether `apply` has work, or has to check the device. */
   get isDue(): boolean {
     const [now, { at, hostChanges }] = [monotonicClock.now(), this.#checked];
-    const isCurrent = this.#hasPeers && this.#writtenFor !== undefined && now < this.device.dueAt;
+    const isCurrent = this.#arePeersCurrent && this.#writtenFor !== undefined && now < this.device.dueAt;
     return !isCurrent || hostChanges !== this.#datapath.uplinks.onRefresh.count || now >= at + CHECK_MS;
   }
 
@@ -202,13 +206,13 @@ export class Paths {
     this.#checked = { at: monotonicClock.now(), hostChanges: this.#datapath.uplinks.onRefresh.count };
     try {
       await (hasClusters ? this.device.open() : this.device.remove()).finally(() => this.#writePaths());
-      if (hasClusters && (!this.#hasPeers || monotonicClock.now() >= this.device.dueAt)) {
-        this.#hasPeers = true;
+      if (hasClusters && (!this.#arePeersCurrent || monotonicClock.now() >= this.device.dueAt)) {
+        this.#arePeersCurrent = true;
         await this.device.setPeers(this.#peers());
       }
       this.problem = undefined;
     } catch (error) {
-      this.#hasPeers = false;
+      this.#arePeersCurrent = false;
       this.problem = describeError(error);
     }
   }
@@ -221,9 +225,9 @@ export class Paths {
     };
     const { probed, hosts } = this.#prober;
     try {
-      return this.#prober.round(transport, this.#wantsAll || hosts.size <= FEW_HOSTS);
+      return this.#prober.round(transport, this.#shouldProbeAll || hosts.size <= FEW_HOSTS);
     } finally {
-      this.#wantsAll = false;
+      this.#shouldProbeAll = false;
       this.#follow(probed);
     }
   }
@@ -238,14 +242,14 @@ export class Paths {
    * `onHealth`.
    */
   #follow(probed: Iterable<ProbedHost>): void {
-    let hasOtherHealth = false;
+    let hasHealthChanged = false;
     for (const host of probed) {
       const [before, now] = [this.#seen.get(host), { isStopped: isStopped(host), mtu: host.mtu.size }];
       if (now.mtu !== before?.mtu) this.#writtenFor = undefined;
-      hasOtherHealth ||= now.isStopped !== (before?.isStopped ?? false);
+      hasHealthChanged ||= now.isStopped !== (before?.isStopped ?? false);
       this.#seen.set(host, now);
     }
-    if (hasOtherHealth) this.onHealth.emit();
+    if (hasHealthChanged) this.onHealth.emit();
   }
 
   /** Returns a function for the MTU of the path to an address. */

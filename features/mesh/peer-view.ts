@@ -1,6 +1,7 @@
 /**
- * What this host knows of other clusters, for the parts that use their containers or report on them. A "peer" is a
- * connected cluster.
+ * The types through which DNS names, services and `weir mesh status` see the other clusters of a mesh: their
+ * containers, and the state and faults of the connection with each. A "peer" is a connected cluster. mesh.ts and
+ * state.ts fill them.
  */
 import type { Listeners } from '../../base/core/index.ts';
 
@@ -31,9 +32,9 @@ export interface PeerView {
   readonly onChange: Listeners<[addresses: readonly string[]], void | Promise<void>>;
   /** Called when `isLost` or `isStopped` may have changed. */
   readonly onHealth: Listeners;
-  /** Whether its host does not answer, or has rebooted. */
+  /** Whether the container's host does not answer, or has rebooted since it published the container. */
   isLost(container: PeerContainer): boolean;
-  /** Whether its host has had no agent for so long that the state of a backend is too old. */
+  /** Whether the agent on the container's host has been stopped for so long that the container's health is outdated. */
   isStopped(container: PeerContainer): boolean;
 }
 

@@ -1,6 +1,8 @@
 /**
- * The records that clusters exchange, and their checks. Hosts of all versions must agree on them. Another cluster is not
- * trusted, so each `read` function checks types and sizes, and copies only the fields that it knows.
+ * Connected clusters of a mesh tell each other their hosts and containers, so that these can reach each other. This
+ * file defines the two kinds of record for that, "host/NAME" and "container/ADDRESS", and validates received ones.
+ * Hosts of all versions must agree on the format. Another cluster is not trusted, so each `read` function checks types
+ * and sizes, and copies only the fields that it knows.
  */
 import { cidrContains, tryAddress } from '../../base/core/index.ts';
 import type { Cidr } from '../../base/core/index.ts';
@@ -114,7 +116,7 @@ export function readContainer(
   if (isTooLarge === true) return TOO_LARGE;
   const labels = readLabels(all);
   if (!isName(node) || !isName(name) || !isName(network)) return 'a name is not valid';
-  if (!isNumberOfContainers(identity) || labels === undefined) return 'its identity is not valid';
+  if (!isContainerIdentity(identity) || labels === undefined) return 'its identity is not valid';
   const record = { node, name, network, identity, labels, ...readOptionalFields(fields) };
   return recordSize(record) > MAX_RECORD ? TOO_LARGE : record;
 }
@@ -123,7 +125,7 @@ export function readContainer(
  * Whether a value is an identity that a cluster may give its own containers: not reserved, and without the index of a
  * cluster.
  */
-function isNumberOfContainers(value: unknown): value is number {
+function isContainerIdentity(value: unknown): value is number {
   return (
     typeof value === 'number' &&
     Number.isInteger(value) &&

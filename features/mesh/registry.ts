@@ -1,8 +1,10 @@
 /**
- * Reads and changes the mesh's keys in this cluster's shared store, for the `weir mesh` commands: the cluster's own
- * name and range, its tokens, and its "peers", which are the connected clusters. This host's copy of these keys
- * (`MeshSettings`) follows the store through a watch, so it lags behind a write. A change therefore resolves only when
- * that copy shows it.
+ * Stores what the `weir mesh` commands decide, in this cluster's etcd, from which all its hosts read it: the cluster's
+ * own name and address range in the mesh, the tokens with which other clusters can connect, and its "peers", which are
+ * the connected clusters. It also has the lock that lets only one such command run in the cluster.
+ *
+ * This host's copy of these keys (`MeshSettings`) follows etcd through a watch, so it lags behind a write. A change
+ * therefore resolves only when that copy shows it.
  */
 import { randomBytes } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -90,7 +92,7 @@ export class Registry {
   async setSelf({ name, cidr }: MeshMember, registered: Registered): Promise<void> {
     await this.deleteTokens();
     await this.#replaceSelf({ name, cidr, lastIndex: registered.self?.lastIndex }, registered);
-    await this.#settled(({ self: shown }) => shown?.name === name && shown.cidr === cidr);
+    await this.#waitUntilShown(({ self: shown }) => shown?.name === name && shown.cidr === cidr);
   }
 
   /** Stores a new peer with the next free index. Call it inside `locked`. */
@@ -100,7 +102,7 @@ export class Registry {
     await this.#replaceSelf({ ...registered.self, lastIndex: index }, registered);
     await this.#store.put(MESH_KEYS.peers + name, { index, cidr, secret, addresses });
     await this.#store.delete(MESH_KEYS.lost + name);
-    await this.#settled(({ peers }) => peers.get(name)?.secret === secret);
+    await this.#waitUntilShown(({ peers }) => peers.get(name)?.secret === secret);
   }
 
   /** Forgets a cluster whose connection a recovery has ended. Returns undefined if there is none with this name. */
@@ -113,20 +115,20 @@ export class Registry {
   /** Replaces the stored addresses of a peer. Call it inside `locked`. */
   async setAddresses({ name, index, cidr, secret }: MeshPeer, addresses: string[]): Promise<void> {
     await this.#store.put(MESH_KEYS.peers + name, { index, cidr, secret, addresses });
-    await this.#settled(({ peers }) => peers.get(name)?.addresses.join() === addresses.join());
+    await this.#waitUntilShown(({ peers }) => peers.get(name)?.addresses.join() === addresses.join());
   }
 
   /** Deletes a peer, after which all hosts end their links with it. */
   async removePeer({ name, secret }: Pick<MeshPeer, 'name' | 'secret'>): Promise<void> {
     await this.#store.delete(MESH_KEYS.peers + name);
-    await this.#settled(({ peers }) => peers.get(name)?.secret !== secret);
+    await this.#waitUntilShown(({ peers }) => peers.get(name)?.secret !== secret);
   }
 
   async createToken(): Promise<StoredToken & { id: string }> {
     const id = randomBytes(8).toString('hex');
     const token: StoredToken = { secret: newSecret(), expires: Date.now() + TOKEN_MS };
     await this.#store.put(MESH_KEYS.tokens + id, token);
-    await this.#settled((settings) => settings.get(MESH_KEYS.tokens + id) !== undefined);
+    await this.#waitUntilShown((settings) => settings.get(MESH_KEYS.tokens + id) !== undefined);
     return { ...token, id };
   }
 
@@ -164,7 +166,7 @@ export class Registry {
    * Waits until this host's settings show a change. It does not fail on timeout, because the change is stored: the
    * watch may be late, or a later change may have replaced it.
    */
-  async #settled(isShown: (settings: MeshSettings) => boolean): Promise<void> {
+  async #waitUntilShown(isShown: (settings: MeshSettings) => boolean): Promise<void> {
     for (let waited = 0; waited < SETTLE_MS && !isShown(this.#settings); waited += POLL_MS)
       await sleep(POLL_MS);
   }

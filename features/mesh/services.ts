@@ -1,7 +1,9 @@
 /**
- * Gives the containers of other clusters their DNS names, and makes them backends of services. A "peer" is one of these
- * clusters. Each has its `ClusterNames` (names.ts) and its `PeerBackends` (backends.ts), and this file passes them the
- * containers that importer.ts has written to the datapath. A service of a peer also needs an address on this host.
+ * Lets containers of this host use those of the other clusters in a mesh: by DNS names such as `api.us.weir`, and as
+ * backends of load-balanced services. A "peer" is one of these clusters. Each has its `ClusterNames` (names.ts) and its
+ * `PeerBackends` (backends.ts). This file passes them the containers that importer.ts has written to the datapath, and
+ * updates them when a remote host fails or returns. It also creates the services that peers declare, because each needs
+ * a virtual IP on this host. `OwnNames` at the end gives this cluster's containers their names of the same form.
  */
 import { isDeepStrictEqual } from 'node:util';
 import {
@@ -31,7 +33,7 @@ const LIMIT_MS = 500;
  * The pace of the periodic check for services that this host still has to create, in services per second. With 320
  * services, it runs every 10 s. A change is applied at once, without waiting for this check.
  */
-const REVIEWED = 32;
+const REVIEWED_PER_SECOND = 32;
 /** The number of containers whose health is updated in one turn of the event loop. A whole cluster can be lost at once. */
 const HEALTH_BATCH = 200;
 
@@ -80,8 +82,11 @@ class MeshServices implements PeerServices {
   #networks = new Map<string, { id: string; group: number }>();
   #isCreationDue = false;
   /** The addresses whose hosts have changed their health since they were last set. */
-  #behind: string[] = [];
-  /** A countdown to the next review of all services. It starts at their number, and each `retry` subtracts `REVIEWED`. */
+  #outdatedAddresses: string[] = [];
+  /**
+   * A countdown to the next review of all services. It starts at their number, and each `retry` subtracts
+   * `REVIEWED_PER_SECOND`.
+   */
   #untilReview = 0;
 
   constructor(options: PeerServicesOptions, view: PeerView) {
@@ -95,15 +100,15 @@ class MeshServices implements PeerServices {
     this.#readNetworks();
     view.onChange.add((addresses) => this.#update(addresses));
     view.onHealth.add(() => {
-      this.#behind = this.#withOtherHealth();
-      this.#update(this.#behind.splice(0, HEALTH_BATCH));
+      this.#outdatedAddresses = this.#addressesWithChangedHealth();
+      this.#update(this.#outdatedAddresses.splice(0, HEALTH_BATCH));
     });
     networks.onChange.add(() => this.#readNetworks() && this.#refresh());
     nameMap.onMeshQuery.add((name, group) => this.#resolve(name, group));
   }
 
   get isBehind(): boolean {
-    return this.#behind.length > 0;
+    return this.#outdatedAddresses.length > 0;
   }
 
   async restore(): Promise<void> {
@@ -115,10 +120,10 @@ class MeshServices implements PeerServices {
   async retry(): Promise<void> {
     while (this.isBehind) {
       await yieldToEventLoop();
-      this.#update(this.#behind.splice(0, HEALTH_BATCH));
+      this.#update(this.#outdatedAddresses.splice(0, HEALTH_BATCH));
     }
-    this.#review();
-    this.#untilReview -= REVIEWED;
+    this.#divideLimits();
+    this.#untilReview -= REVIEWED_PER_SECOND;
     this.#flush();
     if (this.#untilReview <= 0) this.#createSoon();
     const { settings, nameMap } = this.#options;
@@ -167,7 +172,7 @@ class MeshServices implements PeerServices {
   }
 
   #refresh(): void {
-    this.#review();
+    this.#divideLimits();
     this.#own.containers.refresh();
     this.#update([...new Set([...this.#known.keys(), ...this.#view.containers.keys()])]);
   }
@@ -183,7 +188,7 @@ class MeshServices implements PeerServices {
   }
 
   /** Returns the addresses whose host's state differs from the one with which they were last set. */
-  #withOtherHealth(): string[] {
+  #addressesWithChangedHealth(): string[] {
     const changed: string[] = [];
     for (const [address, container] of this.#view.containers)
       if (this.#known.get(address)?.health !== this.#containerHealth(container)) changed.push(address);
@@ -221,12 +226,12 @@ class MeshServices implements PeerServices {
       }),
     };
     this.#peers.set(cluster, peer);
-    this.#review();
+    this.#divideLimits();
     return peer;
   }
 
   /** Divides the limits for names and backends among the clusters again. This cluster has a share of the names too. */
-  #review(): void {
+  #divideLimits(): void {
     const clusters = Math.max(this.#options.settings.peers.size, this.#peers.size);
     this.#own.names.review(clusters + 1);
     for (const { names, backends } of this.#peers.values()) {

@@ -1,6 +1,7 @@
 /**
- * The protocol between two agents of different clusters on a link, which is a TLS connection (link.ts). The protocol is
- * the same in both directions, so either side can have opened the link.
+ * The protocol with which the agents of two connected clusters (a "mesh") tell each other their hosts and containers,
+ * each as a "record". One `Session` runs it on one link, which is a TLS connection (link.ts). The protocol is the same
+ * in both directions, so either side can have opened the link.
  *
  * A `beat` is a heartbeat. It has the sender's name and state, and in `everySeconds` the interval of checks that the
  * sender requests. Both sides use the longer interval, or one second if the other side runs a version that does not
@@ -93,9 +94,9 @@ export class Session {
   #subscription: 'none' | 'waiting' | 'served' = 'none';
   #servedAt = -Infinity;
   /** The number of snapshots that this side has requested, and that have not begun. */
-  #asked = 0;
+  #pendingSnapshots = 0;
   /** The intervals of checks that both sides have requested, in seconds. */
-  #wanted: { own: number; other: number | undefined } = { own: 1, other: undefined };
+  #requestedSeconds: { own: number; other: number | undefined } = { own: 1, other: undefined };
 
   /** Whether the other side has sent `farewell`. `close` then leaves the link open, so that `gone` can still be sent. */
   #isLeaving = false;
@@ -115,7 +116,7 @@ export class Session {
 
   /** Seconds between two checks. */
   get interval(): number {
-    const { own, other } = this.#wanted;
+    const { own, other } = this.#requestedSeconds;
     return other === undefined ? 1 : Math.max(own, other);
   }
 
@@ -125,13 +126,14 @@ export class Session {
    * changes.
    */
   beat(everySeconds = 1, isUrgent = false): boolean {
-    if (this.interval === 1 || everySeconds !== this.#wanted.own || isUrgent) this.#sendBeat(everySeconds);
-    this.#serve();
+    if (this.interval === 1 || everySeconds !== this.#requestedSeconds.own || isUrgent)
+      this.#sendBeat(everySeconds);
+    this.#sendSnapshot();
     return this.interval === 1 || this.#subscription === 'waiting' || this.buffered > 0;
   }
 
   subscribe(): void {
-    this.#asked++;
+    this.#pendingSnapshots++;
     this.#link.send({ type: 'subscribe' });
   }
 
@@ -158,13 +160,13 @@ export class Session {
 
   #sendBeat(everySeconds: number): void {
     this.#link.send({ type: 'beat', ...this.#options.beat(), everySeconds });
-    this.#want(everySeconds, this.#wanted.other);
+    this.#setIntervals(everySeconds, this.#requestedSeconds.other);
   }
 
   /** Stores the requested intervals, and switches the link between a limit on silence and TCP's keepalive. */
-  #want(own: number, other: number | undefined): void {
+  #setIntervals(own: number, other: number | undefined): void {
     const before = this.interval;
-    this.#wanted = { own, other };
+    this.#requestedSeconds = { own, other };
     if (this.interval === before) return;
     if (this.interval === 1) this.#link.limitSilence(SILENCE_MS);
     else this.#link.keepAlive(Math.max(SILENCE_MS, this.interval * BEAT_MS));
@@ -176,7 +178,7 @@ export class Session {
       for (const fields of inParts(messageFields(message))) {
         const start = monotonicClock.now();
         if (fields['type'] === 'farewell') await this.#leave();
-        else this.#take(fields);
+        else this.#handleMessage(fields);
         busyMs += monotonicClock.now() - start;
         if (busyMs <= TURN_MS) continue;
         await yieldToEventLoop();
@@ -185,22 +187,23 @@ export class Session {
     }
   }
 
-  #take(fields: Partial<Record<string, unknown>>): void {
+  #handleMessage(fields: Partial<Record<string, unknown>>): void {
     const { type, changes, isComplete } = fields;
-    if (type === 'begin' && this.#asked-- <= 0) throw new Error('nobody has asked for the records');
-    if (type === 'beat') this.#takeBeat(fields);
+    if (type === 'begin' && this.#pendingSnapshots-- <= 0)
+      throw new Error('nobody has asked for the records');
+    if (type === 'beat') this.#handleBeat(fields);
     else if (type === 'begin') this.#options.onDelivery({ type });
     else if (type === 'changes') this.#options.onDelivery({ type, changes: readChanges(changes) });
     else if (type === 'end') this.#options.onDelivery({ type, isComplete: isComplete === true });
     else if (type === 'gone') this.#isGone = true;
     else if (type === 'subscribe') this.#subscription = 'waiting';
     else if (type === 'unsubscribe') this.#subscription = 'none';
-    this.#serve();
+    this.#sendSnapshot();
   }
 
-  #takeBeat(fields: Partial<Record<string, unknown>>): void {
+  #handleBeat(fields: Partial<Record<string, unknown>>): void {
     const beat = readBeat(fields);
-    this.#want(this.#wanted.own, readSeconds(fields['everySeconds']));
+    this.#setIntervals(this.#requestedSeconds.own, readSeconds(fields['everySeconds']));
 
     const isSame = JSON.stringify(beat) === JSON.stringify(this.other);
     this.other = beat;
@@ -208,7 +211,7 @@ export class Session {
   }
 
   /** Sends the snapshot to a waiting subscriber. It does so at most once a second, because that takes time. */
-  #serve(): void {
+  #sendSnapshot(): void {
     if (this.#subscription !== 'waiting' || monotonicClock.now() < this.#servedAt + BEAT_MS) return;
     const records = this.#options.snapshot();
     if (records === undefined) return;

@@ -1,4 +1,7 @@
-/** The settings of a mesh of clusters. */
+/**
+ * Declares the agent's setting `mesh-address`. In a mesh of clusters, the hosts of other clusters connect to this host.
+ * Behind NAT they need another address for that than the one that it uses in its own cluster.
+ */
 import { address, defineSettings, optional, type ValuesOf } from '../../base/feature/index.ts';
 
 const MESH = {

@@ -1,7 +1,10 @@
 /**
- * Describes the connection with another cluster, and what to do about its faults. Pure functions. `weir mesh status` and
- * `weir status` show the result. Records arrive over the TCP port, and packets of containers over the UDP port, so each
- * can fail on its own.
+ * Computes what `weir mesh status` and `weir status` show about the connection with another cluster: `connected`,
+ * `partial` or `unreachable`, and each fault with its remedy. The functions are pure.
+ *
+ * The connection has two parts, which can fail on their own. Over a TCP port, the agents exchange heartbeats and
+ * "records", which describe their hosts and containers. Over a UDP port, WireGuard carries the containers' packets and
+ * the probes that test this path. For each port, it is enough if one of the two clusters can connect to the other.
  */
 import { cidrsOverlap, parseCidr } from '../../base/core/index.ts';
 import { MESH_PORTS, type MeshMember, type ProbedHost } from '../../cluster/index.ts';
@@ -13,15 +16,16 @@ import type { Beat } from './session.ts';
 const TCP = { number: MESH_PORTS.tcp, protocol: 'TCP' } as const;
 const UDP = { number: MESH_PORTS.udp, protocol: 'UDP' } as const;
 /**
- * The time without probes after which a host counts as having no agent. A running agent probes more often, and a
- * restart takes less.
+ * The time after which the agent of a remote host counts as stopped. That host's kernel answers probes even without an
+ * agent, and each reply says how long ago its agent has last sent a probe itself. A running agent probes more often
+ * than this, and a restart takes less.
  */
 export const IDLE_SECONDS = 5;
 
 /** What this host knows about one other cluster, `peer`. */
 export interface Findings {
   peer: MeshMember;
-  /** This cluster and this host. */
+  /** The name of this cluster, and the heartbeat that this host sends. */
   own: { cluster: string } & Beat;
   hosts: ReadonlyMap<string, HostRecord>;
   probed(node: string): Pick<ProbedHost, 'state' | 'reply'> | undefined;
@@ -37,6 +41,10 @@ export interface Findings {
   problems: readonly string[];
 }
 
+/**
+ * Returns the state of the other cluster. It is `unreachable` if none of its hosts answers probes, `connected` if all
+ * do and there is no fault, and otherwise `partial`.
+ */
 export function peerState(findings: Findings): PeerState {
   const { peer, own, source, containers } = findings;
   const hosts = Array.from(findings.hosts, ([name, { address }]) => {
@@ -57,8 +65,8 @@ export function peerState(findings: Findings): PeerState {
     ...findings.problems.map((problem) => ({ message: `cluster ${peer.name}: ${problem}` })),
   ];
   const reachable = hosts.filter(({ isReachable }) => isReachable).length;
-  const isWhole = reachable === hosts.length && faults.length === 0;
-  const state = reachable === 0 ? 'unreachable' : isWhole ? 'connected' : 'partial';
+  const isFullyConnected = reachable === hosts.length && faults.length === 0;
+  const state = reachable === 0 ? 'unreachable' : isFullyConnected ? 'connected' : 'partial';
   return { name: peer.name, cidr: peer.cidr, state, hosts, containers, faults };
 }
 
@@ -92,6 +100,7 @@ function ownFaults({ peer, own, deviceProblem, listenerProblem }: Findings): Pee
   return faults;
 }
 
+/** Returns the fault of one remote host, if it has one: its UDP port does not work, or its agent is stopped. */
 function hostFaults(
   findings: Findings,
   { name: host, address }: { name: string; address: string },
@@ -147,11 +156,14 @@ function linkFaults({ peer, hosts, dialFailures }: Findings): PeerFault[] {
       ];
 }
 
-/** Returns a fault if a heartbeat reports that the etcd of `cluster` does not answer. */
-function storeFaults(cluster: string, { node, silentStore }: Beat): PeerFault[] {
-  if (silentStore === undefined) return [];
+/**
+ * Returns a fault if a heartbeat reports that the etcd of `cluster` does not answer. Only then does the heartbeat list
+ * the addresses of that etcd.
+ */
+function storeFaults(cluster: string, { node, silentStore: etcdAddresses }: Beat): PeerFault[] {
+  if (etcdAddresses === undefined) return [];
   // This is the port of the first member, which is given as "HOST:PORT".
-  const number = Number(/:(\d{1,5})$/.exec(silentStore[0] ?? '')?.[1] ?? Number.NaN);
-  const message = `etcd of cluster ${cluster} (${silentStore.join(', ')}) does not answer its host ${node}: changes of its containers may be missing; see \`weir cluster status\` there`;
+  const number = Number(/:(\d{1,5})$/.exec(etcdAddresses[0] ?? '')?.[1] ?? Number.NaN);
+  const message = `etcd of cluster ${cluster} (${etcdAddresses.join(', ')}) does not answer its host ${node}: changes of its containers may be missing; see \`weir cluster status\` there`;
   return [{ host: node, message, ...(number > 0 && { port: { number, protocol: 'TCP' } }) }];
 }
