@@ -1,7 +1,8 @@
 /**
- * Several hosts as one cluster: their containers, their health, the encryption between them, and the commands for all
- * that. This file defines the subsystems. Each one is opened after those in its `needs`, and before those in its
- * `precedes`.
+ * Adds clusters to the agent: several hosts whose containers reach each other on cluster-wide networks, under one
+ * policy. This file only wires the parts together: the exchange of hosts and containers, the probes of other hosts, the
+ * encryption between them, and the API behind `weir cluster`. Each part is a "subsystem", which the agent opens after
+ * those in its `needs` and before those in its `precedes`.
  */
 import { join } from 'node:path';
 import { ExtensionSlot, type Subsystem, UserError } from '../../base/core/index.ts';

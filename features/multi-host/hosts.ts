@@ -1,7 +1,8 @@
 /**
- * Writes the tunnel addresses of the cluster's other hosts to the datapath, and publishes those of this host. Each host
- * has one record, "hosts/NAME/links", which stays while it is switched off. It also carries the host's public keys and
- * its state of encryption.
+ * To send containers' packets to another host of the cluster, this host must know that host's addresses. So each host
+ * publishes one record in the cluster's etcd, "hosts/NAME/links", with its addresses, network interfaces ("links"),
+ * public keys and state of encryption. The record stays while the host is switched off. This file publishes this host's
+ * record, and writes those of the others to the datapath (weir's BPF maps).
  */
 import { monotonicClock } from '../../base/core/index.ts';
 import { HOSTS as PREFIX, type Peer, type PeerChannel, SharedRecords } from '../../cluster/index.ts';
@@ -49,7 +50,7 @@ export class ClusterHosts {
   readonly #options: ClusterHostsOptions;
   readonly #records: SharedRecords<HostFacts & ProbedPeer>;
   /** The cache of `#readLinks`, with the count of interface changes and the time at which it was filled. */
-  #read: { changes: number; at: number; facts: Pick<HostFacts, 'links' | 'addresses'> } | undefined;
+  #cachedLinks: { changes: number; at: number; facts: Pick<HostFacts, 'links' | 'addresses'> } | undefined;
 
   constructor(options: ClusterHostsOptions) {
     this.#options = options;
@@ -117,13 +118,13 @@ export class ClusterHosts {
   #readLinks(): Pick<HostFacts, 'links' | 'addresses'> {
     const { datapath } = this.#options;
     const [changes, at] = [datapath.uplinks.onRefresh.count, monotonicClock.now()];
-    if (this.#read?.changes !== changes || at >= this.#read.at + READ_MS)
-      this.#read = {
+    if (this.#cachedLinks?.changes !== changes || at >= this.#cachedLinks.at + READ_MS)
+      this.#cachedLinks = {
         changes,
         at,
         facts: { links: datapath.hosts.links(), addresses: datapath.ownAddresses() },
       };
-    return this.#read.facts;
+    return this.#cachedLinks.facts;
   }
 
   #set(others: ReadonlyMap<string, HostFacts>): void {

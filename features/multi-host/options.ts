@@ -6,7 +6,10 @@ import type { Ipam } from '../../ipam/index.ts';
 import type { Store } from '../../base/kvstore/index.ts';
 import type { ServiceRegistry } from '../../network/service/index.ts';
 
-/** What this folder needs from the rest of the agent. */
+/**
+ * The parts of the running agent that the classes in features/multi-host/ share. These classes connect this host with
+ * the other hosts of its cluster, so the options exist only on a host that belongs to one.
+ */
 export interface MultiHostOptions {
   cluster: Cluster;
   /** The store of this host. */

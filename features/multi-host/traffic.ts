@@ -1,7 +1,8 @@
 /**
- * Connects containers of this host with those of other hosts. This file creates the objects for that: `ClusterHosts` for
- * the routes to other hosts, `ClusterContainers` for their containers, and `ClusterBackends` for those that serve a
- * service.
+ * Assembles the objects that let containers of this host reach those of the cluster's other hosts, and starts and stops
+ * them with the agent: `ClusterHosts` for the routes to other hosts, `ClusterContainers` for their containers, and
+ * `ClusterBackends` for the containers that are backends of a load-balanced service. The packets themselves are
+ * forwarded by the datapath (weir's BPF programs), whose maps these objects fill.
  */
 import type { Subsystem } from '../../base/core/index.ts';
 import type { Datapath, NameMap, Routing } from '../../network/datapath/index.ts';
@@ -25,6 +26,10 @@ interface Options extends MultiHostOptions {
   onLabels: (labels: readonly string[]) => void;
 }
 
+/**
+ * Creates the objects, and returns them with the steps that the agent calls: `restore` fills the maps with the hosts
+ * and containers that were known before a restart, and `serve` starts to watch etcd for changes.
+ */
 export function openTraffic(
   options: Options,
 ): Subsystem & { containers: ClusterContainers; hosts: ClusterHosts } {
@@ -38,12 +43,14 @@ export function openTraffic(
       const used = new Set(
         [...datapath.endpoints.list(), ...services.definitions()].map(({ networkId }) => networkId),
       );
-      // These are the cluster-wide networks. One of a swarm counts only if this host has a container or service on it.
+      // `isSpanned` marks a cluster-wide network. A network that Docker Swarm has created is included only if this host
+      // has a container or service on it.
       const shared = networks
         .list()
         .filter(({ id, isSpanned, isOfSwarm }) => isSpanned === true && (isOfSwarm !== true || used.has(id)));
       return new Map(shared.flatMap(({ name, id }) => (name === undefined ? [] : [[name, id] as const])));
     },
+    // `boot` is a number that changes when a host reboots, which ends the containers that it has published before.
     isLost: (node, boot) => health.isLost(node, boot) || health.isStopped(node),
   });
   const common = { shared: cluster.store, local: store, node: cluster.node, datapath, address, health };
@@ -64,7 +71,9 @@ export function openTraffic(
   networks.onChange.add(() => containers.connect());
   const restore = async (): Promise<void> => {
     await datapath.overlay.open();
-    // After a map migration, the new maps have only the containers that are restored here, so the local copy is not enough.
+    // Other hosts' containers are normally restored from a copy on this host's disk, which may lack the last seconds.
+    // While maps of another layout are being replaced, as after an upgrade, the new maps have only the containers that
+    // are restored here. So `current` then reads etcd too.
     await Promise.all([hosts.restore(), containers.restore({ current: datapath.object.isMigrating })]);
   };
   const serve = (): void => {
@@ -80,7 +89,11 @@ export function openTraffic(
   return { containers, hosts, restore, serve, close };
 }
 
-/** Returns the field `backend` of a container's published record, or nothing if the container is no backend of a service. */
+/**
+ * Returns the field `backend` of a container's published record, or nothing if the container is no backend of a
+ * service. It has the service ports that the container declares with its labels. On a mesh network, which other
+ * clusters share, `defined` adds the ports of `weir service create` that select the container.
+ */
 function backendField(
   { services, networks, datapath }: Options,
   containerId: string,
@@ -96,7 +109,9 @@ function backendField(
     endpoint,
     ...declared,
     state,
-    // These two flags announce abilities of this version of weir. Hosts of earlier versions omit them.
+    // These flags tell other hosts that they may forward external clients to this container: those that arrive on a
+    // published port there (`acceptsRelay`), and on a floating address, which moves between hosts (`knowsFloating`).
+    // Hosts of earlier versions omit them.
     acceptsRelay: true,
     knowsFloating: true,
   };

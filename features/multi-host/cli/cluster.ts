@@ -33,7 +33,7 @@ interface AddressOption {
  * Waits until the agent has restarted, as a member of a cluster or without one. Until then, the old process may still
  * answer.
  */
-async function restarted(client: Client, isMember = true): Promise<void> {
+async function restarted(client: Client, { isMember } = { isMember: true }): Promise<void> {
   for (let waited = 0; ; waited += RETRY_MS) {
     await sleep(RETRY_MS);
     try {
@@ -251,7 +251,7 @@ export function addCluster(program: Command, context: Context): void {
       const client = context.client(command);
       const query = { force };
       const { name } = await client.call('leaveCluster', { query });
-      await restarted(client, false);
+      await restarted(client, { isMember: false });
       context.io.out(`This host has left cluster ${name}\n`);
     });
 }

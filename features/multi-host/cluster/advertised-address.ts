@@ -14,7 +14,7 @@ interface Sources {
   datapath: Datapath;
 }
 
-interface Wishes {
+interface Candidates {
   /** The address that the user has given. */
   address?: string | undefined;
   /** The source address with which this host reaches a host of the cluster. */
@@ -30,13 +30,13 @@ interface Wishes {
  */
 export function chooseAdvertisedAddress(
   parts: Sources,
-  { address: given, source }: Wishes,
+  { address: given, source }: Candidates,
 ): AdvertisedAddress {
-  const leading = source !== undefined && hasAddress(parts, source) ? source : undefined;
+  const addressToCluster = source !== undefined && hasAddress(parts, source) ? source : undefined;
   const address =
     given === undefined
-      ? (parts.config.nodeAddress ?? leading ?? addressOfNode(parts))
-      : checked(parts, parseAddress(given));
+      ? (parts.config.nodeAddress ?? addressToCluster ?? addressOfNode(parts))
+      : requireUsable(parts, parseAddress(given));
   if (address !== undefined) return { address, card: parts.datapath.hosts.interfaceOf(address).name };
   throw new HostError('NO_ADDRESS', 'this host has no address that others could reach', {
     hint: 'set one with --node-address',
@@ -46,7 +46,7 @@ export function chooseAdvertisedAddress(
 /**
  * Returns the address of `--address`. Throws unless it equals `node-address`, or without that setting is on an interface.
  */
-function checked(parts: Sources, address: string): string {
+function requireUsable(parts: Sources, address: string): string {
   const { nodeAddress } = parts.config;
   if (nodeAddress !== undefined && nodeAddress !== address)
     throw new UserError('NO_ADDRESS', `the setting node-address is ${nodeAddress}, not ${address}`, {

@@ -86,9 +86,9 @@ export async function describeCluster(parts: Sources): Promise<api.ClusterStatus
       ...parts.managed.problems,
       ...(hasAlarm ? ['etcd has an alarm: see `weir status`'] : []),
     ];
-    const isCut = members.every(({ role }) => role === 'unreachable');
+    const isAllUnreachable = members.every(({ role }) => role === 'unreachable');
     // If no member answers, the cause may be an expired certificate or a wrong clock on this host.
-    const refused = isCut ? validityProblem(access.certificates, managed) : undefined;
+    const refused = isAllUnreachable ? validityProblem(access.certificates, managed) : undefined;
     const verdict =
       refused === undefined
         ? judge(members, { managed, hasProblems: problems.length > 0 })

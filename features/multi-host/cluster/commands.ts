@@ -125,7 +125,7 @@ export class ClusterCommands {
     force?: boolean;
   }): Promise<api.JoinToken> {
     return this.#serially(async () => {
-      this.#requireNone(backup === undefined ? LEAVE : RESTORE);
+      this.#requireNoCluster(backup === undefined ? LEAVE : RESTORE);
       if (backup !== undefined && force !== true)
         for (const guard of this.#parts.membershipHooks.guards) guard.checkRestore(backup);
       const cluster = backup?.cluster ?? this.#parts.config.clusterName;
@@ -146,7 +146,7 @@ export class ClusterCommands {
       const { cluster } = this.#membership();
       const advertised = chooseAdvertisedAddress(this.#parts, { address });
       await requireLost(this.#parts);
-      const copy = await this.#copy().catch(() => []);
+      const copy = await this.#readBackupEntries().catch(() => []);
       const { entries, formerHosts } = await collectRemains(this.#parts, copy);
       return {
         ...(await managed.replace(() => this.#create({ cluster, entries }, advertised))),
@@ -195,7 +195,7 @@ export class ClusterCommands {
         policy,
         store: local,
       } = this.#parts;
-      this.#requireNone();
+      this.#requireNoCluster();
       const admitted = await this.#getAdmitted(request);
       const { urls, cluster, node, address } = admitted.membership;
       const store = await this.#openStore(admitted);
@@ -312,7 +312,7 @@ export class ClusterCommands {
     const { name } = requireCluster(this.#parts);
     try {
       // The record of an unconfirmed policy change is left out, because a restored policy must not be rolled back.
-      const entries = (await this.#copy()).filter(({ key }) => key !== PENDING_KEY);
+      const entries = (await this.#readBackupEntries()).filter(({ key }) => key !== PENDING_KEY);
       return { version: FORMAT_VERSION, cluster: name, entries };
     } catch (error) {
       throw withRecoveryHint(this.#parts, error);
@@ -320,7 +320,7 @@ export class ClusterCommands {
   }
 
   /** Reads the entries that belong in a backup from a member of etcd. That needs no quorum. */
-  async #copy(): Promise<api.ClusterBackup['entries']> {
+  async #readBackupEntries(): Promise<api.ClusterBackup['entries']> {
     const { access } = requireCluster(this.#parts);
     const etcd = await openEtcdMembership(access);
     try {
@@ -333,8 +333,8 @@ export class ClusterCommands {
   }
 
   /**
-   * Removes this host from the shared store, and releases its claims, except for addresses that its containers and
-   * services use.
+   * Removes this host from etcd, and releases its "claims": the slices of subnets and blocks of identity numbers that
+   * are reserved for it. It keeps the slices in which its containers and services still have addresses.
    */
   async #removeHost(force: boolean): Promise<void> {
     const { cluster, containers, hosts, services, config, log } = this.#parts;
@@ -399,7 +399,7 @@ export class ClusterCommands {
     setTimeout(() => this.#parts.restart?.(), RESTART_MS);
   }
 
-  #requireNone(hint = LEAVE): void {
+  #requireNoCluster(hint = LEAVE): void {
     const { cluster } = this.#parts;
     if (cluster !== undefined)
       throw new UserError('CLUSTER_EXISTS', `this host belongs to cluster ${cluster.name} already`, { hint });

@@ -1,6 +1,9 @@
 /**
- * The commands and the status of the encryption between hosts. This is the agent's side of `weir cluster encryption`. The
- * hosts carry out a change in ../encryption/encryption.ts.
+ * The agent's side of `weir cluster encryption`, which turns WireGuard for containers' packets between hosts on or off,
+ * or replaces the keys. Before it turns encryption on, this file checks that every host can use WireGuard. It then only
+ * changes the cluster's setting, and reports which hosts have completed the change (../encryption/encryption.ts carries
+ * it out). It also builds the line of `weir status`, and lowers the MTU of running containers to make room for
+ * WireGuard's headers.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import {
@@ -60,7 +63,8 @@ export function openEncryptionReports(parts: Sources): Subsystem {
   if (encryption === undefined) return {};
   questions.handle(QUESTION, () => canEncrypt(encryption));
   const status = {
-    encryption: () => deniedPeers(parts) ?? encryptionStatus(encryptionView(parts), hasOtherCause(parts)),
+    encryption: () =>
+      authenticationWarning(parts) ?? encryptionStatus(encryptionView(parts), hasOtherCause(parts)),
   };
   return { status, ...backgroundTasks(parts.supervisor, [containerMtuTask(parts)]) };
 }
@@ -106,10 +110,10 @@ async function changeEncryption(parts: Sources, command: EncryptionCommand): Pro
 }
 
 /**
- * Waits until all hosts can receive requests. A host publishes the key of its peer channel shortly after it has joined.
- * It gives up after ten seconds.
+ * Waits for at most ten seconds until all hosts can receive requests. A request needs the public key of the receiving
+ * agent, which a host publishes only shortly after it has joined.
  */
-async function keysOfNewHosts({ hosts }: Sources): Promise<void> {
+async function waitForNewHosts({ hosts }: Sources): Promise<void> {
   const isMissing = (): boolean => [...hosts!.peers.values()].some(({ publicKey }) => publicKey === '');
   for (let waited = 0; waited < ANSWER_MS && isMissing(); waited += POLL_MS) await sleep(POLL_MS);
 }
@@ -117,7 +121,7 @@ async function keysOfNewHosts({ hosts }: Sources): Promise<void> {
 /** Rejects with HostError NO_WIREGUARD unless every host answers that it can use WireGuard. */
 async function requireAllHosts(parts: Sources): Promise<void> {
   const { encryption, questions, config } = parts;
-  await keysOfNewHosts(parts);
+  await waitForNewHosts(parts);
   const names = [config.nodeName, ...questions.others];
   const answers = await Promise.allSettled([
     canEncrypt(encryption!),
@@ -178,7 +182,7 @@ function hostProgress(
 }
 
 /** Warns about rules that require authentication while the encryption is off. */
-function deniedPeers({ encryption, datapath, hosts }: Sources): api.Component | undefined {
+function authenticationWarning({ encryption, datapath, hosts }: Sources): api.Component | undefined {
   if (encryption?.setting.current?.phase !== 'off' || !hosts?.peers.size) return undefined;
   const rules = rulesNeedingEncryption(datapath.enforcement.compiled).map((number) => `rule ${number}`);
   if (rules.length === 0) return undefined;

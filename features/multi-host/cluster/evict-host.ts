@@ -1,7 +1,9 @@
 /**
- * Removes another host from the cluster: its member of etcd, its certificates, its claims and its records. This is `weir
- * cluster evict`. Claims are the host's identity numbers and slices of subnets, and records describe its containers and
- * addresses.
+ * Runs `weir cluster evict HOST`, which removes a host that cannot leave the cluster itself, for example because it is
+ * broken. It removes the host's member of etcd, and revokes its certificates and all join tokens. It then deletes the
+ * host's data in etcd: the records of its containers and addresses, and its "claims", which are the identity numbers
+ * and slices of subnets that were reserved for it. If that host runs the only member of etcd, etcd first moves to this
+ * host.
  */
 import { type api, type Log, UserError } from '../../../base/core/index.ts';
 import {

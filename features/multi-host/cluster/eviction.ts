@@ -1,6 +1,9 @@
 /**
- * Leaves the cluster, or claims its addresses again, after another host has evicted this one. This is the side of the
- * evicted host. evict-host.ts has the side that runs `weir cluster evict`.
+ * Reacts when the user has removed this host from the cluster, with `weir cluster evict` on another host
+ * (evict-host.ts). The cluster has then released the addresses that were reserved ("claimed") for this host's
+ * containers, so other hosts may use them. If weir runs the cluster's etcd, this host leaves the cluster, and
+ * `weir status` warns about containers that are cut off. With the user's own etcd, this host stays, and reserves again
+ * what is still free.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { api, Log } from '../../../base/core/index.ts';

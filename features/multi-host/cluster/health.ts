@@ -1,6 +1,8 @@
 /**
- * Probes of other hosts: their subsystem, the line of `weir status`, and the data of `weir health`. Probes are small
- * packets that take the same path as those of containers. ../health/ runs them and interprets the results.
+ * Tells the operator why another host of the cluster cannot be reached: it builds the answer of `weir health` and the
+ * line `health` of `weir status`, and starts the probes that both rely on. Probes are small packets that take the same
+ * path as those of containers. ../health/ runs them and interprets the results. `weir health` also checks the TCP ports
+ * of each host when it is called.
  */
 import type { api, Log, Subsystem, Supervisor } from '../../../base/core/index.ts';
 import type { Store } from '../../../base/kvstore/index.ts';

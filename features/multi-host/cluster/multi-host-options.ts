@@ -1,4 +1,7 @@
-/** Collects what features/multi-host/ needs of the agent. */
+/**
+ * Builds `MultiHostOptions` from the parts of the running agent. The classes that connect this host with the other
+ * hosts of its cluster all take these options.
+ */
 import type { Environment } from '../../../base/feature/index.ts';
 import type { Store } from '../../../base/kvstore/index.ts';
 import type { Cluster } from '../../../cluster/index.ts';

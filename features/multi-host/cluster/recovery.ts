@@ -1,6 +1,10 @@
 /**
- * Collects what remains of a cluster whose etcd is lost, for `weir cluster recover`. The command creates a new etcd on
- * this host. Its entries come from this host's local state, and from its old member of etcd if that still answers.
+ * Supports `weir cluster recover`, with which the user continues a cluster whose etcd has lost its quorum for good. The
+ * command creates a new etcd on this host, and the other hosts must join again.
+ *
+ * `requireLost` refuses the command if it is not needed. `collectRemains` gathers the entries of the new etcd from this
+ * host's local state, and from its old member of etcd if that still answers. On the other hosts, `requireCurrent`
+ * detects that they were left behind in the old cluster.
  */
 import { type api, HostError, UserError } from '../../../base/core/index.ts';
 import type { Store } from '../../../base/kvstore/index.ts';
@@ -36,7 +40,7 @@ const ELECTION_MS = 3_000;
 const POLICY = 'policy/rules';
 const ENCRYPTION = 'encryption/setting';
 /** The number of missing hosts that each call of `requireCurrent` contacts. */
-const ASKED = 3;
+const HOSTS_PER_CHECK = 3;
 
 /**
  * Rejects with UserError CLUSTER_WORKS if this or another host can use etcd, or if another host has recovered the
@@ -81,12 +85,12 @@ export async function requireCurrent({ cluster, hosts, managed }: Sources): Prom
   const missing = [...peers].filter(
     ([name]) => !cluster!.nodes.isPresent(name) || health.isUnreachable(name),
   );
-  const start = Math.floor(Math.random() * Math.max(0, missing.length - ASKED + 1));
+  const start = Math.floor(Math.random() * Math.max(0, missing.length - HOSTS_PER_CHECK + 1));
   const { authority } = managed.ownPair();
   for (const name of inOtherCluster)
     if (!missing.some(([other]) => other === name)) inOtherCluster.delete(name);
   await Promise.all(
-    missing.slice(start, start + ASKED).map(async (peer) => {
+    missing.slice(start, start + HOSTS_PER_CHECK).map(async (peer) => {
       if ((await hostInOtherCluster([peer], authority)) === undefined) inOtherCluster.delete(peer[0]);
       else inOtherCluster.add(peer[0]);
     }),

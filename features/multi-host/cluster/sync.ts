@@ -1,7 +1,11 @@
 /**
- * Watches the other hosts of the cluster, and publishes this one: its addresses, containers and networks. This file
- * starts the background tasks for that, and provides their part of `weir status`. A task with `inputs` skips most runs
- * while those values stay the same. A task with `isVital` makes the status a failure, not a warning, if it keeps failing.
+ * Starts the background tasks that keep this host in step with the other hosts of its cluster, through etcd (the
+ * "shared store"). They publish this host's addresses, containers and networks, and apply the policy and what the other
+ * hosts publish. This file also provides their part of `weir status`, including two "comparisons", which are checks
+ * with a repair step: for a missed change of the policy, and for a full etcd.
+ *
+ * A task with `inputs` skips most runs while those values stay the same. A task with `isVital` makes the status a
+ * failure, not a warning, if it keeps failing.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import {
@@ -252,7 +256,7 @@ function syncTasks(parts: Sources, { nodes }: Cluster, changes: () => number): T
 export type EtcdOperator = 'this host' | 'other hosts' | 'user';
 
 /** Resolves to undefined if `answer` rejects or takes more than a second. */
-function inTime<T>(answer: Promise<T>): Promise<T | undefined> {
+function answerOrUndefined<T>(answer: Promise<T>): Promise<T | undefined> {
   return Promise.race([answer.catch(() => undefined), sleep(ANSWER_MS, undefined, { ref: false })]);
 }
 
@@ -261,7 +265,7 @@ export function comparePolicy(policy: PolicyRepository, store: Pick<Store, 'revi
   return {
     name: 'the policy with that of the cluster',
     differences: async () => {
-      const stored = await inTime(store.revisionOf(POLICY_KEY));
+      const stored = await answerOrUndefined(store.revisionOf(POLICY_KEY));
       if (stored === undefined || (await policy.hasFollowed(stored))) return [];
       return [
         `this host enforces revision ${policy.revision} of the policy, not the one in etcd (its revision ${stored}): remove the cause in the line \`policy\``,
@@ -284,7 +288,7 @@ export function compareAlarms(
   return {
     name: 'the alarms of etcd',
     differences: async () => {
-      const alarms = await inTime((await open()).alarms());
+      const alarms = await answerOrUndefined((await open()).alarms());
       if (alarms === undefined) return [];
       const revision = full ?? alarms.revision;
       full = alarms.names.includes('NOSPACE') ? revision : undefined;

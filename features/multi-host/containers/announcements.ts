@@ -83,17 +83,17 @@ export class Announcements {
   async #confirm(published: Promise<number | undefined>): Promise<boolean> {
     const { followed, confirmations, hosts, log } = this.#options;
     const end = monotonicClock.now() + TIMEOUT_MS;
-    const left = (): number => Math.max(0, end - monotonicClock.now());
+    const remainingMs = (): number => Math.max(0, end - monotonicClock.now());
     const revision = await Promise.race([published, sleep(TIMEOUT_MS, undefined, { ref: false })]);
     if (revision === undefined) {
       this.#isStoreLate = true;
       log.warn('the shared store does not answer: containers are sent to the other hosts directly');
       return false;
     }
-    await followed(revision, left());
+    await followed(revision, remainingMs());
     const missing = await confirmations.wait('containers', revision, {
       hosts: () => hosts().filter((host) => !this.#late.has(host)),
-      timeoutMs: left(),
+      timeoutMs: remainingMs(),
     });
     for (const host of missing) {
       if (!this.#late.has(host))

@@ -1,7 +1,8 @@
 /**
- * Makes containers of other hosts backends of this host's services: those on networks of the cluster that declare a
- * service with a label. Each host balances connections itself, so it needs the backends of all hosts. "NODE/ADDRESS" is a
- * host's name and a container's address.
+ * Lets a load-balanced service on a cluster-wide network use containers of all hosts. Each host balances its clients'
+ * connections itself, so it needs every backend. This file takes the containers that other hosts have published, picks
+ * those that declare a service with a Docker label, and adds them to this host's services. Containers of a host that is
+ * down count as unhealthy. A key "NODE/ADDRESS" is a host's name and a container's address.
  */
 import { isDeepStrictEqual } from 'node:util';
 import { describeError, KeyedLock } from '../../../base/core/index.ts';

@@ -1,6 +1,9 @@
 /**
- * Publishes this host's containers on cluster-wide networks, and connects them with those of other hosts. To forward a
- * packet and apply policy to it, a host must know the host and the identity behind each remote address.
+ * Lets containers on a cluster-wide network reach each other across hosts. To forward a packet and apply policy to it,
+ * a host must know the host and the identity (the number that stands for a container's labels) behind each remote
+ * address. So each host publishes its containers in the "shared store", which is the cluster's etcd, and reads those of
+ * the others. A host publishes only addresses and identities that it has "claimed", which means reserved for itself in
+ * that store.
  *
  * `OwnContainers` builds one record for each local address, and `SharedRecords` publishes these. `RemoteContainers`
  * writes the records of other hosts to the datapath, the DNS names and the services. The local store has a copy of
@@ -58,7 +61,7 @@ export class ClusterContainers {
    */
   readonly beforeStart: (() => Promise<void> | undefined)[] = [];
   /** The revision of the shared store up to which this host has received the containers of other hosts. */
-  #followed = 0;
+  #receivedRevision = 0;
   /** Whether the last `publish` has failed. */
   #hasFailed = false;
   #isOpen = false;
@@ -79,7 +82,7 @@ export class ClusterContainers {
         this.onOthers.emit(changed);
       },
       onFollowed: (revision) => {
-        this.#followed = revision;
+        this.#receivedRevision = revision;
         this.#confirm();
       },
     });
@@ -99,7 +102,7 @@ export class ClusterContainers {
       log,
       publish: () => this.publish(),
       followed: (revision, ms) => this.#records.followed(revision, ms),
-      hosts: () => this.#hosts(),
+      hosts: () => this.#confirmingHosts(),
     });
   }
 
@@ -290,16 +293,17 @@ export class ClusterContainers {
   #confirm(): void {
     const { pending } = this.#remote;
     if (pending !== undefined) void pending.then(() => this.#confirm());
-    else if (this.#hasShared()) this.#options.cluster.confirmations.report({ containers: this.#followed });
+    else if (this.#hasClusterWideEndpoints())
+      this.#options.cluster.confirmations.report({ containers: this.#receivedRevision });
   }
 
   /** Whether this host has containers on networks of the cluster. */
-  #hasShared(): boolean {
+  #hasClusterWideEndpoints(): boolean {
     return this.#options.datapath.endpoints.list().some(({ networkId }) => this.own.isShared(networkId));
   }
 
   /** Returns the other hosts that run and have containers on cluster-wide networks. Only these confirm a new container. */
-  #hosts(): string[] {
+  #confirmingHosts(): string[] {
     const names = new Set([...this.#remote.all.keys()].map((key) => key.slice(0, key.indexOf('/'))));
     const { cluster, health } = this.#options;
     return [...names].filter((name) => cluster.nodes.isPresent(name) && !health.isUnreachable(name));

@@ -7,7 +7,10 @@ import type { HostHealth } from '../health/host-health.ts';
 import type { ClusterBackends } from './backends.ts';
 import type { SharedContainer } from './shared-container.ts';
 
-/** What `ClusterContainers` (containers.ts) and its helpers need from the rest of the agent. */
+/**
+ * What `ClusterContainers` (containers.ts) and its helpers need from the rest of the agent. They publish this host's
+ * containers to the cluster, and make the containers of other hosts reachable from this one.
+ */
 export interface ClusterContainersOptions {
   /** The store of the cluster, in etcd. */
   shared: Store;

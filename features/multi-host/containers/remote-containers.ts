@@ -1,7 +1,8 @@
 /**
- * Writes the containers of other hosts to this host's datapath, DNS names and services. There may be thousands, so a
- * single change is applied on its own, and a change of all containers is applied in the background. To "connect" a
- * container means to write it there. A key such as "b/10.77.0.2" has the name of the container's host and its address.
+ * Makes the containers of the cluster's other hosts usable from this host. To "connect" such a container means to write
+ * it to the datapath (weir's BPF maps), to the DNS names, and to the load-balanced services that it declares. There may
+ * be thousands, so a single change is applied on its own, and a change of all containers is applied in the background.
+ * A key such as "b/10.77.0.2" has the name of the container's host and its address.
  */
 import { Backlog, describeError } from '../../../base/core/index.ts';
 import { isPodName, NETWORK_LABEL } from '../../../base/identity/index.ts';
@@ -25,7 +26,7 @@ export class RemoteContainers {
   /** All containers of other hosts, by "NODE/ADDRESS". */
   #all: ReadonlyMap<string, SharedContainer> = new Map();
   /** The containers that declare a service. */
-  readonly #declaring = new Map<string, SharedContainer>();
+  readonly #serviceBackends = new Map<string, SharedContainer>();
   /** The key of the container at each address. The latest record wins, because another host may have claimed the address. */
   readonly #keys = new Map<string, string>();
   /** The addresses whose container is gone, but which are still in the datapath. `settle` removes them. */
@@ -36,7 +37,7 @@ export class RemoteContainers {
   /** The keys that still wait to be connected after a change of all containers. */
   readonly #backlog = new Backlog<string>((key) => this.#connectLogging(key));
   /** The number of the network group of each cluster-wide network, by name, as of the last change. */
-  #known: ReadonlyMap<string, number> = new Map();
+  #groupByNetwork: ReadonlyMap<string, number> = new Map();
   #settling: Promise<void> | undefined;
 
   constructor(options: RemoteOptions) {
@@ -63,9 +64,9 @@ export class RemoteContainers {
    */
   update(all: ReadonlyMap<string, SharedContainer>, changed?: string): void {
     this.#all = all;
-    this.#known = this.#groups();
+    this.#groupByNetwork = this.#groups();
     if (changed === undefined) this.#backlog.add([...this.#keys.values(), ...all.keys()]);
-    else this.#connect(changed, this.#known);
+    else this.#connect(changed, this.#groupByNetwork);
     if (changed !== undefined && this.pending !== undefined) {
       // The key is also queued at the end, because an earlier holder of its address may still be in the backlog.
       this.#backlog.delete(changed);
@@ -102,7 +103,7 @@ export class RemoteContainers {
 
   /** Uses containers of other hosts as backends of services. */
   updateBackends(): Promise<void> {
-    return this.#options.backends.update(this.#declaring);
+    return this.#options.backends.update(this.#serviceBackends);
   }
 
   /**
@@ -123,7 +124,7 @@ export class RemoteContainers {
 
   #connectLogging(key: string): void {
     try {
-      this.#connect(key, this.#known);
+      this.#connect(key, this.#groupByNetwork);
     } catch (error) {
       this.#options.log.error('cannot connect a container of another host', {
         address: key.slice(key.indexOf('/') + 1),
@@ -135,8 +136,8 @@ export class RemoteContainers {
   #connect(key: string, groups: ReadonlyMap<string, number>): void {
     const address = key.slice(key.indexOf('/') + 1);
     const container = this.#findRemote(key, address);
-    if (container?.backend === undefined) this.#declaring.delete(key);
-    else this.#declaring.set(key, container);
+    if (container?.backend === undefined) this.#serviceBackends.delete(key);
+    else this.#serviceBackends.set(key, container);
     // The container is gone. Nothing is removed if it was never connected, or if another host's container has its
     // address now.
     if (container === undefined && this.#keys.get(address) !== key) return;
@@ -208,7 +209,7 @@ export class RemoteNames {
   /** The names, by "GROUP NAME", where GROUP is the number of the network group. */
   readonly #names = new Map<string, Name>();
   /** The names of each address. */
-  readonly #ofAddress = new Map<string, Name[]>();
+  readonly #namesByAddress = new Map<string, Name[]>();
   readonly #isAbsent: (address: string) => boolean;
   /** The keys of the names that still wait to be rewritten after `reorder`. */
   readonly #backlog = new Backlog<string>((key) => {
@@ -236,13 +237,13 @@ export class RemoteNames {
 
   /** Sets the container that has an address, or none. `groups` are the network groups by network. */
   set(address: string, container: SharedContainer | undefined, groups: ReadonlyMap<string, number>): void {
-    const before = this.#ofAddress.get(address) ?? [];
+    const before = this.#namesByAddress.get(address) ?? [];
     const group = groups.get(container?.network ?? '');
     const names = container === undefined || group === undefined ? [] : this.#remoteNames(container, group);
     for (const name of before) if (!names.includes(name)) name.addresses.delete(address);
     for (const name of names) name.addresses.add(address);
-    if (names.length === 0) this.#ofAddress.delete(address);
-    else this.#ofAddress.set(address, names);
+    if (names.length === 0) this.#namesByAddress.delete(address);
+    else this.#namesByAddress.set(address, names);
     for (const name of new Set([...before, ...names])) this.#write(name);
   }
 

@@ -1,7 +1,11 @@
 /**
- * Claims the identities and addresses of this host in the cluster. A claim is a key in the shared store that reserves a
- * block of identity numbers or a slice of a subnet for one host (cluster/claims/). These steps run whenever this host
- * compares its networks with the cluster's.
+ * Keeps the hosts of a cluster from giving out the same container address, or the same identity number (which stands
+ * for a set of labels). Each host takes these only from its "claims". A claim is a key in the cluster's etcd that
+ * reserves a slice of a subnet or a block of identity numbers for one host (cluster/claims/).
+ *
+ * This file has the steps that keep this host's claims right: claim again what etcd has lost, claim what is already in
+ * use, claim more in advance, and release what is unused. They run whenever this host compares its networks with the
+ * cluster's.
  */
 import { cidrContains, parseCidr, UserError } from '../../../base/core/index.ts';
 import type { Slices } from '../../../cluster/index.ts';

@@ -1,7 +1,8 @@
 /**
- * Background tasks that compare the networks and services of this host with those of the cluster. So a cluster-wide
- * network, or a service on one, that the user defines on any host appears on all. networks.ts and services.ts do the
- * comparing, and this file connects them to the agent.
+ * A cluster-wide network, or a service on one, that the user defines on any host must appear on all hosts. This file
+ * starts the two background tasks that compare this host's networks and services with those in the cluster's etcd, and
+ * wakes them after a change. networks.ts and services.ts do the comparing. The task for networks also keeps this host's
+ * "claims" up to date: the addresses and identity numbers that are reserved for it (claims.ts).
  */
 import type { Subsystem, Task } from '../../../base/core/index.ts';
 import type { IdentityAllocator } from '../../../base/identity/index.ts';

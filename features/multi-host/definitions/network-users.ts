@@ -1,7 +1,11 @@
 /**
- * Tracks which hosts have containers on a cluster-wide network, running or not. Each of these hosts has a claim, which
- * stays while the host is switched off. A claim is a key in the shared store (cluster/claims/claims.ts). When the user
- * removes a network on one host, these claims decide whether the cluster keeps it.
+ * When the user removes a cluster-wide network on one host, the cluster must keep it if another host still has
+ * containers on it, running or not. So each host records in the cluster's etcd which networks it uses, and `hostsUsing`
+ * reads that.
+ *
+ * The record is a "claim" (cluster/claims/claims.ts), which stays while the host is switched off. Claims normally
+ * reserve ranges of addresses or numbers, so the claimed thing is called a "range". Here it is a text such as "network
+ * app".
  */
 import type { Claims } from '../../../cluster/index.ts';
 import type { Datapath } from '../../../network/datapath/index.ts';

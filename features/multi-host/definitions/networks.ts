@@ -41,7 +41,10 @@ export interface ClusterNetworksOptions {
   usersOf: (network: string) => Promise<string[]>;
   /** Returns whether this host has containers on a network, running or not. */
   isUsedHere: (network: Common) => boolean;
-  /** Claims everything again that the shared store has lost. Returns false if something was lost. */
+  /**
+   * Writes this host's "claims" again if the shared store (etcd) has lost them. Claims reserve addresses and identity
+   * numbers for one host. Returns false if something was lost.
+   */
   confirm: () => Promise<boolean>;
   /**
    * Claims the parts of subnets that containers of this host use. Returns a message for each container whose address
@@ -161,7 +164,8 @@ export class ClusterNetworks {
     if (wanted === undefined) return;
     if (this.#mustConfirm) await this.#confirm();
     const before = [...this.#common.values()];
-    for (const network of before) if (networks.find(network.id) === undefined) await this.#withdraw(network);
+    for (const network of before)
+      if (networks.find(network.id) === undefined) await this.#removeFromCluster(network);
     for (const { id, name, pools: subnets, isSpanned, isOfSwarm } of networks.list())
       // `isSpanned` marks a cluster-wide network. Those of a swarm are left out, because its managers create them.
       if (isSpanned === true && isOfSwarm !== true && name !== undefined)
@@ -174,7 +178,7 @@ export class ClusterNetworks {
 
   /** Compares a cluster-wide network of this host with `spec`, the cluster's network of that name, if there is one. */
   async #compareOne(network: Common, spec: SharedNetwork | undefined): Promise<void> {
-    if (spec === undefined) return this.#publish(network);
+    if (spec === undefined) return this.#publishOrRemove(network);
     const known = this.#common.get(network.name);
     const namesakes = this.#options.networks.list().filter(({ name }) => name === network.name);
     if (known !== undefined && namesakes.length > 1) {
@@ -229,7 +233,7 @@ export class ClusterNetworks {
   }
 
   /** Removes a network from the cluster that was removed on this host, unless containers of other hosts use it. */
-  async #withdraw(network: Common): Promise<void> {
+  async #removeFromCluster(network: Common): Promise<void> {
     const { name } = network;
     const { shared, log } = this.#options;
     const hosts = await this.#keepIfUsed(network);
@@ -238,7 +242,7 @@ export class ClusterNetworks {
         network: name,
         hosts: hosts.join(),
       });
-    else if (this.#isWanted(network)) {
+    else if (this.#isStillInCluster(network)) {
       await shared.delete(PREFIX + name);
       this.#wanted?.delete(name);
     }
@@ -250,7 +254,7 @@ export class ClusterNetworks {
    * here again.
    */
   async #keepIfUsed(network: Common): Promise<string[]> {
-    const hosts = this.#isWanted(network) ? await this.#options.usersOf(network.name) : [];
+    const hosts = this.#isStillInCluster(network) ? await this.#options.usersOf(network.name) : [];
     // The ID is checked, because `compare` may have created the network again in the meantime.
     if (hosts.length > 0 && this.#common.get(network.name)?.id === network.id)
       this.#returning.add(network.name, hosts);
@@ -258,7 +262,7 @@ export class ClusterNetworks {
   }
 
   /** Whether the cluster still has this network, and not a later one with the same name. */
-  #isWanted({ name, origin }: Common): boolean {
+  #isStillInCluster({ name, origin }: Common): boolean {
     return this.#wanted?.has(name) === true && this.#wanted.get(name)?.origin === origin;
   }
 
@@ -277,7 +281,7 @@ export class ClusterNetworks {
   }
 
   /** Publishes a new network. Removes one that another host has removed, if no container uses it. */
-  async #publish(network: Common): Promise<void> {
+  async #publishOrRemove(network: Common): Promise<void> {
     const { shared, docker, isUsedHere, log } = this.#options;
     const { name, id } = network;
     if (this.#common.get(name)?.id === id) {
@@ -366,14 +370,14 @@ export class ClusterNetworks {
     if (event.type === 'resync') {
       this.#mustConfirm = true;
       this.#wanted = new Map();
-      for (const entry of event.entries) this.#want(entry);
-    } else if (event.type === 'put') this.#want(event.entry);
+      for (const entry of event.entries) this.#rememberWanted(entry);
+    } else if (event.type === 'put') this.#rememberWanted(event.entry);
     else this.#wanted?.delete(event.key.slice(PREFIX.length));
     for (const name of this.#problems.keys())
       if (this.#wanted?.has(name) !== true) this.#problems.delete(name);
   }
 
-  #want({ key, value }: Entry): void {
+  #rememberWanted({ key, value }: Entry): void {
     if (value !== undefined) this.#wanted?.set(key.slice(PREFIX.length), value as SharedNetwork);
   }
 }

@@ -1,9 +1,11 @@
 /**
- * Tracks networks that were removed on this host and are being created again, because other hosts use them.
+ * Keeps `docker compose up` from giving this host its own version of a cluster-wide network that other hosts still use.
  *
- * To change the options of a network, Compose removes it and at once creates another one with the same name. While
- * other hosts use the old network, the new one must be refused. Docker does not send the name with the request, so
- * until the old network is back, weir refuses every new cluster-wide network that the cluster does not have.
+ * To change the options of a network, Compose removes it and at once creates another one with the same name. But while
+ * other hosts have containers on the old network, the cluster keeps it, and weir creates it on this host again
+ * (networks.ts). Until then, it is "returning", and Compose's new network must be refused. Docker does not send the
+ * name with its request. So for that moment, weir refuses to create any cluster-wide network, unless it has the subnets
+ * and options of one that the cluster already has.
  */
 import { type Clock, UserError } from '../../../base/core/index.ts';
 
@@ -34,7 +36,7 @@ export class ReturningNetworks {
     if (found !== undefined) found.until = Math.min(found.until, this.#clock.now() + PENDING_MS);
   }
 
-  /** Throws UserError NETWORK_IN_USE while a removed network is being created again. */
+  /** Throws UserError NETWORK_IN_USE while any network is returning. Call it before a new one is accepted. */
   requireNone(): void {
     for (const [name, { hosts, until }] of this.#byName) {
       if (until <= this.#clock.now()) {

@@ -1,6 +1,7 @@
 /**
- * Shares the services that `weir service create` defines on cluster-wide networks. Commands change only this host, so
- * they also work while the shared store is not reachable.
+ * Makes a service that `weir service create` defines on a cluster-wide network appear on all hosts, and likewise its
+ * changes and its removal. The commands change only this host, so they also work while the "shared store", the
+ * cluster's etcd, is not reachable.
  *
  * A background task then merges each service port with the cluster's. It compares both with the last definition that
  * they had in common, which shows whether this host or the cluster has changed it. If both have, the cluster's
@@ -38,13 +39,14 @@ interface SharedPort {
 /** Keys are "services/NETWORK/web:80/tcp". */
 const PREFIX = 'services/';
 /** Keys of the last common definitions in the local store are "cluster/services/NETWORK-ID/web:80/tcp". */
-const COMMON = 'cluster/services/';
+const LAST_AGREED = 'cluster/services/';
 
 export class ClusterServices {
   readonly #options: ClusterServicesOptions;
   /** The entries of the shared store, by key. They are undefined until the watch has listed them. */
   #entries: Map<string, Entry> | undefined;
-  readonly #common = new Map<string, SharedPort>();
+  /** For each port, the last definition that this host and the cluster had in common. */
+  readonly #lastAgreed = new Map<string, SharedPort>();
   readonly #comparisons = new KeyedLock();
   #watch: Watch | undefined;
   /** Why services of the cluster differ on this host. */
@@ -57,7 +59,8 @@ export class ClusterServices {
   /** Starts to watch the services of the cluster. */
   async open(onChange: () => void): Promise<void> {
     const { local, shared } = this.#options;
-    for (const { key, value } of await local.list(COMMON)) this.#common.set(key, value as SharedPort);
+    for (const { key, value } of await local.list(LAST_AGREED))
+      this.#lastAgreed.set(key, value as SharedPort);
     this.#watch = shared.watch(PREFIX, (event) => {
       this.#follow(event);
       onChange();
@@ -84,7 +87,7 @@ export class ClusterServices {
         .filter((key) => key.startsWith(prefix))
         .map((key) => key.slice(prefix.length));
       for (const port of new Set([...own.keys(), ...others])) {
-        const values = [own.get(port) ?? {}, this.#common.get(commonKey(network, port)) ?? {}];
+        const values = [own.get(port) ?? {}, this.#lastAgreed.get(lastAgreedKey(network, port)) ?? {}];
         // Nothing is to do if this host's value and the last common one both equal the cluster's.
         if (values.every((value) => isDeepStrictEqual(value, entries.get(prefix + port)?.value))) continue;
         problems.push(...(await this.#merge(network, port)));
@@ -100,7 +103,7 @@ export class ClusterServices {
   async remove({ id, name }: Network, isEverywhere: boolean): Promise<void> {
     const { local, shared } = this.#options;
     if (isEverywhere) for (const { key } of await shared.list(`${PREFIX}${name}/`)) await shared.put(key, {});
-    for (const { key } of await local.list(`${COMMON}${id}/`)) await this.#setCommon(key, {});
+    for (const { key } of await local.list(`${LAST_AGREED}${id}/`)) await this.#setLastAgreed(key, {});
   }
 
   /**
@@ -113,7 +116,7 @@ export class ClusterServices {
     const found = await shared.get(key); // the watch may be behind
     const own = await commands.exclusively(async () => this.#ownPorts(network).get(port) ?? {});
     if (!networks().some(({ id }) => id === network.id)) return [];
-    const common = this.#common.get(commonKey(network, port)) ?? {};
+    const common = this.#lastAgreed.get(lastAgreedKey(network, port)) ?? {};
     if (found?.value !== undefined && !isDeepStrictEqual(found.value, common))
       return commands
         .exclusively(() => this.#apply(network, port, found.value as SharedPort))
@@ -127,24 +130,24 @@ export class ClusterServices {
       !isDeepStrictEqual(own, found?.value ?? {}) &&
       (await shared.compareAndSwap(key, own, found?.revision ?? 0))
     )
-      await this.#setCommon(commonKey(network, port), own);
+      await this.#setLastAgreed(lastAgreedKey(network, port), own);
     return [];
   }
 
   /** Gives this host the cluster's definition of a port, or deletes the port. Warns if that overwrites a local change. */
   async #apply(network: Network, port: string, wanted: SharedPort): Promise<void> {
     const { services, log } = this.#options;
-    const [key, networkId] = [commonKey(network, port), network.id];
+    const [key, networkId] = [lastAgreedKey(network, port), network.id];
     const own = this.#ownPorts(network).get(port) ?? {};
     const former = own.definition && { networkId, ...own.definition };
     if (wanted.definition !== undefined) await services.define({ networkId, ...wanted.definition }, false);
     else if (former !== undefined) await services.undefine(former, [former]);
-    if (![wanted, this.#common.get(key) ?? {}].some((value) => isDeepStrictEqual(value, own)))
+    if (![wanted, this.#lastAgreed.get(key) ?? {}].some((value) => isDeepStrictEqual(value, own)))
       log.warn('a change of a service is replaced by that of another host', {
         service: port,
         network: network.name,
       });
-    await this.#setCommon(key, wanted);
+    await this.#setLastAgreed(key, wanted);
   }
 
   /** Returns this host's definitions on a network, by keys such as "web:80/tcp". */
@@ -156,14 +159,14 @@ export class ClusterServices {
     return ports;
   }
 
-  async #setCommon(key: string, value: SharedPort): Promise<void> {
+  async #setLastAgreed(key: string, value: SharedPort): Promise<void> {
     const { local } = this.#options;
     if (value.definition === undefined) {
       await local.delete(key);
-      this.#common.delete(key);
+      this.#lastAgreed.delete(key);
     } else {
       await local.put(key, value);
-      this.#common.set(key, value);
+      this.#lastAgreed.set(key, value);
     }
   }
 
@@ -174,6 +177,6 @@ export class ClusterServices {
   }
 }
 
-function commonKey({ id }: Network, port: string): string {
-  return `${COMMON}${id}/${port}`;
+function lastAgreedKey({ id }: Network, port: string): string {
+  return `${LAST_AGREED}${id}/${port}`;
 }

@@ -24,7 +24,7 @@ export class SharedSetting {
   readonly #local: Store;
   #copied: Setting | undefined;
   /** Set while the shared store has lost the setting: the revision of its outdated entry, or 0 if it has no entry. */
-  #lost: number | undefined;
+  #outdatedRevision: number | undefined;
   #watch: Watch | undefined;
 
   constructor({ shared, local }: { shared: Store; local: Store }) {
@@ -60,7 +60,7 @@ export class SharedSetting {
 
   /** Whether the shared store has lost the setting, so that `repair` must write it again. */
   get isLost(): boolean {
-    return this.#lost !== undefined;
+    return this.#outdatedRevision !== undefined;
   }
 
   /** Writes the local copy, if it differs. */
@@ -95,10 +95,10 @@ export class SharedSetting {
 
   /** Writes the setting again if the shared store has lost it, as after a restore of etcd from an old backup. */
   async repair(): Promise<void> {
-    const revision = this.#lost;
+    const revision = this.#outdatedRevision;
     if (revision === undefined) return;
     await this.#shared.compareAndSwap(KEY, this.current, revision);
-    if (this.#lost === revision) this.#lost = undefined;
+    if (this.#outdatedRevision === revision) this.#outdatedRevision = undefined;
   }
 
   /**
@@ -111,7 +111,7 @@ export class SharedSetting {
     const { current } = this;
     const isLost =
       current !== undefined && encryptionMode(current) === 'required' && setting.step < current.step;
-    this.#lost = isLost ? (entry?.revision ?? 0) : undefined;
+    this.#outdatedRevision = isLost ? (entry?.revision ?? 0) : undefined;
     if (!isLost) this.#set(setting);
   }
 

@@ -1,6 +1,9 @@
 /**
- * Collects what is known about the path to each other host. It combines the probe results with the datapath's route to
- * the host (`HostPath`). diagnosis.ts turns the result into advice.
+ * Collects the facts that `weir health` and `weir status` show about each other host of the cluster: whether it
+ * answers, its latency, the tunnel to it, and the largest packet that arrives there. They come from the datapath's
+ * route to the host (`HostPath`), and from probes, which are test packets on the same path as those of containers. Most
+ * of this file converts between the size of a probe and the MTU between the hosts, which includes the tunnel's headers.
+ * diagnosis.ts turns the result into advice.
  */
 import { ipFamily, IPV6_MTU } from '../../../base/core/index.ts';
 import type { PortState, ProbedHost, Reachability } from '../../../cluster/index.ts';
@@ -18,7 +21,7 @@ export const IPV6_EXTRA = 20;
  * The size of the probe on a path whose MTU is below IPv6's minimum of 1280. Packets of containers with IPv6 need
  * fragments there, and a probe of this size does too.
  */
-const FRAGMENTED = IPV6_MTU + IPV6_EXTRA;
+const FRAGMENTED_PROBE_SIZE = IPV6_MTU + IPV6_EXTRA;
 
 export interface Findings {
   name: string;
@@ -69,7 +72,7 @@ export function healthFindings(health: HostHealth, paths: ReadonlyMap<string, Ho
 /** Returns the size of a probe that is as large between the hosts as the largest packet of a container. */
 export function probeSize(path: HostPath, hasIpv6: boolean): number {
   if (!hasIpv6) return path.mtu;
-  return path.mtu < IPV6_MTU ? FRAGMENTED : path.mtu + ipv6Overhead(path);
+  return path.mtu < IPV6_MTU ? FRAGMENTED_PROBE_SIZE : path.mtu + ipv6Overhead(path);
 }
 
 /** Returns `IPV6_EXTRA` for an encrypted path, and otherwise 0. Only an encrypted path has a `linkMtu`. */

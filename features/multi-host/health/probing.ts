@@ -1,6 +1,8 @@
 /**
- * Probes the other hosts in the background. This subsystem runs the rounds of `Prober` and the checks of the agents' TCP
- * ports. `HostHealth` has the results, from which services and DNS names learn which hosts to avoid.
+ * Detects hosts of the cluster that have failed, so that services and DNS names stop sending clients to their
+ * containers. This file runs two background tasks: one sends probes, which are test packets on the same path as those
+ * of containers, and one checks the TCP ports of the other agents. `HostHealth` holds the results. The names of
+ * unreachable hosts are saved, so that they get no traffic after a restart of this agent either.
  */
 import { probeSize } from './findings.ts';
 import type { Log, Subsystem, Supervisor, Task } from '../../../base/core/index.ts';
@@ -46,7 +48,7 @@ export class Probing implements Subsystem {
   async restore(): Promise<void> {
     const { local, health } = this.#options;
     this.#stored = ((await local.get(UNREACHABLE))?.value as string[] | undefined) ?? [];
-    this.#follow(this.#stored);
+    this.#updateTargets(this.#stored);
     health.onChange.emit();
   }
 
@@ -70,13 +72,13 @@ export class Probing implements Subsystem {
 
   #probe(): number {
     const { health, transport } = this.#options;
-    this.#follow();
+    this.#updateTargets();
     const delayMs = health.prober.round(transport);
     return health.prober.hosts.size > 0 ? delayMs : ALONE_MS;
   }
 
   /** Gives the prober the current hosts if a path has changed. New hosts that are in `unreachable` start in that state. */
-  #follow(unreachable?: readonly string[]): void {
+  #updateTargets(unreachable?: readonly string[]): void {
     const { health, answers } = this.#options;
     const [paths, hasIpv6] = [this.#options.paths(), this.#options.hasIpv6()];
     if (paths === this.#paths && hasIpv6 === this.#hasIpv6) return;
