@@ -1,4 +1,8 @@
-/** The result of a trace while the agent is still adding to it. */
+/**
+ * The result of `weir policy trace` inside the agent. It is built in steps: first the containers' policy, then the host
+ * firewall, block lists and published ports. So it has one more field than the API's result. `lines` is the output for
+ * `--verbose`.
+ */
 import type { api } from '../../base/core/index.ts';
 
 export interface Trace extends api.TraceResult {

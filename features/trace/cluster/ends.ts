@@ -43,29 +43,29 @@ export class EndFinder {
    * ENDPOINT_AMBIGUOUS, and HostError CLUSTER_UNREACHABLE.
    */
   async find({ endpoint, address, identity, labels = [] }: api.TraceParty): Promise<End[]> {
-    if (endpoint !== undefined) return this.#named(endpoint);
-    if (address !== undefined) return this.#at(address);
+    if (endpoint !== undefined) return this.#findByName(endpoint);
+    if (address !== undefined) return this.#findByAddress(address);
     if (identity !== undefined)
-      return isEndpointIdentity(identity) ? this.#all((each) => each.identity.id === identity) : [];
+      return isEndpointIdentity(identity) ? this.#findWhere((each) => each.identity.id === identity) : [];
     if (labels.some((label) => /^(reserved|cidr|fqdn):/.test(label)) || labelledCluster(labels) !== undefined)
       return [];
-    return this.#all((each) => labels.every((label) => hasLabel(each.identity.labels, label)));
+    return this.#findWhere((each) => labels.every((label) => hasLabel(each.identity.labels, label)));
   }
 
-  async #all(matches: (endpoint: api.Endpoint) => boolean): Promise<End[]> {
+  async #findWhere(matches: (endpoint: api.Endpoint) => boolean): Promise<End[]> {
     const hosts = [this.#own, ...(await this.#askOthers())];
     return hosts.flatMap((host) => hostEnds(host, host.endpoints.filter(matches)));
   }
 
-  async #at(text: string): Promise<End[]> {
+  async #findByAddress(text: string): Promise<End[]> {
     const { address, length, family } = parseCidr(text);
     if (length !== (family === 4 ? 32 : 128)) return [];
     const matches = ({ ipv4, ipv6 }: api.Endpoint): boolean => ipv4 === address || ipv6 === address;
     const own = hostEnds(this.#own, this.#own.endpoints.filter(matches));
-    return own.length > 0 ? own : this.#all(matches);
+    return own.length > 0 ? own : this.#findWhere(matches);
   }
 
-  async #named(id: string): Promise<End[]> {
+  async #findByName(id: string): Promise<End[]> {
     const own = namedOn(this.#own, id);
     // Each host numbers its endpoints itself, so a number is not looked up on other hosts.
     const found =

@@ -29,7 +29,7 @@ export function isRefused({ verdict }: { verdict: Verdict }): boolean {
  * Returns the strictest verdict. If the rules of any host deny the connection, the reason names only those hosts.
  * Otherwise it has the reasons of all hosts.
  */
-function decided(
+function strictestVerdict(
   all: readonly { node: string; verdict: Verdict; reason: string }[],
 ): Pick<api.TraceResult, 'verdict' | 'reason'> {
   const deciding = (all.some(isRefused) ? all.filter(isRefused) : all).filter(({ reason }) => reason !== '');
@@ -46,7 +46,7 @@ function mergeNetworks(traces: readonly HostTrace[]): api.NetworkVerdict[] {
   );
   return [...new Set(all.map(({ network }) => network))].flatMap((network) => {
     const verdicts = all.filter((each) => each.network === network);
-    return verdicts.length === traces.length ? [{ network, ...decided(verdicts) }] : [];
+    return verdicts.length === traces.length ? [{ network, ...strictestVerdict(verdicts) }] : [];
   });
 }
 
@@ -64,8 +64,8 @@ function hostSteps({ node, result: { lines = [] } }: HostTrace): string[] {
  */
 export function mergeTraces(traces: readonly [HostTrace, ...HostTrace[]]): Trace {
   const [{ result: first }, { result: last } = traces[0]] = traces;
-  const { verdict, reason } = decided(traces.map(({ node, result }) => ({ ...result, node })));
-  const ofPolicy = decided(
+  const { verdict, reason } = strictestVerdict(traces.map(({ node, result }) => ({ ...result, node })));
+  const ofPolicy = strictestVerdict(
     traces.map(({ node, result }) => ({ ...result, node, reason: result.policyReason ?? result.reason })),
   );
   const advice = traces.flatMap(({ result }) => result.advice ?? []);

@@ -1,7 +1,8 @@
 /**
- * Finds the containers of other clusters for which the source or destination of a trace stands. A "party" is that source or
- * destination as the user gave it. Other clusters are not queried: their containers are known from the records that they
- * publish to the mesh.
+ * `weir policy trace` simulates a connection. Its source or destination can be a container of another cluster of the
+ * mesh, as in `-d api@us`. This file finds such containers, and returns their labels, on which the rules decide. A
+ * "party" is the source or destination as the user gave it, and an "end" is a container that it matches. Other clusters
+ * are not queried: their containers are known from the records that they send to this one.
  */
 import { type api, cidrContains, parseCidr, UserError } from '../../../base/core/index.ts';
 import { clusterNames, meshRanges } from '../../../cluster/index.ts';

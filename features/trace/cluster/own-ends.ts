@@ -1,6 +1,8 @@
 /**
- * Finds the containers of this cluster for the names that rules and clients use: `db`, `db@eu` and `db.eu.weir`. A "party"
- * is the source or destination of a trace, as the user gave it.
+ * Lets the user of `weir policy trace` name a container of this cluster as rules and DNS clients do: `db`, or `db@eu`
+ * and `db.eu.weir` if this cluster has the name `eu` in a mesh. The trace itself understands only labels, endpoints,
+ * identities and addresses. So this file rewrites such a name to the label of a Compose service, to
+ * `container-name:db`, or to the backends of a service. A "party" is the source or destination of the trace.
  */
 import { type api, UserError } from '../../../base/core/index.ts';
 import { CLUSTER_LABEL, labelledCluster } from '../../../base/identity/index.ts';
@@ -16,7 +18,7 @@ import { nameInCluster } from './mesh-ends.ts';
 export function withoutOwnCluster(sources: MeshTraceSources, request: ParsedTrace): ParsedTrace {
   const own = sources.meshSettings?.self?.name;
   if (own === undefined) return request;
-  const plain = (party: api.TraceParty): api.TraceParty => {
+  const withoutClusterName = (party: api.TraceParty): api.TraceParty => {
     const named = nameInCluster(sources, party);
     if (named?.cluster === own)
       return composeService(sources, named.name) ?? { endpoint: `container-name:${named.name}` };
@@ -29,8 +31,10 @@ export function withoutOwnCluster(sources: MeshTraceSources, request: ParsedTrac
   const [first] = backends;
   return {
     ...request,
-    source: plain(request.source),
-    ...(first === undefined ? { destination: plain(request.destination) } : { destination: first, backends }),
+    source: withoutClusterName(request.source),
+    ...(first === undefined
+      ? { destination: withoutClusterName(request.destination) }
+      : { destination: first, backends }),
   };
 }
 
@@ -42,8 +46,8 @@ export function findUnknownLabel(
   const word = labels.join();
   if (!/^[-\w]+$/.test(word)) return undefined;
   const { identities, compiled } = datapath.enforcement;
-  const isIt = (label: string): boolean => /^\w+:([^=]+)/.exec(label)?.[1] === word;
-  if ([...identities.all].some((each) => each.labels.some(isIt))) return undefined;
+  const hasWordAsKey = (label: string): boolean => /^\w+:([^=]+)/.exec(label)?.[1] === word;
+  if ([...identities.all].some((each) => each.labels.some(hasWordAsKey))) return undefined;
   return usedLabelKeys(compiled.rules.map(({ rule }) => rule)).includes(word) ? undefined : word;
 }
 

@@ -25,15 +25,18 @@ export function withBackend(
     [...sources.services.list(), ...(sources.containers?.servicesElsewhere() ?? [])],
     text,
   ).map(withPeers);
-  const { ports, dports } = narrow(all, request.dports, text);
+  const { ports, dports } = selectPorts(all, request.dports, text);
   const [backend] = ports.flatMap(({ backends }) => backends);
   if (backend === undefined) throw invalid(`service ${text} has no backend`, 'connections to it are refused');
   const containers = ports.flatMap(({ backends }) => backends.flatMap(({ member }) => member ?? []));
-  const ofPeers = ports.flatMap(({ peers = [] }) =>
+  const addressesInOtherClusters = ports.flatMap(({ peers = [] }) =>
     peers.flatMap(({ address, isUsed }) => (isUsed ? address : [])),
   );
-  if (ofPeers.length > 0 || containers.some(({ node }) => node !== undefined)) {
-    const addresses = new Set([...containers.flatMap((member) => member.addresses.slice(0, 1)), ...ofPeers]);
+  if (addressesInOtherClusters.length > 0 || containers.some(({ node }) => node !== undefined)) {
+    const addresses = new Set([
+      ...containers.flatMap((member) => member.addresses.slice(0, 1)),
+      ...addressesInOtherClusters,
+    ]);
     const backends = [...addresses].map((address) => ({ address }));
     return { ...request, destination: { address: backend.address }, dports, backends };
   }
@@ -73,7 +76,7 @@ function matchingPorts(services: readonly ServiceView[], text: string): ServiceV
 }
 
 /** Returns the ports of the service that a trace asks for, and the ports of the backends behind them. */
-function narrow(
+function selectPorts(
   all: ServiceView[],
   asked: readonly api.TracePort[],
   text: string,

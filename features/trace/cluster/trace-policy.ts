@@ -1,5 +1,6 @@
 /**
- * Traces a connection between containers that may be on different hosts.
+ * Runs `weir policy trace`, which simulates a connection, for containers that may be on different hosts of a cluster. A
+ * "party" is the source or destination as the user gave it, and an "end" is one container that the party matches.
  *
  * No single host can give the verdict, because each host has only the state of its own containers, such as their audit
  * mode. So a trace works as packets do: the source's host decides on egress, and the destination's host on ingress.
@@ -40,8 +41,8 @@ export async function tryAnswer(run: () => Trace | Promise<Trace>): Promise<Trac
 }
 
 /**
- * Returns the strictest result of the containers that fit. Throws UserError for invalid input, and HostError
- * CLUSTER_UNREACHABLE if the host of one of them cannot be asked.
+ * Traces the pairs of containers that the source and destination match, and returns the strictest result. Throws
+ * UserError for invalid input, and HostError CLUSTER_UNREACHABLE if the host of one of the containers does not answer.
  */
 export async function traceContainers(sources: TraceSources, asked: ParsedTrace): Promise<Trace> {
   const { backends, ...request } = withBackend(sources, asked);
@@ -106,7 +107,7 @@ function toParty({ endpoints: [first, ...others] }: End): api.TraceParty {
 }
 
 /** Returns the party that describes a container to other hosts: by the labels of its identity. */
-function toPeer({ endpoints: [{ identity }] }: End): api.TraceParty {
+function toLabelParty({ endpoints: [{ identity }] }: End): api.TraceParty {
   return { labels: identity.labels };
 }
 
@@ -128,10 +129,11 @@ class PairTracer {
   }
 
   async trace({ source, destination }: Pair): Promise<Trace> {
-    if (source && destination && source.host !== destination.host) return this.#across(source, destination);
+    if (source && destination && source.host !== destination.host)
+      return this.#traceAcrossHosts(source, destination);
     const here = this.#sources.config.nodeName;
     const node = (source ?? destination)?.host.node ?? here;
-    const other = (party: api.TraceParty) => (node === here ? party : this.#fromAfar(party));
+    const other = (party: api.TraceParty) => (node === here ? party : this.#forOtherHost(party));
     const trace = await this.#ask(node, {
       ...this.#request,
       source: source ? toParty(source) : other(this.#request.source),
@@ -144,7 +146,7 @@ class PairTracer {
    * Rewrites a source or destination that is not a container, so that another host understands it. There,
    * `reserved:host` would mean that other host, so it is replaced by this host's address.
    */
-  #fromAfar(party: api.TraceParty): api.TraceParty {
+  #forOtherHost(party: api.TraceParty): api.TraceParty {
     const labels = party.identity === undefined ? party.labels : labelsOfParty(this.#sources, party, []);
     if (labels === undefined) return party;
     if (labels.join() !== 'reserved:host') return { labels };
@@ -153,11 +155,19 @@ class PairTracer {
   }
 
   /** Traces a pair on two hosts: egress on the source's, and ingress on the destination's. */
-  async #across(source: End, destination: End): Promise<Trace> {
+  async #traceAcrossHosts(source: End, destination: End): Promise<Trace> {
     const [{ network }, ...others] = destination.endpoints;
     const common = { ...this.#request, ...(others.length === 0 && { destinationNetwork: network }) };
-    const egress = { source: toParty(source), destination: toPeer(destination), side: 'egress' } as const;
-    const ingress = { source: toPeer(source), destination: toParty(destination), side: 'ingress' } as const;
+    const egress = {
+      source: toParty(source),
+      destination: toLabelParty(destination),
+      side: 'egress',
+    } as const;
+    const ingress = {
+      source: toLabelParty(source),
+      destination: toParty(destination),
+      side: 'ingress',
+    } as const;
     const on = async (dports: api.TracePort[]): Promise<Trace> =>
       mergeTraces(
         await Promise.all([

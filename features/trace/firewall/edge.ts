@@ -155,7 +155,7 @@ function closedPorts(sources: TraceSources, query: HostFilterQuery): Step[] {
       .map((frontend) => traceFirewall(state, { source, dport: toTracePort(frontend, frontend.port) }))
       .toSorted(byStrictness);
     if (mildest?.verdict !== 'denied' && mildest?.verdict !== 'audited') return [];
-    if (query.isSpanned && leading.some((frontend) => isRelayed(sources, frontend)))
+    if (query.isSpanned && leading.some((frontend) => isServedByOtherHosts(sources, frontend)))
       return {
         verdict: 'none',
         reason: `this host closes the published port of ${dport.port}/${dport.protocol}, but other hosts relay clients too: trace the address that the client uses`,
@@ -172,7 +172,10 @@ function closedPorts(sources: TraceSources, query: HostFilterQuery): Step[] {
  * address that another host holds, and for the port of a service in a cluster. Only a service's frontend has
  * `affinitySeconds`, which may be 0.
  */
-function isRelayed({ questions, floatingHolders, config }: TraceSources, frontend: Frontend): boolean {
+function isServedByOtherHosts(
+  { questions, floatingHolders, config }: TraceSources,
+  frontend: Frontend,
+): boolean {
   if (frontend.isFloating) return floatingHolders(frontend.address).some((node) => node !== config.nodeName);
   return frontend.affinitySeconds !== undefined && questions.others.length > 0;
 }

@@ -1,6 +1,8 @@
 /**
- * Computes the verdict of the host firewall without side effects. For an external client it follows the nftables table,
- * and for a container of this host the BPF programs.
+ * Predicts whether the host firewall, which protects the ports of the host itself, lets a client connect.
+ * `weir policy trace` and `weir policy import --dry-run` use it, so it sends no packet and changes nothing. The
+ * firewall is enforced in two places, and this file follows the one that would see the packet: the nftables table for
+ * an external client, and the BPF programs for a container of this host.
  */
 import { RESERVED } from '../../../base/identity/index.ts';
 import {
@@ -40,6 +42,7 @@ export function hostJudge({ host, policy, compiled }: HostRules, client: Client)
       sameNetwork: peer.id !== RESERVED.init,
       ...to,
     });
+    // Rule numbers start at 1, so 0 means that no rule has matched.
     if (rule !== 0) return { allowed: verdict === 'allow', reason: verdict, rule };
     return verdict === 'allow' ? openWithoutRule(policy, to) : policy.otherwise;
   };

@@ -1,6 +1,7 @@
 /**
- * Lists the published ports of this host, and matches them with the addresses and ports of a trace. A "frontend" is such an
- * address and port, with the containers behind it. A "party" is the trace's source or destination.
+ * Helpers with which `weir policy trace` finds out whether a connection goes to a published port of this host, because
+ * the policy of the containers behind that port then applies. A "frontend" is a published address and port, with those
+ * containers. A "party" is the trace's source or destination, as the user gave it.
  */
 import { type api, type Cidr, type Family, ipFamily, parseCidr } from '../../../base/core/index.ts';
 import type { Frontend } from '../../../network/datapath/index.ts';

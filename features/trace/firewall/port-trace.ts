@@ -63,13 +63,13 @@ function frontendsAt(sources: TraceSources, query: PortQuery, dport: api.TracePo
 
 /** Traces each port of the query, and returns the strictest result. Rejects with the same errors as `tracePolicy`. */
 export async function tracePort(sources: TraceSources, query: PortQuery): Promise<Trace> {
-  const isPlain =
+  const isOrdinaryHostPort =
     !isFloating(sources, query.destination) &&
     query.dports.every((dport) => frontendsAt(sources, query, dport).length === 0);
-  const hasChoice =
+  const dependsOnProtocol =
     sources.hostFirewall.policy.isEnforced && query.dports.some(({ protocol }) => protocol === 'ANY');
   // One trace suffices unless a port is published, or the firewall may treat the protocols of ANY differently.
-  if (isPlain && !hasChoice) return traceContainers(sources, query);
+  if (isOrdinaryHostPort && !dependsOnProtocol) return traceContainers(sources, query);
   if (query.dports.length === 0) return traceUnpublished(sources, query);
   const results: Trace[] = [];
   for (const dport of query.dports) results.push(await traceOne(sources, query, dport));
@@ -84,8 +84,8 @@ async function traceOne(sources: TraceSources, query: PortQuery, dport: api.Trac
   const frontends = frontendsAt(sources, query, dport);
   const results: Trace[] = [];
   for (const frontend of frontends) results.push(await tracePublished(sources, query, frontend));
-  const isOpenChoice = dport.protocol === 'ANY' && query.request === undefined;
-  const protocols = isOpenChoice ? (['TCP', 'UDP', 'SCTP'] as const) : [dport.protocol];
+  const triesAllProtocols = dport.protocol === 'ANY' && query.request === undefined;
+  const protocols = triesAllProtocols ? (['TCP', 'UDP', 'SCTP'] as const) : [dport.protocol];
   for (const protocol of frontends.length === 0 ? protocols : [])
     results.push(await traceUnpublished(sources, { ...query, dports: [{ ...dport, protocol }] }));
   return results.toSorted((a, b) => strictness(a) - strictness(b))[0]!;

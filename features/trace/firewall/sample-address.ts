@@ -1,6 +1,8 @@
 /**
- * Finds one address that stands for a range in a trace of the host firewall. Rules treat all addresses alike that lie in
- * the same CIDRs, so any address outside the smaller CIDRs will do.
+ * `weir policy trace` and `weir policy import --dry-run` need the host firewall's verdict for a whole range of clients,
+ * but the firewall decides on single addresses. So this file picks one address that stands for the range. Rules treat
+ * all addresses alike that lie in the same CIDRs, so any address outside the rules' smaller CIDRs will do. For example,
+ * if a rule names 10.0.0.0/24, the sample for 10.0.0.0/8 is 10.0.1.0.
  */
 import {
   addressFromNumber,

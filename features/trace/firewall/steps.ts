@@ -1,6 +1,8 @@
 /**
- * Merges the verdicts of block lists, the host firewall and published ports into the trace of container policy. It has no
- * side effects.
+ * `weir policy trace` first computes the verdict of the containers' policy. But a block list, the host firewall or a
+ * published port without backends can still stop the connection. Each of these checks yields a `Step`, and this file
+ * merges it into the result: the stricter verdict wins, and the reasons are joined. `audited` means that the rules deny
+ * the connection, but audit mode lets it pass. The functions have no side effects.
  */
 import type { api } from '../../../base/core/index.ts';
 import { strictness } from '../cluster/merge.ts';
@@ -22,8 +24,8 @@ export function byStrictness(a: Pick<Step, 'verdict'>, b: Pick<Step, 'verdict'>)
 
 /** Returns the result with the stricter verdict and both reasons. It drops the advice, which has not considered the step. */
 export function withStep({ advice: _advice, policyReason, ...result }: Trace, step: Step): Trace {
-  const own = step.verdict === 'none' ? 'allowed' : step.verdict;
-  const verdict = strictness({ verdict: own }) > strictness(result) ? own : result.verdict;
+  const stepVerdict = step.verdict === 'none' ? 'allowed' : step.verdict;
+  const verdict = strictness({ verdict: stepVerdict }) > strictness(result) ? stepVerdict : result.verdict;
   const reason = [step.reason, policyReason ?? result.reason].filter(Boolean).join('; ');
   const { lines = [], networks } = result;
   return {

@@ -1,5 +1,8 @@
 /**
- * The entry point of a trace. It resolves names, and chooses the hosts that evaluate the connection.
+ * The agent's entry point for `weir policy trace`, which shows whether a connection would be allowed without sending a
+ * packet. It resolves names, and chooses the hosts that evaluate the connection. A "party" is the source or destination
+ * as the user gave it, and an "end" is a container that it matches. A floating address is one that moves between hosts;
+ * those that have it now "hold" it.
  *
  * A connection between containers goes to cluster/. A connection to the address of a host is traced by that host, because
  * only it has its firewall, its block lists, and the containers behind its published ports.
@@ -41,8 +44,8 @@ function nodeAt({ datapath, hosts }: TraceSources, address: string | undefined):
 }
 
 /**
- * Returns the strictest result of the containers that fit. Throws UserError for invalid input, and HostError
- * CLUSTER_UNREACHABLE if a host that takes part cannot be asked.
+ * Traces a connection. If the parties match several containers, it returns the strictest result. Throws UserError for
+ * invalid input, and HostError CLUSTER_UNREACHABLE if a host that takes part does not answer.
  */
 export async function tracePolicy(sources: MeshTraceSources, asked: ParsedTrace): Promise<api.TraceResult> {
   const request = withoutOwnCluster(sources, {
@@ -63,12 +66,12 @@ async function traceInCluster(sources: TraceSources, request: ParsedTrace): Prom
   // Also without a host firewall, only that host knows its block lists, and where its published ports lead.
   const node = nodeAt(sources, partyAddress(request.destination));
   if (node === undefined) return traceContainers(sources, request);
-  const source = await portable(sources, request.source);
+  const source = await sourceForOtherHost(sources, request.source);
   return askHost(sources, node, HOST_TRACE_QUESTION, { ...request, source });
 }
 
 /** Translates a source for another host: this host becomes its address, and a container its ID. */
-async function portable(sources: TraceSources, source: api.TraceParty): Promise<api.TraceParty> {
+async function sourceForOtherHost(sources: TraceSources, source: api.TraceParty): Promise<api.TraceParty> {
   if (isThisHost(sources, source)) {
     const address = addressOfNode(sources);
     return address === undefined ? { labels: ['reserved:remote-node'] } : { address };
@@ -86,9 +89,9 @@ export async function traceToHost(sources: TraceSources, request: ParsedTrace): 
   const { source } = request;
   const ends = await new EndFinder(sources).find(source);
   // every host translates the ports of floating addresses for its own containers
-  const isAway = ({ host }: End): boolean =>
+  const arrivesFromOtherHost = ({ host }: End): boolean =>
     host.node !== sources.config.nodeName && !isFloating(sources, request.destination);
-  if (!ends.some(isAway)) {
+  if (!ends.some(arrivesFromOtherHost)) {
     const isContainer =
       ends.length > 0 || source.labels?.every((label) => !/^(reserved|cidr|fqdn):/.test(label));
     const isInside = isContainer === true || isThisHost(sources, source);
@@ -100,7 +103,7 @@ export async function traceToHost(sources: TraceSources, request: ParsedTrace): 
   ).values()) {
     const own = { ...request, source: toParty(end) };
     results.push(
-      await (isAway(end)
+      await (arrivesFromOtherHost(end)
         ? traceMasqueraded(sources, own, end)
         : tracePort(sources, { ...own, isInside: true })),
     );

@@ -1,5 +1,7 @@
 /**
- * Adds to the trace of a denied connection the label entry that would allow it.
+ * When `weir policy trace` finds a connection denied, this file tells the user how to allow it. Containers can have
+ * their rules in the Docker labels `weir.ingress` and `weir.egress`, as a list of "entries" such as `web:80`. The
+ * advice is the entry to add.
  *
  * The entry is the one that the map of `weir ui` advises for a denied flow. An entry does not help against every denial: a
  * deny rule, a network's option or an internal network overrides it. So the connection is traced again with the entry in

@@ -41,7 +41,7 @@ export function findPath(
   const { ipcache, object } = sources.datapath;
   const isFromHost = source[0] === 'reserved:remote-node';
   if (side === undefined && !isFromHost) return {};
-  // Another host sends through the encrypted path only to containers on networks that span hosts.
+  // Another host sends through the encrypted path only to containers on cluster-wide ("spanned") networks.
   if (isFromHost && !isSpanned(sources, destination)) return { path: 'clear' };
   const address = isFromHost ? addressIn(source) : peerAddress;
   const isEncrypted =

@@ -139,7 +139,7 @@ function runTrace(sources: TraceSources, request: HostQuery): Trace {
     isRouted: isDirectlyReachable,
     isSpanned,
   };
-  const result = advised(sources, request, { query, endpoints }, trace(compiled, query, context));
+  const result = withAdviceIfWanted(sources, request, { query, endpoints }, trace(compiled, query, context));
   // `otherCluster` is set if one end is a container of another cluster. Only container policy is traced for those.
   return result.otherCluster === undefined ? withHostFilters(sources, edgeQuery, result) : result;
 }
@@ -149,7 +149,7 @@ function runTrace(sources: TraceSources, request: HostQuery): Trace {
  * requested that. It does so only with the setting `policy-labels: on`, because in the other modes labels can only
  * restrict traffic, or have no effect.
  */
-function advised(
+function withAdviceIfWanted(
   { config, datapath }: TraceSources,
   request: HostQuery,
   { query, endpoints }: { query: TraceQuery; endpoints: readonly api.Endpoint[] },

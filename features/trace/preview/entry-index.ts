@@ -1,8 +1,11 @@
 /**
- * Resolves one policy to the entries that the BPF policy map would have for all endpoints, and indexes them.
- * `weir policy import --dry-run` builds one index for the current policy and one for the new policy, and compares them
- * (verdict-change.ts). The "subject" of an entry is the identity whose policy has it, and the "peer" is the other end
- * of the connection.
+ * `weir policy import --dry-run` must find the connections whose verdict an import would change. This file computes the
+ * entries that the BPF policy map would have under one policy, and indexes them. verdict-change.ts builds one index for
+ * the current policy and one for the new policy, and compares them.
+ *
+ * An entry allows or denies a range of ports between two identities, which are numbers that stand for sets of labels.
+ * Its "subject" is the identity whose policy has the entry, and its "peer" is the other end of the connection. A
+ * connection has two "sides" that must both allow it: the source's egress, and the destination's ingress.
  */
 import {
   classifyPeer,
@@ -40,7 +43,7 @@ export class EntryIndex {
     }
   }
 
-  /** Whether an endpoint has rules on requests in a direction. */
+  /** Whether an identity has L7 rules, such as those on HTTP requests, in a direction. */
   hasRequestRules({ id }: Peer, direction: Direction): boolean {
     return this.#requests.has(`${id} ${direction} ${PEER_ANY}`);
   }
@@ -79,11 +82,11 @@ export class EntryIndex {
 
   /** Whether two identities have a network group in common, closed networks excluded. */
   #shareNetwork(subject: Peer, peer: Peer): boolean {
-    const peerGroups = this.#peerGroups(peer);
-    return this.#peerGroups(subject).some((group) => peerGroups.includes(group));
+    const peerGroups = this.#networkGroupsOf(peer);
+    return this.#networkGroupsOf(subject).some((group) => peerGroups.includes(group));
   }
 
-  #peerGroups(peer: Peer): number[] {
+  #networkGroupsOf(peer: Peer): number[] {
     let groups = this.#groupsById.get(peer.id);
     if (groups === undefined) this.#groupsById.set(peer.id, (groups = openGroups(peer, this.#context)));
     return groups;

@@ -1,7 +1,10 @@
 /**
- * Calculates which verdicts of this host's firewall an import would change. Like verdict-change.ts for containers, it
- * splits the ports into ranges with one verdict each, and tries one sample client for each group of clients that the rules
- * can tell apart.
+ * Calculates for `weir policy import --dry-run` which clients would gain or lose access to ports of the host itself,
+ * which the host firewall protects. Trying every address and port would take too long. So this file splits the ports
+ * into ranges with one verdict each, and picks one sample for each group of clients that the rules can tell apart: the
+ * world, each CIDR and named address set of the rules, each other host, and each identity (set of labels) of
+ * containers. It then compares the verdicts of the old and the new rules. verdict-change.ts does the same for
+ * connections to containers.
  */
 import { parseCidr } from '../../../base/core/index.ts';
 import { isEndpointIdentity, RESERVED } from '../../../base/identity/index.ts';
@@ -78,13 +81,13 @@ export class HostComparison {
     const cidrs = policyCidrs(this.#before.policy, this.#after.policy);
     // If a rule has a /0 range, the two address families can differ, and each gets a client. Otherwise one stands for the
     // world.
-    const whole = cidrs.filter(({ length }) => length === 0).length > 0;
+    const hasZeroPrefix = cidrs.filter(({ length }) => length === 0).length > 0;
     const ranges = [
-      ...(whole ? ['0.0.0.0/0', '::/0'] : ['0.0.0.0/0']).map((text) => parseCidr(text)),
+      ...(hasZeroPrefix ? ['0.0.0.0/0', '::/0'] : ['0.0.0.0/0']).map((text) => parseCidr(text)),
       ...cidrs.filter(({ length }) => length > 0),
     ];
     for (const range of ranges) {
-      const isWorld = range.length === 0 && !whole;
+      const isWorld = range.length === 0 && !hasZeroPrefix;
       const peer = isWorld
         ? { id: RESERVED.world, labels: ['reserved:world'] }
         : { id: CIDR_IDENTITY, labels: [`cidr:${range.text}`] };

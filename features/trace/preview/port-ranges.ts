@@ -1,4 +1,9 @@
-/** Ranges of ports on which two policies are compared. */
+/**
+ * `weir policy import --dry-run` compares the verdicts of two policies on all ports. To avoid trying each of them, this
+ * file splits the ports at the bounds of the policies' entries, so that one port can stand for its whole range. For
+ * example, entries for TCP 80 and TCP 80-81 give the TCP ranges 0-79, 80, 81 and 82-65535, and one range for all other
+ * protocols.
+ */
 import type { HostPorts, PortSet } from '../../../policy/index.ts';
 
 const LAST_PORT = 65_535;
@@ -26,6 +31,7 @@ export function splitPorts(entries: readonly PortSet[]): PortRange[] {
   return splitRanges(entries.map(toHostPorts));
 }
 
+/** Converts a port prefix to its first and last port. `portBits` is the prefix length, so 16 means a single port. */
 export function toHostPorts({ protocol, port, portBits }: PortSet): HostPorts {
   return { protocol, first: port, last: port + 2 ** (16 - portBits) - 1 };
 }
