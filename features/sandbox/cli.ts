@@ -1,4 +1,7 @@
-/** The commands for sandboxes. */
+/**
+ * Exports the commands `weir run`, `weir allow` and `weir report` to the command line: they start a container with
+ * restricted network access, let it reach more, and show what it has reached.
+ */
 export { addAllow } from './cli/allow.ts';
 export { addRun } from './cli/run-command.ts';
 

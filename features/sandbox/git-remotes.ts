@@ -1,6 +1,9 @@
 /**
- * Makes git use HTTPS for an SSH remote, if the sandbox has a secret for that host. The sandbox has no SSH key, and the
- * proxy can add the secret only to HTTPS. The settings go into the variable that `git -c` uses, so no file changes.
+ * Lets git work in a container of `weir run --secret …` even if the repository has an SSH remote such as
+ * `git@github.com:owner/repo`. The container has no SSH key. Its credential is a "secret", a token that weir's proxy
+ * adds to requests, and the proxy can do that only for HTTPS. So for each git server that has a secret, this file
+ * builds `url.….insteadOf` settings that make git use HTTPS. They go into the environment variable that `git -c` uses,
+ * so no file changes.
  */
 import { getsSecret, secretBindings, secretNames, secretPaths, SECRET_PORT } from '../../policy/index.ts';
 import type { Secret } from '../secrets/index.ts';

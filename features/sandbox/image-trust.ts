@@ -1,6 +1,7 @@
 /**
- * Chooses the CA certificates that the programs in a sandbox trust. `weir run` mounts a "bundle", a file with weir's CA
- * and the host's root certificates, and points variables such as SSL_CERT_FILE to it.
+ * Chooses the CA certificates that programs trust in a "sandbox", a container of `weir run`. weir's proxy intercepts
+ * their TLS, so `weir run` mounts a "bundle", a file with weir's CA and the host's root certificates, and points
+ * variables such as SSL_CERT_FILE to it.
  *
  * That is enough while the proxy intercepts all TLS, because the programs then see only certificates from weir's CA.
  * Where TLS passes unchanged, they see the server's own certificate, whose CA may be only in the image. For such a
@@ -32,9 +33,12 @@ interface Sources {
 }
 
 /** The certificates of images, by ID. */
-const known = new Map<string, string[]>();
+const certificatesByImage = new Map<string, string[]>();
 
-/** Whether rules allow connections whose TLS `weir.inspect` does not intercept. */
+/**
+ * Whether the rules allow connections whose TLS the proxy does not intercept: to addresses, to entities such as `host`,
+ * to containers, or to a DNS name on a port other than 80 and 443 without rules on requests.
+ */
 export function passesTls(rules: readonly Rule[]): boolean {
   return rules
     .flatMap(({ egress = [] }) => egress)
@@ -67,14 +71,14 @@ export async function trustFolderFor(
 ): Promise<string> {
   const { id, environment = [] } = image ?? {};
   if (id === undefined) return TRUST_TARGET;
-  if (!known.has(id)) {
+  if (!certificatesByImage.has(id)) {
     const ofJava = environment.flatMap(
       (entry) => /^JAVA_HOME=(\/.*)/.exec(entry)?.[1]?.concat('/lib/security/cacerts') ?? [],
     );
     const named = environment.flatMap((entry) => VARIABLES.exec(entry)?.[1] ?? []);
     const files = await docker.imageFiles(id, [...new Set([...STORES, ...ofJava, ...named])], MAX_BYTES);
-    if (known.size >= MAX_CACHED) known.clear();
-    known.set(id, files.flatMap(certificatesAmong));
+    if (certificatesByImage.size >= MAX_CACHED) certificatesByImage.clear();
+    certificatesByImage.set(id, files.flatMap(certificatesAmong));
   }
-  return authority.trustFolderWith(known.get(id) ?? []);
+  return authority.trustFolderWith(certificatesByImage.get(id) ?? []);
 }

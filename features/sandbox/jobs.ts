@@ -1,10 +1,11 @@
 /**
- * Stops a sandbox's container when the `weir run` that has started it ends. For example, a CI runner kills that process
- * when a job is cancelled. Docker would leave the container running, still able to use its secrets. The records are
- * stored, so that this also holds across a restart of the agent.
+ * Stops a container that `weir run` has started, once that `weir run` process has ended. For example, a CI runner kills
+ * the process when a job is cancelled. Docker would leave the container running, still able to use the API keys that
+ * weir's proxy adds to its requests.
  *
- * A "job" is one such sandbox together with the process of its `weir run`. The agent checks regularly that the process
- * still exists.
+ * A "job" is one such container together with the process of its `weir run`. The agent checks regularly that the
+ * process still exists. If it does not, the agent first denies all traffic of the container, and then has Docker kill
+ * it. Jobs are stored, so that this also holds across a restart of the agent.
  */
 import type { Socket } from 'node:net';
 import { type api, badRequest, KeyedLock, monotonicClock } from '../../base/core/index.ts';
@@ -69,7 +70,10 @@ export class JobTable {
     await this.#records.delete(PREFIX + jobKey(job));
   }
 
-  /** Returns the identity label that denies everything, for a container that is being stopped. */
+  /**
+   * Returns additional labels for the identity of the container with these addresses. While the container is being
+   * stopped, that is a label for which the policy denies everything.
+   */
   labelsFor(addresses: readonly string[]): string[] {
     const isCutOff = [...this.jobs.values()].some(({ cutOff }) =>
       cutOff?.some((each) => addresses.includes(each)),
@@ -123,9 +127,9 @@ export class Jobs {
    */
   async end(name: string, pid: number, hasFailed: boolean): Promise<api.SandboxJob> {
     const job = this.#table.jobs.get(jobKey({ name, pid }));
-    const isOfOther =
+    const belongsToOtherJob =
       hasFailed && [...this.#table.jobs.values()].some((each) => each !== job && each.name === name);
-    const isStopped = job !== undefined && !isOfOther && (await this.#stop(job));
+    const isStopped = job !== undefined && !belongsToOtherJob && (await this.#stop(job));
     if (job !== undefined) await this.#table.forget(job);
     return { container: name, isStopped };
   }

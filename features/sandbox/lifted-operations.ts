@@ -1,10 +1,12 @@
 /**
- * Finds the egress entries of a sandbox that cancel ("lift") its limits on operations. An operation is what the body of
- * a request does, such as a git push to a branch, or a GraphQL mutation. Allow rules add up, so an entry that allows
- * any body for a path overrides one that lists operations for it.
+ * Warns the user of `weir run` if one `--allow` entry cancels ("lifts") the limits that another one sets on
+ * "operations". An operation is what the body of a request does, such as a git push to a branch, or a GraphQL mutation.
  *
- * For example, `github.com:443` beside an entry that allows only `push agent/*` there allows a push to every branch, so
- * `weir run` warns. A `Grant` has only what an entry allows for POST, the method whose bodies are checked.
+ * Allow rules add up, so an entry that allows any body for a path overrides one that lists operations for it. For
+ * example, `github.com:443` beside an entry that allows only `push agent/*` there allows a push to every branch.
+ *
+ * To find such pairs, each entry (`item`) is split into `Grant`s: what it allows for POST, the method whose bodies the
+ * proxy checks.
  */
 import { type Rule, selectsName, sharesTcpPort, splitItems } from '../../policy/index.ts';
 import { sandboxRules } from './rules.ts';

@@ -1,7 +1,11 @@
 /**
- * Implements the label `weir.localhost`: the agent listens on these ports of a container's loopback device, and relays
- * to the same port of the host's. No other container can reach these listeners. The server sees a local client and a
- * local `Host` header, which local model servers and MCP servers require.
+ * Lets a container reach a server that listens only on the host's loopback device, such as a local model server on port
+ * 11434. The user lists such ports in the Docker label `weir.localhost`, or writes `weir run --allow localhost:11434`.
+ *
+ * The agent listens on each of these ports at 127.0.0.1 inside the container's network namespace (called `sandbox`
+ * here, as in Docker), and relays each connection to the same port of the host's loopback device. No other container
+ * can reach these listeners. The server sees a local client and a local `Host` header, which local model servers and
+ * MCP servers require.
  */
 import { connect, createServer, type Server, type Socket } from 'node:net';
 import {

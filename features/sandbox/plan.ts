@@ -1,6 +1,6 @@
 /**
- * Decides which labels, mounts and variables make a container a sandbox, which reaches only what the options of
- * `weir run` allow. It refuses a sandbox whose rules would not be enforced.
+ * Decides which Docker labels, mounts and environment variables make a container a "sandbox", which reaches only what
+ * the options of `weir run` allow. It refuses a sandbox whose rules this host would not enforce.
  *
  * The result is the "plan", which `weir run` requests from the agent and adds to the arguments of `docker run`. For
  * example, `--allow pypi.org:443` yields the label `weir.egress=pypi.org:443`, `weir.ingress=none`, the labels for TLS
@@ -223,8 +223,9 @@ function planNetwork(
 }
 
 /**
- * The variables that vendors' clients send to a server in a header. They are used for secrets without a recipe; a recipe,
- * such as `@github`, brings its own variables and sets `bindings`.
+ * The environment variables whose value vendors' clients send to a server (`site`) in a header. They are used for
+ * secrets that the user has defined by hand. A secret from a recipe, a built-in definition such as `@github`, has its
+ * own variables, and is recognized by its field `bindings`.
  */
 const VARIABLES = [
   { site: 'api.openai.com', header: 'authorization', name: 'OPENAI_API_KEY' },
@@ -236,8 +237,9 @@ const VARIABLES = [
 ];
 
 /**
- * Returns the variables that stand in for secrets. Many clients refuse to start without a key, so they get a
- * placeholder, which the proxy replaces.
+ * Returns the variables that stand in for secrets: API keys that the container never gets, because weir's proxy adds
+ * them to its requests. Many clients refuse to start without a key, so they get a placeholder, which the proxy
+ * replaces.
  */
 export function secretPlaceholders(secrets: readonly Secret[]): Record<string, string> {
   const used = VARIABLES.filter(({ site, header }) =>
@@ -259,9 +261,9 @@ export function secretPlaceholders(secrets: readonly Secret[]): Record<string, s
  * has those of an earlier sandbox.
  */
 export function adaptedTo(image: DockerImage, plan: api.SandboxPlan): api.SandboxPlan {
-  // Docker merges the image's labels into the container's. So weir takes a label with the same value as the image's for
-  // one of the image, and such a label may not allow anything. A trailing comma makes the value differ without changing
-  // its meaning.
+  // Docker merges the image's labels into the container's. So if a container's label has the same value as the image's,
+  // weir assumes that it comes from the image, and an image is not trusted to allow anything. A trailing comma makes
+  // the value differ without changing its meaning.
   const labels = Object.entries(plan.labels).map(([key, value]): [string, string] => [
     key,
     image.labels[key] === value && !countsFromImage(key, value) ? `${value},` : value,

@@ -1,6 +1,15 @@
 /**
- * Builds the rule labels of a sandbox from the options of `weir run`: `--allow`, `--deny`, `--ingress`, `--rules` and
- * `--secret`. An "item" is one entry of such a label, such as `pypi.org:443`. plan.ts puts the results into the plan.
+ * Turns the options of `weir run` (`--allow`, `--deny`, `--ingress`, `--rules` and `--secret`) into the Docker labels
+ * that restrict its container, the "sandbox": `weir.egress`, `weir.egress-deny` and `weir.ingress`. It refuses invalid
+ * values, and warns about combinations that do not do what the user probably means. plan.ts adds the labels to the
+ * container.
+ *
+ * For example, `--allow pypi.org:443 --allow localhost:11434` yields `weir.egress=pypi.org:443, host:11434/tcp`, and
+ * the port 11434 to be relayed to the host's loopback device.
+ *
+ * An "item" is one entry of such a label, and its "peer" is the part before the port. A "secret" is an API key that
+ * weir's proxy adds to the requests for certain destinations, its "sites". A "recipe" is a built-in definition of a
+ * secret, such as `@github`.
  */
 import { type api, UserError } from '../../base/core/index.ts';
 import type { PolicyLabels } from '../../network/endpoint/index.ts';
@@ -71,23 +80,25 @@ export function planEgress(
   ];
   const { items, localhost } = withLocalhost(given);
   const allowed = sandboxRules(parts, joinItems(items)).flatMap(({ egress = [] }) => egress);
-  // `ruled` are the secrets with a destination that a rule names. The destinations of all others (`sites`) are added.
-  const isRuled = (site: string): boolean => allowed.some((item) => namesSite(item, secretTarget(site)));
-  const ruled = secrets.filter(({ names = [] }) => names.some(isRuled));
+  // If no rule names any destination of a secret, all its destinations are added, as `sites`.
+  const hasRule = (site: string): boolean => allowed.some((item) => namesSite(item, secretTarget(site)));
+  const secretsWithRule = secrets.filter(({ names = [] }) => names.some(hasRule));
   const sites = secrets.flatMap((secret) =>
-    ruled.includes(secret) ? [] : secretEgressItems(secret.names ?? []),
+    secretsWithRule.includes(secret) ? [] : secretEgressItems(secret.names ?? []),
   );
   // Secrets from recipes get no warning, because a recipe has more destinations than most jobs need.
-  const warnings = ruled
+  const warnings = secretsWithRule
     .filter(({ bindings }) => bindings === undefined)
     .flatMap(({ name, names = [] }) =>
-      secretEgressItems(names.filter((site) => !isRuled(site))).map(
+      secretEgressItems(names.filter((site) => !hasRule(site))).map(
         (item) => `rules name only some sites of the secret ${name}; for another one, add --allow '${item}'`,
       ),
     );
   // With an entry such as `*:443 GET`, the user wants reading only. A secret's own destinations allow more, so warn.
-  const isReading = items.some(limitsPublicRequests);
-  for (const { name, names = [] } of isReading ? secrets.filter((secret) => !ruled.includes(secret)) : [])
+  const limitsRequests = items.some(limitsPublicRequests);
+  for (const { name, names = [] } of limitsRequests
+    ? secrets.filter((secret) => !secretsWithRule.includes(secret))
+    : [])
     warnings.push(
       `the secret ${name} allows every request to ${secretNames(names).join(', ')}, also changes; a rule or preset for these replaces that`,
     );
@@ -177,7 +188,10 @@ function hasLocalhostName(item: string): boolean {
   return lower.startsWith(LOCALHOST) && splitItem(lower).peer === LOCALHOST;
 }
 
-/** Returns the value of the label `weir.egress-deny`. Throws UserError POLICY_LABEL_INVALID. */
+/**
+ * Returns the value of the label `weir.egress-deny`. Throws UserError POLICY_LABEL_INVALID, also if it denies DNS names
+ * while `egress` allows every address: a program could then reach a denied server by its address.
+ */
 export function planDenials(
   parts: Sources,
   { deny = [], ruleFiles = [] }: Pick<api.SandboxSpec, 'deny' | 'ruleFiles'>,
@@ -229,8 +243,8 @@ export function allowsSsh(parts: Sources, egress: string, name: string): boolean
  * beside it.
  */
 function namesSite({ toFQDNs = [], toPorts = [] }: EgressItem, { name, port }: SecretTarget): boolean {
-  const own = [{ port: String(port), protocol: 'TCP' as const }];
-  if (toPorts.length > 0 && !toPorts.some(({ ports }) => sharesTcpPort(ports, own))) return false;
+  const secretPorts = [{ port: String(port), protocol: 'TCP' as const }];
+  if (toPorts.length > 0 && !toPorts.some(({ ports }) => sharesTcpPort(ports, secretPorts))) return false;
   return toFQDNs
     .flatMap(({ matchName, matchPattern }) => matchName ?? matchPattern ?? [])
     .filter((each) => each !== PUBLIC_NAMES)

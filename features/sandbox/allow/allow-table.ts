@@ -1,7 +1,11 @@
 /**
- * Keeps the "allows" of this host's running containers. An allow is an egress entry that `weir allow` has added, such
- * as `pypi.org:443`. They are kept in memory and in the store, so that they survive a restart of the agent. allows.ts
- * puts them into force.
+ * Remembers what `weir allow` has permitted to the running containers of this host. For example, after `weir allow
+ * agent pypi.org:443`, the container `agent` may connect to that server until it stops. Each such added entry is called
+ * an "allow". The table is in memory and in the agent's store, so that a restart of the agent does not take the allows
+ * away. allows.ts puts them into force.
+ *
+ * Rules do not apply to containers but to "identities": numbers that all containers with the same labels share. So this
+ * table also provides an additional label, which gives a container with allows an identity of its own.
  */
 import type { Records } from '../../../network/endpoint/index.ts';
 import { ALLOW_LABEL } from '../../../policy/index.ts';
@@ -26,8 +30,9 @@ export interface AllowRecord {
   /** The container's network namespace, which is different at each start. */
   sandbox: string;
   /**
-   * Set if the container's L7 rules were shared with other containers at its first allow. Connections from before then keep
-   * the former identity, and so the former rules (allows.ts).
+   * Set if the container shared its L7 rules (those on requests) with other containers at its first allow. Its
+   * connections from before then keep the former identity, so L7 rules that are added later do not apply to them
+   * (allows.ts).
    */
   keepsFormer: boolean;
   allows: Allow[];

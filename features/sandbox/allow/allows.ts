@@ -1,9 +1,13 @@
 /**
- * Adds egress entries to one running container, and removes them again, for `weir allow`.
+ * Does the agent's work for `weir allow`, which lets one running container reach more without a restart. It adds
+ * entries such as `pypi.org:443` to the container's egress rules, and removes them on request, when they expire, or
+ * when the container ends. Each added entry is called an "allow".
  *
- * Each added entry is called an "allow". Rules apply to identities, and replicas have the same identity, so the
- * container needs one of its own. Its open connections should survive that. But the L7 rules for a connection form a
- * numbered set, and the datapath resets the connection if that number changes.
+ * Two things make this hard:
+ * - Rules apply to an "identity", a number that all containers with the same labels share. The container needs one of
+ *   its own, or its replicas would get the allow too.
+ * - Its open connections should survive. The L7 rules (those on requests) for a connection form a numbered "set", and
+ *   the datapath resets the connection if that number changes.
  *
  * So the change has two steps. First the container gets its own identity, with the same rules, and so with the same
  * sets. Then its rules change, and each set keeps its number while its content changes. That is not possible for a set
@@ -13,6 +17,8 @@
  * For example, `weir allow agent pypi.org:443` gives the container `agent` an additional identity label with the first
  * 12 characters of its ID, and then declares the entry for that label. Its open connections continue, and other
  * containers with its former labels get nothing.
+ *
+ * A "record" holds the allows of one container. `sandbox` is Docker's word for a container's network namespace.
  */
 import { type api, describeError, KeyedLock, Listeners, UserError } from '../../../base/core/index.ts';
 import type { Endpoints } from '../../../network/endpoint/index.ts';
@@ -59,7 +65,7 @@ export class Allows {
   readonly onEnded = new Listeners<[cause: 'expire' | 'end', ended: api.ContainerAllows]>();
   readonly #parts: Sources;
   readonly #table: AllowTable;
-  readonly #open: OpenRequests;
+  readonly #openRequests: OpenRequests;
   readonly #lock = new KeyedLock();
   /** The records whose last removal is in force, but is not stored yet. */
   readonly #unsaved = new Set<AllowRecord>();
@@ -67,7 +73,7 @@ export class Allows {
   constructor(parts: Sources, table: AllowTable) {
     this.#parts = parts;
     this.#table = table;
-    this.#open = new OpenRequests(
+    this.#openRequests = new OpenRequests(
       parts,
       (address) => table.find(parts.endpoints.sandboxOf(address)) !== undefined,
     );
@@ -83,6 +89,10 @@ export class Allows {
     return this.#toView(container, this.#table.find(container.sandbox)?.allows ?? []);
   }
 
+  /**
+   * Adds entries to the container with this name or ID. An entry that it has already is replaced, and so gets the new
+   * expiry.
+   */
   add(id: string, { rules, seconds }: api.AllowRequest): Promise<api.ContainerAllows> {
     // All changes use the same empty key, so they run one at a time.
     return this.#lock.run('', async () => {
@@ -95,14 +105,16 @@ export class Allows {
       const added = items.map((rule): Allow => ({ rule, addedAt, ...expiry }));
       const allows = [...(known?.allows ?? []).filter(({ rule }) => !items.includes(rule)), ...added];
       if (allows.length > MAX_ALLOWS) throw tooMany(container);
-      const record = known ?? (await this.#separate(container));
+      const record = known ?? (await this.#createRecord(container));
       await this.#widen(record, allows);
       const warnings = warningsAbout(this.#parts, container, items);
-      if (record.keepsFormer) warnings.push(...this.#open.endRefused(record, expanded(this.#parts, items)));
+      if (record.keepsFormer)
+        warnings.push(...this.#openRequests.endRefused(record, expanded(this.#parts, items)));
       return { ...this.#toView(container, added), warnings };
     });
   }
 
+  /** Removes entries, or all allows if `rules` is empty. Throws UserError ALLOW_NOT_FOUND. */
   remove(id: string, rules: readonly string[]): Promise<api.ContainerAllows> {
     return this.#lock.run('', async () => {
       const container = runningContainer(this.#parts, id);
@@ -153,7 +165,7 @@ export class Allows {
    * Creates the record that gives a container an identity of its own. The identity changes only later, when `#widen`
    * updates the container's endpoints.
    */
-  async #separate(container: RunningContainer): Promise<AllowRecord> {
+  async #createRecord(container: RunningContainer): Promise<AllowRecord> {
     const { containerId, containerName, sandbox } = container;
     for (const old of this.#table.all()) if (old.containerId === containerId) await this.#forget(old);
     const record = {
@@ -165,7 +177,7 @@ export class Allows {
     };
     await this.#table.persist(record);
     this.#table.add(record);
-    this.#open.noteExisting(record);
+    this.#openRequests.noteExisting(record);
     return record;
   }
 
@@ -174,12 +186,12 @@ export class Allows {
     const { endpoints, enforcement } = this.#parts.datapath;
     const setsOf = (owner: Owner): number[] =>
       [owner, owner.former ?? owner].flatMap((each) => enforcement.requests.setsOf(each.identity));
-    const own = new Set(enforcement.requests.setsOf(identity));
+    const ownSets = new Set(enforcement.requests.setsOf(identity));
     return endpoints
       .list()
       .some(
         ({ owner }) =>
-          owner && owner.containerId !== containerId && setsOf(owner).some((set) => own.has(set)),
+          owner && owner.containerId !== containerId && setsOf(owner).some((set) => ownSets.has(set)),
       );
   }
 
@@ -200,8 +212,8 @@ export class Allows {
   }
 
   /**
-   * Removes allows from the rules in force. It does not wait for the store, so that a full disk cannot keep an allow in
-   * force.
+   * Removes allows from the rules in force, and ends the proxied connections that depended on them. It does not wait
+   * for the store, so that a full disk cannot keep an allow in force.
    */
   async #narrow(record: AllowRecord, removed: readonly Allow[]): Promise<void> {
     this.#enforce(
@@ -210,7 +222,7 @@ export class Allows {
     );
     this.#unsaved.add(record);
     await this.#parts.requests.settled();
-    this.#open.endDenied(
+    this.#openRequests.endDenied(
       record,
       expanded(
         this.#parts,

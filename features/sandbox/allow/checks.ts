@@ -50,7 +50,10 @@ export function itemsIn(texts: readonly string[]): string[] {
   return [...new Set(texts.flatMap(splitItems).map((item) => item.replaceAll(/\s+/g, ' ')))];
 }
 
-/** Returns the entries, with each preset replaced by the entries that it allows. */
+/**
+ * Returns the entries, with each preset (a named list of entries, such as `@pypi`) replaced by the entries that it
+ * allows.
+ */
 export function expanded({ presets }: Pick<Sources, 'presets'>, items: readonly string[]): string[] {
   return items.flatMap((item) =>
     item.startsWith('@')
@@ -115,8 +118,8 @@ export async function requireAddable(
 }
 
 /**
- * Returns a warning for each entry for which a sample connection is still denied, or that allows the container's HTTP
- * proxy.
+ * Returns a warning for each entry for which a sample connection is still denied, or that allows the HTTP proxy named
+ * in the container's environment.
  */
 export function warningsAbout(parts: Sources, { containerId }: RunningContainer, items: string[]): string[] {
   const reasonOf = (item: string): string[] => {
@@ -137,11 +140,11 @@ export function warningsAbout(parts: Sources, { containerId }: RunningContainer,
   };
   const proxies = parts.files.proxyVariables().get(containerId) ?? [];
   return items.flatMap((item) => {
-    const parted = expanded(parts, [item]);
-    const reasons = parted.flatMap(reasonOf);
-    const effect = reasons.length < parted.length ? 'only a part of its effect' : 'no effect';
+    const entries = expanded(parts, [item]);
+    const reasons = entries.flatMap(reasonOf);
+    const effect = reasons.length < entries.length ? 'only a part of its effect' : 'no effect';
     return reasons.length === 0
-      ? allowedProxyWarnings(parted.join('\n'), proxies)
+      ? allowedProxyWarnings(entries.join('\n'), proxies)
       : `${JSON.stringify(item)} has ${effect} while other rules deny it: ${reasons[0]}`;
   });
 }

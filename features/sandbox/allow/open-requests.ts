@@ -1,14 +1,16 @@
 /**
- * Ends connections through the L7 proxy after a change of "allows", the egress entries that `weir allow` adds to a
- * running container.
+ * Ends the downloads and streams that a container may no longer have, after the user has taken back an "allow": an
+ * egress entry that `weir allow` has added to a running container.
  *
- * The proxy checks only new handshakes and requests. The datapath checks only addresses, which several names can share.
- * So a stream that a removed allow has permitted would continue. This file records the latest requests on each
- * connection of a container with allows. After a removal, it traces them against the current rules, and closes the
- * connections that are denied now, or whose requests are unknown.
+ * Without this file they would continue. weir's L7 proxy checks only new handshakes and requests, and the eBPF datapath
+ * checks only addresses, which several names can share. So this file records the latest requests on each proxied
+ * connection of a container with allows. After a removal, it evaluates ("traces") these requests against the current
+ * rules, and closes the connections that are denied now, or whose requests are unknown.
  *
  * For example, a.example.com and b.example.com have the same address, and the allow for the first is removed during a
  * download. That download is ended, and connections to b.example.com stay open.
+ *
+ * `endRefused` handles the opposite case: an idle connection on which a new allow would not take effect.
  */
 import { type api, UserError } from '../../../base/core/index.ts';
 import {
@@ -29,7 +31,9 @@ const MAX_CONNECTIONS = 10_000;
 const MAX_REQUESTS = 32;
 
 export interface Sources {
+  /** `path` is the network namespace of the L7 proxy. */
   redirect: { readonly path: string | undefined };
+  /** The addresses that DNS has answered for allowed names. */
   learnedNames: { list(): readonly { address: string; name: string }[] };
   endpoints: ContainerEndpoints;
   runtime: Pick<Runtime, 'namespaceOf'>;
@@ -80,7 +84,7 @@ export class OpenRequests {
   /** The activity of each connection of a container with allows. */
   readonly #activities = new Map<string, Activity>();
   /** The connections of any container that are idle after a 403. */
-  readonly #refused = new Map<string, true>();
+  readonly #idleAfterDenial = new Map<string, true>();
 
   constructor(parts: Sources, hasAllows: (address: string) => boolean) {
     this.#parts = parts;
@@ -88,9 +92,9 @@ export class OpenRequests {
     parts.requests.onRequest.add((record) => {
       const { client, server, verdict } = record;
       if (verdict === 'denied' && !isMultiplexed(record))
-        remember(this.#refused, endKey(client, server), true);
-      else if (this.#refused.size > 0) this.#refused.delete(endKey(client, server));
-      if (isWatched(client.address)) this.#note(record);
+        remember(this.#idleAfterDenial, endKey(client, server), true);
+      else if (this.#idleAfterDenial.size > 0) this.#idleAfterDenial.delete(endKey(client, server));
+      if (isWatched(client.address)) this.#recordRequest(record);
     });
   }
 
@@ -120,8 +124,8 @@ export class OpenRequests {
     let isOpen = false;
     this.#endWhere(container, (key, server) => {
       if (!covers(server.address)) return false;
-      isOpen ||= !this.#refused.has(key);
-      return this.#refused.has(key);
+      isOpen ||= !this.#idleAfterDenial.has(key);
+      return this.#idleAfterDenial.has(key);
     });
     return isOpen
       ? [
@@ -134,7 +138,7 @@ export class OpenRequests {
    * Records a request for its connection. On HTTP/1 it replaces the earlier one, which has finished. A denied request is
    * not in progress, and is not kept.
    */
-  #note(record: RequestRecord): void {
+  #recordRequest(record: RequestRecord): void {
     // An allowed TLS record with a `reason` is skipped. It stands for a connection that does not speak TLS, and so has
     // no server name to trace.
     if (record.request.kind === 'tls' && record.verdict === 'allowed' && record.reason !== undefined) return;
@@ -147,7 +151,10 @@ export class OpenRequests {
     remember(this.#activities, key, (all?.length ?? 0) > MAX_REQUESTS ? undefined : all);
   }
 
-  /** Returns a test of whether one of the entries may allow connections to an address. */
+  /**
+   * Returns a test of whether one of the entries may allow connections to an address. An address without a known DNS
+   * name passes the test.
+   */
   #coverageCheck(items: readonly string[]): (address: string) => boolean {
     const learned = this.#parts.learnedNames.list();
     return cachedForBatch((address: string) => {
@@ -177,7 +184,7 @@ export class OpenRequests {
    */
   #endWhere({ sandbox }: AllowRecord, shouldEnd: (key: string, server: End) => boolean): void {
     const { redirect, runtime, endConnections = endConnectionsIn } = this.#parts;
-    const [proxy, own] = [redirect.path, runtime.namespaceOf(sandbox)];
+    const [proxy, containerNamespace] = [redirect.path, runtime.namespaceOf(sandbox)];
     if (proxy === undefined) return;
     const addresses = new Set(ownersIn(this.#parts, sandbox).flatMap(({ ipv4, ipv6 }) => [ipv4, ipv6]));
     const open: [client: End, server: End][] = [];
@@ -193,6 +200,7 @@ export class OpenRequests {
     );
     if (ended.size === 0) return;
     endConnections(proxy, (server, client) => ended.has(endKey(client, server)));
-    if (own !== undefined) endConnections(own, (client, server) => ended.has(endKey(client, server)));
+    if (containerNamespace !== undefined)
+      endConnections(containerNamespace, (client, server) => ended.has(endKey(client, server)));
   }
 }

@@ -1,4 +1,8 @@
-/** What `weir allow` and its `--ask` share. */
+/**
+ * Asks the agent to let a running container reach more, and formats the confirmation. Both `weir allow CONTAINER RULE`
+ * (allow.ts) and the interactive `weir allow --ask` (ask.ts) need this. An "allow" is one added egress entry, such as
+ * `pypi.org:443`.
+ */
 import { type Client, durationText, printable, usage } from '../../../base/command/index.ts';
 import type { api } from '../../../base/core/index.ts';
 

@@ -1,4 +1,8 @@
-/** The container of a sandbox: the user's arguments, and what weir adds to them. */
+/**
+ * Builds the arguments of `docker run` for `weir run`, which starts a "sandbox": a container that reaches only what the
+ * user has allowed. They consist of the user's own arguments and the agent's "plan": the network, labels, mounts and
+ * variables that impose the restrictions. `weir run --print` shows the same arguments.
+ */
 import type { api } from '../../../base/core/index.ts';
 import type { DockerArguments } from './docker-arguments.ts';
 

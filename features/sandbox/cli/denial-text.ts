@@ -1,4 +1,9 @@
-/** Writes what a container has sent as text that neither a terminal nor a shell interprets. */
+/**
+ * Formats a denied lookup, connection or request for the user of `weir run`, `weir report` and `weir allow --ask`, as
+ * in `connection to example.com:443`. The container is not trusted, and has chosen the names and paths. So they are
+ * escaped: otherwise they could control the terminal, or run as a command when the user pastes a suggested rule into a
+ * shell.
+ */
 import type { Denial } from './denial.ts';
 
 /** Escapes everything but printable ASCII, so that no text can move the cursor or look like another name. */
@@ -24,8 +29,8 @@ function word(text: string): string {
 export function denialText(denial: Denial): string {
   const { kind, method = '', path = '', operations } = denial;
   const site = siteText(denial);
-  const does = operations === undefined ? '' : ` (${inert(operations)})`;
+  const operationsNote = operations === undefined ? '' : ` (${inert(operations)})`;
   if (kind === 'request')
-    return method === '' ? `request to ${site}` : `${word(method)} ${site}${word(path)}${does}`;
+    return method === '' ? `request to ${site}` : `${word(method)} ${site}${word(path)}${operationsNote}`;
   return `${{ dns: 'lookup of', connection: 'connection to', tls: 'TLS to' }[kind]} ${site}`;
 }

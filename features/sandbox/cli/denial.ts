@@ -1,8 +1,11 @@
 /**
- * Turns a denied flow into a `Denial`: what the container has tried, and which entry of `weir.egress` would allow it,
- * or why none would. The reports of `weir run` and `weir report` show these, and `weir allow --ask` offers the entry.
- * The container chooses most of the texts, such as names and paths, so they are clipped here, and denial-text.ts
- * escapes them.
+ * Tells the user what a container was denied, and how to allow it. The reports of `weir run` and `weir report` show
+ * this, and `weir allow --ask` offers it.
+ *
+ * The input is a "flow": the agent's record of one connection, DNS lookup or request, with its verdict. The result is a
+ * `Denial`: what the container has tried, and which entry of its Docker label `weir.egress` would allow it, such as
+ * `pypi.org:443`, or why none would. The container chooses most of the texts, such as names and paths, so they are
+ * clipped here, and denial-text.ts escapes them.
  */
 // past the index: loading the index would delay `weir run`
 import { inCluster } from '../../../base/command/in-cluster.ts';
@@ -53,7 +56,7 @@ type Remedy = Pick<Denial, 'allow' | 'reason' | 'isExpected'>;
  * The drop reasons that count as denials. Other drops are left out: either no policy has caused them, or they are
  * temporary, and the client's next packet passes.
  */
-const DECISIONS = new Set([...POLICY_DROP_REASONS, DROP_INTERNAL_NETWORK, DROP_NAME_LIMIT]);
+const DENIAL_REASONS = new Set([...POLICY_DROP_REASONS, DROP_INTERNAL_NETWORK, DROP_NAME_LIMIT]);
 const ONLY_TLS = `${REASON_NOT_TLS}; for another protocol such as SSH, add --no-inspect all, and allow the name and port without a request`;
 /** Matches an entry that ends with operations, as in `github.com:443 /a/git-receive-pack push main`. */
 const HAS_OPERATIONS = /\s\S+\s+[a-z]+(\s|$)/;
@@ -77,7 +80,10 @@ export function destinationName(flow: api.Flow): string {
   return hostEntity(destination) ?? dnsNames?.find(isDnsName) ?? addressText(ip);
 }
 
-/** Whether the agent has relayed a connection for `weir.localhost`. */
+/**
+ * Whether a flow is a connection that the agent has relayed to the host's loopback device, for the label
+ * `weir.localhost`.
+ */
 export function isToLocalhost({ type, verdict, destination }: api.Flow): boolean {
   return type === 'policy-verdict' && verdict === 'allowed' && destination.ip === '127.0.0.1';
 }
@@ -85,7 +91,7 @@ export function isToLocalhost({ type, verdict, destination }: api.Flow): boolean
 /** Describes a denied flow and what would allow it. Returns undefined for any other flow. */
 export function describeDenial(flow: api.Flow): Denial | undefined {
   const { verdict, reasonCode, ctState, type, hint } = flow;
-  const isDropped = verdict === 'dropped' && DECISIONS.has(reasonCode) && ctState !== 'reply';
+  const isDropped = verdict === 'dropped' && DENIAL_REASONS.has(reasonCode) && ctState !== 'reply';
   if (type === 'l7' ? verdict !== 'denied' : !isDropped) return undefined;
   const attempt = type === 'l7' ? describeRequest(flow) : describePacket(flow);
   return { ...attempt, ...findRemedy(flow), ...(hint !== undefined && { hint: clip(hint, MAX_HINT) }) };
@@ -98,7 +104,10 @@ function describePacket(flow: api.Flow): Denial {
   return { kind: 'connection', name: destinationName(flow), ...(port !== undefined && { port }), protocol };
 }
 
-/** Returns the entry that would allow a denied flow, or why no entry of the sandbox would. */
+/**
+ * Returns the entry that would allow a denied flow, or why no entry of the container would. The flow's `ruleLabels` say
+ * where the deciding rules were declared, as in `weir:from=network NAME …`.
+ */
 function findRemedy(flow: api.Flow): Remedy {
   const entry = denyingEntry(flow);
   if (entry !== undefined) return entryRemedy(flow, entry);
@@ -116,8 +125,9 @@ function findRemedy(flow: api.Flow): Remedy {
 }
 
 /**
- * Explains a denial by a deny entry. An unreadable body only might match the entry, so its denial does not count as
- * expected.
+ * Explains a denial by an entry of `--deny` or of a preset, which normally counts as expected. The exception is an
+ * entry that names operations, such as a git push, for a request whose body the proxy could not read: that request only
+ * might match the entry.
  */
 function entryRemedy({ request, ruleLabels }: api.Flow, entry: string): Remedy {
   const problem = request?.kind === 'http' && HAS_OPERATIONS.test(entry) ? request.bodyProblem : undefined;

@@ -9,8 +9,8 @@ import type { Client } from '../../../base/command/index.ts';
 import type { api } from '../../../base/core/index.ts';
 
 /**
- * The reason for a gap that a restart of the agent causes. The next agent reads what the datapath and the proxy have
- * recorded in the meantime, so only the flows that the former one had read but not yet sent can be missing.
+ * The reason for a gap that a restart of the agent causes. The new agent process reads what the datapath and the proxy
+ * have recorded in the meantime, so only the flows that the old process had read but not yet sent can be missing.
  */
 export const RESTARTED = 'weir agent has restarted';
 
@@ -50,7 +50,7 @@ export class FlowFollower {
   /** The time just after the newest flow so far. After a restart, the stream continues from there. */
   #lastAt = 0;
   /** Whether the stream has ended once, so that the agent may not be running. */
-  #isAway = false;
+  #mayBeRestarting = false;
 
   /** Starts at once, and misses nothing from this moment on. Without a name, it follows all containers. */
   constructor(client: Client, name: string | undefined, listener: FlowListener) {
@@ -60,7 +60,7 @@ export class FlowFollower {
 
   /** Resolves when the listener has got all flows that the agent has now, or has been notified of a gap. */
   async catchUp(): Promise<void> {
-    if (this.#isAway) await this.#untilBack();
+    if (this.#mayBeRestarting) await this.#waitForAgent();
     const signal = AbortSignal.timeout(CATCH_UP_MS);
     try {
       const newest = await this.#newest(signal);
@@ -72,7 +72,7 @@ export class FlowFollower {
     if (signal.aborted) this.#listener.onGap('the agent did not deliver the last flows in time');
   }
 
-  async #untilBack(): Promise<void> {
+  async #waitForAgent(): Promise<void> {
     const signal = AbortSignal.timeout(RESTART_MS);
     while (
       !signal.aborted &&
@@ -103,18 +103,18 @@ export class FlowFollower {
     while (!signal.aborted) {
       try {
         for await (const flow of this.#read({ follow: true }, signal)) this.#accept(flow);
-        if (!signal.aborted) this.#lose('weir agent has stopped');
+        if (!signal.aborted) this.#reportStreamEnd('weir agent has stopped');
       } catch (error) {
-        if (!signal.aborted) this.#lose(errorMessage(error));
+        if (!signal.aborted) this.#reportStreamEnd(errorMessage(error));
       }
       if (this.#recent.size > 0) this.#since = new Date(this.#lastAt).toISOString();
       await sleep(RETRY_MS, undefined, { signal }).catch(() => {});
     }
   }
 
-  #lose(reason: string): void {
-    this.#isAway = this.#listener.awaitsRestart === true;
-    this.#listener.onGap(this.#isAway ? RESTARTED : reason);
+  #reportStreamEnd(reason: string): void {
+    this.#mayBeRestarting = this.#listener.awaitsRestart === true;
+    this.#listener.onGap(this.#mayBeRestarting ? RESTARTED : reason);
   }
 
   #accept(flow: api.Flow): void {

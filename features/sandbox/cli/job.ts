@@ -1,7 +1,10 @@
 /**
- * Runs the container of `weir run` as a "job", unless it has `-d`: the container ends when `weir run` ends. The command
- * registers with the agent, which stops the container even if this process is killed (../jobs.ts). The files of
- * `--report` and `--learn` are updated while the container runs, so that they exist however the command ends.
+ * Makes the container of `weir run` end when that command ends, unless it was started with `-d`. Such a container is
+ * called a "job". Docker alone would leave it running if, for example, a CI runner kills `weir run`. So `asJob`
+ * registers this process with the agent, which stops the container once the process is gone (../jobs.ts).
+ *
+ * `JobOutputs` writes the files of `--report` (what was reached and denied) and `--learn` (the rules that would have
+ * sufficed). It updates them while the container runs, so that they exist however the command ends.
  */
 import type { Client, Io } from '../../../base/command/index.ts';
 import { openOutputFile, type OutputFile } from './files.ts';

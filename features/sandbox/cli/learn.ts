@@ -1,13 +1,18 @@
 /**
- * Finds the `weir.egress` entries that would have sufficed for the flows of a sandbox, for `weir run --learn`.
+ * Writes the rules file of `weir run --learn FILE`. The user runs a job once with all public servers allowed, and gets
+ * the egress entries that would have sufficed, to pass to `--rules` from then on. `Learner.add` takes each "flow" of
+ * the container, the record of a connection or request, and `Learner.text` returns the file.
  *
  * Exact entries would break the next run, because download paths change with every version, but wide entries would
- * allow too much. So reading (GET and HEAD) is allowed for a whole server, and writing only for the paths and
- * operations that were used. A server that gets a secret has exact paths for all methods. An entry that would allow
- * every push or mutation is written only as a comment.
+ * allow too much. So:
+ * - Reading (GET and HEAD) is allowed for a whole server: any number of downloads from pypi.org become `pypi.org:443
+ *   GET|HEAD`.
+ * - Writing is allowed only for the paths and "operations" that were used: an upload becomes `api.example.com:443 POST
+ *   /upload`. An operation is what the body of a request does, such as a git push to a branch or a GraphQL mutation.
+ * - A server to whose requests weir's proxy adds a secret, such as an API key, gets exact paths for all methods.
+ * - An entry that would allow every push or mutation is written only as a comment.
  *
- * For example, any number of downloads from pypi.org become the one entry `pypi.org:443 GET|HEAD`, while an upload
- * becomes `api.example.com:443 POST /upload`.
+ * The "peer" of an entry is its first word, such as `pypi.org:443`.
  */
 import type { api } from '../../../base/core/index.ts';
 import { findAllowance } from '../../../policy/advice/allowance.ts';
@@ -28,7 +33,7 @@ const MAX_PATHS = 10;
  */
 const MAX_SECRET_PATHS = 50;
 /** The most operations that one entry lists. */
-const MAX_NAMES = 25;
+const MAX_OPERATIONS = 25;
 const MAX_ENTRIES = 2_000;
 const DNS_PORT = 53;
 const UNREAD = 'a body could not be read, as when it is larger than 60 KiB';
@@ -38,11 +43,14 @@ const GENERAL_PATH = /\/(graphql\/?|git-receive-pack)$/;
 export class Learner {
   /** The entry for each connection, by its sockets. It is removed when the proxy reports a request on that connection. */
   readonly #connections = new Map<string, string>();
-  /** The paths by peer and method, or undefined for all paths. A key can also be a complete entry. */
+  /**
+   * The paths that were used, by a key such as `api.example.com:443 POST`. If the value is undefined, the key alone is
+   * the entry.
+   */
   readonly #entries = new Map<string, Set<string> | undefined>();
   /**
-   * The operations of the requests whose body the proxy's body checker has read, by the kind of body and the entry without
-   * operations.
+   * The operations of the requests whose body the proxy has read. The key is the kind of body, a space, and the entry
+   * without operations.
    */
   readonly #bodies = new Map<string, Operations>();
   /** The entries that would be too general, with the reason why their operations are not known. */
@@ -94,20 +102,24 @@ export class Learner {
     if (entry !== undefined) this.#entries.set(entry, undefined);
   }
 
+  /**
+   * Records an HTTP request: with its operations if the proxy has read its body, as a comment if it needs operations
+   * but has none, and else by method and path.
+   */
   #addRequest(flow: api.Flow, { bodyKind, operations = [], bodyProblem, ...request }: api.FlowHttp): void {
     const exact = entryFor({ ...flow, request });
     if (exact !== undefined && bodyKind !== undefined)
       return this.#addBody(exact, { kind: bodyKind, operations });
     if (exact !== undefined && request.method === 'POST' && GENERAL_PATH.test(exact))
       return void this.#unread.set(exact, bodyProblem ?? UNREAD);
-    this.#addMethod(flow, request, exact);
+    this.#addMethodAndPath(flow, request, exact);
   }
 
   /**
    * Adds a request. Reading is allowed on the whole server, because its paths change with every version. Writing gets
    * exact paths.
    */
-  #addMethod(flow: api.Flow, request: api.FlowHttp, exact: string | undefined): void {
+  #addMethodAndPath(flow: api.Flow, request: api.FlowHttp, exact: string | undefined): void {
     const [peer, method] = entryFor({ ...flow, request: { ...request, path: '/' } })?.split(' ') ?? [];
     if (peer === undefined) return;
     const [key, path] = [`${peer} ${method}`, exact?.split(' ')[2]];
@@ -133,11 +145,11 @@ export class Learner {
     this.#bodies.set(key, { kind, operations: [...all].slice(0, MAX_ENTRIES) });
   }
 
-  /** Returns the entries with operations. One entry can list only `MAX_NAMES` of them, so a longer list is split. */
+  /** Returns the entries with operations. One entry can list only `MAX_OPERATIONS`, so a longer list is split. */
   #bodyEntries(): string[] {
     return [...this.#bodies].flatMap(([key, { kind, operations }]) => {
-      const parts = Array.from({ length: Math.ceil(operations.length / MAX_NAMES) || 1 }, (_, at) =>
-        operations.toSorted().slice(at * MAX_NAMES, (at + 1) * MAX_NAMES),
+      const parts = Array.from({ length: Math.ceil(operations.length / MAX_OPERATIONS) || 1 }, (_, at) =>
+        operations.toSorted().slice(at * MAX_OPERATIONS, (at + 1) * MAX_OPERATIONS),
       );
       const words = parts.flatMap((part) => allowingWords({ kind, operations: part }) ?? []);
       return words.map((each) => `${key.slice(kind.length + 1)} ${each.replaceAll('[secret]', '*')}`);
@@ -150,10 +162,10 @@ export class Learner {
       paths ? Array.from(paths, (path) => `${key} ${path}`) : key,
     );
     // An entry without operations would allow any body, and so lift the limits of other entries for the same path.
-    const isLifting = (entry: string): boolean =>
+    const overridesOperations = (entry: string): boolean =>
       [...this.#bodies.keys()].some((key) => key.endsWith(` ${entry}`));
     const unread = new Map([
-      ...plain.filter(isLifting).map((entry) => [entry, UNREAD] as const),
+      ...plain.filter(overridesOperations).map((entry) => [entry, UNREAD] as const),
       ...this.#unread,
     ]);
     const ofRequests = [...plain.filter((entry) => !unread.has(entry)), ...this.#bodyEntries()];
@@ -184,6 +196,7 @@ export class Learner {
   }
 }
 
+/** Returns the egress entry that allows a flow; undefined if none can. */
 function entryFor(flow: api.Flow): string | undefined {
   if (isToLocalhost(flow)) return `localhost:${flow.destination.port}`;
   return findAllowance(flow, 'egress', nameSelector).item;

@@ -1,8 +1,11 @@
 /**
- * Tracks which names a container has looked up, and which of its queries are only variants that its resolver has added.
- *
- * For example, a resolver with the search domain `corp.example` tries both `pypi.org` and `pypi.org.corp.example`. The
- * report of a sandbox shows only the first denial.
+ * Follows the DNS lookups of a container, so that the report of `weir run` and the questions of `weir allow --ask` show
+ * the names that its program has really asked for. It reads them from "flows", the agent's records of lookups and
+ * connections, and solves two problems:
+ * - A resolver with the search domain `corp.example` tries both `pypi.org` and `pypi.org.corp.example`. If both are
+ *   denied, `isVariant` recognizes the second as a repetition, so that the user sees one denial.
+ * - Many names can share an address. `withOwnNames` removes from a connection the names that only other containers have
+ *   looked up.
  */
 import type { api } from '../../../base/core/index.ts';
 
@@ -12,7 +15,7 @@ export class Lookups {
   /** The names that were looked up, each with its search domain if it ends with one. */
   readonly #names = new Map<string, string | undefined>();
   /** Names without a dot that were tried with a search domain. */
-  readonly #completed = new Set<string>();
+  readonly #completedShortNames = new Set<string>();
   /** The name that most recently resolved to each address. */
   readonly #latest = new Map<string, string>();
 
@@ -22,7 +25,8 @@ export class Lookups {
     if (dns !== undefined) this.#noteAnswer(dns);
     if (this.#names.size >= MAX_NAMES && !this.#names.has(name)) return;
     this.#names.set(name, searchDomain ?? this.#names.get(name));
-    if (searchDomain !== undefined || dns !== undefined) this.#completed.add(name.split('.', 1)[0]!);
+    if (searchDomain !== undefined || dns !== undefined)
+      this.#completedShortNames.add(name.split('.', 1)[0]!);
   }
 
   #noteAnswer({ query, addresses }: api.FlowDns): void {
@@ -39,20 +43,20 @@ export class Lookups {
     const { dnsNames } = flow.destination;
     if (dnsNames === undefined || flow.type === 'l7' || this.#names.size >= MAX_NAMES) return flow;
     const latest = this.#latest.get(flow.destination.ip);
-    const own = latest === undefined ? dnsNames.filter((name) => this.#names.has(name)) : [latest];
-    return { ...flow, destination: { ...flow.destination, dnsNames: own } };
+    const ownNames = latest === undefined ? dnsNames.filter((name) => this.#names.has(name)) : [latest];
+    return { ...flow, destination: { ...flow.destination, dnsNames: ownNames } };
   }
 
   /** Whether a denied name only repeats another lookup: with or without a search domain, or for an SRV record. */
   isVariant(name: string): boolean {
-    if (!name.includes('.')) return this.#completed.has(name);
+    if (!name.includes('.')) return this.#completedShortNames.has(name);
     const domain = this.#names.get(name);
-    const bare = domain === undefined ? name : name.slice(0, -domain.length - 1);
-    const site = bare.replace(/^_[-\w]+\._(tcp|udp)\./, '');
+    const withoutDomain = domain === undefined ? name : name.slice(0, -domain.length - 1);
+    const withoutSrvPrefix = withoutDomain.replace(/^_[-\w]+\._(tcp|udp)\./, '');
     return (
-      site !== name &&
-      site.includes('.') &&
-      (this.#names.has(site) || (bare !== name && this.#names.has(bare)))
+      withoutSrvPrefix !== name &&
+      withoutSrvPrefix.includes('.') &&
+      (this.#names.has(withoutSrvPrefix) || (withoutDomain !== name && this.#names.has(withoutDomain)))
     );
   }
 }

@@ -1,8 +1,10 @@
 /**
- * Finds the Docker network for `weir run`, and creates the default one, `weir-sandbox`, if it is missing. It checks
- * that the network belongs to this agent, because on any other network the sandbox would restrict nothing. This is
- * needed only if the agent could not supply the network's ID: it learns a network's name only from the first container
- * on it.
+ * Finds the Docker network on which `weir run` starts its restricted container, and creates the default one,
+ * `weir-sandbox`, if it is missing. It checks that the network belongs to this host's weir agent, because on any other
+ * network the container's rules would not be enforced.
+ *
+ * Usually the agent supplies the network's ID, and this search is not needed. But the agent learns the name of a
+ * network only from the first container on it.
  */
 import { once } from 'node:events';
 import { createServer } from 'node:net';

@@ -1,6 +1,8 @@
 /**
- * Finds "openings": arguments of `docker run` that would undo the sandbox, such as `--network host` or `--privileged`.
- * `weir run` refuses those that replace its network or labels, and warns about those that give access to the host.
+ * Checks the arguments that `weir run` passes on to `docker run`. `weir run` starts a "sandbox", a container that
+ * reaches only what the user has allowed, and some Docker options would undo that. Such an option is called an
+ * "opening". Those that replace the sandbox's network or Docker labels, such as `--network host`, are refused. Those
+ * that give access to the host, such as `--privileged` or a mount of Docker's socket, cause a warning.
  */
 import { readFileSync, realpathSync, statSync } from 'node:fs';
 import { resolve } from 'node:path';
@@ -48,7 +50,7 @@ export function refuseOpenings(docker: DockerArguments): void {
 
 /** Returns a line for each argument with which the container can leave the sandbox. */
 export function warningsAbout(docker: DockerArguments): string[] {
-  const ways = [
+  const escapes = [
     ...['privileged', 'use-api-socket'].filter((name) => isOn(docker, name)).map((name) => `--${name}`),
     ...optionValues(docker, 'pid')
       .filter((mode) => mode === 'host')
@@ -65,7 +67,7 @@ export function warningsAbout(docker: DockerArguments): string[] {
     (source) => !isSensitive(source) && isTrustFolder(source),
   );
   return [
-    ...ways.map((way) => `with ${way}, the container can leave the sandbox`),
+    ...escapes.map((argument) => `with ${argument}, the container can leave the sandbox`),
     ...(changesNetwork
       ? [
           'with --cap-add NET_ADMIN, the container can remove the check of its DNS queries, and send data in them',

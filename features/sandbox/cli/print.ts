@@ -43,7 +43,7 @@ const SWITCHES: Record<string, string> = {
   'read-only': 'read_only',
 };
 /** The options that need no key here: they are merged with what weir adds, or belong on Compose's command line. */
-const OTHERWISE = ['label', 'env', 'volume', 'rm', 'detach', 'quiet'];
+const WITHOUT_KEY = ['label', 'env', 'volume', 'rm', 'detach', 'quiet'];
 
 /** Returns a script for a shell. */
 export function asCommand(container: SandboxContainer): string {
@@ -63,11 +63,13 @@ export function asCompose(container: SandboxContainer, isShared: boolean): strin
     networks: { default: isShared ? { name, external: true } : { driver, ipam: { driver } } },
     ...(named.length > 0 && { volumes: Object.fromEntries(named.map((each) => [each, { name: each }])) }),
   };
-  const known = [...OTHERWISE, ...[SINGLE, LISTS, SWITCHES].flatMap((keys) => Object.keys(keys))];
-  const left = new Set(
+  const known = [...WITHOUT_KEY, ...[SINGLE, LISTS, SWITCHES].flatMap((keys) => Object.keys(keys))];
+  const untranslated = new Set(
     container.docker.options.map((option) => option.name).filter((each) => !known.includes(each)),
   );
-  const note = [...left].map((each) => `# add the setting for --${each.replace(/[^\w-]/g, '')} yourself\n`);
+  const note = [...untranslated].map(
+    (each) => `# add the setting for --${each.replace(/[^\w-]/g, '')} yourself\n`,
+  );
   // Compose 1 reads YAML 1.1, and all versions substitute variables, so `$` is doubled.
   return note.join('') + stringify(file, { lineWidth: 0, version: '1.1' }).replaceAll('$', () => '$$');
 }

@@ -18,10 +18,10 @@ interface ReportOptions {
 }
 
 /** The creation time of each container, by name. Earlier flows belong to a former container with the same name. */
-type Births = Map<string, number>;
+type CreationTimes = Map<string, number>;
 
 /** Returns the creation times of the named container, or of the project's containers if `container` is empty. */
-function findContainers(container: string, project: string): Births {
+function findContainers(container: string, project: string): CreationTimes {
   try {
     const ids =
       container === ''
@@ -54,7 +54,8 @@ interface Subject {
   project: string;
   /** The containers that get a report also without flows. */
   names: string[];
-  births: Births;
+  /** Flows from before these times are left out. */
+  births: CreationTimes;
 }
 
 /** Resolves to the tally of each container, and to why flows may be missing. */
@@ -66,7 +67,7 @@ async function countFlows(
   const tallies = new Map(names.map((each) => [each, new Tally()]));
   const add = (flow: api.Flow): void => {
     const { containerName = '' } = flow.source;
-    // The agent's filter also matches longer names.
+    // Skip longer names, which the agent's filter matches too, and flows of an earlier container with this name.
     if (containerName !== (name || containerName) || Date.parse(flow.time) < (births.get(containerName) ?? 0))
       return;
     const tally = tallies.get(containerName) ?? new Tally();
@@ -85,6 +86,10 @@ async function countFlows(
   return [tallies, gap];
 }
 
+/**
+ * Resolves to the report of the container, or of each container of the project; the other argument is empty. A report
+ * is marked as incomplete if flows were lost, or if the agent no longer has all flows since the container was created.
+ */
 async function collectReports(
   client: Client,
   container: string,

@@ -1,8 +1,11 @@
 /**
- * Collects the report of `weir run`: what the container has reached, and what was denied. `watchSandbox` follows the
- * container's flows while it runs, and tally.ts counts them. `finalReport`, which `weir report` uses too, adds the
- * connections that no server has answered, and the presets that would allow each denial, such as `@pypi`.
- * report-text.ts formats the result.
+ * Collects the report that `weir run` prints when its container has ended: what the container has reached, and what was
+ * denied, so that the user can correct the rules.
+ *
+ * `watchSandbox` follows the container's "flows", the agent's records of its connections, lookups and requests, and a
+ * `Tally` (tally.ts) counts them. `finalReport`, which `weir report` uses too, adds the connections that no server has
+ * answered, and the presets that would allow each denial. A preset is a named list of egress entries, such as `@pypi`.
+ * A "gap" is a reason why flows may be missing. report-text.ts formats the result.
  */
 import { existsSync, readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -153,7 +156,7 @@ function matchesPath(pattern: string, path: string): boolean {
   }
 }
 
-function allows(item: string, denial: Denial): boolean {
+function entryAllows(item: string, denial: Denial): boolean {
   const { name, port, methods, path } = ITEM.exec(item.replace(/^[^:]+/, asciiName))?.groups ?? {};
   if (name === undefined || !selectsName(name, denial.name)) return false;
   if (denial.kind === 'dns') return true;
@@ -174,6 +177,6 @@ export function presetsFor(denial: Denial, presets: readonly api.Preset[]): stri
   if (denial.allow === undefined) return [];
   return presets
     .filter(({ items }) => !items.some((item) => PARAMETER.test(item)))
-    .filter(({ items }) => items.some((item) => allows(item, denial)))
+    .filter(({ items }) => items.some((item) => entryAllows(item, denial)))
     .map(({ name }) => `@${name}`);
 }

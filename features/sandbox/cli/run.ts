@@ -1,8 +1,10 @@
 /**
- * weir run: gets the plan for a sandbox from the agent, runs it with Docker, and reports on it.
+ * Implements `weir run`, as in `weir run --allow @pypi -- -it python:3 bash`. The command starts a "sandbox": a
+ * container that reaches only what the options allow.
  *
- * The plan has the labels, mounts and variables that make a container a sandbox (../plan.ts). The user's arguments after
- * `--` go to `docker run` unchanged, with those of the plan added.
+ * It first asks the agent for the "plan": the Docker labels, mounts and variables that impose these restrictions
+ * (../plan.ts). It then runs `docker run` with the user's arguments after `--` unchanged, and those of the plan added.
+ * When the container has ended, it reports what was reached and what was denied.
  */
 import { resolve } from 'node:path';
 import { type Client, CommandError, type Io, printable, USAGE, usage } from '../../../base/command/index.ts';
@@ -59,6 +61,7 @@ export async function runSandbox(
   }
 }
 
+/** Checks the arguments, and returns the agent's plan combined with them. It may pull the image. */
 async function planContainer(
   io: Io,
   client: Client,
@@ -70,7 +73,7 @@ async function planContainer(
   const { deny, ingress, secret: secrets, noInspect, network } = options;
   const allow = options.learn === undefined ? options.allow : [...(options.allow ?? []), '* learn'];
   const ruleFiles = options.rules?.map(readRuleFile);
-  const own = collectVariables(docker, io.env);
+  const userVariables = collectVariables(docker, io.env);
   const body = {
     allow,
     deny,
@@ -80,7 +83,7 @@ async function planContainer(
     noInspect,
     network,
     image: docker.image,
-    proxies: proxiesIn(own),
+    proxies: proxiesIn(userVariables),
   };
   const ask = (): Promise<api.SandboxPlan> => client.call('planSandbox', { body });
   // The plan depends on the image's labels, variables and certificates, so it is requested again after a pull.
@@ -89,20 +92,27 @@ async function planContainer(
   const warnings = [...plan.warnings, ...warningsAbout(docker), ...surprisesIn(docker, plan.labels)];
   // The user's own --add-host for a name takes precedence.
   const hosts = (plan.hosts ?? []).filter(
-    (host) => !optionValues(docker, 'add-host').some((own) => own.split(/[:=]/)[0] === host.split(':')[0]),
+    (host) =>
+      !optionValues(docker, 'add-host').some((given) => given.split(/[:=]/)[0] === host.split(':')[0]),
   );
-  return { ...plan, docker, warnings, hosts, variables: addedVariables(plan.variables, own, io.env) };
+  return {
+    ...plan,
+    docker,
+    warnings,
+    hosts,
+    variables: addedVariables(plan.variables, userVariables, io.env),
+  };
 }
 
 function refuseConflicts(options: RunOptions, docker: DockerArguments): void {
-  const waiting = Object.entries({
+  const optionNeedingEnd = Object.entries({
     report: options.report,
     learn: options.learn,
     'fail-on-denied': options.failOnDenied,
   }).find(([, value]) => value !== undefined)?.[0];
-  if (waiting !== undefined && isOn(docker, 'detach'))
+  if (optionNeedingEnd !== undefined && isOn(docker, 'detach'))
     throw usage(
-      `--${waiting} needs the end of the container, and -d does not wait for it`,
+      `--${optionNeedingEnd} needs the end of the container, and -d does not wait for it`,
       'leave out one of them; "weir report" works with -d',
     );
   if (
@@ -134,6 +144,10 @@ async function print(
   return 0;
 }
 
+/**
+ * Runs the container, and resolves to the exit code. With `-d` it returns once Docker has started the container,
+ * without a report.
+ */
 async function start(
   io: Io,
   client: Client,
@@ -193,12 +207,12 @@ type Labels = Record<string, string>;
 /** Finds arguments of `docker run` that the rules of a sandbox keep from working. Returns a line for each. */
 export function surprisesIn(docker: DockerArguments, labels: Labels): string[] {
   return [
-    ...closedPorts(docker, labels['weir.ingress'] ?? 'none'),
-    ...fixedNames(docker, labels['weir.egress'] ?? ''),
+    ...closedPortWarnings(docker, labels['weir.ingress'] ?? 'none'),
+    ...fixedNameWarnings(docker, labels['weir.egress'] ?? ''),
   ];
 }
 
-function closedPorts(docker: DockerArguments, ingress: string): string[] {
+function closedPortWarnings(docker: DockerArguments, ingress: string): string[] {
   const ports = optionValues(docker, 'publish').flatMap(
     (text) => /(\d+)(?:-\d+)?(?:\/\w+)?$/.exec(text)?.[1] ?? [],
   );
@@ -220,7 +234,7 @@ function admits(item: string, port: number): boolean {
  * Warns about each name that `--add-host` gives a fixed address, unless an entry allows that address. The container
  * does not look such a name up in DNS, and rules for names apply only to addresses that DNS has answered.
  */
-function fixedNames(docker: DockerArguments, egress: string): string[] {
+function fixedNameWarnings(docker: DockerArguments, egress: string): string[] {
   return optionValues(docker, 'add-host').flatMap((entry) => {
     const [, name = '', address = ''] = /^([^:=]+)[:=]\[?(.*?)\]?$/.exec(entry) ?? [];
     const peer = address === 'host-gateway' ? 'host' : address;

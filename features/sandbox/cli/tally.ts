@@ -1,9 +1,14 @@
 /**
- * Counts what the flows of one container have reached and what was denied, in bounded memory.
+ * Builds the lists in the report of `weir run` and `weir report`: what one container has reached, what was denied, and
+ * what has failed. It counts "flows", the agent's records of connections, DNS lookups and requests. The lists have
+ * limits, because the container is not trusted and could cause any number of flows.
  *
- * The totals are the report of `weir run` and `weir report`. The datapath reports a connection first, and the proxy its
- * requests or its denial later. So an allowed connection stays "open" here until such a flow arrives, or the totals are
- * read. A `Site` is a destination: a name with a port and a protocol.
+ * One connection can have several flows. The eBPF datapath reports it first, and weir's L7 proxy reports its requests
+ * or its denial later. For example, a connection to port 443 may be allowed, and its TLS server name then denied; that
+ * server must not appear as reached. So an allowed connection stays "open", which here means not yet counted, until the
+ * proxy's flow arrives or the totals are read.
+ *
+ * A `Site` is a destination: a name with a port and a protocol.
  */
 // past the index: loading the index would delay `weir run`
 import { REASON_PASSED, REASON_UNTRUSTED } from '../../../base/core/drop-reasons.ts';
@@ -119,11 +124,13 @@ export class Tally {
   totals(unanswered: readonly api.Unanswered[] = []): Totals {
     const [entries, failed] = [structuredClone(this.#reached), structuredClone(this.#failed)];
     const spare = structuredClone(this.#unused);
-    const silent = new Set(unanswered.map(({ sourcePort, ip, port }) => `TCP ${sourcePort} ${ip} ${port}`));
+    const unansweredSockets = new Set(
+      unanswered.map(({ sourcePort, ip, port }) => `TCP ${sourcePort} ${ip} ${port}`),
+    );
     let omitted = this.#omitted;
     for (const [sockets, open] of this.#open) {
       if (open === 'denied') continue;
-      const fits = silent.has(sockets)
+      const fits = unansweredSockets.has(sockets)
         ? countIn(failed, open.site, NO_ANSWER)
         : countConnection(open, entries, spare);
       if (!fits) omitted++;
@@ -140,13 +147,13 @@ export class Tally {
     const sockets = socketPair(flow);
     this.hasConnected = true;
     if (this.#sources.size < MAX_SOURCES) this.#sources.add(flow.source.ip);
-    this.#settle(sockets);
+    this.#countWithoutRequest(sockets);
     this.#open.set(sockets, { site: flowSite(flow), isProxied: flow.proxied === true });
-    if (this.#open.size > MAX_CONNECTIONS) this.#settle(this.#open.keys().next().value!);
+    if (this.#open.size > MAX_CONNECTIONS) this.#countWithoutRequest(this.#open.keys().next().value!);
   }
 
   /** Counts an open connection as one without a request, and stops waiting for further flows about it. */
-  #settle(sockets: string): void {
+  #countWithoutRequest(sockets: string): void {
     const open = this.#open.get(sockets);
     this.#open.delete(sockets);
     if (open === undefined || open === 'denied') return;
@@ -168,7 +175,7 @@ export class Tally {
 
   #addFailure(flow: api.Flow): void {
     const { kind, name, port = 0 } = describeRequest(flow);
-    this.#refuseConnection(flow);
+    this.#markNotReached(flow);
     this.#count(this.#failed, {
       kind: kind === 'tls' ? 'connection' : kind,
       name,
@@ -178,12 +185,12 @@ export class Tally {
   }
 
   /** Marks an open connection, so that it is not also counted as reached. */
-  #refuseConnection(flow: api.Flow): void {
+  #markNotReached(flow: api.Flow): void {
     if (this.#open.has(socketPair(flow))) this.#open.set(socketPair(flow), 'denied');
   }
 
   #deny(flow: api.Flow, denial: Denial): void {
-    if (flow.type === 'l7') this.#refuseConnection(flow);
+    if (flow.type === 'l7') this.#markNotReached(flow);
     else if (this.#isRepeated(flow)) return;
     // The proxy cannot tell a client that rejects its certificate from one that sends no request. No rule has denied it.
     this.#count(denial.reason?.startsWith(REASON_UNTRUSTED) ? this.#unused : this.#denied, denial);
