@@ -1,4 +1,7 @@
-/** The commands for flows. */
+/**
+ * Exports the commands that show what containers do on the network (`weir observe`, `monitor`, `top` and `metrics`),
+ * and the functions with which other commands read the history of traffic.
+ */
 export { coverageLines, suggestionCoverage } from './cli/coverage.ts';
 export { readHistory } from './cli/history.ts';
 export { addMonitor } from './cli/monitor.ts';

@@ -1,13 +1,18 @@
 /**
- * Records the connections from and to containers of this host, so that `weir policy suggest` can make rules for them.
+ * Records the connections from and to containers of this host, so that `weir policy suggest` can write rules that allow
+ * them.
  *
- * A policy verdict only shows that a client tried to connect, and a failed attempt or a port scan should not become a
- * rule. So a connection is stored only once the datapath's connection table shows that the server has accepted it.
- * Until then it waits in `AwaitedAnswers`, which polls that table. UDP needs no reply: it counts as accepted if it is
- * not refused within a second. Connections with the same ends, protocol and port share one entry.
+ * The eBPF datapath reports its policy verdict on each new connection. That only shows that a client tried to connect,
+ * and a failed attempt or a port scan should not become a rule. So a connection is stored only once the datapath's
+ * connection table shows that the server has accepted it. Until then it waits in `AwaitedAnswers`, which polls that
+ * table. UDP needs no reply: it counts as accepted if it is not refused within a second.
  *
- * For example, a thousand connections from `web` to TCP port 5432 of `db` leave one egress entry for `web`, with the
- * time of the last one. An attempt on port 5433, which `db` answers with a reset, leaves none.
+ * Entries are grouped by "subject": the container or service whose rules would have to allow the connection. The other
+ * end is the "peer". Connections with the same subject, peer, direction, protocol and port share one entry. For
+ * example, a thousand connections from `web` to TCP port 5432 of `db` leave one egress entry for `web`, with the time
+ * of the last one. An attempt on port 5433, which `db` answers with a reset, leaves none.
+ *
+ * The log is in memory and has a limit. The "history", the agent's files on past traffic, saves it across restarts.
  */
 import { Listeners, SCTP, TCP, UDP } from '../base/core/index.ts';
 import { CtState, EventType, PolicyDirection } from '../bpf/index.ts';
@@ -67,7 +72,7 @@ const INTERVAL_MS = 200;
 const REFUSED_MS = 30_000;
 const SECOND = 1_000;
 /** The protocols that have ports. Only their connections are recorded. */
-const PORTS = new Set([TCP, UDP, SCTP]);
+const PROTOCOLS_WITH_PORTS = new Set([TCP, UDP, SCTP]);
 
 function connectionKey(seen: SeenConnection): string {
   const { other, resolved } = seen;
@@ -108,7 +113,7 @@ export class ConnectionLog {
   readonly #unanswered = new Set<Sockets>();
   readonly #options: ConnectionLogOptions;
   /** The entries by container or service. Both levels are ordered by the last connection, oldest first. */
-  readonly #seen = new Map<string, Map<string, SeenConnection>>();
+  readonly #bySubject = new Map<string, Map<string, SeenConnection>>();
   /** Connections that were added in the current interval: their `kindNumber` by `peerAddress`. */
   readonly #recent = new Map<string, Set<number>>();
   /** The time of the last refusal for each kind of UDP connection: its `peerAddress` and `kindNumber`. */
@@ -118,7 +123,7 @@ export class ConnectionLog {
   #interval = 0;
   #size = 0;
   #second = 0;
-  #events = 0;
+  #eventsThisSecond = 0;
 
   constructor(options: ConnectionLogOptions, resolved = new ResolvedNames()) {
     this.resolved = resolved;
@@ -155,15 +160,15 @@ export class ConnectionLog {
   add(event: FlowEvent): void {
     if (event.type !== EventType.EVENT_POLICY_VERDICT || event.ctState === CtState.CT_REPLY) return;
     const isDenied = event.reason !== 0 && event.audit === 0;
-    if (isDenied || !PORTS.has(event.protocol)) return;
+    if (isDenied || !PROTOCOLS_WITH_PORTS.has(event.protocol)) return;
     const now = this.#options.now();
     if (this.#isRepeated(event, now)) return;
-    if (this.#countEvent(now)) this.#follow(event);
-    else if (this.#events === MAX_EVENTS + 1) this.onMissed.emit();
+    if (this.#countEvent(now)) this.#storeWhenAccepted(event);
+    else if (this.#eventsThisSecond === MAX_EVENTS + 1) this.onMissed.emit();
   }
 
   /** Stores a connection if its server has accepted it, or as soon as it does. */
-  #follow(event: FlowEvent): void {
+  #storeWhenAccepted(event: FlowEvent): void {
     const [peer, number] = [peerAddress(event), kindNumber(event)];
     const kind = `${peer} ${number}`;
     const answer = this.#options.answerOf(event);
@@ -213,12 +218,12 @@ export class ConnectionLog {
   /** Adds or renews an entry without waiting for an answer, for example for a connection that is known to be open. */
   store(seen: SeenConnection): void {
     const [subject, key] = [subjectKey(seen), connectionKey(seen)];
-    const own = this.#seen.get(subject) ?? new Map<string, SeenConnection>();
-    if ((own.get(key)?.lastSeen ?? 0) > seen.lastSeen) return;
-    if (!own.delete(key)) this.#size++;
-    own.set(key, seen);
-    this.#seen.delete(subject);
-    this.#seen.set(subject, own);
+    const entries = this.#bySubject.get(subject) ?? new Map<string, SeenConnection>();
+    if ((entries.get(key)?.lastSeen ?? 0) > seen.lastSeen) return;
+    if (!entries.delete(key)) this.#size++;
+    entries.set(key, seen);
+    this.#bySubject.delete(subject);
+    this.#bySubject.set(subject, entries);
     this.onChange.emit();
     if (this.#size > (this.#options.capacity ?? CAPACITY)) this.#evict(subject);
   }
@@ -251,8 +256,8 @@ export class ConnectionLog {
 
   /** Forgets the connections and requests before a time. */
   expire(before: number): void {
-    for (const [subject, own] of this.#seen)
-      for (const [key, { lastSeen }] of own) {
+    for (const [subject, entries] of this.#bySubject)
+      for (const [key, { lastSeen }] of entries) {
         if (lastSeen >= before) break;
         this.#remove(subject, key);
       }
@@ -268,7 +273,7 @@ export class ConnectionLog {
   }
 
   #all(): SeenConnection[] {
-    return [...this.#seen.values()].flatMap((own) => [...own.values()]);
+    return [...this.#bySubject.values()].flatMap((entries) => [...entries.values()]);
   }
 
   #isRepeated(event: FlowEvent, now: number): boolean {
@@ -281,8 +286,8 @@ export class ConnectionLog {
   /** Returns whether the event is within the limit per second. */
   #countEvent(now: number): boolean {
     const second = Math.floor(now / SECOND);
-    if (second !== this.#second) [this.#second, this.#events] = [second, 0];
-    return ++this.#events <= MAX_EVENTS;
+    if (second !== this.#second) [this.#second, this.#eventsThisSecond] = [second, 0];
+    return ++this.#eventsThisSecond <= MAX_EVENTS;
   }
 
   /**
@@ -290,18 +295,18 @@ export class ConnectionLog {
    * longest. `newest` is the container that has just added an entry, and is checked first.
    */
   #evict(newest: string): void {
-    const hasMany = (subject: string): boolean => this.#seen.get(subject)!.size > FAIR_SIZE;
-    const subjects = hasMany(newest) ? [newest] : [...this.#seen.keys()];
+    const hasMany = (subject: string): boolean => this.#bySubject.get(subject)!.size > FAIR_SIZE;
+    const subjects = hasMany(newest) ? [newest] : [...this.#bySubject.keys()];
     const subject = subjects.find(hasMany) ?? subjects[0]!;
-    const [oldest, { lastSeen }] = this.#seen.get(subject)!.entries().next().value!;
+    const [oldest, { lastSeen }] = this.#bySubject.get(subject)!.entries().next().value!;
     this.#evictedUntil = Math.max(this.#evictedUntil, lastSeen);
     this.#remove(subject, oldest);
   }
 
   #remove(subject: string, key: string): void {
-    const own = this.#seen.get(subject)!;
-    own.delete(key);
-    if (own.size === 0) this.#seen.delete(subject);
+    const entries = this.#bySubject.get(subject)!;
+    entries.delete(key);
+    if (entries.size === 0) this.#bySubject.delete(subject);
     this.#size--;
     this.onChange.emit();
   }

@@ -1,7 +1,14 @@
 /**
- * Turns a raw datapath event into a flow with names, labels, reason and rule. An event has only numbers and addresses. A
- * flow is built from two parts (occurrence.ts): its "kind", which has all names and is shared by similar flows, and its
- * "occurrence", which has the time and the source port.
+ * Turns an event of the eBPF datapath into a "flow": the record of a connection or a dropped packet that `weir observe`
+ * and `weir monitor` show. An event has only addresses and numbers. The flow adds what a user needs to understand it:
+ * the names and labels of both ends, the reason, and the deciding rule.
+ *
+ * A flow is built from two parts, to save work (occurrence.ts). Its "kind" has all names, and is shared by similar
+ * flows. Its "occurrence" has the time and the source port.
+ *
+ * Among the numbers, an "endpoint" is a container's interface on this host, or 0 for any other end. An "identity"
+ * stands for a set of labels, by which rules select containers. Rule 0 means that no rule has matched. "Default deny"
+ * is the denial of all that no rule allows.
  */
 import { type api, TCP } from '../base/core/index.ts';
 import { CtState, DropReason, EventType } from '../bpf/index.ts';
@@ -107,9 +114,9 @@ export function encryptionField(
   ends: readonly api.FlowPeer[],
   names: FlowNames,
 ): Pick<api.Flow, 'encrypted'> {
-  const isAway = ({ endpointId, containerName }: api.FlowPeer): boolean =>
+  const isRemoteContainer = ({ endpointId, containerName }: api.FlowPeer): boolean =>
     endpointId === undefined && containerName !== undefined;
-  return ends.some((end) => isAway(end) && names.isEncrypted(end.ip)) ? { encrypted: true } : {};
+  return ends.some((end) => isRemoteContainer(end) && names.isEncrypted(end.ip)) ? { encrypted: true } : {};
 }
 
 /** Returns one end of a packet with its names: container, labels, service, or else DNS names. */

@@ -1,6 +1,8 @@
 /**
- * Recognizes the names that Docker generates for unnamed containers, such as busy_burnell. They differ in each run. So
- * the history merges stopped containers with such names into one. Only the adjective is checked against Docker's list.
+ * Recognizes the names that Docker generates for unnamed containers, such as busy_burnell. They differ in each run, so
+ * every `docker run` without `--name` would add new entries to the history of traffic that `weir top` shows. The
+ * history therefore merges stopped containers with such names into one. Only the adjective is checked against Docker's
+ * list.
  */
 
 const ADJECTIVES = new Set(

@@ -1,7 +1,7 @@
 /**
- * The .proto files of the gRPC API of Hubble, Cilium's tool for flows. This file is in observe/ itself, so that the paths
- * are right both from dist/observe and from dist/bundle. Each file is named, because scripts/runtime-files follows these
- * paths.
+ * Locates the .proto files from which the agent builds, at run time, the gRPC API of Hubble, Cilium's client for
+ * network flows. This file is in observe/ and not in observe/hubble/, so that the relative paths are right both from
+ * dist/observe and from dist/bundle. Each file is listed by name, because scripts/runtime-files follows these paths.
  */
 export const HUBBLE_PROTOS = [
   '../../observe/hubble/proto/flow.proto',

@@ -1,6 +1,10 @@
 /**
- * Finds the name by which a suggested rule or a flow refers to a container. Replicas come and go, so that is the
- * container's service if it has one, and else its own name.
+ * Finds the name by which `weir policy suggest` and `weir observe` refer to a container, from its labels. Replicas come
+ * and go, so that name, the `subject`, is the container's service if it has one, and else the container's own name. For
+ * example, the container `shop-web-1` of Compose becomes the subject `web` in the project `shop`.
+ *
+ * A container may belong to another weir cluster that is connected to this one. That cluster is not trusted, so its
+ * names are checked before they can appear in a rule.
  */
 import {
   labelledCluster,
@@ -16,7 +20,10 @@ import type { Named } from './seen-connection.ts';
 /** A plain name. Labels of another cluster with any other value are ignored, because that cluster is not trusted. */
 const WORD = /^[a-z\d]([-\w.]{0,61}[a-z\d])?$/i;
 
-/** Returns how rules name a container: as its service, if it has one. A pod's service is its workload, and its project its namespace. */
+/**
+ * Returns how rules name a container: as its service, if it has one. For a Kubernetes pod, the service is its workload,
+ * and the project is its namespace.
+ */
 export function namedBy(containerName: string, labels: readonly string[]): Named {
   const cluster = labelledCluster(labels);
   if (cluster === undefined) return namedIn(containerName, labels);

@@ -1,7 +1,10 @@
 /**
- * Splits a flow into its kind, which has all names and is shared with similar flows, and its occurrence: the rest. A busy
- * host has tens of thousands of flows a second, and most differ only in time and source port. So the agent stores one
- * kind for all of them, and `assembleFlow` builds a complete flow only when it is read.
+ * Defines the two parts in which the agent stores a "flow", the record of a connection, drop, DNS query or request that
+ * `weir observe` shows. A busy host has tens of thousands of flows a second, and most differ only in time and source
+ * port. So similar flows share one "kind", which has all names, and each has only a small "occurrence" of its own.
+ *
+ * `assembleFlow` joins the two parts when a flow is read. It also adds the summary line and, for a denial, a hint at
+ * what the user may have got wrong.
  */
 import { type api, DROP_HOST_POLICY_DENIED, HOST_DROP_REASONS } from '../base/core/index.ts';
 import { labelledCluster } from '../base/identity/index.ts';

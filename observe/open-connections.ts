@@ -1,7 +1,9 @@
 /**
- * Reduces the connection tables of all hosts to what the map of `weir ui` draws. The map shows connections that are open,
- * even if they began too long ago to have a flow. Each agent lists its own, and requests those of the other hosts as a
- * "question".
+ * Lists the open connections of all hosts for the map of `weir ui`. The map otherwise draws recent traffic, and would
+ * miss a connection that began long ago and is idle.
+ *
+ * Each agent reduces its datapath's connection table to one entry for each client, server and port. The agent that
+ * serves the page collects these lists from the other hosts with a "question", a request from one agent to another.
  */
 import { type api, describeError, labelWithoutCredentials } from '../base/core/index.ts';
 import { labelledCluster, isCidrIdentity } from '../base/identity/index.ts';
@@ -73,14 +75,14 @@ export async function hostConnections({ datapath, labelsOf }: Sources): Promise<
 /** Returns the open connections of this host, followed by those of the other hosts. */
 export async function clusterConnections(parts: Sources): Promise<api.OpenConnections> {
   const { questions, config } = parts;
-  const own = hostConnections(parts).then((connections) => ({ node: config.nodeName, connections }));
+  const ofThisHost = hostConnections(parts).then((connections) => ({ node: config.nodeName, connections }));
   const others = questions.others.toSorted().map((node) =>
     questions.ask(node, OPEN_QUESTION, {}, ANSWER_MS).then(
       (answer) => ({ node, connections: answer as api.OpenConnection[] }),
       (error: unknown) => ({ node, reason: describeError(error) }),
     ),
   );
-  const answers = await Promise.all([own, ...others]);
+  const answers = await Promise.all([ofThisHost, ...others]);
   return {
     hosts: answers.filter((answer) => 'connections' in answer),
     unavailable: answers.filter((answer) => 'reason' in answer),

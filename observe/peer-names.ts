@@ -1,7 +1,10 @@
 /**
- * The names of a flow's end in the terms of Hubble, Cilium's tool for flows, which come from Kubernetes. A pod's
- * `containerName` is NAMESPACE/NAME. A mesh is a set of connected clusters. The command line uses this file too, so it
- * imports only types.
+ * Names the client or server of a recorded connection (a "peer" of a flow) for filters, metrics and the API of Hubble,
+ * Cilium's tool for flows. Hubble's terms come from Kubernetes: pod, workload and cluster. For a real pod, weir's
+ * `containerName` is NAMESPACE/NAME. A "cluster" here is a group of weir hosts, and a "mesh" is a set of connected
+ * clusters.
+ *
+ * The command line uses this file too, so it imports only types.
  */
 import type { api } from '../base/core/index.ts';
 

@@ -1,6 +1,8 @@
 /**
- * The settings of metrics, flows and the history. Each `setting` has the placeholder and text for the help, the default,
- * and the parser. `hubbleTlsCert` is the flag `--hubble-tls-cert`, for example.
+ * The agent's settings for observing traffic: where it serves Prometheus metrics and the API of Hubble (Cilium's tool
+ * for flows), the file to which it writes flows, and how much history of past traffic it keeps. Each `setting` has the
+ * placeholder and text for the help, the default, and the parser. `hubbleTlsCert` is the flag `--hubble-tls-cert`, for
+ * example.
  */
 import {
   defineSettings,

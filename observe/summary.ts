@@ -1,6 +1,7 @@
 /**
- * Writes the field `summary` of a flow, which `weir monitor` prints: its addresses, and its TCP flags, DNS query or
- * request.
+ * Writes the one-line description of a packet, DNS query or request that `weir monitor` prints, such as
+ * `10.11.13.37:4242 -> 10.11.101.61:80 tcp SYN`. It becomes the field `summary` of the event's record, the "flow". Text
+ * that a container has chosen is escaped, so that it cannot forge other parts of the line.
  */
 import { type api, REASON_PASSED } from '../base/core/index.ts';
 import { notesOn, requestUrl } from './hubble/summary.ts';
@@ -17,7 +18,7 @@ export function hostPort(address: string, port: number | undefined): string {
 }
 
 /** Returns a client's text as one word of visible ASCII, so that it cannot look like another part of the line. */
-function word(text: string): string {
+function escapedWord(text: string): string {
   return text.replace(/[^!-~]/gu, (character) => {
     const hex = character.codePointAt(0)!.toString(16);
     return hex.length > 2 ? `\\u{${hex}}` : `\\x${hex.padStart(2, '0')}`;
@@ -32,15 +33,19 @@ function answerText(answer: string | undefined, latencyMs: number | undefined): 
 function httpText(request: api.FlowHttp): string {
   const { method, protocol, status, latencyMs } = request;
   if (method === '') return `invalid request${answerText(status?.toString(), latencyMs)}`;
-  const version = protocol === undefined || protocol === 'HTTP/1.1' ? '' : ` ${word(protocol)}`;
+  const version = protocol === undefined || protocol === 'HTTP/1.1' ? '' : ` ${escapedWord(protocol)}`;
   const answer = answerText(status?.toString(), latencyMs);
-  return [`${word(method)} ${word(requestUrl(request))}${version}${answer}`, ...notesOn(request)].join(', ');
+  return [
+    `${escapedWord(method)} ${escapedWord(requestUrl(request))}${version}${answer}`,
+    ...notesOn(request),
+  ].join(', ');
 }
 
 function kafkaText({ apiKey, apiVersion, clientID, topics, errorCode, latencyMs }: api.FlowKafka): string {
   const more = topics.length > MAX_TOPICS ? ` and ${topics.length - MAX_TOPICS} more` : '';
-  const topic = topics.length === 0 ? '' : ` topic ${topics.slice(0, MAX_TOPICS).map(word).join()}${more}`;
-  const client = clientID === '' ? '' : ` client ${word(clientID)}`;
+  const topic =
+    topics.length === 0 ? '' : ` topic ${topics.slice(0, MAX_TOPICS).map(escapedWord).join()}${more}`;
+  const client = clientID === '' ? '' : ` client ${escapedWord(clientID)}`;
   const answered = latencyMs === undefined ? undefined : 'answer';
   const answer = errorCode ? `error ${errorCode}` : answered;
   return `${apiKey} v${apiVersion}${topic}${client}${answerText(answer, latencyMs)}`;
@@ -49,7 +54,7 @@ function kafkaText({ apiKey, apiVersion, clientID, topics, errorCode, latencyMs 
 function requestText(request: api.FlowRequest): string {
   if (request.kind === 'http') return httpText(request);
   if (request.kind === 'kafka') return kafkaText(request);
-  return request.serverName === '' ? 'no server name' : `server name ${word(request.serverName)}`;
+  return request.serverName === '' ? 'no server name' : `server name ${escapedWord(request.serverName)}`;
 }
 
 function dnsAnswerText({ rcode, addresses }: api.FlowDns): string {
@@ -70,7 +75,7 @@ function packetText({ source, protocol, tcpFlags, icmp, dnsName }: api.Flow): st
 
 function contentText(flow: api.Flow): string {
   const { request, dns, verdict, reason } = flow;
-  if (dns !== undefined) return `${dns.type} ${word(dns.query)}${dnsAnswerText(dns)}`;
+  if (dns !== undefined) return `${dns.type} ${escapedWord(dns.query)}${dnsAnswerText(dns)}`;
   if (request === undefined) return packetText(flow);
   return `${requestText(request)}${verdict === 'allowed' && reason !== REASON_PASSED ? `, ${reason}` : ''}`;
 }

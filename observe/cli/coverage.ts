@@ -1,7 +1,10 @@
 /**
- * Tells the user for how much of the requested time the hosts have a history, and where it has gaps. Otherwise an
- * incomplete result of `weir top` or `weir policy suggest` would look complete. Hosts with the same cause share a line,
- * such as "the observations of host a cover only the last …: the history begins then".
+ * Tells the user of `weir top` and `weir policy suggest` whether the result is based on all the requested time. Both
+ * commands read the "history", in which each host keeps its past traffic. A host may have started later, have deleted
+ * older data, have gaps, or not answer. Without these lines, such an incomplete result would look complete.
+ *
+ * Hosts with the same cause share a line, such as "the observations of host a cover only the last …: the history begins
+ * then".
  */
 import { type Client, CommandError, durationText, printable } from '../../base/command/index.ts';
 import type { api } from '../../base/core/index.ts';

@@ -77,10 +77,10 @@ function denialText(flow: api.Flow): string[] {
   const { type, verdict, egress, reason } = flow;
   const ofClient = egress?.verdict === 'audited' ? ['egress AUDITED', ...ruleText(egress)] : [];
   if (verdict === 'allowed' || verdict === 'forwarded') return ofClient;
-  const isKnown = type === 'drop' || hasOwnReason(flow);
+  const isReasonShown = type === 'drop' || hasOwnReason(flow);
   const rule = ruleText(flow).map((text) => (isUnmatched(flow) ? `no match in ${text}` : text));
   const hint = flow.hint === undefined ? [] : [`hint: ${flow.hint}`];
-  return [...(isKnown ? [] : [reason]), ...rule, ...ofClient, ...hint];
+  return [...(isReasonShown ? [] : [reason]), ...rule, ...ofClient, ...hint];
 }
 
 function detailsText(flow: api.Flow): string {

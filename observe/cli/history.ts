@@ -1,6 +1,6 @@
 /**
- * Reads the history of edges, for `weir top` and the web page of `weir ui`. An edge is a combination of client, server,
- * port and verdict, for which traffic is summed.
+ * Asks the agent for the "history": the totals of past traffic that the hosts keep for each combination of client,
+ * server, port and verdict. `weir top` and the web page of `weir ui` show them.
  */
 import { type ApiRequest, type Client, CommandError } from '../../base/command/index.ts';
 import type { api } from '../../base/core/index.ts';

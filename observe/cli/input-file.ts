@@ -1,6 +1,7 @@
 /**
- * Implements `weir observe --input-file`: answers a query from files of JSON lines, without an agent. The files are from
- * the setting `flow-file` or from `weir observe -o json`. A damaged line is reported and skipped.
+ * Implements `weir observe --input-file`, with which a user searches saved "flows" without a running agent. A flow is
+ * the record of a connection, dropped packet, DNS query or request. The files have one JSON object on each line, and
+ * come from the setting `flow-file` or from `weir observe -o json`. A damaged line is reported and skipped.
  */
 import { createReadStream, existsSync, statSync } from 'node:fs';
 import { addAbortSignal } from 'node:stream';
@@ -72,11 +73,11 @@ export function isFlow(record: api.FlowRecord): record is api.Flow {
 /** Yields the matching flows and the notices. With `last`, the flows come at the end, when the newest are known. */
 export async function* readFlows(files: readonly string[], query: api.FlowQuery, context: Context): Batches {
   const matches = compileFlowQuery(query);
-  let left = query.first ?? Infinity;
+  let remaining = query.first ?? Infinity;
   const newest: api.Flow[] = [];
   for await (const records of recordsOfAll(files, context)) {
     const wanted = records.filter(
-      (record) => left > 0 && (!isFlow(record) || (matches(record) && left-- > 0)),
+      (record) => remaining > 0 && (!isFlow(record) || (matches(record) && remaining-- > 0)),
     );
     if (query.last === undefined) yield wanted;
     else {
@@ -84,7 +85,7 @@ export async function* readFlows(files: readonly string[], query: api.FlowQuery,
       newest.splice(0, newest.length - query.last);
       yield wanted.filter((record) => !isFlow(record));
     }
-    if (left === 0) return;
+    if (remaining === 0) return;
   }
   yield newest;
 }
@@ -164,11 +165,11 @@ function parseObject(line: string): object {
     throw new Error('it is not complete JSON');
   }
   if (!fits(value, {})) throw new Error('it is not a JSON object');
-  const { weir, flow, node_name: _node, ...own } = value as { weir?: object; [key: string]: unknown };
+  const { weir, flow, node_name: _node, ...weirFields } = value as { weir?: object; [key: string]: unknown };
   if (fits(weir, {})) return weir!;
-  if (flow !== undefined && !('type' in own))
+  if (flow !== undefined && !('type' in weirFields))
     throw new Error('it has only Hubble\'s form of a flow, without the key "weir"');
-  return own;
+  return weirFields;
 }
 
 /**

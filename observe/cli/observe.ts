@@ -1,6 +1,10 @@
 /**
- * weir observe: gets flows from the agent or a file, and prints them. A record is a flow or a notice, which says that
- * events were lost or that a host does not answer. Notices go to standard error.
+ * Implements `weir observe`, with which a user sees what containers have connected to, and what was denied. It gets
+ * "flows", the records of connections, dropped packets, DNS queries and requests, from the agent or from files, and
+ * prints them as text or JSON.
+ *
+ * The stream also has notices, which say that events were lost or that a host does not answer. They go to standard
+ * error. A "record" is a flow or a notice.
  */
 import type { Client, Context, Io } from '../../base/command/index.ts';
 // past the index: a command loads only the files that it needs, so that it starts fast

@@ -1,6 +1,7 @@
 /**
- * Defines the options of `weir top`. The work is in cli/top/. An edge is one line of its table: a combination of client,
- * server, port and verdict.
+ * Defines the options of `weir top`, which shows how much traffic each client has with each server. An "edge" is one
+ * line of its table: a combination of client, server, port and verdict. The work is in top/top.ts, which is loaded only
+ * when this command runs.
  */
 import type { Command } from 'commander';
 import { type Context, sinceSeconds, usage, withOutput } from '../../base/command/index.ts';

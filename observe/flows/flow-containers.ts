@@ -1,7 +1,10 @@
 /**
- * Finds the containers of flows, on this host and on others. Events are read with a delay, so it keeps stopped containers
- * for a few seconds. An endpoint is a container's interface on this host; events name it by its number, and have 0 for
- * any other end.
+ * Finds the container behind an address or endpoint number in an event of the datapath, so that `weir observe` can show
+ * its name. It knows the containers of this host and those of other hosts ("remotes"). Events are read with a delay, so
+ * it remembers stopped containers for a few seconds; otherwise the last events of a short job would have no name.
+ *
+ * An "endpoint" is a container's interface on this host, and its `owner` is that container. Events name an endpoint by
+ * its number, and have 0 for any other end. An "identity" is the number that stands for a container's labels in policy.
  */
 import { labelWithoutCredentials } from '../../base/core/index.ts';
 import { labelledCluster } from '../../base/identity/index.ts';

@@ -1,7 +1,10 @@
 /**
- * Keeps the newest flows of this host in memory, for `weir observe`, the web page and Hubble's API. A flow is added in
- * two parts: the `kind` that it shares with similar flows, and its own `occurrence` (occurrence.ts). Readers hold only
- * the number of the next flow, so a slow one delays nothing.
+ * Keeps this host's newest "flows" in memory, for `weir observe`, the web page of `weir ui` and the clients of Hubble's
+ * API. A flow is the record of a connection, dropped packet, DNS query or request.
+ *
+ * A flow is added in two parts: the `kind`, with the names that it shares with similar flows, and its own `occurrence`,
+ * with its time and source port (occurrence.ts). Flows are numbered. A reader holds only the number of its next flow,
+ * so a slow reader delays nothing.
  */
 import { type api, HOST_DROP_REASONS, Listeners } from '../../base/core/index.ts';
 import type { FlowKind, Occurrence } from '../occurrence.ts';
@@ -18,8 +21,8 @@ const CAPACITY = 16_384;
 const STRANGERS_CAPACITY = 4_096;
 
 /**
- * Whether the host firewall has denied a flow to an external client. Any client on the internet can cause these at any
- * rate.
+ * Whether a flow is the host firewall's denial of a client that is not a container. Anyone on the internet can cause
+ * such flows at any rate.
  */
 function isStranger({ reasonCode, source }: FlowKind): boolean {
   return HOST_DROP_REASONS.has(reasonCode) && source.containerName === undefined;

@@ -1,7 +1,10 @@
 /**
- * Converts the numbers in flow events to names, according to the current state of this host. It implements `FlowNames`
- * (flow.ts), and caches the lookups for one batch of events, because a busy host has thousands of events with the same
- * addresses.
+ * Looks up the names that make a recorded connection or drop readable in `weir observe`. The datapath's events have
+ * only addresses and numbers, and this file finds the containers, labels, DNS names and rules for them in the current
+ * state of this host. It implements `FlowNames` (../flow.ts).
+ *
+ * A busy host has thousands of events with the same addresses. So the lookups are cached for one "batch": the events
+ * that the agent reads in one go, without yielding to other work.
  */
 import { labelWithoutCredentials, systemClock } from '../../base/core/index.ts';
 import { dropReason } from '../../bpf/index.ts';
@@ -51,11 +54,11 @@ export function cachedForBatch<K, V>(lookUp: (key: K) => V): (key: K) => V {
 function dnsNameLookup({ containers, resolved, dnsNames }: FlowNameSources): FlowNames['dnsNames'] {
   const learnedFor = cachedForBatch((address: string) => [...dnsNames(address)]);
   return (address, client) => {
-    const own = resolved.namesOf(containers.endpoint(client)?.owner?.containerId ?? '', address);
+    const queriedByClient = resolved.namesOf(containers.endpoint(client)?.owner?.containerId ?? '', address);
     const learned = learnedFor(address);
-    if (own.length === 0) return learned;
-    const others = learned.filter((name) => !own.includes(name));
-    return others.length === 0 ? own : [...own, ...others].slice(0, MAX_DNS_NAMES);
+    if (queriedByClient.length === 0) return learned;
+    const others = learned.filter((name) => !queriedByClient.includes(name));
+    return others.length === 0 ? queriedByClient : [...queriedByClient, ...others].slice(0, MAX_DNS_NAMES);
   };
 }
 

@@ -1,7 +1,11 @@
 /**
- * Builds and caches the "kinds" of DNS flows. A kind is the part of a flow that similar flows share: everything except
- * the time and the source port (occurrence.ts). A batch is the events that are read at once, within which names do not
- * change.
+ * Turns the DNS queries of containers into "flows", the records that `weir observe` shows, without looking up the names
+ * and labels of client and server again for each query.
+ *
+ * What it builds and caches is the flow's "kind": everything except the time and the source port (../occurrence.ts).
+ * For example, if a container resolves `db` a hundred times with the same answer, all these flows share one kind. The
+ * names are looked up once for each "batch": the events that the agent reads in one go, during which no container
+ * changes.
  */
 import { type api, pairText } from '../../base/core/index.ts';
 import { CtState } from '../../bpf/index.ts';
@@ -23,13 +27,13 @@ interface Query extends EventEnds {
 export class QueryKinds {
   readonly #names: FlowNames;
   /** The kinds by client and server. Each has the answer of the query for which it was built. */
-  readonly #ofEnds: RecentKinds<Query>;
+  readonly #byClientAndServer: RecentKinds<Query>;
   /** Copies of those kinds with other answers, by query type, client and name. */
   readonly #copies = new Map<string, { original: FlowKind; kind: FlowKind }>();
 
   constructor(names: FlowNames, describe: (event: DnsEvent) => FlowKind) {
     this.#names = names;
-    this.#ofEnds = new RecentKinds({
+    this.#byClientAndServer = new RecentKinds({
       hash: ({ event }) => event.protocol,
       isSame: (a, b) => hasSameEnds(a, b) && a.event.protocol === b.event.protocol,
       describe: ({ event }) => describe(event),
@@ -39,8 +43,10 @@ export class QueryKinds {
   kindOf(event: DnsEvent): FlowKind {
     const { client, server, dns } = event;
     // This answer gives the server's own address a name, so the cached names are stale.
-    if (dns.addresses.includes(server.address)) this.#ofEnds.endBatch();
-    const original = this.#ofEnds.kindOf(Object.assign(endsAt(client, server, this.#names), { event }));
+    if (dns.addresses.includes(server.address)) this.#byClientAndServer.endBatch();
+    const original = this.#byClientAndServer.kindOf(
+      Object.assign(endsAt(client, server, this.#names), { event }),
+    );
     const key = pairText(pairText(dns.type, client.address), dns.query);
     const copy = this.#copies.get(key);
     if (copy?.original === original && isSameAnswer(copy.kind.dns, dns)) return copy.kind;

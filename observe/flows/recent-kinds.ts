@@ -1,10 +1,11 @@
 /**
- * Caches the "kinds" of recent flows: everything about a flow except its time, source port, path and latency.
+ * Makes it cheap to record "flows", the entries that `weir observe` shows for connections, drops and requests. A host
+ * can have tens of thousands of them a second, and looking up and storing names and labels for each would be too slow.
  *
- * A host can record tens of thousands of flows a second, and looking up and storing names and labels for each would be
- * too slow. So similar events share one `FlowKind`, found in a hash table of 8,192 cells. Events are read in batches,
- * within which nothing changes, so the names of a kind are looked up once for each batch. If they are still the same,
- * the old object is kept, and with it the caches that other modules have for it.
+ * So similar events share one "kind": everything about a flow except its time, source port, HTTP path and latency. This
+ * file caches the recent kinds in a hash table of 8,192 cells. The agent reads events in batches, within which no
+ * container or rule changes, so the names of a kind are looked up once for each batch. If they are still the same, the
+ * old object is kept, and with it the caches that other modules have for it.
  *
  * For example, a scan of 1,000 ports of one container needs about one lookup of names for each batch. Each port gets a
  * shallow copy of that kind, with another `destination.port`.
@@ -56,25 +57,29 @@ export class RecentKinds<E extends EventEnds> {
     const original = this.#kindOnAnyPort(cell, event, egress);
     const port = event.destinationPort;
     if ((original.destination.port ?? port) === port) return original;
-    const place = (cell + port) % (1 << CELL_BITS);
-    const copy = this.#copies.get(place);
+    const copyCell = (cell + port) % (1 << CELL_BITS);
+    const copy = this.#copies.get(copyCell);
     if (copy?.original === original && copy.kind.destination.port === port) return copy.kind;
     const kind = { ...original, destination: { ...original.destination, port } };
-    this.#copies.set(place, { original, kind });
+    this.#copies.set(copyCell, { original, kind });
     return kind;
   }
 
+  /**
+   * Returns the kind for an event, possibly with the destination port of an earlier event. It reuses the cell's kind if
+   * that was checked in this batch, or if a new lookup of names gives an equal one.
+   */
   #kindOnAnyPort(cell: number, event: E, egress: E | undefined): FlowKind {
     const known = this.#cells.get(cell);
-    const fits =
+    const isSameKind =
       known !== undefined && this.#isSame(known.event, event) && this.#isSame(known.egress, egress);
-    if (fits && known.batch === this.#batch) return known.kind;
-    const kind = this.#options.describe(fits ? known.event : event, egress);
-    if (fits && isEqual(kind, known.kind)) {
+    if (isSameKind && known.batch === this.#batch) return known.kind;
+    const kind = this.#options.describe(isSameKind ? known.event : event, egress);
+    if (isSameKind && isEqual(kind, known.kind)) {
       known.batch = this.#batch;
       return known.kind;
     }
-    this.#cells.set(cell, { event: fits ? known.event : event, egress, kind, batch: this.#batch });
+    this.#cells.set(cell, { event: isSameKind ? known.event : event, egress, kind, batch: this.#batch });
     return kind;
   }
 

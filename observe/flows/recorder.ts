@@ -1,8 +1,10 @@
 /**
- * Records one flow for each new connection, dropped packet, DNS query and request.
+ * Decides which events become "flows", the records that `weir observe` shows, and adds these to the log: one for each
+ * new connection, dropped packet, DNS query and request.
  *
- * A connection between two containers of this host has two events: the client's egress verdict, and then the server's
- * ingress verdict or a drop. The first waits for the second, and both become one flow.
+ * The datapath can report one packet twice, but the user should see it once. A connection between two containers of
+ * this host has the verdict of the client's egress rules, and then the verdict of the server's ingress rules or a drop.
+ * So the first event waits for the second, and both become one flow.
  *
  * Similar flows share their "kind", the part with all names, which is cached (recent-kinds.ts).
  */

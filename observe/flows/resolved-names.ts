@@ -37,20 +37,20 @@ export class ResolvedNames {
 
   add(container: string, name: string, addresses: readonly string[]): void {
     if (addresses.length === 0) return;
-    const own: OfContainer = this.#containers.get(container) ?? { names: new Map(), count: 0 };
+    const ofContainer: OfContainer = this.#containers.get(container) ?? { names: new Map(), count: 0 };
     // Skip the move to the end if possible: it makes a small map allocate a new table.
-    if (own !== this.#latest) this.#containers.delete(container);
-    this.#containers.set(container, (this.#latest = own));
+    if (ofContainer !== this.#latest) this.#containers.delete(container);
+    this.#containers.set(container, (this.#latest = ofContainer));
     for (const address of addresses) {
-      const before = own.names.get(address) ?? NONE;
+      const before = ofContainer.names.get(address) ?? NONE;
       const names = before[0] === name ? before : withFirst(name, before);
-      if (address !== own.latest) own.names.delete(address);
-      own.names.set((own.latest = address), names);
-      own.count += names.length - before.length;
+      if (address !== ofContainer.latest) ofContainer.names.delete(address);
+      ofContainer.names.set((ofContainer.latest = address), names);
+      ofContainer.count += names.length - before.length;
       this.#count += names.length - before.length;
     }
-    while (own.count > PER_CONTAINER) this.#takeOldest(container);
-    while (this.#count > CAPACITY) this.#takeOldest(this.#containers.keys().next().value!);
+    while (ofContainer.count > PER_CONTAINER) this.#evictOldest(container);
+    while (this.#count > CAPACITY) this.#evictOldest(this.#containers.keys().next().value!);
   }
 
   /**
@@ -61,22 +61,24 @@ export class ResolvedNames {
   }
 
   all(): { container: string; address: string; name: string }[] {
-    return [...this.#containers].flatMap(([container, own]) =>
-      [...own.names].flatMap(([address, names]) => names.map((name) => ({ container, address, name }))),
+    return [...this.#containers].flatMap(([container, ofContainer]) =>
+      [...ofContainer.names].flatMap(([address, names]) =>
+        names.map((name) => ({ container, address, name })),
+      ),
     );
   }
 
-  #take(own: OfContainer, address: string): string[] {
-    const names = own.names.get(address) ?? NONE;
-    own.names.delete(address);
-    own.count -= names.length;
+  #removeAddress(ofContainer: OfContainer, address: string): string[] {
+    const names = ofContainer.names.get(address) ?? NONE;
+    ofContainer.names.delete(address);
+    ofContainer.count -= names.length;
     this.#count -= names.length;
     return names;
   }
 
-  #takeOldest(container: string): void {
-    const own = this.#containers.get(container)!;
-    this.#take(own, own.names.keys().next().value!);
-    if (own.count === 0) this.#containers.delete(container);
+  #evictOldest(container: string): void {
+    const ofContainer = this.#containers.get(container)!;
+    this.#removeAddress(ofContainer, ofContainer.names.keys().next().value!);
+    if (ofContainer.count === 0) this.#containers.delete(container);
   }
 }

@@ -1,7 +1,11 @@
 /**
- * Decides whether two events can share a cached "kind", the part of a flow that has all names (recent-kinds.ts). They can
- * if they differ only in time, ports, HTTP path and latency. A field that is not compared here would show the value of an
- * earlier event. The hashes choose the cell in the cache; they need not cover every field.
+ * Decides whether two events are so similar that their "flows", the records that `weir observe` shows, can share one
+ * cached "kind". A kind is the part of a flow with all names and labels, which is too slow to build for each of
+ * thousands of events a second (recent-kinds.ts).
+ *
+ * Two events can share it if they differ only in time, ports, HTTP path and latency. If a field were not compared here,
+ * a flow would show the value of an earlier event. The hashes choose the cell in the cache; they need not cover every
+ * field.
  */
 import { isDeepStrictEqual } from 'node:util';
 import { DropReason } from '../../bpf/index.ts';
@@ -85,6 +89,7 @@ function hasSameHeaders(a: FlowEvent, b: FlowEvent): boolean {
   );
 }
 
+/** Whether two packets have the same sending process, interface, service address and encryption. */
 function hasSamePath(a: FlowEvent, b: FlowEvent): boolean {
   return (
     a.pid === b.pid &&

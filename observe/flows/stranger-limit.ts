@@ -1,9 +1,9 @@
 /**
- * Limits how many flows are recorded for "strangers": clients that the host firewall denies, and that are not
- * containers of this host. Anyone on the internet can cause such records at any rate. The traffic itself is not
- * affected.
+ * Keeps a port scan or a flood from the internet from overloading the agent's recording of "flows", the entries that
+ * `weir observe` shows. It limits how many are recorded each second for "strangers": clients that the host firewall
+ * denies, and that are not containers of this host. The traffic itself is not affected.
  *
- * The host firewall is enforced in two places: by an nftables table, and by the datapath for packets that bypass
+ * The host firewall is enforced in two places: by an nftables table, and by the eBPF datapath for packets that bypass
  * netfilter. The table limits its own reports, so this limit is for the denials that the datapath reports.
  */
 import { HOST_DROP_REASONS } from '../../base/core/index.ts';

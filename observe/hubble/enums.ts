@@ -1,5 +1,6 @@
 /**
- * The names and numbers that Hubble, Cilium's tool for flows, has for drop reasons and events. Its clients expect them.
+ * The names and numbers that Cilium uses for drop reasons and types of events. weir serves the API of Hubble, Cilium's
+ * tool for viewing network flows, and Hubble's clients expect these values in flows and send them in filters.
  */
 import { DROP_REASONS, FIRST_OWN_DROP_REASON } from '../../base/core/index.ts';
 

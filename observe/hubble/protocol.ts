@@ -1,4 +1,7 @@
-/** Reads the .proto files of Hubble's API at run time, so that no generated code is needed. */
+/**
+ * Loads the definitions of the gRPC API of Hubble, Cilium's tool for viewing network flows. The agent serves that API
+ * so that Hubble's clients work with weir. The .proto files are read at run time, so that no generated code is needed.
+ */
 import { fileURLToPath } from 'node:url';
 import { loadSync, type ServiceDefinition } from '@grpc/proto-loader';
 import { HUBBLE_PROTOS } from '../hubble-protos.ts';

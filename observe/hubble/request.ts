@@ -1,7 +1,8 @@
 /**
- * Converts a request of GetFlows, the call with which Hubble's clients read flows, to weir's own query. A flow must match
- * one filter of `whitelist`, and none of `blacklist`. A filter that weir cannot apply is refused, because ignoring it
- * would return wrong flows.
+ * Lets clients of Hubble, Cilium's tool for viewing network flows, filter weir's flows, as in `hubble observe --verdict
+ * DROPPED`. It converts the request of their gRPC call GetFlows to weir's own query. A flow must match one filter of
+ * `whitelist`, and none of `blacklist`. A filter that weir cannot apply is refused, because ignoring it would return
+ * wrong flows.
  */
 import { type api, UserError } from '../../base/core/index.ts';
 import { EVENT_TYPES } from './enums.ts';

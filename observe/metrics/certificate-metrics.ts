@@ -1,4 +1,7 @@
-/** Reports when the agent's certificates expire. */
+/**
+ * Builds the Prometheus metric for the time at which each certificate of the agent expires, so that an operator can be
+ * alerted before connections begin to fail.
+ */
 import { X509Certificate } from 'node:crypto';
 import { gauge, type Metric } from '../../base/core/index.ts';
 

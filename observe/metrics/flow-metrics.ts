@@ -1,7 +1,11 @@
 /**
- * Counts flows by source and destination service, under the names of Hubble's metrics. Hubble is Cilium's tool for flows.
- * Similar flows share a `FlowKind`, so they are first counted by kind (`Tally`), and their series are looked up once for
- * all.
+ * Counts "flows" for Prometheus, by source and destination service. A flow is the record of a connection, dropped
+ * packet, DNS query or request. The metrics have the names of those of Hubble, Cilium's tool for flows, such as
+ * `hubble_drop_total`.
+ *
+ * Finding a series by its label values is too slow for every flow. But similar flows share one `FlowKind` object, which
+ * has all their names. So a `Tally` first counts the flows of each kind, and `#record` later adds each total to the
+ * series.
  */
 import {
   type api,
@@ -108,16 +112,16 @@ export class FlowMetrics {
     const { type, request, dns } = flow;
     const [from, to] = [this.#peers.labelOf(flow.source), this.#peers.labelOf(flow.destination)];
     const group = { from, to, count, seconds };
-    if (!isCountedElsewhere(flow)) this.#flow(flow, group);
-    if (type === 'policy-verdict') this.#verdict(flow, flow.direction, group);
-    if (flow.egress !== undefined) this.#verdict(flow.egress, 'egress', group);
-    if (type === 'drop') this.#drop(flow, group);
-    if (dns !== undefined) this.#dns(dns, group);
-    if (request?.kind === 'http') this.#http(request, group, reporterLabel(flow));
-    if (request?.kind === 'kafka') this.#kafka(request, group, reporterLabel(flow));
+    if (!isCountedElsewhere(flow)) this.#countFlow(flow, group);
+    if (type === 'policy-verdict') this.#countVerdict(flow, flow.direction, group);
+    if (flow.egress !== undefined) this.#countVerdict(flow.egress, 'egress', group);
+    if (type === 'drop') this.#countDrop(flow, group);
+    if (dns !== undefined) this.#countDns(dns, group);
+    if (request?.kind === 'http') this.#countHttp(request, group, reporterLabel(flow));
+    if (request?.kind === 'kafka') this.#countKafka(request, group, reporterLabel(flow));
   }
 
-  #flow(flow: FlowKind, { from, to, count }: Group): void {
+  #countFlow(flow: FlowKind, { from, to, count }: Group): void {
     const { flows, world, ports } = this.#series;
     const { type, destination } = flow;
     const [verdict, protocol] = [label.VERDICTS[flow.verdict], label.protocolOf(flow.protocol)];
@@ -133,26 +137,26 @@ export class FlowMetrics {
       ports.count([from, to, protocol, String(destination.port)], count);
   }
 
-  /** Counts a decision that let a connection pass. `side` is its direction. `#drop` counts the denials. */
-  #verdict({ verdict, reason }: Decision, side: string, { from, to, count }: Group): void {
+  /** Counts a decision that let a connection pass. `side` is its direction. `#countDrop` counts the denials. */
+  #countVerdict({ verdict, reason }: Decision, side: string, { from, to, count }: Group): void {
     const [match, action] = verdict === 'audited' ? ['none', 'audit'] : [reason.toLowerCase(), 'forwarded'];
     this.#series.verdicts.count([from, to, side, match, action], count);
   }
 
-  #drop(flow: FlowKind, { from, to, count }: Group): void {
+  #countDrop(flow: FlowKind, { from, to, count }: Group): void {
     const { drops, verdicts } = this.#series;
     drops.count([from, to, label.dropLabel(flow), label.protocolOf(flow.protocol)], count);
     if (POLICY_DROP_REASONS.has(flow.reasonCode))
       verdicts.count([from, to, flow.direction, 'none', 'dropped'], count);
   }
 
-  #dns({ type, rcode }: api.FlowDns, { from, to, count }: Group): void {
+  #countDns({ type, rcode }: api.FlowDns, { from, to, count }: Group): void {
     const values = [from, to, label.queryTypeOf(type)];
     this.#series.queries.count(values, count);
     if (rcode !== undefined) this.#series.responses.count([...values, label.rcodeLabel(rcode)], count);
   }
 
-  #http(request: api.FlowHttp, { from, to, count, seconds }: Group, reporter: string): void {
+  #countHttp(request: api.FlowHttp, { from, to, count, seconds }: Group, reporter: string): void {
     const { http, httpSeconds } = this.#series;
     const { protocol, status } = request;
     const method = label.methodOf(request.method);
@@ -163,7 +167,7 @@ export class FlowMetrics {
     httpSeconds.observe([from, to, method, reporter], seconds);
   }
 
-  #kafka(request: api.FlowKafka, { from, to, count, seconds }: Group, reporter: string): void {
+  #countKafka(request: api.FlowKafka, { from, to, count, seconds }: Group, reporter: string): void {
     const { kafka, kafkaSeconds } = this.#series;
     const { topics, errorCode } = request;
     const apiKey = label.apiKeyLabel(request.apiKey);

@@ -1,4 +1,7 @@
-/** The formats of metrics: for the API, and for Prometheus. */
+/**
+ * Formats the agent's metrics: as a flat list for `weir metrics list`, and as the text that Prometheus scrapes from
+ * /metrics.
+ */
 import { setImmediate } from 'node:timers/promises';
 import type { Counter } from 'prom-client';
 import type { api, Metric } from '../../base/core/index.ts';

@@ -1,7 +1,9 @@
 /**
- * Chooses the values of the metric labels `source` and `destination`, and decides when they expire. Each value creates
- * series, so replicas share the name of their service, the number of DNS names is limited, and the values of containers
- * that are gone are deleted.
+ * Chooses the values of the labels `source` and `destination` in the Prometheus metrics on traffic, such as `shop/web`
+ * or `api.example.com`, and decides when they expire. A "peer" is either end of a connection.
+ *
+ * Each value creates series, which cost memory in the agent and in Prometheus. So replicas share the name of their
+ * service, the number of DNS names is limited, and the values of containers that are gone are deleted.
  */
 import type { api } from '../../base/core/index.ts';
 import { isCidrIdentity, RESERVED } from '../../base/identity/index.ts';
@@ -74,7 +76,10 @@ export class Peers {
       for (const name of use.containers) if (!running.has(name)) use.containers.delete(name);
       use.isUsed ||= use.containers.size > 0;
     }
-    const ended = [...expired(this.#services, now, CONTAINER_MS), ...expired(this.#names, now, NAME_MS)];
+    const ended = [
+      ...removeExpired(this.#services, now, CONTAINER_MS),
+      ...removeExpired(this.#names, now, NAME_MS),
+    ];
     return new Set(ended.filter((label) => !this.#services.has(label) && !this.#names.has(label)));
   }
 
@@ -82,7 +87,7 @@ export class Peers {
     const name = composeProject && composeService ? `${composeProject}/${composeService}` : container;
     if (!VALID.test(name)) return inCluster(OTHER, cluster);
     const label = inCluster(name, cluster);
-    const use = this.#services.get(label) ?? added(this.#services, label);
+    const use = this.#services.get(label) ?? addUse(this.#services, label);
     use.isUsed = true;
     use.containers.add(inCluster(container, cluster));
     return label;
@@ -92,19 +97,19 @@ export class Peers {
   #admits(name: string): boolean {
     const use =
       this.#names.get(name) ??
-      (this.#names.size < MAX_NAMES && VALID.test(name) ? added(this.#names, name) : undefined);
+      (this.#names.size < MAX_NAMES && VALID.test(name) ? addUse(this.#names, name) : undefined);
     if (use !== undefined) use.isUsed = true;
     return use !== undefined;
   }
 }
 
-function added(uses: Map<string, Use>, label: string): Use {
+function addUse(uses: Map<string, Use>, label: string): Use {
   const use = { containers: new Set<string>(), isUsed: true, usedAt: 0 };
   uses.set(label, use);
   return use;
 }
 
-function expired(uses: Map<string, Use>, now: number, lifetimeMs: number): string[] {
+function removeExpired(uses: Map<string, Use>, now: number, lifetimeMs: number): string[] {
   const ended: string[] = [];
   for (const [label, use] of uses) {
     if (use.isUsed) use.usedAt = now;

@@ -1,6 +1,7 @@
 /**
- * Counts the requests that the L7 proxies have decided on. `kind` is `http`, `kafka` or `tls`. Each request counts twice
- * in the label `rule`: as `received`, and as `forwarded` or `denied`.
+ * Counts for Prometheus the requests that weir's L7 proxies have allowed or denied, and measures how fast the servers
+ * answer. `kind` is `http`, `kafka` or `tls`. Each request is counted under two values of the metric label `rule`:
+ * `received`, and either `forwarded` or `denied`.
  */
 import type { Metric } from '../../base/core/index.ts';
 import type { RequestEvent } from '../event.ts';

@@ -14,7 +14,15 @@ export const MAX_SERIES = { counter: 2_000, histogram: 400 };
 /** One source gets at most this part of the series, so that it cannot displace the others. */
 const SOURCE_SHARE = 1 / 8;
 /** Labels whose values or combinations containers choose. All other labels must have few values. */
-const OPEN_LABELS = new Set(['destination', 'topic', 'port', 'method', 'status', 'api_key', 'error_code']);
+const UNBOUNDED_LABELS = new Set([
+  'destination',
+  'topic',
+  'port',
+  'method',
+  'status',
+  'api_key',
+  'error_code',
+]);
 
 interface Entry {
   values: readonly string[];
@@ -86,7 +94,7 @@ export class Series {
       const [source = '', destination = ''] = values;
       if (!peers.has(source) && !peers.has(destination)) continue;
       this.#entries.delete(key);
-      this.#countOwn(values, -1);
+      this.#countForOwner(values, -1);
     }
   }
 
@@ -124,13 +132,13 @@ export class Series {
     this.#overflows += events;
     return this.#labels.map((label, i) => {
       const value = values[i] ?? '';
-      if (OPEN_LABELS.has(label) || (isFull && label === 'source')) return OTHER;
+      if (UNBOUNDED_LABELS.has(label) || (isFull && label === 'source')) return OTHER;
       const cluster = label === 'source' ? clusterSuffix(value) : undefined;
       return cluster === undefined ? value : OTHER + cluster;
     });
   }
 
-  #countOwn(values: readonly string[], change: number): void {
+  #countForOwner(values: readonly string[], change: number): void {
     const owner = seriesOwner(values);
     const count = (this.#byOwner.get(owner) ?? 0) + change;
     if (count > 0) this.#byOwner.set(owner, count);
@@ -144,7 +152,7 @@ export class Series {
     const buckets = this.#head.type === 'histogram' ? BUCKETS.map(() => 0) : [];
     const entry = { values, count: 0, sum: 0, buckets };
     this.#entries.set(key, entry);
-    this.#countOwn(values, 1);
+    this.#countForOwner(values, 1);
     return entry;
   }
 }

@@ -1,6 +1,7 @@
 /**
- * Counts the bytes and connections of the datapath by source and destination service. The numbers come from the
- * datapath's counters, not from flows, so they are complete even when events are lost.
+ * Counts bytes and connections for Prometheus, by source and destination service. The numbers come from the counters in
+ * the eBPF datapath, and not from its events, so they are complete even when events are lost. In the input, an endpoint
+ * of 0 means an end that is not a container of this host.
  */
 import type { api } from '../../base/core/index.ts';
 import { CtState } from '../../bpf/index.ts';

@@ -1,7 +1,10 @@
 /**
- * Delivers events from the ring buffer and the proxies to the recorder and to subscribers. The recorder turns them into
- * the flows that `weir observe` shows. A subscriber is a running `weir monitor`, which gets the single events of this
- * host as they happen.
+ * Distributes the network events of this host: packets from the eBPF datapath's ring buffer, and requests from the L7
+ * proxies. They go to the recorder, which keeps them as the "flows" that `weir observe` shows, and to the subscribers.
+ * A subscriber is a running `weir monitor`, which gets the single events that match its filter as they happen.
+ *
+ * A slow subscriber must not delay the agent. So each has a bounded queue; when that is full, the subscriber loses
+ * events and is told how many.
  */
 import { type api, Listeners, POLICY_DROP_REASONS, UDP } from '../../base/core/index.ts';
 import { EventType } from '../../bpf/index.ts';

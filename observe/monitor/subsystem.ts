@@ -1,8 +1,13 @@
 /**
- * Reads the datapath's events: for the log of flows, for suggested rules, and for `weir monitor`. It builds the parts
- * that do this, and connects them: `flowLog` keeps the newest flows, `connections` keeps what rules can be suggested for,
- * and `monitor` delivers events to the recorder of flows and to subscribers. A function in `cachedForBatch` runs at most
- * once for each argument while one batch of events is read.
+ * Sets up the part of the agent that watches the traffic of this host. It reads the events of the eBPF datapath from
+ * their ring buffer, and passes them to three consumers, which it builds and connects:
+ * - `flowLog` keeps the newest "flows" for `weir observe`. A flow is the record of a connection, drop, DNS query or
+ *   request, with names.
+ * - `connections` keeps the accepted connections, from which `weir policy suggest` writes rules.
+ * - `monitor` delivers each event to the recorder that fills `flowLog`, and to every running `weir monitor`.
+ *
+ * Events are read in batches. A function wrapped in `cachedForBatch` runs at most once for each argument during one
+ * batch.
  */
 import { backgroundTasks, type Checks, ExtensionSlot, type Task } from '../../base/core/index.ts';
 import { defineSubsystem, type InputsOf } from '../../base/feature/index.ts';
@@ -250,7 +255,8 @@ function createConnectionLog(
 }
 
 /**
- * Returns the handler for each event of the ring buffer. It converts the datapath's generation to the policy revision.
+ * Returns the handler for each event of the ring buffer. An event names the policy that decided it by the datapath's
+ * own counter, `generation`; the handler converts that to the policy revision that users see.
  */
 function publisher(
   { revisions }: Inputs,

@@ -1,7 +1,10 @@
 /**
- * Provides the flows of this host and, through requests to their agents, those of the other hosts. No host has the flows
- * of all, so each query reads pages from every host (pages.ts), and merges them by time (merge.ts). `questions` sends a
- * named request to another agent, and registers the handlers for theirs.
+ * Answers a query of `weir observe`, `weir ui` or a Hubble client with the "flows" of the whole cluster. A flow is the
+ * record of a connection, dropped packet, DNS query or request.
+ *
+ * Each host keeps only its own flows. So a query reads pages from every host (pages.ts), and merges them by time
+ * (merge.ts). This file also answers such reads for the other hosts. `questions` sends a named request to another
+ * agent, and registers the handlers for the requests that other agents send.
  */
 import { once } from 'node:events';
 import { type api, NO_ANSWER } from '../../base/core/index.ts';
@@ -37,7 +40,7 @@ export class ClusterFlows implements FlowSource {
   readonly #options: ClusterFlowsOptions;
   readonly #pages: FlowPages;
   /** The unanswered requests to each host. */
-  readonly #open = new Map<string, Set<Promise<unknown>>>();
+  readonly #pendingByHost = new Map<string, Set<Promise<unknown>>>();
 
   constructor(options: ClusterFlowsOptions) {
     this.#options = options;
@@ -91,22 +94,22 @@ export class ClusterFlows implements FlowSource {
   }
 
   /**
-   * Sends a request to another host. It has its own timeout, because that of the connection measures only silence, and
-   * not the time that the request waits in `#inTurn`.
+   * Sends a request to another host. It needs a timeout of its own: the timeout of `questions.ask` measures only how
+   * long the connection is silent, and not how long the request waits in `#askWhenFree`.
    */
   #ask<T>(node: string, question: string, body: unknown): Promise<T> {
     const late = new AbortController();
     const timer = setTimeout(() => late.abort(), ANSWER_MS);
     const silence = once(late.signal, 'abort').then(() => Promise.reject(new Error(NO_ANSWER)));
     const ask = (): Promise<unknown> => this.#options.questions.ask(node, question, body, ANSWER_MS);
-    const answer = this.#inTurn(node, ask, late.signal) as Promise<T>;
+    const answer = this.#askWhenFree(node, ask, late.signal) as Promise<T>;
     return Promise.race([answer, silence]).finally(() => clearTimeout(timer));
   }
 
   /** Calls `ask` once the host has fewer than `MAX_QUESTIONS` open requests, unless `late` has aborted by then. */
-  async #inTurn(node: string, ask: () => Promise<unknown>, late: AbortSignal): Promise<unknown> {
-    const open = this.#open.get(node) ?? new Set();
-    this.#open.set(node, open);
+  async #askWhenFree(node: string, ask: () => Promise<unknown>, late: AbortSignal): Promise<unknown> {
+    const open = this.#pendingByHost.get(node) ?? new Set();
+    this.#pendingByHost.set(node, open);
     while (open.size >= MAX_QUESTIONS && !late.aborted) await Promise.race(open);
     if (late.aborted) throw new Error(NO_ANSWER);
     const answer = ask();

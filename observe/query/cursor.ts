@@ -1,7 +1,11 @@
 /**
- * Tracks the position of one query in the flows of one host. merge.ts has one cursor for each host, and calls `advance`
- * to read its next page. In this file, "history" means the flows that the host had recorded when the query began, as
- * opposed to live ones. A notice tells the user about lost events, or about a host that stops or starts answering.
+ * Tracks how far one query, such as that of `weir observe`, has read the "flows" of one host: its records of
+ * connections, drops and requests. merge.ts combines the flows of all hosts by time. It has one cursor for each host,
+ * and calls `advance` to read that host's next page.
+ *
+ * A host that fails must not fail the query. So the cursor queues a "notice" for the user when the host stops or starts
+ * answering, and when events were lost. In this file, "history" means the flows that the host had already recorded when
+ * the query began, as opposed to live ones.
  */
 import type { api } from '../../base/core/index.ts';
 import { flowTime } from './filter.ts';
@@ -24,8 +28,9 @@ export class Cursor {
   /** The flows that were read but not yet delivered. The cursor's reader removes them. */
   flows: api.Flow[] = [];
   readonly notices: (api.Lost | api.HostEvent)[] = [];
-  /** The first page's `found`, and the sum of `missed`: see `Page`. */
+  /** For a query with `last`: how many matching flows the host will return. */
   found = 0;
+  /** How many flows the host has overwritten before this cursor could read them. */
   missed = 0;
   /** The read that is under way. */
   reading: Promise<void> | undefined;

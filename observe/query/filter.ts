@@ -1,7 +1,10 @@
 /**
- * Turns filters and queries into tests of flows. They may come from a client of the API or from another host, so their
- * shape is checked too. A flow matches a filter if it matches every field, and a field if it matches one of its values
- * (fields.ts).
+ * Turns a query, such as that of `weir observe --verdict DROPPED --since 5m`, into a function that tests whether a
+ * "flow" matches. A flow is the record of a connection, dropped packet, DNS query or request. Queries come as JSON from
+ * clients of the API or from other hosts, so their shape is checked too.
+ *
+ * A query has lists of filters, such as `{ verdict: ['DROPPED'], destinationPort: ['80', '443'] }`. A flow matches a
+ * filter if it matches every field, and a field if it matches one of its values (fields.ts).
  */
 import { type api, UserError } from '../../base/core/index.ts';
 import { type FieldName, FIELDS, type FlowTest } from './fields.ts';
@@ -22,7 +25,7 @@ function invalid(message: string, hint?: string): UserError {
 }
 
 /** Checks that a value is a list within the limit, and returns it. A missing list becomes an empty one. */
-function nonEmpty<T>(list: readonly T[] | undefined, name: string): readonly T[] {
+function checkedList<T>(list: readonly T[] | undefined, name: string): readonly T[] {
   if (list === undefined) return [];
   if (Array.isArray(list) && list.length <= MAX_ITEMS) return list as T[];
   throw invalid(`${name} must be a list of at most ${MAX_ITEMS} items`);
@@ -50,7 +53,7 @@ function filterTest(filter: api.FlowFilter): FlowTest {
   checkFields(filter, 'a filter', Object.keys(FIELDS));
   const fields = Object.entries(filter)
     .map(([name, values]) =>
-      nonEmpty<unknown>(values, name).map((value) => {
+      checkedList<unknown>(values, name).map((value) => {
         if (typeof value !== 'string' || value === '' || value.length > MAX_VALUE_LENGTH)
           throw invalid(`a value of ${name} must be a text of 1 to ${MAX_VALUE_LENGTH} characters`);
         return FIELDS[name as FieldName](value);
@@ -66,8 +69,8 @@ function filterTest(filter: api.FlowFilter): FlowTest {
  * UserError for a bad value.
  */
 export function compileFlowFilters({ allow, deny }: FlowFilters): FlowTest {
-  const allowed = nonEmpty(allow, 'allow').map(filterTest);
-  const denied = nonEmpty(deny, 'deny').map(filterTest);
+  const allowed = checkedList(allow, 'allow').map(filterTest);
+  const denied = checkedList(deny, 'deny').map(filterTest);
   return (flow) =>
     (allowed.length === 0 || allowed.some((test) => test(flow))) && !denied.some((test) => test(flow));
 }

@@ -1,9 +1,15 @@
 /**
- * Turns filter flags into filters. Different flags must all match; a repeated flag matches with any of its values. A
- * filter has separate fields for source and destination, and a flow must match one filter of a list. So a flag for either
- * end becomes two filters, and several flags become every combination of theirs. For example, `--port 53 --protocol udp`
- * becomes one filter with `sourcePort` and one with `destinationPort`, both with `protocol`. The fields have Hubble's
- * names: `Pod` is a container, as PROJECT/START-OF-NAME, and `Workload` a Compose service.
+ * Turns the filter flags of `weir observe` and of the setting `flow-file-filter` into the filters of the API, which
+ * select "flows": the records of connections, drops and requests.
+ *
+ * The two forms differ. Different flags must all match, a repeated flag matches with any of its values, and a flag such
+ * as `--port` applies to either end. In the API, a flow must match one filter of a list, and a filter has separate
+ * fields for source and destination. So a flag for either end becomes two filters, and several flags become every
+ * combination of their filters. For example, `--port 53 --protocol udp` becomes one filter with `sourcePort` and one
+ * with `destinationPort`, both with `protocol`.
+ *
+ * The fields are named as in Hubble, Cilium's tool for flows: `Pod` is a container, as PROJECT/START-OF-NAME, and
+ * `Workload` a Compose service.
  */
 import { type api, UserError } from '../../base/core/index.ts';
 import { compileFlowFilters } from './filter.ts';
@@ -46,7 +52,7 @@ function serviceFilters(end: End, name: string): Filter[] {
 function filtersAt(end: End, { flag, values }: Condition): Filter[] {
   const qualified = NAMES.has(flag.field) ? values.filter((value) => value.includes('@')) : [];
   const plain = values.filter((value) => !qualified.includes(value));
-  const elsewhere = qualified.flatMap((value) => {
+  const inNamedClusters = qualified.flatMap((value) => {
     const at = value.lastIndexOf('@');
     const [name, cluster] = [value.slice(0, at), value.slice(at + 1)];
     if (name === '' || cluster === '')
@@ -54,7 +60,7 @@ function filtersAt(end: End, { flag, values }: Condition): Filter[] {
     const filters = fieldFilters(end, { flag, values: [name] });
     return filters.map((filter) => ({ ...filter, [`${end}ClusterName`]: [cluster] }));
   });
-  return [...(plain.length === 0 ? [] : fieldFilters(end, { flag, values: plain })), ...elsewhere];
+  return [...(plain.length === 0 ? [] : fieldFilters(end, { flag, values: plain })), ...inNamedClusters];
 }
 
 function fieldFilters(end: End, { flag: { field }, values }: Condition): Filter[] {
@@ -63,7 +69,10 @@ function fieldFilters(end: End, { flag: { field }, values }: Condition): Filter[
   return [{ [end + field]: field === 'Pod' ? values.map(inAnyProject) : values }];
 }
 
-/** Returns the PROJECT/START that matches what both match, if there is one. */
+/**
+ * Intersects two values of the form PROJECT/START-OF-NAME: `shop/` and `/web` give `shop/web`. Returns an empty list if
+ * no container can match both.
+ */
 function commonPod(one: string, other: string): string[] {
   const [project = '', start = ''] = one.toLowerCase().split('/');
   const [otherProject = '', otherStart = ''] = other.toLowerCase().split('/');
@@ -78,7 +87,7 @@ function commonCluster(one: string, other: string): string[] {
 }
 
 /** Returns the filter that matches what both match; none if they exclude each other. */
-function both(one: Filter, other: Filter): Filter[] {
+function intersect(one: Filter, other: Filter): Filter[] {
   const joined = { ...one, ...other };
   for (const [field, values] of Object.entries(one)) {
     const others = other[field];
@@ -99,7 +108,7 @@ function both(one: Filter, other: Filter): Filter[] {
 
 /** Returns the filters that match what one filter of each group matches. */
 function allOf(groups: Filter[][]): Filter[] {
-  return groups.reduce((sofar, group) => sofar.flatMap((a) => group.flatMap((b) => both(a, b))), [{}]);
+  return groups.reduce((sofar, group) => sofar.flatMap((a) => group.flatMap((b) => intersect(a, b))), [{}]);
 }
 
 function conditionFilters(condition: Condition): Filter[] {
@@ -108,6 +117,10 @@ function conditionFilters(condition: Condition): Filter[] {
   return (end === 'either' ? ENDS : [end]).flatMap((at) => filtersAt(at, condition));
 }
 
+/**
+ * Returns the filters for the flows that meet all conditions. Names for either end must match at the same end:
+ * `--project shop --container web` means the container web of shop.
+ */
 function allowFilters(conditions: Condition[]): Filter[] {
   if (conditions.length === 0) return [];
   const names = conditions.filter(({ flag }) => flag.end === 'either' && NAMES.has(flag.field));

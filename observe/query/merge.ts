@@ -1,7 +1,11 @@
 /**
- * Merges the flows of several hosts in the order of their time. It reads a host's next page only after the previous one
- * has been delivered. A query has two phases: `history` yields the flows that the hosts have recorded, and with `follow`,
- * `live` then polls for new ones. A `Cursor` holds the position and the unread flows of one host.
+ * Merges the "flows" of several hosts by time, so that `weir observe` shows one ordered list for the cluster. A flow is
+ * the record of a connection, dropped packet, DNS query or request.
+ *
+ * A query has two phases: `history` yields the flows that the hosts have already recorded, and with `follow`, `live`
+ * then polls for new ones. A `Cursor` holds the position and the undelivered flows of one host. A host's next page is
+ * read only after its previous one has been delivered. Between the flows come "notices" about lost events and about
+ * hosts that do not answer.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { api } from '../../base/core/index.ts';
@@ -76,7 +80,11 @@ async function* live(current: () => Cursor[], endsAt: number, signal: AbortSigna
   }
 }
 
-async function* everything(hosts: () => HostReader[], query: api.FlowQuery, signal: AbortSignal): Batches {
+async function* historyThenLive(
+  hosts: () => HostReader[],
+  query: api.FlowQuery,
+  signal: AbortSignal,
+): Batches {
   let cursors = new Map<string, Cursor>();
   const current = (): Cursor[] => {
     cursors = new Map(hosts().map((host) => [host.node, cursors.get(host.node) ?? new Cursor(host, query)]));
@@ -93,11 +101,11 @@ export async function* mergeHosts(
   query: api.FlowQuery,
   signal: AbortSignal,
 ): Batches {
-  let left = query.first ?? Infinity;
-  for await (const records of everything(hosts, query, signal)) {
+  let remaining = query.first ?? Infinity;
+  for await (const records of historyThenLive(hosts, query, signal)) {
     if (signal.aborted) return;
-    const wanted = records.filter(({ type }) => type === 'lost' || type === 'host' || left-- > 0);
+    const wanted = records.filter(({ type }) => type === 'lost' || type === 'host' || remaining-- > 0);
     if (wanted.length > 0) yield wanted;
-    if (left <= 0) return;
+    if (remaining <= 0) return;
   }
 }

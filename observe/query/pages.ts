@@ -1,7 +1,12 @@
 /**
- * Reads the flows of this host in pages. A reader holds only its position, so a slow one costs no memory. Flows are
- * numbered in the log (flow-log.ts). Two things can be missing from a page: "missed" flows were overwritten before this
- * reader came to them, and "lost" events never became flows, because a buffer was full.
+ * Answers this host's part of a query such as `weir observe --last 100`, one page at a time. It searches the log in
+ * memory, in which the "flows" (records of connections, drops and requests) are numbered (../flows/flow-log.ts). The
+ * reader, which may be another host, sends its position with each request, so a slow reader costs no memory here. For
+ * the time before the log's oldest flow, the first page also has denials from the "history", the agent's files on past
+ * traffic.
+ *
+ * A page says what is missing from it: "missed" flows were overwritten before this reader came to them, and "lost"
+ * events never became flows, because a buffer was full.
  */
 import { randomUUID } from 'node:crypto';
 import { setImmediate } from 'node:timers/promises';
@@ -108,7 +113,7 @@ export class FlowPages {
     await setImmediate();
     const { seen } = log;
     this.#noteLoss(seen);
-    const { found, ...start } = await this.#resume(position, query, matches, signal);
+    const { found, ...start } = await this.#findStart(position, query, matches, signal);
     const from = Math.max(start.next, log.oldest);
     const stop = Math.min(end ?? seen, seen);
     const deadline = performance.now() + SLICE_MS;
@@ -128,7 +133,7 @@ export class FlowPages {
   /**
    * Returns where a page begins: at `position`, or for a first page at the oldest flow that `last` and `since` select.
    */
-  async #resume(
+  async #findStart(
     position: Position | undefined,
     query: api.FlowQuery,
     matches: FlowTest,

@@ -35,13 +35,13 @@ export function globTest(glob: string): TextTest {
  * Adds `.*` at one side of a pattern, unless it has an anchor there. The automaton matches whole texts, and a filter must
  * match any part.
  */
-function opened(pattern: Pattern, side: 'start' | 'end'): Pattern {
+function withWildcardAt(pattern: Pattern, side: 'start' | 'end'): Pattern {
   if (pattern.kind === side) return pattern;
   if (pattern.kind === 'choice')
-    return { kind: 'choice', parts: pattern.parts.map((part) => opened(part, side)) };
+    return { kind: 'choice', parts: pattern.parts.map((part) => withWildcardAt(part, side)) };
   if (pattern.kind === 'sequence' && pattern.parts.length > 0) {
     const at = side === 'start' ? 0 : -1;
-    return { kind: 'sequence', parts: pattern.parts.with(at, opened(pattern.parts.at(at)!, side)) };
+    return { kind: 'sequence', parts: pattern.parts.with(at, withWildcardAt(pattern.parts.at(at)!, side)) };
   }
   const any = parsePattern('.*');
   return { kind: 'sequence', parts: side === 'start' ? [any, pattern] : [pattern, any] };
@@ -51,7 +51,9 @@ function opened(pattern: Pattern, side: 'start' | 'end'): Pattern {
 export function patternTest(pattern: string, ignoresCase = false): TextTest {
   if (!ignoresCase && /^[\w/=:-]+$/.test(pattern)) return (text) => text.includes(pattern);
   try {
-    return compileAutomaton(opened(opened(parsePattern(pattern, ignoresCase), 'start'), 'end'));
+    return compileAutomaton(
+      withWildcardAt(withWildcardAt(parsePattern(pattern, ignoresCase), 'start'), 'end'),
+    );
   } catch (error) {
     if (!(error instanceof UserError)) throw error;
     throw invalidValue(pattern, `a pattern: it ${error.message}`, error.hint ?? 'use the syntax of RE2');

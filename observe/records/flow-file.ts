@@ -39,7 +39,7 @@ export class FlowFile {
   #skipped = 0;
   #skippedAt = -Infinity;
   /** The sum of the counts in the `lost` records written so far. */
-  #noted = 0;
+  #reportedLost = 0;
   #problem: string | undefined;
   #writing: Promise<void> | undefined;
   #timer: NodeJS.Timeout | undefined;
@@ -99,9 +99,9 @@ export class FlowFile {
   async #writeWaiting(): Promise<void> {
     try {
       // flows that arrive meanwhile wait for the next flush, so that batches stay large
-      let left = this.#waiting.length;
-      do left -= await this.#writeBatch();
-      while (left > 0);
+      let remaining = this.#waiting.length;
+      do remaining -= await this.#writeBatch();
+      while (remaining > 0);
       this.#problem = undefined;
     } catch (error) {
       const reason = describeError(error);
@@ -114,14 +114,14 @@ export class FlowFile {
   /** Writes one batch, and returns the number of flows in it. */
   async #writeBatch(): Promise<number> {
     const limit = Math.min(MAX_BATCH, this.#file.fileBytes / 8);
-    const lost = this.#skipped + this.#options.lostBefore() - this.#noted;
+    const lost = this.#skipped + this.#options.lostBefore() - this.#reportedLost;
     let text = lost > 0 ? `${JSON.stringify({ type: 'lost', count: lost } satisfies api.Lost)}\n` : '';
     let count = 0;
     while (count < this.#waiting.length && text.length < limit) text += formatLine(this.#waiting[count++]!);
     await this.#file.append(Buffer.from(text));
     this.#waiting.splice(0, count);
     this.#written += count;
-    this.#noted += lost;
+    this.#reportedLost += lost;
     return count;
   }
 

@@ -1,10 +1,15 @@
 /**
- * Records the HTTP and Kafka requests that the L7 proxy has passed on, so that `weir policy suggest` can make rules for
- * them. A "group" has the requests of one client to one port of a server, as patterns of paths or as Kafka topics
- * (seen-requests.ts).
+ * Records the HTTP and Kafka requests that weir's L7 proxy has passed on, so that `weir policy suggest` can write rules
+ * that allow them, such as `GET /users/[0-9]+`.
  *
- * A proxy may report tens of thousands of requests a second, so similar requests within a short interval are added only
- * once. For example, `GET /users/1` and `GET /users/2` are of the same "kind".
+ * A "group" has the requests of one client to one port of a server, as patterns of paths or as Kafka topics
+ * (seen-requests.ts). A group has up to two "sides": the same connection as the client's egress rules would name it,
+ * and as the server's ingress rules would. The log is in memory and has a limit. The "history", the agent's files on
+ * past traffic, saves it across restarts.
+ *
+ * A proxy may report tens of thousands of requests a second, so requests of the same "kind" within a short interval are
+ * added only once. Requests are of one kind if they differ only in numbers and in the query, as `GET /users/1` and `GET
+ * /users/2` do.
  */
 import { Listeners, TCP } from '../../base/core/index.ts';
 import { isEndpointIdentity } from '../../base/identity/index.ts';
@@ -157,9 +162,9 @@ export class RequestLog {
   saved(withNames: WithNames): SavedRequests[] {
     return [...this.#groups.values()].map(({ seen, ...group }) => {
       const { port, serverName, lastSeen } = group;
-      const common = { protocol: TCP, port, lastSeen, ...(serverName !== undefined && { serverName }) };
+      const portAndTime = { protocol: TCP, port, lastSeen, ...(serverName !== undefined && { serverName }) };
       const sides = group.sides.flatMap((side) =>
-        withNames({ ...side, ...common }).map(({ peer, address }): Side => {
+        withNames({ ...side, ...portAndTime }).map(({ peer, address }): Side => {
           const { resolved: _resolved, ...rest } = side;
           if (address === undefined) return rest;
           delete rest.isUnnamed;
@@ -193,15 +198,18 @@ export class RequestLog {
     }
   }
 
-  /** Returns the connections with requests since a time, and the rules that allow these. */
+  /**
+   * Returns the connections with requests since a time, and the rules that allow these requests. A side whose rules
+   * already allow every request to its HTTP host (`allowsHost`) is returned without such rules.
+   */
   since(time: number): SeenConnection[] {
     return [...this.#groups.values()].flatMap(({ sides, port, serverName, lastSeen, seen }) => {
       const requests = seen instanceof SeenHttp ? { http: seen.since(time) } : { kafka: seen.since(time) };
       const hasRequests = (requests.http ?? requests.kafka).length > 0;
-      const common = { protocol: TCP, port, lastSeen, ...(serverName !== undefined && { serverName }) };
+      const portAndTime = { protocol: TCP, port, lastSeen, ...(serverName !== undefined && { serverName }) };
       return sides.flatMap((side): SeenConnection[] => {
-        if (side.allowsHost) return lastSeen >= time ? [{ ...side, ...common }] : [];
-        return hasRequests ? [{ ...side, ...common, requests }] : [];
+        if (side.allowsHost) return lastSeen >= time ? [{ ...side, ...portAndTime }] : [];
+        return hasRequests ? [{ ...side, ...portAndTime, requests }] : [];
       });
     });
   }

@@ -1,5 +1,6 @@
 /**
- * Generalizes the paths of observed requests into a bounded set of patterns that match all of them.
+ * Generalizes the paths of observed HTTP requests into a bounded set of regular expressions that match all of them.
+ * `weir policy suggest` writes these patterns into the rules that it suggests.
  *
  * A suggested rule with every exact path would be endless, and would refuse the next ID. A pattern for everything would
  * restrict nothing. So paths are widened only where necessary, in three steps. Segments that look like IDs (numbers,
@@ -54,13 +55,13 @@ function fitsAny(name: string): boolean {
 }
 
 /** Widens the segments in place where the same folder has been widened before. */
-function fit(segments: string[], entries: readonly Entry[]): void {
-  let near = entries;
-  for (let depth = 0; depth < segments.length && near.length > 0; depth++) {
-    const has = (name: string): boolean => near.some((each) => each.segments[depth] === name);
+function applyEarlierWidening(segments: string[], entries: readonly Entry[]): void {
+  let samePrefix = entries;
+  for (let depth = 0; depth < segments.length && samePrefix.length > 0; depth++) {
+    const has = (name: string): boolean => samePrefix.some((each) => each.segments[depth] === name);
     if (has(REST)) return void segments.splice(depth, Infinity, REST);
     if (fitsAny(segments[depth] ?? '') && has(ANY)) segments[depth] = ANY;
-    near = near.filter((each) => each.segments[depth] === segments[depth]);
+    samePrefix = samePrefix.filter((each) => each.segments[depth] === segments[depth]);
   }
 }
 
@@ -100,7 +101,7 @@ export class SeenPaths {
 
   /** Adds an entry. The set keeps the object and may modify it. */
   restore(entry: Entry): void {
-    if (!this.#entries.has(entry.segments.join('/'))) fit(entry.segments, this.entries());
+    if (!this.#entries.has(entry.segments.join('/'))) applyEarlierWidening(entry.segments, this.entries());
     const isNew = this.#merge(entry);
     if (!isNew) return;
     if (this.size > MAX_SIBLINGS) this.#widen(widenSiblings);
@@ -144,12 +145,18 @@ function escape(text: string): string {
   });
 }
 
-/** Whether `ANY` would not match a segment with this pattern: it has an encoded slash, or starts with a semicolon. */
+/**
+ * Whether a segment must be written out literally, because a wildcard such as `ANY` would not match it in a rule: it
+ * has an encoded slash or a backslash, or starts with a semicolon.
+ */
 export function needsSpelling(pattern: string): boolean {
   return /%2f|%5c|\\\\|^(\\x3b|%3b)/i.test(pattern);
 }
 
-/** Returns the pattern for one segment. A wildcard with a count would match no path with a semicolon. */
+/**
+ * Returns the pattern for one segment. A segment that is too long becomes a wildcard with a minimum length. If the path
+ * has a semicolon, the wildcard has no length, because in a rule a counted wildcard matches no such path.
+ */
 function segmentPattern(segment: string, hasSemicolon: boolean): string {
   // A dot segment matches no pattern other than a final `.*`.
   if (/(^|[;\\]|%(2f|5c|3b))(\.|%2e)($|[;\\]|%(2f|5c|3b))/i.test(segment)) return REST;

@@ -113,12 +113,12 @@ export class SeenKafka {
   /** Returns rules that allow the pairs seen since a time. A pair gets no rule if an earlier one already allows it. */
   since(time: number): KafkaRule[] {
     const pairs = [...this.#pairs.values()].filter(({ lastSeen }) => lastSeen >= time);
-    const layer: { rule: number; match: KafkaRule }[] = [];
+    const rulesSoFar: { rule: number; match: KafkaRule }[] = [];
     for (const pair of pairs.toSorted((a, b) => pairRank(a) - pairRank(b))) {
       const topics = pair.topic === undefined ? [] : [pair.topic];
       const request = { kind: 'kafka' as const, apiKey: pair.apiKey, apiVersion: 0, clientID: '', topics };
-      if (!decideKafka([layer], request).isAllowed) layer.push({ rule: 0, match: ruleFor(pair) });
+      if (!decideKafka([rulesSoFar], request).isAllowed) rulesSoFar.push({ rule: 0, match: ruleFor(pair) });
     }
-    return layer.map(({ match }) => match);
+    return rulesSoFar.map(({ match }) => match);
   }
 }
