@@ -1,4 +1,8 @@
-/** Keeps the view, its filters and the selection in the URL's fragment, so that a reload or a link shows the same page. */
+/**
+ * Keeps the state of the web page of `weir ui` (the view, its filters and the selection) in the URL's fragment, as in
+ * `#view=flows&port=443`, so that a reload or a link shows the same page. "Address" means the browser's address here,
+ * not an IP address.
+ */
 import { useEffect, useState } from 'preact/hooks';
 
 export type Parameters = Readonly<Record<string, string | undefined>>;

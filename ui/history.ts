@@ -1,7 +1,10 @@
 /**
- * Polls the history, the agents' totals of traffic between clients and servers, while a view needs it. There are two
- * queries. "Recent" reads the last minute every few seconds, for rates. "Totals" reads the period that the user has chosen,
- * and the longer that is, the less often.
+ * Keeps the numbers on the web page of `weir ui` current. It polls the "history": the totals of traffic that the agents
+ * keep for each client, server and port (an "edge"), and passes them to `Traffic`, the page's model. It polls only
+ * while a view needs the numbers.
+ *
+ * There are two queries. "Recent" reads the last minute every few seconds, for rates. "Totals" reads the period that
+ * the user has chosen, up to 30 days; the longer that period is, the less often it is read.
  */
 import type { api } from '../base/core/index.ts';
 import type { Traffic } from './model/traffic.ts';
@@ -46,7 +49,7 @@ export class HistoryReader {
   #totals: Query = { dueMs: 0, isRunning: false };
   #seconds = 3600;
   /** The hosts that did not answer the last query for the recent history. */
-  #missing = '';
+  #unavailableHosts = '';
 
   constructor(traffic: Traffic, source: Source) {
     this.#traffic = traffic;
@@ -81,8 +84,8 @@ export class HistoryReader {
     if (this.#seconds === RECENT_SECONDS) this.#takeTotals(answer);
     const missing = answer.unavailable.map(({ node }) => node).join();
     // when a host stops or starts to answer, the totals change, so read them again at once
-    if (missing !== this.#missing) this.#totals.dueMs = 0;
-    this.#missing = missing;
+    if (missing !== this.#unavailableHosts) this.#totals.dueMs = 0;
+    this.#unavailableHosts = missing;
   }
 
   #takeTotals({ edges, coverage }: Answer): void {
@@ -90,6 +93,10 @@ export class HistoryReader {
     this.coverage = { lines: coverage, atMs: this.#source.nowMs() };
   }
 
+  /**
+   * Runs a query if it is due and not running, passes the answer to `take`, and sets the time of its next run. Never
+   * rejects.
+   */
   async #run(query: Query, seconds: number, take: (answer: Answer) => unknown): Promise<void> {
     const startMs = this.#source.nowMs();
     if (query.isRunning || startMs < query.dueMs) return;

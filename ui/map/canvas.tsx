@@ -1,7 +1,11 @@
 /**
- * Draws the map as SVG. A box is a party: a service, a container, a host or an external server (model/party.ts). A line is
- * a wire: one edge from a client to a server, or several if an end is folded, which means that a whole project is drawn as
- * one box (model/fold.ts).
+ * Draws the map of `weir ui`, which shows who talks to whom, as SVG. It also handles selecting by pointer and keyboard;
+ * layout.ts computes the positions, and camera.ts pans and zooms.
+ *
+ * A box is a "party": a service, a container, a host or an external server (../model/party.ts). An "edge" is the
+ * traffic from one party to another with one outcome: allowed, denied or audited. The user can "fold" a whole project
+ * into one box (../model/fold.ts). A line is a "wire": one edge, or several if one of its ends is folded. A "reading"
+ * is the label and width that the traffic gives a line (../model/measure.ts).
  */
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';

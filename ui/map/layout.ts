@@ -1,5 +1,7 @@
 /**
- * Lays out the boxes ("parties") and edges ("links") of the map, so that it is readable without zooming if possible.
+ * Computes the positions on the map of `weir ui`, which shows who talks to whom, so that it is readable without zooming
+ * if possible. Its boxes ("parties") are services, containers, hosts and external servers, or whole Compose projects
+ * that are "folded" into one box. Its edges ("links") lead from clients to servers.
  *
  * The library dagre draws a small graph well, but a large one becomes slow and too big for the window, and any new edge can
  * move everything. So a small map is one dagre drawing. A larger one has a drawing for each project, and these are packed
@@ -111,7 +113,7 @@ function grid(parties: readonly Party[], size: Size): Drawing {
  * Returns points from the side of one box to the side of another. The line is horizontal within each column, so that it
  * crosses no box.
  */
-function across(
+function pointsBetweenBoxes(
   [from, to]: [Point, Point],
   stops: Point[],
   widths: ReadonlyMap<number, number>,
@@ -171,7 +173,10 @@ function layered(parties: readonly Party[], links: readonly Link[], hasGroups: b
     const stops = points.slice(1, -1).filter((point) => columns.has(point.x));
     return [
       id,
-      { points: across([nodes.get(from.id)!, nodes.get(to.id)!], stops, columns, node), label: { x, y } },
+      {
+        points: pointsBetweenBoxes([nodes.get(from.id)!, nodes.get(to.id)!], stops, columns, node),
+        label: { x, y },
+      },
     ];
   });
   const groups = projects.map((title, index) => {
@@ -182,6 +187,10 @@ function layered(parties: readonly Party[], links: readonly Link[], hasGroups: b
   return { width, height, size, nodes, routes: new Map(routes), groups };
 }
 
+/**
+ * Lays out one drawing: with dagre if possible, and else as a grid without routes. With `hasGroups`, each project gets
+ * a frame.
+ */
 function draw(parties: readonly Party[], links: readonly Link[], hasGroups: boolean, size: Size): Drawing {
   if (links.length > MAX_LINKS || (links.length === 0 && !hasGroups)) return grid(parties, size);
   try {
@@ -191,6 +200,7 @@ function draw(parties: readonly Party[], links: readonly Link[], hasGroups: bool
   }
 }
 
+/** A separate drawing with the title of its frame, usually that of one project. */
 type Part = [title: string, drawing: Drawing];
 
 /** Positions the parts within a width. Each gets the highest free position, and the leftmost of those. */
@@ -241,12 +251,12 @@ function along(start: Point, end: Point, share: number): Point {
  * The positions to try for a label, as fractions of the line. Those near the server come first, because the port is the
  * server's.
  */
-const SHARES = Array.from({ length: 19 }, (_, index) =>
+const LABEL_FRACTIONS = Array.from({ length: 19 }, (_, index) =>
   index < 17 ? 0.85 - index * 0.05 : index * 0.05 + 0.05,
 );
 
 /** Returns a direct curve between two boxes. `bend` shifts it, to keep edges between the same boxes apart. */
-function direct(
+function directRoute(
   [from, to]: [Point, Point],
   bend: number,
   { node, label }: Size,
@@ -259,8 +269,8 @@ function direct(
   const turn = { x: Math.max(start.x, end.x) + label.width * 0.7, y: (start.y + end.y) / 2 + bend };
   const points = isColumn ? [start, turn, end] : [start, end];
   const places = isColumn
-    ? [turn, ...SHARES.map((share) => along(turn, end, share))]
-    : SHARES.map((share) => along(start, end, share));
+    ? [turn, ...LABEL_FRACTIONS.map((share) => along(turn, end, share))]
+    : LABEL_FRACTIONS.map((share) => along(start, end, share));
   const free = places.find(isFree);
   return {
     points,
@@ -271,7 +281,7 @@ function direct(
 }
 
 /** Returns a route through the router's points. Its label is near the server, but leaves room for the arrow. */
-function around(points: Point[], isFree: (at: Point) => boolean): Route {
+function routeAround(points: Point[], isFree: (at: Point) => boolean): Route {
   const free = points.slice(2, -3).findLast(isFree);
   const label = free ?? points[points.length >> 1]!;
   return {
@@ -313,7 +323,7 @@ function bundleKey(link: Link, links: readonly Link[]): string {
 }
 
 /** Routes the links that dagre has not routed. Denials come first, so that their labels get the free positions. */
-function addDirect(drawing: Drawing, all: readonly Link[]): void {
+function routeRemainingLinks(drawing: Drawing, all: readonly Link[]): void {
   const { nodes, routes, size, groups, width, height } = drawing;
   const { node, label } = size;
   const links = all.filter(({ id }) => !routes.has(id)).toSorted((a, b) => isAllowed(a) - isAllowed(b));
@@ -327,14 +337,18 @@ function addDirect(drawing: Drawing, all: readonly Link[]): void {
     Math.abs(box.y - y) * 2 >= box.height + label.height;
   const isFree = (at: Point): boolean =>
     boxes.every((box) => isApart(box, at)) && texts.every((text) => isApart(text, at));
-  let left = Math.floor((MAX_SEARCH * CELL ** 2) / (width * height));
-  const router = left > 0 && links.length > 0 ? createRouter(drawing, boxes, texts) : undefined;
+  let searchesLeft = Math.floor((MAX_SEARCH * CELL ** 2) / (width * height));
+  const router = searchesLeft > 0 && links.length > 0 ? createRouter(drawing, boxes, texts) : undefined;
   for (const link of links) {
     const [from, to] = [nodes.get(link.from.id)!, nodes.get(link.to.id)!];
     const way =
-      left-- > 0 ? router?.find({ ...from, ...node }, { ...to, ...node }, bundleKey(link, links)) : undefined;
+      searchesLeft-- > 0
+        ? router?.find({ ...from, ...node }, { ...to, ...node }, bundleKey(link, links))
+        : undefined;
     const route =
-      way === undefined ? direct([from, to], isAllowed(link) ? 0 : 8, size, isFree) : around(way, isFree);
+      way === undefined
+        ? directRoute([from, to], isAllowed(link) ? 0 : 8, size, isFree)
+        : routeAround(way, isFree);
     routes.set(link.id, route);
     if (route.isCovered) continue;
     texts.push({ ...route.label, ...label });
@@ -361,7 +375,7 @@ export class Layout {
         parties,
         links.filter(({ from, to }) => from.id !== to.id),
       );
-      addDirect(drawing, links);
+      routeRemainingLinks(drawing, links);
       this.#last = { key, drawing };
     }
     return this.#last.drawing;
@@ -374,22 +388,22 @@ export class Layout {
       parties.length <= ONE_DRAWING.parties &&
       links.length <= ONE_DRAWING.links &&
       parties.length - busy.size <= ONE_DRAWING.idle;
-    const isOne = isSmall && links.length > 0;
+    const triesOneDrawing = isSmall && links.length > 0;
     const before = this.#parts;
     this.#parts = new Map();
     let best: Drawing | undefined;
     // a single drawing is slow, so try it with small boxes only if they can make it readable: they gain less than 50%
-    const isNear = (): boolean => isOne && fitScale(best!) * 1.5 >= READABLE;
-    const kinds = [
-      () => (isOne ? draw(parties, links, true, ROOMY) : undefined),
+    const isAlmostReadable = (): boolean => triesOneDrawing && fitScale(best!) * 1.5 >= READABLE;
+    const attempts = [
+      () => (triesOneDrawing ? draw(parties, links, true, ROOMY) : undefined),
       () =>
-        isOne || parties.length > ONE_DRAWING.parties
+        triesOneDrawing || parties.length > ONE_DRAWING.parties
           ? undefined
           : this.#byGroup(parties, links, ROOMY, before),
-      () => (isNear() ? draw(parties, links, true, COMPACT) : undefined),
+      () => (isAlmostReadable() ? draw(parties, links, true, COMPACT) : undefined),
       () => this.#byGroup(parties, links, COMPACT, before),
     ];
-    for (const kind of kinds) {
+    for (const kind of attempts) {
       const drawing = kind();
       if (drawing !== undefined && (best === undefined || fitScale(drawing) > fitScale(best))) best = drawing;
       if (best !== undefined && fitScale(best) >= READABLE) break;

@@ -1,7 +1,13 @@
 /**
- * Explains the decision on a flow, and what would allow a denied one, for the details that the page shows. The "subject" is
- * the container whose policy decides: the client for egress, the server for ingress. An "item" is one entry of a label,
- * such as `db:5432`.
+ * Answers two questions for a user who selects a connection or request (a "flow") in `weir ui`: why was it allowed or
+ * denied, and what would allow it? `explainDecisions` answers the first. `adviceFor` answers the second with a changed
+ * Docker label, such as `weir.egress=db:5432`, with rules to import, and with notes on other restrictions that would
+ * still deny it.
+ *
+ * The "subject" is the container whose policy decides: the client for egress, the server for ingress. An "item" is one
+ * entry of its label `weir.egress` or `weir.ingress`, such as `db:5432`. A flow's `ruleLabels` are not Docker labels:
+ * they say where the deciding rules were declared. An "audited" flow would have been denied, but passed because of
+ * audit mode.
  */
 // past the index: the index needs Node.js
 import {
@@ -92,6 +98,7 @@ function extended(list: string, item: string): string {
   return [...lines.filter((line) => line !== '' && line !== 'none'), item].join(', ');
 }
 
+/** Returns notes on what else the user must change or check, besides adding `item`, before the flow passes. */
 function notesOn(flow: api.Flow, direction: Direction, item: string | undefined): string[] {
   const networks = flow.ruleLabels.flatMap((label) => /^weir:from=network (\S+) /.exec(label)?.[1] ?? []);
   const notes = networks.map(
@@ -121,10 +128,10 @@ function notesOn(flow: api.Flow, direction: Direction, item: string | undefined)
 function restrictionNotes(subject: api.FlowPeer, direction: Direction, item: string | undefined): string[] {
   const has = (source: string): boolean =>
     labelValues(subject.labels, `weir:${source}-${direction}`).length > 0;
-  const ofGuests = `The label weir.${direction} of each container that uses its network must allow it too.`;
+  const sharedNamespaceNote = `The label weir.${direction} of each container that uses its network must allow it too.`;
   return [
     ...(has('image') ? [imageNote(subject, direction, item)] : []),
-    ...(has('guest') ? [ofGuests] : []),
+    ...(has('guest') ? [sharedNamespaceNote] : []),
   ];
 }
 

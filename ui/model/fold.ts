@@ -56,8 +56,9 @@ export function partyGroup(party: Party): string {
 function foldedTitles(parties: readonly Party[], { folded, unfolded }: FoldChoices): Set<string> {
   const sizes = new Map<string, number>();
   for (const title of parties.map(partyGroup)) sizes.set(title, (sizes.get(title) ?? 0) + 1);
-  const inside = parties.length - (sizes.get(OTHERS[1]!) ?? 0);
-  const isCrowded = (title: string): boolean => (title === OTHERS[1] ? parties.length : inside) > MAX_BOXES;
+  const boxesNotOutside = parties.length - (sizes.get(OTHERS[1]!) ?? 0);
+  const isCrowded = (title: string): boolean =>
+    (title === OTHERS[1] ? parties.length : boxesNotOutside) > MAX_BOXES;
   const isLarge = (title: string): boolean =>
     sizes.get(title)! >= MIN_MEMBERS[OTHERS.includes(title) ? 'other' : 'project'];
   // do not fold the only project: a map of one box shows nothing

@@ -41,22 +41,22 @@ export function measureEdges(edges: readonly Edge[], seconds: number, measure: s
   const [rate, sent, received] = [countEvents(recent), recent.sentBytes, recent.receivedBytes].map(
     (value) => value / seconds,
   ) as [number, number, number];
-  const [flow, bytes] = [sent + received, totals.sentBytes + totals.receivedBytes];
+  const [throughput, bytes] = [sent + received, totals.sentBytes + totals.receivedBytes];
   const [inAll, perSecond] = [
     bothDirections(totals.sentBytes, totals.receivedBytes),
     bothDirections(sent, received, '/s'),
   ];
-  const common = {
-    details: [flow > 0 && perSecond, bytes > 0 && `${inAll} in all`].filter(Boolean).join(', '),
-    isIdle: rate + flow === 0 && edges.every(({ isOpen, hasTotals }) => hasTotals && !isOpen),
+  const base = {
+    details: [throughput > 0 && perSecond, bytes > 0 && `${inAll} in all`].filter(Boolean).join(', '),
+    isIdle: rate + throughput === 0 && edges.every(({ isOpen, hasTotals }) => hasTotals && !isOpen),
     trouble: edges.map(({ summary }) => summary.trouble).find(Boolean),
   };
   if (measure === 'bytes' && bytes > 0)
-    return { ...common, text: inAll, sum: bytesText(bytes), weight: Math.log10(1 + bytes / 1e5) };
-  const weight = Math.log10(1 + (measure === '' ? rate : flow / 1e3));
-  if (measure === 'throughput' && flow > 0)
-    return { ...common, text: perSecond, sum: `${bytesText(flow)}/s`, weight };
-  return { ...common, text: activityText(edges, rate, flow), weight };
+    return { ...base, text: inAll, sum: bytesText(bytes), weight: Math.log10(1 + bytes / 1e5) };
+  const weight = Math.log10(1 + (measure === '' ? rate : throughput / 1e3));
+  if (measure === 'throughput' && throughput > 0)
+    return { ...base, text: perSecond, sum: `${bytesText(throughput)}/s`, weight };
+  return { ...base, text: activityText(edges, rate, throughput), weight };
 }
 
 /** Returns the rate, or else a word: "open" has open connections, "idle" has only older totals, "seen" has only flows. */

@@ -1,6 +1,7 @@
 /**
- * Finds the parties of open connections. A party is a box of the map: a service, a container, a host or an external
- * server (party.ts).
+ * Turns the open connections that a host reports into links for the map of `weir ui`, so that the map also shows
+ * connections that are idle. A connection mostly has only addresses, while a link joins two "parties". A party is a box
+ * of the map: a service, a container, a host or an external server (party.ts).
  */
 import type { api } from '../../base/core/index.ts';
 import { DNS_PORT, portText } from './flow-text.ts';
@@ -22,9 +23,9 @@ export function openLinks(
   const containers = new Map(
     sorted.flatMap((each) => [each.ipv4, each.ipv6].map((ip) => [ip, endpointParty(each)] as const)),
   );
-  // an end without labels is looked up by its address; `site` is the name for an end outside of the cluster
-  const partyOf = (end: api.OpenEnd, site: string): Party | undefined =>
-    end.labels.length === 0 ? containers.get(end.ip) : (knownParty(end, node) ?? outside(site));
+  // an end without labels is looked up by its address; `outsideName` is the name for an end outside of the cluster
+  const partyOf = (end: api.OpenEnd, outsideName: string): Party | undefined =>
+    end.labels.length === 0 ? containers.get(end.ip) : (knownParty(end, node) ?? outside(outsideName));
   return connections.flatMap(({ source, destination, protocol, port }) => {
     const [from, to] = [partyOf(source, 'world'), partyOf(destination, destination.ip)];
     const isQuery = port === DNS_PORT && destination.labels.length > 0 && destination.cluster === undefined;

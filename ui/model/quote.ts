@@ -1,4 +1,10 @@
-/** Quotes text from containers for what the user copies into a shell or a Compose file. */
+/**
+ * Builds the commands, Compose lines and rules that `weir ui` offers for copying. They contain names and paths that
+ * containers have chosen, so these are quoted: otherwise a pasted text could run a command or change the structure of a
+ * file.
+ */
+
+/** Replaces control characters and line separators by spaces. */
 const plain = (text: string): string => text.replace(/[\p{Cc}\u2028\u2029]+/gu, ' ');
 
 export const forShell = (text: string): string => `'${plain(text).replaceAll("'", "'\\''")}'`;

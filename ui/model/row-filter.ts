@@ -1,4 +1,8 @@
-/** The filters of the flow table. A row is one flow with its client and server (edge.ts). */
+/**
+ * Applies the user's filters to the table in the view "Flows" of `weir ui`: words for client, server or any field, and
+ * a verdict, type and port. A "row" is one flow, the record of a connection, drop or request, with its client and
+ * server (edge.ts). Its searchable texts are cached, because thousands of rows are filtered at each redraw.
+ */
 import { detailText, ruleName } from './flow-text.ts';
 import { partyTitle } from './party.ts';
 import type { Row } from './edge.ts';

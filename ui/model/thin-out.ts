@@ -1,4 +1,8 @@
-/** Limits the lines ("wires", fold.ts) of the map, because the history of a month can have thousands. */
+/**
+ * Keeps the map of `weir ui` usable when a long period has thousands of lines, by drawing only the most important ones.
+ * A line ("wire") stands for the traffic between two boxes ("parties"). `Folded` is the map after large projects have
+ * been collapsed into one box each (fold.ts).
+ */
 import type { Folded, Wire } from './fold.ts';
 
 const MAX_WIRES = 250;

@@ -1,7 +1,12 @@
 /**
- * The newest flows, and the edges of the map: those of the history, of these flows and of open connections. An edge is the
- * line from a client to a server, with its traffic (edge.ts). A "part" is an edge as the history reports it (`api.Edge`):
- * one client, server, port and verdict. A "row" is one flow.
+ * Holds all that the web page of `weir ui` knows about traffic: the rows of its table of flows, and the edges of its
+ * map. A "flow" is the record of one connection, drop or request, and a "row" is a flow with its two ends. An "edge" is
+ * the line from one box of the map (a "party") to another, for one outcome: allowed, denied or audited (edge.ts).
+ *
+ * Three sources arrive at different times, and are merged into the same edges: the stream of flows, the list of open
+ * connections, and the "history", the totals that the agents keep. A "part" is one entry of the history (`api.Edge`):
+ * one client, server, port and verdict. An edge is removed when no source has it any more. Rows and edges with flows
+ * are limited, because the page may stay open for any time.
  */
 // past the index: the index needs Node.js
 import { ABSENCE_DROP_REASONS } from '../../base/core/drop-reasons.ts';
@@ -37,8 +42,13 @@ function isOnMap(row: Row): boolean {
   if (outcome === 'allowed' && (node !== flow.node || flow.type === 'dns')) return false;
   if (ABSENCE_DROP_REASONS.has(flow.reasonCode) && flow.type === 'drop') return false; // the history has it as unanswered
   // a multicast address, or no address at all
-  const isGroup = /^(ff|2(2[4-9]|3\d)\.|::$|$)/.test(ip);
-  return !isAllowedQuery(row, port) && flow.ctState !== 'reply' && flow.ctState !== 'related' && !isGroup;
+  const isMulticastOrEmpty = /^(ff|2(2[4-9]|3\d)\.|::$|$)/.test(ip);
+  return (
+    !isAllowedQuery(row, port) &&
+    flow.ctState !== 'reply' &&
+    flow.ctState !== 'related' &&
+    !isMulticastOrEmpty
+  );
 }
 
 const serversKey = ({ from, outcome }: Link): string => `${from.id} ${outcome}`;
@@ -98,7 +108,8 @@ export class Traffic {
   /** Sets the names of the hosts, and merges their edges: flows identify other hosts by address, and the history by name. */
   setHosts(nodes: readonly Pick<api.Node, 'name' | 'address'>[]): void {
     this.#hosts = new Map(nodes.map(({ address, name }) => [address, name]));
-    const isRenamed = ({ from, to }: Edge): boolean => this.#named(from) !== from || this.#named(to) !== to;
+    const isRenamed = ({ from, to }: Edge): boolean =>
+      this.#withHostName(from) !== from || this.#withHostName(to) !== to;
     for (const edge of [...this.edges.values()].filter(isRenamed)) {
       const { rows } = edge;
       this.#forget('flows', [edge]);
@@ -146,14 +157,14 @@ export class Traffic {
   }
 
   /** Returns a host under its name if it is given by its address. Returns other parties unchanged. */
-  #named(party: Party): Party {
+  #withHostName(party: Party): Party {
     const name = party.kind === 'host' ? this.#hosts.get(party.name) : undefined;
     return name === undefined || name === party.name ? party : partyOfEnd({ kind: 'host', name });
   }
 
   /** Returns the edge of a link, and creates it if necessary. */
   #findEdge({ from, to, outcome }: Link): Edge {
-    const link = { from: this.#named(from), to: this.#named(to), outcome };
+    const link = { from: this.#withHostName(from), to: this.#withHostName(to), outcome };
     const id = `${link.from.id} ${link.to.id} ${link.outcome}`;
     const known = this.edges.get(id);
     if (known !== undefined) return known;

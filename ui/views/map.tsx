@@ -1,7 +1,11 @@
 /**
- * The map with its filters, and the details of the selected edge or party. An edge is the line from a client to a
- * server, with its traffic (ui/model/edge.ts). A party is a box of the map: a service, a container, a host or an
- * external server (ui/model/party.ts).
+ * The view "Map" of `weir ui`, which shows who talks to whom, and what is denied. This file has its toolbar of filters,
+ * the notices on missing data, and the panel for the selection; ../map/canvas.tsx draws the map itself. The filters and
+ * the selection are kept in the page's URL (`address`).
+ *
+ * A "party" is a box of the map: a service, a container, a host or an external server (../model/party.ts). An "edge" is
+ * the line from a client to a server, with its traffic (../model/edge.ts). To "fold" a project is to draw it as one
+ * box, and a "wire" is a line after folding.
  */
 import type { JSX } from 'preact';
 import { linkTo } from '../address.ts';
@@ -42,12 +46,12 @@ function PartyDetails({
   edges,
   address,
 }: { party: Party; edges: Edge[] } & Pick<ViewProps, 'address'>): JSX.Element {
-  const own = edges.filter(({ from, to }) => from.id === party.id || to.id === party.id);
+  const partyEdges = edges.filter(({ from, to }) => from.id === party.id || to.id === party.id);
   return (
     <>
-      {own.length === 0 && <p class="muted">No connections were seen.</p>}
+      {partyEdges.length === 0 && <p class="muted">No connections were seen.</p>}
       <ul class="plain">
-        {own.map((edge) => (
+        {partyEdges.map((edge) => (
           <li key={edge.id}>
             <Badge outcome={edge.outcome} />{' '}
             <a href={linkTo({ ...address.values, party: '', edge: edge.id })}>{edgeName(edge)}</a>{' '}
