@@ -55,7 +55,8 @@ export function passes(from: string, url: string, ...flags: string[]): Attempt {
 
 /** Opens one connection after the other until the HTTPS server sees a resumed session. Each gets its answer. */
 export function reconnects(from: string, url: string): Attempt {
-  const flags = ['--http1.1', '-H', 'Connection: close'];
+  // Without `--fail-early`, curl exits with the result of the last URL, and a slow first lookup would not be repeated.
+  const flags = ['--http1.1', '--fail-early', '-H', 'Connection: close'];
   return async (site, mark) => {
     const isResumed = async (): Promise<boolean> => {
       const { stdout, stderr } = await curlAllowed(site, from, `${url}[1-5]/${mark}`, flags);
