@@ -132,7 +132,7 @@ export class Importer {
   }
 
   /** Yields addresses until `RETRY_MS` has passed. The caller handles each one before it takes the next. */
-  *#inTime(addresses: readonly string[]): Generator<string> {
+  *#untilTimeLimit(addresses: readonly string[]): Generator<string> {
     const end = monotonicClock.now() + RETRY_MS;
     for (const address of addresses) if (monotonicClock.now() < end) yield address;
   }
