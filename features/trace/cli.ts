@@ -270,11 +270,12 @@ export function addTrace(program: Command, context: Context): void {
       '\nSource and destination are labels, or one of: container-name:NAME, container-id:PREFIX, docker-endpoint:PREFIX,' +
         '\nendpoint:NUMBER, host, reserved:world, an IP address or a CIDR.' +
         '\nA word that no container or rule has as a label is the name of a Compose service or a container.' +
+        '\nA Compose service of one project is SERVICE@PROJECT or PROJECT/SERVICE.' +
         '\nIf the destination is the host, --dport is a port of the host, which may be a published one.' +
         '\nThe destination can also be service:NAME; --dport is then a port of the service.' +
         '\nA container of another cluster is NAME@CLUSTER, NAME.CLUSTER.weir, its address, or labels with weir:cluster=CLUSTER.' +
         '\nIn a cluster, labels stand for the containers that have them, and the host of each is asked.' +
-        '\nOtherwise both are assumed to be on the same network unless a label weir:network=NAME is given.',
+        '\nOn one host, other labels than services are assumed to be on the same network unless a label weir:network=NAME is given.',
     )
     .action(async (options: Options, command: Command) => {
       const request = readRequest(options);

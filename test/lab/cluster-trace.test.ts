@@ -45,6 +45,15 @@ traces.test('both hosts give the verdict that packets get, and name the host tha
   }
 });
 
+traces.test('the advice names a container of another host', async (host) => {
+  await start(host, 'guest', { network: 'shop' });
+  for (const asked of cluster.hosts) {
+    const { advice } = await trace(asked, 'guest', 'db', '--dport', '80/tcp');
+    assert.deepEqual(advice, ['To allow the ingress, add to the label weir.ingress of db: guest:80/tcp']);
+  }
+  await remove(host, 'guest');
+});
+
 traces.test.long('names, addresses and services of another host are found', async (host) => {
   for (const destination of ['container-name:db', db, 'service:data']) {
     const result = await trace(host, 'container-name:tool', destination, '--dport', '80');

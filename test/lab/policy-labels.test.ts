@@ -125,3 +125,57 @@ labels.test('suggested rules allow the observed connections, and no others', asy
   assert.ok(await isDenied(host, 'seen-client', server, 81));
   await setPolicy(host, []);
 });
+
+labels.test(
+  'a trace between Compose services has the verdict of their containers, and its advice connects two networks',
+  async (host) => {
+    await host.docker('network', 'create', ...DRIVERS, 'stats');
+    const service = (project: string, name: string, ...more: string[]): Promise<string> =>
+      start(host, `${project}-${name}-1`, {
+        network: project,
+        labels: [`com.docker.compose.project=${project}`, `com.docker.compose.service=${name}`, ...more],
+      });
+    const command = (source: string, destination: string): string[] => [
+      'policy',
+      'trace',
+      '-s',
+      source,
+      '-d',
+      destination,
+      '--dport',
+      '80/tcp',
+    ];
+    const trace = (source: string, destination: string) =>
+      host.weirJson<api.TraceResult>(...command(source, destination));
+    const [cache] = await Promise.all([
+      service('shop', 'cache'),
+      service('shop', 'front'),
+      service('stats', 'report'),
+    ]);
+    assert.ok(await isDenied(host, 'stats-report-1', cache, 80));
+    for (const [source, destination, verdict] of [
+      ['report', 'cache', 'denied'],
+      ['report@stats', 'cache@shop', 'denied'],
+      ['stats/report', 'shop/cache', 'denied'],
+      ['front@shop', 'shop/cache', 'allowed'],
+    ] as const)
+      assert.equal((await trace(source, destination)).verdict, verdict, `${source} to ${destination}`);
+    assert.match(
+      (await host.attemptWeir(...command('front@nope', 'cache'))).stderr,
+      /service front in the project nope/,
+    );
+    assert.match(
+      (await trace('nope/front', 'cache')).reason,
+      /no container has the name or label nope\/front/,
+    );
+
+    const { advice = [] } = await trace('report', 'cache');
+    const [egress, ingress] = advice.map((line) => line.split(': ').at(-1));
+    await remove(host, 'stats-report-1', 'shop-cache-1');
+    const [opened] = await Promise.all([
+      service('shop', 'cache', `weir.ingress=${ingress}`),
+      service('stats', 'report', `weir.egress=${egress}`),
+    ]);
+    assert.ok(await reaches(host, 'stats-report-1', opened, 80), advice.join('\n'));
+  },
+);

@@ -6,7 +6,8 @@
  */
 import { type api, UserError } from '../../../base/core/index.ts';
 import { CLUSTER_LABEL, labelledCluster } from '../../../base/identity/index.ts';
-import { usedLabelKeys, SERVICE_LABELS } from '../../../policy/index.ts';
+import { clusterNames } from '../../../cluster/index.ts';
+import { PROJECT_LABEL, SERVICE_LABELS, usedLabelKeys } from '../../../policy/index.ts';
 import type { MeshTraceSources, ParsedTrace, TraceSources } from '../sources.ts';
 import { EndFinder } from './ends.ts';
 import { nameInCluster } from './mesh-ends.ts';
@@ -44,18 +45,50 @@ export function findUnknownLabel(
   { labels = [] }: api.TraceParty,
 ): string | undefined {
   const word = labels.join();
-  if (!/^[-\w]+$/.test(word)) return undefined;
+  if (!/^[-\w/]+$/.test(word)) return undefined;
   const { identities, compiled } = datapath.enforcement;
   const hasWordAsKey = (label: string): boolean => /^\w+:([^=]+)/.exec(label)?.[1] === word;
   if ([...identities.all].some((each) => each.labels.some(hasWordAsKey))) return undefined;
   return usedLabelKeys(compiled.rules.map(({ rule }) => rule)).includes(word) ? undefined : word;
 }
 
+/** The two ways to name a Compose service with its project: `db@shop` as in rules, and `shop/db` as in `weir top`. */
+const IN_PROJECT = [/^(?<service>[-\w.]+)@(?<project>[-\w.]+)$/, /^(?<project>[-\w]+)\/(?<service>[-\w.]+)$/];
+
+/**
+ * Returns the labels of a Compose service that is named with its project, or undefined if the party is no such name.
+ * After `@`, the name of a cluster takes precedence. Rejects with UserError ENDPOINT_NOT_FOUND if no container has
+ * `SERVICE@PROJECT`, which cannot be a label.
+ */
+async function serviceOfProject(
+  sources: MeshTraceSources,
+  party: api.TraceParty,
+): Promise<api.TraceParty | undefined> {
+  const text = party.labels?.join() ?? '';
+  const { service, project = '' } =
+    IN_PROJECT.map((pattern) => pattern.exec(text)).find(Boolean)?.groups ?? {};
+  const [hasAt, clusters] = [text.includes('@'), clusterNames(sources.meshSettings)];
+  if (service === undefined || (hasAt && clusters.includes(project.toLowerCase()))) return undefined;
+  const labels = [`${SERVICE_LABELS[0]}=${service}`, `${PROJECT_LABEL}=${project}`];
+  if ((await new EndFinder(sources).find({ labels })).length > 0) return { labels };
+  // In a mesh, `nameInCluster` refuses the name, and lists the clusters that exist.
+  if (!hasAt || clusters.length > 0) return undefined;
+  throw new UserError(
+    'ENDPOINT_NOT_FOUND',
+    `no container of the service ${service} in the project ${project} runs`,
+    {
+      hint: '`weir endpoint list` shows the running containers',
+    },
+  );
+}
+
 /**
  * Treats an unknown label as the name of a Compose service or a container, if there is one with that name. Rejects with
- * the errors of `EndFinder.find`.
+ * the errors of `EndFinder.find` and `serviceOfProject`.
  */
-export async function withName(sources: TraceSources, party: api.TraceParty): Promise<api.TraceParty> {
+export async function withName(sources: MeshTraceSources, party: api.TraceParty): Promise<api.TraceParty> {
+  const ofProject = await serviceOfProject(sources, party);
+  if (ofProject !== undefined) return ofProject;
   const name = findUnknownLabel(sources, party);
   if (name === undefined) return party;
   const service = composeService(sources, name);

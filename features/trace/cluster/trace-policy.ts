@@ -12,6 +12,7 @@
  */
 import { type api, describeError, UserError } from '../../../base/core/index.ts';
 import { addressOfNode } from '../../../network/index.ts';
+import { SERVICE_LABELS } from '../../../policy/index.ts';
 import { labelsOfParty } from '../host/party.ts';
 import { type HostQuery, traceHere } from '../host/trace-here.ts';
 import type { Trace } from '../result.ts';
@@ -55,9 +56,11 @@ export async function traceContainers(sources: TraceSources, asked: ParsedTrace)
     ...(request.source.labels === undefined ? [] : from),
     ...(request.destination.labels === undefined ? [] : to),
   ];
-  // On a single host, labels are traced as given, unless their containers declare rules, which the given labels lack.
+  // On a single host, labels are traced as given, unless they name a Compose service, whose networks matter, or their
+  // containers declare rules, which the given labels lack.
+  const needsContainers = labelled.some(hasRules) || [request.source, request.destination].some(namesService);
   const isAlone = sources.questions.others.length === 0;
-  if (isAlone && parties.length <= 1 && !labelled.some(hasRules)) return traceHere(sources, request);
+  if (isAlone && parties.length <= 1 && !needsContainers) return traceHere(sources, request);
   const pairs = pairEnds(from, to);
   const tracer = new PairTracer(sources, request, finder.unavailable);
   const results: Trace[] = [];
@@ -89,6 +92,10 @@ function hasRules({ endpoints: [{ identity }] }: End): boolean {
   return identity.labels.some((label) => RULE_LABEL.test(label));
 }
 
+function namesService({ labels = [] }: api.TraceParty): boolean {
+  return labels.some((label) => SERVICE_LABELS.some((key) => label.startsWith(`${key}=`)));
+}
+
 function pairNames({ source, destination }: Pair, isAlone: boolean): Pick<api.TraceResult, keyof Pair> {
   const named = ({ host: { node }, endpoints: [{ containerName }] }: End): api.TraceEnd =>
     isAlone ? { containerName } : { containerName, node };
@@ -111,8 +118,11 @@ function toLabelParty({ endpoints: [{ identity }] }: End): api.TraceParty {
   return { labels: identity.labels };
 }
 
-function firstAddress({ endpoints: [{ ipv4, ipv6 }] }: End): string {
-  return ipv4 || ipv6;
+/** Returns what the other end's host cannot read from the labels of a container. */
+function asPeer({
+  endpoints: [{ ipv4, ipv6, containerName }],
+}: End): Pick<HostQuery, 'peerAddress' | 'peerName'> {
+  return { peerAddress: ipv4 || ipv6, peerName: containerName };
 }
 
 /** Traces the pairs of one request. It caches the results, so that it sends no query twice. */
@@ -174,13 +184,13 @@ class PairTracer {
           this.#ask(source.host.node, {
             ...common,
             ...egress,
-            peerAddress: firstAddress(destination),
+            ...asPeer(destination),
             dports,
           }),
           this.#ask(destination.host.node, {
             ...common,
             ...ingress,
-            peerAddress: firstAddress(source),
+            ...asPeer(source),
             dports,
           }),
         ]),

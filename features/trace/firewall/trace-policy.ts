@@ -19,6 +19,7 @@ import { strictness, withNote } from '../cluster/merge.ts';
 import { findUnknownLabel, withName, withoutOwnCluster } from '../cluster/own-ends.ts';
 import { traceMesh } from '../cluster/trace-mesh.ts';
 import { askHost, traceContainers } from '../cluster/trace-policy.ts';
+import { warnOfPartialAdvice } from '../host/advice.ts';
 import { toApiResult, type Trace } from '../result.ts';
 import type { MeshTraceSources, ParsedTrace, TraceSources } from '../sources.ts';
 import { partyAddress } from './host-ports.ts';
@@ -53,7 +54,9 @@ export async function tracePolicy(sources: MeshTraceSources, asked: ParsedTrace)
     source: await withName(sources, asked.source),
     destination: await withName(sources, asked.destination),
   });
-  const result = (await traceMesh(sources, request)) ?? (await traceInCluster(sources, request));
+  const result = warnOfPartialAdvice(
+    (await traceMesh(sources, request)) ?? (await traceInCluster(sources, request)),
+  );
   const unknown = [request.source, request.destination].flatMap(
     (party) => findUnknownLabel(sources, party) ?? [],
   );

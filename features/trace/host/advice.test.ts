@@ -10,10 +10,10 @@ import {
 } from '../../../policy/index.ts';
 import { mergeTraces } from '../cluster/merge.ts';
 import { withStep } from '../firewall/steps.ts';
-import { withAdvice } from './advice.ts';
+import { warnOfPartialAdvice, withAdvice } from './advice.ts';
 
 const NETWORK = 'weir:network=shop';
-const context: PolicyContext = { mode: 'default', groupOf: () => 1 };
+const context: PolicyContext = { mode: 'default', groupOf: (name) => (name === 'shop' ? 1 : 2) };
 const container = (...labels: string[]): string[] => [
   NETWORK,
   ...labels.map((label) => `container:${label}`),
@@ -33,7 +33,7 @@ function traced({ imported = [], networkEgress, ...given }: Case): ReturnType<ty
   const declared = new DeclaredRules({ mode: 'on', optionsOf: () => options });
   const policy = compile([...imported, ...declared.of(query.source), ...declared.of(query.destination)]);
   const names = { source: 'web', destination: query.destination.includes(NETWORK) ? 'api' : undefined };
-  return withAdvice({ policy, context, query, names }, trace(policy, query, context));
+  return warnOfPartialAdvice(withAdvice({ policy, context, query, names }, trace(policy, query, context)));
 }
 
 const egress = (entry: string): string =>
@@ -77,13 +77,21 @@ const CASES: [name: string, given: Case, advice: string[]][] = [
     },
     [ingress(String.raw`web:80 POST /a\.json`)],
   ],
+  [
+    'names a first label for a container on another network',
+    { source: ['weir:network=stats'], destination: container('weir.ingress=admin:80') },
+    [
+      'To allow the egress between two networks, give web a label weir.egress that lists all its egress, and also: weir:network=shop+weir:name=api:80/tcp',
+      ingress('weir:network=stats+weir:name=web:80/tcp'),
+    ],
+  ],
   ['says nothing for an allowed connection', { source: container(), destination: container() }, []],
   ['says nothing for the whole world', { source: closed, destination: ['reserved:world'] }, []],
   ['says nothing without a port', { ...both, dports: [] }, []],
   [
-    'says nothing for a side that a deny rule closes',
+    'warns that it is not enough if a deny rule closes the other side',
     { ...both, imported: [{ endpointSelector: {}, egressDeny: [{ toEntities: ['all'] }] }] },
-    [ingress('web:80/tcp')],
+    [ingress('web:80/tcp'), 'That is not enough: the other side denies the connection too.'],
   ],
   [
     "says nothing if the network's option denies it too",

@@ -11,6 +11,7 @@
  * `web:80, guest:80/tcp`. That allows the ingress, so the advice is to add `guest:80/tcp`.
  */
 import type { api } from '../../../base/core/index.ts';
+import { NETWORK_LABEL } from '../../../base/identity/index.ts';
 // past the index: it does not export the advice, which the map and the commands also import directly
 import { findAllowance } from '../../../policy/advice/allowance.ts';
 import { hostEntity, isContainer, labelValues } from '../../../policy/advice/peers.ts';
@@ -27,7 +28,7 @@ import {
 import { partyAddress } from '../firewall/host-ports.ts';
 import type { Trace } from '../result.ts';
 
-/** A traced connection, with the names of those ends that are containers of this host. */
+/** A traced connection, with the names of those ends that are containers. */
 export interface TracedConnection {
   policy: CompiledPolicy;
   context: PolicyContext;
@@ -35,13 +36,21 @@ export interface TracedConnection {
   names: { source?: string | undefined; destination?: string | undefined };
 }
 
+function denyingSides(result: Trace): Direction[] {
+  return (['egress', 'ingress'] as const).filter((side) => ['denied', 'audited'].includes(result[side]));
+}
+
 /** Returns the result with a line in `advice` for each denying side that one more entry in its label would allow. */
 export function withAdvice(connection: TracedConnection, result: Trace): Trace {
-  const denying = (['egress', 'ingress'] as const).filter((side) =>
-    ['denied', 'audited'].includes(result[side]),
-  );
-  const advice = denying.flatMap((side) => adviceLine(connection, side) ?? []);
+  const advice = denyingSides(result).flatMap((side) => adviceLine(connection, side) ?? []);
   return advice.length === 0 ? result : { ...result, advice };
+}
+
+/** Adds a warning if both sides deny, but only one has advice. Call it on the final result, which has both sides. */
+export function warnOfPartialAdvice(result: Trace): Trace {
+  const { advice = [] } = result;
+  if (advice.length === 0 || advice.length >= denyingSides(result).length) return result;
+  return { ...result, advice: [...advice, 'That is not enough: the other side denies the connection too.'] };
 }
 
 function adviceLine(connection: TracedConnection, direction: Direction): string | undefined {
@@ -49,20 +58,27 @@ function adviceLine(connection: TracedConnection, direction: Direction): string 
   const entry = flow && findAllowance(flow, direction).item;
   if (entry === undefined || !isAllowedWith(connection, direction, entry)) return undefined;
   const end = direction === 'egress' ? 'source' : 'destination';
-  return `To allow the ${direction}, add to the label weir.${direction} of ${connection.names[end] ?? `the ${end}`}: ${entry}`;
+  const [label, container] = [`weir.${direction}`, connection.names[end] ?? `the ${end}`];
+  if (labelValues(connection.query[end], `container:${label}`).length > 0)
+    return `To allow the ${direction}, add to the label ${label} of ${container}: ${entry}`;
+  // A first label denies all that it does not list, so it is advised only where nothing else can help.
+  if (!isBetweenNetworks(connection.query)) return undefined;
+  return `To allow the ${direction} between two networks, give ${container} a label ${label} that lists all its ${direction}, and also: ${entry}`;
 }
 
-/**
- * Returns whether a side allows the connection once its label has the entry. Returns false for a container without that
- * label, because a first label would deny everything else.
- */
+/** Whether both ends are containers, and have no network in common. */
+function isBetweenNetworks({ source, destination }: TraceQuery): boolean {
+  const [from, to] = [labelValues(source, NETWORK_LABEL), labelValues(destination, NETWORK_LABEL)];
+  return from.length > 0 && to.length > 0 && !from.some((network) => to.includes(network));
+}
+
+/** Returns whether a side allows the connection once its label has the entry. */
 function isAllowedWith(connection: TracedConnection, direction: Direction, entry: string): boolean {
   const { policy, context, query, names } = connection;
   const [own, other] =
     direction === 'egress' ? (['source', 'destination'] as const) : (['destination', 'source'] as const);
   const key = `container:weir.${direction}`;
-  const [present] = labelValues(query[own], key);
-  if (present === undefined) return false;
+  const [present = 'none'] = labelValues(query[own], key);
   const extended = `${key}=${present.trim() === 'none' ? entry : `${present}\n${entry}`}`;
   const stack = query[own].filter((label) => label.startsWith(`${STACK_LABEL}=`));
   const rules = new DeclaredRules({ mode: 'on', optionsOf: () => ({}) }).of([extended, ...stack]);
@@ -70,7 +86,7 @@ function isAllowedWith(connection: TracedConnection, direction: Direction, entry
   const name = names[other] === undefined ? [] : [`weir:name=${names[other]}`];
   const changed = {
     ...query,
-    [own]: query[own].map((label) => (label.startsWith(`${key}=`) ? extended : label)),
+    [own]: [...query[own].filter((label) => !label.startsWith(`${key}=`)), extended],
     [other]: [...query[other], ...name],
   };
   return trace(withRules(policy, rules), changed, context)[direction] === 'allowed';

@@ -50,6 +50,8 @@ export interface HostQuery extends ParsedTrace {
   destinationNetwork?: string;
   /** If `side` is set: the address of the container on the other host. */
   peerAddress?: string;
+  /** If `side` is set: the name of that container. A host with weir 0.3.0 does not send it. */
+  peerName?: string;
 }
 
 /**
@@ -158,7 +160,7 @@ function withAdviceIfWanted(
   if (request.wantsAdvice !== true || config.policyLabels !== 'on') return result;
   const { compiled: policy, context } = datapath.enforcement;
   const [source, destination] = [request.source, request.destination].map(
-    (party) => partyEndpoints(party, endpoints)[0]?.containerName || undefined,
+    (party) => (partyEndpoints(party, endpoints)[0]?.containerName ?? request.peerName) || undefined,
   );
   return withAdvice({ policy, context, query, names: { source, destination } }, result);
 }
