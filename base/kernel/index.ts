@@ -104,7 +104,7 @@ export { PolledFiles } from './host/polled-files.ts';
 export * from './ebpf/test-run.ts';
 export { VerifierError } from './ebpf/object.ts';
 export { isPeerInContainer } from './host/peer-container.ts';
-export { tuneAllocator, releaseFreePages } from './host/allocator.ts';
+export { tuneAllocator, releaseFreePages, reusingMemory } from './host/allocator.ts';
 export { keepAlive } from './host/keep-alive.ts';
 export { peerCredentials, socketDescriptor } from './host/peer-credentials.ts';
 

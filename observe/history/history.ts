@@ -18,7 +18,7 @@ import type { ConnectionLog, SavedConnections } from '../connections.ts';
 import type { Coverage, WithNames } from '../seen-connection.ts';
 import { EdgeCounter, type EdgeCounterOptions, type Traffic } from './edge-counter.ts';
 import { Column } from './edge-table.ts';
-import { readHistoryFile, SUFFIX, writeHistoryFile } from './history-file.ts';
+import { free, readHistoryFile, SUFFIX, writeHistoryFile } from './history-file.ts';
 import type { HostHistory } from './host-history.ts';
 import type { Span } from './period-files.ts';
 import { type CoveredTime, type SavedTimeline, Timeline } from './timeline.ts';
@@ -259,8 +259,10 @@ export class History {
     this.#timeline.started = Math.min(end, this.#allowed.files.start ?? end, this.#denied.files.start ?? end);
     const load = async (name: 'timeline' | 'connections', use: (content: never) => void): Promise<void> => {
       try {
-        if (names.includes(`${name}${SUFFIX}`))
-          use((await readHistoryFile(this.#filePath(name))).content as never);
+        if (!names.includes(`${name}${SUFFIX}`)) return;
+        const { content, rest } = await readHistoryFile(this.#filePath(name));
+        free(rest.buffer);
+        use(content as never);
       } catch (error) {
         this.#lost({ start: this.#timeline.started, end }, this.#filePath(name), error);
       }

@@ -108,6 +108,5 @@ test('a file is read whole although its end announces fewer bytes', async (t) =>
   const path = join(setUp(t).folder, 'file');
   const parts = [Buffer.alloc(700_000, 'abc'), Buffer.alloc(150_000, 'defgh')];
   writeFileSync(path, Buffer.concat(['{"version":1}\n', ...parts].map((part) => gzipSync(part))));
-  for (const spare of [[], [Buffer.alloc(400_000)]])
-    assert.ok((await readHistoryFile(path, spare)).rest.equals(Buffer.concat(parts)));
+  assert.ok((await readHistoryFile(path)).rest.equals(Buffer.concat(parts)));
 });

@@ -10,7 +10,7 @@ import { mkdir, readdir, rename, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { inTurns } from '../../base/core/index.ts';
 import { EdgeTable, type Row } from './edge-table.ts';
-import { free, isDamage, SUFFIX } from './history-file.ts';
+import { isDamage, SUFFIX } from './history-file.ts';
 import { type AddedPeriod, type PeriodRows, readRows, writeRows } from './period-rows.ts';
 import { RowSums } from './row-sums.ts';
 
@@ -119,6 +119,7 @@ export class PeriodFiles {
     let [former, count]: [AddedPeriod | undefined, number] = [undefined, 0];
     const add = (rows: PeriodRows): Promise<AddedPeriod> => inTurns(rows.addTo(sums, former));
     for await (const added of this.#map(spans, add)) [former, count] = [added, count + 1];
+    former?.free();
     await inTurns(sums.finish());
     return count === spans.length;
   }
@@ -172,18 +173,16 @@ export class PeriodFiles {
    * next files meanwhile.
    */
   async *#map<T>(spans: readonly Span[], use: (rows: PeriodRows) => T | Promise<T>): AsyncGenerator<T> {
-    const spare: Buffer[] = [];
     const read = (span: Span): Promise<PeriodRows | undefined> =>
-      this.#unlessLost(span, () => readRows(this.#filePath(span), spare));
+      this.#unlessLost(span, () => readRows(this.#filePath(span)));
     const reading = spans.slice(0, READ_AHEAD).map(read);
     for (const [at, span] of spans.entries()) {
       const rows = await reading.shift();
       const result = rows && (await this.#unlessLost(span, () => use(rows)));
-      // Start the next read only now, so that it can reuse the buffer that `use` has returned to `spare`.
+      // Start the next read only now, so that it can reuse the memory that `use` has freed.
       if (at + READ_AHEAD < spans.length) reading.push(read(spans[at + READ_AHEAD]!));
       if (result !== undefined) yield result;
     }
-    for (const { buffer } of spare) free(buffer);
   }
 
   /** Reports a period as lost if `read` fails, and deletes its file if that is damaged. */

@@ -33,11 +33,11 @@ async function added(t: TestContext, periods: readonly Row[][]): Promise<Countin
   const folder = mkdtempSync(join(tmpdir(), 'weir-rows-'));
   t.after(() => rmSync(folder, { recursive: true }));
   const [table, path] = [new CountingTable(50_000), join(folder, 'file')];
-  const [sums, spare]: [RowSums, Buffer[]] = [new RowSums(table), []];
+  const sums = new RowSums(table);
   let former: AddedPeriod | undefined;
   for (const rows of periods) {
     await writeRows(path, rows);
-    former = countSteps((await readRows(path, spare)).addTo(sums, former)).result;
+    former = countSteps((await readRows(path)).addTo(sums, former)).result;
   }
   countSteps(sums.finish());
   return table;
@@ -63,7 +63,7 @@ test('only the keys that differ from the period before are looked up', async (t)
   assert.equal(lookups, edges.length + 2);
 });
 
-test('large files add up although each gets the memory of an earlier one, which may be too small', async (t) => {
+test('large files add up although the memory of each is freed when the next is added', async (t) => {
   const edges = Array.from({ length: 12_000 }, (_, edge) => edge);
   const periods = [3_000, 2_999, 12_000, 2_000].map((count, time) => rowsOf(edges.slice(time, count), time));
   const expected = new EdgeTable(50_000);

@@ -31,6 +31,8 @@ interface Header {
 export interface AddedPeriod {
   period: PeriodRows;
   slots: Uint32Array;
+  /** Frees the memory of both, after which they are unusable. */
+  free: () => void;
 }
 
 /** Writes the rows of a period, and returns the size of the file. */
@@ -44,13 +46,10 @@ export function writeRows(path: string, unsorted: readonly Row[]): Promise<numbe
   return writeHistoryFile(path, header, totals, Buffer.from(rows.map(([key]) => key).join('\0')));
 }
 
-/**
- * Reads the rows of a period. The files of one query share `spare`, to which `addTo` returns the previous period's
- * memory.
- */
-export async function readRows(path: string, spare: Buffer[] = []): Promise<PeriodRows> {
-  const { content, rest } = await readHistoryFile(path, spare);
-  return new PeriodRows(content as Header, rest, spare);
+/** Reads the rows of a period. */
+export async function readRows(path: string): Promise<PeriodRows> {
+  const { content, rest } = await readHistoryFile(path);
+  return new PeriodRows(content as Header, rest);
 }
 
 export class PeriodRows {
@@ -59,12 +58,11 @@ export class PeriodRows {
   readonly #keys: Buffer;
   /** The offset of each key, followed by the offset that one more key would have. `addTo` finds them. */
   readonly #starts: Uint32Array;
-  readonly #spare: Buffer[];
 
-  constructor(header: Header, bytes: Buffer, spare: Buffer[]) {
+  constructor(header: Header, bytes: Buffer) {
     const size = header.rows * header.columns * DOUBLE;
     if (!(header.rows > 0 && bytes.length >= size)) throw new Error(MISSING);
-    [this.#header, this.#spare] = [header, spare];
+    this.#header = header;
     this.#doubles = new DataView(bytes.buffer, bytes.byteOffset, size);
     [this.#keys, this.#starts] = [bytes.subarray(size), new Uint32Array(header.rows + 1)];
   }
@@ -89,12 +87,13 @@ export class PeriodRows {
    */
   *addTo(sums: RowSums, former?: AddedPeriod): Steps<AddedPeriod> {
     const slots = yield* this.#findSlots(sums, former);
-    if (former !== undefined) former.period.#giveBack(former.slots);
+    former?.free();
     for (let at = 0; at < slots.length; at += ROWS_PER_STEP) {
       this.#addRows(sums, slots, at, Math.min(at + ROWS_PER_STEP, slots.length));
       yield;
     }
-    return { period: this, slots };
+    const memory = [this.#keys, this.#starts, slots];
+    return { period: this, slots, free: () => memory.forEach(({ buffer }) => free(buffer)) };
   }
 
   /** Returns the slot of each row. Both periods are sorted by key, so it walks through them side by side. */
@@ -118,12 +117,6 @@ export class PeriodRows {
     }
     if (this.#starts[rows] !== this.#keys.length + 1) throw new Error(MISSING);
     return slots;
-  }
-
-  /** Lets another file use the memory, after which this object is unusable. */
-  #giveBack(slots: Uint32Array): void {
-    for (const { buffer } of [this.#starts, slots]) free(buffer);
-    this.#spare.push(Buffer.from(this.#doubles.buffer));
   }
 
   /** Returns the key of a row, and notes where the next one starts. */

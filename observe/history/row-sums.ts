@@ -8,6 +8,7 @@
  */
 import { eachInSteps, type Steps } from '../../base/core/index.ts';
 import { Column, COLUMNS, type EdgeTable, type Row } from './edge-table.ts';
+import { free } from './history-file.ts';
 
 export class RowSums {
   /** The columns of each slot. `slotOf` may replace the array. */
@@ -38,11 +39,12 @@ export class RowSums {
   }
 
   /** Writes the totals to the table. */
-  finish(): Steps<void> {
+  *finish(): Steps<void> {
     let at = 0;
-    return eachInSteps(this.#rows, (row) => {
+    yield* eachInSteps(this.#rows, (row) => {
       for (let column = 0; column < COLUMNS; column++) row[1][column] = this.values[at++]!;
     });
+    free(this.values.buffer);
   }
 
   #add(row: Row): number {
@@ -51,6 +53,7 @@ export class RowSums {
     if (slot * COLUMNS === this.values.length) {
       const former = this.values;
       (this.values = new Float64Array(2 * former.length)).set(former);
+      free(former.buffer);
     }
     this.values.set(row[1], slot * COLUMNS);
     return slot;

@@ -15,6 +15,7 @@ import {
 } from '../../base/core/index.ts';
 import { defineSubsystem, type HostConfig } from '../../base/feature/index.ts';
 import { labelledCluster } from '../../base/identity/index.ts';
+import { reusingMemory } from '../../base/kernel/index.ts';
 import { clusterSubsystem, questionsSubsystem } from '../../cluster/feature.ts';
 import type { Questions } from '../../cluster/index.ts';
 import type { Datapath, TrafficCount } from '../../network/datapath/index.ts';
@@ -71,7 +72,7 @@ export const historySubsystem = defineSubsystem({
       log: inputs.log.child('history'),
     });
     inputs.flowLog.onFlow.add((kind, occurrence) => history.counter.addFlow(kind, occurrence));
-    inputs.questions.handle(HISTORY_QUESTION, (seconds: number) => history.totals(seconds));
+    inputs.questions.handle(HISTORY_QUESTION, (seconds: number) => hostHistory(history, seconds));
     let collects = 0;
     const collect = (): void => (++collects % COLLECTS === 0 ? history.turn() : history.collect());
     const keepOpen = async (): Promise<void> => {
@@ -109,13 +110,18 @@ interface Sources {
   history: History;
 }
 
+/** Returns the totals of this host. A long time has many files, each of which is unpacked into a large buffer. */
+function hostHistory(history: History, seconds: number): Promise<HostHistory> {
+  return reusingMemory(() => history.totals(seconds));
+}
+
 /** Joins the histories of all hosts. */
 async function clusterHistory(
   parts: Sources,
   seconds: number,
 ): Promise<Omit<api.History, 'edges'> & { edges: JsonList<api.Edge> }> {
   const { questions, config, history } = parts;
-  const own = history.totals(seconds).then((found) => ({ node: config.nodeName, found }));
+  const own = hostHistory(history, seconds).then((found) => ({ node: config.nodeName, found }));
   const others = questions.others.toSorted().map((node) =>
     questions.ask(node, HISTORY_QUESTION, seconds, ANSWER_MS).then(
       (answer) => ({ node, found: answer as HostHistory }),
