@@ -1,14 +1,41 @@
 /**
  * Reads and writes the files of the history. A file has a line of JSON (`content`), which includes the version of its
  * format, and may have binary data after it (`rest`). It is compressed with gzip, whose checksum shows damage.
+ *
+ * That checksum covers the unpacked bytes, and computing it takes half as long as unpacking them. So the gzip header has
+ * a second one, of the far fewer packed bytes. A file in which that is missing or wrong is left to gzip's own check.
  */
 import { readFile } from 'node:fs/promises';
 import { promisify } from 'node:util';
-import { constants, gunzip, gzip } from 'node:zlib';
+import { constants, crc32, gunzip, gzip, inflateRaw } from 'node:zlib';
 import { writeDurably } from '../../base/core/index.ts';
 
 export const SUFFIX = '.gz';
 const VERSION = 1;
+/** A gzip header (RFC 1952) with one extra field, `wc`, whose four bytes are for the CRC-32 of all that follows. */
+const HEADER = Buffer.from([
+  0x1f,
+  0x8b,
+  8,
+  4,
+  0,
+  0,
+  0,
+  0,
+  0,
+  3,
+  8,
+  0,
+  ...Buffer.from('wc'),
+  4,
+  0,
+  0,
+  0,
+  0,
+  0,
+]);
+/** The size of the header that zlib writes. */
+const PLAIN_HEADER_BYTES = 10;
 /** The most memory that is allocated in advance for the size in a gzip trailer, which may be damaged. */
 const MAX_EXPECTED = 100_000_000;
 /** Buffers of this size have their own memory. Small ones share a pool. */
@@ -20,7 +47,7 @@ export class LaterFormat extends Error {}
 /** Replaces a file and returns its size. If it rejects, the old file is unchanged. */
 export async function writeHistoryFile(path: string, content: object, ...rest: Buffer[]): Promise<number> {
   const line = Buffer.from(`${JSON.stringify({ version: VERSION, ...content })}\n`);
-  const bytes = await promisify(gzip)(Buffer.concat([line, ...rest]), { level: 3 });
+  const bytes = await pack(Buffer.concat([line, ...rest]));
   await writeDurably(path, bytes);
   return bytes.length;
 }
@@ -37,6 +64,18 @@ export async function readHistoryFile(path: string): Promise<{ content: unknown;
   throw new LaterFormat(`it has version ${content.version} of the format, which a later release writes`);
 }
 
+async function pack(bytes: Buffer): Promise<Buffer> {
+  const body = (await promisify(gzip)(bytes, { level: 3 })).subarray(PLAIN_HEADER_BYTES);
+  return Buffer.concat([headerFor(body), body]);
+}
+
+/** Returns the gzip header for the compressed data and the trailer that follow it. */
+function headerFor(body: Buffer): Buffer {
+  const header = Buffer.from(HEADER);
+  header.writeUInt32LE(crc32(body), header.length - 4);
+  return header;
+}
+
 /**
  * Unpacks a file, in one chunk if its trailer has the right size. That chunk needs no copy, and the thread that fills it
  * never waits for the event loop.
@@ -44,7 +83,10 @@ export async function readHistoryFile(path: string): Promise<{ content: unknown;
 async function unpack(packed: Buffer): Promise<Buffer> {
   // The last four bytes of a gzip file are its uncompressed size.
   const expected = Math.min(packed.length < 4 ? 0 : packed.readUInt32LE(packed.length - 4), MAX_EXPECTED);
-  const bytes = await promisify(gunzip)(packed, { chunkSize: expected + constants.Z_DEFAULT_CHUNK });
+  const options = { chunkSize: expected + constants.Z_DEFAULT_CHUNK };
+  const body = packed.subarray(HEADER.length);
+  const isIntact = headerFor(body).equals(packed.subarray(0, HEADER.length));
+  const bytes = await (isIntact ? promisify(inflateRaw)(body, options) : promisify(gunzip)(packed, options));
   free(packed.buffer);
   return bytes;
 }

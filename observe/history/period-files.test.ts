@@ -1,15 +1,17 @@
 import assert from 'node:assert/strict';
-import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test, { type TestContext } from 'node:test';
-import { gzipSync } from 'node:zlib';
+import { crc32, gunzipSync, gzipSync } from 'node:zlib';
 import { Column, COLUMNS, EdgeTable, noTotals, type Row } from './edge-table.ts';
 import { isDamage, LaterFormat, readHistoryFile, writeHistoryFile } from './history-file.ts';
 import { PeriodFiles } from './period-files.ts';
 import { readRows, writeRows } from './period-rows.ts';
 
 const DAY = 86_400_000;
+/** The size of a file's gzip header, which ends with the checksum of the packed bytes. */
+const HEADER_BYTES = 20;
 const sending = (sent: number, key = 'a\tb'): Row => [
   key,
   Object.assign(noTotals(), { [Column.sent]: sent }),
@@ -109,4 +111,32 @@ test('a file is read whole although its end announces fewer bytes', async (t) =>
   const parts = [Buffer.alloc(700_000, 'abc'), Buffer.alloc(150_000, 'defgh')];
   writeFileSync(path, Buffer.concat(['{"version":1}\n', ...parts].map((part) => gzipSync(part))));
   assert.ok((await readHistoryFile(path)).rest.equals(Buffer.concat(parts)));
+});
+
+test('gzip reads a file, and a file is damaged if it is cut anywhere or any byte of its data has changed', async (t) => {
+  const path = join(setUp(t).folder, 'file');
+  await writeHistoryFile(path, {}, Buffer.from('abc'));
+  const whole = readFileSync(path);
+  assert.equal(String(gunzipSync(whole)), '{"version":1}\nabc');
+  for (let at = 0; at < whole.length; at++) {
+    const changed = at < HEADER_BYTES ? [] : [whole.map((byte, each) => (each === at ? byte ^ 1 : byte))];
+    for (const bytes of [whole.subarray(0, at), ...changed]) {
+      writeFileSync(path, bytes);
+      await assert.rejects(readHistoryFile(path), isDamage);
+    }
+  }
+});
+
+test('one matching checksum is enough, that of the packed bytes or that of the unpacked ones', async (t) => {
+  const path = join(setUp(t).folder, 'file');
+  await writeHistoryFile(path, {}, Buffer.from('abc'));
+  const [onlyPacked, onlyUnpacked] = [readFileSync(path), readFileSync(path)];
+  assert.equal(onlyPacked.readUInt32LE(HEADER_BYTES - 4), crc32(onlyPacked.subarray(HEADER_BYTES)));
+  onlyPacked.writeUInt32LE(0, onlyPacked.length - 8);
+  onlyPacked.writeUInt32LE(crc32(onlyPacked.subarray(HEADER_BYTES)), HEADER_BYTES - 4);
+  onlyUnpacked.writeUInt32LE(0, HEADER_BYTES - 4);
+  for (const bytes of [onlyPacked, onlyUnpacked]) {
+    writeFileSync(path, bytes);
+    assert.equal(String((await readHistoryFile(path)).rest), 'abc');
+  }
 });
