@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test, { type TestContext } from 'node:test';
 import { crc32, gunzipSync, gzipSync } from 'node:zlib';
-import { Column, COLUMNS, EdgeTable, noTotals, type Row } from './edge-table.ts';
+import { Column, COLUMNS, EdgeTable, FIRST_SUM, noTotals, type Row } from './edge-table.ts';
 import { isDamage, LaterFormat, readHistoryFile, writeHistoryFile } from './history-file.ts';
 import { PeriodFiles } from './period-files.ts';
 import { readRows, writeRows } from './period-rows.ts';
@@ -139,4 +139,17 @@ test('one matching checksum is enough, that of the packed bytes or that of the u
     writeFileSync(path, bytes);
     assert.equal(String((await readHistoryFile(path)).rest), 'abc');
   }
+});
+
+test('a file omits the last columns only if they are zero in all rows', async (t) => {
+  const path = join(setUp(t).folder, 'file');
+  const failing: Row = ['b', Object.assign(noTotals(), { [Column.errors]: 1 })];
+  const timed: Row = ['c', Object.assign(noTotals(), { [Column.latencyMs]: 0.5 })];
+  const columns: number[] = [];
+  for (const rows of [[sending(0)], [sending(1)], [sending(1), failing], [failing, timed]]) {
+    await writeRows(path, rows);
+    assert.deepEqual((await readRows(path)).list(), rows);
+    columns.push(((await readHistoryFile(path)).content as { columns: number }).columns);
+  }
+  assert.deepEqual(columns, [FIRST_SUM, Column.sent + 1, Column.errors + 1, COLUMNS]);
 });

@@ -35,14 +35,26 @@ export interface AddedPeriod {
   free: () => void;
 }
 
+/**
+ * Returns the number of columns without the last ones that are zero in all rows, as those for requests are on a host
+ * without L7 rules. All releases read a missing column as zero.
+ */
+function usedColumns(rows: readonly Row[]): number {
+  let columns = COLUMNS;
+  while (columns > FIRST_SUM && rows.every(([, totals]) => totals[columns - 1] === 0)) columns--;
+  return columns;
+}
+
 /** Writes the rows of a period, and returns the size of the file. */
 export function writeRows(path: string, unsorted: readonly Row[]): Promise<number> {
   const rows = unsorted.toSorted(([a], [b]) => (a < b ? -1 : 1));
-  const totals = Buffer.alloc(rows.length * COLUMNS * DOUBLE);
+  const columns = usedColumns(rows);
+  const totals = Buffer.alloc(rows.length * columns * DOUBLE);
   let at = 0;
-  for (const row of rows) for (const value of row[1]) at = totals.writeDoubleLE(value, at);
+  for (const row of rows)
+    for (let column = 0; column < columns; column++) at = totals.writeDoubleLE(row[1][column]!, at);
   const flows = rows.some(([, , flow]) => flow !== undefined) ? rows.map(([, , flow = null]) => flow) : [];
-  const header: Header = { rows: rows.length, columns: COLUMNS, flows };
+  const header: Header = { rows: rows.length, columns, flows };
   return writeHistoryFile(path, header, totals, Buffer.from(rows.map(([key]) => key).join('\0')));
 }
 
