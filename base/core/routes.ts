@@ -32,12 +32,15 @@ export interface Call<Id extends OperationId = OperationId> {
   response: ServerResponse;
 }
 
+/** What a route returns. That of the history sends its body itself, because it keeps the edges only as JSON. */
+type Result<Id extends OperationId> = Id extends 'getHistory' ? void : Operations[Id]['result'];
+
 /**
  * A route returns the body of the response. Its errors reach the client as one line: UserError with status 400, or 404 if
  * the code ends in _NOT_FOUND; HostError and retryable errors with 503; all others with 500, and they are logged.
  */
 export type Routes = {
-  [Id in OperationId]?: (call: Call<Id>) => Operations[Id]['result'] | Promise<Operations[Id]['result']>;
+  [Id in OperationId]?: (call: Call<Id>) => Result<Id> | Promise<Result<Id>>;
 };
 
 /** Returns an error about an invalid parameter or body. */

@@ -88,8 +88,7 @@ export const historySubsystem = defineSubsystem({
       history,
       routes: {
         getHistory: async ({ query, response }) => {
-          const body = await clusterHistory({ ...inputs, history }, query.seconds);
-          return { ...(await respondInTurns(response, body)), edges: [] }; // The router sends nothing more.
+          await respondInTurns(response, await clusterHistory({ ...inputs, history }, query.seconds));
         },
       },
       status: { history: () => history.status() },
