@@ -13,26 +13,11 @@ import { writeDurably } from '../../base/core/index.ts';
 export const SUFFIX = '.gz';
 const VERSION = 1;
 /** A gzip header (RFC 1952) with one extra field, `wc`, whose four bytes are for the CRC-32 of all that follows. */
-const HEADER = Buffer.from([
-  0x1f,
-  0x8b,
-  8,
-  4,
-  0,
-  0,
-  0,
-  0,
-  0,
-  3,
-  8,
-  0,
-  ...Buffer.from('wc'),
-  4,
-  0,
-  0,
-  0,
-  0,
-  0,
+const HEADER = Buffer.concat([
+  Buffer.of(0x1f, 0x8b, 8, 4, 0, 0, 0, 0, 0, 3), // gzip, deflate, has extra fields, no time, Unix
+  Buffer.of(8, 0), // the size of the extra fields
+  Buffer.from('wc'),
+  Buffer.of(4, 0, 0, 0, 0, 0), // the size of this field, and the place for the checksum
 ]);
 /** The size of the header that zlib writes. */
 const PLAIN_HEADER_BYTES = 10;
