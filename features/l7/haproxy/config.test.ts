@@ -46,6 +46,10 @@ test('a host without IPv6 gets no listener for it, and a single thread stays alo
   );
 });
 
+test('the map that DNS answers change comes before all other maps and conditions', () => {
+  assert.match(/^.*(?:\bacl |\bmap_|\{ ).*$/m.exec(configOf({}))?.[0] ?? '', /^ +acl .*\/names\.map\)/);
+});
+
 test('a secret in a query replaces its parameter and no header, and is removed from redirects and links', () => {
   const rules = configOf({ changedNames: ['?key', 'x-key'] }).matchAll(
     /http-(?:request|response) (\w+-(?:query|header) \S+?)[ =].*txn\.changes/g,

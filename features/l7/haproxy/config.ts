@@ -17,6 +17,7 @@ import { CHANGE_ROOM, changeRules } from './changes-config.ts';
 import { checkSections } from './check-config.ts';
 import { OFFSET_LINE } from './combine.ts';
 import { isAtLeast } from './find.ts';
+import { NAMES_MAP } from './interception-maps.ts';
 import { ACTION, type HaproxyKind, MAP_COUNTS, mapName, OTHER_PROTOCOL, SLOTS_MAP } from './maps.ts';
 import { logFormat, RING } from './records.ts';
 import { decisionRules, HTTP_BACKEND, HTTP_FRONTEND, IS_ALLOWED, keyRule } from './rules-config.ts';
@@ -39,6 +40,11 @@ export const FINISH_MS = 86_400_000;
 /** Converts the number of a slot into the ID of its rules. */
 const SLOT_RULES = `map_str(${SHARED}/${SLOTS_MAP})`;
 const RULES_ID = `so_name,${SLOT_RULES}`;
+/**
+ * An unused section that makes `NAMES_MAP` the first map of the configuration. A DNS answer waits for a command on this
+ * map, and HAProxy finds it by a linear search through all maps and conditions, in the order of their first use.
+ */
+const NAMES_FIRST = section('backend names', [`acl first str(),map_str(${SHARED}/${NAMES_MAP}) -m found`]);
 
 export interface ConfigOptions {
   /** HAProxy's version, such as 2.6.12. */
@@ -112,6 +118,7 @@ defaults
   option ${lax}-response
   option tcpka
 ${['cli', 'srv'].map((end) => `  ${end}tcpka-idle 60s\n  ${end}tcpka-intvl 10s\n  ${end}tcpka-cnt 6`).join('\n')}
+${NAMES_FIRST}
 backend clients
   stick-table type ipv6 size 100k expire 2s store conn_cur,conn_rate(1s)
 backend slots
