@@ -324,13 +324,14 @@ export class SubjectPolicy {
     if (requires.length > 0) return this.#requiredPeers(peers, requires);
     const ids = new Set(peers.ids);
     if (peers.allOnNetwork) ids.add(PEER_NETWORK);
-    for (const peer of this.#selected(peers)) ids.add(peer.id);
+    this.#addSelected(ids, peers);
     if (verdict === 'deny') for (const peer of this.#allOfMesh(peers)) ids.add(peer.id);
     // PEER_NETWORK does not include peers on closed networks, so each of them gets an entry.
     if (peers.allOnNetwork && this.#isOnClosedNetwork)
       for (const peer of this.#peers.endpoints) if (this.#sharesNetwork(peer)) ids.add(peer.id);
-    for (const id of [...this.namedPeersOf(peers.names, peers.isOnlyPublic), ...this.#cidrIds(peers)])
-      ids.add(id);
+    if (peers.names.length > 0)
+      for (const id of this.namedPeersOf(peers.names, peers.isOnlyPublic)) ids.add(id);
+    this.#addRanges(ids, peers);
     return ids;
   }
 
@@ -363,36 +364,38 @@ export class SubjectPolicy {
     return new Set(matching.filter((peer) => isRequired(peer) && isMatch(peer)).map((peer) => peer.id));
   }
 
-  /** Yields the identities of the addresses to which names of these selectors have resolved. */
-  *namedPeersOf(names: readonly string[], isOnlyPublic = false): Generator<number> {
+  /** Returns the identities of the addresses to which names of these selectors have resolved. */
+  namedPeersOf(names: readonly string[], isOnlyPublic = false): number[] {
+    const ids: number[] = [];
     for (const { id, named } of this.#peers.named) {
       if (isOnlyPublic && named?.selectors.includes(PUBLIC_NAMES) !== true) continue;
-      if (named?.selectors.some((selector) => names.includes(selector))) yield id;
+      if (named?.selectors.some((selector) => names.includes(selector))) ids.push(id);
     }
+    return ids;
   }
 
-  /** Yields the identities of the CIDRs inside the ranges of an item, without those inside `except`. */
-  *#cidrIds(spec: PeerSpec): Generator<number> {
+  /** Adds the identities of the CIDRs inside the ranges of an item, without those inside `except`. */
+  #addRanges(ids: Set<number>, spec: PeerSpec): void {
     const nested = (cidr: string): readonly string[] => this.#policy.nested.get(cidr) ?? [];
     for (const { cidr, except } of spec.ranges) {
       const excluded = new Set(except.flatMap(nested));
       for (const text of nested(cidr)) {
         const id = excluded.has(text) ? undefined : this.#peers.cidrIds.get(text);
-        if (id !== undefined) yield id;
+        if (id !== undefined) ids.add(id);
       }
       for (const { id, named } of this.#peers.named) {
         const within = named?.within;
-        if (within !== undefined && nested(cidr).includes(within) && !excluded.has(within)) yield id;
+        if (within !== undefined && nested(cidr).includes(within) && !excluded.has(within)) ids.add(id);
       }
     }
   }
 
-  /** Yields the endpoints that `#selects` accepts. */
-  *#selected(spec: PeerSpec): Generator<Peer> {
+  /** Adds the endpoints that `#selects` accepts. */
+  #addSelected(ids: Set<number>, spec: PeerSpec): void {
     if (spec.allEndpoints)
-      for (const peer of this.#peers.endpoints) if (peer.id !== RESERVED.init) yield peer;
+      for (const peer of this.#peers.endpoints) if (peer.id !== RESERVED.init) ids.add(peer.id);
     for (const selector of spec.selectors)
-      for (const peer of this.#peers.matching(selector)) if (this.#reaches(selector, peer)) yield peer;
+      for (const peer of this.#peers.matching(selector)) if (this.#reaches(selector, peer)) ids.add(peer.id);
   }
 
   /** Returns the containers of other clusters that `{}` or the entity `cluster` denies. */
