@@ -1,10 +1,15 @@
 /**
- * The parts of HAProxy's configuration for requests that get no response, or get one before they are complete.
+ * The parts of HAProxy's configuration that correct three cases in which its own behaviour would mislead a container or
+ * the user:
  *
- * If a server closes the connection without a response, HAProxy may assume that it has closed an idle connection.
- * HAProxy then logs nothing and closes the client's connection too; a client with HTTP/2 gets REFUSED_STREAM, and
- * repeats the request. HAProxy 2 does this for every HTTP/1 request except the first. Later versions do it only if the
- * connection to the server has been used before.
+ * - A server closes the connection without a response (`unansweredRules`). HAProxy may assume that the server has
+ *   closed an idle connection. It then logs nothing, so `weir observe` would miss the request, and closes the client's
+ *   connection too; a client with HTTP/2 gets REFUSED_STREAM, and repeats the request. HAProxy 2 does this for every
+ *   HTTP/1 request except the first. Later versions do it only if the connection to the server has been used before.
+ * - A server closes in the middle of a response (`wholeAnswerRules`). Some versions of HAProxy pass the truncated
+ *   response to an HTTP/2 client as if it were complete.
+ * - A request is denied while the client is still sending its body (`bodyRules`, `DRAIN`). The client would report a
+ *   broken connection instead of the 403, so HAProxy must first read and discard the body.
  */
 import { SHARED } from '../process.ts';
 import { explain, note } from './causes.ts';
@@ -12,6 +17,7 @@ import { isAtLeast } from './find.ts';
 
 /** Name of a server and of the section behind it, which answers 403 and reads the rest of the request. */
 export const DRAIN = 'drain';
+/** The condition that a request is a denied upload, which goes to `DRAIN`. */
 export const IS_DRAINED = '{ var(txn.drained) -m found }';
 
 /** A request body of this many bytes may not fit into HAProxy's buffer. */
@@ -46,12 +52,12 @@ export function unansweredRules(version: string): string[] {
     ...(isVersion2 ? [] : ['http-request set-var(sess.requests) var(sess.requests,0),add(1)']),
     'tcp-response inspect-delay 24d',
     `tcp-response content reject unless { status -m found } || ${getsAnswer}`,
-    ...(hidesCuts(version) ? wholeAnswerRules() : []),
+    ...(hidesTruncation(version) ? wholeAnswerRules() : []),
   ];
 }
 
 /** Returns whether this version ends an HTTP/2 stream as if it were complete when the server closes in mid-response. */
-function hidesCuts(version: string): boolean {
+function hidesTruncation(version: string): boolean {
   return !isAtLeast(version, '3.0.9') || version.startsWith('3.1');
 }
 
@@ -92,6 +98,7 @@ export function bodyRules(condition: string): string[] {
   ];
 }
 
+/** The lines that a backend needs to send denied uploads to `DRAIN`. */
 export const DRAIN_SERVER = [
   `use-server ${DRAIN} if ${IS_DRAINED}`,
   `server ${DRAIN} ${listenerSocket(DRAIN)} weight 0`,

@@ -1,15 +1,20 @@
 /**
- * The part of HAProxy's configuration that lets rules match on what the body of a request does.
+ * The part of HAProxy's configuration for rules on what the body of a request does. For example, a user allows a
+ * container to comment on GitHub's pull requests, but not to merge them: both are `POST /graphql`, and only the
+ * "operation" in the body differs.
  *
- * HAProxy cannot parse a git push or a GraphQL document, so a separate process, the checker, lists the operations in
+ * HAProxy cannot parse a git push or a GraphQL document, so a separate process, the "checker", lists the operations in
  * the body. A map lookup first tells whether a rule on operations fits a POST. Only then does the request take the
- * detour through the section of check-config.ts. There it waits for its body, up to the size of the buffer; the rest of
- * a push is never held back.
+ * "detour": it goes to the section of check-config.ts, which asks the checker, and then returns to its frontend. On the
+ * detour it waits for its body, up to the size of HAProxy's buffer; the rest of a push is never held back.
  *
- * When the request returns, the checker's answer becomes the last line of its key (the text that the patterns of the
- * rules match). No client can forge that line, because `(body)` is not a valid header name. For `gh pr comment`, it is:
+ * HAProxy decides by matching patterns against the request's "key", a text with its target, method, host and headers.
+ * When the request returns, the checker's answer becomes the last line of the key. No client can forge that line,
+ * because `(body)` is not a valid header name. For `gh pr comment`, it is:
  *
  *     (body) graphql mutation:addComment
+ *
+ * `hasOnly` and `hasNone` build the patterns that test this line.
  */
 import { literalToPcre, type Operations } from '../../../policy/index.ts';
 import { operationToken, PROBLEM } from '../checker/body-text.ts';
@@ -23,8 +28,8 @@ export const WANTS_BODY = 'g';
 /** The variable with the checker's answer; see body-text.ts for its format. */
 export const BODY = 'txn.checker.body';
 /**
- * The variable with the end of a `weir.egress` entry that would allow the body: the words after its method and path. It
- * is empty if no entry would.
+ * The variable with the body's operations as a user would write them in the label `weir.egress`, after method and path.
+ * The response to a denied request suggests them. It is empty if no entry of the label would allow the body.
  */
 export const WORDS = 'txn.checker.words';
 /** The name of the section that calls the checker, and of that section's socket. */
@@ -61,13 +66,13 @@ export const CHECK_SERVERS = [
 const IS_BACK = '{ var(sess.again) -m found }';
 /** The condition that rules need the body of a request. */
 export const IS_WANTED = '{ var(txn.purpose) -m found }';
-/** The condition that the body is read only for the record, because a sandbox is learning its rules. */
+/** The condition that the body is read only to report its operations, because a sandbox is learning its rules. */
 const IS_LEARNING = '{ var(txn.purpose) -m str learn }';
 const HAS_ANSWER = `{ var(${BODY}) -m found }`;
 /** The condition for streaming calls. Their client waits for a response before it sends more, so they must not be held. */
 const IS_STREAM = '{ req.fhdr(content-type) -m beg application/grpc application/connect+ }';
 const NO_ANSWER = `${PROBLEM}the checker of request bodies did not answer; see weir status`;
-/** The condition for paths where an entry with only the path would allow every push or every mutation. */
+/** The condition for the paths of GraphQL and git push, where allowing the path alone would allow every operation. */
 const IS_GENERAL = "{ path -m reg '/(graphql/?|git-receive-pack)$' }";
 
 /** Returns the socket at which the requests of a frontend return from the detour. */
@@ -120,8 +125,9 @@ export function bodyCheck(frontend: string): string[] {
 }
 
 /**
- * Returns the rules that send a POST to the checker although it is already denied, so that its record and the suggested
- * entry name its operations. Except for a push or GraphQL, only the part of the body that arrives promptly is examined.
+ * Returns the rules that send a POST to the checker although it is already denied. Its record for `weir observe`, and
+ * the entry of `weir.egress` that the 403 response suggests, can then name its operations. Except for a push or
+ * GraphQL, only the part of the body that arrives promptly is examined.
  */
 export function lateBodyCheck(frontend: string, isDenied: string): string[] {
   const isDue = `${isDenied} METH_POST !${IS_STREAM}`;
@@ -135,7 +141,7 @@ export function lateBodyCheck(frontend: string, isDenied: string): string[] {
 const BODY_LINE = String.raw`(?:(?!\x28body\x29)[^\n]*+\n)*+\x28body\x29\x20`;
 const NAME = String.raw`[^\x20\r\n]`;
 
-/** Returns the pattern for one operation of a rule, with the space after it. `*` matches any part of a name. */
+/** Returns a pattern for any one of a rule's operations, with the space after it. `*` matches any part of a name. */
 function anyOf({ operations }: Operations): string {
   const patterns = operations.map((each) =>
     operationToken(each).split('*').map(literalToPcre).join(`${NAME}*`),

@@ -1,13 +1,25 @@
 /**
- * Translates one clause of a rule into a branch: a piece of a PCRE pattern, which combine.ts joins with others.
+ * HAProxy enforces users' rules on requests by matching regular expressions (PCRE). This file translates one "clause",
+ * an alternative of a rule such as `GET /public/.*`, into a "branch": a piece of a pattern. combine.ts joins the
+ * branches into whole patterns. A branch is a list of "tokens", consecutive pieces that combine.ts can share among
+ * branches.
  *
- * HAProxy decides by looking up a text, the key, in a map of patterns. rules-config.ts and config.ts build the key. Its
- * first line identifies the rules. For HTTP, the lines after it are the target, the method, the host, `OFFSET_LINE` (100
- * times `x`; see combine.ts) and the headers. For a TLS handshake, they are the server name and `OFFSET_LINE`.
+ * The patterns match the "key", a text that HAProxy builds from each request. Its first line identifies the rules, and
+ * is not matched here. For HTTP, the lines after it are:
  *
- * For example, the branch for `GET /public/.*` matches a target that starts with `/public/`, then the line `GET`, then
- * any host. It must not match `/public/../admin`. So `httpPattern` tests the path once for such spellings, before all
- * branches, and sets an empty capture group as a flag for each. A branch only tests these flags.
+ *     /public/a?b=c     the target
+ *     GET               the method
+ *     api:8080          the host
+ *     xxxx…             `OFFSET_LINE`, from which a branch captures the number of its rule (combine.ts)
+ *     host: api:8080    the headers, one on each line
+ *
+ * For a TLS handshake, they are the server name and `OFFSET_LINE`.
+ *
+ * The branch for `GET /public/.*` matches a target that starts with `/public/`, then the line `GET`, then any host. It
+ * must not match `/public/../admin`, which a server reads as `/admin`. A "spelling" is such a form in a path that
+ * servers may normalize: a dot segment, an encoded slash, a double slash and so on. `httpPattern` tests the path once
+ * for the spellings, before all branches, and sets an empty capture group as a flag for each one that it finds. A
+ * branch only tests these flags: `(?(2)(?!))` fails if group 2 is set.
  */
 import {
   BODY_HEADER,
@@ -39,7 +51,10 @@ export const AUTHORITY = String.raw`(?:[A-Za-z][A-Za-z\d+.-]*+://[^/?\x23\\\n]*+
 const IS_PATH = String.raw`(?=[/\n]|\*\n|[\w.:\[\]-]++\nCONNECT\n)`;
 
 const inPath = (spelling: Spelling): string => String.raw`[^?\n]*?${spelling.regex(String.raw`[?\n]`)}`;
-/** Matches the targets for which `pathProblem` reports a problem. */
+/**
+ * Matches the targets that no rule with a path allows: those with `..`, a bad percent escape or `#`. It corresponds to
+ * the policy's `pathProblem`.
+ */
 const HAS_PROBLEM = String.raw`${inPath(SPELLINGS.parent)}|${inPath(SPELLINGS.badEscape)}|[^\x23\n]*+\x23`;
 /** Matches a target without unusual spellings. Most targets are like that, and skip the other tests of `FLAGS`. */
 const IS_USUAL = String.raw`(?![^?\n]*?/[/;])(?=(?:[^?\n%\\.\x23]++|(?<![/;])\.)*+(?:\?[^\x23\n]*+)?+\n)`;
@@ -49,6 +64,7 @@ const FLAGGED: Spelling[] = [
   ...[SPELLINGS.onlyParameter, SPELLINGS.encodedSemicolon],
 ];
 const spellingFlag = (spelling: Spelling): number => FLAGGED.indexOf(spelling) + 2;
+/** Sets the flags for a target. It consumes no text. */
 const FLAGS = `(?>${IS_USUAL}|${[HAS_PROBLEM, ...FLAGGED.map(inPath)]
   .map((condition) => `(?:(?=${condition})()|)`)
   .join('')})`;
@@ -70,8 +86,8 @@ export function httpBranch(clause: Clause<HttpRule>, condition = ''): Branch {
 }
 
 /**
- * Builds a branch. With `isCompact` it is smaller, but fails on more long values and on most paths with an encoded
- * slash.
+ * Builds a branch. `isCompact` is for a clause whose normal branch is too large for PCRE. The compact branch is
+ * smaller, but allows less: it fails on more long values, and on most paths with an encoded slash.
  */
 function toBranch({ rule, match }: Clause<HttpRule>, condition: string, isCompact: boolean): Branch {
   const { method, host } = match;
@@ -96,25 +112,26 @@ function toBranch({ rule, match }: Clause<HttpRule>, condition: string, isCompac
 }
 
 /**
- * Returns the tokens for the request target. A rule's path has two patterns, for targets with and without an encoded
- * slash. Their common start stays in separate tokens, so that combine.ts can share it among branches. The last token
- * fails if the flag of a refused spelling is set, and otherwise chooses between the rest of the two patterns.
+ * Returns the tokens for the request target. A rule's path has two patterns: `plain` for targets without an encoded
+ * slash (`%2F`), and `encoded` for those with one. Their common start stays in separate tokens, so that combine.ts can
+ * share it among branches. The last token fails if the flag of a refused spelling is set, and otherwise chooses between
+ * the rest of the two patterns.
  */
 function targetTokens(rule: HttpRule, isCompact: boolean): string[] {
   const target = compileTarget(rule);
   if (target === undefined) return [ANY_LINE];
   const plain = lineTokens(lineToPcre(target.plain, isCompact));
-  const written = lineTokens(lineToPcre(target.encoded, isCompact));
-  const isSame = written.join('') === plain.join('');
-  const isRefused = !isSame && (isCompact || written[0] === String.raw`(?!)\n`);
-  const encoded = isRefused ? [...plain.slice(0, -1), '(?!)'] : written;
-  const shared = plain.findIndex((token, at) => token !== encoded[at] || at === plain.length - 1);
-  const [ofPlain, ofEncoded] = [plain, encoded].map((tokens) => tokens.slice(shared).join(''));
+  const fullEncoded = lineTokens(lineToPcre(target.encoded, isCompact));
+  const isSame = fullEncoded.join('') === plain.join('');
+  const refusesEncodedSlash = !isSame && (isCompact || fullEncoded[0] === String.raw`(?!)\n`);
+  const encoded = refusesEncodedSlash ? [...plain.slice(0, -1), '(?!)'] : fullEncoded;
+  const sharedCount = plain.findIndex((token, at) => token !== encoded[at] || at === plain.length - 1);
+  const [ofPlain, ofEncoded] = [plain, encoded].map((tokens) => tokens.slice(sharedCount).join(''));
   const rest = isSame ? ofPlain : `(?(${spellingFlag(SPELLINGS.encodedSlash)})${ofEncoded}|${ofPlain})`;
   const flags = [1, ...target.refused.filter((each) => FLAGGED.includes(each)).map(spellingFlag)];
   return [
     ...target.refused.filter((each) => !FLAGGED.includes(each)).map((each) => `(?!${inPath(each)})`),
-    ...plain.slice(0, shared),
+    ...plain.slice(0, sharedCount),
     `${flags.map((flag) => `(?(${flag})(?!))`).join('')}${rest}`,
   ];
 }

@@ -1,6 +1,11 @@
 /**
- * The failures that end a request or handshake regardless of the rules. HAProxy logs only the short name, such as
- * `trust`, and the agent puts its text into the record. Error pages show the same text to the client.
+ * Explains to users why a request or TLS handshake has failed in weir's proxy, HAProxy, when no rule is the reason: for
+ * example, because the server's certificate has expired. Each such "cause" has a short name, such as `trust`, and a
+ * text.
+ *
+ * This file generates the lines of HAProxy's configuration that log the short name, and that show the text to the
+ * client on an error page. `withCause` later turns the logged name into the reason in the request's record, which
+ * `weir observe` shows.
  */
 import { REASON_NOT_TLS } from '../../../base/core/index.ts';
 import type { RequestRecord } from '../engine.ts';
@@ -50,7 +55,10 @@ export function note(cause: Cause): string {
   return `set-var(txn.cause) str(${cause})`;
 }
 
-/** Returns rules that refuse a request, and close a connection with HTTP/1. */
+/**
+ * Returns the rules that refuse a request with the text of a cause. With HTTP/1, they also close the connection.
+ * `condition` starts with `if` or `unless`.
+ */
 export function refuse(cause: Cause, status: number, condition: string): string[] {
   return [
     `http-request ${note(cause)} ${condition}`,
@@ -75,8 +83,11 @@ export function failureAnswers(): string[] {
 }
 
 /**
- * Adds the reason to a record; `field` is the logged value of `CAUSE`. A connection that is not TLS was allowed unless
- * a rule has decided on it (`isDecided`). A server with a wrong certificate turns the verdict into a denial.
+ * Returns the record with the text of a cause as its reason. `field` is the logged value of `CAUSE`, and `isDecided`
+ * says whether a user's rule has given the verdict. Some causes also correct the record:
+ * - A request that never reached the server has sent no secrets.
+ * - A connection that is not TLS, and on which no rule has decided, has passed.
+ * - A request to a server with a wrong certificate counts as denied.
  */
 export function withCause(record: RequestRecord, field: string, isDecided: boolean): RequestRecord {
   const [cause = ''] = field.split('=', 1);

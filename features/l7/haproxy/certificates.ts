@@ -1,9 +1,14 @@
 /**
- * Writes certificates to files for the next start of HAProxy, and keeps the crt-lists of the running process up to
- * date. A slot is one listener of a proxy, with the rules for its connections (features/l7/engine.ts).
+ * Gives HAProxy the certificates that it shows to containers when it intercepts their TLS. Names come and go with DNS
+ * answers, and restarting HAProxy would close idle connections. So this file adds and deletes certificates in the
+ * running process, and also writes them to files for HAProxy's next start.
  *
- * A crt-list is HAProxy's list of the certificates of a listener, from which it chooses by server name. An update calls
- * `write`, then `add` before the maps change, and `removeOthers` after that. So no name leads to a missing certificate.
+ * A "list" is a crt-list: the certificates of one listener, from which HAProxy chooses by server name. All clients
+ * share the lists `list0`, `list1` and so on. Some slots (numbered listeners, each for one combination of rules) also
+ * have a list of their own; see terminating.ts.
+ *
+ * An update calls `write`, then `add`, then changes the maps that lead names to listeners, and then calls
+ * `removeOthers`. In this order, no name ever leads to a listener that lacks its certificate.
  */
 import { readdirSync, rmSync } from 'node:fs';
 import { type ProxyFiles, SHARED } from '../process.ts';
@@ -14,8 +19,8 @@ import { slotListName, TERMINATING_SLOTS } from './terminating.ts';
 import { filesIn, listName, type TlsSetup } from './tls-setup.ts';
 
 /**
- * HAProxy cannot delete the first certificate of a crt-list. So each list starts with a copy, for a name that no client
- * sends.
+ * HAProxy cannot delete the first certificate of a crt-list. So each list starts with a placeholder that can stay: a
+ * copy of a real certificate, for a name that no client sends.
  */
 const FIRST = { file: 'first.pem', name: 'first.invalid' };
 /** The slots of the listeners that terminate TLS themselves (terminating.ts), by the name of their list. */
@@ -38,13 +43,13 @@ export class Certificates {
   /** The entries that each list should have, by the name of the list. */
   #wanted = new Map<string, Entries>();
   /** The files that must not be deleted although no list has them, because HAProxy's configuration names them. */
-  #kept = new Set<string>();
+  #filesInConfig = new Set<string>();
   /** The names of the PEM files in the working folder; undefined until the folder is read. */
   #files: Set<string> | undefined;
   /** The content of `FIRST.file`. The file is rewritten when this changes, so that it does not keep a deleted key. */
-  #first: string | undefined;
+  #firstText: string | undefined;
   /** The lists whose entries in the process may differ from the wanted ones. */
-  #changed = new Set<string>();
+  #changedLists = new Set<string>();
   /** The lists that the process with this ID has loaded; undefined if they are not known. */
   #loaded: { pid: number | undefined; lists: Loaded } | undefined;
 
@@ -54,29 +59,34 @@ export class Certificates {
     this.#wanted = new Map();
   }
 
-  /** Writes the files of a plan, and notes which lists have changed. It does not change the running process. */
+  /**
+   * Writes the certificates and lists of `plan` to files, and notes which lists have changed. `setup` says which files
+   * HAProxy's configuration names. The running process is not changed.
+   */
   write(process: ProxyFiles, plan: InterceptionPlan, setup: TlsSetup): void {
     this.#files ??= new Set(readdirSync(process.path('')).filter((name) => name.endsWith('.pem')));
-    this.#kept = new Set(filesIn(setup));
+    this.#filesInConfig = new Set(filesIn(setup));
     const origins = [...plan.origins, ...plan.spareOrigins].flatMap(({ authority, client }) => [
       authority,
       client,
     ]);
     for (const file of [...plan.certificates, ...origins])
-      if (file !== undefined && this.#kept.has(file.name)) this.#save(process, file);
+      if (file !== undefined && this.#filesInConfig.has(file.name)) this.#save(process, file);
     for (let at = 0; at < setup.lists; at++) this.#writeList(process, listName(at), plan.lists[at]);
     for (const [list, slot] of SLOT_LISTS) this.#writeList(process, list, plan.slotLists.get(slot));
   }
 
-  /** Whether the process is known to have all lists as they should be, except those of terminating listeners. */
+  /**
+   * Whether the pending changes concern only the lists of single slots. False if it is unknown what the process has.
+   */
   changesOnlySlotLists({ pid }: ProxyFiles): boolean {
     if (this.#loaded === undefined || this.#loaded.pid !== pid) return false;
-    return [...this.#changed].every((list) => SLOT_LISTS.has(list));
+    return [...this.#changedLists].every((list) => SLOT_LISTS.has(list));
   }
 
   /** Loads the missing certificates into the running process, and adds them to their lists. */
   async add(process: ProxyFiles, control: Control): Promise<void> {
-    await this.#change(process, control, async (list, loaded, lists) => {
+    await this.#forChangedLists(process, control, async (list, loaded, lists) => {
       for (const [name, entry] of this.#wanted.get(list) ?? []) {
         if (loaded.has(name)) continue;
         if (![...lists.values()].some((other) => other.has(name))) await load(control, entry.file);
@@ -88,7 +98,7 @@ export class Certificates {
 
   /** Deletes the certificates that are no longer needed, and their files. */
   async removeOthers(process: ProxyFiles, control: Control): Promise<void> {
-    await this.#change(process, control, async (list, loaded) => {
+    await this.#forChangedLists(process, control, async (list, loaded) => {
       for (const name of loaded) {
         if (this.#wanted.get(list)?.has(name) === true || name === FIRST.file) continue;
         await control.expect(`del ssl crt-list ${SHARED}/${list} ${SHARED}/${name}`, /deleted/);
@@ -97,10 +107,10 @@ export class Certificates {
         loaded.delete(name);
       }
     });
-    this.#changed.clear();
+    this.#changedLists.clear();
     const wanted = [...this.#wanted.values()];
     for (const name of this.#files ?? []) {
-      if (this.#kept.has(name) || wanted.some((entries) => entries.has(name))) continue;
+      if (this.#filesInConfig.has(name) || wanted.some((entries) => entries.has(name))) continue;
       rmSync(process.path(name), { force: true });
       this.#files?.delete(name);
     }
@@ -112,15 +122,15 @@ export class Certificates {
     const entries = certificateEntries(files);
     if (list === listName(0)) {
       const first = entries.get(FIRST.file)?.file.text;
-      if (first !== undefined && first !== this.#first) this.#files?.delete(FIRST.file);
-      this.#first = first;
+      if (first !== undefined && first !== this.#firstText) this.#files?.delete(FIRST.file);
+      this.#firstText = first;
     }
     for (const { file } of entries.values()) this.#save(process, file);
     process.writeLater(list, () =>
       Array.from(entries.values(), (entry) => `${certificateLine(entry)}\n`).join(''),
     );
     this.#wanted.set(list, entries);
-    this.#changed.add(list);
+    this.#changedLists.add(list);
   }
 
   #save(process: ProxyFiles, { name, text }: PemFile): void {
@@ -128,19 +138,22 @@ export class Certificates {
     this.#files?.add(name);
   }
 
-  /** Calls `run` for each list that may have changed, with its files in the process and those of all lists. */
-  async #change(
+  /**
+   * Calls `run` for each list that may have changed. `loaded` has the files that the process has in this list, and
+   * `run` must keep it up to date. `lists` has the same for all lists.
+   */
+  async #forChangedLists(
     { pid }: ProxyFiles,
     control: Control,
     run: (list: string, loaded: Set<string>, lists: Loaded) => Promise<void>,
   ): Promise<void> {
     const known = this.#loaded?.pid === pid ? this.#loaded?.lists : undefined;
     const lists: Loaded = known ?? new Map();
-    if (known === undefined) this.#changed = new Set(this.#wanted.keys());
+    if (known === undefined) this.#changedLists = new Set(this.#wanted.keys());
     this.#loaded = undefined; // After an error, the next call reads the lists from the process again.
-    for (const list of this.#changed)
+    for (const list of this.#changedLists)
       if (!lists.has(list)) lists.set(list, await listFiles(control, `${SHARED}/${list}`));
-    for (const list of this.#changed) await run(list, lists.get(list)!, lists);
+    for (const list of this.#changedLists) await run(list, lists.get(list)!, lists);
     this.#loaded = { pid, lists };
   }
 }

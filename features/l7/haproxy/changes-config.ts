@@ -1,11 +1,16 @@
 /**
- * The part of HAProxy's configuration that changes headers. It carries out the map results that changes.ts writes. A
- * site is a group of intercepted names with the same rules.
+ * The part of HAProxy's configuration that changes the headers of an allowed request. weir needs that to put a secret,
+ * such as an API key, into a container's requests, and for policy rules that add, replace or delete a header.
  *
- * `txn.result` has the verdict, and starts with `MARK` if headers may change. Each further lookup (a step) puts its
- * result into `txn.changes`: tokens such as `/d6869.`, which deletes the header `hi`. HAProxy takes the name of a
- * header only from its configuration, so there are rules for each changeable name. A name that starts with `IN_QUERY`
- * is a query parameter.
+ * Which headers change is not in the configuration, but in maps (lookup tables) that changes.ts writes. If the
+ * request's verdict in `txn.result` starts with `MARK`, the rules generated here look the request up in those maps.
+ * Each lookup (a "step") puts its result into `txn.changes`. A result consists of "tokens", each with a letter for the
+ * action and a header's name in hex: `/d6869.` deletes the header `hi`.
+ *
+ * HAProxy takes the name of a header only from its configuration, so there are rules for each changeable name, which
+ * test for that name's tokens. A name that starts with `IN_QUERY` stands for a query parameter instead of a header.
+ *
+ * A "site" is a group of server names whose TLS the proxy decrypts, and which have the same rules.
  */
 import { IN_QUERY } from '../../../policy/index.ts';
 import { SHARED } from '../process.ts';
@@ -32,12 +37,16 @@ const IS_TRACE = '{ method -m str -i TRACE }';
 const HAS_CHANGES = '{ var(txn.changes) -m found }';
 const HAS_NOTES = '{ var(txn.notes) -m found }';
 
-/** The new header value in a result that starts with `SINGLE`. Only the last token of such a result has a value. */
+/**
+ * The new header value in a result that only replaces one header, and so starts with `SINGLE`. Only the last token of
+ * such a result has a value.
+ */
 const SINGLE_VALUE = '%[var(txn.changes),field(-1,=),rtrim(.),ub64dec]';
 
 /**
- * Returns the converters that look up the result of a step, given the name of the step. The first lookup finds the
- * clause, and the second its changes. If either has no match, the result refuses the request.
+ * Returns the converters that look up the result of a step, given the name of the step. The first lookup finds which of
+ * the user's rules fits the request, and the second finds that rule's changes. If either has no match, the result
+ * refuses the request.
  */
 function stepLookup(map: string): string {
   return `concat(,txn.key)${`,map_regm(${map},${refusal('work')})`.repeat(2)}`;
@@ -46,7 +55,8 @@ function stepLookup(map: string): string {
 /**
  * Returns the first rules of `changeLookups`, which a section may also run earlier as a fast path. They look up the
  * first step of a request whose result has `MARK`, and allow the request if its only change is to replace one header.
- * Only the backend of a site passes `names`.
+ * Only the backend of a site passes `names`, the changeable headers. It then also looks in `SECRETS_MAP`, for changes
+ * that all requests to the site get, and replaces the header itself.
  */
 export function singleChange(map: string, names?: readonly string[]): string[] {
   const isDue = `!${HAS_CHANGES} ${IS_MARKED}`;
@@ -62,8 +72,8 @@ export function singleChange(map: string, names?: readonly string[]): string[] {
 
 /**
  * Returns the rules that look up a request's header changes, after the lookups of its verdict. They remove `MARK` from
- * the result, or turn the result into a denial. They may allow a request without an Upgrade header early. That would
- * skip the `changeRules` of the same section, so a backend passes the `names` that it gives to `changeRules`.
+ * the verdict, or turn the verdict into a denial. They may allow a request without an Upgrade header early, which skips
+ * the `changeRules` of the same section. So a backend that has `changeRules` must pass the same `names` here.
  */
 export function changeLookups(map: string, names?: readonly string[]): string[] {
   // A result that starts with `+` names the next step, whose result is put before it.
@@ -84,7 +94,7 @@ export function changeLookups(map: string, names?: readonly string[]): string[] 
  * case.
  */
 export function changeRules(names: readonly string[]): string[] {
-  const several = names.flatMap((name) => {
+  const rulesForSeveralChanges = names.flatMap((name) => {
     const start = `${token(TOKEN.add, name)}=`;
     if (name.startsWith(IN_QUERY)) return setRules(name, valueAfter(`regsub(^.*${start},)`), hasToken(start));
     return [
@@ -92,7 +102,11 @@ export function changeRules(names: readonly string[]): string[] {
       `http-request add-header ${quoted(name)} ${valueAfter(`regsub(^.*${start},)`)} if ${hasToken(start)}`,
     ];
   });
-  return [`http-request allow unless ${HAS_CHANGES}`, ...singleRules(names, 'txn.changes'), ...several];
+  return [
+    `http-request allow unless ${HAS_CHANGES}`,
+    ...singleRules(names, 'txn.changes'),
+    ...rulesForSeveralChanges,
+  ];
 }
 
 /** Returns the rules that replace a single header and allow the request. `variable` must start like `txn.changes`. */

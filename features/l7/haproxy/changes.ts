@@ -1,19 +1,27 @@
 /**
- * Translates header changes into map lines. They are in the same map as the rules, so that one commit replaces both. A
- * site is a group of intercepted names with the same rules. A clause is one alternative of an L7 rule, such as
- * `GET /public/.*` (policy/requests/filter.ts).
+ * Tells HAProxy which headers to change in an allowed request: to insert a secret such as an API key (the label
+ * `weir.secrets`), or because a policy rule adds, replaces, deletes or logs a header that does not match. This file
+ * writes these changes as lines of a map, HAProxy's lookup table from patterns to results. changes-config.ts carries
+ * the results out. The lines are in the same map as the rules, so that one update replaces both.
  *
- * An allowed request takes further lookups (steps), usually one for each header. HAProxy cannot tell a pattern that
- * does not match from one on which PCRE gives up. So a step has one pattern, which matches every request and names the
- * clause that fits; without a match, the request is refused. A second lookup leads from the clause to the result.
+ * - The "key" is the text that HAProxy builds from a request, and matches against the patterns.
+ * - A "clause" is one alternative of a rule, such as `GET /public/.*`. A "branch" is the part of a pattern for a
+ *   clause.
+ * - A "site" is a group of server names whose TLS the proxy decrypts, and which have the same rules.
  *
- * A result starts with `+` and the name of the next step, if one follows. Then come tokens, each a letter of `TOKEN`
+ * An allowed request takes further "steps", usually one for each header. A step has two lookups. The first finds the
+ * clause that fits the request, and the second leads from that clause to the result. HAProxy cannot tell a pattern that
+ * does not match from one on which PCRE gives up. So the first lookup has one pattern, which also matches if no clause
+ * fits; without a match, the request is refused.
+ *
+ * A result starts with `+` and the name of the next step, if one follows. Then come "tokens", each a letter of `TOKEN`
  * and a name in hex: `/d6869.` deletes the header `hi`. The token that adds a header also has `=VALUE`, in base64url.
  * If the only change is to replace one header, as with most secrets, the result starts with a token of `SINGLE` and
  * that name, which no later token repeats. The request then takes a shorter path through the configuration.
  *
  * Most sites set the same secrets in every request. Their result needs no pattern, so it is in a separate map, where
- * HAProxy finds it by the ID of the rules. If that line is missing, the first step has no match, and refuses the request.
+ * HAProxy finds it by the ID of the rules. If that line is missing, the first step has no match, and refuses the
+ * request.
  */
 import {
   AMBIGUOUS_PATH,
@@ -37,6 +45,7 @@ export const SINGLE = '*';
 export const MAX_STEPS = 48;
 /** The limit of headers whose changes depend on the request, for one set of rules. */
 const MAX_HEADERS = 16;
+/** The reasons for which a request that the rules allow is refused when its headers are to be changed. */
 export const REFUSALS = {
   trace: 'the answer to TRACE would show a secret',
   work: 'the request is too large for a pattern of the rules that change headers',
@@ -84,8 +93,9 @@ export function stepName(at: number): string {
 }
 
 /**
- * Returns the map lines for the header changes of a set of rules. `id` is the first line of the key. The lines contain
- * secrets.
+ * Returns the map lines for the header changes of the client's and the server's rules (`sides`), and of the secrets in
+ * `headers`. `id` is the first line of the key. If the changes exceed a limit, the lines refuse every request. The
+ * lines contain secrets.
  */
 export function changeLines(id: string, sides: Sides, headers: readonly SecretHeader[] = []): ChangeLines {
   // Secrets without paths are set in every request, and override what the rules do with the same header.
@@ -97,12 +107,13 @@ export function changeLines(id: string, sides: Sides, headers: readonly SecretHe
   if (choices.length === 0 && always.length === 0) return { lines: [], problems: [], mark: '' };
   const usable = choices.filter((each) => each !== undefined);
   const steps = usable.flatMap(({ patterns }) => patterns).length;
-  const fits = usable.length === choices.length && usable.length <= MAX_HEADERS && steps <= MAX_STEPS;
+  const isWithinLimits =
+    usable.length === choices.length && usable.length <= MAX_HEADERS && steps <= MAX_STEPS;
   const found =
     usable.length === 0
       ? { lines: [], fixed: lastResult(always, true) }
       : { lines: stepLines(id, usable, always) };
-  if (fits && [...found.lines, found.fixed ?? ''].every(({ length }) => length <= MAX_LINE))
+  if (isWithinLimits && [...found.lines, found.fixed ?? ''].every(({ length }) => length <= MAX_LINE))
     return { ...found, problems: [], mark: MARK };
   const problem = `${REFUSALS.rules}, so their requests are denied; they can name ${MAX_HEADERS} headers for one port`;
   return { lines: fixedLines(id, refusal('rules')), problems: [problem], mark: MARK };
@@ -149,14 +160,15 @@ function stepLines(id: string, headers: readonly Choices[], always: readonly Hea
 
 /**
  * Returns the actions, grouped by header and ordered by precedence: the secrets of the label, then the clauses from
- * last to first. Actions that only log form groups of their own.
+ * last to first. Actions that only log form groups of their own. Changes of the headers in `fixed` are left out,
+ * because a secret replaces these headers in every request.
  */
 function headerActions(
   sides: Sides,
   headers: readonly SecretHeader[],
   fixed: ReadonlySet<string>,
 ): Action[][] {
-  const steps = new Map<string, Action[]>();
+  const byHeader = new Map<string, Action[]>();
   const actions: Action[] = [
     ...httpClauses(sides).flatMap(({ match: clause }) =>
       ruleHeaderMatches(clause).map((match) => ({ clause, match })),
@@ -170,9 +182,9 @@ function headerActions(
     const isLog = mismatch === 'LOG';
     if (mismatch === undefined || (!isLog && fixed.has(name))) continue;
     const key = `${isLog} ${name}`;
-    steps.set(key, [action, ...(steps.get(key) ?? [])]);
+    byHeader.set(key, [action, ...(byHeader.get(key) ?? [])]);
   }
-  return [...steps.values()];
+  return [...byHeader.values()];
 }
 
 /** Returns the patterns that choose among the actions on one header, or undefined if a clause is too large. */

@@ -1,16 +1,21 @@
 /**
- * The section of HAProxy's configuration that sends the body of a request to the checker, through HAProxy's filter
- * SPOE. A slot is one listener of a proxy, with the rules for its connections (features/l7/engine.ts). The checker is
- * the process that lists the operations in the body of a request for HAProxy (features/l7/checker/checker.ts).
+ * The section of HAProxy's configuration that has the body of a request examined. Users' rules can depend on the
+ * operations in a body, such as a GraphQL mutation or the branches of a git push, which HAProxy cannot parse. So this
+ * section sends the body to the "checker", a separate process (features/l7/checker/checker.ts), through SPOE, HAProxy's
+ * filter for calling external programs.
  *
- * Only the requests that need it come here, over a Unix socket. The section adds the checker's answer as a header, and
- * sends the request back to an additional listener of its frontend, which decides and logs as usual. The PROXY protocol
- * carries the addresses, the slot and the server name:
+ * Only the requests that need the checker come here, over a Unix socket (body-config.ts chooses them). The section adds
+ * the checker's answer as a header, and sends the request back to an additional listener of its frontend, which decides
+ * and logs as usual:
  *
  *     client ─► frontend ─► check ─► frontend again ─► server
  *
- * The filter cannot be in the sections that connect to servers. HAProxy never ends or logs a stream with a filter after
- * a rule has rejected its response, and `unansweredRules` rejects responses.
+ * On the way, the PROXY protocol carries the addresses, the server name and the "slot": the number of the listener at
+ * which the request first arrived, which selects its rules.
+ *
+ * This detour is needed because the filter cannot be in the sections that connect to servers. HAProxy never ends or
+ * logs a stream with a filter after a rule has rejected its response, and those sections do reject responses
+ * (`unansweredRules` in answers-config.ts).
  */
 import { CHECKER_FOLDER, SPOP_SOCKET } from '../checker/sockets.ts';
 import { SHARED } from '../process.ts';
@@ -38,10 +43,10 @@ spoe-group body
   messages body
 `;
 
+/** The condition that the request is already denied, and its operations are only needed to report it. */
 const IS_FOR_RECORD = '{ var(txn.purpose) -m str record }';
 /**
- * The condition to wait for a body that only the record needs: it fits into the buffer, and the client is about to send
- * it.
+ * The condition to wait for the body of such a request: it fits into the buffer, and the client is about to send it.
  */
 const IS_BODY_COMING = '!{ req.fhdr(expect) -m found } !{ req.hdr_val(content-length) gt 61440 }';
 

@@ -1,13 +1,16 @@
 /**
- * Joins branches into few patterns. HAProxy tries the lines of a map in turn, so a line for each clause would be slow.
- * A clause is one alternative of an L7 rule, such as `GET /public/.*` (policy/requests/filter.ts).
+ * Keeps HAProxy fast when users have many rules on requests. HAProxy matches a text that describes the request, the
+ * "key", against the PCRE patterns of a map, one line after the other. A line for each alternative of a rule, such as
+ * `GET /public/.*`, would be slow. So each alternative becomes a "branch", a piece of a pattern (branch.ts), and this
+ * file joins many branches into one pattern, as a prefix tree.
  *
- * The record of a request must still name the rule that matched. A pattern cannot return a number, but it can capture
- * text. So every key contains `OFFSET_LINE`, a line of 100 times `x`, and each branch captures as many of these
- * characters as its rule's number is above that of the pattern's first rule.
+ * The log must still name the rule that matched. A pattern cannot return a number, but it can capture text. So every
+ * key contains `OFFSET_LINE`, a line of 100 times `x`, and each branch captures as many of these characters as its
+ * rule's number is above that of the pattern's first rule.
  *
  * For example, in a pattern for the rules 2 and 4, the branch of rule 2 ends with `(x{0})`, and that of rule 4 with
- * `(x{2})`. The result `Aai2xx` then means rule 2 + 2 = 4, which records.ts computes.
+ * `(x{2})`. HAProxy appends the capture to the line's result, which ends with the first rule's number. A logged result
+ * that ends with `2xx` thus means rule 2 + 2 = 4, which records.ts computes.
  */
 
 export interface Branch {
@@ -68,7 +71,9 @@ export function isTooLarge(branch: Branch): boolean {
   return branchSize(branch) > MAX_SIZE;
 }
 
-/** Returns whether a branch can join a pattern. Its rule must be within the length of `OFFSET_LINE` after the first. */
+/**
+ * Returns whether a branch can join the pattern of `members`. `OFFSET_LINE` must be long enough to express its rule.
+ */
 function hasRoom(members: readonly Branch[], { rule }: Branch): boolean {
   const offset = rule - (members[0]?.rule ?? rule);
   return members.length < MAX_BRANCHES && offset >= 0 && offset <= OFFSET_LINE.length;
@@ -105,19 +110,22 @@ function groupBranches(branches: readonly Branch[], depth: number): { token?: st
   return groups;
 }
 
-/** Returns an upper limit for the bytes that a branch adds to the text of a pattern and to its code. */
+/**
+ * Returns an upper limit for the bytes that a branch adds to a pattern: to its text, or to the code that PCRE compiles
+ * from it, whichever is larger.
+ */
 function branchSize({ tokens, conditions }: Branch): number {
   const text = tokens.join('') + conditions;
   if (text.length > MAX_SIZE) return Infinity;
-  const outer: number[] = [];
+  const enclosingSizes: number[] = [];
   let size = 40;
   for (const [part, min = '1', max = '1'] of text.matchAll(PART)) {
     if (part === '(') {
-      if (outer.push(size) > MAX_DEPTH) return Infinity;
+      if (enclosingSizes.push(size) > MAX_DEPTH) return Infinity;
       size = 14;
     } else if (part.startsWith(')')) {
       // PCRE copies a group for each counted repeat.
-      size = (outer.pop() ?? 0) + size * Math.max(1, Number(max === '' ? min : max));
+      size = (enclosingSizes.pop() ?? 0) + size * Math.max(1, Number(max === '' ? min : max));
     } else if (part.startsWith('[')) size += 33;
     else size += part.startsWith('{') ? 6 : 2;
   }

@@ -1,11 +1,17 @@
 /**
- * Generates HAProxy's configuration; see docs/design/haproxy.md and example/haproxy.cfg. Any change of this text needs
- * a new process, which closes idle connections. So the rules are in maps, and affect the text only through the options
- * `changedNames` and `tls`. A slot is one listener of a proxy, with the rules for its connections
- * (features/l7/engine.ts).
+ * Generates haproxy.cfg. weir's eBPF programs cannot read HTTP or TLS, so they redirect a connection with rules such as
+ * `GET /public/.*` to HAProxy, which allows or denies each request. docs/design/haproxy.md explains the design, and
+ * example/haproxy.cfg shows the result.
  *
- * `so_name` is the name of a listener, which is the number of its slot. A request's "key" is the text that the patterns
- * in the maps match (branch.ts).
+ * Any change of this text needs a new HAProxy process, which closes idle connections. So the users' rules are not in
+ * the text, but in maps: lookup tables that the agent changes in the running process. The configuration only builds a
+ * text from each request, the "key", looks it up in a map of patterns (maps.ts), and acts on the result. Rules affect
+ * the configuration only through the options `changedNames` and `tls`.
+ *
+ * A "slot" is a numbered listener of the proxy, for one combination of a client's egress rules and a server's ingress
+ * rules (features/l7/engine.ts). Each listener is named after the number of its slot, which HAProxy's `so_name`
+ * returns. This file has the global settings and the frontends of the slots; the other files named *-config.ts add the
+ * rest.
  */
 import { SLOTS } from '../engine.ts';
 import { connectionLimits, HELLO_MS, MAX_HEADERS } from '../limits.ts';
@@ -33,16 +39,18 @@ import {
 import { threadSets } from './threads.ts';
 import type { TlsSetup } from './tls-setup.ts';
 
+/** The file name of the socket on which the agent sends commands to HAProxy. */
 export const SOCKET = 'control.sock';
 /** Time that a replaced process has for its requests, WebSockets and TLS connections. */
 export const FINISH_MS = 86_400_000;
 
-/** Converts the number of a slot into the ID of its rules. */
+/** The HAProxy converter that turns the number of a slot into the ID of its current rules, with which a key starts. */
 const SLOT_RULES = `map_str(${SHARED}/${SLOTS_MAP})`;
 const RULES_ID = `so_name,${SLOT_RULES}`;
 /**
- * An unused section that makes `NAMES_MAP` the first map of the configuration. A DNS answer waits for a command on this
- * map, and HAProxy finds it by a linear search through all maps and conditions, in the order of their first use.
+ * An unused section that makes `NAMES_MAP` the first map of the configuration, to shorten DNS lookups. A container gets
+ * the DNS answer for a name whose TLS is intercepted only after the name is added to this map. For that command,
+ * HAProxy searches all maps and conditions one by one, in the order of their first use.
  */
 const NAMES_FIRST = section('backend names', [`acl first str(),map_str(${SHARED}/${NAMES_MAP}) -m found`]);
 
@@ -50,12 +58,14 @@ export interface ConfigOptions {
   /** HAProxy's version, such as 2.6.12. */
   version: string;
   hasIpv6: boolean;
+  /** Whether the log contains the values of headers and queries. */
   recordsValues: boolean;
   /** The limit of open files. */
   maxFiles: number;
   threads: number;
   /** The names of the headers that HAProxy must be able to change. */
   changedNames: readonly string[];
+  /** The certificates and TLS settings that the configuration must name for intercepted TLS. */
   tls: TlsSetup;
 }
 
@@ -69,16 +79,19 @@ export function haproxyConfig(options: ConfigOptions): string {
     threads: threadSets(options.threads).usual,
     frontends: [SITES, ...Array.from({ length: MAP_COUNTS.http }, (_, at) => mapName('http', at))],
   });
-  return [common(options), ...check, ...frontends, ...sites, ''].join('\n');
+  return [sharedSections(options), ...check, ...frontends, ...sites, ''].join('\n');
 }
 
 /**
- * Returns the global section and the defaults. 24 days is the longest timeout. It also has the shared backends.
- * `clients` and `slots` only hold the counters for connection limits, and `tcp` relays TLS that is not intercepted.
- * `server original 0.0.0.0` connects to the address that the client had chosen, and `usesrc clientip` keeps the
- * client's address as the source.
+ * Returns the global section, the defaults and the backends that all slots share. 24 days is the longest timeout that
+ * HAProxy accepts.
+ *
+ * The backends `clients` and `slots` only hold the counters for connection limits. `tcp` relays TLS that is not
+ * intercepted. `detour` leads to the check of request bodies (body-config.ts). `h1` and `h2` send allowed requests on,
+ * and so does `patient`, for clients that close their sending side early. `server original 0.0.0.0` connects to the
+ * address that the client had chosen, and `usesrc clientip` keeps the client's address as the source.
  */
-function common(options: ConfigOptions): string {
+function sharedSections(options: ConfigOptions): string {
   // Lax parsing accepts targets with non-ASCII bytes. `REFUSE_INVALID` restores the checks that it turns off.
   const lax = isAtLeast(options.version, '3.1') ? 'accept-unsafe-violations-in-http' : 'accept-invalid-http';
   // By default, these versions may yield between two rules, and `awaitThreads` would take such a request for finished.
@@ -135,15 +148,18 @@ ${httpBackend('h2', options, ['server original 0.0.0.0 proto h2'])}
 ${httpBackend('patient', options, ['no option abortonclose', 'server original 0.0.0.0 proto h1'])}`;
 }
 
-function httpBackend(name: string, { version, changedNames }: ConfigOptions, own: string[]): string {
+function httpBackend(name: string, { version, changedNames }: ConfigOptions, ownLines: string[]): string {
   return section(`backend ${name}`, [
     ...HTTP_BACKEND,
     ...unansweredRules(version),
     ...changeRules(changedNames),
-    ...own,
+    ...ownLines,
   ]);
 }
 
+/**
+ * Returns the frontend for all slots whose rules are in the file `map`. The frontend has the same name as that file.
+ */
 function frontend(kind: HaproxyKind, map: string, options: ConfigOptions): string {
   const { first, count } = SLOTS[kind];
   const slots = Array.from({ length: count }, (_, at) => first + at).filter((n) => mapName(kind, n) === map);
@@ -159,12 +175,13 @@ function frontend(kind: HaproxyKind, map: string, options: ConfigOptions): strin
   return section(`frontend ${map}`, lines);
 }
 
+/** Returns the rules that decide on a plain HTTP request, and choose its backend. */
 function httpRules(map: string, threads: string): string[] {
   return [
     ...HTTP_FRONTEND,
     'option http-ignore-probes',
     'tcp-request session set-var(sess.slot) so_name',
-    // A request that returns from the checker of bodies has its slot in the header of the PROXY protocol.
+    // A request that returns from the check of its body has its slot's number in the header of the PROXY protocol.
     'tcp-request session set-var(sess.slot) fc_pp_unique_id',
     ...againRules(map, threads),
     keyRule(`var(sess.slot),${SLOT_RULES}`),
@@ -218,9 +235,10 @@ function tlsRules(map: string): string[] {
   ];
 }
 
-// HAProxy sends the names of headers in lower case, and cannot keep their spelling. These get their usual one, for
-// programs that compare them exactly.
-
+/**
+ * HAProxy sends the names of headers in lower case, and cannot keep the sender's capitals. These headers get their
+ * usual capitals back, for programs that compare names exactly.
+ */
 export const HEADER_NAMES = `
   Accept Accept-Encoding Accept-Language Accept-Ranges Allow Authorization Cache-Control Connection Content-Disposition
   Content-Encoding Content-Length Content-Range Content-Type Cookie Date ETag Expect Expires Host If-Match

@@ -1,4 +1,8 @@
-/** A client for HAProxy's runtime API, which is served on its control socket. */
+/**
+ * A client for HAProxy's runtime API, which HAProxy serves on a Unix socket, the control socket. With it, the agent
+ * changes the rules (maps) and certificates of its HTTP proxy without a restart, and reads the proxy's counters and its
+ * log of requests.
+ */
 import { once } from 'node:events';
 import { statSync } from 'node:fs';
 import { connect, type Socket } from 'node:net';
@@ -42,15 +46,19 @@ export async function processId(socket: string): Promise<number> {
   return Number(/^Pid: (\d+)$/m.exec(await ask(socket, 'show info'))?.[1]);
 }
 
-/** Returns the keys of a stick table (HAProxy's counters by client or slot) that have at least this many connections. */
+/**
+ * Returns the keys of a stick table (HAProxy's counters, by client address or by listener) that have at least this many
+ * connections.
+ */
 export async function busyKeys(socket: string, table: string, connections: number): Promise<string[]> {
   const lines = await ask(socket, `show table ${table} data.conn_cur ge ${connections}`);
   return [...lines.matchAll(/ key=(?:::ffff:)?(\S+)/g)].map(([, key = '']) => key);
 }
 
 /**
- * Sends commands to HAProxy, which runs them one after the other. DNS answers wait for these commands, and connecting
- * takes longer than a command, so they share one connection in interactive mode.
+ * Sends commands to HAProxy, which runs them one after the other. A container's DNS answer is held until the commands
+ * for its name are done, and connecting takes longer than a command. So all commands share one connection, in HAProxy's
+ * interactive mode.
  */
 export class Control implements Disposable {
   readonly #socket: string;
@@ -58,7 +66,7 @@ export class Control implements Disposable {
   /** The commands that have no answer yet, the oldest first. */
   readonly #waiting: { resolve(answer: string): void; reject(error: Error): void }[] = [];
   /** The start of the next answer. */
-  #text = '';
+  #partialAnswer = '';
 
   constructor(socket: string) {
     this.#socket = socket;
@@ -96,8 +104,8 @@ export class Control implements Disposable {
   }
 
   #receive(chunk: string): void {
-    const answers = (this.#text + chunk).split(PROMPT);
-    this.#text = answers.pop()!;
+    const answers = (this.#partialAnswer + chunk).split(PROMPT);
+    this.#partialAnswer = answers.pop()!;
     for (const answer of answers) this.#waiting.shift()?.resolve(answer.replace(PAYLOAD_PROMPTS, '').trim());
   }
 
@@ -195,7 +203,7 @@ function splitLines(bytes: Buffer): string[] {
 
 /**
  * Reports the lines that are in a ring (HAProxy's log buffer in memory), and then new ones. Resolves when HAProxy ends.
- * If the reader is slow, HAProxy drops lines and later writes their number.
+ * If the reader is slow, HAProxy drops lines, and later logs how many.
  */
 export async function followRing(
   socket: string,

@@ -1,11 +1,17 @@
 /**
- * Translates the entries of `weir.egress-deny` into patterns for the first lookup of a request. HAProxy cannot tell a
- * pattern that does not match from one on which PCRE gives up. So a request passes only by matching a pattern which
- * asserts that none of the entries fits. The checker is the process that lists the operations in the body of a request
- * for HAProxy (features/l7/checker/checker.ts).
+ * Enforces the label `weir.egress-deny` (or `--deny`) in HAProxy. Each "entry" of the label forbids a host, or some
+ * requests to it, by method, path or the operations in the body. This file translates the entries into PCRE patterns,
+ * which HAProxy tests before any rule that allows.
  *
- * The patterns match a request's key, whose lines are the target, the method, the host, a filler and the headers
- * (branch.ts). So `(?:LINE){3}` skips towards the headers.
+ * A denial must not be evaded, which has two consequences:
+ * - HAProxy cannot tell a pattern that does not match from one on which PCRE gives up. So a request passes only by
+ *   matching a pattern which asserts that none of the entries fits.
+ * - A server may take the method, path or host from elsewhere, such as a header that overrides the method. For such a
+ *   request, that part of every entry counts as matching.
+ *
+ * The patterns match the request's "key": a text whose lines are the target, the method, the host, a filler and the
+ * headers (branch.ts). So `(?:LINE){3}` skips towards the headers. If an entry needs the body, the "checker", a
+ * separate process, has listed the body's operations in a last line (body-config.ts).
  */
 import {
   BODY_HEADER,
@@ -24,7 +30,10 @@ import { hasNone } from './body-config.ts';
 import { AUTHORITY, skipTo } from './branch.ts';
 import { isTooLarge } from './combine.ts';
 
-/** In a result, this separator precedes the text of the entry in base64url, which the 403 response quotes. */
+/**
+ * In the result of a map lookup, this separator precedes the text of the matching entry in base64url, which the 403
+ * response quotes.
+ */
 export const BEFORE_ENTRY = ':';
 
 const LINE = String.raw`[^\n]*+\n`;
@@ -85,7 +94,10 @@ function hasHost(names: readonly string[]): string {
   return String.raw`(?(3)|(?=${LINE}${LINE}(?:${hosts})(?::\d*)?\n))`;
 }
 
-/** Returns the pattern for the requests whose body an entry needs. It matches the part of the key after the first line. */
+/**
+ * Returns the pattern for the requests that fit an entry apart from its operations, and whose body must therefore be
+ * read. It matches the part of the key after the first line.
+ */
 export function bodyDenialPattern({ body: _, ...site }: DeniedName): string {
   return `(?i)${FLAGS}${requestPattern(site)}`;
 }
@@ -100,6 +112,7 @@ function mayDo(body: Operations): string {
   return `(?!${hasNoQuery}(?:${hasNoBody}|${hasNone(body)}))`;
 }
 
+/** Returns the pattern for the requests that one entry denies. It needs `FLAGS` before it. */
 function requestPattern({ name, method, path, body }: DeniedName): string {
   return [
     hasHost([name]),

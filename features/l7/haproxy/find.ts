@@ -1,4 +1,7 @@
-/** Finds the HAProxy program, and checks that weir can use its version and build. */
+/**
+ * weir enforces rules on HTTP and TLS with the HAProxy that is installed on the host. This file finds that program, and
+ * checks that weir can use its version and build. Otherwise it tells the user what to install.
+ */
 import { spawnSync } from 'node:child_process';
 import { findProgram, type Program, programFolders } from '../find-program.ts';
 

@@ -1,8 +1,13 @@
 /**
- * Parses HAProxy's error log for intercepted TLS connections that failed in the handshake or without a valid request. A
- * slot is one listener of a proxy, with the rules for its connections (features/l7/engine.ts).
+ * Tells users why a container's TLS connection has failed when weir's proxy tried to intercept (decrypt) it. Most
+ * often, the program in the container does not trust weir's CA. Such a connection has no valid request, so it appears
+ * only in HAProxy's error log. This file defines the format of that log, and turns its lines into the records that
+ * `weir observe` shows.
  *
- * It turns these lines into records, so that users see why a client failed: most often, it does not trust weir's CA.
+ * A "slot" is a numbered listener of the proxy, for one combination of a client's egress rules and a server's ingress
+ * rules (features/l7/engine.ts). Most slots forward an intercepted connection to an internal listener, which does the
+ * handshake. Some have a "terminating" listener that does the handshake itself, and so also fails it for names that the
+ * rules do not allow (terminating.ts).
  */
 import { type RequestRecord, type Slot, UNTRUSTED } from '../engine.ts';
 import { HELLO_MS } from '../limits.ts';
@@ -10,6 +15,7 @@ import { NOT_HTTP } from '../record-text.ts';
 import { type DirectionOf, ENDS, parseEnds, decodeField, SENT_NOTHING } from './records.ts';
 import { isInterceptedAt, withRefusal } from './terminating.ts';
 
+/** The marker at the start of these lines, which share the log with the lines for requests. */
 export const HANDSHAKE = 'handshake';
 /**
  * The fields are: the marker, the time, the slot, the duration of the connection (%Tt) and of its handshake (%Th), the
@@ -58,13 +64,13 @@ export function parseHandshake(line: string, since: number, slots: SlotsInForce)
     direction: slots.directionOf(Number(slot), serverName),
     rule: 0,
   };
-  // The slot is set only once the connection is accepted. Before that, a terminating listener's name is its slot number;
-  // the other listeners have no such name.
+  // HAProxy logs the slot only once it has accepted the connection. Before that, only a terminating listener reveals
+  // the slot, because the listener's name is the slot's number.
   if (slot === '-') {
     const failure = { detail, elapsedMs };
     const terminating = slots.find(Number(ends[ENDS.length]));
     if (terminating !== undefined)
-      return unaccepted({ ...record, direction: 'egress' }, terminating, serverName, failure);
+      return explainTerminatingFailure({ ...record, direction: 'egress' }, terminating, serverName, failure);
     return error.includes('handshake') ? { ...record, reason: handshakeReason(detail) } : undefined;
   }
   // A status with the termination state P means that HAProxy itself has rejected the request.
@@ -75,8 +81,11 @@ export function parseHandshake(line: string, since: number, slots: SlotsInForce)
   return { ...record, request, serverName, status: Number(status), reason: NOT_HTTP };
 }
 
-/** Returns the record, with a reason, for a connection that a terminating listener (terminating.ts) has not accepted. */
-function unaccepted(
+/**
+ * Returns the record, with a reason, for a connection that a terminating listener has not accepted. Returns undefined
+ * for a client that has closed early without sending a server name.
+ */
+function explainTerminatingFailure(
   record: RequestRecord,
   slot: Slot,
   serverName: string,
@@ -88,7 +97,8 @@ function unaccepted(
     if (!REJECTION.test(detail)) return { ...record, reason: handshakeReason(detail) };
     return elapsedMs >= HELLO_MS / 2 ? { ...record, reason: SENT_NOTHING } : undefined;
   }
-  // This includes a client that closed after its handshake, but before HAProxy ran the session rules.
+  // If name and address are allowed, the handshake itself has failed. That includes a client that closed after its
+  // handshake, but before HAProxy ran the session rules.
   const isAllowed = !NO_CERTIFICATE.test(detail) && isInterceptedAt(slot, name, record.server.address);
   return isAllowed ? { ...record, reason: handshakeReason(detail) } : withRefusal(record, slot, name);
 }

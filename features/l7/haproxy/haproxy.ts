@@ -1,11 +1,17 @@
 /**
- * Runs HAProxy as the engine for rules on HTTP, gRPC and TLS server names: loads its maps and certificates, and reads
- * its log. A slot is one listener of a proxy, with the rules for its connections (features/l7/engine.ts). The checker
- * is the process that lists the operations in the body of a request for HAProxy (features/l7/checker/checker.ts).
+ * Runs HAProxy, the proxy that enforces users' rules on HTTP requests, gRPC calls and TLS server names. The agent calls
+ * `apply` whenever rules, secrets or DNS answers change them. This file then starts HAProxy or takes over the running
+ * process, and loads the rules and certificates. It also turns HAProxy's log into records: one for each request, with
+ * its verdict.
  *
- * Changed rules reach the running process as maps, through its control socket. Only a change of the configuration needs
- * a new process, such as a further header to change or a new CA. A "site" is a group of intercepted names with the same
- * rules.
+ * Changed rules reach the running process as maps (HAProxy's lookup tables), through its control socket. Only a change
+ * of the configuration needs a new process, such as a further header to change or a new CA.
+ *
+ * - A "slot" is a numbered listener of the proxy, for one combination of a client's egress rules and a server's ingress
+ *   rules (features/l7/engine.ts).
+ * - A "site" is a group of server names whose TLS the proxy intercepts (decrypts), and which have the same rules.
+ * - The "checker" is a second process, which lists the operations in the body of a request, such as a GraphQL mutation,
+ *   for HAProxy (features/l7/checker/checker.ts).
  */
 import { createHash } from 'node:crypto';
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
@@ -51,7 +57,7 @@ const POOLS = '-dMglobal';
 const ATTEMPTS = 6;
 const RETRY_MS = 100;
 /** The headers that every process can change. The most common ones come first, because HAProxy tries them in turn. */
-const USUAL = `
+const USUAL_HEADERS = `
   authorization x-api-key api-key x-goog-api-key apikey private-token x-auth-token ocp-apim-subscription-key cookie
   user-agent
 `
@@ -82,31 +88,31 @@ class Haproxy implements Engine {
   /** The first start of the checker, while it is in progress. */
   #checkerStart: Promise<void> | undefined;
   #reader: Task | undefined;
-  readonly #replaced: ReplacedLogs;
+  readonly #replacedLogs: ReplacedLogs;
   #limitCheck: Task | undefined;
   /** The warning about a connection limit, while one is reached. */
-  #limit: string | undefined;
-  readonly #position: ReadPosition;
+  #limitWarning: string | undefined;
+  readonly #logPosition: ReadPosition;
   readonly #changedNames: ChangedNames;
   readonly #secretHeaders = new SecretHeaders();
   #slots: readonly Slot[] = [];
   /** The map lines of each slot, cached by the JSON of its rules. */
-  #lines = new Map<string, SlotLines>();
+  #linesByRules = new Map<string, SlotLines>();
   /** The maps with the rules of `#slots`. */
   #slotMaps: Map<string, string[]> | undefined;
   readonly #maps = new LoadedMaps();
   readonly #control = new KeptControl();
-  readonly #sites = new InterceptionPlanner();
+  readonly #planner = new InterceptionPlanner();
   #siteProblems: readonly string[] = [];
-  readonly #setup: SavedTlsSetup;
+  readonly #tlsSetup: SavedTlsSetup;
   readonly #certificates = new Certificates();
   readonly #sessions: ServerSessions;
 
   constructor(options: HaproxyOptions) {
     this.#options = options;
-    this.#replaced = new ReplacedLogs(options.supervisor);
-    this.#position = new ReadPosition(options.folder);
-    this.#setup = new SavedTlsSetup(options.folder);
+    this.#replacedLogs = new ReplacedLogs(options.supervisor);
+    this.#logPosition = new ReadPosition(options.folder);
+    this.#tlsSetup = new SavedTlsSetup(options.folder);
     this.#changedNames = new ChangedNames(options.folder);
     this.#sessions = new ServerSessions(options);
     this.onRequest.add((record) => this.#sessions.count(record));
@@ -124,9 +130,9 @@ class Haproxy implements Engine {
     return (
       this.#process?.problem ??
       this.#checker?.problem ??
-      this.#limit ??
+      this.#limitWarning ??
       this.#siteProblems[0] ??
-      [...this.#lines.values()].flatMap(({ problems }) => problems)[0]
+      [...this.#linesByRules.values()].flatMap(({ problems }) => problems)[0]
     );
   }
 
@@ -137,41 +143,45 @@ class Haproxy implements Engine {
   async apply(slots: readonly Slot[]): Promise<void> {
     this.#secretHeaders.add(slots);
     const expected = this.#options.expected?.();
-    const sites = this.#sites.plan(slots, this.#options.roots?.() ?? '', expected);
+    const sites = this.#planner.plan(slots, this.#options.roots?.() ?? '', expected);
     // Both calls also record the new needs. Each returns true if the configuration, and so the process, has to change.
     const reason = [
       this.#changedNames.add(slots, this.#options.secretHeaders?.()) &&
         'a secret or rule changes a further header',
-      this.#setup.cover(sites) && 'the roots have changed, or a rule has a new certificate',
+      this.#tlsSetup.cover(sites) && 'the roots have changed, or a rule has a new certificate',
     ].find((text) => text !== false);
     if (reason !== undefined) await this.#release();
     const process = (this.#process ??= this.#createProcess(reason));
-    this.#note(sites.problems);
+    this.#setSiteProblems(sites.problems);
     const maps = this.#maps.write(process, new Map([...this.#translate(slots), ...sites.maps]));
-    this.#certificates.write(process, sites, this.#setup.current);
+    this.#certificates.write(process, sites, this.#tlsSetup.current);
     const checking = this.#startChecker(slots, expected);
     const send = (): Promise<void> =>
       this.#control.use(process.path(SOCKET), (control) => this.#load(process, control, maps));
-    // A DNS answer does not wait for a check of the process, because the command for its name shows that it runs.
+    // A container waits for its DNS answer until the new name is loaded. So that update skips the check that HAProxy
+    // runs: a successful command proves it too.
     await (maps.addsOnlyNames && process.isReady
       ? send().catch(() => retrying(process, send))
       : retrying(process, send));
     await checking;
   }
 
+  /** Sends the changed certificates and maps to the running process, in an order that fails no handshake. */
   async #load(process: ProxyProcess, control: Control, maps: MapChanges): Promise<void> {
     const certificates = this.#certificates;
-    // No name may lead to a list that lacks its certificate. But a terminating listener refuses a name until it has both.
+    // Certificates go first, so that no map leads a name to a listener that lacks its certificate. A listener of
+    // terminating.ts refuses a name until it has both the certificate and the map line, so these can load together.
     if (maps.addsOnlyNames && certificates.changesOnlySlotLists(process))
       await Promise.all([certificates.add(process, control), maps.load(control)]);
     else await certificates.add(process, control).then(() => maps.load(control));
     await certificates.removeOthers(process, control);
-    await this.#sessions.load(control, this.#setup.current);
+    await this.#sessions.load(control, this.#tlsSetup.current);
   }
 
   /**
-   * Starts the checker if it is or will soon be needed, and waits for it only if a slot needs it now. Never rejects:
-   * without the checker, only the requests that need it are denied, and `problem` says why.
+   * Starts the checker if a slot needs it, or if `expected` has names that will soon be intercepted. Waits for the
+   * start only in the first case. Never rejects: without the checker, only the requests that need it are denied, and
+   * `problem` says why.
    */
   async #startChecker(
     slots: readonly Slot[],
@@ -187,8 +197,9 @@ class Haproxy implements Engine {
     if (isNeeded) await this.#checkerStart;
   }
 
+  /** Returns the listener for new connections of a slot: the faster one of terminating.ts, if the slot can use it. */
   listenerOf(number: number): number {
-    const slot = this.#find(number);
+    const slot = this.#findSlot(number);
     return slot !== undefined && canTerminate(slot) ? number + TERMINATING.offset : number;
   }
 
@@ -201,7 +212,7 @@ class Haproxy implements Engine {
     await this.#release();
     await this.#checker?.close();
     this.#checker = undefined;
-    await this.#replaced.close();
+    await this.#replacedLogs.close();
   }
 
   /** Drops the agent's hold on the current process, which keeps running. The next `apply` takes it over or replaces it. */
@@ -210,15 +221,16 @@ class Haproxy implements Engine {
     this.#control.close();
     await this.#reader?.stop();
     await this.#limitCheck?.stop();
-    this.#position.save();
-    this.#process = this.#reader = this.#limitCheck = this.#limit = undefined;
+    this.#logPosition.save();
+    this.#process = this.#reader = this.#limitCheck = this.#limitWarning = undefined;
     this.#maps.forget();
     this.#certificates.forget();
-    this.#lines.clear();
+    this.#linesByRules.clear();
     this.#slotMaps = undefined;
   }
 
-  #note(problems: readonly string[]): void {
+  /** Stores the problems of the intercepted names for `problem`, and logs the new ones. */
+  #setSiteProblems(problems: readonly string[]): void {
     for (const problem of problems)
       if (!this.#siteProblems.includes(problem)) this.#options.log.warn(problem);
     this.#siteProblems = problems;
@@ -226,21 +238,24 @@ class Haproxy implements Engine {
 
   /** Returns the lines of the maps with the slots' own rules, by file name. Unchanged slots come from the cache. */
   #translate(slots: readonly Slot[]): Map<string, string[]> {
-    const [known, former] = [this.#lines, this.#slots];
+    const [known, former] = [this.#linesByRules, this.#slots];
     this.#slots = slots.filter(({ kind }) => kind !== 'kafka').toSorted((a, b) => a.number - b.number);
     if (this.#slotMaps !== undefined && haveSameRules(former, this.#slots)) return this.#slotMaps;
     this.#slotMaps = undefined;
-    this.#lines = new Map();
+    this.#linesByRules = new Map();
     const entries = this.#slots.map((slot): [Slot, SlotLines] => {
       const json = JSON.stringify([slot.number, slot.egress, slot.ingress]);
       const lines = known.get(json) ?? slotLines(slot);
       if (!known.has(json)) for (const problem of lines.problems) this.#options.log.warn(problem);
-      this.#lines.set(json, lines);
+      this.#linesByRules.set(json, lines);
       return [slot, lines];
     });
     return (this.#slotMaps = joinMaps(new Map(entries)));
   }
 
+  /**
+   * Writes the configuration, and returns the process without starting it. `reason` says why an old one is replaced.
+   */
   #createProcess(reason: string | undefined): ProxyProcess {
     const { find = findHaproxy, maxFiles = fileLimit(), recordsValues, threads } = this.#options;
     const program = find();
@@ -253,7 +268,7 @@ class Haproxy implements Engine {
       maxFiles,
       threads,
       changedNames,
-      tls: this.#setup.current,
+      tls: this.#tlsSetup.current,
     });
     const process: ProxyProcess = new ProxyProcess({
       ...this.#options,
@@ -277,7 +292,7 @@ class Haproxy implements Engine {
     process.write(SPOE_FILE, SPOE_TEXT);
     process.write(FAILURES_MAP, FAILURES_TEXT);
     process.write(CLIENTS_MAP, '');
-    process.onReady.add(() => this.#follow(process.path(SOCKET)));
+    process.onReady.add(() => this.#followLog(process.path(SOCKET)));
     process.onReady.add(() => this.#sessions.forget());
     process.onReady.add(() => this.#control.close());
     this.#limitCheck = this.#options.supervisor.start({
@@ -287,15 +302,16 @@ class Haproxy implements Engine {
       run: async () => {
         // A failure is ignored here, because `ProxyProcess` reports the problems of the process.
         const limit = await reachedLimit(process.path(SOCKET), maxFiles).catch(() => undefined);
-        if (limit !== undefined && this.#limit === undefined) this.#options.log.warn(limit);
-        this.#limit = limit;
-        this.#position.save();
+        if (limit !== undefined && this.#limitWarning === undefined) this.#options.log.warn(limit);
+        this.#limitWarning = limit;
+        this.#logPosition.save();
       },
     });
     return process;
   }
 
-  #follow(socket: string): void {
+  /** Starts to read the log of the process that now has the control socket. */
+  #followLog(socket: string): void {
     // The previous reader may still be connected to a process that was replaced.
     void this.#reader?.stop();
     this.#reader = this.#options.supervisor.start({
@@ -303,39 +319,48 @@ class Haproxy implements Engine {
       everyMs: 1_000,
       maxRetryMs: 1_000,
       run: async (signal, works) => {
-        const since = this.#position.time;
+        const since = this.#logPosition.time;
         await followRing(socket, RING, signal, (lines) => {
           works();
           for (const line of lines) this.#report(line, since);
-          this.#position.time = Math.max(this.#position.time, loggedAt(lines.at(-1) ?? '') + 1);
+          this.#logPosition.time = Math.max(this.#logPosition.time, loggedAt(lines.at(-1) ?? '') + 1);
         });
       },
     });
   }
 
   #followReplaced(socket: string, pid: number): Promise<void> {
-    const since = this.#position.time;
-    return this.#replaced.follow(socket, pid, (lines) => {
+    const since = this.#logPosition.time;
+    return this.#replacedLogs.follow(socket, pid, (lines) => {
       for (const line of lines) this.#report(line, since);
     });
   }
 
+  /**
+   * Emits the record for a log line, unless the line is older than `since`, or the number of lines that HAProxy
+   * dropped.
+   */
   #report(line: string, since: number): void {
     const record = line.startsWith(HANDSHAKE)
-      ? parseHandshake(line, since, { directionOf: this.#directionOf, find: this.#find })
+      ? parseHandshake(line, since, { directionOf: this.#directionOf, find: this.#findSlot })
       : this.#parse(line, since);
     const lost = record === undefined ? /^(\d+) events? dropped/.exec(line)?.[1] : undefined;
     if (record !== undefined) this.onRequest.emit(this.#secretHeaders.hide(record));
     if (lost !== undefined) this.onLost.emit(Number(lost));
   }
 
-  readonly #find = (number: number): Slot | undefined => this.#slots.find((each) => each.number === number);
+  readonly #findSlot = (number: number): Slot | undefined =>
+    this.#slots.find((each) => each.number === number);
 
-  /** Returns the side to report for a refusal that no rule has decided. Without a known slot, the server name finds one. */
+  /**
+   * Returns whether a refusal that no rule has decided is reported as egress or ingress. If the slot's number is
+   * unknown, it uses a slot that intercepts the server name.
+   */
   readonly #directionOf = (number: number, serverName = ''): Direction => {
     const fits = ({ name }: InterceptedName): boolean => name === '' || selectsName(name, serverName);
     const slot =
-      this.#find(number) ?? this.#slots.find(({ sites = [] }) => sites.some(({ names }) => names.some(fits)));
+      this.#findSlot(number) ??
+      this.#slots.find(({ sites = [] }) => sites.some(({ names }) => names.some(fits)));
     return slot?.egress === undefined ? 'ingress' : 'egress';
   };
 
@@ -419,7 +444,7 @@ export class ChangedNames {
 
   get all(): string[] {
     const saved = existsSync(this.#file) ? readFileSync(this.#file, 'utf8').split('\n') : [];
-    return [...new Set([...USUAL, ...saved])];
+    return [...new Set([...USUAL_HEADERS, ...saved])];
   }
 
   /**
@@ -431,7 +456,7 @@ export class ChangedNames {
       ({ mismatch }) => mismatch !== undefined && mismatch !== 'LOG',
     );
     const needed = [...changed.map(({ name }) => name), ...expected.map(fieldKey)].filter(
-      (name) => !USUAL.includes(name),
+      (name) => !USUAL_HEADERS.includes(name),
     );
     if (needed.length === 0) return false;
     const { all } = this;

@@ -1,15 +1,21 @@
 /**
- * The part of HAProxy's configuration that intercepts TLS: it terminates the client's TLS, applies HTTP rules and
- * secrets, and opens a new TLS connection to the server. A slot is one listener of a proxy, with the rules for its
- * connections (features/l7/engine.ts).
+ * The part of HAProxy's configuration that intercepts TLS. To apply a rule such as `api.example.com:443 GET /v1/.*`, or
+ * to add a secret to a request, the proxy must decrypt HTTPS. So it terminates the client's TLS, applies the HTTP rules
+ * and secrets, and opens a new TLS connection to the server.
+ *
+ * - A "slot" is a numbered listener of the proxy, for one combination of a client's egress rules and a server's ingress
+ *   rules (features/l7/engine.ts).
+ * - A "site" is a group of intercepted server names with the same HTTP rules.
+ * - An "origin" is a set of TLS settings towards servers: the trusted CAs, and possibly a client certificate.
+ * - The "checker" is a process that reads request bodies for HAProxy (body-config.ts).
  *
  * A listener terminates TLS either for all its connections or for none, but one slot intercepts some names and passes
- * others through. So the slot's frontend only reads the client's hello, and looks up slot, server name and destination
- * address in `names.map`, then slot and name in `patterns.map`. The value is the name's "site": the map with its HTTP
- * rules, the ID of these rules, its origin (the TLS settings towards the server), and the internal listener that has
- * its certificate. The backend `open` passes such a connection over a Unix socket to that listener, in the frontend
- * `sites`. That frontend looks up the site again for each request, so changed rules also apply to open connections. The
- * frontend `terminating` does the same without the internal connection; see terminating.ts.
+ * others through. So the slot's frontend only reads the client's hello. It looks up slot, server name and destination
+ * address in `names.map`, then slot and name in `patterns.map`. The value describes the name's site: the map with its
+ * HTTP rules, the ID of these rules, its origin, and the internal listener that has the name's certificate. The backend
+ * `open` passes such a connection over a Unix socket to that listener, in the frontend `sites`. That frontend looks up
+ * the site again for each request, so changed rules also apply to open connections. The frontend `terminating` does the
+ * same without the internal connection, for slots that pass nothing through; see terminating.ts.
  *
  * For example, example/names.map has this line, with its digests shortened here:
  *
@@ -72,14 +78,20 @@ const IS_UNLISTED = '{ var(txn.unlisted) -m found }';
 const HAS_SITE = '{ var(txn.site) -m found }';
 const IS_REFUSED = `{ var(txn.site) -m str ${REFUSED} ${DENIED} }`;
 const IS_DENIED = '{ var(txn.denied) -m found }';
-/** The condition that a request uses the `server` line of its client's identity, which resumes TLS (server-sessions.ts). */
+/**
+ * The condition that a request uses a `server` line that is reserved for its client's identity. Only such a line
+ * resumes TLS sessions (server-sessions.ts).
+ */
 const HAS_OWN_LINE = `{ var(sess.own) -m found } { fc_http_major eq 1 } !{ var(txn.origin) -m str ${PLAIN} }`;
 const ORIGIN_OF_SLOT = `var(sess.slot),map_str(${SHARED}/${ORIGINS_MAP})`;
 const WITHOUT_DOT = 'regsub("[.]$",)';
 /** The rule that derives the TLS server name from the Host header: in lower case, without port and final dot. */
 const SET_HOST = `http-request set-var(txn.host) 'req.fhdr(host),lower,regsub("[.]?(:[0-9]*)?$",)'`;
 const HOST = String.raw`(?:[\w.-]++|\[[\w:.]++\])`;
-/** Matches the key of a request that has a host, and whose target is a path or has the same host. */
+/**
+ * Matches a request that has a Host header, and whose target is a path or has the same host. It is applied to the
+ * request's key: the text with its target, method, host and headers (`keyRule`).
+ */
 const IS_ONE_HOST = String.raw`^.*+\n(?:[/*].*+\n.*+\n${HOST}|(?i)https?://(?<host>${HOST})(?::\d*+)?+(?:[/?].*+)?+\n.*+\n\k<host>)(?::\d*+)?+\n`;
 const HAS_ONE_HOST = `{ var(txn.key) -m reg '${IS_ONE_HOST}' } { req.fhdr_cnt(host) eq 1 }`;
 
@@ -111,9 +123,10 @@ function siteLookups(directive: string, scope: string): [exact: string, pattern:
 }
 
 /**
- * Returns the rule that marks a connection which fits `condition`, unless its address is in the slot's `unopenedAt`:
- * the only addresses that it may reach without interception. The map can change between two lookups, so the rule checks
- * that the slot is restricted both before and after it looks up the address.
+ * Returns the rule that sets `IS_UNLISTED` for a connection which fits `condition`. A slot can have a list of the only
+ * addresses that it may reach without interception (`Slot.unopenedAt`), and the rule marks connections to other
+ * addresses. The map can change between two lookups, so the rule checks that the slot has such a list both before and
+ * after it looks up the address.
  */
 function markUnlisted(condition: string): string {
   const isListed = (key: string): string => `{ ${key},map_str(${SHARED}/${NAMES_MAP}) -m found }`;
@@ -121,7 +134,10 @@ function markUnlisted(condition: string): string {
   return `${CONTENT} set-var(txn.unlisted) bool(1) if ${condition} ${isUnlisted}`;
 }
 
-/** Returns the rules that refuse a connection which fits `condition`, unless its address is in the slot's `unopenedAt`. */
+/**
+ * Returns the rules that refuse a connection which fits `condition`, if the slot may not reach its address without
+ * interception (see `markUnlisted`).
+ */
 export function addressRules(condition: string): string[] {
   return [
     `${CONTENT} set-var-fmt(txn.address) %[dst]`,
@@ -159,8 +175,9 @@ export function interceptionRules(): string[] {
 }
 
 /**
- * Returns the sections for intercepted TLS. Each crt-list, and each certificate of a pattern, has three internal
- * listeners: one for most clients, and two for those that open very many connections (threads.ts).
+ * Returns the sections for intercepted TLS. Each crt-list (HAProxy's list of certificates by server name), and each
+ * certificate for a name pattern, has three internal listeners: one for most clients, and two for the clients that open
+ * very many connections (threads.ts).
  */
 export function interceptionSections(options: Options): string[] {
   const { tls } = options;
@@ -214,7 +231,7 @@ function backends({ tls, changedNames, version }: Options): string[] {
       ...targets,
       ...servers(tls),
     ]);
-  const ofOrigins = [
+  const originRules = [
     `http-request set-var(txn.origin) ${ORIGIN_OF_SLOT}`,
     ...refuse('hostless', 421, `unless ${HAS_ONE_HOST}`),
     SET_HOST,
@@ -226,7 +243,7 @@ function backends({ tls, changedNames, version }: Options): string[] {
         ...DRAIN_SERVER,
       ]),
     ),
-    backend('origins', ofOrigins),
+    backend('origins', originRules),
   ];
 }
 
@@ -315,8 +332,8 @@ function secured({ authority, client }: Origin): string {
 }
 
 /**
- * Returns an HTTP/1 `server` line that resumes its TLS session, and so must serve only one identity; see
- * server-sessions.ts.
+ * Returns an HTTP/1 `server` line that resumes its TLS session. Containers of different identities must not share a
+ * session, so `suffix` makes the line's name unique to one identity; see server-sessions.ts.
  */
 export function resumingServer(origin: Origin, suffix: string): { name: string; options: string } {
   return { name: `${origin.name}${suffix}-h1`, options: `${secured(origin)} alpn http/1.1 weight 0` };

@@ -1,6 +1,16 @@
 /**
- * The maps that lead a TLS connection to its site: the intercepted names that share its rules. See interception-config.ts.
- * A slot is one listener of a proxy, with the rules for its connections (features/l7/engine.ts).
+ * Names the maps (lookup tables) with which HAProxy decides whether to intercept a TLS connection, and formats their
+ * lines. To intercept is to decrypt, so that HAProxy can check the requests or add a secret. interception-plan.ts fills
+ * the maps, and the configuration of interception-config.ts reads them.
+ *
+ * A "slot" is a numbered listener of the proxy, for one combination of a client's egress rules and a server's ingress
+ * rules (features/l7/engine.ts). A "site" is a group of intercepted server names with the same HTTP rules. For example,
+ * this line of `NAMES_MAP` leads slot 513's connections for api.example.com at 192.0.2.1 to a site:
+ *
+ *     513/api.example.com/192.0.2.1 site2.map/fa12…/cabf…/list0
+ *
+ * The value has the map with the site's HTTP rules, the ID of these rules, the site's "origin" (its TLS settings
+ * towards the server), and the internal listener that has the certificate for the name.
  */
 import { isIP, SocketAddress } from 'node:net';
 import { serverNameBranch } from './branch.ts';
@@ -34,16 +44,17 @@ export const REFUSED = 'refused';
 /** The value for a name of `weir.egress-deny`. The rule lookups refuse it later, so that its record names the rule. */
 export const DENIED = 'denied';
 /**
- * The value of the last line in `PATTERNS_MAP`, which matches everything. Without it, a lookup that went past the old
- * lines during a commit would continue among the new ones, and could skip the first that fits.
+ * The value of the last line in `PATTERNS_MAP`, which matches everything. When the map is replaced, HAProxy briefly has
+ * the new lines after the old ones. Without this line, a lookup that went past the old lines would continue among the
+ * new ones, and could skip the first that fits.
  */
 export const NO_SITE = '-';
 /** The name of the origin for servers that get plain HTTP. */
 export const PLAIN = 'plain';
 
 /**
- * The key suffix in `NAMES_MAP` for names that are no longer intercepted. Only requests look it up; new handshakes do
- * not.
+ * The key suffix in `NAMES_MAP` for names that are no longer intercepted, but may still have open connections. Only the
+ * requests on those connections look it up; new handshakes do not.
  */
 export const DRAINING = '/draining';
 

@@ -1,7 +1,19 @@
 /**
- * Translates sites (groups of intercepted names with the same rules) and origins (TLS settings towards servers) into
- * HAProxy's maps and certificate lists. A slot is one listener of a proxy, with the rules for its connections
- * (features/l7/engine.ts).
+ * Works out what HAProxy needs to intercept TLS, that is, to decrypt a container's HTTPS so that it can check the
+ * requests or add a secret. The input says which server names to intercept, at which addresses, and with which rules
+ * and certificates. The output, the "plan", has the lines of HAProxy's maps (lookup tables) and its lists of
+ * certificates. Other files load the plan. It is computed again for each DNS answer with a new name, so its parts are
+ * cached.
+ *
+ * - A "slot" is a numbered listener of the proxy, for one combination of a client's egress rules and a server's ingress
+ *   rules (features/l7/engine.ts).
+ * - A "site" is a group of intercepted names with the same HTTP rules and secrets.
+ * - An "origin" is a set of TLS settings towards servers: the trusted CAs, and possibly a client certificate.
+ *
+ * For example, slot 513 intercepts api.example.com, which has resolved to 192.0.2.1. The plan has its certificate in
+ * the list `list0`, its rules in `site2.map`, and this line in `NAMES_MAP`:
+ *
+ *     513/api.example.com/192.0.2.1 site2.map/RULES-ID/ORIGIN/list0
  *
  * The ID of a site's rules is a digest of their content. So a new name changes no rules, and a name can never lead to
  * the rules or secrets of another site while the maps change one after the other.
@@ -40,13 +52,14 @@ export interface InterceptionPlan extends TlsNeeds {
   /** Lists of certificates by server name. A name with several certificates is in several lists. */
   lists: Map<string, PemFile>[];
   /**
-   * The certificates of the terminating listeners, by slot. They stay while the slot uses an internal listener instead
-   * (interception-config.ts), for the handshakes in progress.
+   * The certificates for the slots that have a listener which decrypts by itself (terminating.ts), by slot. They stay
+   * while the slot uses a shared internal listener instead, for the handshakes in progress.
    */
   slotLists: Map<number, Map<string, PemFile>>;
   problems: string[];
 }
 
+/** The map lines for a site's HTTP rules, and the name of the map that gets them. */
 interface Rules {
   map: string;
   lines: SlotLines;
@@ -78,7 +91,8 @@ export class InterceptionPlanner {
   };
 
   /**
-   * Returns the maps and certificates for these slots. A name that cannot be served is refused, and is listed in
+   * Returns the maps and certificates for these slots. `roots` is the PEM of the CAs that verify servers by default.
+   * `expected` has certificates to load in advance, by name. A name that cannot be served is refused, and is listed in
    * `problems`.
    */
   plan(
@@ -122,7 +136,7 @@ class Round {
     this.#addDenied(number, slot.egress?.filter.denied);
     const earlier: Earlier = { patterns: [], names: new Map() };
     for (const site of sites) {
-      const target = this.#target(site);
+      const target = this.#addSiteRules(site);
       for (const name of site.names) this.#addName(number, name, target, earlier);
     }
     this.#addDraining(number, draining);
@@ -170,8 +184,11 @@ class Round {
     };
   }
 
-  /** Returns a site's map value without the listener, `MAP/RULES/ORIGIN`, or undefined if the site is refused. */
-  #target(site: InterceptedGroup): string | undefined {
+  /**
+   * Adds a site's rules and origin to the plan. Returns the site's map value without the listener, `MAP/RULES/ORIGIN`,
+   * or undefined if the site is refused.
+   */
+  #addSiteRules(site: InterceptedGroup): string | undefined {
     const [first] = site.names;
     if (first === undefined) return undefined;
     if (site.origin === undefined && site.headers.length > 0)
@@ -184,7 +201,7 @@ class Round {
     return `${rules.map}/${rules.lines.id}/${origin}`;
   }
 
-  /** Adds the lines for one name or pattern of a site. `target` is the result of `#target`. */
+  /** Adds the lines for one name or pattern of a site. `target` is the result of `#addSiteRules`. */
   #addName(
     slot: number,
     siteName: InterceptedName,
@@ -192,9 +209,9 @@ class Round {
     { patterns, names }: Earlier,
   ): void {
     const { name, addresses } = siteName;
-    const isHidden = (): boolean => patterns.some((each) => each === '' || selectsName(each, name));
-    if (addresses !== undefined && (!SERVER_NAME.test(name) || isHidden())) return;
-    const listener = target && this.#listener(slot, siteName);
+    const isTakenByPattern = (): boolean => patterns.some((each) => each === '' || selectsName(each, name));
+    if (addresses !== undefined && (!SERVER_NAME.test(name) || isTakenByPattern())) return;
+    const listener = target && this.#addCertificate(slot, siteName);
     const value = listener === undefined ? REFUSED : `${target}/${listener}`;
     if (addresses === undefined) {
       patterns.push(name);
@@ -208,6 +225,7 @@ class Round {
     this.#lines.names.push(...this.#memos.names.get(key, () => nameLines(slot, name, free, value)));
   }
 
+  /** Adds the lines for the names that `weir.egress-deny` denies as a whole. */
   #addDenied(slot: number, denied: Denials = []): void {
     for (const { match } of denied)
       if (!hasRequest(match)) this.#lines.patterns.push(patternLine(slot, match.name, DENIED));
@@ -216,17 +234,18 @@ class Round {
   /** Adds the lines for open connections to names that are no longer intercepted. They get no rules and no secrets. */
   #addDraining(slot: number, draining: Slot['draining'] = []): void {
     for (const { name, addresses } of draining) {
-      const target = this.#target({ names: [{ name, certificate: '' }], headers: [], origin: {} });
+      const target = this.#addSiteRules({ names: [{ name, certificate: '' }], headers: [], origin: {} });
       if (target !== undefined && SERVER_NAME.test(name))
         this.#lines.names.push(...drainingLines(slot, name, addresses, target));
     }
   }
 
   /**
-   * Returns the listener that has the certificate for a name. A crt-list finds a certificate by the exact name, so the
-   * certificate of a pattern needs its own listener.
+   * Adds the certificate of a name to the plan, and returns the listener that has it, or undefined if it is unusable. A
+   * list finds a certificate by the exact name, so the certificate of a pattern (which has no `addresses`) needs its
+   * own listener.
    */
-  #listener(slot: number, { name, addresses, certificate }: InterceptedName): string | undefined {
+  #addCertificate(slot: number, { name, addresses, certificate }: InterceptedName): string | undefined {
     const file = this.#keyPair(certificate, addresses === undefined ? '' : name);
     if (file === undefined) return this.#refuse(name, 'its certificate or key is not valid, or too weak');
     if (addresses === undefined) return this.#certificates.set(file.name, file) && file.name;
@@ -238,13 +257,17 @@ class Round {
     return listName(at);
   }
 
-  /** Returns the name of an origin's `server` lines, or undefined if it is unusable. `user` names it in that problem. */
-  #origin(origin: Origin, user: string): string | undefined {
+  /**
+   * Adds an origin to the plan, and returns the name of its `server` lines. If the origin is unusable, it returns
+   * undefined and adds a problem, which names `neededBy`.
+   */
+  #origin(origin: Origin, neededBy: string): string | undefined {
     const authority = origin.authority === undefined ? this.#roots : this.#authority(origin.authority);
-    if (authority === undefined) return this.#refuse(user, 'there is no authority to verify the server with');
+    if (authority === undefined)
+      return this.#refuse(neededBy, 'there is no authority to verify the server with');
     const client = origin.client === undefined ? undefined : this.#keyPair(origin.client, '');
     if (client === undefined && origin.client !== undefined)
-      return this.#refuse(user, 'its client certificate or key is not valid, or too weak');
+      return this.#refuse(neededBy, 'its client certificate or key is not valid, or too weak');
     const files = this.#originFiles(authority, client);
     this.#origins.set(files.name, files);
     return files.name;

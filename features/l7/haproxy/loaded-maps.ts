@@ -1,9 +1,15 @@
 /**
- * Keeps maps in files, for the next start of HAProxy, and in the running process.
+ * Changes the rules of a running HAProxy so that no request meets a half-finished update. The rules are in "maps",
+ * HAProxy's lookup tables. This file writes each changed map to its file, for HAProxy's next start, and sends it to the
+ * running process.
  *
- * HAProxy replaces one map at a time, while requests continue. So an update has three steps: the maps of rules get
- * their new lines beside the old ones, the indexes switch to the new IDs, and the old lines are removed. A request thus
- * always finds the rules for the ID that it has looked up.
+ * A request first looks up the ID of its rules in an "index" map, by its listener or its TLS server name. It then finds
+ * the lines for that ID in a map of rules. HAProxy replaces one map at a time, while requests continue. So an update
+ * has three steps: the maps of rules get their new lines beside the old ones, the indexes switch to the new IDs, and
+ * the old lines are removed. A request thus always finds the rules for the ID that it has looked up.
+ *
+ * The most frequent update only adds a server name to `NAMES_MAP`, after a container has resolved it. The container
+ * gets its DNS answer only after that update, so it takes a shortcut of one command.
  */
 import { existsSync, readFileSync } from 'node:fs';
 import { type ProxyFiles, SHARED } from '../process.ts';
@@ -23,7 +29,10 @@ interface Change {
   name: string;
   lines: readonly string[];
   old: readonly string[];
-  /** The lines to append, if the process certainly has the `old` ones, and that gives the same result as replacing them. */
+  /**
+   * The lines to append instead of replacing the map. Undefined if appending would give another result, or if it is not
+   * certain that the process has the `old` lines.
+   */
   added: readonly string[] | undefined;
 }
 
@@ -38,11 +47,12 @@ export class LoadedMaps {
   /** The lines of each map that the process is known to have, and that a new one would get. */
   readonly #loaded = new Map<string, readonly string[]>();
   /**
-   * Whether a thread may have missed the latest names. Waiting for the threads stops them all, so a DNS answer leaves that
-   * to the next change of another kind.
+   * Whether the last update has added names without waiting for HAProxy's threads, so that a thread may have missed
+   * them. Waiting stops all threads and would delay a DNS answer, so the next update of another kind does it first.
    */
   #owesWait = false;
 
+  /** Forgets what the process has, so that the next `write` replaces every map. */
   forget(): void {
     this.#loaded.clear();
   }
@@ -57,7 +67,8 @@ export class LoadedMaps {
       changes.push({ name, lines, old: known ?? linesIn(process.path(name)), added });
       this.#loaded.delete(name);
       const text = (): string => [...lines, ''].join('\n');
-      // The next agent needs the old lines of the other maps, because an index may still lead to them.
+      // Only `NAMES_MAP` may be written later. A restarted agent reads the `old` lines of the other maps from their
+      // files, and needs them because an index may still lead to them.
       if (name === NAMES_MAP) process.writeLater(name, text);
       else process.write(name, text());
     }
@@ -80,6 +91,7 @@ export class LoadedMaps {
   }
 }
 
+/** Runs the three steps of an update: adds the new rules, switches the indexes, and removes the old rules. */
 async function load(control: Control, changes: readonly Change[]): Promise<void> {
   const cleanUps: Change[] = [];
   for (const change of changes.filter(({ name }) => !INDEXES.has(name))) {

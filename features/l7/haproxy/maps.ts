@@ -1,18 +1,22 @@
 /**
- * Translates the rules of slots into HAProxy's maps, in which each line has a PCRE pattern and a result. A slot is one
- * listener of a proxy, with the rules for its connections (features/l7/engine.ts). A layer has the rules of one source,
- * such as a network; a request must match a clause (one alternative) of each layer (policy/requests/filter.ts).
+ * Translates users' rules on HTTP requests and TLS server names into HAProxy's maps: lookup tables that can change
+ * without a restart. Each line has a PCRE pattern and a result. HAProxy builds a text from each request, the "key",
+ * with its target, method, host and headers (branch.ts), and acts on the result of the first line that matches the key.
  *
- * A request must pass every layer of rules, first those of egress. Each layer is one step: one lookup of the request's
- * key. The key starts with the number of the step (none for the first) and the ID of the slot's rules. Changed rules
- * get a new ID, and a request looks the ID up only once, so all its steps use the same rules even while the maps
- * change.
+ * - A "slot" is a numbered listener of the proxy, for one combination of a client's egress rules and a server's ingress
+ *   rules (features/l7/engine.ts). These are its two "sides".
+ * - A "site" is a group of server names whose TLS the proxy decrypts, and which have the same two sides of HTTP rules.
+ * - A "layer" has the rules of a side that come from one source, such as the container or its network. It is a list of
+ *   "clauses": alternatives such as `GET /public/.*`. A request must match one clause of every layer.
+ * - A "branch" is the part of a pattern that matches one clause.
  *
- * For example, the result `Nae3` means "go to the next step; allowed by egress rule 3", and `Ddi2` means "deny; denied
- * by ingress, rule 2". The first letter is an `ACTION` for HAProxy, and the rest is for the agent's record.
+ * Each layer is one "step": one lookup of the key. The steps of egress come first. The key starts with the number of
+ * the step (none for the first) and the ID of the slot's rules. Changed rules get a new ID, and a request looks the ID
+ * up only once, so all its steps use the same rules even while the maps change.
  *
- * The key is a text with the request's target, method, host and headers (branch.ts). In a result, the second letter is
- * the verdict: `a` allowed, `u` audited, `d` denied. The third is the side: `e` egress, `i` ingress.
+ * The first letter of a result is an `ACTION` for HAProxy. The rest is logged for the agent's record of the request:
+ * the verdict (`a` allowed, `u` audited, `d` denied), the side (`e` egress, `i` ingress), and the number of the rule.
+ * So `Nae3` means "go to the next step; allowed by egress rule 3", and `Ddi2` means "deny; denied by ingress, rule 2".
  */
 import {
   allowsEveryRequest,
@@ -42,10 +46,10 @@ export type HaproxyKind = keyof typeof MAP_COUNTS;
 export const SLOTS_MAP = 'slots.map';
 
 /**
- * The first letter of a step's result. `open` allows the request too, and says that no enforced rule restricts more
- * than its host. `suggest` denies it too, and says that an entry of `weir.egress` could allow it. The rest of the
- * result is for the record: verdict, direction, rule, and a run of `x` whose length is added to the rule (see
- * combine.ts).
+ * The first letter of a step's result. `open` is like `allow`, and says that no enforced rule restricts more than the
+ * request's host, so that it may upgrade to more protocols than WebSocket. `suggest` is like `deny`, and lets the 403
+ * response suggest an entry for the label `weir.egress`. A result can end with a run of `x`, whose length is added to
+ * the number of the rule (see combine.ts).
  */
 export const ACTION = { allow: 'A', open: 'O', next: 'N', deny: 'D', suggest: 'S' };
 /** The key prefix for a connection in a TLS slot that does not speak TLS. */
@@ -65,6 +69,7 @@ export interface SlotLines {
   defaults: string[];
   /** The header changes of a site that has the same ones for all requests. */
   fixedChanges?: string | undefined;
+  /** Warnings for the user about rules that allow less than they say. */
   problems: string[];
 }
 
@@ -107,11 +112,11 @@ export function linesOfSides(id: string, sides: Sides & Partial<InterceptedGroup
   const isOpen = steps.every((step) => step.isAudited || step.otherwise !== undefined || step.isOfHosts);
   const changes = changeLines(`s${id}`, sides, sides.headers);
   for (const [at, step] of steps.entries()) {
-    const last = changes.mark + (isOpen ? ACTION.open : ACTION.allow);
+    const finalAction = changes.mark + (isOpen ? ACTION.open : ACTION.allow);
     (step.denied ? addDenyingStep : addStep)(lines, step, {
       tag: String.raw`\A${at === 0 ? '' : at + 1}s${id}\n`,
       isHttp,
-      action: at === steps.length - 1 ? last : ACTION.next,
+      action: at === steps.length - 1 ? finalAction : ACTION.next,
     });
   }
   lines.defaults.push(...changes.lines, ...(isHttp ? bodyLines(id, sides) : []));
@@ -120,7 +125,10 @@ export function linesOfSides(id: string, sides: Sides & Partial<InterceptedGroup
   return lines;
 }
 
-/** Returns the lines that find the requests whose body the checker has to read. Their result is its `Purpose`. */
+/**
+ * Returns the lines that find the requests for which a rule depends on the body, such as a GraphQL mutation. HAProxy
+ * sends these bodies to the checker, a separate process (body-config.ts). The result says why the body is needed.
+ */
 export function bodyLines(id: string, sides: Sides): string[] {
   const tag = String.raw`\A${WANTS_BODY}s${id}\n`;
   const filter = sides.egress?.filter;
@@ -148,19 +156,20 @@ export function bodyLines(id: string, sides: Sides): string[] {
  * record.
  */
 function otherProtocolLines(id: string, slot: Slot): string[] {
-  const closed = DIRECTIONS.filter((each) => {
+  const tlsOnlySides = DIRECTIONS.filter((each) => {
     const filter = slot[each]?.filter;
     return filter?.kind === 'tls' && !passesOtherProtocols(filter);
   });
-  const enforced = closed.find((each) => slot[each]?.isAudited === false);
+  const enforced = tlsOnlySides.find((each) => slot[each]?.isAudited === false);
   const result = enforced === undefined ? `${ACTION.allow}u` : `${ACTION.deny}d`;
-  const side = enforced ?? closed[0];
+  const side = enforced ?? tlsOnlySides[0];
   const rule = (side && slot[side]?.filter.layers[0]?.[0]?.rule) ?? 0;
   return side === undefined
     ? []
     : [String.raw`\A${OTHER_PROTOCOL}s${id}\n ${result}${side.slice(0, 1)}${rule}`];
 }
 
+/** Returns the step for the label `weir.egress-deny`, or no step if the side has no such entries. */
 function denyingSteps({ filter: { denied }, isAudited }: SlotSide): Step[] {
   const isOfHosts = denied?.every(({ match }) => !hasRequest(match)) === true;
   return denied === undefined ? [] : [{ direction: 'egress', isAudited, branches: [], denied, isOfHosts }];
@@ -235,6 +244,7 @@ function addDenyingStep(
   lines.defaults.push(`${tag} ${refusal(denied[0]?.rule ?? 0)}`);
 }
 
+/** Adds the lines for one layer: those that match its clauses, and the default for all other requests. */
 function addStep(
   lines: SlotLines,
   { direction, isAudited, branches, otherwise, suggestFor }: Step,
@@ -257,7 +267,7 @@ function addStep(
   lines.defaults.push(`${tag} ${otherwise === undefined ? refusal : `${action}a${side}${otherwise}`}`);
 }
 
-/** Returns the lines of every map by its name. */
+/** Distributes the lines of all slots over the map files, and returns the lines by file name. */
 export function joinMaps(slots: ReadonlyMap<Slot, SlotLines>): Map<string, string[]> {
   const maps = new Map<string, string[]>();
   for (const kind of ['http', 'tls'] as const)

@@ -1,22 +1,24 @@
 /**
- * Checks certificates and keys. HAProxy does not start if it cannot load one of its files. So the agent tests each with
- * OpenSSL first, and a bad one affects only its own name.
+ * Prepares the certificate and key files with which HAProxy intercepts TLS. Some come from users' secrets, and HAProxy
+ * does not start if it cannot load one of its files. So the agent tests each with OpenSSL first, and a bad one affects
+ * only the server names that need it.
  */
 import { createHash, X509Certificate } from 'node:crypto';
 import { createSecureContext } from 'node:tls';
 
 export interface PemFile {
-  /** A digest of the text, so the same name never has different content. */
+  /** The file name. It is a digest of the text, so the same name never has different content. */
   name: string;
   text: string;
 }
 
 const BLOCK = /-----BEGIN ([A-Z\d ]+)-----([A-Za-z\d+/=\s]+)-----END \1-----/g;
-/** The size limit, because a file must fit into one command of the runtime API. */
+/** The size limit, because the agent sends a file to the running HAProxy in one command of its runtime API. */
 const MAX_SIZE = 60_000;
 /** Debian's OpenSSL refuses short keys and weak signatures. */
 const CIPHERS = 'DEFAULT@SECLEVEL=2';
 
+/** Returns a short hash of any text, for use in names of files and IDs of rules. */
 export function pemDigest(text: string): string {
   return createHash('sha256').update(text).digest('hex').slice(0, 20);
 }

@@ -1,11 +1,19 @@
 /**
- * The format of HAProxy's log, and its translation into records. A slot is one listener of a proxy, with the rules for
- * its connections (features/l7/engine.ts). The checker is the process that lists the operations in the body of a
- * request for HAProxy (features/l7/checker/checker.ts).
+ * Turns HAProxy's log into the "records" that `weir observe` shows: one for each HTTP request or TLS connection, with
+ * its verdict and the rule that gave it. `logFormat` tells HAProxy what to write, and `recordParser` reads it back.
  *
- * A record is the agent's description of one request and its verdict (`RequestRecord`). A line has these fields: kind,
- * time, slot (with `/SERVER-NAME` inside TLS), the results of the lookups (maps.ts), the cause of a failure
- * (causes.ts), both addresses with their ports, the elapsed time, and then those of its kind (`logFormat`).
+ * A line has these fields, separated by tabs:
+ * - the kind, `http` or `tls`, and the time;
+ * - the slot: the number of the listener, which stands for one combination of a client's and a server's rules. For a
+ *   request inside intercepted TLS, `/SERVER-NAME` follows;
+ * - the results of the request's "steps": HAProxy's lookups in the rules, one for each source of rules (maps.ts). A
+ *   result such as `Aai2xx` has a letter for HAProxy, then the verdict (`a` allowed), the side (`i` ingress), and the
+ *   rule's number, to which each `x` adds one: here rule 4;
+ * - the cause of a failure that no rule has decided (causes.ts);
+ * - the addresses and ports of client and server, and the elapsed time;
+ * - the fields of its kind (`logFormat`).
+ *
+ * The "checker" is a process that lists the operations in a request's body, such as a GraphQL mutation, for HAProxy.
  */
 import { cachedForBatch } from '../../../observe/index.ts';
 import type { Direction, HttpRequest } from '../../../policy/index.ts';
@@ -25,8 +33,8 @@ export const SENT_NOTHING = 'the client sent nothing';
 /** The log fields for the client's address and port, and for those of the server. */
 export const ENDS = ['%ci', '%cp', '%fi', '%fp'];
 /**
- * The rule that keeps the addresses of a connection with requests as text. Formatting them for each request would take
- * half the time of the log.
+ * The HAProxy rule that formats the addresses and ports once for each HTTP connection. Formatting them for each request
+ * would take half the time of logging.
  */
 export const KEEP_ENDS = String.raw`tcp-request session set-var-fmt(sess.ends) "%[src]\t%[src_port]\t%[dst]\t%[dst_port]"`;
 
@@ -65,9 +73,9 @@ export function loggedAt(line: string): number {
 }
 
 /**
- * Returns a function that parses a log line. That returns undefined if the line describes no request or was written
- * before the time `since`. Most requests of a client differ only in their times, port and target, so the other fields
- * are parsed once for each batch.
+ * Returns a parser for log lines. The parser returns undefined if a line describes no request, or was written before
+ * the time `since`. Most requests of a client differ only in their times, port and target. So for allowed requests, the
+ * other fields are parsed only once for each batch of lines.
  */
 export function recordParser(
   directionOf: DirectionOf,
@@ -96,14 +104,14 @@ export function recordParser(
 
 function parseRecord(line: string, directionOf: DirectionOf): RequestRecord | undefined {
   const fields = line.split('\t');
-  const [kind, now, place = '', results = '', cause = ''] = fields;
+  const [kind, now, slotAndName = '', results = '', cause = ''] = fields;
   const [elapsed, rest] = [fields[9], fields.slice(10)];
   if (rest.length < 3) return undefined;
-  const slash = place.indexOf('/');
+  const slash = slotAndName.indexOf('/');
   const elapsedMs = Math.max(0, Number(elapsed));
   const { verdict, direction, rule } = parseDecision(results) ?? {
     verdict: 'denied' as const,
-    direction: directionOf(Number.parseInt(place, 10)),
+    direction: directionOf(Number.parseInt(slotAndName, 10)),
     rule: 0,
   };
   const { client, server } = parseEnds(fields.slice(5, 9));
@@ -118,7 +126,7 @@ function parseRecord(line: string, directionOf: DirectionOf): RequestRecord | un
     direction,
     rule,
   };
-  if (slash >= 0) record.serverName = decodeField(place.slice(slash + 1));
+  if (slash >= 0) record.serverName = decodeField(slotAndName.slice(slash + 1));
   const progress = { isDecided: results !== '-', elapsedMs };
   const detailed =
     kind === 'tls'
@@ -169,6 +177,7 @@ interface Progress {
   elapsedMs: number;
 }
 
+/** Adds the reason to the record of a TLS slot's connection. Returns undefined if the connection needs no record. */
 function withTlsDetails(
   record: RequestRecord,
   [state = '', whole]: string[],
@@ -184,7 +193,10 @@ function withTlsDetails(
   return record;
 }
 
-/** Reads the fields from the status on. `captured` is `{HOST|CONTENT-TYPE}`; `key` is logged only if values are shown. */
+/**
+ * Reads the fields from the status on. `captured` is `{HOST|CONTENT-TYPE}`. `key` is a text with all headers of the
+ * request, and is logged only if the settings ask for the values of headers and queries.
+ */
 function parseHttpRequest([
   ,
   ,

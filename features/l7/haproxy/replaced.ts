@@ -1,7 +1,10 @@
 /**
- * Reads the logs of HAProxy processes that were replaced, but still finish their requests. The control socket passes to
- * the new process, so the agent must connect before the replacement. The agent's connections keep the old process
- * alive, so the agent closes them when the process has no clients left.
+ * When HAProxy's configuration changes, a new process replaces the old one, which still finishes its requests. This
+ * file keeps reading the log of the old process, so that those requests are not missing from `weir observe`.
+ *
+ * The log is read through the control socket, which passes to the new process. So the agent must connect before the
+ * replacement. The agent's connections keep the old process alive, so the agent closes them when that process has no
+ * clients left.
  */
 import { connect } from 'node:net';
 import { addAbortSignal } from 'node:stream';
@@ -22,15 +25,15 @@ export class ReplacedLogs {
   }
 
   /**
-   * Starts to read the log of a process, and resolves when the process may be stopped. Does nothing if it does not
-   * answer.
+   * Starts to read the log of the process `pid`, which is about to be replaced. Resolves when the agent is connected,
+   * and the process may be stopped. Does nothing if that process does not answer on the socket.
    */
   async follow(socket: string, pid: number, report: (lines: string[]) => void): Promise<void> {
     const ended = new AbortController();
     // A failure is ignored, because a process that has ended has no more records.
     void followRing(socket, RING, ended.signal, report).catch(() => undefined);
     const [info, timer] = [readInfo(socket, ended.signal), setTimeout(() => ended.abort(), CONNECT_MS)];
-    // HAProxy accepts connections in order, so when it answers the second one, it has also accepted that for the log.
+    // HAProxy accepts connections in order, so an answer here proves that it has accepted the log's connection too.
     const first = await info().catch(() => '');
     clearTimeout(timer);
     if (!first.includes(`\nPid: ${pid}\n`)) return ended.abort();

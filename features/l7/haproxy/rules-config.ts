@@ -1,11 +1,20 @@
 /**
- * The parts of HAProxy's configuration that decide on an HTTP request, for both plain HTTP and intercepted TLS: they
- * build the request's key, look it up in a map, and answer a denial. docs/design/haproxy.md follows a request through
- * them. A slot is one listener of a proxy, with the rules for its connections (features/l7/engine.ts). A site is a
- * group of intercepted names with the same rules.
+ * The parts of HAProxy's configuration that allow or deny an HTTP request of a container, for both plain HTTP and
+ * intercepted (decrypted) TLS. They also write the 403 response, which tells the user what was denied and how to allow
+ * it. docs/design/haproxy.md follows a request through them.
  *
- * The key is a text with the request's target, method, host and headers (`keyRule`). The lookups put their result into
- * `txn.result`, whose first letter is an `ACTION` (maps.ts).
+ * The users' rules are not in the configuration, but in maps of patterns (maps.ts). The lines generated here build the
+ * request's "key": a text with its target, method, host and headers (`keyRule`). They look the key up once for each
+ * "layer": the rules from one source, such as the container or its network. Each lookup is a "step", and puts its
+ * result into `txn.result`, whose first letter is an `ACTION`.
+ *
+ * - A "rule" in the comments below is a line of HAProxy's configuration, unless it is the client's or the server's.
+ * - An "entry" or "item" is one element of the label `weir.egress` or `weir.egress-deny`, such as `api:80 GET /a`.
+ * - A "slot" is a numbered listener of the proxy, for one combination of a client's egress rules and a server's ingress
+ *   rules (features/l7/engine.ts).
+ * - A "site" is a group of intercepted server names with the same rules.
+ * - The "checker" is a process that lists the operations in a request's body, such as a GraphQL mutation
+ *   (body-config.ts).
  */
 import { ENTITIES, LABEL_METHODS, SPELLINGS } from '../../../policy/index.ts';
 import { PROBLEM } from '../checker/body-text.ts';
@@ -30,10 +39,11 @@ const HAS_ITEM = '{ var(txn.item) -m found }';
 const HAS_WORDS = `{ var(${WORDS}) -m len gt 0 }`;
 const MAX_PATH = 512;
 /**
- * Matches a host that an entry of `weir.egress` can name. The name of an entity or an address would mean another peer
- * there.
+ * Matches a host that a suggested entry can name. It excludes addresses and reserved words such as `world`
+ * (`ENTITIES`), because in `weir.egress` these would mean another peer.
  */
 const DENIAL_NAME = String.raw`(?!(?:${ENTITIES.join('|')})\x20)(?![^\x20]{254})(?=[^\x20]*[a-z][\w-]*\x20)[a-z\d][\w-]*(?:\.[\w-]+)*`;
+/** Matches a path segment `.` or `..`. */
 const DOTS = [SPELLINGS.parent, SPELLINGS.dot].map(({ regex }) => regex(String.raw`\z`)).join('|');
 /**
  * Matches a path that an entry can have. Of its characters, only `.+()` need an escape in a pattern, and none needs one
@@ -75,7 +85,10 @@ const OTHER_HEADERS = `(?:(?!(?i)host:)${HEADER})*+`;
  */
 export const IS_USUAL = String.raw`{ req.ver 1.1 } { var(txn.key) -m reg '^s[\da-f]++\n/.*+\n.*+\n[\w.-]++\nx++\n${OTHER_HEADERS}(?=host:)${HEADER}${OTHER_HEADERS}\r\n\z' } ${IS_WHOLE}`;
 
-/** A replaced process still accepts new requests on a connection until the connection is this old. */
+/**
+ * After a new HAProxy process has replaced the old one, the old one still accepts new requests on a connection until
+ * the connection is this old.
+ */
 export const YOUNG_MS = 2_000;
 /** The condition that this process was replaced, and the connection is older than `YOUNG_MS`. */
 const IS_TOO_LATE = `{ stopping } !{ date(0,ms),sub(sess.accepted) 0:${YOUNG_MS} }`;
@@ -154,9 +167,10 @@ export function keyRule(id: string): string {
 }
 
 /**
- * Returns the rules that look up the verdict in `map` and answer denied requests, except uploads. The section must send
- * those to `DRAIN`, and requests whose body must be read to `CHECK` (body-config.ts). A backend for intercepted names
- * passes `changedNames`, the headers that it can change.
+ * Returns the rules that look up the verdict in `map`, and answer denied requests. The section that has these rules
+ * must route two kinds of requests itself: denied uploads to `DRAIN`, which discards the body and answers 403
+ * (answers-config.ts), and requests whose body the checker must read to `CHECK` (body-config.ts). Only a backend for
+ * intercepted names passes `changedNames`, the headers that it can change.
  */
 export function decisionRules(
   map: string,
@@ -164,7 +178,8 @@ export function decisionRules(
 ): string[] {
   const [first, ...later] = steps('http-request', map);
   const isWebSocket = '{ req.fhdr(upgrade) -m str -i websocket } { req.fhdr_cnt(upgrade) eq 1 }';
-  // After an upgrade to HTTP/2 or TLS, a client could request another host.
+  // Other upgrades than WebSocket are safe if only the host is restricted. But after an upgrade to HTTP/2 or TLS, a
+  // client could request another host.
   const isFree = `${resultIs(ACTION.open)} !{ req.fhdr(upgrade) -m sub -i h2 http tls }`;
   const allowPlain = `http-request allow if ${IS_ALLOWED} !{ req.fhdr(upgrade) -m found }`;
   return [
@@ -195,8 +210,10 @@ export function decisionRules(
 // of `weir.egress` that would allow it. The rules of a server stay hidden.
 
 /**
- * Returns the rules that set the texts for `grpcDenials` and `httpDenials`, in printable ASCII. An entry with a method
- * and path means HTTPS on port 443, and plain HTTP on other ports. So no entry is suggested for the opposite cases.
+ * Returns the rules that set the texts for `grpcDenials` and `httpDenials`, in printable ASCII: `txn.denied` describes
+ * the request, `txn.item` is the entry that would allow it, and `txn.entry` is the entry of `weir.egress-deny` that it
+ * matches. An entry with a method and path means HTTPS on port 443, and plain HTTP on other ports. So none is suggested
+ * for plain HTTP on port 443, or for HTTPS on another port.
  */
 export function denialTexts(isInsideTls: boolean): string[] {
   const set = (name: string, expression: string): string =>

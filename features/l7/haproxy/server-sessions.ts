@@ -1,11 +1,14 @@
 /**
- * Lets the proxy resume TLS sessions with servers. HAProxy caches sessions by `server` line, so the lines in the
- * configuration, which all clients share, have resumption turned off. An identity whose container connects repeatedly
- * gets its own copies of these lines. They stay until the process ends, because HAProxy 2 would delete a line that idle
- * connections still refer to.
+ * Saves TLS handshakes between weir's proxy and servers. When HAProxy intercepts a container's HTTPS, it opens its own
+ * TLS connection to the server. Resuming an earlier session is faster than a full handshake, but a container must never
+ * resume a session of another identity. (An identity is a group of containers that the policy treats alike.)
  *
- * A shared line would let a container resume the session of another identity. `CLIENTS_MAP` leads from a client's
- * address to the suffix of its own lines.
+ * HAProxy caches sessions for each `server` line of a backend. So the lines in the configuration, which all clients
+ * share, have resumption turned off. When a container has connected repeatedly, this file adds copies of these lines
+ * for its identity alone, with resumption, to the running process. The names of the copies have a suffix, and
+ * `CLIENTS_MAP` leads from a client's address to that suffix.
+ *
+ * The copies stay until the process ends, because HAProxy 2 would delete a line that idle connections still refer to.
  */
 import { describeError } from '../../../base/core/index.ts';
 import type { EngineOptions, RequestRecord } from '../engine.ts';
@@ -36,6 +39,7 @@ export class ServerSessions {
   readonly #options: Pick<EngineOptions, 'identityAt' | 'log'>;
   /** The tracked clients, by address. */
   readonly #clients = new Map<string, Client>();
+  /** Whether `CLIENTS_MAP` in the process has to be replaced. */
   #isStale = true;
 
   constructor(options: Pick<EngineOptions, 'identityAt' | 'log'>) {
@@ -55,7 +59,7 @@ export class ServerSessions {
     for (const [address, client] of this.#clients) {
       if (this.#options.identityAt?.(address) === client.identity) continue;
       this.#clients.delete(address);
-      this.#isStale ||= isRegular(client);
+      this.#isStale ||= isFrequent(client);
     }
     return this.#isStale;
   }
@@ -64,12 +68,12 @@ export class ServerSessions {
   count({ client: { address, port }, serverName, verdict }: RequestRecord): void {
     if (serverName === undefined || verdict === 'denied') return;
     const known = this.#clients.get(address);
-    if (known === undefined ? this.#clients.size === MAX_CLIENTS : isRegular(known)) return;
+    if (known === undefined ? this.#clients.size === MAX_CLIENTS : isFrequent(known)) return;
     const identity = known?.identity ?? this.#options.identityAt?.(address);
     if (identity === undefined) return;
     const client = { identity, ports: (known?.ports ?? new Set<number>()).add(port) };
     this.#clients.set(address, client);
-    this.#isStale ||= isRegular(client);
+    this.#isStale ||= isFrequent(client);
   }
 
   /**
@@ -89,13 +93,13 @@ export class ServerSessions {
     });
   }
 
-  /** Returns the entries of the map: each address with the suffix of its lines. */
+  /** Adds the missing `server` lines, and returns the entries of the map: each address with the suffix of its lines. */
   async #addLines(control: Control, origins: TlsSetup['origins']): Promise<string[]> {
-    const regulars = [...this.#clients].filter(([, client]) => isRegular(client));
-    if (regulars.length === 0) return [];
+    const frequentClients = [...this.#clients].filter(([, client]) => isFrequent(client));
+    if (frequentClients.length === 0) return [];
     const present = new Set((await control.ask('show servers conn')).match(/^\S+-own\S+/gm));
     const entries: string[] = [];
-    for (const [address, { identity }] of regulars) {
+    for (const [address, { identity }] of frequentClients) {
       const suffix = `-own${pemDigest(identity)}`;
       const missing = linesWith(suffix, origins).filter(({ name }) => !present.has(name));
       if (missing.length > 0 && present.size + missing.length > MAX_LINES) continue;
@@ -111,10 +115,13 @@ export class ServerSessions {
 }
 
 /** Whether a client has connected often enough to get its own lines. */
-function isRegular({ ports }: Client): boolean {
+function isFrequent({ ports }: Client): boolean {
   return ports.size === MIN_CONNECTIONS;
 }
 
+/**
+ * Returns the `server` lines of one identity: one for each backend and each origin (set of TLS settings to servers).
+ */
 function linesWith(suffix: string, origins: TlsSetup['origins']): { name: string; options: string }[] {
   return origins
     .map((origin) => resumingServer(origin, suffix))

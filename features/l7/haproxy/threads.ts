@@ -1,7 +1,8 @@
 /**
- * Chooses which of HAProxy's threads serve a connection. A thread does handshakes in the order of their arrival, so a
- * client that opens many connections would delay all others. Such a busy client is served by a second set of threads,
- * and only by one half of that set, so that cores remain for the others.
+ * Keeps one container that opens very many connections from slowing down the others in weir's proxy, HAProxy. A thread
+ * does TLS handshakes in the order of their arrival, so everyone would wait behind such a "busy" client. This file
+ * therefore splits HAProxy's threads into two sets. A busy client is served by the second set, and only by one half of
+ * that set, so that cores remain for the others.
  */
 
 /** A client is busy above this many new connections per second. Same as in bpf/lib/l7/listener.h. */

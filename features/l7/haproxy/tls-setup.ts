@@ -1,7 +1,13 @@
 /**
- * Tracks which TLS listeners and origins HAProxy's configuration has. Adding one needs a new process, so unused ones
- * stay until then. They are saved in a file, because the next agent must generate the same configuration to keep the
- * process. An origin is the set of TLS settings for the proxy's connections to a server (features/l7/engine.ts).
+ * Avoids restarts of HAProxy when the names whose TLS it intercepts (decrypts) change. Most changes reach the running
+ * process, but three things are fixed in its configuration. Together they are the "setup":
+ * - the number of crt-lists: lists of certificates by server name, each with its own listener;
+ * - the certificates for name patterns, each with its own listener;
+ * - the "origins": the TLS settings for the proxy's connections to servers (trusted CAs and a client certificate).
+ *
+ * This file keeps the setup unchanged while it has everything that the rules need, even if parts of it are unused. Only
+ * when something is missing does it choose a new setup, which needs a new process. The setup is saved in a file,
+ * because a restarted agent must generate the same configuration to keep the running process.
  */
 import { existsSync, mkdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -19,13 +25,14 @@ export interface OriginFiles {
   client?: PemFile;
 }
 
+/** What the current rules need from the setup. */
 export interface TlsNeeds {
   /** The crt-lists (HAProxy's lists of certificates by server name). Only their number matters here. */
   lists: readonly unknown[];
   /** The certificates that need their own listener, which are those of patterns. */
   certificates: PemFile[];
   origins: OriginFiles[];
-  /** Origins that nothing uses yet. A new process gets them too, so that the first intercepted name does not replace it. */
+  /** Origins that nothing uses yet. A new setup gets them too, so that the first intercepted name needs no restart. */
   spareOrigins: OriginFiles[];
 }
 
@@ -51,7 +58,9 @@ export class SavedTlsSetup {
     this.#file = join(folder, 'tls-setup.json');
   }
 
-  /** Makes the setup cover the needs, and returns whether it has changed, in which case HAProxy has to be replaced. */
+  /**
+   * Chooses and saves a new setup if the current one lacks something. Returns true then: HAProxy has to be replaced.
+   */
   cover(needs: TlsNeeds): boolean {
     if (!this.#isRead) this.current = this.#read() ?? this.current;
     this.#isRead = true;
