@@ -1,6 +1,10 @@
 /**
- * A DNS answer waits until the proxy has the certificate for its name. Most names are listed in the rules, so their
- * certificates are signed and loaded earlier: in the background, after their container has got its rules.
+ * Shortens a container's first DNS lookup of a name whose TLS weir's proxy intercepts (decrypts). The container gets
+ * the DNS answer only when the proxy has a certificate for the name, and signing and loading one takes time.
+ *
+ * Most such names are written out in the container's rules, so they can be "expected". This file lists them and has
+ * their certificates signed in advance: in the background, after the container has got its rules. The proxy then loads
+ * `ExpectedNames.certificates`.
  */
 import type { Datapath, Owner } from '../../../network/datapath/index.ts';
 import { interceptedNames } from '../../../policy/index.ts';
@@ -12,7 +16,10 @@ import type { InterceptionSources } from './sources.ts';
  */
 export const MAX_EXPECTED = 128;
 
-/** Returns a function that lists the intercepted names of this host's containers, those of the newest container first. */
+/**
+ * Returns a function that lists the names which the rules of this host's containers intercept, starting with the newest
+ * container. An `Owner` is the container of a network endpoint.
+ */
 export function followListedNames({ enforcement, endpoints }: Datapath): () => string[] {
   // The names are cached for each container, until the policy changes.
   let known = new WeakMap<Owner, string[]>();
@@ -56,8 +63,9 @@ export class ExpectedNames {
   }
 
   /**
-   * Drops the names that are no longer listed, and adds one new name. It adds only one, because a DNS answer or a
-   * container's start may have to wait while the proxy loads it. Resolves to whether anything has changed.
+   * Drops the certificates of the names that are no longer in `listed`, and signs one that is missing. It signs only
+   * one, because a DNS answer or a container's start may have to wait while the proxy loads it. Resolves to whether
+   * anything has changed.
    */
   async advance(listed: readonly string[]): Promise<boolean> {
     const wanted = new Set([...new Set(listed)].slice(0, MAX_EXPECTED));

@@ -1,14 +1,21 @@
 /**
- * Finds the denials that a further entry of the client's `weir.egress` might not lift, so that none is suggested.
+ * Keeps the proxy from giving advice that would not work. Its 403 response to a denied request normally suggests an
+ * entry for the client's label `weir.egress` that would allow the request. But the container's network or image can
+ * have rules too, which only restrict, and which no such entry overrides.
  *
- * The response to a denied request normally names the entry that would allow it. That advice would be wrong if the
- * rules of the network or the image deny the request too. These only restrict, and are the last `filter.limits` layers
- * of a filter (policy/requests/filter.ts).
+ * This file finds out whether such rules restrict requests, and then marks the client's rules as `isLimited`, which
+ * turns the suggestion off.
+ *
+ * A "slot" has the rules for a connection in two "sides": the client's (egress) and the server's (ingress). A side's
+ * `filter` has one "layer" for each source of rules. The last `filter.limits` layers are those that only restrict.
  */
 import { allowsEveryRequest, treatName } from '../../../policy/index.ts';
 import type { Slot, SlotSide } from '../engine.ts';
 
-/** Returns `isLimited` for the requests of a side, if it applies. With `name`, for the requests inside TLS to that name. */
+/**
+ * Returns `{ isLimited: true }` if a further entry might not allow a denied request of this side, and otherwise `{}`.
+ * With `name`, it considers the requests inside intercepted TLS to that server name.
+ */
 export function limitField(side: SlotSide, name?: string): Pick<SlotSide, 'isLimited'> {
   return side.isLimited === true || limitsRequests(side, name) ? { isLimited: true } : {};
 }

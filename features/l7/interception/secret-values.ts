@@ -1,6 +1,10 @@
 /**
- * Looks up the secrets that rules and labels name. For one that is missing or not allowed, it returns no value and adds
- * to `problems`. A filter has the L7 rules of one side of a connection (policy/requests/filter.ts).
+ * Policy rules and the label `weir.secrets` refer to secrets only by name. Before the proxy gets the rules, this file
+ * replaces each name with what the proxy needs: the value for a header, a certificate to show to clients
+ * (`terminatingTLS`), or the CA and client certificate towards a server (`originatingTLS`).
+ *
+ * A secret can be missing, of the wrong kind, or restricted to other servers. It then yields no value, so that its rule
+ * allows nothing, and `problems` gets a warning for the user.
  */
 import {
   bindingProblem,
@@ -25,7 +29,10 @@ export class SecretValues {
     this.#secrets = secrets;
   }
 
-  /** Returns the destinations (`--for`) of a secret in a label, or none if the secret cannot set a header. */
+  /**
+   * Returns the servers for which a secret of the label `weir.secrets` is meant (its option `--for`), or none if the
+   * secret cannot set a header.
+   */
   readonly namesOf = (name: string): string[] => {
     const secret = this.#secrets.get({ name });
     if (secret?.value !== undefined && secret.header && secret.names) return secret.names;
@@ -63,8 +70,9 @@ export class SecretValues {
   }
 
   /**
-   * Returns a filter whose header matches have the values of their secrets. `verified` is the server's name, if the
-   * requests go to its port 443 over verified TLS.
+   * Returns a copy of HTTP rules (a filter, see policy/requests/filter.ts) in which each header match has the value of
+   * its secret. `verified` is the server's name, if the requests go to its port 443 over verified TLS. A secret that is
+   * restricted to certain servers is checked against that name.
    */
   withValues({ layers, denied, isLearning }: HttpFilter, verified?: string): HttpFilter {
     const fill = (rule: HttpRule): HttpRule =>
@@ -86,14 +94,14 @@ export class SecretValues {
    */
   #withValue(match: HeaderMatch, verified: string | undefined): HeaderMatch {
     if (match.secret === undefined) return match;
-    const { value: fallback, ...missing } = match;
+    const { value: fallback, ...withoutValue } = match;
     if (fallback !== undefined && this.#secrets.get(match.secret) === undefined) return match;
     const secret = this.#usable('headerMatches', match.secret);
-    if (secret?.value === undefined) return missing;
+    if (secret?.value === undefined) return withoutValue;
     const problem = bindingProblem(secret, verified);
     if (problem === undefined) return { ...match, secret: { name: secret.name }, value: secret.value };
     this.problems.add(`${problem}, so headerMatches with it allows nothing elsewhere`);
-    return missing;
+    return withoutValue;
   }
 
   #usable(use: SecretUse, name: SecretName): Secret | undefined {

@@ -1,13 +1,18 @@
 /**
- * Completes slots for an engine: decides which TLS names each slot intercepts, and adds their addresses, certificates
- * and secrets. An engine is a proxy that enforces L7 rules: HAProxy, Envoy or the Kafka proxy. A slot is one listener
- * of a proxy, with the rules for its connections (features/l7/engine.ts).
+ * Fills in what the policy leaves open, before a proxy gets its rules. To check HTTPS requests or add a secret to them,
+ * the proxy must intercept (decrypt) TLS. The policy has only patterns of names and the names of secrets, but the proxy
+ * needs concrete values: a certificate for each name, the addresses to which the name has resolved, and the values of
+ * the secrets. These change without any change of policy, most often with a DNS answer.
  *
- * Policy has only patterns of names and the names of secrets. A proxy needs concrete values: a certificate for each
- * name, the addresses to which the name has resolved, and the values of the secrets. These change without any change of
- * policy, most often with a DNS answer. `SlotCompleter` combines them, and groups the names with the same rules into a
- * "site" (see engine.ts). It also remembers what the engine has loaded, so that a DNS answer waits for the proxy only if
- * it brings something new.
+ * `SlotCompleter` adds these values. It also remembers what the proxy has loaded, so that a container's DNS answer
+ * waits for the proxy only if the answer brings something new.
+ *
+ * - An "engine" is a proxy that enforces rules on requests: HAProxy, Envoy or the Kafka proxy.
+ * - A "slot" is a numbered listener of the proxy, for one combination of a client's egress rules and a server's ingress
+ *   rules (features/l7/engine.ts). These are its two "sides", and the rules of a side are its "filter".
+ * - A filter has a "layer" for each source of rules, and a request must match one alternative of every layer. So
+ *   `layers: []` allows everything, and `layers: [[]]` nothing.
+ * - A "site" is a group of intercepted names with the same rules. Its "origin" is its TLS settings towards the server.
  *
  * For example, a slot has an HTTP rule for `*.example.com` on port 443, and its container resolves api.example.com to
  * 192.0.2.1. `lacks` returns true, so the answer is held. `complete` gets a certificate for api.example.com, and adds
@@ -38,8 +43,10 @@ const REVIEW_MS = 60_000;
 /** The limit of draining names (see `drainingNames`) in a slot. The oldest are forgotten first. */
 const MAX_DRAINING = 256;
 /**
- * @limit L7 | intercepted names, each with its certificate, for one wildcard | A further name replaces one that was
- * idle for a minute; otherwise its handshakes are refused.
+ * @limit L7 | names under one wildcard, such as `*.example.com`, whose TLS a host intercepts at the same time | Each
+ * name needs its own certificate. A further name replaces one that was not used for a minute. If all are in use, TLS
+ * connections to the new name are refused, and `weir status` warns. Retry later, or split the wildcard into narrower
+ * ones or exact names, each of which has its own limit.
  */
 export const MAX_NAMES = 256;
 /** After this time without use, a name can be evicted for another. That also limits the rate of signing. */
@@ -130,7 +137,7 @@ export class SlotCompleter {
     const secrets = new SecretValues(this.#sources.secrets);
     const memos = this.#memosFor(planned);
     if (this.isDue)
-      this.#choose(
+      this.#chooseInterceptedNames(
         planned.filter(({ kind }) => kind === 'tls'),
         secrets,
       );
@@ -152,9 +159,10 @@ export class SlotCompleter {
       const former = this.#slots.get(slot.number);
       // `released` is set only for a slot whose rules were all removed, and which just serves its open connections.
       const released = releasedSlot(slot, former);
-      // While the rules stay the same, so does the treatment of the former names.
-      const ended = memo.patterns === undefined ? former : former && { ...former, sites: [] };
-      const draining = released ? (former?.draining ?? []) : drainingNames(slot, ended, secrets);
+      // A name can stop being intercepted only when the cache was reset, as after a change of rules. Otherwise the
+      // former sites need no check.
+      const formerToCheck = memo.patterns === undefined ? former : former && { ...former, sites: [] };
+      const draining = released ? (former?.draining ?? []) : drainingNames(slot, formerToCheck, secrets);
       const completed = released ?? (await tlsSlot(slot, { secrets, resolved, certificateFor, memo }));
       return draining.length === 0 ? completed : { ...completed, draining };
     };
@@ -193,14 +201,14 @@ export class SlotCompleter {
   }
 
   /** Chooses again which resolved names are intercepted, and sets the time of the next review. */
-  #choose(slots: readonly Slot[], secrets: SecretValues): void {
+  #chooseInterceptedNames(slots: readonly Slot[], secrets: SecretValues): void {
     this.#passthrough.follow(slots);
-    const opening = slots.filter((slot) => resolvedPatterns(slot, secrets).length > 0);
-    const patterns = new Set(opening.flatMap((slot) => resolvedPatterns(slot, secrets)));
+    const interceptingSlots = slots.filter((slot) => resolvedPatterns(slot, secrets).length > 0);
+    const patterns = new Set(interceptingSlots.flatMap((slot) => resolvedPatterns(slot, secrets)));
     const learned = patterns.size === 0 ? [] : this.#sources.names.list();
     const resolved = new Set(learned.toSorted((a, b) => b.expires - a.expires).map(({ name }) => name));
     this.#names.follow(patterns, resolved, (name) =>
-      opening.some((slot) => slotTreatment(slot, name, secrets)?.isResolved === true),
+      interceptingSlots.some((slot) => slotTreatment(slot, name, secrets)?.isResolved === true),
     );
     this.#reviewAt = patterns.size === 0 ? Infinity : monotonicClock.now() + REVIEW_MS;
   }
@@ -235,14 +243,18 @@ export function drainingNames(slot: Slot, former: Slot | undefined, secrets: Sec
 }
 
 /**
- * Returns the lists of names to whose addresses a slot limits connections without interception. Returns undefined in
- * audit mode, which passes what the rules deny.
+ * Returns the lists of DNS names that limit where a slot's connections may go without interception: an address must
+ * belong to a name of each list. Returns undefined if there is no such limit, as in audit mode, which passes what the
+ * rules deny.
  */
 function addressLists({ egress }: Slot): string[][] | undefined {
   return egress?.filter.kind === 'tls' && !egress.isAudited ? egress.filter.unopenedAt : undefined;
 }
 
-/** Tracks the addresses that a slot may reach without interception: those of the names in its filter's `unopenedAt`. */
+/**
+ * Tracks the addresses that a slot may reach without interception ("unopened"). The filter's `unopenedAt` has DNS names
+ * and patterns; this class turns them into the addresses for the slot's `unopenedAt`.
+ */
 export class PassthroughAddresses {
   readonly #names: ResolvedNames;
   /** The resolved addresses, by name or pattern. */
@@ -292,8 +304,8 @@ export class PassthroughAddresses {
 }
 
 /**
- * Returns a side with only the rules of one kind. Rules for another protocol allow nothing (one empty layer). But the
- * server names of a label restrict only TLS, and so allow everything here (no layer).
+ * Returns a side's rules as they apply to a slot of this kind, HTTP or Kafka. Rules for another protocol allow nothing.
+ * The exception is the server names of a label, which restrict only TLS, and so allow everything here.
  */
 function ofKind(kind: RequestKind, { filter, isAudited }: SlotSide): SlotSide {
   if (filter.kind === kind) return { filter, isAudited };
@@ -311,13 +323,14 @@ function forHosts(pattern: string, entry: HttpRule): HttpRule[] {
 }
 
 /**
- * Translates the server's TLS rules into HTTP rules. This is for a client that sends plain HTTP, which `originatingTLS`
- * wraps in TLS with the request's host as server name. If the server's side terminates TLS for any name (`endsTls`),
- * only such names pass.
+ * Translates the server's TLS rules into HTTP rules. This is for a client that sends plain HTTP, which the proxy wraps
+ * in TLS (`originatingTLS`) with the request's host as server name. `endsTls` says whether the server's rules intercept
+ * any name; a layer that does so lets only its intercepted names pass. `inside` has a rule's requirements on the
+ * decrypted requests.
  */
 function insideTls({ layers }: TlsFilter): { filter: HttpFilter; endsTls: boolean } {
-  const opening = layers.flat().flatMap(({ inside }) => inside ?? []);
-  const originatingTLS = opening.find((inside) => inside.originatingTLS)?.originatingTLS;
+  const interceptions = layers.flat().flatMap(({ inside }) => inside ?? []);
+  const originatingTLS = interceptions.find((inside) => inside.originatingTLS)?.originatingTLS;
   const requests = layers.map((layer) =>
     (layer.some(({ inside }) => inside) ? layer.filter(({ inside }) => inside) : layer).flatMap(
       ({ rule, match, inside }) =>
@@ -328,7 +341,7 @@ function insideTls({ layers }: TlsFilter): { filter: HttpFilter; endsTls: boolea
   );
   return {
     filter: { kind: 'http', layers: requests, ...(originatingTLS && { originatingTLS }) },
-    endsTls: opening.length > 0,
+    endsTls: interceptions.length > 0,
   };
 }
 
@@ -410,15 +423,15 @@ export class InterceptedNames {
     for (const pattern of patterns) {
       const known = this.#patterns.get(pattern) ?? new Map<string, number>();
       const kept = [...known].filter(([name]) => resolved.has(name) && isIntercepted(name));
-      const others = (pattern.includes('*') ? [...resolved] : [pattern])
+      const newNames = (pattern.includes('*') ? [...resolved] : [pattern])
         .filter(
           (name) =>
             selectsName(pattern, name) && resolved.has(name) && !known.has(name) && isIntercepted(name),
         )
         .slice(0, MAX_NAMES - kept.length)
         .map((name): [string, number] => [name, -Infinity]);
-      // The other names may come from containers that have ended. So they can be evicted at once, until they are used.
-      this.#patterns.set(pattern, new Map([...others.toReversed(), ...kept]));
+      // The new names may come from containers that have ended. So they can be evicted at once, until they are used.
+      this.#patterns.set(pattern, new Map([...newNames.toReversed(), ...kept]));
     }
   }
 
@@ -434,7 +447,7 @@ export class InterceptedNames {
     return isKept;
   }
 
-  /** Returns whether a pattern takes a new name. If it is full, it evicts its oldest name, provided that this is idle. */
+  /** Returns whether a pattern takes a new name. A full pattern does so only if it can evict a name that is idle. */
   #admits(pattern: string, names: Map<string, number>, name: string): boolean {
     if (!this.#isIntercepted(name)) return false;
     const [oldest] = names;

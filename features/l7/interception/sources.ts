@@ -1,13 +1,16 @@
 /**
- * The inputs for TLS interception besides the filters of slots: resolved names, secrets and the CA. A slot is one
- * listener of a proxy, with the rules for its connections (features/l7/engine.ts). A filter has the L7 rules of one
- * side of a connection (policy/requests/filter.ts).
+ * What the agent needs, besides the policy, to intercept (decrypt) containers' TLS in its proxy: the DNS names that
+ * containers have resolved, the stored secrets, and weir's CA, which signs a certificate for each intercepted name.
+ * slot-completer.ts combines these with the rules.
  */
 import type { Listeners } from '../../../base/core/index.ts';
 import type { Authority, Secrets } from '../../secrets/index.ts';
 
 export interface ResolvedNames {
-  /** Called before a container gets an answer for a name. The answer waits for a promise, which must not reject. */
+  /**
+   * Called before a container gets a DNS answer for a name. If a listener returns a promise, the answer is held until
+   * it resolves, so that the proxy can learn the name first. The promise must not reject.
+   */
   readonly onAnswer: Listeners<[name: string], Promise<void> | undefined>;
   /** Returns the addresses to which a name has resolved, sorted. */
   addressesOf(name: string): string[];

@@ -1,12 +1,19 @@
 /**
- * Completes a slot of the kind `tls`: finds the names that it intercepts, and groups those with the same rules into
- * sites. A slot is one listener of a proxy, with the rules for its connections (features/l7/engine.ts). A layer has the
- * rules of one source, such as a network; a request must match a clause (one alternative) of each layer
- * (policy/requests/filter.ts).
+ * Decides which of a container's TLS connections the proxy intercepts (decrypts), which it must do to check HTTP rules
+ * or to add a secret. The policy has only patterns such as `*.example.com`. `tlsSlot` turns them into the concrete
+ * names to intercept, each with its addresses, certificate, HTTP rules and secrets.
+ *
+ * - A "slot" is a numbered listener of the proxy, for one combination of a client's egress rules and a server's ingress
+ *   rules (features/l7/engine.ts). These are its two "sides". To "complete" a slot is to add the intercepted names to
+ *   it.
+ * - A "site" is a group of intercepted names with the same rules, secret headers and "origin" (TLS settings towards the
+ *   server).
+ * - A "layer" has the rules of a side that come from one source, such as the container or its network. It is a list of
+ *   "clauses": alternatives, here patterns of server names. A connection must match one clause of every layer.
  *
  * There are two ways to intercept. A "resolved" name comes from a DNS name in a rule or a secret, and is intercepted
- * only at the addresses to which it has resolved. An "unresolved" pattern comes from a rule with `terminatingTLS`, and
- * is intercepted at any address.
+ * only at the addresses to which it has resolved. An "unresolved" pattern comes from a rule with `terminatingTLS`,
+ * which brings its own certificate, and is intercepted at any address. The empty pattern matches every name.
  */
 import {
   exampleName,
@@ -64,7 +71,7 @@ export interface SlotMemo {
   rules: Map<string, NameRules | undefined>;
 }
 
-/** An intercepted name with a site of its own, before `grouped` joins equal ones. `text` is as in `NameRules`. */
+/** An intercepted name with its own site, before `groupIntoSites` joins equal ones. For `text`, see `NameRules`. */
 interface Entry {
   name: string;
   isResolved: boolean;
@@ -84,6 +91,7 @@ function tlsFilters({ egress, ingress }: Slot): TlsFilter[] {
   return [egress, ingress].flatMap((side) => (side?.filter.kind === 'tls' ? side.filter : []));
 }
 
+/** Returns the names and patterns of the servers that get one of the client's secrets. */
 function secretPatterns({ egress }: Slot, secrets: SecretValues): string[] {
   if (egress?.filter.kind !== 'tls') return [];
   const { secrets: names = [], secretPort = SECRET_PORT } = egress.filter;
@@ -92,9 +100,9 @@ function secretPatterns({ egress }: Slot, secrets: SecretValues): string[] {
 
 /** Returns the patterns of the DNS names that a slot may intercept once they have resolved. */
 export function resolvedPatterns(slot: Slot, secrets: SecretValues): string[] {
-  const ofRules = tlsFilters(slot).flatMap(interceptedPatterns);
+  const patternsOfRules = tlsFilters(slot).flatMap(interceptedPatterns);
   return [
-    ...ofRules.flatMap(({ pattern, isResolved }) => (isResolved ? pattern : [])),
+    ...patternsOfRules.flatMap(({ pattern, isResolved }) => (isResolved ? pattern : [])),
     ...secretPatterns(slot, secrets),
   ];
 }
@@ -113,25 +121,34 @@ function unresolvedPatterns(slot: Slot): string[] {
   ];
 }
 
-/** Returns the patterns whose names must never pass without interception. */
-function interceptedNames(slot: Slot, secrets: SecretValues): string[] {
-  const ofRules = tlsFilters(slot).flatMap((filter) => {
+/**
+ * Returns the patterns whose names must never pass without interception. A wildcard is left out if another clause, or
+ * the label `weir.no-inspect`, may let some of its names pass unchanged.
+ */
+function mustInterceptPatterns(slot: Slot, secrets: SecretValues): string[] {
+  const patternsOfRules = tlsFilters(slot).flatMap((filter) => {
     const plain = passthroughFilter(filter).layers.flat();
     const exempt = filter.layers.flat().flatMap(({ inside }) => inside?.except ?? []);
     const passing = [...plain.map(({ match }) => match), ...exempt];
     const patterns = interceptedPatterns(filter).map(({ pattern }) => pattern);
-    return patterns.filter((pattern) => !passing.some((each) => mayLift(each, pattern)));
+    return patterns.filter((pattern) => !passing.some((each) => mayPassPartOf(each, pattern)));
   });
-  const patterns = [...ofRules, ...secretPatterns(slot, secrets)];
+  const patterns = [...patternsOfRules, ...secretPatterns(slot, secrets)];
   return patterns.filter((pattern) => slotTreatment(slot, exampleName(pattern), secrets) !== undefined);
 }
 
-/** Returns whether a clause without interception, for the name or pattern `plain`, may allow some names of a wildcard. */
-function mayLift(plain: string, pattern: string): boolean {
+/**
+ * Returns whether a clause that lets the name or pattern `plain` pass unchanged may apply to some names of the wildcard
+ * `pattern`.
+ */
+function mayPassPartOf(plain: string, pattern: string): boolean {
   return pattern === '' || (pattern.includes('*') && (plain.includes('*') || selectsName(pattern, plain)));
 }
 
-/** Returns a side's rules for connections that are not intercepted. HTTP rules of the server allow none of these. */
+/**
+ * Returns a side's rules for connections that are not intercepted. If the side has HTTP rules instead of TLS rules, it
+ * allows no such connection, because its requests could not be checked.
+ */
 function passthrough({ filter, isAudited }: SlotSide): SlotSide {
   return {
     filter: filter.kind === 'tls' ? passthroughFilter(filter) : { kind: 'tls', layers: [[]] },
@@ -139,7 +156,10 @@ function passthrough({ filter, isAudited }: SlotSide): SlotSide {
   };
 }
 
-/** Returns undefined unless the slot intercepts the name in the given way: as a resolved name, or as a pattern. */
+/**
+ * Returns the rules for a resolved name or, if `isResolved` is false, for an unresolved pattern. Returns undefined
+ * unless the slot intercepts it in that way.
+ */
 function nameRules(
   slot: Slot,
   name: string,
@@ -153,8 +173,8 @@ function nameRules(
 }
 
 /**
- * Returns undefined for a name that is not intercepted, and an entry without `site` if its secret or certificate is
- * missing.
+ * Returns the rules and the certificate for a resolved name, or for a pattern, which has no `addresses`. Returns
+ * undefined if the slot does not intercept it, and an entry without `site` if its secret or certificate is missing.
  */
 async function findEntry(
   slot: Slot,
@@ -177,7 +197,10 @@ async function findEntry(
   };
 }
 
-/** Leaves out the private addresses of a name that only `*` allows. Another rule may allow connections to them. */
+/**
+ * Leaves out the private addresses of a name that only `*` allows, because `*` allows only public addresses. Another
+ * rule may still allow connections to the private ones.
+ */
 function atAllowedAddresses({ publicLayers }: SlotPatterns, { name, addresses }: ResolvedName): ResolvedName {
   const isLimited = publicLayers.some((layer) =>
     layer.every(({ match }) => match === PUBLIC_NAMES || (match !== '' && !selectsName(match, name))),
@@ -186,7 +209,7 @@ function atAllowedAddresses({ publicLayers }: SlotPatterns, { name, addresses }:
 }
 
 /** Groups the resolved names that have the same rules into one site. Patterns keep their order, because they can overlap. */
-function grouped(entries: readonly Entry[]): InterceptedGroup[] {
+function groupIntoSites(entries: readonly Entry[]): InterceptedGroup[] {
   const groups = new Map<string | InterceptedGroup | undefined, InterceptedGroup>();
   for (const { site, isResolved, text } of entries) {
     if (site === undefined) continue;
@@ -199,8 +222,9 @@ function grouped(entries: readonly Entry[]): InterceptedGroup[] {
 }
 
 /**
- * Completes a slot whose rules were all removed, and returns undefined for any other slot. Its open connections
- * continue, unless they need a client certificate. No request gets a secret any more.
+ * Completes a slot whose rules were all removed, and returns undefined for any other slot. The result keeps the names
+ * of `former`, the slot's previous version, so that connections which are already decrypted continue, unless they need
+ * a client certificate. No request gets a secret any more.
  */
 export function releasedSlot(slot: Slot, former: Slot | undefined): Slot | undefined {
   const isReleased = [slot.egress, slot.ingress].every(
@@ -221,7 +245,7 @@ function selector(patterns: readonly string[]): (name: string) => boolean {
 
 function slotPatterns(slot: Slot, secrets: SecretValues): SlotPatterns {
   const { egress, ingress } = slot;
-  const intercepted = interceptedNames(slot, secrets);
+  const intercepted = mustInterceptPatterns(slot, secrets);
   return {
     sides: {
       ...(egress && { egress: passthrough(egress) }),
@@ -237,11 +261,14 @@ function slotPatterns(slot: Slot, secrets: SecretValues): SlotPatterns {
   };
 }
 
-/** Returns the slot with its sites and its `intercepted` patterns. Its sides keep only the rules for all other names. */
+/**
+ * Returns the slot with the names that it intercepts (`sites`), and the patterns that it must refuse if it cannot
+ * intercept them (`intercepted`). Its sides keep only the rules for all other names.
+ */
 export async function tlsSlot(slot: Slot, sources: TlsSources): Promise<Slot> {
   const patterns = (sources.memo.patterns ??= slotPatterns(slot, sources.secrets));
   const { sides, isSelected, unresolved, intercepted, isCovered } = patterns;
-  const plain = { ...slot, ...sides };
+  const passthroughSlot = { ...slot, ...sides };
   const names = [
     ...sources.resolved
       .filter(({ name }) => isSelected(name))
@@ -252,8 +279,10 @@ export async function tlsSlot(slot: Slot, sources: TlsSources): Promise<Slot> {
     (entry) => entry ?? [],
   );
   // An intercepted name must not pass unchanged at another address, so it is listed unless a pattern covers it.
-  const others = entries.flatMap(({ name, isResolved }) => (isResolved && !isCovered(name) ? name : []));
-  if (entries.length + intercepted.length === 0) return plain;
-  const sites = grouped(entries);
-  return { ...plain, sites, intercepted: [...new Set([...intercepted, ...others])] };
+  const uncoveredNames = entries.flatMap(({ name, isResolved }) =>
+    isResolved && !isCovered(name) ? name : [],
+  );
+  if (entries.length + intercepted.length === 0) return passthroughSlot;
+  const sites = groupIntoSites(entries);
+  return { ...passthroughSlot, sites, intercepted: [...new Set([...intercepted, ...uncoveredNames])] };
 }

@@ -1,8 +1,14 @@
 /**
- * Combines the client's and the server's side of a slot to decide whether a server name is intercepted, and with which
- * rules. A slot is one listener of a proxy, with the rules for its connections. An origin is the set of TLS settings
- * for the proxy's connections to a server (features/l7/engine.ts). A filter has the L7 rules of one side of a
- * connection (policy/requests/filter.ts).
+ * Decides whether the proxy intercepts (decrypts) a TLS connection to a given server name, and with which HTTP rules,
+ * secrets and certificates. That decision is the name's "treatment".
+ *
+ * Two "sides" have a say: the client's egress rules and the server's ingress rules. A "slot" is such a pair, with the
+ * proxy's listener for it (features/l7/engine.ts), and a "filter" is the rules of one side. Each side can refuse the
+ * name, pass it through unchanged, or intercept it. One proxy does the work of both, so this file merges their
+ * decisions. For example, if the client has a secret for the name and the server allows only `GET`, the proxy decrypts
+ * once, adds the secret, and allows only `GET`.
+ *
+ * An "origin" is the TLS settings for the proxy's own connection to the server: trusted CAs and a client certificate.
  */
 import {
   type Direction,
@@ -16,7 +22,7 @@ import type { Origin, InterceptedGroup, Slot, SlotSide } from '../engine.ts';
 import { limitField } from './limited.ts';
 import type { SecretValues } from './secret-values.ts';
 
-/** A filter that allows no request: it has one layer without any clause. */
+/** A filter that allows no request: a request must match an alternative in each layer, and this layer has none. */
 const NOTHING: HttpFilter = { kind: 'http', layers: [[]] };
 
 /** What one side, egress or ingress, does with a connection. */
@@ -48,12 +54,15 @@ type NameTreatment = ReturnType<typeof treatName>;
 
 /** The limit of cached results for one filter. A container can resolve any number of names. */
 const MAX_KNOWN = 1024;
-/** The cached results by filter. `places` has the destinations of the filter's secrets, on which the results also depend. */
+/**
+ * The cached results of `treatName`, by filter. They also depend on the servers for which the filter's secrets are
+ * meant, which `places` has as JSON.
+ */
 const known = new WeakMap<TlsFilter, { places: string; byName: Map<string, NameTreatment> }>();
 
 /**
- * Returns whether one filter refuses, passes or intercepts a name: the result of `treatName`, cached. That function
- * reads all clauses, and is needed for all names whenever one is added.
+ * Returns whether one filter refuses, passes or intercepts a name: the result of `treatName`, cached. `treatName` reads
+ * all rules of the filter, and would otherwise run for every name whenever a container resolves a new one.
  */
 export function knownTreatment(filter: TlsFilter, name: string, secrets: SecretValues): NameTreatment {
   const places = JSON.stringify(filter.secrets?.map(secrets.namesOf) ?? []);
@@ -75,15 +84,15 @@ function sideStage(side: SlotSide | undefined, name: string, secrets: SecretValu
   if (treatment.action === 'open') return { intercepted: treatment, filter: treatment.filter };
   if (treatment.action === 'pass') return {};
   if (!isAudited) return undefined;
-  // Audit mode lets the requests pass, so they still need their secrets.
-  const unruled = treatName({ ...filter, layers: [], denied: [] }, name, secrets.namesOf);
-  return { ...(unruled.action === 'open' && { intercepted: unruled }), filter: NOTHING };
+  // The rules refuse the name. But audit mode lets the requests pass, so they still need their secrets.
+  const secretsOnly = treatName({ ...filter, layers: [], denied: [] }, name, secrets.namesOf);
+  return { ...(secretsOnly.action === 'open' && { intercepted: secretsOnly }), filter: NOTHING };
 }
 
 /**
- * Returns how a name is intercepted, or undefined if it is only passed or refused. One proxy does the work of both
- * sides: the client gets the certificate of the first side that terminates TLS, and the server gets what the last one
- * sends.
+ * Returns how a name is intercepted, or undefined if it is only passed or refused. The result is as if the connection
+ * went through a proxy for egress and then one for ingress: the client gets the certificate of the first side that
+ * terminates TLS, and the server gets what the last one sends.
  */
 export function slotTreatment(slot: Slot, name: string, secrets: SecretValues): Treatment | undefined {
   const [egress, ingress] = [sideStage(slot.egress, name, secrets), sideStage(slot.ingress, name, secrets)];
@@ -104,6 +113,10 @@ function findOrigin({ ingress, first }: Stages, secrets: SecretValues): Origin |
   return originatingTLS === undefined ? last.hasOrigin && {} : secrets.origin(originatingTLS);
 }
 
+/**
+ * Returns both sides' HTTP rules, the secret headers and the origin for an intercepted name. Returns undefined, so that
+ * the name is refused, if the origin's secret is unusable, or if a secret header would travel without verified TLS.
+ */
 function buildGroup(
   slot: Slot,
   name: string,
@@ -113,12 +126,12 @@ function buildGroup(
   const origin = findOrigin(stages, secrets);
   if (origin === undefined) return undefined;
   // Secrets may only go to a server whose certificate the proxy verifies for this name.
-  const verified = origin && stages.first.isHttps ? name : undefined;
+  const verifiedName = origin && stages.first.isHttps ? name : undefined;
   const port = slot.egress?.filter.kind === 'tls' ? slot.egress.filter.secretPort : undefined;
   const headers = (stages.egress.intercepted?.secrets ?? []).flatMap((secret) =>
     secrets.headers(secret, name, port),
   );
-  if (headers.length > 0 && verified === undefined) {
+  if (headers.length > 0 && verifiedName === undefined) {
     secrets.problems.add(`${name} is refused, because terminatingTLS would send its secret without TLS`);
     return undefined;
   }
@@ -129,7 +142,7 @@ function buildGroup(
           [direction]: {
             ...side,
             ...limitField(side, name),
-            filter: secrets.withValues(filter, port === undefined ? verified : undefined),
+            filter: secrets.withValues(filter, port === undefined ? verifiedName : undefined),
           },
         }
       : {};
