@@ -1,6 +1,10 @@
 /**
- * Follows Envoy's access log. The process has a limit for the size of its files, so without an agent the log stops
- * growing. The agent replaces the file before that, and remembers its position for the next agent.
+ * Reads new lines from the access log of the Envoy that enforces weir's L7 rules, like `tail -f`. Each line describes a
+ * request, which `weir observe` then shows.
+ *
+ * Envoy keeps running while the agent is stopped, so its process has a limit on the size of files, at which the log
+ * stops growing. A running agent rotates the log well before that limit. It saves its position, so that the next agent
+ * continues there, and counts the lines that did not fit as lost.
  */
 import { closeSync, constants, existsSync, fstatSync, openSync, readFileSync, readSync } from 'node:fs';
 import { renameSync, rmSync, writeFileSync } from 'node:fs';
@@ -18,8 +22,9 @@ interface Position {
   /** The inode of the file that `offset` refers to. */
   inode: number;
   offset: number;
-  /** The process whose lines `count` counts: those that were read, and those that were reported as lost. */
+  /** The Envoy process to which `count` refers. */
   pid: number;
+  /** The number of that process's lines that were read, or reported as lost. */
   count: number;
 }
 
@@ -69,7 +74,10 @@ export class AccessLog {
     await this.#reopen();
   }
 
-  /** Returns how many more lines did not fit into the file. Call it after `read`, and at most once a second. */
+  /**
+   * Returns how many lines Envoy could not write since the last call, because the file was full. It compares Envoy's
+   * count of logged lines with those that were read. Call it after `read`, and at most once a second.
+   */
   async lost(): Promise<number> {
     // Lines that were logged before the last call have been written by now, or never will be.
     const lost = Math.max(0, this.#logged - this.#position.count);

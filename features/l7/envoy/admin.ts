@@ -1,4 +1,8 @@
-/** Envoy's admin interface, on a socket that only root and the process itself can reach. */
+/**
+ * A client for the HTTP admin interface of the Envoy that weir runs to enforce L7 rules. The agent uses it to check
+ * that Envoy is ready and has loaded its rules, to read counters, and to drain it. The interface is on a Unix socket
+ * that only root and Envoy itself can reach.
+ */
 import { once } from 'node:events';
 import type { IncomingMessage } from 'node:http';
 import { text } from 'node:stream/consumers';

@@ -1,6 +1,10 @@
 /**
- * Translates clauses into conditions of Envoy's RBAC filters, which it calls permissions. A clause is one alternative
- * of an L7 rule, such as `GET /public/.*` (policy/requests/filter.ts).
+ * Translates weir's rules on HTTP requests and TLS server names into conditions of Envoy's RBAC filters, which Envoy
+ * calls permissions. This is for hosts with `proxy-engine: envoy`. For example, `GET /public/.*` becomes regular
+ * expressions on the headers `:method` and `:path`. decisions.ts combines the conditions into verdicts.
+ *
+ * A condition must match the same requests as weir's own matcher. That includes refusing paths that a server could
+ * resolve to something that the rule does not allow, such as `/public/../admin`.
  */
 import { complementToRe2, ruleHeaderMatches, literalToPcre } from '../../../policy/index.ts';
 import { patternToRe2, SPELLINGS, compileTarget } from '../../../policy/index.ts';
@@ -27,17 +31,17 @@ const MAX_COMPLEMENTS = 10_000;
 const CONNECT = header(':method', '(?i)CONNECT');
 
 /**
- * Holds for requests with several hosts, which only the clause without any field (`{}`) allows. Envoy joins several
+ * Holds for requests with several hosts, which only the rule without any field (`{}`) allows. Envoy joins several
  * hosts with commas, and a server could choose any of them.
  */
 export const IS_AMBIGUOUS = header(':authority', '.*,.*');
-const HAS_ENCODED_SLASH = header(':path', withOneOf([SPELLINGS.encodedSlash]));
+const HAS_ENCODED_SLASH = header(':path', pathsWithSpelling([SPELLINGS.encodedSlash]));
 
 /**
  * Returns a pattern for the request targets whose path has one of these spellings: unusual forms, such as `..` or
  * `%2F`, that a server may interpret differently than the rule does.
  */
-function withOneOf(spellings: readonly Spelling[]): string {
+function pathsWithSpelling(spellings: readonly Spelling[]): string {
   return `[^?]*(?:${spellings.map((each) => each.regex(String.raw`(?:\?|$)`)).join('|')}).*`;
 }
 
@@ -55,7 +59,11 @@ export function httpCondition(rule: HttpRule): Condition {
   ]);
 }
 
-/** Returns the conditions on the request target. The target of CONNECT is its authority. */
+/**
+ * Returns the conditions on the request target (path and query): it must match the rule's pattern, and have no spelling
+ * that the rule refuses. A path with `%2F` must match a pattern of its own, `target.encoded`. The target of CONNECT is
+ * its authority.
+ */
 function targetConditions(rule: HttpRule): Condition[] {
   const target = compileTarget(rule);
   if (target === undefined) return [];
@@ -67,7 +75,7 @@ function targetConditions(rule: HttpRule): Condition[] {
     all([HAS_ENCODED_SLASH, header(':path', patternToRe2(target.encoded))]),
     ...(mayConnect ? [all([CONNECT, header(':authority', plain)])] : []),
   ]);
-  const refused = withOneOf([SPELLINGS.parent, SPELLINGS.badEscape, ...target.refused]);
+  const refused = pathsWithSpelling([SPELLINGS.parent, SPELLINGS.badEscape, ...target.refused]);
   return [fits, not(header(':path', `${refused}|.*#.*`))];
 }
 
@@ -81,7 +89,10 @@ function headerConditions(match: HeaderMatch): Condition[] {
   return [{ header: { name, present_match: true } }, ...none];
 }
 
-/** Returns patterns of the values that do not match; undefined for one that is too large. */
+/**
+ * Returns the complements of a header match: patterns for all values that its `value` or `regex` does not accept. A
+ * pattern that would be too large is undefined.
+ */
 export function otherValues({ value, regex }: HeaderMatch): (string | undefined)[] {
   return [
     ...(value === undefined ? [] : [complementPattern({ value })]),
@@ -97,8 +108,8 @@ function complementPattern(match: Pick<HeaderMatch, 'value' | 'regex'>): string 
 }
 
 /**
- * Returns a condition that is equivalent to `selectsName`: `*` matches within one label, and a leading `**.` one or
- * more labels. Envoy has the server name in lower case.
+ * Returns the condition that the TLS server name matches a pattern, as `selectsName` decides it: `*` matches within one
+ * DNS label, and a leading `**.` one or more labels. Envoy has the server name in lower case.
  */
 export function nameCondition(pattern: string): Condition {
   if (pattern === '') return not(ALWAYS);

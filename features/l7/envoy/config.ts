@@ -1,10 +1,15 @@
 /**
- * Envoy's configuration. It does not depend on rules: Envoy closes the connections of a listener that changes. A slot
- * is one listener of a proxy, with the rules for its connections (features/l7/engine.ts).
+ * Generates the configuration with which Envoy starts, on hosts where it enforces weir's rules on HTTP and TLS server
+ * names (`proxy-engine: envoy`). The eBPF datapath redirects each connection to a local port, a "slot", that stands for
+ * its rules (../engine.ts).
  *
- * Each request passes two RBAC filters. `decide` gets the rules from the files of resources.ts, and only records the
- * name of the first decision that matches (decisions.ts). `enforce` then rejects the request unless that name says
- * "allowed" or "audited". The access log has the same name, which tells the agent the verdict and the rule.
+ * The configuration has no rules, and listens on the ports of all possible slots, because Envoy closes the connections
+ * of a listener that changes. The rules are in separate files (resources.ts), as "decisions": conditions whose names
+ * contain a verdict, such as `1.0000002 allowed egress 3`.
+ *
+ * Each request passes two RBAC filters. `decide` only records the name of the first decision that matches. `enforce`
+ * then rejects the request unless that name says "allowed" or "audited". The access log has the same name, which tells
+ * the agent the verdict and the rule.
  */
 import { complementToRe2 } from '../../../policy/index.ts';
 import { FIRST_PORT, SLOTS } from '../engine.ts';
@@ -15,8 +20,8 @@ import { CLUSTER, DECIDE, type EnvoyKind, resourceFile, PORT_STATE } from './res
 import { extension, typed, TYPES } from './types.ts';
 
 /**
- * The path of the proxy's working folder, which Envoy inherits as descriptor 3. Envoy resolves every other form of that
- * path, such as `SHARED` of process.ts, which the permissions of the parent folders prevent.
+ * Envoy's path of its working folder, which it inherits as descriptor 3. Other forms, such as /proc/self/fd/3, do not
+ * work: Envoy resolves them to the real path, whose parent folders it may not enter.
  */
 export const WORK = '/dev/fd/3';
 export const SOCKET = 'admin.sock';
@@ -105,7 +110,7 @@ function listener(kind: EnvoyKind, filters: object[], { hasIpv6 }: ConfigOptions
 }
 
 /** Returns the reference to the file from which Envoy reads the rules of a kind. */
-function source(kind: EnvoyKind): object {
+function rulesSource(kind: EnvoyKind): object {
   return { path_config_source: { path: `${WORK}/${resourceFile(kind)}` } };
 }
 
@@ -171,7 +176,7 @@ function httpProxy(): object {
   const otherUpgrades = { safe_regex: { regex: complementToRe2({ regex: '(?i)websocket' }) } };
   return extension('http', TYPES.http, {
     stat_prefix: 'requests',
-    rds: { route_config_name: DECIDE, config_source: source('http') },
+    rds: { route_config_name: DECIDE, config_source: rulesSource('http') },
     http_filters: [
       extension(DECIDE, TYPES.httpRbac),
       extension('enforce', TYPES.httpRbac, enforcement('http')),
@@ -216,7 +221,7 @@ function denials(): object[] {
 function tlsFilters(): object[] {
   const type_urls = [`type.googleapis.com/envoy.${TYPES.networkRbac}`];
   return [
-    { name: DECIDE, config_discovery: { config_source: source('tls'), type_urls } },
+    { name: DECIDE, config_discovery: { config_source: rulesSource('tls'), type_urls } },
     extension('enforce', TYPES.networkRbac, { stat_prefix: 'enforce', ...enforcement('tls') }),
     extension('tcp', TYPES.tcpProxy, {
       stat_prefix: 'names',

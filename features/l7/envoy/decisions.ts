@@ -1,9 +1,18 @@
 /**
- * Translates the rules of a slot into a list of decisions, in which the first that matches wins. First comes a denial
- * for each enforced layer, then one for each audited layer, then the clauses that allow. Envoy logs the name of the
- * winning decision. A slot is one listener of a proxy, with the rules for its connections (features/l7/engine.ts). A
- * layer has the rules of one source, such as a network; a request must match a clause (one alternative) of each layer
- * (policy/requests/filter.ts).
+ * Translates weir's L7 rules into a form that Envoy can evaluate, and from which the agent can tell which rule has
+ * allowed or denied a request. This is for hosts with `proxy-engine: envoy`.
+ *
+ * The input is a "slot": a listening port of the proxy, with the rules of two "sides", the client (egress) and the
+ * server (ingress). A side has a "layer" for each source of rules, such as the container or its network. A request must
+ * match one "clause" (alternative, such as `GET /a`) of each layer. A side in audit mode only reports what it would
+ * deny.
+ *
+ * The output is a list of "decisions": conditions whose names contain a verdict and a rule's number. Envoy takes the
+ * first that matches, and logs its name. So the order is:
+ * - Denials for what Envoy cannot enforce, such as DNS names whose TLS would have to be intercepted (decrypted).
+ * - For each enforced layer, "denied" if none of its clauses matches.
+ * - For each audited layer, "audited" if none of its clauses matches.
+ * - "allowed" for each clause of one layer, which only serves to name the rule.
  */
 import { type Clause, type Direction, type HttpRule, selectsName } from '../../../policy/index.ts';
 import type { RequestRecord, Slot, SlotSide } from '../engine.ts';
@@ -30,6 +39,7 @@ export type Verdict = Pick<RequestRecord, 'verdict' | 'direction' | 'rule'>;
 
 export interface Decisions {
   list: [name: string, condition: Condition][];
+  /** Warnings about the rules that Envoy cannot enforce, for the log and `weir status`. */
   problems: string[];
 }
 
@@ -37,6 +47,7 @@ interface Layer {
   /** The number of the layer's first rule, which the record of a denial names. */
   first: number;
   clauses: Clause<Condition>[];
+  /** Holds for the requests that pass this layer. */
   allows: Condition;
 }
 
@@ -71,7 +82,7 @@ export function slotDecisions(slot: Slot): Decisions {
   // An allowed request is reported with a rule of the last side: ingress, unless only egress has rules.
   const { direction = 'ingress', layers: [first] = [] } = sides.at(-1) ?? {};
   const allowing = first?.clauses ?? [{ rule: 0, match: ALWAYS }];
-  const refused = [...refusedIn(slot, problems), ...unlistedIn(slot)];
+  const refused = [...unsupportedDenials(slot, problems), ...addressDenials(slot)];
   const list: [Verdict, Condition][] = [
     ...refused.map((condition): [Verdict, Condition] => [
       { verdict: 'denied', direction: sides[0]?.direction ?? direction, rule: 0 },
@@ -99,7 +110,7 @@ function sideDenials({ direction, isAudited, layers }: Side): [Verdict, Conditio
  * Returns the conditions for what Envoy cannot enforce: TLS in the proxy, and denied names. Audit mode refuses these
  * too.
  */
-function refusedIn(slot: Slot, problems: string[]): Condition[] {
+function unsupportedDenials(slot: Slot, problems: string[]): Condition[] {
   if (slot.origin !== undefined) {
     problems.push(`${refusalText(TLS_TO_SERVERS)}, so such a rule allows nothing`);
     return [ALWAYS];
@@ -127,8 +138,11 @@ export function refusedNamesIn(slots: readonly Slot[]): string | undefined {
   return names.length === 0 ? undefined : `${refusalText(INSIDE_TLS)}, so it refuses ${names.join(', ')}`;
 }
 
-/** Returns the condition for connections to an address outside the slot's `unopenedAt`, if it has that list. */
-function unlistedIn({ unopenedAt }: Slot): Condition[] {
+/**
+ * Returns the condition for connections to a server address that the slot does not allow. `unopenedAt`, if it is set,
+ * lists the only addresses to which TLS may pass without interception.
+ */
+function addressDenials({ unopenedAt }: Slot): Condition[] {
   const isAt = (address: string): Condition => ({
     destination_ip: { address_prefix: address, prefix_len: address.includes(':') ? 128 : 32 },
   });
@@ -145,6 +159,9 @@ function sideLayers({ filter }: SlotSide, problems: string[]): Layer[] {
   });
 }
 
+/**
+ * Translates one layer of HTTP rules. It leaves out the clauses that Envoy cannot enforce, and adds them to `problems`.
+ */
 function httpLayer(layer: readonly Clause<HttpRule>[], problems: string[]): Layer {
   const first = layer[0]?.rule ?? 0;
   const clauses = layer.flatMap(({ rule, match }) => {
@@ -155,21 +172,25 @@ function httpLayer(layer: readonly Clause<HttpRule>[], problems: string[]): Laye
     return [];
   });
   // A clause without any field allows every request, even one with several hosts.
-  const open = clauses.findIndex(({ match }) => match === ALWAYS);
+  const allowAllAt = clauses.findIndex(({ match }) => match === ALWAYS);
   // Envoy cannot change headers here. A request that one clause would change must not pass unchanged through another
   // clause.
   const unchanged = layer
     .flatMap(({ match }) => changedBy(match) ?? [])
     .map((match) => not(httpCondition(match)));
-  if (open < 0)
-    return { first, clauses, allows: all([plain(some(clauses.map(({ match }) => match))), ...unchanged]) };
-  const named = clauses
-    .slice(0, open + 1)
-    .map(({ rule, match }) => ({ rule, match: match === ALWAYS ? match : plain(match) }));
-  return { first, clauses: named, allows: all(unchanged) };
+  if (allowAllAt < 0)
+    return {
+      first,
+      clauses,
+      allows: all([withOneHost(some(clauses.map(({ match }) => match))), ...unchanged]),
+    };
+  const reachable = clauses
+    .slice(0, allowAllAt + 1)
+    .map(({ rule, match }) => ({ rule, match: match === ALWAYS ? match : withOneHost(match) }));
+  return { first, clauses: reachable, allows: all(unchanged) };
 }
 
 /** Restricts a condition to the requests that have only one host. */
-function plain(condition: Condition): Condition {
+function withOneHost(condition: Condition): Condition {
   return all([condition, not(IS_AMBIGUOUS)]);
 }

@@ -1,6 +1,13 @@
 /**
- * Runs Envoy as the alternative engine for rules on HTTP, gRPC and TLS server names. It does not intercept TLS. A slot
- * is one listener of a proxy, with the rules for its connections (features/l7/engine.ts).
+ * Runs Envoy as the proxy that enforces rules on HTTP, gRPC and TLS server names, on hosts that set `proxy-engine:
+ * envoy` instead of the default HAProxy. Envoy does not intercept (decrypt) TLS here, so rules that need that allow
+ * nothing.
+ *
+ * The class implements `Engine`, the agent's interface to a proxy (../engine.ts). `apply` gets the rules as "slots":
+ * listening ports, each with the rules for its connections. It translates each slot into "decisions", an ordered list
+ * of conditions with verdicts (decisions.ts). It writes them to the files that Envoy watches, and waits until Envoy's
+ * statistics show the new version. A background task turns Envoy's access log into the records of requests that `weir
+ * observe` shows.
  */
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';
@@ -36,7 +43,14 @@ const CHECK_MS = 2_000;
  * The start of a command that limits the size of Envoy's files. A write beyond the limit fails, and would also end the
  * process if it did not ignore the signal.
  */
-const LIMITED = ['env', '--ignore-signal=XFSZ', 'prlimit', `--fsize=${MAX_FILE_SIZE}`, '--core=0', '--'];
+const WITH_FILE_SIZE_LIMIT = [
+  'env',
+  '--ignore-signal=XFSZ',
+  'prlimit',
+  `--fsize=${MAX_FILE_SIZE}`,
+  '--core=0',
+  '--',
+];
 const LOOPBACK = '127.0.0.1';
 const LOAD_MS = 30_000;
 const POLL_MS = 5;
@@ -62,11 +76,11 @@ class Envoy implements Engine {
   readonly onLost = new Listeners<[count: number]>();
   readonly #options: EngineOptions;
   readonly #program: string | undefined;
-  readonly #log: AccessLog;
+  readonly #accessLog: AccessLog;
   #process: ProxyProcess | undefined;
   #reader: Task | undefined;
   /** The warning that the limit of connections is reached. */
-  #limit: string | undefined;
+  #limitWarning: string | undefined;
   /** A warning with the names that are refused because their TLS would have to be intercepted. */
   #refusedNames: string | undefined;
   #slots: readonly Slot[] = [];
@@ -76,7 +90,7 @@ class Envoy implements Engine {
   constructor(options: EngineOptions, program: string | undefined) {
     this.#options = options;
     this.#program = program;
-    this.#log = new AccessLog(options.folder);
+    this.#accessLog = new AccessLog(options.folder);
   }
 
   get process(): ProxyProcess | undefined {
@@ -86,20 +100,20 @@ class Envoy implements Engine {
   get problem(): string | undefined {
     const inRules = new Set([...this.#decisions.values()].flatMap(({ problems }) => problems));
     const unsupported = [...inRules, this.#refusedNames ?? []].flat().join('; ');
-    return this.#process?.problem ?? this.#limit ?? (unsupported || undefined);
+    return this.#process?.problem ?? this.#limitWarning ?? (unsupported || undefined);
   }
 
   async apply(slots: readonly Slot[]): Promise<void> {
     const process = (this.#process ??= this.#createProcess());
-    const known = this.#decisions;
+    const cached = this.#decisions;
     this.#decisions = new Map();
     this.#slots = slots.toSorted((a, b) => a.number - b.number);
     const refused = refusedNamesIn(slots);
     if (refused !== undefined && refused !== this.#refusedNames) this.#options.log.warn(refused);
     this.#refusedNames = refused;
     const resources = KINDS.map((kind) => {
-      const own = this.#slots.filter((slot) => slot.kind === kind);
-      const lists = own.map((slot) => [slot.number, this.#translate(slot, known).list] as const);
+      const ofKind = this.#slots.filter((slot) => slot.kind === kind);
+      const lists = ofKind.map((slot) => [slot.number, this.#translate(slot, cached).list] as const);
       return [kind, buildResource(kind, lists)] as const;
     });
     await load(process, new Map(resources));
@@ -121,15 +135,15 @@ class Envoy implements Engine {
   async close(): Promise<void> {
     await this.#process?.close();
     await this.#reader?.stop();
-    if (this.#reader !== undefined) this.#log.save();
-    this.#process = this.#reader = this.#limit = this.#refusedNames = undefined;
+    if (this.#reader !== undefined) this.#accessLog.save();
+    this.#process = this.#reader = this.#limitWarning = this.#refusedNames = undefined;
     this.#decisions.clear();
   }
 
-  #translate(slot: Slot, known: ReadonlyMap<string, Decisions>): Decisions {
+  #translate(slot: Slot, cached: ReadonlyMap<string, Decisions>): Decisions {
     const json = JSON.stringify(slot);
-    const decisions = known.get(json) ?? slotDecisions(slot);
-    if (!known.has(json)) for (const problem of decisions.problems) this.#options.log.warn(problem);
+    const decisions = cached.get(json) ?? slotDecisions(slot);
+    if (!cached.has(json)) for (const problem of decisions.problems) this.#options.log.warn(problem);
     this.#decisions.set(json, decisions);
     return decisions;
   }
@@ -142,7 +156,7 @@ class Envoy implements Engine {
     const process: ProxyProcess = new ProxyProcess({
       ...this.#options,
       name: 'the HTTP proxy',
-      command: [...LIMITED, program.path, ...FLAGS, '--config-path', `${WORK}/${CONFIG_FILE}`],
+      command: [...WITH_FILE_SIZE_LIMIT, program.path, ...FLAGS, '--config-path', `${WORK}/${CONFIG_FILE}`],
       shared: workFolder(folder),
       version: `${program.version} ${createHash('sha256').update(config).digest('hex')}`,
       socketOf: () => SOCKET,
@@ -156,12 +170,12 @@ class Envoy implements Engine {
       isReady: async () => (await ask(process.path(SOCKET), 'GET', '/ready')) !== '',
     });
     process.write(CONFIG_FILE, config);
-    process.onReady.add(() => (this.#reader ??= this.#follow(process)));
+    process.onReady.add(() => (this.#reader ??= this.#startLogReader(process)));
     return process;
   }
 
   /** Starts the task that reads the access log, and that checks for lost lines and the connection limit. */
-  #follow(process: ProxyProcess): Task {
+  #startLogReader(process: ProxyProcess): Task {
     const records = new RecordReader(this.#directionOf, this.#options.recordsValues);
     let checkedAt = monotonicClock.now();
     return this.#options.supervisor.start({
@@ -170,27 +184,27 @@ class Envoy implements Engine {
       maxRetryMs: 1_000,
       run: async () => {
         if (process.pid === undefined) return;
-        await this.#log.read(process.pid, (line) => {
+        await this.#accessLog.read(process.pid, (line) => {
           const record = records.read(line);
           if (record !== undefined) this.onRequest.emit(record);
         });
         if (monotonicClock.now() - checkedAt < CHECK_MS) return;
         // A failure is ignored here, because `ProxyProcess` reports the problems of the process.
-        await this.#check(process.path(SOCKET)).catch(() => undefined);
+        await this.#checkLimits(process.path(SOCKET)).catch(() => undefined);
         checkedAt = monotonicClock.now();
-        this.#log.save();
+        this.#accessLog.save();
       },
     });
   }
 
-  async #check(socket: string): Promise<void> {
-    const lost = await this.#log.lost();
+  async #checkLimits(socket: string): Promise<void> {
+    const lost = await this.#accessLog.lost();
     if (lost > 0) this.onLost.emit(lost);
     const { all } = connectionLimits(fileLimit());
     const isFull = (await total(socket, String.raw`^listener\.(http|tls)\.downstream_cx_active$`)) >= all;
     const limit = isFull ? `the HTTP proxy refuses connections, because it has ${all}` : undefined;
-    if (limit !== undefined && this.#limit === undefined) this.#options.log.warn(limit);
-    this.#limit = limit;
+    if (limit !== undefined && this.#limitWarning === undefined) this.#options.log.warn(limit);
+    this.#limitWarning = limit;
   }
 
   /** Returns the side to report for a request in this slot that was refused before any rule decided. */

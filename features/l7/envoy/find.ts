@@ -1,4 +1,7 @@
-/** Finds the Envoy program for `proxy-engine: envoy`, and checks that the proxy's user can run it. */
+/**
+ * Finds the installed Envoy for the setting `proxy-engine: envoy`; weir does not ship one. It checks that the version
+ * is new enough, and that the unprivileged user as which weir runs Envoy can execute it.
+ */
 import { spawnSync } from 'node:child_process';
 import { realpathSync, statSync } from 'node:fs';
 import { dirname, isAbsolute } from 'node:path';

@@ -1,4 +1,11 @@
-/** Describes for `weir policy trace` what `slotDecisions` does with the rules that Envoy cannot enforce. */
+/**
+ * Lets `weir policy trace`, which predicts the verdict on a request, give the right answer on a host with
+ * `proxy-engine: envoy`. Envoy cannot enforce some rules (unsupported.ts), and then refuses requests that the policy
+ * allows. This file predicts these refusals, so it must agree with `slotDecisions` in decisions.ts.
+ *
+ * A "filter" has the L7 rules of a client or a server. It has a "layer" for each source of rules, and a request must
+ * match one "clause" (alternative) of each layer.
+ */
 import { decideRequest, type HttpRule, type ProxyLimits } from '../../../policy/index.ts';
 import {
   changedBy,
@@ -29,8 +36,8 @@ export const ENVOY_LIMITS: ProxyLimits = {
       const isAllowed = matches.some((match) => unsupportedInHttp(match) === undefined && fits(match));
       // An unsupported clause matters if no other clause allows the request, or if it would change the request's
       // headers.
-      const missed = matches.filter((match) => !isAllowed || fits(changedBy(match)));
-      return missed.flatMap((match) => unsupportedInHttp(match) ?? []);
+      const relevant = matches.filter((match) => !isAllowed || fits(changedBy(match)));
+      return relevant.flatMap((match) => unsupportedInHttp(match) ?? []);
     });
     return what && refusalText(what);
   },

@@ -1,6 +1,12 @@
 /**
- * The format of Envoy's access log, and its translation into records. A record is the agent's description of one
- * request and its verdict (`RequestRecord`).
+ * Defines the JSON lines of Envoy's access log, and turns each into a `RequestRecord`, from which `weir observe` shows
+ * the request and its verdict. On a host with `proxy-engine: envoy`, this log is how the agent learns what was allowed
+ * or denied.
+ *
+ * weir gives Envoy its rules as named conditions, "decisions". A line has the name of the first one that has matched,
+ * such as `1.0000002 allowed egress 3`, which contains the verdict, the direction and the rule's number (decisions.ts).
+ * A line without a decision means that Envoy has refused the request before any rule matched. A "slot" is the number of
+ * the proxy's listening port, which determines the rules of a connection.
  */
 import type { Direction, HttpRequest } from '../../../policy/index.ts';
 import { FIRST_PORT, type RequestRecord, type SocketAddress } from '../engine.ts';
@@ -12,11 +18,12 @@ import type { EnvoyKind } from './resources.ts';
 export const DECISION = {
   http: 'envoy.filters.http.rbac',
   tls: 'envoy.filters.network.rbac',
-  // The filter that decides uses shadow rules (resources.ts), whose first match Envoy stores under this key.
+  // Decisions are RBAC shadow rules, which reject nothing: Envoy only stores the name of the first match under this
+  // key. A second filter then enforces the verdict in that name (config.ts).
   key: 'shadow_effective_policy_id',
 };
 /** The limit of remembered streams that were reported before their end. Beyond it, a stream may be reported twice. */
-const MAX_OPEN = 200_000;
+const MAX_REPORTED_STREAMS = 200_000;
 
 const COMMON = {
   event: '%ACCESS_LOG_TYPE%',
@@ -50,51 +57,56 @@ export function logFormat(kind: EnvoyKind): Record<string, string> {
 export class RecordReader {
   /** Returns the direction to report for a request that was refused before the rules were evaluated. */
   readonly #directionOf: (slot: number) => Direction;
-  readonly #recordsValues: boolean;
+  /** Whether a path keeps its query string, which may contain secrets (the setting `request-values: show`). */
+  readonly #keepsQueries: boolean;
   /** The streams that were reported before their end, by connection and start time. */
-  readonly #open = new Set<string>();
+  readonly #reportedStreams = new Set<string>();
 
-  constructor(directionOf: (slot: number) => Direction, recordsValues: boolean) {
+  constructor(directionOf: (slot: number) => Direction, keepsQueries: boolean) {
     this.#directionOf = directionOf;
-    this.#recordsValues = recordsValues;
+    this.#keepsQueries = keepsQueries;
   }
 
   /** Parses a log line. Returns undefined if it describes no request, or one that has already been reported. */
   read(text: string): RequestRecord | undefined {
     const line = parse(text);
-    if (line === undefined || !this.#isFirst(line)) return undefined;
-    const decided = parseVerdict(String(line.decision));
+    if (line === undefined || !this.#isFirstLine(line)) return undefined;
+    const ruleVerdict = parseVerdict(String(line.decision));
     const direction = this.#directionOf(Number(line.port) - FIRST_PORT);
     const record = {
       time: Math.floor(Number(line.start) * 1000),
       client: parseSocketAddress(line.client),
       server: parseSocketAddress(line.server),
-      ...(decided ?? { verdict: 'denied' as const, direction, rule: 0 }),
+      // Rules are numbered from 1, so 0 means that no rule has caused the denial.
+      ...(ruleVerdict ?? { verdict: 'denied' as const, direction, rule: 0 }),
     };
     return line.kind === 'tls' ? tlsRecord(record, line) : this.#httpRecord(record, line);
   }
 
   /** Returns whether this is the first line of its stream. Envoy may log a long stream several times before its end. */
-  #isFirst({ event, connection, start }: Line): boolean {
+  #isFirstLine({ event, connection, start }: Line): boolean {
     const key = `${connection} ${start}`;
-    if (String(event).endsWith('End')) return !this.#open.delete(key);
-    if (this.#open.size >= MAX_OPEN) this.#open.clear();
-    return this.#open.size < this.#open.add(key).size;
+    if (String(event).endsWith('End')) return !this.#reportedStreams.delete(key);
+    if (this.#reportedStreams.size >= MAX_REPORTED_STREAMS) this.#reportedStreams.clear();
+    const isNew = !this.#reportedStreams.has(key);
+    this.#reportedStreams.add(key);
+    return isNew;
   }
 
   #httpRecord(base: Omit<RequestRecord, 'request'>, line: Line): RequestRecord {
     const [method, host] = [String(line.method ?? ''), String(line.host ?? '')];
     const target = String(line.path ?? (method === 'CONNECT' ? host : ''));
-    const path = this.#recordsValues ? target : pathWithoutValues(target);
+    const path = this.#keepsQueries ? target : pathWithoutValues(target);
     const request: HttpRequest = { kind: 'http', method, path, host, headers: [] };
     const record: RequestRecord = { ...base, request, ...parseExchange(line) };
     if (record.verdict === 'allowed') return record;
-    const isDecided = typeof line.decision === 'string' || record.status === 403;
-    const reason = isDecided ? describeRefusal(request) : NOT_HTTP;
+    const hasReachedRules = typeof line.decision === 'string' || record.status === 403;
+    const reason = hasReachedRules ? describeRefusal(request) : NOT_HTTP;
     return reason === undefined ? record : { ...record, reason };
   }
 }
 
+/** Returns the status, latency and protocol of an HTTP request, as far as the line has them. */
 function parseExchange({ status, latency, duration, protocol, type }: Line): Partial<RequestRecord> {
   const isGrpc = protocol === 'HTTP/2' && type === 'application/grpc';
   return {

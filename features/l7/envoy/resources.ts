@@ -1,7 +1,8 @@
 /**
- * Builds the two files from which Envoy reads its rules, one for HTTP and one for TLS. A "slot" is one listener of the
- * proxy, with the rules for its connections (features/l7/engine.ts). These rules are a list of "decisions": conditions
- * whose names contain a verdict, such as `1.0000002 allowed egress 3`. The first that matches wins (decisions.ts).
+ * Builds the two files from which Envoy reads weir's L7 rules, one for HTTP and one for TLS server names. Envoy calls
+ * their content resources. A "slot" is a listening port of the proxy, with the rules for the connections that are
+ * redirected to it (../engine.ts). These rules are a list of "decisions": conditions whose names contain a verdict,
+ * such as `1.0000002 allowed egress 3`. The first that matches wins (decisions.ts).
  *
  * Envoy reads a file again when it is replaced. That changes no listener, so no connection is closed. All slots share the
  * two files, because each file needs an inotify instance, and Linux gives a user only 128 of these by default.
@@ -26,13 +27,13 @@ export interface Resource {
   text: string;
 }
 
-type Lists = readonly (readonly [slot: number, list: Decisions['list']])[];
+type SlotDecisions = readonly (readonly [slot: number, list: Decisions['list']])[];
 
 export function resourceFile(kind: EnvoyKind): string {
   return `${kind}.json`;
 }
 
-export function buildResource(kind: EnvoyKind, lists: Lists): Resource {
+export function buildResource(kind: EnvoyKind, lists: SlotDecisions): Resource {
   const resource = JSON.stringify(kind === 'http' ? routes(lists) : nameFilter(lists));
   const version = createHash('sha256').update(resource).digest('hex');
   return { version, text: `{"version_info":"${version}","resources":[${resource}]}` };
@@ -55,27 +56,27 @@ function shadowRules(entries: readonly (readonly [string, object, object])[]): o
 }
 
 /** Returns the resource for HTTP: a route configuration in which the routes of each slot carry its decisions. */
-function routes(lists: Lists): object {
+function routes(lists: SlotDecisions): object {
   const route = { cluster: CLUSTER.http, timeout: '0s' };
-  // A route matches either CONNECT or the other methods, so each slot needs two. `both({}, {})` adds two last routes for
-  // the requests of a slot that is not in `lists`. They have no decisions, so `enforce` rejects these requests.
-  const both = (match: object, more: object): object[] =>
+  // A route matches either CONNECT or the other methods, so each slot needs two. `routePair({}, {})` adds two last
+  // routes for the requests of a slot that is not in `lists`. They have no decisions, so `enforce` rejects them.
+  const routePair = (match: object, fields: object): object[] =>
     [{ prefix: '' }, { connect_matcher: {} }].map((path) => ({
       match: { ...path, ...match },
       route,
-      ...more,
+      ...fields,
     }));
-  const own = lists.flatMap(([slot, list]) => {
+  const slotRoutes = lists.flatMap(([slot, list]) => {
     const rbac = shadowRules(list.map(([name, condition]) => [name, condition, { any: true }]));
     const filters = { typed_per_filter_config: { [DECIDE]: typed(TYPES.routeRbac, { rbac }) } };
-    return both({ filter_state: [isSlot(slot)] }, filters);
+    return routePair({ filter_state: [isSlot(slot)] }, filters);
   });
-  const hosts = [{ name: 'all', domains: ['*'], routes: [...own, ...both({}, {})] }];
+  const hosts = [{ name: 'all', domains: ['*'], routes: [...slotRoutes, ...routePair({}, {})] }];
   return typed(TYPES.routes, { name: DECIDE, virtual_hosts: hosts });
 }
 
 /** Returns the resource for TLS: one RBAC filter with the decisions of all slots, each limited to its slot's port. */
-function nameFilter(lists: Lists): object {
+function nameFilter(lists: SlotDecisions): object {
   const rules = shadowRules(
     lists.flatMap(([slot, list]) =>
       list.map(([name, condition]) => [name, condition, { filter_state: isSlot(slot) }] as const),

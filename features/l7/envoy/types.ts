@@ -1,3 +1,8 @@
+/**
+ * Helpers for the JSON configuration that weir generates for Envoy, in which each extension must name its protobuf
+ * message in `@type`.
+ */
+
 /** The protobuf messages of Envoy that weir configures. The names lack their common prefix, which `typed` adds. */
 export const TYPES = {
   routes: 'config.route.v3.RouteConfiguration',

@@ -1,6 +1,10 @@
 /**
- * What weir can do with HAProxy, but not with Envoy. proxy-check.ts refuses such rules and labels. If one is in force
- * anyway, it allows nothing (decisions.ts).
+ * Finds the parts of rules that weir can enforce with HAProxy, but not with Envoy (`proxy-engine: envoy`): mainly TLS
+ * interception, secrets, rules on bodies and changes of headers. The functions return the missing ability as a phrase
+ * for `refusalText`.
+ *
+ * proxy-check.ts uses them to refuse a policy file or a container's labels. If such a rule is in force anyway, for
+ * example because it was imported before the engine was changed, it allows nothing (decisions.ts).
  */
 import { ruleHeaderMatches, splitPortRule } from '../../../policy/index.ts';
 import type { HeaderMatch, HttpRule, Rule } from '../../../policy/index.ts';
@@ -14,19 +18,22 @@ export const TLS_TO_SERVERS = 'originatingTLS';
 const REWRITTEN =
   /^(connection|keep-alive|proxy-connection|transfer-encoding|te|upgrade|http2-settings|x-forwarded-proto|x-envoy-.*)$/;
 
-type Item = NonNullable<Rule['egress']>[number];
-type PortRule = NonNullable<Item['toPorts']>[number];
+/** One element of a rule's list `ingress` or `egress`. */
+type DirectionRule = NonNullable<Rule['egress']>[number];
+type PortRule = NonNullable<DirectionRule['toPorts']>[number];
 
 /** Returns the first thing in these rules that Envoy cannot enforce, as the object of a sentence. */
 export function unsupportedIn(rules: readonly Rule[]): string | undefined {
   if (rules.some(({ inspect }) => inspect !== undefined)) return 'TLS interception';
   if (rules.some(({ secret }) => secret !== undefined)) return INSIDE_TLS;
   if (rules.some(({ denies }) => denies !== undefined)) return DENIED_NAMES;
-  const items = rules.flatMap(({ ingress = [], egress = [] }): Item[] => [...ingress, ...egress]);
-  return items.flatMap((item) => (item.toPorts ?? []).flatMap((each) => inPortRule(each, item) ?? []))[0];
+  const items = rules.flatMap(({ ingress = [], egress = [] }): DirectionRule[] => [...ingress, ...egress]);
+  return items.flatMap((item) =>
+    (item.toPorts ?? []).flatMap((each) => unsupportedInPortRule(each, item) ?? []),
+  )[0];
 }
 
-function inPortRule(rule: PortRule, { toFQDNs = [] }: Item): string | undefined {
+function unsupportedInPortRule(rule: PortRule, { toFQDNs = [] }: DirectionRule): string | undefined {
   if (rule.terminatingTLS !== undefined) return 'terminatingTLS';
   if (rule.originatingTLS !== undefined) return TLS_TO_SERVERS;
   const names = toFQDNs.map(({ matchName, matchPattern = '' }) => matchName ?? matchPattern);
@@ -37,7 +44,7 @@ function inPortRule(rule: PortRule, { toFQDNs = [] }: Item): string | undefined 
 
 export function unsupportedInHttp(rule: HttpRule): string | undefined {
   if (rule.body !== undefined) return 'a rule on the body of a request';
-  return ruleHeaderMatches(rule).flatMap((match) => inHeader(match) ?? [])[0];
+  return ruleHeaderMatches(rule).flatMap((match) => unsupportedInHeader(match) ?? [])[0];
 }
 
 /**
@@ -50,11 +57,12 @@ export function changedBy({ headerMatches = [], ...rest }: HttpRule): HttpRule |
   return { ...rest, headerMatches: others };
 }
 
-function inHeader(match: HeaderMatch): string | undefined {
+function unsupportedInHeader(match: HeaderMatch): string | undefined {
   const { name, secret, mismatch } = match;
   if (secret !== undefined) return `a secret for the header ${name}`;
   if (mismatch !== undefined) return `mismatch: ${mismatch} for the header ${name}`;
   if (REWRITTEN.test(name)) return `a rule on the header ${name}`;
+  // Envoy needs a pattern for all values that do not match. `undefined` means that this pattern would be too large.
   return otherValues(match).includes(undefined)
     ? `so large a pattern or value for the header ${name}`
     : undefined;

@@ -1,10 +1,11 @@
 /**
- * Relays one connection between a client and a broker.
+ * Relays one connection between a Kafka client and a broker in weir's Kafka proxy, so that only the requests that the
+ * rules allow reach the broker. Each request is reported with its verdict, as a "record".
  *
- * Two loops run side by side. One reads each request, gets its plan from plan.ts, and forwards or answers it. The other
- * passes the broker's responses on, and rewrites those for which the plan says so. A frame is one message with its size
- * in the first four bytes. Kafka answers in the order of the requests, so the proxy's own answers wait for earlier
- * responses.
+ * Two loops run side by side. One reads each request, and asks plan.ts for its "plan": whether to forward it, or to
+ * answer it with an error. The other passes the broker's responses on, and rewrites those for which the plan says so.
+ * Kafka answers in the order of the requests, so the proxy's own answers wait for earlier responses. A "frame" is one
+ * message with its size in the first four bytes.
  */
 import type { RequestRecord, Slot, SocketAddress } from '../engine.ts';
 import { Malformed } from './decode.ts';
@@ -16,7 +17,8 @@ import type { Quota } from './quota.ts';
 
 /**
  * The default of a broker's `socket.request.max.bytes`.
- * @limit L7 | size of a Kafka request | The proxy cannot read it, so no Kafka rule allows it.
+ * @limit L7 | size of one request on a port with Kafka rules | weir's Kafka proxy cannot check a larger request, so it
+ * closes the connection, unless the rules allow every request. Make the client send smaller batches.
  */
 export const MAX_FRAME = 100 << 20;
 /** The time that a large frame may hold its share of a quota. After that, the connection is closed. */
@@ -101,8 +103,8 @@ export class Connection {
       if (head.length < 4) break;
       const size = head.readUInt32BE();
       this.#isRequesting = true;
-      if (size > MAX_FRAME) await this.#follow(planUnreadable(this.#options.slot(), whyTooLarge(head)));
-      else await this.#withFrame(client, quotas.requests, size, (frame) => this.#request(frame));
+      if (size > MAX_FRAME) await this.#carryOut(planUnreadable(this.#options.slot(), whyTooLarge(head)));
+      else await this.#withFrame(client, quotas.requests, size, (frame) => this.#handleRequest(frame));
       this.#isRequesting = false;
       this.#changed.raise();
     }
@@ -110,11 +112,15 @@ export class Connection {
     broker.socket.end();
   }
 
-  #request(frame: Buffer): Promise<void> {
-    return this.#follow(planRequest(this.#options.slot(), frame));
+  #handleRequest(frame: Buffer): Promise<void> {
+    return this.#carryOut(planRequest(this.#options.slot(), frame));
   }
 
-  async #follow({ outcome, forward, expected, answer, next }: Plan): Promise<void> {
+  /**
+   * Carries out the plan for one request. The request is reported at once, or when its response begins if one is
+   * expected.
+   */
+  async #carryOut({ outcome, forward, expected, answer, next }: Plan): Promise<void> {
     const { client, broker, report } = this.#options;
     const record = this.#toRecord(outcome);
     if (expected === undefined) report(record);
@@ -126,7 +132,7 @@ export class Connection {
     if (answer ?? expected?.rewrite ?? next === 'close') await this.#until(() => this.#isAnswered());
     else if (this.#pending.length >= MAX_PENDING) await this.#until(() => this.#pending.length < MAX_PENDING);
     if (answer !== undefined) await client.write(answer);
-    if (next === 'close') await this.#end();
+    if (next === 'close') await this.#flushAndClose();
   }
 
   async #relayResponses(): Promise<void> {
@@ -136,15 +142,15 @@ export class Connection {
       if (this.#isTunnel && this.#pending.length === 0) await copy(broker, client, Infinity);
       // A response starts with its size, and the correlation ID of its request.
       const head = await broker.peek(8);
-      if (head.length < 8) return this.#end();
+      if (head.length < 8) return this.#flushAndClose();
       this.#isResponding = true;
-      await this.#respond(head.readUInt32BE(), head.readInt32BE(4));
+      await this.#relayResponse(head.readUInt32BE(), head.readInt32BE(4));
       this.#isResponding = false;
       this.#changed.raise();
     }
   }
 
-  async #respond(size: number, correlation: number): Promise<void> {
+  async #relayResponse(size: number, correlation: number): Promise<void> {
     const { client, broker, quotas, report } = this.#options;
     // Some brokers also respond to a Produce with acks=0. Such a response has a correlation ID that is not pending.
     const pending = this.#pending[0]?.correlation === correlation ? this.#pending.shift() : undefined;
@@ -156,7 +162,7 @@ export class Connection {
     return this.#withFrame(broker, quotas.responses, size, (frame) => client.write(rewrite(frame)));
   }
 
-  /** Reads a frame into memory and passes it to `use`. */
+  /** Reads a frame into memory and passes it to `use`. A large frame first waits for room in its client's quota. */
   async #withFrame(
     from: Peer,
     quota: Quota,
@@ -192,7 +198,7 @@ export class Connection {
     return this.#changed.until(() => this.#closed.signal.aborted || condition());
   }
 
-  async #end(): Promise<void> {
+  async #flushAndClose(): Promise<void> {
     await this.#options.client.flush();
     this.close();
   }

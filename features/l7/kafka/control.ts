@@ -1,10 +1,14 @@
 /**
- * The protocol between the agent and the Kafka proxy: lines of JSON on a socket in the proxy's working folder. A slot
- * is one listener of a proxy, with the rules for its connections (features/l7/engine.ts).
+ * The protocol between the agent and weir's Kafka proxy, the separate process that enforces rules on Kafka topics. The
+ * agent writes the rules to a file, and asks the proxy to reload it. The proxy confirms that, and reports the requests
+ * that it has allowed or denied. Messages are lines of JSON on a Unix socket in the proxy's working folder.
  */
 import type { RequestRecord } from '../engine.ts';
 
-/** The file with the slots as JSON. The proxy reads it when it starts, and whenever the agent sends `ToProxy`. */
+/**
+ * The file with the rules for each listening port, as JSON of `Slot[]` (../engine.ts). The proxy reads it when it
+ * starts, and whenever the agent sends `ToProxy`.
+ */
 export const RULES_FILE = 'rules.json';
 
 /**

@@ -1,9 +1,10 @@
 /**
- * Reads Kafka's messages.
+ * Decodes messages of Kafka's binary protocol for weir's Kafka proxy, which enforces rules on topics. The proxy decodes
+ * requests to find their topics, and responses to rewrite them. The bytes come from containers, so every length is
+ * checked.
  *
- * The proxy decodes requests to find their topics, and responses to rewrite them. A `Layout` (layout.ts) lists the
- * fields. "Flexible" versions of the protocol write lengths as varints, and end each structure with optional tagged
- * fields.
+ * A `Layout` (layout.ts) lists the fields of a message. "Flexible" versions of the protocol write lengths as varints,
+ * and end each structure with optional tagged fields.
  */
 import type { Field, Layout, Scalar } from './layout.ts';
 
@@ -44,7 +45,7 @@ export class Decoder {
   }
 
   skipTags(): void {
-    for (let count = this.#spend(this.#varint()); count > 0; count--) {
+    for (let count = this.#countItems(this.#varint()); count > 0; count--) {
       this.#varint();
       this.#advance(this.#varint());
     }
@@ -65,7 +66,7 @@ export class Decoder {
     const count = this.#length(4);
     if (count < 0) return null;
     const items: Structure[] = [];
-    this.#spend(count);
+    this.#countItems(count);
     while (items.length < count)
       items.push(this.#structure(fields, this.#isFlexible && type === 'structures'));
     return items;
@@ -117,7 +118,7 @@ export class Decoder {
   }
 
   /** Counts list items against `maxItems`, and returns their number. Throws Malformed beyond that limit. */
-  #spend(items: number): number {
+  #countItems(items: number): number {
     this.#itemsLeft -= items;
     if (this.#itemsLeft < 0) throw new Malformed('its lists have too many items');
     return items;

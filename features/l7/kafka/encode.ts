@@ -1,9 +1,9 @@
 /**
- * Writes Kafka's messages.
+ * Encodes messages of Kafka's binary protocol for weir's Kafka proxy, which enforces rules on topics. The proxy encodes
+ * its own responses to denied requests, and the messages that it rewrites.
  *
- * The proxy encodes its own responses to denied requests, and the messages that it rewrites. A `Layout` (layout.ts)
- * lists the fields. "Flexible" versions of the protocol write lengths as varints, and end each structure with tagged
- * fields.
+ * A `Layout` (layout.ts) lists the fields of a message. "Flexible" versions of the protocol write lengths as varints,
+ * and end each structure with tagged fields.
  */
 import { FIXED_SIZE } from './decode.ts';
 import type { Structure, Value } from './decode.ts';

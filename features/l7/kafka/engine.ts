@@ -1,9 +1,10 @@
 /**
- * The agent's side of the Kafka proxy. An engine is a proxy that enforces L7 rules: HAProxy, Envoy or the Kafka proxy.
- * A slot is one listener of a proxy, with the rules for its connections (features/l7/engine.ts).
+ * Lets the agent control weir's Kafka proxy, the separate process that enforces rules on Kafka topics (kafka-proxy.ts).
+ * It implements `Engine`, the interface that the agent has to each of its L7 proxies (../engine.ts).
  *
- * It writes the slots to a file, starts the proxy's process (kafka-proxy.ts), and tells it to read that file again. The
- * same socket brings back the records of requests (control.ts).
+ * `apply` gets the rules as "slots": listening ports of the proxy, each with the rules for its connections. It writes
+ * them to a file, starts the process if necessary, and tells it over a Unix socket to read the file again. The same
+ * socket brings back a record of each request (control.ts).
  */
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';
@@ -34,7 +35,7 @@ class KafkaEngine implements Engine {
   #process: ProxyProcess | undefined;
   #control: Socket | undefined;
   /** The ID of the process at the other end of `#control`. */
-  #controlled: number | undefined;
+  #controlPid: number | undefined;
   /** Allows one reload at a time, because a reply does not say which request it belongs to. */
   readonly #lock = new KeyedLock();
 
@@ -51,7 +52,7 @@ class KafkaEngine implements Engine {
   }
 
   async apply(slots: readonly Slot[]): Promise<void> {
-    const process = this.#open();
+    const process = this.#ensureProcess();
     process.write(RULES_FILE, JSON.stringify(slots));
     await process.start();
     const reloaded = this.#reload(process.pid!);
@@ -68,7 +69,7 @@ class KafkaEngine implements Engine {
   }
 
   async stop(): Promise<void> {
-    await this.#open().stop();
+    await this.#ensureProcess().stop();
     this.#control?.destroy();
   }
 
@@ -77,7 +78,8 @@ class KafkaEngine implements Engine {
     this.#control?.destroy();
   }
 
-  #open(): ProxyProcess {
+  /** Returns the object that manages the process, and creates it at the first call. It does not start the process. */
+  #ensureProcess(): ProxyProcess {
     if (this.#process !== undefined) return this.#process;
     const script = fileURLToPath(new URL('./kafka-proxy.js', import.meta.url));
     const shared = folderWithPackages(script);
@@ -96,10 +98,10 @@ class KafkaEngine implements Engine {
 
   /** Resolves when the proxy has read the rules again. Rejects if it ends before. */
   #reload(pid: number): Promise<void> {
-    if (pid !== this.#controlled) this.#control?.destroy();
+    if (pid !== this.#controlPid) this.#control?.destroy();
     return this.#lock.run('', async () => {
       const control =
-        this.#control?.writable && pid === this.#controlled ? this.#control : await this.#connect(pid);
+        this.#control?.writable && pid === this.#controlPid ? this.#control : await this.#connect(pid);
       control.write(`${JSON.stringify({ reload: true } satisfies ToProxy)}\n`);
       const [error] = (await once(control, 'reloaded')) as [string?];
       if (error !== undefined) throw new HostError('PROXY_FAILED', `change the rules of ${NAME}: ${error}`);
@@ -108,8 +110,8 @@ class KafkaEngine implements Engine {
 
   async #connect(pid: number): Promise<Socket> {
     this.#control?.destroy();
-    this.#controlled = pid;
-    const folder = openSync(this.#open().path(''), 'r'); // The whole path may be too long for a socket.
+    this.#controlPid = pid;
+    const folder = openSync(this.#ensureProcess().path(''), 'r'); // The whole path may be too long for a socket.
     const control = (this.#control = connect(`/proc/self/fd/${folder}/${controlSocket(pid)}`));
     control.on('error', () => undefined).on('close', () => control.emit('reloaded', 'it does not respond'));
     await once(control, 'connect').finally(() => closeSync(folder));

@@ -1,8 +1,10 @@
 /**
- * The main file of the Kafka proxy's process.
+ * The main file of weir's Kafka proxy: the process that sits between containers and Kafka brokers, and enforces rules
+ * such as "may only produce to the topic `orders`". proxy.ts handles the connections.
  *
- * The agent starts it (engine.ts). It reads its rules from a file, and again for each line that the agent sends on the
- * control socket. It keeps enforcing them while no agent runs.
+ * The agent starts this process (engine.ts). It reads its rules from a file, and again for each line that the agent
+ * sends on the control socket. It reports requests on the same socket, and keeps enforcing the rules while no agent
+ * runs.
  */
 import { readFileSync, rmSync } from 'node:fs';
 import { createServer } from 'node:net';

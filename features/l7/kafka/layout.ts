@@ -1,5 +1,9 @@
 /**
- * A notation for Kafka's messages. A field is `name:type@versions`; name and versions are optional.
+ * Parses a compact notation for the fields of Kafka's messages. weir's Kafka proxy must read and write dozens of
+ * message types, each in several versions. So each type is one line of this notation, from which decode.ts and
+ * encode.ts get the `Layout` of a version.
+ *
+ * A field is `name:type@versions`; name and versions are optional.
  *
  * Types: `bool`, `i8`, `i16`, `i32`, `i64`, `uuid`, `string`, `bytes`, `i32s` (a list of `i32`), `[fields]` (a list of
  * structures) and `<field>` (a list of plain values, each treated as a structure with this field). With `?` after the
@@ -34,7 +38,7 @@ const ABBREVIATIONS: Record<string, string> = {
 /** Matches one token. Its groups are the name, the type or bracket, `?`, the first version, `+`, and the last version. */
 const TOKEN = /(?:(\w+):)?(\w+|[[<\]>])(\?)?(?:@(\d+)(?:(\+)|-(\d+))?)?/g;
 
-let unnamed = 0;
+let unnamedCount = 0;
 
 /** Returns the fields that a version has. `throttle`, `error`, `topic` and `index` stand for a name with its type. */
 export function parseFields(text: string, version: number): Field[] {
@@ -47,7 +51,7 @@ export function parseFields(text: string, version: number): Field[] {
       const items = isList ? list() : [];
       // A list has its name before the opening bracket, and its `?` and versions after the closing one.
       const last = isList ? tokens.shift()! : first;
-      if (includes(last, version))
+      if (isInVersion(last, version))
         fields.push({ ...nameAndType(first), fields: items, isNullable: !!last[3] });
     }
     return fields;
@@ -59,10 +63,10 @@ function nameAndType([, name, word]: RegExpMatchArray): Pick<Field, 'name' | 'ty
   const abbreviated = ABBREVIATIONS[word!];
   if (abbreviated !== undefined) return { name: word!, type: abbreviated as Scalar };
   const type = word === '[' ? 'structures' : word === '<' ? 'values' : (word as Scalar);
-  return { name: name ?? `_${unnamed++}`, type };
+  return { name: name ?? `_${unnamedCount++}`, type };
 }
 
-function includes([, , , , first, isOpen, last]: RegExpMatchArray, version: number): boolean {
+function isInVersion([, , , , first, isOpen, last]: RegExpMatchArray, version: number): boolean {
   if (first === undefined) return true;
   return version >= Number(first) && (isOpen !== undefined || version <= Number(last ?? first));
 }

@@ -1,5 +1,11 @@
 /**
- * The Kafka requests that the proxy knows, and their responses, in the notation of layout.ts.
+ * The formats of the Kafka requests that weir's Kafka proxy knows, and of their responses. The proxy needs them to find
+ * the topics of a request, which rules restrict, and to answer a denied request as a broker would.
+ *
+ * Each format is a "layout" in the notation of layout.ts: a field is `name:type@versions`, and brackets enclose the
+ * fields of a list's items. For example, `acks:i16 string@3+ topics:[topic]` is a number named `acks`, an unnamed
+ * string from version 3 on, and a list of topic names. `throttle`, `error`, `topic` and `index` are abbreviations for
+ * common fields.
  *
  * A request's layout is described only up to the last field that the proxy needs, mostly its topics. To deny a request,
  * the proxy writes the response layout, and copies the values of the request's fields that have the same names. The
@@ -15,6 +21,7 @@ export const API = { produce: 0, fetch: 1, metadata: 3, saslHandshake: 17, apiVe
 const UNINSPECTED = undefined;
 /** Takes the place of the first flexible version, for a request that has none. */
 const NEVER = Infinity;
+/** This and the following constants are parts that several layouts share. */
 const ERROR = 'throttle error';
 const MESSAGE = 'throttle error string?';
 const RESOURCE = 'resourceType:i8 resource:string';
@@ -25,8 +32,9 @@ const OFFSETS = 'topics:[topic partitions:[index i64 i32@5+ string error]]';
 const MEMBERSHIP = `${MESSAGE} string? i32 i32 i8`;
 
 /**
- * One kind of request: its API key, the highest version that the proxy knows, the first flexible version (layout.ts),
- * and the two layouts. An empty request layout means that the request names no topic.
+ * One kind of request: its API key, the highest version that the proxy knows, the first "flexible" version (Kafka's
+ * term for the encoding with varint lengths and tagged fields), and the two layouts. An empty request layout means that
+ * the request names no topic.
  */
 type Row = [
   key: number,

@@ -1,12 +1,16 @@
 /**
- * A socket that is read and written with promises. It buffers little more than its caller has requested. connection.ts
- * has one for the client, and one for the broker.
+ * Wraps a socket of weir's Kafka proxy so that it can be read and written with promises. The proxy can then relay
+ * Kafka's size-prefixed messages (frames) in plain loops. A `Peer` buffers little more than its caller has requested,
+ * so a fast sender cannot fill the proxy's memory. connection.ts has one for the client, and one for the broker.
  */
 import type { Socket } from 'node:net';
 
 /** The options for the socket of a `Peer`. Its buffer is small, because `Peer` does the buffering. */
 export const SOCKET_OPTIONS = { allowHalfOpen: true, highWaterMark: 1024 };
-/** Frames above this size count against a quota. */
+/**
+ * The size up to which data is buffered freely. A larger frame counts against its client's quota of memory
+ * (connection.ts), and `write` waits if more than this is unsent.
+ */
 export const SMALL_BYTES = 128 << 10;
 /** The number of unread chunks at which the socket is paused. */
 const MAX_CHUNKS = 4;
@@ -31,7 +35,7 @@ export class Peer {
   readonly #changed = new Signal();
   readonly #chunks: Buffer[] = [];
   #hasEnded = false;
-  #writes = 0;
+  #unfinishedWrites = 0;
 
   constructor(socket: Socket) {
     this.socket = socket.setNoDelay().setKeepAlive(true, 60_000);
@@ -52,14 +56,14 @@ export class Peer {
     while ((chunks[0]?.length ?? 0) < size) {
       if (chunks.length > 1) chunks.unshift(Buffer.concat(chunks.splice(0, 2)));
       else if (this.#hasEnded) break;
-      else await this.#more();
+      else await this.#waitForData();
     }
     return chunks[0] ?? Buffer.alloc(0);
   }
 
   /** Resolves to the bytes that have arrived, at most `limit`, or to undefined at the end of the stream. */
   async some(limit: number): Promise<Buffer | undefined> {
-    if (this.#chunks.length === 0) await this.#more();
+    if (this.#chunks.length === 0) await this.#waitForData();
     const first = this.#chunks[0];
     if (first === undefined || first.length <= limit) return this.#chunks.shift();
     this.#chunks[0] = first.subarray(limit);
@@ -86,16 +90,16 @@ export class Peer {
       socket.cork();
       process.nextTick(() => socket.uncork());
     }
-    this.#writes++;
-    socket.write(bytes, () => --this.#writes === 0 && this.#changed.raise());
-    if (this.#writes >= MAX_WRITES || socket.writableLength > SMALL_BYTES) await this.flush();
+    this.#unfinishedWrites++;
+    socket.write(bytes, () => --this.#unfinishedWrites === 0 && this.#changed.raise());
+    if (this.#unfinishedWrites >= MAX_WRITES || socket.writableLength > SMALL_BYTES) await this.flush();
   }
 
   flush(): Promise<void> {
-    return this.#changed.until(() => this.#writes === 0 || this.socket.destroyed);
+    return this.#changed.until(() => this.#unfinishedWrites === 0 || this.socket.destroyed);
   }
 
-  #more(): Promise<void> {
+  #waitForData(): Promise<void> {
     const { length } = this.#chunks;
     this.socket.resume();
     return this.#changed.until(() => this.#chunks.length > length || this.#hasEnded);

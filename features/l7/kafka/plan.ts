@@ -1,10 +1,12 @@
 /**
- * Decides what the proxy does with a Kafka request. It has no state and does no I/O.
+ * Decides what weir's Kafka proxy does with a request, to enforce rules such as "may only produce to the topic
+ * `orders`". It has no state and does no I/O. A `Slot` has the rules of a connection: the client's (egress) and the
+ * server's (ingress). A "frame" is one message with its size in front.
  *
- * A client sends many requests on one connection, so the proxy cannot deny one by closing it. Instead it answers as a
- * broker would, and forwards the rest. Some requests reach topics that they do not name, such as Metadata for all
- * topics, or a Fetch in a session. The proxy rewrites these or their responses. The result is a `Plan`, which
- * connection.ts carries out.
+ * A client sends many requests on one connection, so closing it is no way to deny one. The proxy answers a denied
+ * request as a broker would, and forwards the others. Some requests reach topics that they do not name, such as
+ * Metadata for all topics, or a Fetch in a session. The proxy rewrites these or their responses. The result is a
+ * `Plan`, which connection.ts carries out.
  *
  * For example, the rules allow only the topic `orders`. A Produce for `payments` never reaches the broker, and the
  * client gets TOPIC_AUTHORIZATION_FAILED. A Metadata request for both topics is forwarded with only `orders`, and the
@@ -86,9 +88,13 @@ function hasResponse({ request, body }: Inspected): boolean {
   return request.apiKey !== API.produce || body['acks'] !== 0;
 }
 
+/**
+ * Returns the plan for a denied request: normally an error response. A Metadata request that is denied only for some of
+ * its topics is still forwarded without them.
+ */
 function planDenied(slot: Slot, inspected: Inspected, outcome: Outcome): Plan {
   const { request, message } = inspected;
-  // Without a layout, the proxy cannot write a response, so it closes the connection after all.
+  // The proxy cannot answer a request whose format it does not know, so it closes the connection after all.
   if (message === undefined) return { outcome, next: 'close' };
   if (!hasResponse(inspected)) return { outcome };
   outcome.status = TOPIC_AUTHORIZATION_FAILED;
@@ -176,10 +182,12 @@ function planRawSasl(slot: Slot, inspected: Inspected, plan: Plan): Plan {
   };
 }
 
-// Decides on a request with the rules of both sides.
-
 export type Verdict = Pick<RequestRecord, 'verdict' | 'direction' | 'rule'>;
 
+/**
+ * Returns the verdict of both sides together. A side in audit mode lets a request that it denies pass as `audited`. A
+ * slot without any side denies everything, and so does a side whose rules are not for Kafka.
+ */
 export function decide(slot: Slot, request: KafkaRequest): Verdict {
   let result: Verdict = { verdict: 'denied', direction: 'ingress', rule: 0 };
   for (const direction of ['egress', 'ingress'] as const) {

@@ -1,8 +1,9 @@
 /**
- * The listeners of the slots, and their connections. A slot is one listener of a proxy, with the rules for its
- * connections (features/l7/engine.ts).
+ * Accepts the connections of weir's Kafka proxy, the process that enforces rules on Kafka topics (kafka-proxy.ts). For
+ * each client, it connects to the broker, and lets a `Connection` check and relay the requests.
  *
- * This is the core of the Kafka proxy's process (kafka-proxy.ts). A redirected connection keeps its addresses, so the
+ * The rules come as "slots": each is a listening port, with the client's and the server's rules for the connections
+ * that the eBPF datapath redirects to that port (../engine.ts). A redirected connection keeps its addresses, so the
  * local address of an accepted socket is that of the broker.
  */
 import { closeSync } from 'node:fs';
@@ -17,9 +18,17 @@ import { Peer, SOCKET_OPTIONS } from './peer.ts';
 import { Quota } from './quota.ts';
 import { NO_REQUEST } from './request.ts';
 
-/** @limit L7 | Kafka connections of one client | New ones are refused. */
+/**
+ * @limit L7 | open connections from one client address to ports with Kafka rules | weir's Kafka proxy closes the
+ * client's further connections at once, and `weir observe` shows the reason. Make the client close or share
+ * connections.
+ */
 export const CONNECTIONS_PER_CLIENT = 256;
-/** @limit L7 | Kafka connections of all clients | New ones are refused. */
+/**
+ * @limit L7 | open connections to ports with Kafka rules, of all clients on one host together | weir's Kafka proxy
+ * closes further connections at once, and `weir observe` shows the reason. Close unused connections, or spread the
+ * containers over more hosts.
+ */
 const CONNECTIONS = 8192;
 const LARGE_FRAME_BYTES = { perClient: MAX_FRAME, total: 8 * MAX_FRAME };
 
@@ -51,7 +60,7 @@ export class KafkaProxy {
   apply(slots: readonly Slot[]): void {
     const wanted = new Map(slots.map((slot) => [slot.number, slot]));
     for (const [number, open] of this.#slots) {
-      // A slot that is no longer wanted gets no sides, which denies every further request.
+      // A slot that is no longer wanted gets neither client nor server rules, which denies every further request.
       open.slot = wanted.get(number) ?? { number, kind: 'kafka' };
       for (const connection of open.connections) connection.review();
       if (wanted.delete(number)) continue;

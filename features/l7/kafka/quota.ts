@@ -1,6 +1,7 @@
 /**
- * Limits a resource for each client and for all together. The Kafka proxy has quotas for connections, and for the bytes
- * of large frames. A client is named by its address.
+ * Keeps one client from using up a resource of weir's Kafka proxy, which all containers share. A quota has a limit for
+ * each client, named by its address, and one for all clients together. The proxy has quotas for connections, and for
+ * the bytes of the large Kafka messages that it holds in memory.
  */
 export class Quota {
   readonly #perClient: number;

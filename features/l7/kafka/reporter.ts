@@ -1,6 +1,7 @@
 /**
- * Sends the Kafka proxy's records of requests to the agent in batches. It never waits: what the agent does not read is
- * counted as lost.
+ * Sends a record of each request that weir's Kafka proxy has allowed or denied to the agent, in batches, for `weir
+ * observe`. Kafka traffic must not wait for the agent. So if no agent is connected, or it reads too slowly, the records
+ * are dropped, and a later batch says how many were lost.
  */
 import type { Socket } from 'node:net';
 import type { RequestRecord } from '../engine.ts';

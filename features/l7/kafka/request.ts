@@ -1,4 +1,11 @@
-/** Extracts from a frame what rules match on: API key, version, client ID and topics. */
+/**
+ * Parses a client's request in weir's Kafka proxy, and extracts what rules match on: the API key (the type of request),
+ * its version, the client ID and the topics. If the topics cannot be determined, the request gets `ANY_TOPIC`, so that
+ * it cannot bypass a rule on topics.
+ *
+ * A "frame" is one message with its size in the first four bytes. A "layout" lists the fields of a message (layout.ts),
+ * and messages.ts has the layouts of all known requests.
+ */
 import type { KafkaRequest } from '../../../policy/index.ts';
 import { Decoder, Malformed } from './decode.ts';
 import type { Structure } from './decode.ts';
@@ -8,7 +15,7 @@ import type { Layout } from './layout.ts';
 import { API, messageSchema } from './messages.ts';
 import type { Message } from './messages.ts';
 
-/** Stands for topics that the proxy cannot name. No topic has this name, so only clauses without a topic allow it. */
+/** Stands for topics that the proxy cannot name. No topic has this name, so only rules without a topic allow it. */
 export const ANY_TOPIC = '*';
 /** Stands for bytes that are not a Kafka request. */
 export const NO_REQUEST: KafkaRequest = {
@@ -32,6 +39,7 @@ const HEADER: Layout = {
 const NEWER_PRODUCE: Layout = { fields: parseFields('string acks:i16', 0), isFlexible: true };
 export const NO_TAGS: Layout = { fields: [], isFlexible: true };
 
+/** A parsed request: `request` is what the rules see, and the rest is needed to answer or rewrite it. */
 export interface Inspected {
   request: KafkaRequest;
   correlation: number;
@@ -83,26 +91,26 @@ function readBody(decoder: Decoder, inspected: Inspected): void {
     inspected.bodyAt = decoder.offset;
     inspected.body = decoder.read(message.request);
     const topics = new Set<string>();
-    if (request.apiKey === API.metadata) collectNamed(inspected.body, topics);
-    else collect(inspected.body, topics);
+    if (request.apiKey === API.metadata) collectMetadataTopics(inspected.body, topics);
+    else collectTopics(inspected.body, topics);
     request.topics = [...topics];
   }
   if (message !== undefined) inspected.message = message;
 }
 
 /** Collects the topics that a Metadata request names. The others are checked in its response. */
-function collectNamed(body: Structure, topics: Set<string>): void {
+function collectMetadataTopics(body: Structure, topics: Set<string>): void {
   for (const { topic } of (body['topics'] ?? []) as Structure[]) if (topic) topics.add(topicName(topic));
 }
 
 /** Collects the topics in a decoded body. It goes by the field names that the layouts in messages.ts use. */
-function collect(structure: Structure, topics: Set<string>): void {
+function collectTopics(structure: Structure, topics: Set<string>): void {
   if (meansAnyTopic(structure)) topics.add(ANY_TOPIC);
   else if ('resource' in structure) topics.add(topicName(structure['resource']));
   if ('topic' in structure) topics.add(topicName(structure['topic']));
   for (const name in structure) {
     const value = structure[name];
-    if (Array.isArray(value) && name !== 'partitions') for (const item of value) collect(item, topics);
+    if (Array.isArray(value) && name !== 'partitions') for (const item of value) collectTopics(item, topics);
   }
 }
 
