@@ -1,11 +1,14 @@
 /**
- * The checker's answer as one line, which HAProxy adds to the key of a request (the text that the patterns of rules
- * match) and to its log. Each word has a space before and after it, so that a pattern cannot match a part of a name:
+ * Writes and parses the line that says what the body of a request does. Rules can restrict these "operations", such as
+ * the branches that a git push changes. A helper process parses the body (checker.ts), and gives HAProxy this line.
+ * HAProxy appends it to the text that it matches against the rules' regular expressions, and to its log, from which the
+ * agent parses it again.
+ *
+ * The line has the kind of body and its operations, or `!` and the reason why the body is unreadable. Each word has a
+ * space before and after it, so that a pattern cannot match a part of a name:
  *
  *     " git push:refs/heads/a delete:refs/heads/b "
  *     " !the body is a signed push"
- *
- * The checker is the process that lists the operations in the body of a request for HAProxy (checker.ts).
  */
 // past the index: the checker's process loads as little as it can
 import type { Body, BodyKind } from '../../../policy/requests/operations.ts';

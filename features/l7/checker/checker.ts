@@ -1,9 +1,13 @@
 /**
- * The main file of the checker's process. HAProxy sends it the start of a body, and it answers with the operations in it.
- * It parses what containers send, so it has a user of its own, no capability, and neither keys nor rules.
+ * The main file of the "checker", a helper process of HAProxy. Some rules restrict what the body of a request does,
+ * such as which branches a git push changes. HAProxy cannot parse such bodies, so it sends the start of a body here,
+ * over its protocol SPOP. The checker answers with the "operations" in the body, such as `push refs/heads/main` or
+ * `tool search`, and HAProxy compares them with the rules.
  *
- * It returns two variables: `body` has the operations, or the reason why they are unknown (body-text.ts), and `words`
- * has the end of a `weir.egress` entry that would allow them.
+ * The answer sets two variables in HAProxy. `body` has the operations, or the reason why they are unknown
+ * (body-text.ts). `words` has the text to append to an entry of the label `weir.egress` to allow them.
+ *
+ * The checker parses what containers send, so it has a user of its own, no capability, and neither keys nor rules.
  */
 import { chmodSync, renameSync, rmSync } from 'node:fs';
 import { createServer } from 'node:net';
@@ -27,18 +31,19 @@ function answer(values: ReadonlyMap<string, Value>): Record<string, string> {
     body: bytes('body'),
     isWhole: values.get('whole') === true && values.get('length') === bytes('body').length,
   });
-  // With these two purposes, no rule depends on the body, so an unreadable one gets no answer.
+  // With these two purposes, no rule depends on the body, so an unreadable one sets no variable.
   if ('problem' in body) return purpose === 'record' || purpose === 'learn' ? {} : { body: bodyText(body) };
   return { body: bodyText(body), words: allowingWords(body) ?? '' };
 }
 
-// Both sockets are named after this process: `own` is for HAProxy and is renamed below, and `probe` is for the agent.
-const [own, probe] = [`${SOCKET_FOLDER}/${probeSocket(process.pid)}`, probeSocket(process.pid)];
-for (const path of [own, probe]) rmSync(path, { force: true });
-createServer((connection) => serveSpop(connection, answer)).listen(own, () => {
-  chmodSync(own, 0o666);
+// Both sockets are named after this process. `temporary` is for HAProxy, and gets its final name below. `probe` is for
+// the agent's health checks.
+const [temporary, probe] = [`${SOCKET_FOLDER}/${probeSocket(process.pid)}`, probeSocket(process.pid)];
+for (const path of [temporary, probe]) rmSync(path, { force: true });
+createServer((connection) => serveSpop(connection, answer)).listen(temporary, () => {
+  chmodSync(temporary, 0o666);
   // The rename takes over from a process that is being replaced, without a moment in which none listens.
-  renameSync(own, `${SOCKET_FOLDER}/${SPOP_SOCKET}`);
+  renameSync(temporary, `${SOCKET_FOLDER}/${SPOP_SOCKET}`);
   createServer((agent) => agent.on('error', () => agent.destroy()).end()).listen(probe);
 });
 

@@ -1,6 +1,11 @@
 /**
- * Reads what a git push changes from the start of its body (gitprotocol-pack). The body is a series of packets, each with
- * its length in four hex digits, and `0000` ends a list. The pack comes last, and is not read:
+ * Lists what a git push over HTTP changes, so that rules can allow pushes to some branches only. The result is a list
+ * of "operations": `push REF`, `delete REF` and `option NAME`. For anything doubtful it throws `Unreadable`, which
+ * denies the request.
+ *
+ * The body (see gitprotocol-pack) is a series of packets, each with its length in four hex digits, and `0000` ends a
+ * list. The commands come first, then the push options. The pack comes last, and is not read, so the start of the body
+ * is enough:
  *
  *     0085<old id> <new id> refs/heads/main\0 report-status push-options
  *     0000
@@ -43,8 +48,8 @@ function readCommand(line: string): string {
 }
 
 /**
- * Returns the push options as operations. They count whatever the capabilities say, because an option can make a server
- * merge.
+ * Returns the push options (`git push -o`) as operations. Rules must see them, because an option can make a server
+ * merge. They are read even if the client has not announced the capability `push-options`.
  */
 function readOptions(body: Buffer, start: number, isWhole: boolean): string[] {
   const isEnd = isWhole && start === body.length;

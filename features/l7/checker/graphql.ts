@@ -1,10 +1,11 @@
 /**
- * Reads what a request of GraphQL does. A mutation counts by the fields at its root, whatever their aliases are, and also
- * if they come from fragments. All operations of the document count, whichever `operationName` chooses.
+ * Lists what a GraphQL request does, so that rules can allow single mutations. The result is a list of weir's
+ * "operations", which HAProxy compares with the rules. For example, `mutation { a: addComment(…) { … } }` gives
+ * `mutation addComment`. All queries give the one operation `query`. `Unreadable` denies the request.
  *
- * The checker (checker.ts) passes the result to HAProxy, so that rules can allow single mutations. For example,
- * `mutation { a: addComment(…) { … } }` has the operation `mutation addComment`. All queries are the one operation
- * `query`.
+ * A client must not be able to hide a mutation. So a mutation counts by the fields at its root, whatever their aliases
+ * are, and also if they come from fragments. Every query and mutation in the document counts, whichever of them
+ * `operationName` chooses.
  */
 import type { DocumentNode, FragmentDefinitionNode, SelectionSetNode } from 'graphql';
 // These imports bypass the library's index, which would load all of it.

@@ -1,6 +1,7 @@
 /**
- * Parses JSON strictly: it refuses any text that the server's parser could read differently. The checker (checker.ts)
- * reads bodies with it, so that the rules judge the same request that the server executes.
+ * Parses the JSON body of a request, for rules that restrict what the body does, such as which MCP tool it calls. The
+ * rules must judge the same request that the server executes. So this parser throws `Unreadable`, which denies the
+ * request, for any text that the server's parser could read differently.
  */
 import { Unreadable } from './unreadable.ts';
 
@@ -16,12 +17,12 @@ export function isJsonObject(value: unknown): value is JsonObject {
 
 /** Throws Unreadable if an object has a key twice, because some parsers take the first value and others the last. */
 function refuseRepeatedKeys(text: string): void {
-  const open: Set<string>[] = [];
+  const openObjects: Set<string>[] = [];
   for (const [token, key = '', colon] of text.matchAll(TOKEN)) {
-    if (token === '{') open.push(new Set());
-    else if (token === '}') open.pop();
+    if (token === '{') openObjects.push(new Set());
+    else if (token === '}') openObjects.pop();
     else if (colon !== undefined) {
-      const keys = open.at(-1)!;
+      const keys = openObjects.at(-1)!;
       const name = key.includes('\\') ? (JSON.parse(key) as string) : key.slice(1, -1);
       if (keys.has(name)) throw new Unreadable('has a key twice');
       keys.add(name);

@@ -1,8 +1,10 @@
 /**
- * Reads what messages of the Model Context Protocol do. They are JSON-RPC: one message, or a list of them.
+ * Lists what a request to a server of the Model Context Protocol (MCP) does, so that rules can allow single tools. The
+ * body is JSON-RPC: one message, or a list of them.
  *
- * The checker (checker.ts) passes the result to HAProxy. A call of the tool `search` is the operation `tool search`,
- * and another method is `call METHOD`. The methods in `HOUSEKEEPING` are no operations, so no rule has to list them.
+ * The result is a list of "operations", which HAProxy compares with the rules. A call of the tool `search` is the
+ * operation `tool search`, and another method is `call METHOD`. The methods in `HOUSEKEEPING` are no operations, so no
+ * rule has to list them. `Unreadable` denies the request.
  */
 // past the index: the checker's process loads as little as it can
 import { operation } from '../../../policy/requests/operations.ts';
@@ -21,8 +23,8 @@ const TOOL = /^(?! )[ -~]+(?<! )$/;
 function toolName(params: unknown): string {
   const fields: JsonObject = isJsonObject(params) ? params : {};
   const { name, ...others } = fields;
-  const hasRival = Object.keys(others).some((key) => key.toLowerCase() === 'name');
-  if (typeof name === 'string' && TOOL.test(name) && !hasRival) return name;
+  const hasSecondName = Object.keys(others).some((key) => key.toLowerCase() === 'name');
+  if (typeof name === 'string' && TOOL.test(name) && !hasSecondName) return name;
   throw new Unreadable('calls a tool without one plain name');
 }
 

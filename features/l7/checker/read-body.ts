@@ -1,6 +1,10 @@
 /**
- * Lists the operations in the body of a request. The checker has no rules; the proxy compares its answer with them. A
- * body that a server could interpret differently counts as unreadable, and so is denied.
+ * Lists what the body of an HTTP request does, for rules that method and path cannot express, such as "push only to
+ * these branches". It recognizes a git push, a GraphQL request, an MCP message or a plain JSON object, and returns its
+ * "operations": `push refs/heads/main`, `mutation addComment`, `tool search` or `field title`.
+ *
+ * This runs in a helper process that has no rules (checker.ts); HAProxy compares the result with them. A body that a
+ * server could interpret differently counts as unreadable, and so is denied.
  */
 // past the index: the checker's process loads as little as it can
 import { type Body, operation, type Operations } from '../../../policy/requests/operations.ts';
@@ -11,12 +15,17 @@ import { readMcp } from './mcp.ts';
 import { Unreadable } from './unreadable.ts';
 
 /**
- * Why the proxy needs the body: a rule lists JSON `fields`, or restricts other operations of the `body`. With `learn`
- * (a sandbox is learning its rules) and `record` (the request is already denied), the operations are only for the
- * record, and a body without any is no problem.
+ * Why HAProxy needs the body:
+ * - `fields`: a rule lists the allowed keys of a JSON object.
+ * - `body`: a rule restricts the operations of git, GraphQL or MCP.
+ * - `learn`: a sandbox is learning its rules.
+ * - `record`: the request is already denied.
+ *
+ * With the last two, the operations are only reported, and a body without any is no problem.
  */
 export type Purpose = 'fields' | 'body' | 'learn' | 'record';
 
+/** What HAProxy sends about a request. */
 export interface Question {
   purpose: Purpose;
   /** The value of Content-Type; empty without one. */
@@ -35,7 +44,11 @@ const PUSH_TYPE = 'application/x-git-receive-pack-request';
 const JSON_TYPE = /^application\/json(; ?charset=utf-?8)?$/i;
 /** The default values of Content-Type in curl and in scripts. */
 const DEFAULT_TYPE = /^(|(application\/x-www-form-urlencoded|text\/plain)(; ?charset=utf-?8)?)$/i;
-/** @limit L7 | characters of all operations of a request together | The request is denied. */
+/**
+ * @limit L7 | characters in the list of what one request does (the refs of a git push, GraphQL mutations, MCP tools or
+ * JSON fields), if a rule restricts these | The request is denied, because the body "has too many operations". Split it
+ * into several requests, for example by pushing fewer branches at once.
+ */
 const MAX_LENGTH = 4_000;
 
 /**
@@ -46,6 +59,7 @@ function hasFormFields(body: Buffer): boolean {
   return /[&;]/.test(body.toString('latin1', 0, Math.max(0, body.lastIndexOf('='))));
 }
 
+/** Returns the keys of a JSON object if a rule asks for these. Otherwise it tells GraphQL from MCP by the keys. */
 function readJsonBody({ purpose, type, body, isWhole }: Question): Operations {
   if (!JSON_TYPE.test(type) && (!DEFAULT_TYPE.test(type) || hasFormFields(body)))
     throw new Unreadable('needs the header Content-Type: application/json');

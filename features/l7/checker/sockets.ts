@@ -1,12 +1,14 @@
 /**
- * The sockets at which HAProxy and the agent reach the checker, the process that lists the operations in the body of a
- * request (checker.ts).
+ * The paths of the Unix sockets of the "checker", the helper process that parses request bodies for HAProxy
+ * (checker.ts). HAProxy sends bodies to one socket, and the agent checks the process's health at another. The checker
+ * cannot enter HAProxy's folder, so it inherits a descriptor of the subfolder with HAProxy's socket.
  */
 
-/** The checker's descriptor of the one folder that it shares with HAProxy. */
+/** The checker's path of the folder that it shares with HAProxy. */
 export const SOCKET_FOLDER = '/proc/self/fd/4';
-/** That folder, within HAProxy's working folder. */
+/** HAProxy's path of the same folder, relative to its working folder. */
 export const CHECKER_FOLDER = 'checker';
+/** The socket in that folder. SPOP is HAProxy's protocol for consulting another process. */
 export const SPOP_SOCKET = 'spop.sock';
 
 /** Returns the name of the socket for the agent's health checks of a process, which is in the checker's working folder. */

@@ -1,7 +1,8 @@
 /**
  * The server side of SPOP, the protocol with which HAProxy consults another process about a request (HAProxy's
- * doc/SPOE.txt). SPOP calls that process an agent; here it is the checker, which lists the operations in the body of a
- * request for HAProxy (checker.ts).
+ * doc/SPOE.txt). weir uses it for rules on the body of a request, which HAProxy cannot parse: HAProxy sends the body to
+ * a helper process (checker.ts), and gets back what the body does. SPOP calls that process an agent, which is not
+ * weir's agent.
  *
  * A frame has its length, a type, flags, two IDs and a payload. HAProxy starts with HELLO, which the checker answers.
  * Then each NOTIFY has a message with named arguments, and the ACK with the same IDs sets variables of that request.
@@ -37,7 +38,7 @@ function text(content: string): Buffer {
   return Buffer.concat([varint(Buffer.byteLength(content)), Buffer.from(content)]);
 }
 
-function named(name: string, value: string | number): Buffer {
+function namedValue(name: string, value: string | number): Buffer {
   const isText = typeof value === 'string';
   return Buffer.concat([
     text(name),
@@ -102,14 +103,14 @@ export function answerFrame(frame: Buffer, handle: Handler): Buffer {
   // Skip the IDs of stream and frame. The reply copies them unchanged.
   reader.varint();
   reader.varint();
-  const head = (own: number): Buffer[] => [Buffer.of(own), FINAL, frame.subarray(start, end)];
+  const head = (replyType: number): Buffer[] => [Buffer.of(replyType), FINAL, frame.subarray(start, end)];
   const end = reader.at;
   if (type === FRAME.hello) {
     const size = Math.min(Number(reader.values().get('max-frame-size')) || MAX_FRAME, MAX_FRAME);
     const terms = [
-      named('version', '2.0'),
-      named('max-frame-size', size),
-      named('capabilities', 'pipelining'),
+      namedValue('version', '2.0'),
+      namedValue('max-frame-size', size),
+      namedValue('capabilities', 'pipelining'),
     ];
     return Buffer.concat([...head(FRAME.agentHello), ...terms]);
   }
@@ -119,7 +120,7 @@ export function answerFrame(frame: Buffer, handle: Handler): Buffer {
   const variables = Object.entries(handle(reader.values()));
   return Buffer.concat([
     ...head(FRAME.ack),
-    ...variables.flatMap(([name, value]) => [SET_VARIABLE, named(name, value)]),
+    ...variables.flatMap(([name, value]) => [SET_VARIABLE, namedValue(name, value)]),
   ]);
 }
 

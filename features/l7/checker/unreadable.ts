@@ -1,5 +1,6 @@
 /**
- * The reason why the checker cannot tell what a body does. The message has no text of the client, and completes "the
- * body …". The checker is the process that lists the operations in the body of a request for HAProxy (checker.ts).
+ * Thrown by the parsers of request bodies (git push, GraphQL, MCP, JSON) if they cannot tell for certain what a body
+ * does. A rule on the body then denies the request. The message is the reason that users see. It completes "the body
+ * …", as in "is a signed push", and must not quote the client's text.
  */
 export class Unreadable extends Error {}

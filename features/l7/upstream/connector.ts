@@ -1,7 +1,11 @@
 /**
- * The main file of the connector, the process that relays containers' connections to the upstream proxy. It accepts
- * connections to synthetic addresses (see upstream-proxy.ts) in a separate network namespace, and connects to the
- * upstream proxy from the host's namespace. It never connects to anything else.
+ * The main file of the "connector", the process that lets containers without proxy settings use a company's HTTP proxy
+ * (the "upstream proxy").
+ *
+ * The agent resolves each allowed DNS name to a "synthetic address": an unused address that stands for this name
+ * (upstream-proxy.ts). The connector accepts the connections to all such addresses, on a listener in a separate network
+ * namespace. It finds the name by the address, and requests that name from the upstream proxy: with plain HTTP for port
+ * 80, and with CONNECT otherwise. It connects from the host's namespace, and never to anything but that proxy.
  */
 import { readFileSync, readlinkSync, rmSync } from 'node:fs';
 import { createServer, type Socket } from 'node:net';
@@ -15,7 +19,8 @@ import { reset, tunnel } from './tunnel.ts';
 const HTTP_PORT = 80;
 /**
  * One container must not use up the descriptors.
- * @limit connections | connections of one container through the upstream proxy | New ones are reset.
+ * @limit connections | open connections of one container through the proxy of the setting `upstream-proxy` | The
+ * container's further connections are reset, and `weir status` warns. Make its program close or reuse connections.
  */
 const MAX_PER_CLIENT = 4_096;
 const BACKLOG = 4_096;
@@ -52,7 +57,7 @@ function findTarget(socket: Socket): Target | undefined {
 }
 
 /** Counts a connection while it is open, and returns how many its client has now. */
-function count(socket: Socket): number {
+function countConnection(socket: Socket): number {
   const { remoteAddress: address = '' } = socket;
   const change = (by: number): number => {
     const number = (connections.get(address) ?? 0) + by;
@@ -67,7 +72,7 @@ function count(socket: Socket): number {
 function serve(socket: Socket): void {
   const target = findTarget(socket);
   if (target === undefined) return reset(socket);
-  if (count(socket) <= MAX_PER_CLIENT)
+  if (countConnection(socket) <= MAX_PER_CLIENT)
     return (target.port === HTTP_PORT ? servePlainHttp : tunnel)(socket, target);
   const reason = `a container can have ${MAX_PER_CLIENT} connections through the upstream proxy`;
   target.onFailure({ cause: 'site', reason });

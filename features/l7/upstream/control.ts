@@ -1,15 +1,17 @@
 /**
- * What the agent and the connector share: files and a socket in the connector's working folder. The connector is the
- * process that relays containers' connections to an upstream proxy (connector.ts).
+ * The files, socket and messages by which the agent and the "connector" communicate. All are in the connector's working
+ * folder.
+ *
+ * On a host that reaches the internet only through a company's HTTP proxy (the "upstream proxy"), the agent resolves
+ * each allowed DNS name to a "synthetic address": an unused address that stands for this name. The connector is the
+ * process that accepts containers' connections to these addresses, and relays them through the upstream proxy
+ * (connector.ts). The agent gives it settings and names in files, and fetches its failures from a socket.
  */
 import type { SocketAddress } from '../engine.ts';
 
 /** The file with `ConnectorSettings` as JSON. The connector reads it for each connection. */
 export const SETTINGS_FILE = 'settings.json';
-/**
- * The folder with a symbolic link for each synthetic address (one that stands for a DNS name), whose target is the DNS
- * name.
- */
+/** The folder with a symbolic link for each synthetic address. The target of the link is the DNS name. */
 export const NAMES_FOLDER = 'names';
 /**
  * The descriptors that the connector inherits. The second only keeps the listener's network namespace open for the next
@@ -22,6 +24,7 @@ export function controlSocket(pid: number): string {
   return `control-${pid}.sock`;
 }
 
+/** The address of the upstream proxy, and the credentials for it. */
 export interface ProxyAccess {
   host: string;
   port: number;
@@ -43,7 +46,10 @@ export interface Failure {
   server: SocketAddress;
   name: string;
   reason: string;
-  /** `site` if only this server is affected. A failure of `connection` to the proxy or of its `credentials` affects all. */
+  /**
+   * What has failed. `site` affects only this server. `connection` (the upstream proxy is unreachable) and
+   * `credentials` (it refuses them) affect all servers.
+   */
   cause: 'site' | 'connection' | 'credentials';
 }
 

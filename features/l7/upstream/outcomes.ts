@@ -1,9 +1,10 @@
 /**
- * Keeps the connector's failures for the agent, which may not be running. The connector is the process that relays
- * containers' connections to an upstream proxy (connector.ts).
+ * Remembers which connections of containers have failed at a company's HTTP proxy (the "upstream proxy"), so that users
+ * can see why. It runs in the process that relays these connections (connector.ts), and keeps the failures until the
+ * agent, which may not be running, fetches them.
  *
- * Each failure is reported once, and becomes a flow. The "lasting" ones also appear in `weir status`, for five minutes
- * or until a connection succeeds.
+ * Each failure is reported once, and appears in `weir observe`. The latest failure for each name and port also stays in
+ * the list `lasting`, which `weir status` shows, for five minutes or until a connection succeeds.
  */
 import { monotonicClock } from '../../../base/core/index.ts';
 import type { Failure, Report } from './control.ts';
@@ -28,13 +29,16 @@ export class Outcomes {
     if (this.#lasting.size > MAX_LASTING) this.#lasting.delete([...this.#lasting.keys()][0] ?? '');
   }
 
-  /** Records a success, which clears the failure of this server, and those of the proxy itself. */
+  /**
+   * Records a success. That clears this server's failure, and the failures that affect all servers (any cause but
+   * `site`).
+   */
   succeed(name: string, port: number): void {
     this.#lasting.delete(`${name}:${port}`);
     for (const [key, { failure }] of this.#lasting) if (failure.cause !== 'site') this.#lasting.delete(key);
   }
 
-  /** Clears the failures. Call it when the proxy or its credentials have changed. */
+  /** Clears the failures that the status shows. Call it when the proxy or its credentials have changed. */
   forget(): void {
     this.#lasting.clear();
   }

@@ -1,9 +1,11 @@
 /**
- * Forwards requests on port 80 to the upstream proxy with their absolute URL. Proxies usually refuse CONNECT to that
- * port.
+ * Relays a container's plain HTTP requests (port 80) through a company's HTTP proxy, the "upstream proxy". Other ports
+ * get a CONNECT tunnel, but proxies usually refuse CONNECT to port 80. So this file parses each request, and sends it
+ * to the proxy with an absolute URL.
  *
- * This runs in the connector (connector.ts), which accepts the containers' connections. For example, `GET /a` to the
- * address of example.com becomes `GET http://example.com/a`.
+ * The container does not know of the proxy. It connects to an address that stands for a DNS name, and connector.ts
+ * passes the connection here, with that name as its `Target`. For example, `GET /a` to the address of example.com
+ * becomes `GET http://example.com/a`. No response may show the proxy's credentials to the container.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
@@ -31,7 +33,8 @@ const targets = new WeakMap<object, Target>();
 const server = http
   .createServer(
     { maxHeaderSize: MAX_HEAD_BYTES, requestTimeout: 0, keepAliveTimeout: 0, requireHostHeader: false },
-    (request, response) => orClose(response, () => forward(request, response, targets.get(request.socket)!)),
+    (request, response) =>
+      closeOnThrow(response, () => forward(request, response, targets.get(request.socket)!)),
   )
   .on('upgrade', (request, _, early) => upgrade(request, early, targets.get(request.socket)!));
 server.maxHeadersCount = 0;
@@ -60,7 +63,7 @@ function forward(request: IncomingMessage, response: ServerResponse, target: Tar
   // The proxy's response to TRACE would show its credentials.
   if (method === 'TRACE' || !path.startsWith('/'))
     return answer(response, 501, 'this request cannot pass the upstream proxy');
-  const headers = ['Host', target.name, ...without(rawHeaders, 'host'), 'Connection', 'close'];
+  const headers = ['Host', target.name, ...forwardedHeaders(rawHeaders, 'host'), 'Connection', 'close'];
   const fail = (problem: Problem, status = 502): void => {
     if (response.headersSent || response.destroyed) return;
     target.onFailure(problem);
@@ -74,11 +77,13 @@ function forward(request: IncomingMessage, response: ServerResponse, target: Tar
   });
   sent.on('response', (received) => {
     const { statusCode = 0 } = received;
-    if (statusCode < 200 || isOfProxy(received))
+    if (statusCode < 200 || isProxyErrorPage(received))
       return fail(answerProblem(target, received), statusCode === 403 ? 403 : 502);
     target.onSuccess();
-    orClose(response, () =>
-      response.writeHead(statusCode, without(received.rawHeaders, 'transfer-encoding')).flushHeaders(),
+    closeOnThrow(response, () =>
+      response
+        .writeHead(statusCode, forwardedHeaders(received.rawHeaders, 'transfer-encoding'))
+        .flushHeaders(),
     );
     pipeline(received, response, () => {}); // An error destroys both streams.
   });
@@ -93,7 +98,7 @@ function forward(request: IncomingMessage, response: ServerResponse, target: Tar
  * Runs `work`, and closes the response if it throws. Node.js refuses to write some headers that it has read itself,
  * which must not end the process.
  */
-function orClose(response: ServerResponse, work: () => void): void {
+function closeOnThrow(response: ServerResponse, work: () => void): void {
   try {
     work();
   } catch {
@@ -102,7 +107,7 @@ function orClose(response: ServerResponse, work: () => void): void {
 }
 
 /** Whether an answer is an error page of the proxy. Some of these quote the request with its credentials. */
-function isOfProxy({ statusCode = 0, headers }: IncomingMessage): boolean {
+function isProxyErrorPage({ statusCode = 0, headers }: IncomingMessage): boolean {
   if (statusCode === 407 || headers['x-squid-error'] !== undefined) return true;
   return statusCode >= 400 && /^(tinyproxy|squid)\b/i.test(String(headers['server']));
 }
@@ -120,7 +125,7 @@ function upgrade(request: IncomingMessage, early: Buffer, target: Target): void 
 }
 
 /** Returns raw headers (names and values in turn) without the hop-by-hop headers and without `name`. */
-function without(raw: readonly string[], name: string): string[] {
+function forwardedHeaders(raw: readonly string[], name: string): string[] {
   const dropped = new Set([...HOP_BY_HOP, name]);
   return raw.filter((_, at) => !dropped.has(raw[at - (at % 2)]!.toLowerCase()));
 }

@@ -1,6 +1,10 @@
 /**
- * Sends connections to the DNS names that rules allow through the proxy of the setting `upstream-proxy`. It connects
- * the DNS proxy, which gives such names synthetic addresses, with the connector (upstream-proxy.ts).
+ * Wires the setting `upstream-proxy` into the agent, for hosts that reach the internet only through a company's HTTP
+ * proxy. Containers then need no proxy settings.
+ *
+ * It joins two parts. `ProxiedNames` makes weir's DNS server answer an allowed name with an unused address that stands
+ * for this name. `UpstreamProxy` allocates these addresses, and runs the "connector": the process that relays the
+ * connections to them through the company's proxy.
  */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';

@@ -1,6 +1,7 @@
 /**
- * Relays a connection through the upstream proxy with CONNECT. The connector (connector.ts) does this for all ports
- * except 80, and for upgrades such as WebSockets.
+ * Relays a container's TCP connection through a company's HTTP proxy (the "upstream proxy"), of which the container
+ * knows nothing. It sends `CONNECT name:port` to the proxy, and then copies bytes in both directions. connector.ts does
+ * this for all ports except 80, and plain-http.ts for upgrades such as WebSockets.
  */
 import type { Socket } from 'node:net';
 import {
@@ -12,12 +13,15 @@ import {
   type Target,
 } from './proxy-request.ts';
 
-/** The time that the upstream proxy has to reach the server. It is less than the 30 s for which HAProxy waits. */
+/**
+ * The time that the upstream proxy has to reach the server. It is less than the 30 s for which weir's HAProxy waits,
+ * which is the client if the connection has L7 rules.
+ */
 const ANSWER_MS = 25_000;
 
 /**
- * Opens the tunnel and relays `client`, which must be paused, or resets it on failure. `start` has the bytes already
- * read from it.
+ * Opens the tunnel and relays `client`, which must be paused. On failure, it resets `client`. `start` has the bytes
+ * that were already read from `client`.
  */
 export function tunnel(client: Socket, target: Target, start: Buffer = Buffer.alloc(0)): void {
   const { name, port, proxy } = target;

@@ -1,13 +1,15 @@
 /**
- * The agent's side of an upstream proxy: the connector, its device, and the synthetic addresses.
+ * Lets containers without proxy settings reach the internet on a host that must use a company's HTTP proxy, the
+ * "upstream proxy".
  *
- * Some hosts reach the internet only through an HTTP proxy, but containers should need no proxy settings. So the agent
- * answers the DNS query for an allowed name with a synthetic address: an otherwise unused address that stands for this
- * name. Connections to such addresses go to a separate process, the connector (connector.ts), which finds the name by
- * the address, and requests that name from the upstream proxy.
+ * The agent answers the DNS query for an allowed name with a "synthetic address": an otherwise unused address that
+ * stands for this name. Connections to such addresses go to a separate process, the "connector" (connector.ts), which
+ * finds the name by the address, and requests that name from the upstream proxy. For example, a container resolves
+ * example.com, and gets an address in 198.18.0.0/16, the default range. It connects to port 443 of that address, and
+ * the connector sends `CONNECT example.com:443` to the upstream proxy.
  *
- * For example, a container resolves example.com, and gets an address in 198.18.0.0/16, the default range. It connects
- * to port 443 of that address, and the connector sends `CONNECT example.com:443` to the upstream proxy.
+ * This file is the agent's side. It allocates the synthetic addresses, runs the connector and the network device that
+ * leads to it, and fetches the connector's failures for `weir status` and `weir observe`.
  */
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';
@@ -90,9 +92,9 @@ export class UpstreamProxy {
   #proxy: ProxyAccess;
   #accessProblem: string | undefined;
   /** The content of the settings file. */
-  #written = '';
+  #writtenSettings = '';
   /** The recent failures that no success has followed, from the connector's last report. The status shows them. */
-  #lasting: Failure[] = [];
+  #recentFailures: Failure[] = [];
   #task: Task | undefined;
   #repair: Repair | undefined;
 
@@ -119,7 +121,7 @@ export class UpstreamProxy {
       maxRetryMs: 5_000,
       run: () => this.#update(),
     });
-    // Collect the failures now, so that the report on a sandbox has them.
+    // Fetch the failures when a container is removed, so that the report at the end of `weir run` has them.
     datapath.onRemoving.add(() => this.#task?.wake());
     await this.#update().catch(() => undefined);
     await this.#process.start().catch(() => undefined);
@@ -135,9 +137,9 @@ export class UpstreamProxy {
   async status(): Promise<api.Component> {
     const [unreachable, isRunning] = await Promise.all([
       probe(this.#proxy),
-      Promise.race([this.#collect(), sleep(STATUS_MS, false, { ref: false })]),
+      Promise.race([this.#fetchFailures(), sleep(STATUS_MS, false, { ref: false })]),
     ]);
-    const refused = this.#lasting.find(({ cause }) => cause === 'credentials')?.reason;
+    const refused = this.#recentFailures.find(({ cause }) => cause === 'credentials')?.reason;
     const stopped = isRunning ? undefined : (this.#process.problem ?? 'the connector does not answer');
     const failure = stopped ?? this.#device.faults()[0] ?? unreachable ?? refused;
     if (failure !== undefined) return { state: 'failure', message: `sites cannot be reached: ${failure}` };
@@ -158,7 +160,7 @@ export class UpstreamProxy {
   }
 
   #warnings(): string[] {
-    const reasons = [...new Set(this.#lasting.map(({ reason }) => reason))].slice(0, MAX_SHOWN);
+    const reasons = [...new Set(this.#recentFailures.map(({ reason }) => reason))].slice(0, MAX_SHOWN);
     const full = 'new names do not resolve, because upstream-proxy-range is full';
     return [this.#accessProblem, this.#process.problem, this.#addresses.isFull ? full : undefined]
       .flatMap((problem) => problem ?? [])
@@ -174,7 +176,7 @@ export class UpstreamProxy {
     }
     this.#writeSettings();
     this.#addresses.collect((name, address) => names.addressesOf(name).includes(address));
-    await this.#collect();
+    await this.#fetchFailures();
   }
 
   /** Tells the connector the upstream proxy, and the addresses of the containers that may use it, if either has changed. */
@@ -184,12 +186,12 @@ export class UpstreamProxy {
       .list()
       .flatMap(({ owner, addresses }) => (owner && enforcement.hasNames(owner.identity) ? addresses : []));
     const text = JSON.stringify({ proxy: this.#proxy, clients } satisfies ConnectorSettings);
-    if (text !== this.#written) this.#process.write(SETTINGS_FILE, text);
-    this.#written = text;
+    if (text !== this.#writtenSettings) this.#process.write(SETTINGS_FILE, text);
+    this.#writtenSettings = text;
   }
 
   /** Fetches and publishes the connector's failures. Resolves to whether it has answered. */
-  async #collect(): Promise<boolean> {
+  async #fetchFailures(): Promise<boolean> {
     const { pid } = this.#process;
     const report =
       pid === undefined ? pid : await readConnectorReport(this.#process, pid).catch(() => undefined);
@@ -198,9 +200,9 @@ export class UpstreamProxy {
   }
 
   #publish({ failures, lost, lasting }: Report): void {
-    this.#lasting = lasting;
+    this.#recentFailures = lasting;
     if (lost > 0) this.onLost.emit(lost);
-    // The policy has allowed these connections. Each is recorded like a handshake, with the failure as its reason.
+    // The policy has allowed these connections. Each is recorded like a TLS handshake, with the failure as its reason.
     for (const { time, client, server, name, reason } of failures)
       this.onFailure.emit({
         time,
@@ -253,7 +255,7 @@ export class SyntheticAddresses {
     mkdirSync(folder, { recursive: true });
     chmodSync(folder, 0o755);
     for (const address of readdirSync(folder)) {
-      if (cidrContains(this.#range, address)) this.#note(readlinkSync(join(folder, address)), address);
+      if (cidrContains(this.#range, address)) this.#remember(readlinkSync(join(folder, address)), address);
       else rmSync(join(folder, address));
     }
   }
@@ -274,7 +276,7 @@ export class SyntheticAddresses {
       const address = addressFromNumber(first + BigInt(at % this.#size));
       if (this.#taken.has(address)) continue;
       symlinkSync(name, join(this.#folder, address));
-      this.#note(name, address);
+      this.#remember(name, address);
       return address;
     }
   }
@@ -290,7 +292,7 @@ export class SyntheticAddresses {
     }
   }
 
-  #note(name: string, address: string): void {
+  #remember(name: string, address: string): void {
     this.#byName.set(name, address);
     this.#taken.add(address);
   }
