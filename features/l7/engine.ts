@@ -1,9 +1,15 @@
 /**
- * The interface between the agent and an engine: a proxy that enforces rules on requests. A slot is one listener of the
- * proxy, with the rules for the connections that the datapath redirects to it.
+ * The interface between the agent and the proxies that enforce L7 rules: rules on HTTP or Kafka requests and on TLS
+ * server names. An "engine" controls one proxy program; the three are in haproxy/, envoy/ and kafka/. requests.ts gives
+ * an engine its rules as a list of `Slot`, and gets back a `RequestRecord` for each request.
  *
- * A slot has two "sides": the client's egress rules and the server's ingress rules. The rules of a side are its
- * `filter` (policy/requests/filter.ts). requests.ts drives the engines, which are in haproxy/, envoy/ and kafka/.
+ * A "slot" is a numbered listening port of the proxy, with the rules for the connections that the eBPF datapath
+ * redirects to that port. It has two "sides": the client's egress rules and the server's ingress rules. The rules of a
+ * side are its "filter", which has a "layer" for each source of rules, such as the container or its network. A request
+ * must pass every layer (policy/requests/filter.ts).
+ *
+ * The proxy "intercepts" a DNS name if it decrypts the TLS connections to that name, to apply HTTP rules or to add
+ * secrets.
  */
 import type { Listeners, Log, Supervisor } from '../../base/core/index.ts';
 import type { Direction, HttpRule, Request, RequestFilter, RequestKind } from '../../policy/index.ts';
@@ -14,11 +20,23 @@ export const FIRST_PORT = 10_000;
 
 /** The numbers of the slots of each kind. */
 export const SLOTS: Record<RequestKind, { first: number; count: number }> = {
-  /** @limit L7 | combinations of client and server rules for HTTP | Connections of further ones are dropped. */
+  /**
+   * @limit L7 | different combinations of a client's and a server's HTTP rules on one host | Each combination needs a
+   * port of weir's proxy. Connections that need a further one are dropped, and `weir status` reports it. Use fewer
+   * different rules, or move containers to another host.
+   */
   http: { first: 1, count: 512 },
-  /** @limit L7 | combinations of client and server rules for SNI | Connections of further ones are dropped. */
+  /**
+   * @limit L7 | different combinations of a client's and a server's rules on TLS server names (SNI) on one host | Each
+   * combination needs a port of weir's proxy. Connections that need a further one are dropped, and `weir status`
+   * reports it. Use fewer different rules, or move containers to another host.
+   */
   tls: { first: 513, count: 384 },
-  /** @limit L7 | combinations of client and server rules for Kafka | Connections of further ones are dropped. */
+  /**
+   * @limit L7 | different combinations of a client's and a server's Kafka rules on one host | Each combination needs a
+   * port of weir's proxy. Connections that need a further one are dropped, and `weir status` reports it. Use fewer
+   * different rules, or move containers to another host.
+   */
   kafka: { first: 897, count: 127 },
 };
 
@@ -95,8 +113,8 @@ export interface Slot extends Partial<Record<Direction, SlotSide>> {
   number: number;
   kind: RequestKind;
   /**
-   * Kind `tls`: the intercepted names. A handshake gets the first site that fits. The filters decide on all other
-   * handshakes, so they have no rules on the requests inside TLS.
+   * Kind `tls`: the groups of intercepted names. A handshake gets the first group that fits. The filters of the slot
+   * decide on all other handshakes, so they have no rules on the requests inside TLS.
    */
   sites?: InterceptedGroup[];
   /** Kind `tls`: patterns of the names that must be intercepted. They are refused if no site fits, also in audit mode. */
@@ -106,7 +124,7 @@ export interface Slot extends Partial<Record<Direction, SlotSide>> {
    * the server unchanged, in TLS that is verified with the roots.
    */
   draining?: Required<Omit<InterceptedName, 'certificate'>>[];
-  /** Kind `tls`: the only addresses that a connection may go to if it is not intercepted. Default: any. */
+  /** Kind `tls`: the only server addresses to which a connection may pass without being intercepted. Default: any. */
   unopenedAt?: string[];
   /** Kind `http`: if set, the proxy sends the requests to the server in TLS, with their host as server name. */
   origin?: Origin;
@@ -190,7 +208,10 @@ export interface Engine {
    * proxy if necessary, and keeps it running. Calls do not overlap.
    */
   apply(slots: readonly Slot[]): Promise<void>;
-  /** Returns the listener for new connections of a slot. That of the slot's own number always works too. */
+  /**
+   * Returns the number of the listener for a slot's new connections: the slot's own number, which always works, or that
+   * of its second listener (`TERMINATING`).
+   */
   listenerOf?(slot: number): number;
   /** Ends the proxy after the requests that are in progress, and resolves when it is gone. Idempotent. */
   stop(): Promise<void>;

@@ -1,7 +1,11 @@
 /**
- * Finds out why the connections of a slot would not reach its proxy. It reads the kernel's state, not what the agent
- * remembers. An engine is a proxy that enforces L7 rules: HAProxy, Envoy or the Kafka proxy. A slot is one listener of
- * a proxy, with the rules for its connections (engine.ts).
+ * Finds out why connections with L7 rules do not reach the proxy that enforces these rules, although the agent has set
+ * everything up. For example, someone has stopped the proxy's process, or has changed the BPF map that redirects to it.
+ * The checks read the kernel's state, not what the agent remembers. requests.ts shows the faults in `weir status`, and
+ * kills a proxy that no longer listens.
+ *
+ * There are two proxies, one for HTTP and TLS and one for Kafka, in a network namespace of their own. A "slot" is a
+ * numbered listening port of a proxy, with the rules for the connections that are redirected to it (engine.ts).
  */
 import { readFileSync } from 'node:fs';
 import { inNetworkNamespace, listeningPorts } from '../../base/kernel/index.ts';
@@ -12,11 +16,13 @@ import { isServing, type ProcessRecord, readRecords } from './process-record.ts'
 import { lacksSlot, type SlotDatapath } from './slot-map.ts';
 import type { Assigned } from './slots.ts';
 
+/** What the agent expects of one proxy. */
 export interface UsedProxy {
   /** The name for messages, such as "the HTTP proxy". */
   name: string;
+  /** The folder with the files that name the proxy's processes (process-record.ts). */
   folder: string;
-  /** The engine's `problem`, which has the reason if a restart has failed. */
+  /** What the proxy reports about itself (`Engine.problem`), such as the reason why a restart has failed. */
   problem: string | undefined;
   /** The kinds of rules that it enforces. Each has a range of ports. */
   kinds: readonly RequestKind[];
@@ -45,19 +51,21 @@ export function findDatapathFaults(
   const { path } = redirect;
   if (path === undefined) return ['the proxies have no network namespace'];
   const ports = portsIn(path);
-  const ofProxies = used.flatMap(({ name, folder, problem, assigned }) => {
+  const proxyFaults = used.flatMap(({ name, folder, problem, assigned }) => {
     const fault = processFault(folder) ?? listenerFault(ports, assigned);
     if (fault !== undefined) return `${name} ${fault}${problem === undefined ? '' : ` (${problem})`}`;
     return lacksSlot(datapath, assigned) ? `the datapath does not have all rules of ${name}` : [];
   });
-  return [...redirect.faults(), ...ofProxies];
+  return [...redirect.faults(), ...proxyFaults];
 }
 
 /**
- * Returns the processes that should serve slots, but do not listen for them. A process whose update has failed still
- * serves its open connections, and each new attempt gives its slots new numbers. So it is returned only if it has no
- * listener at all: then it has closed its control socket too, and no update can succeed. requests.ts kills a process
- * that is returned twice in a row.
+ * Returns the proxy processes that do not listen on the ports of their slots. requests.ts kills a process that is
+ * returned twice in a row.
+ *
+ * If the last update of a proxy's rules has failed, missing ports prove nothing: each new attempt gives the slots new
+ * numbers, and the process still serves its open connections. Such a process is returned only if it has no listener at
+ * all. Then it has closed its control socket too, and no update can succeed.
  */
 export function withoutListeners(
   { path }: Pick<RequestRedirect, 'path'>,
@@ -69,26 +77,28 @@ export function withoutListeners(
   const ports = portsIn(path);
   if (ports === undefined) return [];
   return used.flatMap(({ folder, kinds, assigned, hasFailed }) => {
-    const isListening = hasFailed ? kinds.some((kind) => hasAnyOf(ports, kind)) : hasAll(ports, assigned);
-    return isListening ? [] : (servingIn(folder) ?? []);
+    const isListening = hasFailed
+      ? kinds.some((kind) => hasPortOfKind(ports, kind))
+      : hasAllSlotPorts(ports, assigned);
+    return isListening ? [] : (servingProcessIn(folder) ?? []);
   });
 }
 
-function hasAll(ports: ReadonlySet<number>, assigned: readonly Assigned[]): boolean {
+function hasAllSlotPorts(ports: ReadonlySet<number>, assigned: readonly Assigned[]): boolean {
   return assigned.every(({ slot }) => ports.has(FIRST_PORT + slot.number));
 }
 
-function hasAnyOf(ports: ReadonlySet<number>, kind: RequestKind): boolean {
+function hasPortOfKind(ports: ReadonlySet<number>, kind: RequestKind): boolean {
   const first = FIRST_PORT + SLOTS[kind].first;
   return [...ports].some((port) => port >= first && port < first + SLOTS[kind].count);
 }
 
-function servingIn(folder: string): ProcessRecord | undefined {
+function servingProcessIn(folder: string): ProcessRecord | undefined {
   return readRecords(folder).find(isServing);
 }
 
 function processFault(folder: string): string | undefined {
-  const serving = servingIn(folder);
+  const serving = servingProcessIn(folder);
   if (serving === undefined) return 'does not run';
   return isStopped(serving.pid) ? `is stopped: run \`kill -CONT ${serving.pid}\`` : undefined;
 }
@@ -97,7 +107,7 @@ function listenerFault(
   ports: ReadonlySet<number> | undefined,
   assigned: readonly Assigned[],
 ): string | undefined {
-  const isListening = ports === undefined || hasAll(ports, assigned);
+  const isListening = ports === undefined || hasAllSlotPorts(ports, assigned);
   return isListening ? undefined : 'does not listen in the network namespace of the proxies';
 }
 

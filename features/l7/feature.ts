@@ -1,6 +1,12 @@
 /**
- * The subsystems for rules on requests. They connect the proxies to the monitor, and report what this host's engine
- * cannot do. An engine is a proxy that enforces L7 rules: HAProxy, Envoy or the Kafka proxy (engine.ts).
+ * Plugs L7 rules into the agent: rules on HTTP and Kafka requests and on TLS server names, which proxies enforce. The
+ * agent consists of subsystems, which it opens in the order of their `needs` and `precedes`. This file defines three:
+ * - `proxyCheckSubsystem` selects the "engine", HAProxy or Envoy, so that rules which it cannot enforce are refused.
+ * - `requestsSubsystem` runs the proxies, gives them the rules in force, and passes their requests to `weir observe`.
+ * - `requestRecordsSubsystem` counts these requests for the metrics, and logs the uses of secrets.
+ *
+ * `l7Feature` also has the subsystem for a company's upstream proxy. The "connector" is the process that relays
+ * connections to that proxy (upstream/connector.ts).
  */
 import { join } from 'node:path';
 import type { api } from '../../base/core/index.ts';
@@ -55,14 +61,19 @@ const NEEDS = [
 ] as const;
 type Inputs = InputsOf<typeof NEEDS>;
 
+/**
+ * Returns whether a rule makes the proxy decrypt TLS: for a secret, for `weir.inspect`, or for HTTP rules on a DNS
+ * name.
+ */
 function interceptsTls({ egress = [], secret, inspect }: Rule): boolean {
   if ((secret ?? inspect) !== undefined) return true;
   return egress.some(({ toFQDNs, toPorts }) => toFQDNs && toPorts?.some(({ rules }) => rules?.http));
 }
 
 /**
- * Returns whether a container may resolve an intercepted name. The proxy then starts in advance: the datapath gets a
- * name's rules only once it has resolved, and that DNS answer would otherwise wait for the start.
+ * Returns whether a container may resolve a DNS name whose TLS the proxy intercepts. The proxy then starts in advance:
+ * the datapath gets a name's rules only once the name has resolved, and that DNS answer would otherwise wait for the
+ * proxy's start.
  */
 function expectsInterception({ datapath: { enforcement, endpoints } }: Inputs): boolean {
   if (!enforcement.rules.some(interceptsTls)) return false;
@@ -99,10 +110,12 @@ export const requestsSubsystem = defineSubsystem({
     for (const listeners of [policy.onApplied, inputs.onSettle]) listeners.add(() => requests.settled());
 
     const status = async (): Promise<api.Component> => {
-      const own = await requests.status();
+      const proxyStatus = await requests.status();
       const warning =
-        own.state === 'ok' ? proxyCheck.warningFor(policy.rules, datapath.enforcement.declared) : undefined;
-      return warning === undefined ? own : { ...own, state: 'warning', message: warning };
+        proxyStatus.state === 'ok'
+          ? proxyCheck.warningFor(policy.rules, datapath.enforcement.declared)
+          : undefined;
+      return warning === undefined ? proxyStatus : { ...proxyStatus, state: 'warning', message: warning };
     };
     return {
       requests,

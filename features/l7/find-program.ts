@@ -1,4 +1,7 @@
-/** Finds the program of a proxy. haproxy/find.ts and envoy/find.ts supply the check of its version. */
+/**
+ * weir does not ship the proxy that enforces HTTP rules. This file looks for the installed HAProxy or Envoy in a list
+ * of folders, and caches the result. haproxy/find.ts and envoy/find.ts supply `examine`, which checks the version.
+ */
 import { statSync } from 'node:fs';
 import { delimiter, resolve } from 'node:path';
 

@@ -1,5 +1,6 @@
 /**
- * Tells a process that hangs from one that is only slow.
+ * Tells a proxy process that hangs from one that is only slow. The agent sends each proxy a test request, and replaces
+ * a proxy that hangs (process.ts).
  *
  * A timeout cannot do that: on a busy machine, a healthy proxy may take very long to answer, and killing it would end
  * its connections. So while a request waits for its answer, this samples the state and CPU time of the process's
@@ -73,16 +74,16 @@ export async function hangs(
 
 /** Returns a function that samples a process. It counts CPU time from its first call. */
 function processSampler(pid: number): () => Sample {
-  const starts = new Map<string, number>();
+  const startTicks = new Map<string, number>();
   return () => {
     const sample = { states: '', ticks: 0 };
     for (const task of readdirSync(`/proc/${pid}/task`)) {
       const fields = readStat(`/proc/${pid}/task/${task}`);
       // These fields are utime and stime. Field 0 is the state.
       const ticks = Number(fields[11]) + Number(fields[12]);
-      if (!starts.has(task)) starts.set(task, ticks);
+      if (!startTicks.has(task)) startTicks.set(task, ticks);
       sample.states += fields[0];
-      sample.ticks = Math.max(sample.ticks, ticks - starts.get(task)!);
+      sample.ticks = Math.max(sample.ticks, ticks - startTicks.get(task)!);
     }
     return sample;
   };

@@ -1,8 +1,10 @@
 /**
- * Rules on requests: HTTP, gRPC, Kafka and TLS server names. The datapath redirects connections with such rules to
- * proxies in a network namespace of their own.
- * Guarantees: a server sees no byte of a denied request. Without a proxy, nothing passes. The proxies outlive the
- * agent.
+ * Enforces L7 rules: rules that restrict HTTP, gRPC or Kafka requests or TLS server names, and not only ports. The
+ * datapath (weir's eBPF programs) redirects connections with such rules to proxies in a network namespace of their own.
+ * Start reading at requests.ts and engine.ts.
+ *
+ * Guarantees: a server sees no byte of a denied request. Without a proxy, nothing passes. The proxies keep running when
+ * the agent ends.
  */
 export type { RequestRecord } from './engine.ts';
 export type { Engine, Slot, SlotSide } from './engine.ts';

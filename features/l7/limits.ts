@@ -1,20 +1,25 @@
 /**
- * Limits of both HTTP engines. An engine is a proxy that enforces L7 rules: HAProxy, Envoy or the Kafka proxy. A slot
- * is one listener of a proxy, with the rules for its connections (engine.ts).
+ * The limits on handshake time, headers and connections of the proxy that enforces rules on HTTP requests and TLS
+ * server names. They are here because that proxy can be HAProxy or Envoy, and both configurations use them.
+ *
+ * A "slot" is a listening port of the proxy that serves one combination of client and server rules (engine.ts).
  */
 import { readFileSync } from 'node:fs';
 import { SLOTS, TERMINATING } from './engine.ts';
 
-/** How long a client of a TLS slot may take for its first message. */
+/** How long a client may take for its first message on a port whose TLS server names are checked. */
 export const HELLO_MS = 10_000;
 
 /**
- * The number of headers in a request or a response.
- * @limit L7 | headers of an HTTP request or response | The proxy refuses it.
+ * @limit L7 | headers of one HTTP request or response, on a port with HTTP rules | weir's proxy refuses a message with
+ * more headers, even if a rule allows the request. Make the client or server send fewer.
  */
 export const MAX_HEADERS = 2_048;
 
-/** Returns how many connections the proxy accepts: in all, in one slot, and from one address. */
+/**
+ * Returns how many connections the proxy accepts if it may open `maxFiles` files: in all, in one slot, and from one
+ * client address.
+ */
 export function connectionLimits(maxFiles: number): Record<'all' | 'slot' | 'client', number> {
   // Each listener has a socket for IPv4 and one for IPv6. Each connection needs two: to the client, and to the server.
   const listeners = 2 * (SLOTS.http.count + SLOTS.tls.count + TERMINATING.count);

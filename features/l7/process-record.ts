@@ -1,6 +1,7 @@
 /**
- * Files that name the processes of a proxy, so that a later agent finds them. A proxy outlives the agent (process.ts).
- * Each of its processes has a file `PID.pid` in the proxy's folder.
+ * Lets a restarted agent find and stop the proxy processes that an earlier agent has started. A proxy keeps running
+ * when the agent ends, so that its connections survive (process.ts). Each process therefore has a "record": the file
+ * `PID.pid` in the proxy's folder, with a `ProcessRecord` as JSON.
  */
 import { existsSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';

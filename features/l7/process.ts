@@ -1,14 +1,17 @@
 /**
- * Runs a proxy as a detached process without privileges, and restarts it when it ends.
+ * Runs one of weir's proxies (HAProxy, Envoy, the Kafka proxy or a helper) as a detached process without privileges,
+ * and restarts it when it ends or hangs.
  *
- * Connections must survive a restart of the agent, so the proxy outlives it. Each process has a file in the proxy's
- * folder (process-record.ts) with a signature of its version, command and namespace. A new agent takes over a process
- * with the right signature, and replaces any other. For example, after an upgrade of HAProxy, the restarted agent
- * starts a new process, which takes over the listening sockets. The old one then gets its stop signal, and has
- * `finishMs` for its open connections.
+ * Containers' connections pass through the proxy and must survive a restart of the agent, so the proxy outlives the
+ * agent. Each process has a "record": a file in the proxy's folder with its PID and a "signature" of its version,
+ * command and network namespace (process-record.ts). A process is "serving" until it is told to stop. A new agent takes
+ * over a serving process with the right signature, and replaces any other. For example, after an upgrade of HAProxy,
+ * the restarted agent starts a new process, which takes over the listening sockets. The old one then gets its stop
+ * signal, and has `finishMs` for its open connections.
  *
  * Only root can enter the proxy's folder, which contains secrets. The proxy starts in the subfolder `work`, and so
- * reaches its files and sockets by relative paths, or below /proc/self/cwd. No other process can, except those of root.
+ * reaches its files and sockets by relative paths, or below /proc/self/cwd. No other unprivileged process can reach
+ * them.
  */
 import { chmodSync, chownSync, existsSync, mkdirSync, renameSync, statSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -32,7 +35,7 @@ const REPORT_MS = 300_000;
 /** This many replaced processes get `finishMs` to end. Older ones have at most `STOP_MS` left. */
 const MAX_REPLACED = 4;
 
-/** Where the proxy finds `ProxyProcessOptions.shared`. */
+/** The path under which the proxy finds the folder `ProxyProcessOptions.shared`, which it inherits as a descriptor. */
 export const SHARED = '/proc/self/fd/3';
 /**
  * The command that runs a script below `SHARED` or /proc/self/cwd. Without the flags, Node.js would use the real path,
@@ -108,7 +111,7 @@ export class ProxyProcess {
   #task: Task | undefined;
   #failure: string | undefined;
   /** The time and cause of the last unexpected end of a process. */
-  #end: { at: number; cause: string } | undefined;
+  #lastEnd: { at: number; cause: string } | undefined;
   /** The latest probe of `hangs`. It is reused while it has no result, and if it has found a hang. */
   #probe: Probe | undefined;
   #closing = new AbortController();
@@ -122,9 +125,9 @@ export class ProxyProcess {
   /** Why the proxy does not run, or that it has been restarted recently. */
   get problem(): string | undefined {
     if (this.#failure !== undefined) return this.#failure;
-    const ago = monotonicClock.now() - (this.#end?.at ?? -Infinity);
+    const ago = monotonicClock.now() - (this.#lastEnd?.at ?? -Infinity);
     if (ago > REPORT_MS) return undefined;
-    return `${this.name} ${this.#end?.cause} ${Math.round(ago / 1000)} s ago and was restarted`;
+    return `${this.name} ${this.#lastEnd?.cause} ${Math.round(ago / 1000)} s ago and was restarted`;
   }
 
   get name(): string {
@@ -175,9 +178,9 @@ export class ProxyProcess {
       afterMs: CHECK_MS,
       everyMs: CHECK_MS,
       maxRetryMs: 5_000,
-      run: () => this.#ensure(),
+      run: () => this.#ensureRunning(),
     });
-    return this.#ensure();
+    return this.#ensureRunning();
   }
 
   /** Sends a request, and resolves to whether the process hangs. For a slow process, that can take arbitrarily long. */
@@ -193,14 +196,14 @@ export class ProxyProcess {
   async replaceHung(): Promise<void> {
     if (this.#probe?.isHung !== true || this.#probe.record !== this.#current) return;
     await this.#killHung(this.#probe.record);
-    if (this.#task !== undefined) await this.#ensure();
+    if (this.#task !== undefined) await this.#ensureRunning();
   }
 
   /** Stops the process gracefully, kills it after `limitMs`, and resolves when it has ended. `start` may follow. */
   async stop(limitMs = STOP_MS): Promise<void> {
     await this.close();
     await stopProxyProcess(this.#options.folder, limitMs);
-    this.#failure = this.#end = undefined;
+    this.#failure = this.#lastEnd = undefined;
   }
 
   /** Leaves the process running, and no longer restarts it. */
@@ -214,7 +217,7 @@ export class ProxyProcess {
   }
 
   /** Runs `#check`, or joins the one in progress. */
-  #ensure(): Promise<void> {
+  #ensureRunning(): Promise<void> {
     this.#starting ??= this.#check()
       .catch((error: unknown) => {
         this.#failure = describeError(error);
@@ -232,8 +235,9 @@ export class ProxyProcess {
   }
 
   /**
-   * Makes sure that one process with the right signature serves, and retires all others. `found` is a running process
-   * that can stay, `former` a serving one that has to go, and `successor` a new one that has taken over its listeners.
+   * Makes sure that one process with the right signature serves, and tells all others to stop. `kept` is a running
+   * process that can stay, `former` a serving one that has to go, and `successor` a new one that has taken over the
+   * listeners of `former`.
    */
   async #check(): Promise<void> {
     this.#writeFiles();
@@ -241,15 +245,15 @@ export class ProxyProcess {
     const signature = JSON.stringify([version, command, statSync(namespace).ino]);
     const records = await this.#withoutHung(readRecords(folder));
     const serving = records.find((one) => one.signature === signature && isServing(one));
-    const flaw = this.#findFlaw(serving);
-    const found = flaw === undefined ? serving : undefined;
-    const others = records.filter((record) => record !== found);
+    const flaw = this.#reasonToReplace(serving);
+    const kept = flaw === undefined ? serving : undefined;
+    const others = records.filter((record) => record !== kept);
     const former = others.find(isServing);
-    const successor = former && (await this.#prepareEnd(former, flaw, found ? undefined : signature));
+    const successor = former && (await this.#prepareReplacement(former, flaw, kept ? undefined : signature));
     this.#retire(others);
-    if (found !== undefined && found.pid === this.pid) return;
+    if (kept !== undefined && kept.pid === this.pid) return;
     this.#forgetCurrent();
-    const record = found ?? successor ?? (await this.#spawn(signature));
+    const record = kept ?? successor ?? (await this.#spawn(signature));
     if (former !== undefined) await untilEnded(former, this.#options.handOver?.lingerMs);
     await this.#untilReady(record);
     this.#current = record;
@@ -269,8 +273,8 @@ export class ProxyProcess {
     return unknown.length === 0 ? records : records.filter(isRunning);
   }
 
-  /** Returns why a process with the right signature must be replaced. */
-  #findFlaw(record: ProcessRecord | undefined): string | undefined {
+  /** Returns why a process must be replaced although it has the right signature, or undefined if it can stay. */
+  #reasonToReplace(record: ProcessRecord | undefined): string | undefined {
     if (record === undefined) return undefined;
     const { pid } = record;
     if (!existsSync(this.path(this.#options.socketOf(pid)))) return 'its control socket is gone';
@@ -281,10 +285,10 @@ export class ProxyProcess {
   }
 
   /**
-   * Prepares the replacement of `former`, before it gets its stop signal. With a signature, returns the result of
-   * `#succeed`.
+   * Prepares the replacement of `former`, before it gets its stop signal. `signature` is given if a new process is
+   * needed. It then tries to start that process with the listeners of `former`, and returns its record.
    */
-  async #prepareEnd(
+  async #prepareReplacement(
     former: ProcessRecord,
     flaw?: string,
     signature?: string,
@@ -292,11 +296,11 @@ export class ProxyProcess {
     const { name, log, beforeReplace, reason = 'its program or settings have changed' } = this.#options;
     log.info(`replacing ${name}`, { pid: former.pid, reason: flaw ?? reason });
     await beforeReplace?.(former.pid);
-    return signature === undefined ? undefined : this.#succeed(former, signature);
+    return signature === undefined ? undefined : this.#startSuccessor(former, signature);
   }
 
   /** Starts a process with the listeners of `former`. Returns undefined if that is not possible. */
-  async #succeed(former: ProcessRecord, signature: string): Promise<ProcessRecord | undefined> {
+  async #startSuccessor(former: ProcessRecord, signature: string): Promise<ProcessRecord | undefined> {
     const { name, namespace, handOver, log } = this.#options;
     try {
       if (handOver === undefined || statSync(`/proc/${former.pid}/ns/net`).ino !== statSync(namespace).ino)
@@ -325,7 +329,7 @@ export class ProxyProcess {
 
   async #killHung(record: ProcessRecord): Promise<void> {
     this.#options.log.warn(`${this.name} does not answer, killing it`, { pid: record.pid });
-    this.#end = { at: monotonicClock.now(), cause: 'stopped answering' };
+    this.#lastEnd = { at: monotonicClock.now(), cause: 'stopped answering' };
     signal(record, 'SIGKILL');
     await untilEnded(record, KILL_MS);
   }
@@ -336,7 +340,7 @@ export class ProxyProcess {
     this.#current = undefined;
     if (record === undefined || isRunning(record)) return;
     if (this.#probe?.record === record && this.#probe.isHung === true) return;
-    this.#end = { at: monotonicClock.now(), cause: 'ended unexpectedly' };
+    this.#lastEnd = { at: monotonicClock.now(), cause: 'ended unexpectedly' };
     this.#options.log.warn(`${this.name} has ended, restarting it`, {
       output: outputIn(this.#options.folder),
     });

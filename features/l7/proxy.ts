@@ -1,8 +1,10 @@
 /**
- * The life cycle of one engine, which runs while its slots are in use. An engine is a proxy that enforces L7 rules:
- * HAProxy, Envoy or the Kafka proxy. A slot is one listener of a proxy, with the rules for its connections (engine.ts).
+ * Starts a proxy for L7 rules when it first gets rules, remembers why an update has failed, and stops the proxy in the
+ * background when it is no longer needed. requests.ts has one `Proxy` for HTTP and TLS, and one for Kafka.
  *
- * requests.ts has one `Proxy` for HTTP and TLS, and one for Kafka.
+ * A `Proxy` exists as long as the agent, also while no process runs. It wraps an `Engine`, the object that controls a
+ * particular program (HAProxy, Envoy or weir's Kafka proxy), and creates a new one after each stop. A "slot" is a
+ * numbered listening port of the proxy, with the rules for its connections (engine.ts).
  */
 import { describeError } from '../../base/core/index.ts';
 import type { Engine, Slot } from './engine.ts';
@@ -12,14 +14,14 @@ import { readRecords } from './process-record.ts';
 export class Proxy {
   /** The folder that belongs to this engine. */
   readonly folder: string;
-  readonly #open: (namespace: string) => Engine;
+  readonly #openEngine: (namespace: string) => Engine;
   #engine: Engine | undefined;
   #stopping: Promise<void> | undefined;
   #failure: string | undefined;
 
   constructor(folder: string, open: (namespace: string) => Engine) {
     this.folder = folder;
-    this.#open = open;
+    this.#openEngine = open;
   }
 
   /** The ID of a running process, also if an earlier agent has started it. */
@@ -51,11 +53,15 @@ export class Proxy {
     return [this.#engine?.process, this.#engine?.helper].flatMap((each) => each ?? []);
   }
 
+  /** The failure of the last `apply`, or else what the engine reports, such as a recent restart. */
   get problem(): string | undefined {
     return this.#failure ?? this.#engine?.problem;
   }
 
-  /** Returns the number of the listener for a slot's new connections: its own, or the one that terminates TLS. */
+  /**
+   * Returns the number of the listener for a slot's new connections. That is the slot's number, unless the slot uses a
+   * second listener that terminates TLS.
+   */
   listenerOf(slot: number): number {
     return this.#engine?.listenerOf?.(slot) ?? slot;
   }
@@ -66,8 +72,8 @@ export class Proxy {
    */
   async apply(namespace: string, slots: readonly Slot[]): Promise<boolean> {
     try {
-      await this.#endStopping();
-      await (this.#engine ??= this.#open(namespace)).apply(slots);
+      await this.#killIfStopping();
+      await (this.#engine ??= this.#openEngine(namespace)).apply(slots);
       this.#failure = undefined;
     } catch (error) {
       this.#failure = describeError(error);
@@ -86,12 +92,12 @@ export class Proxy {
 
   /** Closes the engine. A proxy that serves keeps running, and one that is stopping is killed. */
   async close(): Promise<void> {
-    await this.#endStopping();
+    await this.#killIfStopping();
     await this.#engine?.close();
   }
 
   /** Kills a proxy that is still finishing its requests, and waits until it has ended. */
-  async #endStopping(): Promise<void> {
+  async #killIfStopping(): Promise<void> {
     if (this.#stopping === undefined) return;
     await stopProxyProcess(this.folder);
     await this.#stopping;

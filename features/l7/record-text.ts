@@ -1,6 +1,6 @@
 /**
- * Texts in the records of both HTTP engines. An engine is a proxy that enforces L7 rules: HAProxy, Envoy or the Kafka
- * proxy (engine.ts).
+ * Builds the path and the reason that `weir observe` shows for an HTTP request. The proxy can be HAProxy or Envoy, and
+ * the readers of both access logs use these functions, so that users see the same texts with either.
  */
 import { type HttpRequest, targetHint } from '../../policy/index.ts';
 

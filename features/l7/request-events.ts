@@ -1,8 +1,8 @@
 /**
- * Publishes the requests that the proxies have decided on, and records them for suggestions.
- *
- * Each record of a proxy has only addresses. It becomes an event with the endpoints and identities of both peers, which
- * `weir observe` shows, and from which `weir policy suggest` writes rules.
+ * Makes the requests that weir's L7 proxies have allowed or denied visible to users. A proxy's record of a request
+ * names client and server only by their addresses. This file adds their endpoints (container interfaces) and security
+ * identities, and publishes the result as an event. `weir observe` shows these events, and `weir policy suggest` writes
+ * rules from them.
  */
 import { pathWithoutTokens } from '../../base/core/index.ts';
 import type { PolicyRepository } from '../../network/index.ts';
@@ -23,8 +23,8 @@ function withoutTokens(request: RequestRecord['request']): RequestRecord['reques
 }
 
 /**
- * Returns the function to call for each request. `showsValues` is the setting `request-values`; with it, paths stay as
- * they are.
+ * Returns the function to call for each request. It hides access tokens in paths, unless `showsValues` is set (the
+ * setting `request-values: show`).
  */
 export function requestPublisher(parts: Sources, showsValues = false): (record: RequestRecord) => void {
   const { names } = parts.monitor;

@@ -1,17 +1,23 @@
 /**
- * Keeps the proxies and the datapath's slots in sync with the rules on requests that are in force. An engine is a proxy
- * that enforces L7 rules: HAProxy, Envoy or the Kafka proxy. A slot is one listener of a proxy, with the rules for its
- * connections (engine.ts).
+ * Puts L7 rules into force: rules on HTTP or Kafka requests and on TLS server names. The eBPF datapath redirects
+ * connections with such rules to a proxy, which enforces them. `Requests` starts and stops the two proxies ("engines"),
+ * one for HTTP and TLS and one for Kafka. It keeps them and the datapath in sync with the policy, and reports their
+ * status.
  *
- * A connection with such rules is subject to two sets of rules, the client's and the server's. The datapath looks up
- * that pair in its map of slots, and redirects the connection to the slot's listener. No connection may reach a
- * listener that has the rules of another pair. So an update first deletes the outdated slots from the map, then loads
- * the rules into the proxy, and only then writes the new slots. In between, or if the proxy fails, the datapath drops
- * these connections.
+ * A connection is subject to two numbered rule sets, the client's and the server's. Each pair of sets gets a "slot": a
+ * numbered listening port of a proxy, which applies the rules of that pair (engine.ts). The "plan" lists the slot of
+ * each pair. The datapath looks up a connection's pair in a BPF map, and redirects the connection to that slot.
+ *
+ * No connection may reach a listener that has the rules of another pair. So an update first deletes the outdated slots
+ * from the map, then loads the rules into the proxy, and only then writes the new slots. In between, or if the proxy
+ * fails, the datapath drops these connections.
  *
  * For example, a container starts with the label `weir.ingress='web:8080 GET /public/.*'`. slots.ts gives the new pair
  * a free number, such as 1. HAProxy starts if necessary and loads the rule, and then the map leads the pair to the
  * listener on port 10001. The container's start waits for all of this.
+ *
+ * A DNS answer can cause an update too. To intercept (decrypt) TLS to a name, the proxy needs the name's addresses and
+ * a certificate, which `SlotCompleter` adds to the slots. The answer is held until the proxy has loaded them.
  */
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -52,8 +58,8 @@ import {
 import type { SlotDatapath } from './slot-map.ts';
 import { type Assigned, type Demand, type Plan, slotKeyText, Slots } from './slots.ts';
 
-const NAMES = ['http', 'kafka'] as const;
-type EngineName = (typeof NAMES)[number];
+const ENGINE_NAMES = ['http', 'kafka'] as const;
+type EngineName = (typeof ENGINE_NAMES)[number];
 const TITLES: Record<EngineName, string> = { http: 'the HTTP proxy', kafka: 'the Kafka proxy' };
 const KINDS: readonly RequestKind[] = ['http', 'tls', 'kafka'];
 const ENGINE_OF: Record<RequestKind, EngineName> = { http: 'http', tls: 'http', kafka: 'kafka' };
@@ -66,7 +72,7 @@ const HTTP_ENGINES = ['haproxy', 'envoy'] as const;
 const LINGER_MS = 5_000;
 const CHECK_MS = 1_000;
 /** Time between checks of slots and listeners. A proxy that starts has this long to listen. */
-const REVIEW_MS = 30_000;
+const REPAIR_MS = 30_000;
 /** The status waits this long for an update in progress. */
 const STATUS_MS = 1_000;
 /** DNS answers wait for an update, and most resolvers repeat or give up a query after this time. */
@@ -82,6 +88,7 @@ export interface HttpEngine {
 
 export interface RequestsOptions extends InterceptionSources {
   datapath: SlotDatapath;
+  /** Creates and removes the proxies' network namespace (at `path`), and the device that leads there. */
   redirect: Pick<RequestRedirect, 'path' | 'loading' | 'adopt' | 'open' | 'shut' | 'faults'>;
   /** The engine for HTTP, gRPC and TLS. Default: HAProxy. */
   http?: HttpEngine;
@@ -91,10 +98,13 @@ export interface RequestsOptions extends InterceptionSources {
   portsIn?: PortsIn;
   /** The parent folder of the engines' folders. It outlasts the agent, but not a reboot. */
   folder: string;
-  /** Whether records contain the values of headers and queries. */
+  /** Whether the records of requests contain the values of headers and queries. */
   recordsValues: boolean;
   threads: number;
-  /** Whether `weir.egress` cannot allow anything, because of the setting `policy-labels`. */
+  /**
+   * Whether the setting `policy-labels` keeps the entries of the label `weir.egress` from allowing anything. The
+   * response to a denied request then suggests no such entry.
+   */
   ignoresItems?: boolean;
   /** Whether a container may resolve an intercepted name. The proxy runs then, so that no answer waits for its start. */
   expectsInterception?: () => boolean;
@@ -111,34 +121,34 @@ export class Requests {
   readonly #options: RequestsOptions;
   readonly #proxies: Record<EngineName, Proxy>;
   /** The folders of the HTTP engines that are not chosen. */
-  readonly #others: string[];
+  readonly #otherEngineFolders: string[];
   /** The time at which each proxy was last updated while in use. */
   readonly #usedAt: Record<EngineName, number> = { http: 0, kafka: 0 };
   readonly #slots = new Slots();
   readonly #completer: SlotCompleter;
-  readonly #expected: ExpectedNames;
+  readonly #expectedNames: ExpectedNames;
   readonly #lock = new KeyedLock();
   #plan: Plan = { assigned: [], exhausted: new Set() };
   /**
    * The slot keys of the last successful update, as text. A key has the numbers of both rule sets, and whether each
    * side is in audit mode. So comparing them shows a change of audit modes.
    */
-  #keys = '';
+  #keysText = '';
   /** The slots of the plan, as `SlotCompleter` gets them. */
   #planned: readonly Slot[] = [];
   /** Whether the next update must plan the slots again, because rules or secrets have changed or an update has failed. */
   #isStale = true;
   /** Whether a DNS answer waits for an update. That alone needs no new plan. */
   #lacksNames = false;
-  #reviewedAt = 0;
-  /** The IDs of the processes that had no listeners at the last review. One that still has none at the next is killed. */
-  #unreachable: number[] = [];
+  #repairedAt = 0;
+  /** The processes that had no listeners at the last `#repair`. One that still has none at the next is killed. */
+  #pidsWithoutListeners: number[] = [];
   /** Why the last update has failed, if not because of a proxy. */
   #failure: string | undefined;
   /** When the update in progress has begun. */
   #loadingSince: number | undefined;
   #task: Task | undefined;
-  #preparation: Task | undefined;
+  #certificateTask: Task | undefined;
 
   /**
    * Takes over the namespace of proxies that run. Create it before the datapath's `commit`, which puts the restored
@@ -147,11 +157,16 @@ export class Requests {
   constructor(options: RequestsOptions) {
     this.#options = options;
     this.#completer = new SlotCompleter(options);
-    this.#expected = new ExpectedNames(options.authority);
+    this.#expectedNames = new ExpectedNames(options.authority);
     deleteLeakedSlots(options.datapath);
     const { folder, http = { name: 'haproxy', open: openHaproxy }, kafka = openKafka } = options;
-    this.#proxies = { http: this.#proxy(http.name, http.open), kafka: this.#proxy('kafka', kafka) };
-    this.#others = HTTP_ENGINES.filter((name) => name !== http.name).map((name) => join(folder, name));
+    this.#proxies = {
+      http: this.#createProxy(http.name, http.open),
+      kafka: this.#createProxy('kafka', kafka),
+    };
+    this.#otherEngineFolders = HTTP_ENGINES.filter((name) => name !== http.name).map((name) =>
+      join(folder, name),
+    );
     const [running] = foldersIn(folder).flatMap((each) => readRecords(each));
     if (running !== undefined) options.redirect.adopt(running.pid);
   }
@@ -160,7 +175,7 @@ export class Requests {
   async start(): Promise<void> {
     const { datapath, redirect, supervisor, names, secrets, authority } = this.#options;
     // Stop the engine that is not chosen first, because both listen on the same ports.
-    await Promise.all(this.#others.map((folder) => stopProxyProcess(folder)));
+    await Promise.all(this.#otherEngineFolders.map((folder) => stopProxyProcess(folder)));
     this.#task = supervisor.start({
       name: 'update the proxies for requests',
       afterMs: CHECK_MS,
@@ -168,23 +183,26 @@ export class Requests {
       maxRetryMs: 5_000,
       run: () =>
         this.#lock.run('', async () => {
-          if (monotonicClock.now() - this.#reviewedAt > REVIEW_MS) this.#repair();
+          if (monotonicClock.now() - this.#repairedAt > REPAIR_MS) this.#repair();
           await this.#update();
-          await this.#retire();
+          await this.#stopIdleProxies();
         }),
     });
-    this.#preparation = supervisor.start({ name: 'prepare certificates', run: () => this.#prepare() });
+    this.#certificateTask = supervisor.start({
+      name: 'prepare certificates',
+      run: () => this.#prepareCertificate(),
+    });
     // DNS answers wait for `redirect.loading`, because connections under the new rules are dropped until it resolves.
     datapath.enforcement.requests.onChanged.add(() => {
-      const loading: Promise<void> = this.#review().then(() => {
+      const loading: Promise<void> = this.#reloadAfterChange().then(() => {
         if (redirect.loading === loading) redirect.loading = undefined;
       });
       redirect.loading = loading;
     });
-    secrets.onChanged.add(() => this.#review());
+    secrets.onChanged.add(() => this.#reloadAfterChange());
     authority.onChanged.add(() => {
-      this.#expected.clear();
-      return this.#review();
+      this.#expectedNames.clear();
+      return this.#reloadAfterChange();
     });
     names.onAnswer.add((name) => {
       if (!this.#completer.lacks(name)) return undefined;
@@ -200,13 +218,13 @@ export class Requests {
   async settled(): Promise<void> {
     // A failure is ignored here, because the background task retries and reports it.
     await this.#lock.run('', () => this.#update()).catch(() => undefined);
-    this.#preparation?.wake();
+    this.#certificateTask?.wake();
   }
 
   /** Compares the rules that should be in force with what the kernel has. */
   async status(): Promise<api.Component> {
     const checked = this.#lock.run('', async () => {
-      this.#reviewSlots();
+      this.#checkSlotMap();
       return this.#status();
     });
     return (await Promise.race([checked, sleep(STATUS_MS, undefined, { ref: false })])) ?? this.#status();
@@ -215,7 +233,7 @@ export class Requests {
   #status(): api.Component {
     const { assigned, exhausted } = this.#plan;
     const details = { slots: assigned.length };
-    const proxies = NAMES.map((name) => this.#proxies[name]);
+    const proxies = ENGINE_NAMES.map((name) => this.#proxies[name]);
     const failures = [
       ...this.#faults(),
       ...[...exhausted].map(
@@ -227,7 +245,7 @@ export class Requests {
     const problems = [
       ...proxies.flatMap(({ problem }) => problem ?? []),
       ...this.#completer.problems,
-      ...this.#delays(),
+      ...this.#slowUpdateWarnings(),
     ];
     if (problems.length > 0) return { state: 'warning', message: problems.join('; '), details };
     const kinds = [...new Set(assigned.map(({ slot }) => slot.kind))].toSorted().join(', ');
@@ -239,10 +257,12 @@ export class Requests {
   }
 
   comparisons(): Comparison[] {
-    return proxyComparisons('the proxies', () => NAMES.flatMap((name) => this.#proxies[name].processes));
+    return proxyComparisons('the proxies', () =>
+      ENGINE_NAMES.flatMap((name) => this.#proxies[name].processes),
+    );
   }
 
-  #delays(): string[] {
+  #slowUpdateWarnings(): string[] {
     const ms = this.#loadingSince === undefined ? 0 : monotonicClock.now() - this.#loadingSince;
     if (ms < SLOW_MS) return [];
     const time = `${Math.floor(ms / 1000)} s`;
@@ -253,7 +273,7 @@ export class Requests {
 
   /** Returns what the proxies cannot do at present, for `weir policy trace`. */
   limits(): ProxyLimits {
-    const own = this.#options.http?.limits;
+    const engineLimits = this.#options.http?.limits;
     const failures = new Map<EngineName, string | undefined>();
     return {
       ofFilter: (filter) => {
@@ -261,11 +281,11 @@ export class Requests {
         if (!failures.has(name)) failures.set(name, this.#engineFailure(name));
         const failure = failures.get(name);
         return failure === undefined
-          ? own?.ofFilter(filter)
+          ? engineLimits?.ofFilter(filter)
           : `the connection is dropped (Rules on requests need the proxy): ${failure}`;
       },
-      ofInterception: () => own?.ofInterception(),
-      ofRequest: (filter, request) => own?.ofRequest(filter, request),
+      ofInterception: () => engineLimits?.ofInterception(),
+      ofRequest: (filter, request) => engineLimits?.ofRequest(filter, request),
     };
   }
 
@@ -273,8 +293,8 @@ export class Requests {
   async close(): Promise<void> {
     const task = this.#task;
     this.#task = undefined;
-    await Promise.all([task?.stop(), this.#preparation?.stop()]);
-    await this.#lock.run('', () => Promise.all(NAMES.map((name) => this.#proxies[name].close())));
+    await Promise.all([task?.stop(), this.#certificateTask?.stop()]);
+    await this.#lock.run('', () => Promise.all(ENGINE_NAMES.map((name) => this.#proxies[name].close())));
   }
 
   /**
@@ -282,13 +302,13 @@ export class Requests {
    * checked.
    */
   #faults(): string[] {
-    const failures = NAMES.flatMap((name) => this.#proxies[name].failure ?? []);
+    const failures = ENGINE_NAMES.flatMap((name) => this.#proxies[name].failure ?? []);
     if (this.#failure !== undefined) return [this.#failure, ...failures];
-    return [...failures, ...findDatapathFaults(this.#options, this.#used(), this.#options.portsIn)];
+    return [...failures, ...findDatapathFaults(this.#options, this.#usedProxies(), this.#options.portsIn)];
   }
 
-  #used(): UsedProxy[] {
-    return NAMES.map((name) => {
+  #usedProxies(): UsedProxy[] {
+    return ENGINE_NAMES.map((name) => {
       const { failure, folder, problem } = this.#proxies[name];
       const assigned = this.#assignedTo(name);
       const kinds = KINDS.filter((kind) => ENGINE_OF[kind] === name);
@@ -301,23 +321,23 @@ export class Requests {
   }
 
   /**
-   * Kills a proxy that has had no listeners at two reviews in a row. HAProxy closes its listeners at SIGUSR1 and can
+   * Kills a proxy that has had no listeners at two calls in a row. HAProxy closes its listeners at SIGUSR1 and can
    * then run for a day, and its engine replaces it only when it has ended.
    */
   #repair(): void {
     const { redirect, log, portsIn } = this.#options;
-    this.#reviewedAt = monotonicClock.now();
-    this.#reviewSlots();
-    const found = withoutListeners(redirect, this.#used(), portsIn);
-    for (const record of found.filter(({ pid }) => this.#unreachable.includes(pid))) {
+    this.#repairedAt = monotonicClock.now();
+    this.#checkSlotMap();
+    const found = withoutListeners(redirect, this.#usedProxies(), portsIn);
+    for (const record of found.filter(({ pid }) => this.#pidsWithoutListeners.includes(pid))) {
       log.warn('ending a proxy that does not listen', { pid: record.pid });
       signal(record, 'SIGKILL');
     }
-    this.#unreachable = found.map(({ pid }) => pid);
+    this.#pidsWithoutListeners = found.map(({ pid }) => pid);
   }
 
   /** Makes the next update write the slots again if another program has changed them. */
-  #reviewSlots(): void {
+  #checkSlotMap(): void {
     if (lacksSlot(this.#options.datapath, this.#plan.assigned)) this.#isStale = true;
   }
 
@@ -328,7 +348,8 @@ export class Requests {
     return program !== undefined && 'problem' in program ? program.problem : failure;
   }
 
-  #review(): Promise<void> {
+  /** Updates the proxies after a change of rules, secrets or the CA, which can also change the intercepted names. */
+  #reloadAfterChange(): Promise<void> {
     this.#completer.review();
     return this.#reload();
   }
@@ -338,14 +359,17 @@ export class Requests {
     return this.settled();
   }
 
-  /** Loads one more certificate of a listed name. That update wakes this task again, so other updates can run in between. */
-  async #prepare(): Promise<void> {
+  /**
+   * Loads in advance one more certificate for a name that the rules list, so that its DNS answer need not wait. The
+   * update wakes this task again for the next name, so other updates can run in between.
+   */
+  async #prepareCertificate(): Promise<void> {
     const { isOpen, failure } = this.#proxies.http;
     if (!isOpen || failure !== undefined) return;
-    if (await this.#expected.advance(this.#options.listedNames?.() ?? [])) await this.#reload();
+    if (await this.#expectedNames.advance(this.#options.listedNames?.() ?? [])) await this.#reload();
   }
 
-  #proxy(name: string, open: HttpEngine['open']): Proxy {
+  #createProxy(name: string, open: HttpEngine['open']): Proxy {
     const { recordsValues, threads, authority, secrets, supervisor, log } = this.#options;
     const secretHeaders = (): string[] =>
       secrets.list().flatMap((secret) => secretBindings(secret).map(({ header }) => header.name));
@@ -359,7 +383,7 @@ export class Requests {
         threads,
         roots,
         secretHeaders,
-        expected: () => this.#expected.certificates,
+        expected: () => this.#expectedNames.certificates,
         identityAt: (address) => labelsAt(this.#options.datapath, address),
         supervisor,
         log,
@@ -385,18 +409,21 @@ export class Requests {
     try {
       if (next) this.#planSlots(next.keys);
       const { slots, onLoaded } = await this.#completer.complete(this.#planned);
-      const results = await allOf(NAMES.map((name) => this.#apply(name, slots)));
+      const results = await allOf(ENGINE_NAMES.map((name) => this.#apply(name, slots)));
       onLoaded();
       const inForce = results.flat();
       // Delete from the map the slots of a proxy that has failed.
       if (next || inForce.length < this.#planned.length) deleteOtherSlots(datapath, inForce);
-      if (next) this.#keys = next.text;
+      if (next) this.#keysText = next.text;
       this.#failure = undefined;
     } catch (error) {
       this.#failure = describeError(error);
     }
     this.#loadingSince = undefined;
-    if (this.#failure === undefined && NAMES.every((name) => this.#proxies[name].failure === undefined))
+    if (
+      this.#failure === undefined &&
+      ENGINE_NAMES.every((name) => this.#proxies[name].failure === undefined)
+    )
       return;
     this.#isStale = true;
     throw new Error(this.#status().message);
@@ -411,8 +438,8 @@ export class Requests {
     if (cause === 'answer' && !isDue) return undefined;
     const keys = listSlotKeys(this.#options.datapath);
     const text = keys.map(slotKeyText).join();
-    if (text !== this.#keys) this.#completer.review();
-    return isDue || text !== this.#keys ? { keys, text } : undefined;
+    if (text !== this.#keysText) this.#completer.review();
+    return isDue || text !== this.#keysText ? { keys, text } : undefined;
   }
 
   #planSlots(keys: Demand['keys']): void {
@@ -423,6 +450,7 @@ export class Requests {
     this.#planned = this.#plan.assigned.map(({ slot }) => (ignoresItems === true ? asLimited(slot) : slot));
   }
 
+  /** Returns whether the slots need a new plan even if their keys are unchanged. */
   #isDue(): boolean {
     const { isOpen, isDue } = this.#proxies.http;
     return this.#isStale || this.#completer.isDue || isDue || (!isOpen && this.#isNeeded('http'));
@@ -438,23 +466,24 @@ export class Requests {
     if (!this.#isNeeded(name) && !proxy.isOpen && proxy.pid === undefined) return [];
     this.#usedAt[name] = monotonicClock.now();
     const slots = completed.filter(({ kind }) => ENGINE_OF[kind] === name);
-    const known = proxy.isOpen ? redirect.path : undefined;
-    if (!(await proxy.apply(known ?? (await redirect.open()), slots))) {
+    const namespace = proxy.isOpen ? redirect.path : undefined;
+    if (!(await proxy.apply(namespace ?? (await redirect.open()), slots))) {
       if (!this.#isNeeded(name)) this.#stop(name);
       return [];
     }
-    const own = this.#assignedTo(name);
-    writeSlots(datapath, own, (slot) => proxy.listenerOf(slot));
-    return own;
+    const assigned = this.#assignedTo(name);
+    writeSlots(datapath, assigned, (slot) => proxy.listenerOf(slot));
+    return assigned;
   }
 
   #stop(name: EngineName): void {
-    if (name === 'http') this.#expected.clear();
+    if (name === 'http') this.#expectedNames.clear();
     this.#proxies[name].stop((error) =>
       this.#options.log.warn('cannot stop a proxy', { reason: describeError(error) }),
     );
   }
 
+  /** Returns whether a proxy has to run: it has rules in force, or a container may resolve an intercepted name. */
   #isNeeded(name: EngineName): boolean {
     const { sets } = this.#options.datapath.enforcement.requests;
     if ([...sets.values()].some(({ kind }) => ENGINE_OF[kind] === name)) return true;
@@ -462,15 +491,15 @@ export class Requests {
   }
 
   /** Stops the proxies that no rule needs, and removes the namespace after the last one. */
-  async #retire(): Promise<void> {
+  async #stopIdleProxies(): Promise<void> {
     const { datapath, redirect } = this.#options;
-    for (const name of NAMES) {
+    for (const name of ENGINE_NAMES) {
       const isIdle = !this.#isNeeded(name) && monotonicClock.now() - this.#usedAt[name] > LINGER_MS;
       if (isIdle && this.#proxies[name].isOpen) this.#stop(name);
     }
     const isGone = ({ isOpen, pid }: Proxy): boolean => !isOpen && pid === undefined;
     if (redirect.path === undefined || !Object.values(this.#proxies).every(isGone)) return;
-    // Released sets were kept only for their open connections, which have ended with the proxies.
+    // A released set has lost its rules, and was kept only for its open connections. These have ended with the proxies.
     const { requests } = datapath.enforcement;
     for (const set of Array.from(requests.released)) requests.forget(set);
     await redirect.shut();
@@ -487,8 +516,8 @@ async function allOf<T>(tasks: Promise<T>[]): Promise<T[]> {
 }
 
 /**
- * Returns the identity labels of the container with an address. Unlike the number, they are never reused for another
- * identity.
+ * Returns the labels that make up the security identity of the container with this address. Unlike the identity's
+ * number, they are never reused for another identity.
  */
 function labelsAt({ endpoints }: SlotDatapath, address: string): string | undefined {
   const owner = endpoints.list().find(({ addresses }) => addresses.includes(address))?.owner;

@@ -1,6 +1,12 @@
 /**
- * Finds the headers that slots look at or change, and keeps those with secrets out of records. A slot is one listener
- * of a proxy, with the rules for its connections (engine.ts).
+ * Keeps secrets, such as API keys, out of `weir observe`. HTTP rules can compare a header with a secret, or make the
+ * proxy put a secret into a header. With the setting `request-values: show`, the record of a request has the values of
+ * its headers, so `SecretHeaders` replaces those values with "[secret]". The functions here list the headers that rules
+ * test or change.
+ *
+ * A "slot" is a listening port of the proxy, with the client's (egress) and the server's (ingress) rules for its
+ * connections. Its `sites` are the groups of DNS names whose TLS the proxy decrypts; each has its own HTTP rules and
+ * secret headers (engine.ts).
  */
 import {
   type Clause,
@@ -16,14 +22,16 @@ export type Sides = Pick<Slot, 'egress' | 'ingress'>;
 
 const HIDDEN = '[secret]';
 
-/** Returns all clauses (alternatives of rules) on HTTP, whether or not they have a secret, first those of egress. */
+/**
+ * Returns the clauses of both sides' HTTP rules, first those of egress. A clause is one alternative, such as `GET /a`.
+ */
 export function httpClauses({ egress, ingress }: Sides): Clause<HttpRule>[] {
   return [egress, ingress].flatMap((side) => (side?.filter.kind === 'http' ? side.filter.layers.flat() : []));
 }
 
 /**
- * Returns the header matches of slots and their intercepted names, with each secret header as a match. Names are in
- * lower case.
+ * Returns every test or change of a header in these slots and their sites. A header that a site fills with a secret is
+ * listed as a match with the action REPLACE. Names are in lower case.
  */
 export function listHeaderUses(slots: readonly Slot[]): HeaderMatch[] {
   const sites = slots.flatMap((slot) => slot.sites ?? []);

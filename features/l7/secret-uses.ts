@@ -1,15 +1,20 @@
 /**
- * Limits the lines about uses of secrets, so that a container cannot push other lines out of the audit log.
+ * Writes to the audit log which container has used which secret. A use is an HTTP request into which weir's proxy has
+ * put a secret, such as an API key, for the container.
  *
- * The first request with a secret to a name is logged at once. Further ones are counted, and logged as one line for
- * each secret and client every five minutes.
+ * A line for each request would let a container push all other lines out of the log. So only the first use for each DNS
+ * name is logged at once. Further uses are counted, and logged as one line for each secret and client every five
+ * minutes.
  */
 import { type AuditChange, backgroundTasks, pairText, type Supervisor } from '../../base/core/index.ts';
 import type { AuditLog } from '../../base/feature/index.ts';
 import { cachedForBatch, type Monitor } from '../../observe/index.ts';
 import type { Requests } from './requests.ts';
 
-/** The limit of names that are counted separately. A container can choose any number of names that match a pattern. */
+/**
+ * The limit of DNS names that are counted separately for one secret and client. If the secret is for a pattern such as
+ * `*.example.com`, a container can choose any number of names.
+ */
 const MAX_NAMES = 16;
 /** The name under which the uses for all further names are counted. */
 const OTHER_NAMES = '*';

@@ -1,6 +1,10 @@
 /**
- * The settings of the proxies for requests, and of an upstream proxy. No error quotes a text that may contain the
- * credentials for the upstream proxy, which is a company's HTTP proxy to the internet.
+ * Defines and validates the agent's settings for two different things:
+ * - The L7 proxy, which weir runs to enforce rules on requests (`proxy-engine`, `proxy-threads` and others).
+ * - The upstream proxy: a company's HTTP proxy, through which containers reach the internet (`upstream-proxy` and the
+ *   settings that start with it).
+ *
+ * The upstream proxy's URL can contain a password, so no error here quotes a text that may contain credentials.
  */
 import { availableParallelism } from 'node:os';
 import { asciiName, cidrsOverlap, parseCidr, tryAddress } from '../../base/core/index.ts';
@@ -20,7 +24,7 @@ import type { NetworkConfig } from '../../network/settings.ts';
 import type { ProxyExceptions } from '../names/index.ts';
 import type { ProxyAccess } from './upstream/control.ts';
 
-const FORM = 'write http://HOST:PORT';
+const URL_HINT = 'write http://HOST:PORT';
 const URL_PARTS = /^(?:([a-z][a-z\d+.-]*):\/\/)?(?:(.*)@)?([-\w.]+|\[[\da-f:.]+\])(?::(\d{1,5}))?\/?$/is;
 const DOMAIN = /^([-\w]+\.)*[-\w]*[a-z][-\w]*$/;
 /**
@@ -28,16 +32,18 @@ const DOMAIN = /^([-\w]+\.)*[-\w]*[a-z][-\w]*$/;
  * idle.
  */
 const THREADS = { usual: 16, most: 64 };
+/** The prefix lengths that `upstream-proxy-range` may have. */
 const RANGE_LENGTHS = { least: 12, most: 24 };
 
+/** Reads `[http://][USER:PASSWORD@]HOST:PORT`. */
 export const proxyUrl: Reader<ProxyAccess> = (text) => {
   const [, scheme = 'http', userInfo, name, portText] = URL_PARTS.exec(text.trim()) ?? [];
   const host = name?.startsWith('[') ? tryAddress(name.slice(1, -1)) : name;
-  if (host === undefined) throw invalid('is not the URL of a proxy', FORM);
+  if (host === undefined) throw invalid('is not the URL of a proxy', URL_HINT);
   if (scheme.toLowerCase() !== 'http')
-    throw invalid('weir speaks only plain HTTP to a proxy, also for HTTPS sites', FORM);
+    throw invalid('weir speaks only plain HTTP to a proxy, also for HTTPS sites', URL_HINT);
   const port = Number(portText);
-  if (!(port >= 1 && port <= 65_535)) throw invalid('needs a port from 1 to 65535', FORM);
+  if (!(port >= 1 && port <= 65_535)) throw invalid('needs a port from 1 to 65535', URL_HINT);
   if (userInfo === undefined) return { host, port };
   return { host, port, credentials: decoded(userInfo.includes(':') ? userInfo : `${userInfo}:`) };
 };

@@ -1,9 +1,15 @@
 /**
- * Assigns a slot to each pair of rule sets, the client's and the server's. A slot is the listener of a proxy that
- * enforces both.
+ * Decides which listening port of a proxy serves which L7 rules. A proxy learns a connection's rules only from the port
+ * to which the datapath redirects it, so each combination of client and server rules needs a port of its own. Such a
+ * port with its rules is a "slot", and has a number. Each kind of rules (HTTP, TLS server names, Kafka) has a fixed
+ * range of numbers. requests.ts loads the result into the proxies and the datapath.
  *
- * A set is the rules of one side, under a number; 0 means that the side has none. A `SlotKey` has both numbers, and
- * whether each side is in audit mode. requests.ts loads the result into the proxies and the datapath.
+ * A "set" is the rules of one side, the client (`egress`) or the server (`ingress`), under a number; 0 means that the
+ * side has none. The rules themselves are the set's "filter". A `SlotKey` has both numbers, and whether each side is in
+ * audit mode, in which denials are only reported.
+ *
+ * For example, a client without L7 rules connects to a server with the HTTP rules of set 7. The key with egress 0 and
+ * ingress 7 gets slot 1, and keeps it while these rules exist, because open connections stay at that port.
  */
 import type { SlotKey } from '../../bpf/index.ts';
 import {
@@ -23,6 +29,7 @@ export interface Assigned {
   slot: Slot;
 }
 
+/** What needs slots now. */
 export interface Demand {
   /** The combinations that new connections can have. */
   keys: readonly SlotKey[];
@@ -49,7 +56,8 @@ function kindOfSlot(number: number): RequestKind {
 
 /**
  * Returns the kind of slot for a pair of sets, as a connection has only one protocol. Server names restrict only TLS,
- * so rules of another kind take precedence, unless the client may send nothing but intercepted TLS.
+ * so rules of another kind take precedence. The exception is a client that may send only TLS which the proxy intercepts
+ * (decrypts): a layer of its rules then has no name that passes through unchanged.
  */
 function kindFor({ egress, ingress }: SlotKey, sets: Demand['sets']): RequestKind {
   const client = sets.get(egress);
@@ -68,8 +76,8 @@ interface Range {
 const WITH_INTERNAL_LISTENER: Range = { first: SLOTS.tls.first, count: SLOTS.tls.count - TERMINATING.count };
 
 /**
- * Returns the ranges of numbers for a new slot, the best first. Clients with intercepted names prefer the terminating
- * slots.
+ * Returns the ranges of numbers for a new slot, the best first. The few `TERMINATING` slots can decrypt TLS without a
+ * second connection, so clients with intercepted names get them first, and other clients last.
  */
 function rangesFor(kind: RequestKind, client: RequestFilter | undefined): Range[] {
   if (kind !== 'tls') return [SLOTS[kind]];
@@ -93,7 +101,10 @@ function assign(key: SlotKey, number: number, sets: Demand['sets']): Assigned {
   return { key, slot: { number, kind, ...egress, ...ingress } };
 }
 
-/** Returns whether a key is used only by connections from before a change of policy, which may continue. */
+/**
+ * Returns whether a key is used only by connections that were open before their rules were removed. It keeps its slot,
+ * so that these connections can continue.
+ */
 function isDraining({ egress, ingress }: SlotKey, { sets, released }: Demand): boolean {
   const both = [egress, ingress].filter((set) => set !== 0);
   return both.some((set) => released.has(set)) && both.every((set) => released.has(set) || sets.has(set));
@@ -104,9 +115,12 @@ export class Slots {
    * The last position that was assigned in each range. Numbers are used in turn, so that old connections have time to
    * end.
    */
-  readonly #last = new Map<Range, number>();
+  readonly #lastAssigned = new Map<Range, number>();
 
-  /** Assigns the slots. `present` are those in force. A key keeps its number, also if only its audit mode changes. */
+  /**
+   * Assigns a slot to each key. `present` has the keys and slot numbers that the datapath has now. A key keeps its
+   * number, also if only its audit mode changes.
+   */
   plan(present: readonly (readonly [SlotKey, number])[], demand: Demand): Plan {
     const wanted = new Set(demand.keys.map(slotKeyText));
     const numbers = new Map(present.map(([key, number]) => [slotKeyText(key), number]));
@@ -119,16 +133,16 @@ export class Slots {
     const plan: Plan = { assigned: [], exhausted: new Set() };
     for (const key of demand.keys) {
       const kind = kindFor(key, demand.sets);
-      const former = spare.find(
+      const inOtherMode = spare.find(
         ([{ egress, ingress }, number]) =>
           egress === key.egress && ingress === key.ingress && !taken.has(number),
       );
-      const kept = numbers.get(slotKeyText(key)) ?? former?.[1];
+      const kept = numbers.get(slotKeyText(key)) ?? inOtherMode?.[1];
       const ranges = rangesFor(kind, demand.sets.get(key.egress));
       const number =
         kept !== undefined && kindOfSlot(kept) === kind
           ? kept
-          : (this.#free(ranges, taken, avoided) ?? this.#free(ranges, taken));
+          : (this.#nextFree(ranges, taken, avoided) ?? this.#nextFree(ranges, taken));
       if (number === undefined) plan.exhausted.add(kind);
       else {
         taken.add(number);
@@ -140,13 +154,14 @@ export class Slots {
     return plan;
   }
 
-  #free(ranges: readonly Range[], taken: ReadonlySet<number>, avoided = taken): number | undefined {
+  /** Returns the next number that is neither taken nor avoided, from the first range that has one. */
+  #nextFree(ranges: readonly Range[], taken: ReadonlySet<number>, avoided = taken): number | undefined {
     for (const range of ranges) {
       const { first, count } = range;
       for (let step = 1; step <= count; step++) {
-        const at = ((this.#last.get(range) ?? -1) + step) % count;
+        const at = ((this.#lastAssigned.get(range) ?? -1) + step) % count;
         if (taken.has(first + at) || avoided.has(first + at)) continue;
-        this.#last.set(range, at);
+        this.#lastAssigned.set(range, at);
         return first + at;
       }
     }

@@ -1,7 +1,12 @@
 /**
- * Starts the process of a proxy: detached, without privileges, and in its network namespace. The checker is the process
- * that lists the operations in the body of a request for HAProxy (features/l7/checker/checker.ts). The connector is the
- * process that relays containers' connections to an upstream proxy (features/l7/upstream/connector.ts).
+ * Starts the process of one of weir's proxies: in a given network namespace, without privileges because it parses
+ * containers' traffic, and detached so that it outlives the agent. process.ts decides when to start one.
+ *
+ * Two helpers are started in the same way. The "checker" parses request bodies for HAProxy (checker/checker.ts). The
+ * "connector" relays containers' connections to a company's HTTP proxy (upstream/connector.ts).
+ *
+ * "Managed plugin" means that weir is installed with `docker plugin install`. The agent then runs in a container, which
+ * needs two extra steps here.
  */
 import { spawn } from 'node:child_process';
 import {
@@ -63,7 +68,10 @@ export function proxyUserId({ user = 'proxy' }: SpawnOptions): number {
 }
 
 /**
- * @error PROXY_FAILED A proxy for L7 rules did not start. Connections with such rules fail while the agent retries.
+ * Returns the error for a process that did not start.
+ * @error PROXY_FAILED A proxy that enforces rules on HTTP, TLS server names or Kafka, or one of its helper processes,
+ * did not start or did not accept its rules. Connections with such rules fail until it works; the agent keeps retrying.
+ * The message has the cause, often the proxy's own output. Fix that cause, and check with `weir status`.
  */
 export function startError(name: string, reason: string): HostError {
   return new HostError('PROXY_FAILED', `start ${name}: ${reason}`);
@@ -81,7 +89,7 @@ export async function spawnProxy(
   try {
     files.push(...(inherit?.() ?? []));
     const child = inNetworkNamespace(namespace, () =>
-      spawn('setpriv', [...unprivileged(proxyUserId(options)), '--', ...command], {
+      spawn('setpriv', [...setprivArguments(proxyUserId(options)), '--', ...command], {
         detached: true,
         cwd,
         env: { PATH: process.env['PATH'] ?? '/usr/bin:/bin' },
@@ -99,7 +107,7 @@ export async function spawnProxy(
       child.kill('SIGKILL'); // Without its record, no agent would find the process.
       throw error;
     }
-    leavePlugin(pid, log);
+    leavePluginCgroup(pid, log);
     return record;
   } finally {
     for (const file of [output, ...files]) closeSync(file);
@@ -117,8 +125,11 @@ export function outputIn(folder: string): string {
   }
 }
 
-/** Returns the arguments of setpriv. */
-function unprivileged(id: number): string[] {
+/**
+ * Returns the arguments with which setpriv changes to this user and drops all capabilities, except a proxy's
+ * CAP_NET_RAW.
+ */
+function setprivArguments(id: number): string[] {
   const capabilities = id === USERS.proxy ? '-all,+net_raw' : '-all';
   return [
     ...[`--reuid=${id}`, `--regid=${id}`, '--clear-groups', '--no-new-privs'],
@@ -135,7 +146,7 @@ function openPluginRoot(): void {
 }
 
 /** Moves a process to the host's root cgroup, because all processes in a managed plugin's cgroup are killed when it ends. */
-function leavePlugin(pid: number, log: Log): void {
+function leavePluginCgroup(pid: number, log: Log): void {
   try {
     if (existsSync(HOST_CGROUP)) writeFileSync(HOST_CGROUP, String(pid));
   } catch (error) {
