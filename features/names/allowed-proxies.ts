@@ -1,9 +1,13 @@
 /**
- * Warnings about rules on names: a limit that keeps a name unreachable, and a rule that allows the container's own HTTP
- * proxy.
+ * Builds two warnings for users whose egress rules have DNS names, for cases in which the rules do not have the effect
+ * that they seem to have:
+ * - `allowedProxies`: a rule allows the HTTP proxy in a container's environment, such as `HTTPS_PROXY`. Through that
+ *   proxy, the container can reach names that its rules do not allow.
+ * - `refusedNames`: a rule allows a name, but the container cannot reach its new addresses, because weir has reached a
+ *   limit of resolved addresses.
  *
- * A container's own proxy is the one in its variables, such as `HTTPS_PROXY`. If the container may reach it, it can
- * reach through it names that its rules do not allow.
+ * An endpoint is a container's interface on one network, and its `owner` is that container. Rules select the container
+ * by its identity: a number that stands for its labels.
  */
 import { RESERVED } from '../../base/identity/index.ts';
 import type { DockerFiles } from '../../driver/index.ts';
@@ -25,28 +29,33 @@ export function allowedProxies(parts: Sources): string[] {
   const { endpoints, enforcement } = parts.datapath;
   const containers = new Map<string, Set<string>>();
   for (const { owner } of endpoints.list()) {
-    const own = owner && variables.get(owner.containerId);
-    if (owner === undefined || own === undefined) continue;
+    const proxyVariables = owner && variables.get(owner.containerId);
+    if (owner === undefined || proxyVariables === undefined) continue;
     const rules = RuleIndex.of(enforcement.compiled.rules).selecting({
       id: owner.identity,
       labels: owner.labels,
     });
-    const warning = allowedProxyWarning(rules, own, (host) => resolve(parts, host));
+    const warning = allowedProxyWarning(rules, proxyVariables, (host) => resolve(parts, host));
     if (warning !== undefined)
       containers.set(warning, (containers.get(warning) ?? new Set<string>()).add(owner.containerName));
   }
   return [...containers].map(([warning, names]) => `${[...names].toSorted().join(', ')}: ${warning}`);
 }
 
-/** Returns what the host name of a proxy stands for: its resolved addresses, and this host or the containers with it. */
+/**
+ * Returns what a rule could name to allow the proxy `host`: the addresses to which that name has resolved, and as
+ * `peers` either this machine or the containers that have `host` as their name, service name or address.
+ */
 function resolve({ datapath, learnedNames }: Sources, host: string): ProxyHost {
   const addresses = learnedNames.addressesOf(host);
-  const isNamed = ({ containerName, labels }: Owner): boolean =>
+  const hasProxyName = ({ containerName, labels }: Owner): boolean =>
     containerName === host || SERVICE_LABELS.some((key) => labels.includes(`${key}=${host}`));
   const containers = datapath.endpoints
     .list()
-    .flatMap(({ owner, addresses: own }) =>
-      owner && (isNamed(owner) || own.includes(host)) ? { id: owner.identity, labels: owner.labels } : [],
+    .flatMap(({ owner, addresses: endpointAddresses }) =>
+      owner && (hasProxyName(owner) || endpointAddresses.includes(host))
+        ? { id: owner.identity, labels: owner.labels }
+        : [],
     );
   const isThisHost = [host, ...addresses].some((each) => datapath.ipcache.sources.host.includes(each));
   return { addresses, peers: isThisHost ? [{ id: RESERVED.host, labels: [] }] : containers };

@@ -1,6 +1,6 @@
 /**
- * weir fqdn: the addresses that the DNS proxy has learned. These are the addresses in the answers to containers'
- * queries, which rules on DNS names then allow.
+ * The command `weir fqdn cache list`, which shows the addresses that rules with DNS names currently allow. weir learns
+ * these addresses from the answers to the DNS queries of containers.
  */
 import type { Command } from 'commander';
 import { addListCommand, type Context, type ListCommand, table } from '../../base/command/index.ts';

@@ -1,10 +1,14 @@
 /**
- * Handles DNS queries that the datapath does not answer itself: names of services and containers over TCP, all queries
- * of containers with DNS rules, and those to the gateway.
+ * Assembles and starts the DNS proxy of the agent (weir's daemon). The datapath (weir's eBPF programs) redirects three
+ * kinds of queries to it:
+ * - All queries of a container with "DNS rules": egress rules with DNS names, such as `weir.egress=example.com`. The
+ *   proxy refuses other names, and allows the addresses in each answer.
+ * - Queries over TCP, in which the datapath cannot answer the names of services and containers itself.
+ * - Queries to a network's gateway, which is the DNS server of containers that Docker does not run (gateway-dns.ts).
  *
- * This file only connects the parts: the datapath's redirection, the servers for UDP (proxy/datagrams.ts) and TCP
- * (proxy/proxy.ts), and the rules. "DNS rules" are egress rules with DNS names. The gateway is the DNS server of
- * containers whose runtime provides none (gateway-dns.ts).
+ * This file only connects the parts: the redirection, the servers for UDP (proxy/datagrams.ts) and TCP
+ * (proxy/proxy.ts), and the rules. `client` is always a container's address, and `server` the address to which it has
+ * sent the query.
  */
 import { DnsRedirect, type Repair } from '../../network/datapath/index.ts';
 import type { FlowEvent } from '../../observe/index.ts';
@@ -100,8 +104,8 @@ export function openDnsProxy(options: Options): Subsystem & { dnsRules: DnsRules
 }
 
 /**
- * Answers the queries that an earlier agent has left unanswered. It skips containers that have ended, or no longer have
- * rules with names.
+ * Answers the queries that the agent's previous process has left unanswered. It skips containers that have ended, or no
+ * longer have DNS rules.
  */
 function answerWaiting(
   redirect: DnsRedirect,

@@ -1,19 +1,22 @@
 /**
- * Answers the DNS queries of containers in place of Docker's DNS server, where that server would bypass weir.
+ * Decides for which containers the agent (weir's daemon) answers DNS queries in place of Docker's DNS server, and keeps
+ * that up to date as containers and rules change.
  *
- * Docker's server may forward queries from the host's network namespace, where the datapath does not see them, and
- * forwards none from internal networks or without upstream servers. Names of services would then not resolve, DNS rules
- * would allow nothing, and a container without any access could still send data in DNS queries. So the agent takes over
- * the queries inside the network namespace of such a container (served-container.ts). It also does so on cluster-wide
- * networks, where Docker knows only the replicas of this host. All other containers keep Docker's server, and weir gets
- * copies of its answers.
+ * Docker runs a DNS server at 127.0.0.11 in each container. It may forward queries from the host's network namespace,
+ * where weir's eBPF programs do not see them, and it forwards none from internal networks or without upstream servers.
+ * Names of weir's services would then not resolve, rules with DNS names would allow nothing, and a container without
+ * any access could still send data in DNS queries. So the agent takes over the queries inside the network namespace of
+ * such a container (served-container.ts). It also does so on networks that span several hosts, where Docker knows only
+ * the containers of this host. All other containers keep Docker's server, and weir gets copies of its answers.
  *
  * For example, a container with `weir.egress=example.com` sends a query to 127.0.0.11. The agent receives it, checks
  * the name, forwards it to the server that Docker would use, and allows the addresses before it replies. Docker
  * configures the namespace only while the container starts, so this file retries every 50 ms until that server is
  * known.
  *
- * In this file, a `sandbox` is Docker's word for a container's network namespace, not a container of `weir run`.
+ * A `sandbox` is Docker's word for a container's network namespace, not a container of `weir run`. An endpoint is a
+ * container's interface on one network, and its `owner` is that container. A `Client` describes what one container
+ * needs, and names the one endpoint under which its queries are checked.
  */
 import { statSync } from 'node:fs';
 import { remembering, type Subsystem, type Task } from '../../base/core/index.ts';
@@ -66,9 +69,9 @@ class DockerDns {
    */
   update(): boolean {
     const { due, isAll } = this.scope.next();
-    const wanted = this.#wanted(due);
-    // Close what is no longer wanted. Another endpoint of a container may have become the preferred one. The removal of an
-    // endpoint always leads to an update of all containers.
+    const wanted = this.#wantedClients(due);
+    // Close what is no longer wanted. Another endpoint of a container may have become the preferred one. The removal of
+    // an endpoint always leads to an update of all containers.
     const known = isAll
       ? [...this.#served.keys(), ...this.#attempts.keys()]
       : due.map((each) => clientKey({ ...each, sandbox: this.#sandboxOf(each) ?? '' }));
@@ -79,7 +82,7 @@ class DockerDns {
     }
     const postponed = this.#restored.postpone([...wanted.values()]);
     const results = [...wanted].map(([key, client]) => {
-      const result = !postponed.has(client) && this.#attempt(key, client);
+      const result = !postponed.has(client) && this.#setUp(key, client);
       if (result !== true) this.scope.noteContainer(client.sandbox);
       return result;
     });
@@ -113,7 +116,7 @@ class DockerDns {
   }
 
   /** Returns the preferred endpoint of each container among `due`, by `clientKey`. */
-  #wanted(due: readonly Endpoint[]): Map<string, Client> {
+  #wantedClients(due: readonly Endpoint[]): Map<string, Client> {
     const { datapath, nameMap, endpoints, replicas } = this.#options;
     const clients = new Map<string, Client>();
     const inCluster = replicas.clients(due);
@@ -150,9 +153,9 @@ class DockerDns {
   }
 
   /**
-   * Returns whether the rules that restrict a container's queries are enforced. Rules without names are not enforced if
-   * the container is also on a network of another driver: no rules apply there, and it could reach other machines only
-   * by address.
+   * Returns whether to enforce the rules of a container that may not resolve every name. The exception is a container
+   * whose rules have no DNS names, and which is also on a network of another driver. No rules apply on that network,
+   * but without DNS the container could reach machines there only by address.
    */
   #hasRules({ identity }: Owner, address: string): boolean {
     const { datapath, endpoints } = this.#options;
@@ -163,48 +166,55 @@ class DockerDns {
    * Sets up one container. Returns true when done, false while Docker still configures the namespace or the labels are
    * unknown, and the error if it fails.
    */
-  #attempt(key: string, client: Client): boolean | KernelError {
-    const served = this.#served.get(key) ?? this.#find(client);
-    if (served === undefined) return this.#isLate(client);
-    const result = client.needsAgent ? this.#serve(key, served, client) : this.#watch(key, served, client);
-    return result instanceof KernelError && !isNamespace(served.path) ? this.#isLate(client) : result;
+  #setUp(key: string, client: Client): boolean | KernelError {
+    const served = this.#served.get(key) ?? this.#newServedContainer(client);
+    if (served === undefined) return this.#countAndCheckLate(client);
+    const result = client.needsAgent
+      ? this.#serve(key, served, client)
+      : this.#copyAnswers(key, served, client);
+    return result instanceof KernelError && !isNamespace(served.path)
+      ? this.#countAndCheckLate(client)
+      : result;
   }
 
-  /** Makes the agent answer a container's queries. The result is as for `#attempt`. */
+  /** Makes the agent answer a container's queries. The result is as for `#setUp`. */
   #serve(key: string, served: ServedContainer, client: Client): boolean | KernelError {
-    const isReady = this.#readServers(served, client) || this.#isLate(client);
-    const isDue = isReady || client.isWaiting || this.#served.has(key);
-    // A container with replicas is served before its servers are known, because nginx resolves its upstreams once, as soon
-    // as it starts.
-    if (!isDue && !client.hasReplicas) return false;
+    const isReady = this.#readServers(served, client) || this.#countAndCheckLate(client);
+    const mustServeNow = isReady || client.isWaiting || this.#served.has(key);
+    // A container that can resolve containers of other hosts is served before its DNS servers are known, because nginx
+    // resolves its upstreams once, as soon as it starts.
+    if (!mustServeNow && !client.hasReplicas) return false;
     this.#served.set(key, served);
     const error = update(served, client, isReady);
-    if (error !== undefined) return isDue && error;
-    return isReady && (!client.isWaiting || this.#isLate(client));
+    if (error !== undefined) return mustServeNow && error;
+    return isReady && (!client.isWaiting || this.#countAndCheckLate(client));
   }
 
-  /** Leaves a container to Docker's server, and only copies its answers. The result is as for `#attempt`. */
-  #watch(key: string, served: ServedContainer, client: Client): boolean | KernelError {
+  /** Leaves a container to Docker's server, and only copies its answers. The result is as for `#setUp`. */
+  #copyAnswers(key: string, served: ServedContainer, client: Client): boolean | KernelError {
     const error = update(served, client, true);
-    if (error !== undefined) return this.#isLate(client) && error;
+    if (error !== undefined) return this.#countAndCheckLate(client) && error;
     this.#served.set(key, served);
     return true;
   }
 
-  #find(client: Client): ServedContainer | undefined {
+  #newServedContainer(client: Client): ServedContainer | undefined {
     const path = this.#options.runtime.namespaceOf(client.sandbox);
     return path === undefined ? undefined : new ServedContainer(this.#options, path, client);
   }
 
-  /** Returns whether the servers of a container are known, or it has none. */
+  /** Reads the DNS servers that Docker uses for a container. Returns whether they are known now, or it has none. */
   #readServers(served: ServedContainer, { owner: { containerId } }: Client): boolean {
     const { dnsServers } = this.#options.files;
     served.servers ??= dnsServers.hostServersOf(served.path, containerId);
     return served.servers !== undefined || dnsServers.hasNone(containerId);
   }
 
-  /** Counts an attempt. Returns whether Docker should have configured the network namespace by now. */
-  #isLate(client: Client): boolean {
+  /**
+   * Counts an attempt, and schedules another. Returns true after `MAX_ATTEMPTS`: Docker should have configured the
+   * network namespace by then, so the caller stops waiting for that.
+   */
+  #countAndCheckLate(client: Client): boolean {
     const key = clientKey(client);
     const attempts = (this.#attempts.get(key) ?? 0) + 1;
     this.#attempts.set(key, attempts);
@@ -236,8 +246,9 @@ function update(served: ServedContainer, client: Client, isReady: boolean): Kern
 }
 
 /**
- * Returns whether an endpoint should serve its container instead of `other`. One that needs the agent wins, and then
- * one that is not on an internal network, where rules allow no external name.
+ * Returns whether the queries of a container with several endpoints should be checked under `client` instead of
+ * `other`. An endpoint that needs the agent wins, and then one that is not on an internal network (`noWorld`), where
+ * rules allow no external name.
  */
 function isPreferred(client: Client, other: Client): boolean {
   return client.needsAgent === other.needsAgent ? !client.owner.noWorld : client.needsAgent;

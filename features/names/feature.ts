@@ -1,4 +1,12 @@
-/** DNS for containers: the proxy for rules on names, the addresses that it learns, and the names of containers. */
+/**
+ * Registers everything about DNS for containers with the agent, weir's daemon. A rule such as `weir.egress=example.com`
+ * has a name, but packets have only addresses. So the agent checks the queries of such a container, and allows
+ * ("learns") the addresses in the answers. It also resolves container names that Docker cannot, and reports all queries
+ * to the monitor, which feeds `weir observe`.
+ *
+ * This file only connects these parts. Each is a subsystem: a unit that the agent opens after those in its `needs`, and
+ * whose results arrive in `inputs`. The datapath is weir's eBPF programs with their maps.
+ */
 import { join } from 'node:path';
 import { type api, gauge, Listeners, type Metric, type Subsystem } from '../../base/core/index.ts';
 import { defineSubsystem, type Feature } from '../../base/feature/index.ts';
@@ -40,8 +48,8 @@ export const learnedNamesSubsystem = defineSubsystem({
 });
 
 /**
- * The list to which features/l7 adds the names behind an upstream proxy; it has at most one element. `dnsSubsystem`
- * reads it while it opens.
+ * If the host reaches the internet through a company's HTTP proxy, features/l7 adds an object to this list that decides
+ * which names go through that proxy. The list has at most one element. `dnsSubsystem` reads it while it opens.
  */
 export const proxiedNamesSubsystem = defineSubsystem({
   name: 'proxied names',
@@ -49,7 +57,7 @@ export const proxiedNamesSubsystem = defineSubsystem({
   open: (): Subsystem & { proxied: ProxiedNames[] } => ({ proxied: [] }),
 });
 
-/** Connects DNS for containers with the monitor. */
+/** Runs the DNS proxy, which applies rules to queries, and reports answered and denied queries to the monitor. */
 export const dnsSubsystem = defineSubsystem({
   name: 'DNS',
   needs: [
@@ -151,6 +159,7 @@ export const localNamesSubsystem = defineSubsystem({
   open: (inputs) => openLocalNames(inputs),
 });
 
+/** Provides the API route of `weir fqdn cache list`, and the metrics and warnings about DNS names. */
 const nameRoutesSubsystem = defineSubsystem({
   name: 'routes of DNS names',
   needs: [extensionsSubsystem, datapathSubsystem, endpointsSubsystem, dockerSubsystem, learnedNamesSubsystem],
@@ -172,7 +181,10 @@ const nameRoutesSubsystem = defineSubsystem({
   },
 });
 
-/** Returns the rows of `weir fqdn cache list`. An address that the datapath has under no name is marked as ignored. */
+/**
+ * Returns the rows of `weir fqdn cache list`. An address is marked as ignored if the policy has not accepted it for any
+ * name, because it is not external.
+ */
 function nameViews({
   datapath,
   learnedNames,

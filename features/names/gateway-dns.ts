@@ -1,7 +1,14 @@
 /**
- * The DNS server at the gateway of each container whose runtime provides none. The datapath redirects the queries, so
- * the host needs no open port. Queries that the container's rules allow go to the host's DNS servers, which may have
- * loopback addresses.
+ * Provides DNS to containers that Docker does not run, such as those of Podman or of a CNI runtime. Only Docker has a
+ * DNS server inside each container, so these containers send their queries to their network's gateway address.
+ *
+ * weir's eBPF programs redirect those queries to the agent (weir's daemon), so the host needs no open port. This file
+ * keeps one `ContainerDns` for each pair of container address and gateway. That object answers the names of containers
+ * and services. It forwards the other queries that the container's rules allow to the upstream servers: those in the
+ * host's resolv.conf, which may have loopback addresses.
+ *
+ * `client` is a container's address. An endpoint is a container's interface on one network, and its `owner` is that
+ * container.
  */
 import { connect } from 'node:net';
 import { monotonicClock, nameserversIn, pairText, readHostFile, RESOLV_CONF } from '../../base/core/index.ts';
@@ -26,7 +33,7 @@ interface GatewayDnsOptions extends Pick<NamesOptions, 'datapath' | 'nameMap' | 
 interface Served {
   endpoint: Endpoint;
   dns: ContainerDns;
-  /** The servers that get its queries, and when they were read. */
+  /** The upstream servers that get the container's queries, and when they were read. */
   upstream?: { servers: string[]; readAt: number };
 }
 
@@ -40,26 +47,31 @@ export class GatewayDns {
   }
 
   /**
-   * Returns the DNS server for a query, or undefined unless the client is a container without a resolver and `server`
-   * is its gateway.
+   * Returns the object that answers a query from `client` to the address `server`, and creates it at the first query.
+   * Returns undefined unless `server` is a gateway of a container that this file serves.
    */
   of(client: string, server: string): ContainerDns | undefined {
-    return this.#find(client, server)?.dns;
+    return this.#findOrOpen(client, server)?.dns;
   }
 
-  /** Returns the servers that get the queries of a client to its gateway, in this order; none for other queries. */
+  /**
+   * Returns the upstream servers for a query from `client` to the address `server`, in the order in which to try them.
+   * Returns none unless `server` is the client's gateway.
+   */
   serversOf(client: string, server: string): readonly string[] {
-    const served = this.#find(client, server);
+    const served = this.#findOrOpen(client, server);
     const owner = served?.endpoint.owner;
     // With `noWorld`, the container is only on internal networks, whose queries are not forwarded.
     if (served === undefined || owner === undefined || owner.noWorld) return [];
     const now = monotonicClock.now();
     if (served.upstream === undefined || now - served.upstream.readAt > MAX_AGE_MS) {
       // With `--dns GATEWAY`, the user may mean a real server that the host runs at this address.
-      const own = this.#options.runtime.dnsServersOf(owner.containerId).includes(server) ? [server] : [];
+      const atGateway = this.#options.runtime.dnsServersOf(owner.containerId).includes(server)
+        ? [server]
+        : [];
       const ofHost = nameserversIn(readHostFile(RESOLV_CONF));
       served.upstream = {
-        servers: [...own, ...(ofHost.length > 0 ? ofHost : [DEFAULT_SERVER])],
+        servers: [...atGateway, ...(ofHost.length > 0 ? ofHost : [DEFAULT_SERVER])],
         readAt: now,
       };
     }
@@ -71,7 +83,7 @@ export class GatewayDns {
     this.#served.clear();
   }
 
-  #find(client: string, server: string): Served | undefined {
+  #findOrOpen(client: string, server: string): Served | undefined {
     const key = pairText(client, server);
     const known = this.#served.get(key);
     if (known !== undefined && this.#exists(known)) return known;
@@ -97,18 +109,21 @@ export class GatewayDns {
 
   /**
    * Returns the client's endpoint if `server` is a gateway of its container. A container on several networks may send
-   * to the gateway of one from its address on another.
+   * to the gateway of one from its address on another. Kubernetes pods are left out, because they use the DNS server of
+   * their Kubernetes cluster.
    */
   #findEndpoint(client: string, server: string): Endpoint | undefined {
     const { datapath, networks } = this.#options;
     if (!networks.list().some(({ gateway4, gateway6 }) => server === gateway4 || server === gateway6))
       return undefined;
-    const all = datapath.endpoints
+    const withoutResolver = datapath.endpoints
       .list()
       .filter(({ owner }) => owner?.lacksResolver === true && owner.isPod !== true);
-    const endpoint = all.find(({ addresses }) => addresses.includes(client));
-    const own = all.filter(({ owner }) => owner?.containerId === endpoint?.owner?.containerId);
-    return own.some(({ gateways }) => gateways.includes(server)) ? endpoint : undefined;
+    const endpoint = withoutResolver.find(({ addresses }) => addresses.includes(client));
+    const ofSameContainer = withoutResolver.filter(
+      ({ owner }) => owner?.containerId === endpoint?.owner?.containerId,
+    );
+    return ofSameContainer.some(({ gateways }) => gateways.includes(server)) ? endpoint : undefined;
   }
 
   #open(endpoint: Endpoint, client: string, gateway: string): ContainerDns {
@@ -128,14 +143,14 @@ export class GatewayDns {
   }
 
   /**
-   * Returns the servers for a query, each with the container's rules for it. A container that may resolve any name is
-   * not restricted.
+   * Returns the upstream servers for a query, each with the container's rules for that server. A container that may
+   * resolve any name is not restricted.
    */
   #dnsRoutes({ owner }: Endpoint, query: { client: string; gateway: string; protocol: number }): Route[] {
     const { datapath, dnsRules } = this.#options;
-    const isFree = owner !== undefined && datapath.enforcement.allowsDns(owner.identity);
+    const mayResolveAll = owner !== undefined && datapath.enforcement.allowsDns(owner.identity);
     return this.serversOf(query.client, query.gateway).flatMap((server) => {
-      const rules = isFree ? UNRESTRICTED : dnsRules.ofForwarded(query.client, server, query.protocol);
+      const rules = mayResolveAll ? UNRESTRICTED : dnsRules.ofForwarded(query.client, server, query.protocol);
       return rules === undefined ? [] : { server, rules };
     });
   }

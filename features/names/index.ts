@@ -1,8 +1,10 @@
 /**
- * DNS for containers: rules on names, the addresses that they allow, and the servers to which the datapath redirects
- * queries. It also reports the queries of all containers.
- * Guarantees: an address is allowed before the container gets the answer. A query that no rule allows reaches no server.
- * What the proxy does not answer or deny reaches the server unchanged.
+ * What other folders use of DNS for containers. This folder enforces rules with DNS names, such as
+ * `weir.egress=example.com`: it checks a container's queries in a DNS proxy, and allows the addresses in the answers.
+ * It also reports the queries of all containers.
+ *
+ * Guarantees: an address is allowed before the container gets the answer. A query that no rule allows reaches no
+ * server. What the proxy does not answer or deny reaches the server unchanged.
  */
 export type { LearnedName } from './learned/learned-name.ts';
 export { type LearnedNames } from './learned/learned-names.ts';

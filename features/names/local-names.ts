@@ -1,7 +1,12 @@
 /**
- * Resolves container names on networks that have a container of another runtime than Docker. Docker resolves only the
- * names of its own containers, and only for them. So on such a network, the datapath gets the names and aliases of all
- * containers of this host, each also as NAME.NETWORK.
+ * Lets containers of Docker and of other runtimes, such as Podman, find each other by name on a shared network.
+ * Docker's DNS server knows only Docker's containers, and answers only them. So when a network has a container of
+ * another runtime, this file writes the names and aliases of all its containers on this host to `nameMap`, each also as
+ * NAME.NETWORK. From that map, weir's eBPF programs (the datapath) answer DNS queries.
+ *
+ * An endpoint is a container's interface on one network, and its `owner` is that container; `lacksResolver` marks those
+ * of other runtimes. A network group is a number for networks whose containers reach each other, and a name resolves
+ * within its group.
  */
 import { Groups, type Subsystem, type Task } from '../../base/core/index.ts';
 import type { Endpoint, Owner, ServiceName } from '../../network/datapath/index.ts';
@@ -26,7 +31,10 @@ interface Named {
   aliases: string[] | undefined;
   /** How often the aliases were requested from the runtime. */
   attempts: number;
-  /** Whether the container has the search domain "weir". Containers of other runtimes get it if they have any other. */
+  /**
+   * Whether the container has the DNS search domain "weir", so that NAME.weir also answers NAME. Containers of other
+   * runtimes get that domain if they have any other search domain.
+   */
   isSearching: boolean;
 }
 
@@ -38,10 +46,12 @@ export class LocalNames {
   /** The names that the datapath does not have yet. */
   readonly #changed = new Map<string, ServiceName>();
 
-  /** The endpoints that the next update looks at: those that have changed, and those whose aliases are still unknown. */
+  /**
+   * The endpoints that the next update looks at: those that have changed, and those whose aliases are still unknown.
+   */
   readonly #due = new Set<Endpoint>();
   /** The endpoints of other runtimes, by the ID of their network. */
-  readonly #foreign = new Groups<string, Endpoint>();
+  readonly #ofOtherRuntimes = new Groups<string, Endpoint>();
   /** The named endpoints of Kubernetes pods, by their network group. */
   readonly #pods = new Groups<number, Endpoint>();
   /** The named endpoints with the search domain "weir", by their network group. */
@@ -52,8 +62,8 @@ export class LocalNames {
   constructor(options: LocalNamesOptions) {
     this.#options = options;
     const { endpoints } = options.datapath;
-    for (const endpoint of endpoints.list()) this.#note(endpoint);
-    endpoints.onChange.add((endpoint) => this.#note(endpoint));
+    for (const endpoint of endpoints.list()) this.#noteChange(endpoint);
+    endpoints.onChange.add((endpoint) => this.#noteChange(endpoint));
   }
 
   /** Whether any endpoint has names, or any change is still to be written. */
@@ -72,7 +82,7 @@ export class LocalNames {
       const isWanted = this.#exists(endpoint) && networks.has(endpoint.networkId ?? '');
       const named = isWanted ? this.#describe(endpoint) : undefined;
       this.#replace(endpoint, named);
-      if (named === undefined || !isDue(named)) this.#due.delete(endpoint);
+      if (named === undefined || !awaitsAliases(named)) this.#due.delete(endpoint);
     }
     nameMap.setPodGroups(this.#pods.keys().toSorted((a, b) => a - b));
     nameMap.setSearchGroups(this.#searching.keys().toSorted((a, b) => a - b));
@@ -87,10 +97,12 @@ export class LocalNames {
     return this.#options.datapath.endpoints.get(endpoint.key) === endpoint;
   }
 
-  #note(endpoint: Endpoint): void {
+  /** Notes that an endpoint was added, changed or removed, so that the next update looks at it. */
+  #noteChange(endpoint: Endpoint): void {
     const exists = this.#exists(endpoint);
-    if (exists && endpoint.owner?.lacksResolver === true) this.#foreign.add(endpoint.networkId, endpoint);
-    else this.#foreign.delete(endpoint.networkId, endpoint);
+    if (exists && endpoint.owner?.lacksResolver === true)
+      this.#ofOtherRuntimes.add(endpoint.networkId, endpoint);
+    else this.#ofOtherRuntimes.delete(endpoint.networkId, endpoint);
     if (exists || this.#named.has(endpoint)) this.#due.add(endpoint);
     else this.#due.delete(endpoint);
   }
@@ -98,7 +110,7 @@ export class LocalNames {
   /** Returns the IDs of the networks whose group has a container of another runtime. */
   #namedNetworks(): Set<string> {
     const { datapath, networks } = this.#options;
-    const groups = new Set(this.#foreign.keys().map((id) => networks.find(id)?.group));
+    const groups = new Set(this.#ofOtherRuntimes.keys().map((id) => networks.find(id)?.group));
     const found = groups.size === 0 ? [] : networks.list().filter(({ group }) => groups.has(group));
     const text = JSON.stringify(found.map(({ id, name }) => [id, name]));
     if (text !== this.#networks) for (const endpoint of datapath.endpoints.list()) this.#due.add(endpoint);
@@ -136,22 +148,23 @@ export class LocalNames {
     );
   }
 
+  /** Replaces the names of an endpoint in memory by those of `next`, or removes them. `update` writes the result. */
   #replace(endpoint: Endpoint, next: Named | undefined): void {
     const known = this.#named.get(endpoint);
     if (known === next) return;
     if (known !== undefined)
-      this.#change(known, (all) => all.filter((address) => !endpoint.addresses.includes(address)));
+      this.#changeAddresses(known, (all) => all.filter((address) => !endpoint.addresses.includes(address)));
     this.#named.delete(endpoint);
     for (const groups of [this.#pods, this.#searching]) groups.delete(known?.group, endpoint);
     if (next === undefined) return;
     this.#named.set(endpoint, next);
     if (endpoint.owner?.isPod === true) this.#pods.add(next.group, endpoint);
     if (next.isSearching) this.#searching.add(next.group, endpoint);
-    this.#change(next, (all) => [...all, ...endpoint.addresses]);
+    this.#changeAddresses(next, (all) => [...all, ...endpoint.addresses]);
   }
 
   /** Applies `change` to the addresses of each name of an endpoint. Containers can share a name, as replicas do. */
-  #change(named: Named, change: (addresses: readonly string[]) => string[]): void {
+  #changeAddresses(named: Named, change: (addresses: readonly string[]) => string[]): void {
     for (const name of containerNames(named)) {
       const key = `${named.group} ${name}`;
       const next = { name, group: named.group, addresses: change(this.#names.get(key)?.addresses ?? []) };
@@ -163,11 +176,11 @@ export class LocalNames {
 }
 
 function isCurrent(known: Named | undefined, container: string, network: string): boolean {
-  return known?.container === container && known.network === network && !isDue(known);
+  return known?.container === container && known.network === network && !awaitsAliases(known);
 }
 
 /** Whether the aliases are still unknown, and should be requested again. */
-function isDue({ aliases, attempts }: Named): boolean {
+function awaitsAliases({ aliases, attempts }: Named): boolean {
   return aliases === undefined && attempts < MAX_ATTEMPTS;
 }
 

@@ -1,19 +1,26 @@
-/** What the DNS servers of this folder need from the rest of the agent. */
+/**
+ * The interfaces through which weir's DNS servers for containers (this folder) use the rest of the agent, weir's
+ * daemon. Besides containers and networks, they need to know what Docker's own DNS server would do with a query,
+ * because they answer in its place.
+ */
 import type { Supervisor } from '../../base/core/index.ts';
 import type { Datapath, NameMap } from '../../network/datapath/index.ts';
 import type { Endpoints, Networks, Runtime } from '../../network/endpoint/index.ts';
 
-/** The DNS server that the container runtime has in each container. */
+/** What is known about the DNS server that the container runtime (Docker) runs inside each container. */
 export interface Resolvers {
   dnsServers: {
     /**
-     * Returns the servers that the runtime queries from the host for a container, whose network namespace is `sandbox`;
-     * undefined while it starts.
+     * Returns the upstream servers to which the runtime forwards a container's queries from the host's network
+     * namespace; undefined while the container starts. `sandbox` is the container's network namespace.
      */
     hostServersOf(sandbox: string, containerId: string): readonly string[] | undefined;
-    /** Whether a container has started without any server. */
+    /** Whether a container has started without any upstream server. */
     hasNone(containerId: string): boolean;
-    /** Returns the host's current DNS server, if it has replaced the one that a container got from the host earlier. */
+    /**
+     * A container keeps the DNS server that the host had when the container started. Returns the host's current server
+     * if the host has replaced `server` since then.
+     */
     movedServer(containerId: string, server: string): string | undefined;
   };
   /** Whether the runtime's own server resolves a name for a container. */
@@ -29,6 +36,7 @@ export interface NamesOptions {
   endpoints: Pick<Endpoints, 'isMixed' | 'keysIn' | 'sandboxOf'>;
   /** What Docker's files on disk say about the DNS of its containers. */
   files: Resolvers;
+  /** The names of services and containers that weir answers itself. */
   nameMap: NameMap;
   networks: Pick<Networks, 'find' | 'list' | 'onChange'>;
   runtime: Runtime;

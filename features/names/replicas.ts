@@ -1,7 +1,11 @@
 /**
- * Finds all containers that have a name on a cluster-wide network: those of this host, and those of the others.
- * Docker's DNS server knows only the containers of its own host, so the agent answers these names
- * (served-container.ts).
+ * Resolves a name to all containers that have it (its "replicas") on a network that spans several hosts. Docker's DNS
+ * server knows only the containers of its own host. So if `web` runs on three hosts, Docker would return only the local
+ * one. The agent (weir's daemon) answers such a query instead (served-container.ts), with the addresses from this file.
+ *
+ * An endpoint is a container's interface on one network, and its `owner` is that container. `nameMap` has the names of
+ * weir's services and of containers on other hosts, by network `group`. `files` knows which names Docker resolves. A
+ * mesh is several connected weir clusters.
  */
 import type { Endpoint, Owner } from '../../network/datapath/index.ts';
 import type { NamesOptions } from './options.ts';
@@ -16,14 +20,19 @@ export type ReplicasOptions = Pick<NamesOptions, 'datapath' | 'nameMap' | 'files
 
 export class Replicas {
   readonly #options: ReplicasOptions;
-  /** The aliases of each endpoint, in lower case. They are cached, because they do not change while an endpoint exists. */
+  /**
+   * The aliases of each endpoint, in lower case. They are cached, because they do not change while an endpoint exists.
+   */
   readonly #aliases = new WeakMap<Endpoint, string[] | undefined>();
 
   constructor(options: ReplicasOptions) {
     this.#options = options;
   }
 
-  /** Returns the IDs of the containers that may resolve names of other hosts through one of these endpoints. */
+  /**
+   * Returns the IDs of the containers that may resolve names of other hosts, because one of these endpoints is on a
+   * network that spans hosts and has names in `nameMap`.
+   */
   clients(endpoints: readonly Endpoint[]): Set<string> {
     const { nameMap: names } = this.#options;
     const clients = new Set<string>();
@@ -36,17 +45,18 @@ export class Replicas {
   }
 
   /**
-   * Returns the addresses for a container's query of NAME or NAME.NETWORK, in lower case. As in Docker, they are those of
-   * one network. Returns undefined if no other host has the name, or if it belongs to a service or to another container.
-   * Also answers the names of a mesh, with null if there is no such name.
+   * Returns the addresses for a container's query of NAME or NAME.NETWORK, which must be in lower case. As in Docker,
+   * all addresses are from one network. Returns undefined if no other host has the name, or if a service or a container
+   * on another network takes precedence. It also answers names in other clusters of a mesh, such as `api.us.weir`, with
+   * null if that cluster has no such name.
    */
   of(client: Owner, name: string): readonly string[] | null | undefined {
-    const own = this.#options.datapath.endpoints
+    const clientEndpoints = this.#options.datapath.endpoints
       .list()
       .filter(({ owner }) => owner?.containerId === client.containerId);
-    const networks = own.flatMap((endpoint) => this.#clusterNetwork(endpoint) ?? []);
+    const networks = clientEndpoints.flatMap((endpoint) => this.#clusterNetwork(endpoint) ?? []);
     for (const network of networks.toSorted((one, other) => one.name.localeCompare(other.name))) {
-      const addresses = this.#on(network, client, name);
+      const addresses = this.#addressesOn(network, client, name);
       if (addresses !== undefined) return addresses;
     }
     const { nameMap, files } = this.#options;
@@ -61,17 +71,19 @@ export class Replicas {
    * Returns the addresses of a name on one network, or undefined unless another host has it and nothing takes
    * precedence.
    */
-  #on(network: ClusterNetwork, client: Owner, name: string): readonly string[] | undefined {
+  #addressesOn(network: ClusterNetwork, client: Owner, name: string): readonly string[] | undefined {
     const { datapath, nameMap, files } = this.#options;
     const suffix = `.${network.name.toLowerCase()}`;
     // `web.net` may be a container's whole name, or the container `web` on the network `net`.
-    const shorts = name.endsWith(suffix) ? [name, name.slice(0, -suffix.length)] : [name];
-    const remote = shorts.map((short) => nameMap.replicasOf(short + suffix, network.group));
+    const containerNames = name.endsWith(suffix) ? [name, name.slice(0, -suffix.length)] : [name];
+    const remote = containerNames.map((each) => nameMap.replicasOf(each + suffix, network.group));
     if (remote.every((addresses) => addresses === undefined)) return undefined;
     const local = datapath.endpoints
       .list()
       .filter((endpoint) => endpoint.networkId === network.id)
-      .filter((endpoint) => this.#replicaNames(endpoint, network).some((each) => shorts.includes(each)))
+      .filter((endpoint) =>
+        this.#replicaNames(endpoint, network).some((each) => containerNames.includes(each)),
+      )
       .flatMap(({ addresses }) => addresses);
     if (local.length === 0 && nameMap.hasService(name, client.groups)) return undefined;
     if (files.resolvesOutside(client.containerId, name, network.name)) return undefined;

@@ -1,10 +1,11 @@
 /**
- * Spreads the renewal of the DNS filters after the agent's start over several updates, because each container has to be
- * entered for it. This concerns only containers that keep Docker's server. Their filters from the previous process work
- * meanwhile.
+ * Keeps a restart of the agent (weir's daemon) from stalling on a host with many containers.
  *
- * The filters are the BPF programs in a container's network namespace that copy the answers of Docker's DNS server
- * (served-container.ts). docker-dns.ts attaches them again in each namespace.
+ * weir has BPF programs, the "filters", in each container's network namespace, which copy the answers of Docker's DNS
+ * server (served-container.ts). After a restart, docker-dns.ts attaches them again, and has to enter each namespace for
+ * that. This file spreads that work over several of its updates. It postpones only containers that keep Docker's
+ * server, whose filters from the previous process work meanwhile. A `Client` is a container, identified by one of its
+ * network endpoints.
  */
 import type { Client } from './served-container.ts';
 
@@ -15,18 +16,20 @@ type Renewed = Pick<Client, 'endpointId' | 'needsAgent'>;
 
 export class RestoredFilters {
   /** The IDs of the restored endpoints whose filters are not renewed yet. */
-  readonly #left: Set<number>;
+  readonly #notRenewed: Set<number>;
 
   /** `endpoints` are those of the previous process. */
   constructor(endpoints: readonly Pick<Client, 'endpointId'>[]) {
-    this.#left = new Set(endpoints.map(({ endpointId }) => endpointId));
+    this.#notRenewed = new Set(endpoints.map(({ endpointId }) => endpointId));
   }
 
   /** Returns the clients that have to wait for a later update. All others count as renewed. */
   postpone<Each extends Renewed>(clients: readonly Each[]): Set<Each> {
-    const patient = clients.filter(({ endpointId, needsAgent }) => !needsAgent && this.#left.has(endpointId));
-    const postponed = new Set(patient.slice(AT_ONCE));
-    for (const client of clients) if (!postponed.has(client)) this.#left.delete(client.endpointId);
+    const postponable = clients.filter(
+      ({ endpointId, needsAgent }) => !needsAgent && this.#notRenewed.has(endpointId),
+    );
+    const postponed = new Set(postponable.slice(AT_ONCE));
+    for (const client of clients) if (!postponed.has(client)) this.#notRenewed.delete(client.endpointId);
     return postponed;
   }
 }

@@ -1,9 +1,13 @@
 /**
- * Chooses the containers whose DNS setup an update checks. Docker reports parts of a change late, so updates repeat for
- * a while after it. A container's start causes about a dozen updates, which check only that container. All containers
- * are checked after a change that can concern any of them, such as a new policy, and otherwise every ten seconds.
+ * Chooses which containers to check in each update of their DNS setup, and when the next update is due.
  *
- * docker-dns.ts runs the updates. A `sandbox` here is the network namespace of a container, as in Docker's API.
+ * docker-dns.ts runs these updates, which decide whether weir or Docker answers a container's DNS queries. Docker
+ * reports parts of a change late, so updates repeat for a while after it: one container's start causes about a dozen.
+ * To keep them cheap, these check only that container. All containers are checked after a change that can concern any
+ * of them, such as a new policy, and otherwise every ten seconds.
+ *
+ * A `sandbox` is the network namespace of a container, as in Docker's API, and an endpoint is the container's interface
+ * on one network.
  */
 import { monotonicClock } from '../../base/core/index.ts';
 import type { Endpoint } from '../../network/datapath/index.ts';
@@ -27,12 +31,12 @@ export interface ScopeEndpoints {
 
 export class ReviewScope {
   readonly #endpoints: ScopeEndpoints;
-  /** The endpoints that have got an owner (a container with its identity) since the last update. */
+  /** The endpoints that have changed since the last update, as when weir has learned their container and its labels. */
   readonly #changed: Set<Endpoint>;
   /** The time of the last change of a container, by its network namespace. */
   readonly #recent = new Map<string, number>();
   #changedAt = -Infinity;
-  #reviewedAt = -Infinity;
+  #allCheckedAt = -Infinity;
 
   constructor(endpoints: ScopeEndpoints) {
     this.#endpoints = endpoints;
@@ -41,7 +45,7 @@ export class ReviewScope {
 
   /** Whether nothing has changed for some time, and no container waits for anything. */
   get isQuiet(): boolean {
-    return this.#recent.size === 0 && !this.#hasChanged;
+    return this.#recent.size === 0 && !this.#hasChangedRecently;
   }
 
   /** The time until the next update. */
@@ -49,14 +53,14 @@ export class ReviewScope {
     return this.isQuiet ? QUIET_MS : UPDATE_MS;
   }
 
-  get #hasChanged(): boolean {
+  get #hasChangedRecently(): boolean {
     return monotonicClock.now() <= this.#changedAt + QUIET_MS;
   }
 
   /** Makes the next update check all containers. */
   noteChange(): void {
     this.noteSlowChange();
-    this.#reviewedAt = -Infinity;
+    this.#allCheckedAt = -Infinity;
   }
 
   /** Makes an update check all containers within a second. */
@@ -69,6 +73,7 @@ export class ReviewScope {
     this.#recent.set(sandbox, monotonicClock.now());
   }
 
+  /** Makes the next update call `noteContainer` for the container of this endpoint. */
   noteEndpoint(endpoint: Endpoint): void {
     this.#changed.add(endpoint);
   }
@@ -86,8 +91,8 @@ export class ReviewScope {
     this.#changed.clear();
     for (const [sandbox, time] of this.#recent) if (now > time + QUIET_MS) this.#recent.delete(sandbox);
     // The factor allows for a timer that fires a little early.
-    if (now - this.#reviewedAt > 0.9 * (this.#hasChanged ? UPDATE_MS : QUIET_MS)) {
-      this.#reviewedAt = now;
+    if (now - this.#allCheckedAt > 0.9 * (this.#hasChangedRecently ? UPDATE_MS : QUIET_MS)) {
+      this.#allCheckedAt = now;
       return { due: this.#endpoints.list(), isAll: true };
     }
     return { due: this.#endpoints.within([...this.#recent.keys()]), isAll: false };

@@ -1,9 +1,14 @@
 /**
- * Manages DNS in the network namespace of one container. Depending on what the container needs, weir only copies the
- * answers of Docker's server, or the agent takes over the queries over TCP, or all queries. Queries that could bypass
- * the container's rules are also kept from reaching Docker's server while the agent is not running.
+ * Puts the agent (weir's daemon) between one container and Docker's DNS server, which runs at 127.0.0.11 inside the
+ * container. Without that, queries could bypass the container's rules, and names that only weir knows would not
+ * resolve. docker-dns.ts decides what each container needs (`Client`), and this file sets it up in the container's
+ * network namespace.
  *
- * docker-dns.ts decides what each container needs. The "filters" are weir's BPF programs in its network namespace.
+ * It attaches BPF programs there, the "filters", and opens sockets to which they pass queries. There are two settings,
+ * each a `QueryShare`: none of the queries, those over TCP, or all.
+ * - `#takenQueries` are those that the agent answers. If there are none, weir only copies Docker's answers.
+ * - `#guarded` are those that the filters keep from Docker's server even while the agent is not running, because they
+ *   could bypass the rules.
  */
 import { connect } from 'node:net';
 import { monotonicClock } from '../../base/core/index.ts';
@@ -38,6 +43,7 @@ export interface Client {
   sandbox: string;
   address: string;
   endpointId: number;
+  /** The container, with its labels and its identity: the number by which rules select it. */
   owner: Owner;
   /** Whether the agent may have to answer queries. Otherwise, weir only reads the answers of Docker's server. */
   needsAgent: boolean;
@@ -45,21 +51,24 @@ export interface Client {
   hasRules: boolean;
   /** Whether queries that no rule allows have to wait, because the container's labels are not known yet. */
   isWaiting: boolean;
-  /** Whether the container is on a cluster-wide network that has names. */
+  /** Whether the container may resolve containers of other hosts, which Docker's server does not know. */
   hasReplicas: boolean;
 }
 
 export class ServedContainer {
   /** The path of the network namespace. */
   readonly path: string;
-  /** The servers that Docker queries from the host; undefined while Docker has stored no server at all. */
+  /**
+   * The upstream servers to which Docker forwards queries from the host's network namespace. Empty if it forwards none
+   * from there; undefined while Docker has stored no server at all.
+   */
   servers: readonly string[] | undefined;
   readonly #parts: ServingParts;
   #client: Client;
   /** The agent's server for this container. Undefined if the container keeps Docker's server. */
   #dns: ContainerDns | undefined;
   /** The queries that the agent takes in place of Docker's server. */
-  #share: QueryShare = 'none';
+  #takenQueries: QueryShare = 'none';
   /** The queries that the filters keep from Docker's server. Undefined until the filters are attached. */
   #guarded: QueryShare | undefined;
   #waitedAt = -Infinity;
@@ -75,7 +84,10 @@ export class ServedContainer {
     return monotonicClock.now() - this.#waitedAt < HANDOVER_MS;
   }
 
-  /** Whether Docker forwards queries through the container's own interface, where the datapath sees them. */
+  /**
+   * Whether Docker forwards queries through the container's own interface, where weir's other BPF programs check them.
+   * With `noWorld`, the container is only on internal networks, from which Docker forwards nothing.
+   */
   get #isForwardedInside(): boolean {
     return this.servers?.length === 0 && !this.#client.owner.noWorld;
   }
@@ -84,19 +96,19 @@ export class ServedContainer {
   update(client: Client): void {
     const { servers } = this;
     this.#client = client;
-    const share = this.#wantedShare();
+    const share = this.#queriesToTake();
     // Docker would forward such queries from the host, past the rules, so none of them may reach its server.
-    const isBypass = servers === undefined ? client.isWaiting : client.hasRules && servers.length > 0;
-    this.#attach(isBypass ? 'all' : share === 'tcp' ? 'tcp' : 'none');
+    const couldBypassRules = servers === undefined ? client.isWaiting : client.hasRules && servers.length > 0;
+    this.#attach(couldBypassRules ? 'all' : share === 'tcp' ? 'tcp' : 'none');
     if (client.isWaiting) this.#waitedAt = monotonicClock.now();
-    if (share !== this.#share) this.#take(share);
+    if (share !== this.#takenQueries) this.#take(share);
     this.#dns?.resume();
   }
 
   close(): void {
     this.#dns?.close();
     this.#dns = undefined;
-    this.#share = 'none';
+    this.#takenQueries = 'none';
   }
 
   #attach(guarded: QueryShare): void {
@@ -105,7 +117,8 @@ export class ServedContainer {
     this.#guarded = guarded;
   }
 
-  #wantedShare(): QueryShare {
+  /** Returns which queries the agent must answer: all, unless they pass weir's checks at the interface anyway. */
+  #queriesToTake(): QueryShare {
     const { needsAgent, hasReplicas, owner } = this.#client;
     if (!needsAgent) return 'none';
     if (!this.#isForwardedInside || hasReplicas) return 'all';
@@ -128,7 +141,7 @@ export class ServedContainer {
       server.close();
       throw error;
     }
-    this.#share = share;
+    this.#takenQueries = share;
     if (share !== 'all') return;
     for (const { query, client } of resolvers.takeUnanswered(this.#client.endpointId))
       this.#dns.receive(query, client);

@@ -1,8 +1,11 @@
-/** The types of learned-names.ts. An address is "learned" from a DNS answer, and rules on that name then allow it. */
+/**
+ * The types of learned-names.ts. A rule such as `weir.egress=example.com` has a name, but packets have only addresses.
+ * So weir "learns" the addresses from the DNS answers that containers get, and the rule then allows these.
+ */
 import type { Log } from '../../../base/core/index.ts';
 import type { Datapath } from '../../../network/datapath/index.ts';
 
-/** An address that a container has resolved. */
+/** An entry: one address to which one container has resolved a name. */
 export interface LearnedName {
   name: string;
   address: string;
@@ -20,7 +23,10 @@ export interface LearnedNamesOptions {
   connected: () => Promise<ReadonlySet<string>>;
   /** Returns the IDs of the running containers. */
   running: () => ReadonlySet<string>;
-  /** Whether a rule allows the addresses of a name. Those of other names are known only for suggestions and events. */
+  /**
+   * Whether a rule allows the addresses of a name. The addresses of other names are kept only to show the name in
+   * events and in suggested rules.
+   */
   isInRules: (name: string) => boolean;
   now: () => number;
   log: Log;

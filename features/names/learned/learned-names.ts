@@ -1,11 +1,13 @@
 /**
- * Keeps the addresses to which containers have resolved DNS names, and allows them in the datapath.
+ * Keeps the addresses to which containers have resolved DNS names, so that a rule such as `weir.egress=example.com`
+ * allows connections to them.
  *
- * A rule has a name, but the datapath sees only addresses, so each DNS answer adds its addresses. The hard part is when
- * to remove them: many programs use an address long after its time to live, and the ipcache (the datapath's map from
- * addresses to identities) has limited space. An entry expires ten minutes after its time to live. Even then it stays
- * while a connection uses its address, or while it is among the 1,000 latest expired entries of a running container.
- * Entries survive a restart of the agent, because containers do not repeat their queries.
+ * A rule has a name, but the datapath (weir's eBPF programs) sees only addresses, so each DNS answer adds its addresses
+ * there. An "entry" is one address of one name, as one container has resolved it. The hard part is when to remove it:
+ * many programs use an address long after its time to live, and the ipcache (the datapath's map of addresses) has
+ * limited space. An entry expires ten minutes after its time to live. Even then it stays while a connection uses its
+ * address, or while it is among the 1,000 latest expired entries of a running container. Entries are also written to a
+ * file and survive a restart of weir, because containers do not repeat their queries.
  *
  * For example, a container resolves example.com with a time to live of 60 s. The entry expires after 11 minutes, but
  * normally stays until the container has ended. Only at a limit is it evicted earlier, once the 60 s are over
@@ -32,10 +34,16 @@ const COLLECT_MS = 60_000;
 const LONGEST_TTL_SECONDS = 86_400;
 /**
  * Addresses that one container can add, so that it cannot fill the ipcache, which all containers share.
- * @limit DNS | unexpired addresses of allowed names, for one container | Further addresses are not allowed.
+ * @limit DNS | addresses to which one container has resolved the DNS names that its rules allow | weir evicts addresses
+ * whose TTL is over and that have no connection. If there are none, the container cannot connect to newly resolved
+ * addresses, and `weir status` warns. Allow the server's CIDR instead of its names, or spread the work over several
+ * containers.
  */
 const MAX_PER_CONTAINER = 8192;
-/** The share of `MAX_PER_CONTAINER` above which connections are read in advance, because addresses may soon be evicted. */
+/**
+ * Above this fraction of `MAX_PER_CONTAINER`, entries may soon be evicted. The open connections, whose addresses must
+ * stay, are then read in advance.
+ */
 const CROWDED = 3 / 4;
 /** The limit of expired addresses that a running container keeps: much software resolves names only when it starts. */
 const MAX_EXPIRED = 1000;
@@ -70,7 +78,7 @@ export class LearnedNames {
       this.#set(entry);
       this.#options.enforcement.addNames(entry.name, [entry.address]);
     }
-    this.#write();
+    this.#rewriteFile();
   }
 
   all(): LearnedName[] {
@@ -126,22 +134,22 @@ export class LearnedNames {
 
   /** Removes expired addresses that no container needs any more. */
   async collect(): Promise<void> {
-    const unused = this.#unused();
-    const isNeeded = unused.length > 0 || this.#entries.size > MAX_PER_CONTAINER * CROWDED;
-    const connected = isNeeded ? await this.#room.readConnections() : new Set();
+    const unused = this.#removableEntries();
+    const needsConnections = unused.length > 0 || this.#entries.size > MAX_PER_CONTAINER * CROWDED;
+    const connected = needsConnections ? await this.#room.readConnections() : new Set();
     /** One entry for each address in use, whichever containers have resolved it. */
     const kept = new Map(
       unused.filter(({ address }) => connected.has(address)).map((entry) => [pairKey(entry), entry]),
     );
     // A container may have resolved the name again while the connections were read.
-    const isUnused = (entry: LearnedName): boolean => this.#entries.get(learnedKey(entry)) === entry;
-    const removed = unused.filter((entry) => isUnused(entry) && kept.get(pairKey(entry)) !== entry);
+    const isUnchanged = (entry: LearnedName): boolean => this.#entries.get(learnedKey(entry)) === entry;
+    const removed = unused.filter((entry) => isUnchanged(entry) && kept.get(pairKey(entry)) !== entry);
     this.#remove(removed);
-    if (removed.length > 0 || this.#file.lines > 2 * this.#entries.size) this.#write();
+    if (removed.length > 0 || this.#file.lines > 2 * this.#entries.size) this.#rewriteFile();
   }
 
   /** Returns the expired entries, except the latest `MAX_EXPIRED` of each running container. */
-  #unused(): LearnedName[] {
+  #removableEntries(): LearnedName[] {
     const [now, running] = [this.#options.now(), this.#options.running()];
     const expired = [...this.#entries.values()].filter(({ expires }) => expires < now);
     const kept = new Map<string, number>();
@@ -162,7 +170,7 @@ export class LearnedNames {
     if (removed.length > 0) this.#options.enforcement.removeNames(removed);
   }
 
-  /** Notes until when an answer is valid. Returns whether the entry has to be written. */
+  /** Notes until when an answer is valid. Returns whether the entry is new, or must replace the stored one. */
   #renew(entry: LearnedName, validUntil: number): boolean {
     // This is the same text as `learnedKey`, but cached, because most answers repeat it.
     const known = this.#entries.get(pairText(pairText(entry.container, entry.address), entry.name));
@@ -176,14 +184,18 @@ export class LearnedNames {
     return this.has(entry) || [...this.#counts.keys()].some((container) => this.has({ ...entry, container }));
   }
 
-  /** Returns the entries that exist already, and others as long as the container has not reached its limit. */
+  /**
+   * Returns the entries that may be stored: those that exist already, and as many new ones as the container's limit
+   * permits. It evicts older entries of the container if that is necessary and possible.
+   */
   #withinLimit(container: string, entries: LearnedName[]): LearnedName[] {
     const space = (): number => Math.max(0, MAX_PER_CONTAINER - (this.#counts.get(container) ?? 0));
-    const others = entries.filter((entry) => !this.has(entry));
-    if (others.length > space()) this.#makeRoom(others.length, container);
-    return [...entries.filter((entry) => this.has(entry)), ...others.slice(0, space())];
+    const newEntries = entries.filter((entry) => !this.has(entry));
+    if (newEntries.length > space()) this.#makeRoom(newEntries.length, container);
+    return [...entries.filter((entry) => this.has(entry)), ...newEntries.slice(0, space())];
   }
 
+  /** Allows the entries in the datapath and stores them. If the ipcache is full, it evicts others and retries once. */
   #allow(name: string, entries: readonly LearnedName[]): void {
     if (entries.length === 0) return;
     const { enforcement } = this.#options;
@@ -203,7 +215,7 @@ export class LearnedNames {
     const removed = this.#room.choose(this.#entries.values(), count, container);
     if (removed.length === 0) return false;
     this.#remove(removed);
-    this.#write();
+    this.#rewriteFile();
     return true;
   }
 
@@ -224,7 +236,7 @@ export class LearnedNames {
     else this.#addresses.delete(name);
   }
 
-  #write(): void {
+  #rewriteFile(): void {
     this.#file.replace([...this.#entries.values()]);
   }
 }

@@ -1,19 +1,23 @@
 /**
- * Chooses which addresses of DNS names are evicted for new ones at a limit.
+ * Chooses which resolved addresses stop being allowed when there is no room for new ones.
  *
- * An entry is one address of a name, as one container has resolved it (learned-names.ts). The limits are the entries of
- * a container, and the size of the datapath's map.
+ * A rule with a DNS name allows the addresses to which containers have resolved that name. Each is an "entry": one
+ * address of a name, for one container (learned-names.ts). The entries of a container are limited, and so is the size
+ * of the BPF map that holds all addresses. Evicting an address that a container still uses would cut it off. So this
+ * file chooses only addresses without an open connection, whose time to live is over or whose name is in no rule.
  */
 import type { LearnedName, LearnedNamesOptions } from './learned-name.ts';
 
-/** The number of addresses that are evicted together, because each removal takes time in proportion to all addresses. */
+/**
+ * The number of addresses that are evicted together, because each removal takes time in proportion to all addresses.
+ */
 const BATCH = 512;
 /**
  * The pause after a search that has found fewer than `BATCH` addresses. Otherwise each further answer would search
  * again.
  */
 const PAUSE_MS = 1000;
-/** How long the addresses with connections count as current. */
+/** How long the list of addresses with open connections is used before it is read again. */
 const CONNECTIONS_MS = 5000;
 
 interface NameRoomOptions extends Pick<LearnedNamesOptions, 'connected' | 'isInRules' | 'now'> {
@@ -38,7 +42,7 @@ export class NameRoom {
     this.#options = options;
   }
 
-  /** Records that an answer has repeated an address. */
+  /** Records that a DNS answer has repeated an address, which extends its time to live until `validUntil`. */
   renew(entry: LearnedName, validUntil: number): void {
     this.#validUntil.set(entry, Math.max(validUntil, this.#endTime(entry)));
   }
@@ -64,18 +68,23 @@ export class NameRoom {
     const now = this.#options.now();
     for (const [key, end] of this.#paused) if (end <= now) this.#paused.delete(key);
     if (this.#paused.has(container)) return [];
-    const own = [...entries].filter((entry) => container === undefined || entry.container === container);
-    const weights = this.#weighNames(own);
+    const candidates = [...entries].filter(
+      (entry) => container === undefined || entry.container === container,
+    );
+    const weights = this.#weighNames(candidates);
     const weightOf = ({ name }: LearnedName): number => weights.get(name) ?? 0;
-    const found = own
+    const evictable = candidates
       .filter((entry) => weightOf(entry) === Number.MAX_VALUE || this.#endTime(entry) < now)
       .filter(({ address }) => !this.#connected.has(address))
       .sort((a, b) => weightOf(b) - weightOf(a) || this.#endTime(a) - this.#endTime(b));
-    if (found.length < BATCH) this.#paused.set(container, now + PAUSE_MS);
-    return found.slice(0, Math.max(count, BATCH));
+    if (evictable.length < BATCH) this.#paused.set(container, now + PAUSE_MS);
+    return evictable.slice(0, Math.max(count, BATCH));
   }
 
-  /** Returns the number of entries of each name. Names in no rule get `Number.MAX_VALUE`, so that they are evicted first. */
+  /**
+   * Returns the number of entries of each name. Names in no rule get `Number.MAX_VALUE`, so that they are evicted
+   * first.
+   */
   #weighNames(entries: readonly LearnedName[]): Map<string, number> {
     const weights = new Map<string, number>();
     for (const { name } of entries) weights.set(name, (weights.get(name) ?? 0) + 1);

@@ -1,9 +1,12 @@
 /**
- * Answers DNS queries for names of services and containers as the datapath does (bpf/lib/dns/dns.h).
+ * Builds DNS responses for the names that weir resolves itself, such as those of services and containers.
  *
- * The agent needs this for the queries that reach it instead of the datapath, such as those over TCP. A header has the
- * ID at offset 0, the flags at 2, and the numbers of questions, answers, authority records and additional records at 4,
- * 6, 8 and 10.
+ * Usually an eBPF program answers these queries (bpf/lib/dns/dns.h). Some reach the agent, weir's daemon, instead, such
+ * as those over TCP. `answerQuery` gives them the same answer, with one address. `answerWithAll` returns many
+ * addresses, as for a name that containers on several hosts share (its replicas).
+ *
+ * A DNS header has the ID at offset 0, the flags at 2, and the numbers of questions, answers, authority records and
+ * additional records at 4, 6, 8 and 10.
  */
 import { randomInt } from 'node:crypto';
 import { addressBytes, ipFamily } from '../../../base/core/index.ts';
@@ -71,7 +74,10 @@ function isComplete(message: Buffer, end: number): boolean {
   );
 }
 
-/** Returns the offset of the byte after the question for a query with one question of the Internet class, else undefined. */
+/**
+ * Returns the offset of the byte after the question for a query with one question of the Internet class, else
+ * undefined.
+ */
 function readQuestion(message: Buffer): number | undefined {
   const end = parseQuestion(message)?.end;
   if (end === undefined || (message.readUInt16BE(2) & FLAG.notQuery) !== 0) return undefined;

@@ -1,9 +1,12 @@
 /**
- * A connection of a container to the DNS port of a server. Queries for known names are answered here, all others are
- * forwarded to the server. If the client does not use DNS, everything is forwarded unchanged in both directions.
+ * Serves one TCP connection that a container has opened to port 53 of some server, and that weir has redirected to its
+ * DNS proxy (proxy.ts accepts it). Queries for the names of weir's services and containers are answered here, and all
+ * others are forwarded to that server. Port 53 may also carry another protocol, so the first bytes decide: if they are
+ * no DNS query, everything is forwarded unchanged in both directions.
  *
- * proxy.ts accepts the connection, which uses TCP. Known names are those of services and containers. A container with
- * DNS rules is "restricted": it may send only queries that these allow, and no other protocol.
+ * A container is "restricted" if it has DNS rules: egress rules with DNS names, such as `weir.egress=example.com`. It
+ * may send only queries that these allow, and no other protocol. The addresses in each answer are allowed before the
+ * container gets it.
  */
 import type { Socket } from 'node:net';
 import { TCP } from '../../../base/core/index.ts';
@@ -23,7 +26,9 @@ const KEEP_ALIVE_MS = 30_000;
 export interface ConnectionOptions {
   client: Socket;
   resolve: Resolve;
-  /** Returns the container's DNS rules, if it has any. The container may then send nothing but queries that they allow. */
+  /**
+   * Returns the container's DNS rules, if it has any. The container may then send nothing but queries that they allow.
+   */
   rulesOf: () => NameRules | undefined;
   /** Opens the connection to the server for a container with or without DNS rules. May throw, or return undefined. */
   connect: (isRestricted: boolean) => Socket | undefined;
@@ -45,10 +50,10 @@ class Connection {
   #silence: NodeJS.Timeout | undefined;
   #protocol: 'unknown' | 'DNS' | 'other' = 'unknown';
   /** Data of the client that arrived before the protocol was known. */
-  #start = Buffer.alloc(0);
+  #firstBytes = Buffer.alloc(0);
   #server: Socket | undefined;
   /** The number of pending queries that the agent answers itself. */
-  #awaited = 0;
+  #pendingOwnAnswers = 0;
 
   constructor(options: ConnectionOptions) {
     this.#options = options;
@@ -67,7 +72,7 @@ class Connection {
     const { client } = this.#options;
     this.#silence = setTimeout(() => this.#endSilence(), SILENCE_MS).unref();
     client
-      .on('data', (bytes: Buffer) => this.#handle(() => this.#fromClient(bytes)))
+      .on('data', (bytes: Buffer) => this.#orReset(() => this.#fromClient(bytes)))
       .on('end', () => this.#endClient())
       .on('error', () => reset(this.#server))
       .on('close', () => {
@@ -81,7 +86,7 @@ class Connection {
   }
 
   /** Resets the connection if a message causes an exception, which would otherwise end the process. */
-  #handle(work: () => void): void {
+  #orReset(work: () => void): void {
     try {
       work();
     } catch {
@@ -97,9 +102,10 @@ class Connection {
       return;
     }
     if (this.#protocol === 'unknown') {
-      this.#start = Buffer.concat([this.#start, bytes]);
+      this.#firstBytes = Buffer.concat([this.#firstBytes, bytes]);
       this.#silence?.refresh();
-      if (this.#start.length >= QUERY_START) this.#setProtocol(isQueryStart(this.#start) ? 'DNS' : 'other');
+      if (this.#firstBytes.length >= QUERY_START)
+        this.#setProtocol(isQueryStart(this.#firstBytes) ? 'DNS' : 'other');
       return;
     }
     if (this.#protocol === 'other') this.#forward(bytes);
@@ -113,9 +119,10 @@ class Connection {
       return;
     }
     this.#protocol = protocol;
-    if (this.#start.length > 0) this.#fromClient(this.#start);
+    if (this.#firstBytes.length > 0) this.#fromClient(this.#firstBytes);
   }
 
+  /** Answers, refuses or forwards one query. `message` begins with its length. */
   #query(message: Buffer): void {
     const { client, resolve, onResponse } = this.#options;
     const [query, rules] = [message.subarray(PREFIX), this.#rules];
@@ -126,27 +133,29 @@ class Connection {
       routes: () => (rules === undefined ? [] : [{ rules }]),
     });
     if (Buffer.isBuffer(result)) send(client, withLength(result), client);
-    else if (rules && answerItself(query, rules, false, (own) => this.#deliver(own))) this.#awaited++;
+    else if (rules && answerItself(query, rules, false, (response) => this.#deliver(response)))
+      this.#pendingOwnAnswers++;
     else this.#forward(message);
   }
 
-  /** Sends a response whose addresses the agent has chosen itself, as for a name behind the upstream proxy. */
+  /** Sends a response whose addresses weir has chosen, as for a name that is reached through a company's HTTP proxy. */
   #deliver(response: Buffer): void {
     const { client, onResponse } = this.#options;
     onResponse?.(response);
     send(client, withLength(response), client);
-    if (--this.#awaited === 0 && client.readableEnded) this.#endClient();
+    if (--this.#pendingOwnAnswers === 0 && client.readableEnded) this.#endClient();
   }
 
   /** Gives up waiting for a query. If the client has sent nothing, it connects, so that the server can send first. */
   #endSilence(): void {
     if (this.#isRestricted) return; // Only DNS is allowed, in which the client sends first.
-    if (this.#start.length > 0) this.#setProtocol('other');
+    if (this.#firstBytes.length > 0) this.#setProtocol('other');
     else this.#connect();
   }
 
+  /** Passes on the end of the client's data, once weir has sent all answers of its own. */
   #endClient(): void {
-    if (this.#awaited > 0) return;
+    if (this.#pendingOwnAnswers > 0) return;
     if (this.#protocol === 'unknown') this.#setProtocol('other');
     if (this.#server === undefined) this.#options.client.end();
     else this.#server.end();
@@ -164,7 +173,7 @@ class Connection {
     this.#server = this.#open();
     if (this.#server === undefined) reset(client);
     return this.#server
-      ?.on('data', (bytes: Buffer) => this.#handle(() => this.#fromServer(bytes)))
+      ?.on('data', (bytes: Buffer) => this.#orReset(() => this.#fromServer(bytes)))
       .on('end', () => client.end())
       .on('error', () => reset(client))
       .on('close', () => client.end())
@@ -184,10 +193,10 @@ class Connection {
     const { client } = this.#options;
     const rules = this.#rules;
     if (this.#protocol === 'unknown') this.#setProtocol('other');
-    const whole = this.#protocol === 'DNS' ? this.#responses.add(bytes) : [bytes];
-    if (rules !== undefined) for (const response of whole) report(response.subarray(PREFIX), rules);
+    const pieces = this.#protocol === 'DNS' ? this.#responses.add(bytes) : [bytes];
+    if (rules !== undefined) for (const response of pieces) report(response.subarray(PREFIX), rules);
     if (this.#protocol === 'DNS')
-      for (const response of whole) this.#options.onResponse?.(response.subarray(PREFIX));
-    for (const piece of whole) send(client, piece, this.#server ?? client);
+      for (const response of pieces) this.#options.onResponse?.(response.subarray(PREFIX));
+    for (const piece of pieces) send(client, piece, this.#server ?? client);
   }
 }

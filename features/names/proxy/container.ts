@@ -1,5 +1,7 @@
 /**
- * Answers the DNS queries of one container, in place of Docker's DNS server or at the container's gateway.
+ * The DNS server that the agent (weir's daemon) runs for one container, over UDP and TCP. It stands in for Docker's DNS
+ * server, or listens at the gateway for a container of another runtime. This lets weir enforce egress rules with DNS
+ * names, and resolve names that Docker does not know.
  *
  * weir knows the names of services and of containers on other hosts, Docker knows its own containers, and only the
  * upstream servers know external names. So `#route` decides for each query who answers it. A name that the container's
@@ -8,6 +10,9 @@
  *
  * For example, a container has `weir.egress=db,example.com`. Its query for the local container `db` goes to Docker's
  * server, that for example.com to an upstream server, and that for example.org is refused without reaching any server.
+ *
+ * A container can send queries before weir knows its Docker labels, and so its rules. Those that no rule allows yet are
+ * "held" until `resume`.
  */
 import type { Socket as Datagrams } from 'node:dgram';
 import type { Server, Socket } from 'node:net';
@@ -29,15 +34,15 @@ import { Upstreams } from './upstreams.ts';
 
 /** Limits the connections of one container. */
 const MAX_CLIENTS = 512;
-/** Limits the connections to servers for one container. Further queries wait. */
+/** Limits the TCP connections to servers for one container. Up to `MAX_QUEUED` further queries wait. */
 const MAX_SERVERS = 64;
-const MAX_WAITING = 4096;
+const MAX_QUEUED = 4096;
 /** Limits the queries that wait for the labels of the container. Older ones get no answer. */
 const MAX_HELD = 64;
 /** An idle connection is closed after this time, as DNS servers do (RFC 7766). */
 const IDLE_MS = 30_000;
 /** Time after which the next server gets a query too. Clients wait for five seconds. */
-const PATIENCE_MS = 2000;
+const NEXT_SERVER_MS = 2000;
 
 /** A server that can answer a query, and the rules for its answer. */
 export interface Route {
@@ -61,12 +66,15 @@ export interface ContainerDnsOptions {
   replicasOf?: (name: string) => readonly string[] | null | undefined;
   /**
    * Whether Docker forwards queries through the container's own interface. Docker then gets all queries except those
-   * for replicas, and the datapath answers, restricts and reports what it forwards.
+   * for replicas, and weir's eBPF programs at that interface answer, restrict and report what Docker forwards.
    */
   isForwardedInside?: () => boolean;
   /** Whether the labels of the container are unknown. Queries that no rule allows wait for `resume` then. */
   isWaiting?: () => boolean;
-  /** The address of Docker's DNS server. Without it and without routes, every name that weir does not know gets NXDOMAIN. */
+  /**
+   * The address of Docker's DNS server. Without it and without routes, every name that weir does not know gets
+   * NXDOMAIN.
+   */
   docker?: string;
   /** The port of the servers: 53, except in tests. */
   port: number;
@@ -99,7 +107,7 @@ export class ContainerDns {
   /** Connections to servers. */
   readonly #servers = new Set<Socket>();
   /** The functions that send the queries which wait for a free connection to a server. */
-  readonly #waiting: (() => void)[] = [];
+  readonly #queuedForServer: (() => void)[] = [];
   /** The functions that handle the queries which wait for the labels of the container. */
   readonly #held: (() => void)[] = [];
   readonly #upstreams: Upstreams;
@@ -159,20 +167,24 @@ export class ContainerDns {
     };
     if (result === undefined) this.#hold(() => this.handleDatagram(query, port, reply));
     else if (Buffer.isBuffer(result)) reply(result);
-    else this.#ask(query, result, pass);
+    else this.#forwardDatagram(query, result, pass);
   }
 
   /** Sends a query to the first server, and to the next one if that does not answer or cannot, as Docker does. */
-  #ask(query: Buffer, [route, ...others]: readonly Route[], reply: (response: Buffer) => void): void {
+  #forwardDatagram(
+    query: Buffer,
+    [route, ...others]: readonly Route[],
+    reply: (response: Buffer) => void,
+  ): void {
     if (route === undefined || this.#isClosed) return;
     const hasNext = others.length > 0;
     let isNextAsked = false;
     const next = (): void => {
       clearTimeout(timer);
-      if (!isNextAsked) this.#ask(query, others, reply);
+      if (!isNextAsked) this.#forwardDatagram(query, others, reply);
       isNextAsked = true;
     };
-    const timer = hasNext ? setTimeout(next, PATIENCE_MS).unref() : undefined;
+    const timer = hasNext ? setTimeout(next, NEXT_SERVER_MS).unref() : undefined;
     const onResponse = (response: Buffer): void => {
       if (hasNext && isFailure(response)) {
         next();
@@ -185,7 +197,10 @@ export class ContainerDns {
     this.#upstreams.send(query, { ...route, client: '', reply: onResponse });
   }
 
-  /** Returns the response to a query, or the servers that can answer it, in this order; undefined if it has to wait. */
+  /**
+   * Decides who answers a query. Returns the response if weir answers or refuses it, or else the servers to try, in
+   * order. Returns undefined if the query must be held until the container's labels are known.
+   */
   #route(query: Buffer, client: Client): Buffer | readonly Route[] | undefined {
     const { docker, resolve, routesOf } = this.#options;
     const toDocker = docker === undefined ? undefined : [{ server: docker, rules: UNRESTRICTED }];
@@ -200,8 +215,9 @@ export class ContainerDns {
     if (toDocker !== undefined && this.#isForDocker(name)) return toDocker;
     const routes = (): readonly Route[] => {
       const all = routesOf(client.protocol);
-      const isForDocker = toDocker !== undefined && this.#mayBeOfDocker(name);
-      return isForDocker ? all.filter(({ rules }) => rules.isAllowed(name)) : all;
+      // Without any route, the query is not refused, and goes to Docker below.
+      const mayFallBackToDocker = toDocker !== undefined && this.#mayBeOfDocker(name);
+      return mayFallBackToDocker ? all.filter(({ rules }) => rules.isAllowed(name)) : all;
     };
     const result = handleQuery(query, { client, resolve, onResponse, routes });
     if (Buffer.isBuffer(result) || result.length > 0) return result;
@@ -248,7 +264,7 @@ export class ContainerDns {
     client
       .on('error', () => {})
       .on('close', () => this.#clients.delete(client))
-      .on('end', () => this.#await(client, 0))
+      .on('end', () => this.#countPending(client, 0))
       .setTimeout(IDLE_MS, () => client.destroy())
       .on('data', (bytes: Buffer) => {
         try {
@@ -259,32 +275,34 @@ export class ContainerDns {
       });
   }
 
+  /** Answers, holds or queues one query that has arrived over TCP. `message` begins with its length. */
   #handleMessage(message: Buffer, client: Socket): void {
     const query = message.subarray(PREFIX);
     const result = query.length < HEADER ? query : this.#route(query, connectedClient(client));
     if (result === undefined) {
-      this.#await(client, 1);
+      this.#countPending(client, 1);
       this.#hold(() => {
         if (!client.destroyed) this.#handleMessage(message, client);
-        this.#await(client, -1);
+        this.#countPending(client, -1);
       });
     } else if (Buffer.isBuffer(result)) send(client, withLength(result), client);
-    else if (this.#waiting.length < MAX_WAITING) {
-      this.#await(client, 1);
-      this.#waiting.push(() => this.#forward(message, client, result));
+    else if (this.#queuedForServer.length < MAX_QUEUED) {
+      this.#countPending(client, 1);
+      this.#queuedForServer.push(() => this.#forward(message, client, result));
       this.#forwardWaiting();
     } else client.destroy();
   }
 
   #forwardWaiting(): void {
-    while (this.#servers.size < MAX_SERVERS && this.#waiting.length > 0) this.#waiting.shift()?.();
+    while (this.#servers.size < MAX_SERVERS && this.#queuedForServer.length > 0)
+      this.#queuedForServer.shift()?.();
   }
 
   /**
    * Changes the number of a client's pending queries. When none is left and the client has stopped sending, it is
    * disconnected.
    */
-  #await(client: Socket, change: number): void {
+  #countPending(client: Socket, change: number): void {
     const before = this.#clients.get(client);
     if (before === undefined) return; // The client has disconnected.
     this.#clients.set(client, before + change);
@@ -296,7 +314,7 @@ export class ContainerDns {
     const deliver = (response: Buffer): void => {
       this.#reportForwarded(response, connectedClient(client));
       send(client, withLength(response), client);
-      this.#await(client, -1);
+      this.#countPending(client, -1);
     };
     if (route !== undefined && answerItself(message.subarray(PREFIX), route.rules, false, deliver)) return;
     const upstream =
@@ -316,7 +334,7 @@ export class ContainerDns {
         this.#servers.delete(upstream);
         this.#forwardWaiting();
       })
-      .setTimeout(others.length > 0 ? PATIENCE_MS : IDLE_MS, () => upstream.destroy(NO_ANSWER))
+      .setTimeout(others.length > 0 ? NEXT_SERVER_MS : IDLE_MS, () => upstream.destroy(NO_ANSWER))
       .on('data', (bytes: Buffer) => {
         const [response] = responses.add(bytes);
         if (response === undefined) return;

@@ -1,9 +1,13 @@
 /**
- * Forwards DNS queries in datagrams, for containers with DNS rules.
+ * The UDP side of weir's DNS proxy, which enforces "DNS rules": egress rules with DNS names, such as
+ * `weir.egress=example.com`.
  *
- * DNS rules are egress rules with DNS names. The datapath redirects such a container's UDP queries here, whatever
- * server they are for. A query is refused unless the rules allow its name. The container expects the response from the
- * server's address, so the proxy binds sockets to the address of each server.
+ * weir's eBPF programs redirect all UDP queries of a container with such rules here, whatever server they are for. A
+ * query is forwarded to that server if the rules allow its name, and refused otherwise. Queries to a network's gateway
+ * also arrive here, and are passed to the container's own `ContainerDns`.
+ *
+ * A container accepts a response only from the address to which it has sent the query. So the proxy binds sockets to
+ * the address of each server, and replies from these.
  */
 import { monotonicClock, UDP } from '../../../base/core/index.ts';
 import type { Datagrams } from '../../../base/kernel/index.ts';
@@ -32,10 +36,10 @@ export interface DatagramOptions {
   listen: (server: string) => Datagrams[];
   /** Port of the servers. */
   port: number;
-  /** Returns the server of a query that was received by a socket for all servers. */
+  /** Returns the address to which a query was sent, if it has arrived at a socket that is not bound to one server. */
   serverOf: (client: Client) => string | undefined;
   rulesOf: (client: string, server: string) => NameRules;
-  /** Returns the server for a query to the container's gateway. */
+  /** Returns the object that answers the query if `server` is the container's gateway, else undefined. */
   gatewayOf?: (client: string, server: string) => Pick<ContainerDns, 'handleDatagram'> | undefined;
   /** Called with each response of a server before the container gets it. */
   onResponse?: (response: Buffer, ends: QueryEnds) => void;
@@ -44,17 +48,17 @@ export interface DatagramOptions {
 export class DatagramProxy {
   readonly #options: DatagramOptions;
   /** The sockets that receive queries to any server. */
-  readonly #open: Datagrams[] = [];
+  readonly #wildcardSockets: Datagrams[] = [];
   /** The sockets that are bound to the address of one server, by that address. */
   readonly #servers = new Map<string, Datagrams[]>();
   /**
    * Servers to which no allowed query was sent. They are closed first, because a container can send queries to any
    * address.
    */
-  readonly #unused = new Set<string>();
+  readonly #onlyRefused = new Set<string>();
   readonly #upstreams: Upstreams;
   /** For each container, the number of new server addresses that it needed a refusal from in the current second. */
-  readonly #refusing = new Map<string, number>();
+  readonly #refusalCounts = new Map<string, number>();
   #second = 0;
 
   constructor(options: DatagramOptions) {
@@ -64,7 +68,7 @@ export class DatagramProxy {
 
   /** Receives queries to all servers on this socket. */
   serve(socket: Datagrams): void {
-    this.#open.push(socket);
+    this.#wildcardSockets.push(socket);
     socket.on('message', (query, client) => {
       orIgnore(() => {
         const server = this.#options.serverOf(client);
@@ -74,9 +78,10 @@ export class DatagramProxy {
   }
 
   close(): void {
-    for (const socket of [...this.#open.splice(0), ...[...this.#servers.values()].flat()]) socket.close();
+    for (const socket of [...this.#wildcardSockets.splice(0), ...[...this.#servers.values()].flat()])
+      socket.close();
     this.#servers.clear();
-    this.#unused.clear();
+    this.#onlyRefused.clear();
     this.#upstreams.close();
   }
 
@@ -113,33 +118,34 @@ export class DatagramProxy {
 
   /** Opens the sockets of a server that gets an allowed query, and keeps them from being closed first. */
   #use(server: string): void {
-    this.#listener(server);
-    this.#unused.delete(server);
+    this.#socketOf(server);
+    this.#onlyRefused.delete(server);
   }
 
   /** Counts a refusal that needs a new socket, and returns whether the container is within `MAX_REFUSING`. */
   #mayRefuse(client: string): boolean {
     const second = Math.floor(monotonicClock.now() / SECOND);
-    if (second !== this.#second) this.#refusing.clear();
+    if (second !== this.#second) this.#refusalCounts.clear();
     this.#second = second;
-    const count = (this.#refusing.get(client) ?? 0) + 1;
-    this.#refusing.set(client, count);
+    const count = (this.#refusalCounts.get(client) ?? 0) + 1;
+    this.#refusalCounts.set(client, count);
     return count <= MAX_REFUSING;
   }
 
   #reply(response: Buffer, { address, port }: Client, server: string): void {
-    this.#listener(server)?.send(response, port, address);
+    this.#socketOf(server)?.send(response, port, address);
   }
 
   /** Returns a socket that sends the answers of a server. Opens the sockets of this server if there are none. */
-  #listener(server: string): Datagrams | undefined {
+  #socketOf(server: string): Datagrams | undefined {
     const known = this.#servers.get(server);
     if (known !== undefined) return known[0];
-    if (this.#servers.size >= MAX_SERVERS) this.#drop([...this.#unused, ...this.#servers.keys()][0]!);
+    if (this.#servers.size >= MAX_SERVERS)
+      this.#closeServer([...this.#onlyRefused, ...this.#servers.keys()][0]!);
     try {
       const sockets = this.#options.listen(server);
       this.#servers.set(server, sockets);
-      this.#unused.add(server);
+      this.#onlyRefused.add(server);
       for (const socket of sockets)
         socket.on('message', (query, client) => orIgnore(() => this.handle(query, client, server)));
       return sockets[0];
@@ -148,9 +154,9 @@ export class DatagramProxy {
     }
   }
 
-  #drop(server: string): void {
+  #closeServer(server: string): void {
     for (const socket of this.#servers.get(server) ?? []) socket.close();
     this.#servers.delete(server);
-    this.#unused.delete(server);
+    this.#onlyRefused.delete(server);
   }
 }

@@ -1,5 +1,7 @@
 /**
- * Reads DNS messages (RFC 1035) and creates refusals.
+ * Reads DNS messages (RFC 1035) for weir's DNS proxy: the name in a query, which is checked against a container's
+ * rules, and the addresses and aliases in an answer, which are then allowed. It also builds refusals and other error
+ * responses. The messages come from containers and from any server, so they may be malformed.
  *
  * The header has the ID at offset 0, the flags and the response code at 2, and the numbers of questions, answers,
  * authority records and additional records at 4, 6, 8 and 10. The question follows: a name as labels, each after its
@@ -39,7 +41,9 @@ const POINTER = 0xc0;
 const MAX_ALIASES = 16;
 const TYPE = { A: 1, CNAME: 5, AAAA: 28 } as const;
 const SIZE = { 4: 4, 6: 16 } as const;
-/** Masks for the header's flags. `kept` has RD and CD, which a response copies from its query, and `available` is RA. */
+/**
+ * Masks for the header's flags. `kept` has RD and CD, which a response copies from its query, and `available` is RA.
+ */
 const FLAG = {
   response: 0x8000,
   opcode: 0x7800,
@@ -68,9 +72,9 @@ interface KnownQuestion {
   key: string;
 }
 
-// Caches of recent questions and addresses. A question is parsed from its query, from its answer and for its flow, and its
-// texts are keys of many maps. Creating new strings would take most of that time. An entry replaces an earlier one with
-// the same hash.
+// Caches of recent questions and addresses. The same question is parsed from its query, from its answer and for the
+// event that reports it, and its texts are keys of many maps. Creating new strings would take most of that time. An
+// entry replaces an earlier one with the same hash.
 const recentQuestions = Array.from<KnownQuestion | undefined>({ length: 1 << RECENT_BITS });
 const recentAddresses = Array.from<{ bits: number; text: string } | undefined>({ length: 1 << RECENT_BITS });
 
@@ -107,7 +111,7 @@ function findQuestion(message: Buffer): KnownQuestion | undefined {
   return undefined;
 }
 
-/** Returns the question whose name is at the start of `nameBytes`. */
+/** Returns the question whose name is the first `length` bytes of `nameBytes`, from the cache if it is there. */
 function knownQuestion(length: number, typeAndClass: number, end: number): KnownQuestion {
   let hash = typeAndClass | 0;
   for (let at = 0; at < length; at++) hash = Math.imul(hash ^ nameBytes[at]!, 0x0100_0193);

@@ -1,6 +1,10 @@
 /**
- * The DNS rules of one container for one server. This is the interface between the code that forwards queries (this
- * folder) and the policy (rules/dns-rules.ts).
+ * The interface between the code that forwards the DNS queries of containers (this folder) and the policy
+ * (rules/dns-rules.ts), with helpers that call it.
+ *
+ * With a rule such as `weir.egress=example.com`, a container may resolve only that name, and connect only to the
+ * addresses in the answers. So the forwarding code checks each query with `passes`, and hands each response to `report`
+ * before the container gets it. One `NameRules` object has the rules of one container for one DNS server.
  */
 import type { TCP, UDP } from '../../../base/core/index.ts';
 import { readAnswer, isSuccess, parseQuestion, type Target } from './message.ts';
@@ -11,13 +15,13 @@ export interface NameRules {
   /** Called with the addresses of a name before the container gets them. */
   onAnswer(name: string, addresses: string[], ttlSeconds: number): void;
   /**
-   * Returns a promise if connections to the addresses of a name have to wait for the L7 proxy to load rules or a
-   * certificate. It never rejects.
+   * Returns a promise if the answer for a name must be delayed, because weir's proxy for HTTP and TLS rules still has
+   * to load rules or a certificate for connections to it. The promise never rejects.
    */
   pending?(name: string): Promise<void> | undefined;
   /**
-   * Returns undefined if the server answers for a name. For a name behind the upstream proxy, it resolves to the
-   * addresses that the agent answers with, or to undefined if the query fails.
+   * Returns undefined if the DNS server answers for a name, as usual. For a name that is reached through a company's
+   * HTTP proxy, weir chooses the addresses itself. The promise resolves to them, or to undefined if the query fails.
    */
   ownAddresses?(name: string): Promise<readonly string[] | undefined> | undefined;
   /** Called with the names for which a name is an alias, before the container gets them. */
@@ -26,7 +30,7 @@ export interface NameRules {
   onDenied?(name: string, client: ClientPort): void;
   /** Called with the name of a query that is sent to the server. */
   onForwarded?(name: string, client: ClientPort): void;
-  /** Whether queries that are not allowed are only reported. */
+  /** Whether the container is in audit mode: queries that are not allowed are reported, but still forwarded. */
   isAudited?(): boolean;
   /** The server to query instead of the container's, if the host no longer uses that one. */
   movedTo?: string | undefined;
@@ -51,7 +55,7 @@ export interface QueryEnds {
   protocol: typeof TCP | typeof UDP;
 }
 
-/** Whether a query is allowed or only audited. Reports one that is not allowed. */
+/** Returns whether a query may be forwarded: it is allowed, or audit mode is on. Reports one that is not allowed. */
 export function passes(name: string, rules: NameRules, client: ClientPort): boolean {
   if (rules.isAllowed(name)) return true;
   rules.onDenied?.(name, client);

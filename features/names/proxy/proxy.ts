@@ -1,9 +1,10 @@
 /**
- * Accepts DNS over TCP from containers.
+ * The TCP side of weir's DNS proxy: accepts the connections of containers, and limits them for each container.
+ * connection.ts then serves each one.
  *
- * The datapath redirects their connections to port 53 here, so that names of services also resolve over TCP, and DNS
- * rules apply. A socket keeps its addresses, so its local one is the server that the container chose. connection.ts
- * serves each connection.
+ * weir's eBPF programs redirect connections to port 53 here for two reasons. The names of weir's services must also
+ * resolve over TCP, and "DNS rules" must apply: egress rules with DNS names, such as `weir.egress=example.com`. A
+ * redirected socket keeps its addresses, so its local address is the server that the container chose.
  */
 import { type AddressInfo, connect as connectHere, createServer, type Server, type Socket } from 'node:net';
 import { TCP } from '../../../base/core/index.ts';
@@ -35,7 +36,7 @@ export interface DnsProxyOptions {
   resolverOf: (client: string) => Resolve;
   /** Returns the DNS rules of a container for a server; undefined if it has none. */
   rulesOf?: (client: string, server: string) => NameRules | undefined;
-  /** Returns the server for a connection to the container's gateway. */
+  /** Returns the object that serves the connection if `server` is the container's gateway, else undefined. */
   gatewayOf?: (client: string, server: string) => Pick<ContainerDns, 'accept'> | undefined;
   /** Opens a connection to a server from the container with the address `client`. May throw, or return undefined. */
   connect: (client: string, server: Address) => Socket | undefined;
@@ -45,6 +46,7 @@ export interface DnsProxyOptions {
   onResponse?: (response: Buffer, ends: QueryEnds) => void;
 }
 
+/** The connections of one container. */
 interface Client {
   open: number;
   /** New connections in the current period. */

@@ -1,4 +1,11 @@
-/** Decides whether a container's DNS query is answered, refused or forwarded. UDP and TCP share this code. */
+/**
+ * Decides whether weir's DNS proxy answers a container's query itself, refuses it, or forwards it to a server. UDP and
+ * TCP share this code.
+ *
+ * weir answers the names of its services and containers. With a rule such as `weir.egress=example.com`, it refuses all
+ * names that no rule allows, so that they reach no server. The code of a refusal is REFUSED, or NXDOMAIN where REFUSED
+ * would stall the client or end its search through the search domains.
+ */
 import { UDP } from '../../../base/core/index.ts';
 import { answerQuery, answerWithAll, type Resolve } from './answer.ts';
 import {
@@ -35,19 +42,22 @@ export interface QueryClient<Route> {
  */
 export function handleQuery<Route extends { rules: NameRules }>(
   query: Buffer,
-  asker: QueryClient<Route>,
+  options: QueryClient<Route>,
 ): Buffer | readonly Route[] {
-  const known = asker.resolve && answerQuery(query, asker.resolve);
-  if (known !== undefined) {
-    asker.onResponse?.(known);
-    return known;
+  const ownResponse = options.resolve && answerQuery(query, options.resolve);
+  if (ownResponse !== undefined) {
+    options.onResponse?.(ownResponse);
+    return ownResponse;
   }
-  const all = asker.routes();
+  const all = options.routes();
   const routes = all.length > 1 ? preferAllowing(all, parseQuestion(query)?.name ?? '') : all;
-  return (routes[0] && refuse(query, routes[0].rules, asker.client)) ?? routes;
+  return (routes[0] && refuse(query, routes[0].rules, options.client)) ?? routes;
 }
 
-/** Returns the routes whose rules allow a name. If none does, it returns all, and the first one refuses or audits. */
+/**
+ * Returns the routes whose rules allow a name. If none does, it returns all. The rules of the first route then refuse
+ * the query, or only report it in audit mode.
+ */
 export function preferAllowing<Route extends { rules: NameRules }>(
   routes: readonly Route[],
   name: string,
@@ -81,8 +91,9 @@ function isSearch(name: string, rules: NameRules): boolean {
 }
 
 /**
- * Answers an allowed query whose addresses the agent chooses, as for a name behind the upstream proxy. Returns false if
- * the server has to answer. Otherwise it calls `reply` later, when the addresses can be used.
+ * Answers an allowed query for a name that is reached through a company's HTTP proxy, whose addresses weir chooses
+ * itself. Returns false for any other query, which the DNS server has to answer. Otherwise it calls `reply` later, when
+ * the addresses can be used.
  */
 export function answerItself(
   query: Buffer,

@@ -1,4 +1,7 @@
-/** DNS messages in a TCP stream. Each one follows its length in two bytes (RFC 1035, section 4.2.2). */
+/**
+ * Helpers for the TCP connections of weir's DNS proxy: they split a stream into DNS messages, write with backpressure,
+ * and reset a connection. Over TCP, each message follows its length in two bytes (RFC 1035, section 4.2.2).
+ */
 import type { Socket } from 'node:net';
 
 /** Bytes of the length before each message. */

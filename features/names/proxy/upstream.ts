@@ -1,10 +1,10 @@
 /**
- * Sends the DNS queries of one container to one server, over UDP.
+ * Forwards the DNS queries of one container to one DNS server over UDP, in a way that makes answers hard to forge.
  *
- * The addresses in an answer become allowed, so a forged answer would open the firewall. An attacker has to guess the
- * source port and the ID of a query, and many equal queries in flight would improve the odds. So there is only one
- * query for each question at a time, with a random ID. The port changes every 100 ms, and is closed after 16 wrong
- * answers.
+ * With a rule such as `weir.egress=example.com`, the container may connect to the addresses in the answers, so a forged
+ * answer would open the firewall. An attacker has to guess the source port and the ID of a query, and many equal
+ * queries in flight would improve the odds. So there is only one query for each question (name, type and class) at a
+ * time, with a random ID. The source port changes every 100 ms, and is closed after 16 wrong answers.
  *
  * For example, if a container sends 100 equal queries for example.com at once, the server gets one. All 100 get its
  * answer, each with its own ID.
@@ -33,7 +33,10 @@ const MAX_QUERIES = 1024;
 const MAX_WAITING = 256;
 /** Time for which queries are sent from the same port. It limits the sockets: each is closed after its last query. */
 const PORT_MS = 100;
-/** The number of wrong answers after which a port is closed. A few are normal, because answers can be late or duplicated. */
+/**
+ * The number of wrong answers after which a port is closed. A few are normal, because answers can be late or
+ * duplicated.
+ */
 const MAX_WRONG = 16;
 
 /** One query as the container has sent it, with the function that returns its response. */
@@ -51,6 +54,7 @@ export interface UpstreamOptions {
   clock: Clock;
 }
 
+/** A socket with its own source port, and the queries that were sent from it. */
 interface Port {
   socket: ServerSocket;
   openedAt: number;
@@ -62,6 +66,7 @@ interface Port {
   queries: Set<Query>;
 }
 
+/** A query in flight to the server. It stands for all of the container's queries with the same question. */
 interface Query {
   port: Port;
   id: number;
@@ -240,7 +245,9 @@ export interface ServerSocketOptions {
   onFailure: () => void;
 }
 
-/** A socket that is connected to a DNS server: the kernel drops datagrams of others, and reports that no server runs. */
+/**
+ * A socket that is connected to a DNS server: the kernel drops datagrams of others, and reports that no server runs.
+ */
 export class ServerSocket {
   readonly #options: ServerSocketOptions;
   /** Messages from before the socket was connected. */

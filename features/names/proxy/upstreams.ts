@@ -1,8 +1,11 @@
 /**
- * Sends DNS queries of containers to servers in datagrams. For containers with DNS rules it sends them from the host: a
- * process with CAP_NET_RAW in the container could forge the answers to a socket in the container's network namespace.
+ * Forwards the UDP queries that weir's DNS proxy has accepted from containers to their DNS servers. It keeps one
+ * `Upstream` (upstream.ts), which does the sending, for each pair of container and server, and closes it when it is
+ * idle.
  *
- * It keeps one `Upstream` (upstream.ts) for each pair of container and server, and closes it when it is idle.
+ * If a container's egress rules have DNS names, the addresses in the answers become allowed. Its queries are therefore
+ * sent from the host: a process with CAP_NET_RAW in the container could forge the answers to a socket in the
+ * container's network namespace.
  */
 import { createSocket, type Socket } from 'node:dgram';
 import { isIPv4, isIPv6 } from 'node:net';
@@ -29,12 +32,14 @@ export interface Origin extends Omit<Client, 'query'> {
   server: string;
 }
 
-interface Used {
+interface OpenUpstream {
   upstream: Upstream;
   idle: NodeJS.Timeout;
 }
 
-/** Opens a socket in the host's network namespace: weir's own `DatagramSocket` for IPv4, and otherwise that of Node.js. */
+/**
+ * Opens a socket in the host's network namespace: weir's own `DatagramSocket` for IPv4, and otherwise that of Node.js.
+ */
 function openOnHost(server: string): Datagrams {
   try {
     if (isIPv4(server)) return new DatagramSocket();
@@ -47,13 +52,16 @@ function openOnHost(server: string): Datagrams {
 export class Upstreams {
   readonly #options: UpstreamsOptions;
   /** The upstreams, by container and server. */
-  readonly #upstreams = new Map<string, Used>();
+  readonly #upstreams = new Map<string, OpenUpstream>();
 
   constructor(options: UpstreamsOptions) {
     this.#options = options;
   }
 
-  /** Sends a query to its server, and later reports and returns the response. There may be none. */
+  /**
+   * Sends a query to its server, unless weir chooses the addresses of its name itself. The response, if one arrives, is
+   * passed to `rules` and then to `reply`.
+   */
   send(query: Buffer, { client, server: asked, rules, reply }: Origin): void {
     if (answerItself(query, rules, true, reply)) return;
     // The host may have changed its DNS server since the container started.
@@ -68,7 +76,7 @@ export class Upstreams {
     for (const key of this.#upstreams.keys()) this.#end(key);
   }
 
-  #add(key: string, server: string): Used {
+  #add(key: string, server: string): OpenUpstream {
     const { clock = monotonicClock, open, port } = this.#options;
     const openSocket = (): Datagrams => open?.(server) ?? openOnHost(server);
     const upstream = new Upstream({ server, port, open: openSocket, clock });

@@ -1,8 +1,11 @@
 /**
- * Reports DNS queries that are not allowed like packets that the datapath drops, or only audits.
+ * Builds the events for DNS queries that a container's rules deny, so that `weir observe` and the history show them
+ * like dropped packets.
  *
- * The agent decides on these queries, so it builds the event that the datapath would emit. `weir observe` and the
- * history then show both alike. The fields that only a packet has, such as its length, are 0.
+ * Usually the datapath (weir's eBPF programs) emits such events. But the agent (weir's daemon) decides on DNS queries,
+ * so it builds the event that the datapath would emit. The fields that only a packet has, such as its length, are 0. In
+ * audit mode, a denied query is reported but still forwarded. Two other events of the agent reuse this form:
+ * `refusedAnswerEvent` and `relayedEvent`. The caller adds the `revision`: the version of the policy in force.
  */
 import { DROP_NAME_LIMIT } from '../../../base/core/index.ts';
 import { RESERVED } from '../../../base/identity/index.ts';
@@ -25,7 +28,7 @@ export interface DeniedQuery {
   server: { address: string; port: number; identity: number };
 }
 
-/** An address of an allowed name that a limit keeps from being allowed. */
+/** An address in the answer for an allowed name, which stays unreachable because too many addresses are allowed. */
 export interface RefusedAnswer {
   name: string;
   address: string;

@@ -1,14 +1,20 @@
 /**
- * Decides which DNS names a container may resolve with which server, and which answers allow addresses.
+ * Enforces egress rules with DNS names: decides which names a container may resolve with which DNS server, and which
+ * answers allow connections to their addresses.
  *
- * The agent forwards these queries from the host, so the datapath cannot apply policy to them. This file does that
- * instead: the container's egress rules must allow the name and the server, and a server in a container must accept the
- * client. An answer allows its addresses only if the server is trusted, which means that it is one of the container's
- * configured servers. Otherwise a container could pick a server that answers with any address.
+ * The agent (weir's daemon) forwards these queries from the host, so the datapath (weir's eBPF programs) cannot apply
+ * the container's policy to them. This file does that instead: the container's egress rules must allow the name and the
+ * server, and a server in a container must accept the client. An answer allows its addresses only if the server is
+ * "trusted", which means that it is one of the container's configured servers. Otherwise a container could pick a
+ * server that answers with any address.
  *
  * For example, a container has `weir.egress=example.com`. Its query for example.org is refused. The query for
  * example.com is forwarded, and the addresses in the answer are allowed before the container gets it. If that answer
  * has a CNAME record, the container may also resolve its target, whose addresses then count as those of example.com.
+ *
+ * An endpoint is a container's interface on one network, and its `owner` is that container. Its identity is the number
+ * by which rules select it, and `noWorld` means that it is only on internal networks. In audit mode, denials are
+ * reported but not enforced. A secret is a credential that weir inserts into the container's requests to certain names.
  */
 import { monotonicClock, pairText } from '../../../base/core/index.ts';
 import { isMeshIdentity } from '../../../base/identity/index.ts';
@@ -54,7 +60,7 @@ export interface DnsRulesOptions {
   endpoints: Pick<Endpoints, 'isMixed'>;
   learnedNames: LearnedNames;
   policyLabels: Pick<PolicyLabels, 'rulesOf'>;
-  /** The names that go through the upstream proxy. Absent if there is none. */
+  /** The names that are reached through a company's HTTP proxy. Absent if the host uses none. */
   proxiedNames?: ProxiedNames | undefined;
   /** Called for each query that is not allowed. */
   onDenied: (query: DeniedQuery) => void;
@@ -96,13 +102,19 @@ export class DnsRules {
     this.#options = options;
   }
 
-  /** Returns a client's rules for a server, or undefined if its container has neither secrets nor rules with DNS names. */
+  /**
+   * Returns the rules for a query that a container has sent to `server` itself. Returns undefined if the container has
+   * neither secrets nor rules with DNS names.
+   */
   of(client: string, server: string, protocol: number): NameRules | undefined {
     const { owner, rules } = this.#find({ client, server, protocol, isOfDocker: false }) ?? {};
     return owner && this.#options.datapath.enforcement.hasNames(owner.identity) ? rules : undefined;
   }
 
-  /** Returns the rules for queries that the agent forwards from the host; undefined if the container does not exist. */
+  /**
+   * Returns the rules for a query that a container has sent to Docker's DNS server or to its gateway, and that the
+   * agent forwards to `server`, which is then trusted. Returns undefined if the container does not exist.
+   */
   ofForwarded(client: string, server: string, protocol: number): NameRules | undefined {
     return this.#find({ client, server, protocol, isOfDocker: true })?.rules;
   }
@@ -119,7 +131,7 @@ export class DnsRules {
     if (endpoint === undefined || owner === undefined) return undefined;
     if (this.#cache.size >= MAX_CACHED) this.#cache.clear();
     const subject = { endpoint, owner, policy: enforcement.compiled };
-    const rules = this.#resolve({ ...path, ...subject });
+    const rules = this.#buildRules({ ...path, ...subject });
     this.#cache.set(key, { ...subject, resolvedAt: monotonicClock.now(), rules });
     return { owner, rules };
   }
@@ -134,7 +146,11 @@ export class DnsRules {
     );
   }
 
-  #resolve(query: Query): NameRules {
+  /**
+   * Computes the rules for one client, server and protocol. A name is allowed if the server accepts the client, no deny
+   * rule matches the name, and the allow rules select the name or one of its aliases.
+   */
+  #buildRules(query: Query): NameRules {
     const { client, endpoint, owner, protocol, server } = query;
     const { datapath, runtime, onDenied } = this.#options;
     const isTrusted = query.isOfDocker || runtime.dnsServersOf(owner.containerId).includes(server);
@@ -142,7 +158,8 @@ export class DnsRules {
     // Any backend of a service can get the query, so the rules must allow all of them.
     const servers = serversAt(datapath, address, protocol);
     const decisions = servers.map((each) => this.#decide(each, query, isTrusted));
-    // Each list must select a name. So no list allows every name, and an empty list none.
+    // These are lists of name patterns, and a name must match each list. So if there is no list, every name is allowed,
+    // and an empty list allows none.
     const lists = decisions.flatMap((each) => each.lists);
     // A query that the server would not accept from this client is refused, even in audit mode.
     const isOpen = decisions.every((each) => each.isOpen);
@@ -184,8 +201,8 @@ export class DnsRules {
   }
 
   /**
-   * Returns the function that gives names behind the upstream proxy their synthetic addresses, if there is such a
-   * proxy.
+   * If the host uses a company's HTTP proxy, returns the function that gives names synthetic addresses, whose
+   * connections go through that proxy (proxied-names.ts).
    */
   #throughProxy(
     { owner, policy, server }: Query,
@@ -203,7 +220,10 @@ export class DnsRules {
     };
   }
 
-  /** Returns the names that the client may resolve with a server, and whether that server accepts the client (`isOpen`). */
+  /**
+   * Returns the lists of name patterns that restrict the client's queries to a server, and whether that server accepts
+   * the client (`isOpen`).
+   */
   #decide(server: DnsServer, query: Query, isTrusted: boolean): { lists: string[][]; isOpen: boolean } {
     const { client, isOfDocker, owner, policy, protocol } = query;
     const { datapath, endpoints } = this.#options;
@@ -237,8 +257,8 @@ export class DnsRules {
   }
 
   /**
-   * Returns what an answer has to wait for: the L7 proxy may have to load new rule sets, and the intercepted name and
-   * its aliases.
+   * Returns a promise if the answer for a name must be delayed. weir's proxy for HTTP and TLS rules may still have to
+   * load new rules, or to prepare for intercepting the name or its aliases.
    */
   #pending(name: string, aliases: readonly string[]): Promise<void> | undefined {
     const { redirect, learnedNames } = this.#options;
@@ -256,7 +276,7 @@ export class DnsRules {
   #denialReporter(servers: readonly DnsServer[], query: Query): (name: string, port: ClientPort) => void {
     const { onDenied, onUsed } = this.#options;
     const { client: address, endpoint, protocol } = query;
-    const audited = servers.filter((each) => this.#isAudited(each) && !this.#isAllowedBy(each, query));
+    const audited = servers.filter((each) => this.#isServerAudited(each) && !this.#isAllowedBy(each, query));
     let isReported = false;
     return (name, port) => {
       if (!isReported) for (const server of servers) onUsed(endpoint, server, protocol);
@@ -271,7 +291,7 @@ export class DnsRules {
     };
   }
 
-  #isAudited({ container }: DnsServer): boolean {
+  #isServerAudited({ container }: DnsServer): boolean {
     return container !== undefined && (container.audit === true || this.#options.datapath.audit);
   }
 
@@ -284,7 +304,7 @@ export class DnsRules {
     if (isMeshIdentity(server.peer.id)) return false; // No packet of a host reaches a container of another cluster.
     if (query.owner.noWorld && !isNeighbour(query.owner, server)) return false;
     if (server.container === undefined) return isTrusted || !uplinks.leadsInside(server.address);
-    return this.#isAudited(server) || this.#isAllowedBy(server, query);
+    return this.#isServerAudited(server) || this.#isAllowedBy(server, query);
   }
 
   /** Whether the ingress policy of a container allows the client. */

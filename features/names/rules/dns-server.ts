@@ -1,8 +1,10 @@
 /**
- * Finds the servers that receive a DNS query which the agent sends from the host.
+ * Finds out who really receives a DNS query that a container has sent to an address.
  *
- * dns-rules.ts applies the policy to them. The address in a query may be a published port or a service, and the rules
- * are about the containers behind it.
+ * weir's daemon forwards such queries from the host, so it has to apply the container's rules to them itself
+ * (dns-rules.ts). But the address may be a published port or a load-balanced service, and the rules are about the
+ * containers behind it. This file returns each possible receiver as a `Peer`: its identity (the number by which rules
+ * select it) and its labels. `datapath` has the current containers, ports and services.
  */
 import { cidrContains, ipFamily, parseCidr, TCP } from '../../../base/core/index.ts';
 import { type Datapath, isAuthenticated, type Owner } from '../../../network/datapath/index.ts';
@@ -77,11 +79,15 @@ function serverAt(datapath: Datapath, address: string): Pick<DnsServer, 'peer' |
   return { peer: { id: container.identity, labels: container.labels }, container };
 }
 
-/** Returns the policy's peer for an address outside containers: a host, the narrowest CIDR of a rule, or the world. */
+/**
+ * Returns the peer for an address that no container has: this host, another host of the cluster, the narrowest CIDR in
+ * any rule that contains the address, or else the world. Another host also carries that CIDR, so that rules for the
+ * CIDR apply to it.
+ */
 function machineAt({ enforcement, ipcache }: Datapath, address: string): Peer {
   if (ipcache.sources.host.includes(address)) return { id: RESERVED.host, labels: ['reserved:host'] };
-  const around = enforcement.ranges.filter(({ cidr }) => cidrContains(parseCidr(cidr), address));
-  const closest = around.toSorted((a, b) => parseCidr(b.cidr).length - parseCidr(a.cidr).length)[0];
+  const containingRanges = enforcement.ranges.filter(({ cidr }) => cidrContains(parseCidr(cidr), address));
+  const closest = containingRanges.toSorted((a, b) => parseCidr(b.cidr).length - parseCidr(a.cidr).length)[0];
   if (!ipcache.sources.nodes.some((node) => node.address === address))
     return closest ?? { id: RESERVED.world, labels: ['reserved:world'] };
   const range = closest && { cidr: closest.cidr, range: closest.id };

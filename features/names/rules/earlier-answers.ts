@@ -1,7 +1,12 @@
 /**
- * Applies new rules to earlier DNS answers. Many programs resolve a name once and keep the address. So when an import
- * adds a rule with that name, the answers that a container got before count as if it got them now, with the same checks
- * of name and server.
+ * Makes a new rule with a DNS name work for containers that have resolved the name before.
+ *
+ * Such a rule allows the addresses in the DNS answers that a container gets. But many programs resolve a name once and
+ * keep the address, so a rule that the user adds later would never allow it. This file therefore remembers the answers
+ * that containers get. When the rules change, it treats these answers as if they arrived now, with the same checks of
+ * name and server.
+ *
+ * `client` is a container's address. An identity is the number by which rules select containers.
  */
 import { pairText, UDP } from '../../../base/core/index.ts';
 import { DOCKER_DNS } from '../../../network/datapath/index.ts';
@@ -60,13 +65,13 @@ export class EarlierAnswers {
     const identities = enforcement.identities.local
       .map(({ id }) => id)
       .filter((id) => enforcement.hasNames(id));
-    const withNames = new Set(
+    const containersWithNameRules = new Set(
       endpoints.withIdentity(identities).flatMap(({ owner }) => owner?.containerId ?? []),
     );
-    if (withNames.size === 0) return;
+    if (containersWithNameRules.size === 0) return;
     for (const { container: key, name, address } of this.#answers.all()) {
       const [container = '', client = '', server = ''] = key.split(' ');
-      if (!withNames.has(container) || names.selecting(name).length === 0) continue;
+      if (!containersWithNameRules.has(container) || names.selecting(name).length === 0) continue;
       if (containerAt(client) !== container || learnedNames.has({ container, name, address })) continue;
       replay(this.#toNameRules(dnsRules, container, client, server), name, address);
     }

@@ -1,9 +1,13 @@
 /**
- * Decides which names containers reach through the upstream proxy. Each resolves to a synthetic address: an otherwise
- * unused address that stands for the name (see features/l7/upstream/upstream-proxy.ts).
+ * On a host that reaches the internet only through a company's HTTP proxy, decides which DNS names containers reach
+ * through that proxy. The containers need no proxy settings: weir answers the query for such a name with a "synthetic"
+ * address, an otherwise unused one that stands for the name, and passes connections to it to the proxy
+ * (features/l7/upstream/upstream-proxy.ts).
  *
- * The upstream proxy is a company's HTTP proxy to the internet. The real addresses of a name are still looked up,
- * because a name inside the cluster, or one with an excepted address, must be reached directly.
+ * The real addresses of the name are still looked up, and the container gets them instead in two cases:
+ * - They must be reached directly: they are local, inside the cluster, or among the configured `ProxyExceptions`.
+ * - The container's rules forbid them. Connections to them are then dropped as usual, whereas a synthetic address would
+ *   let the proxy bypass the rules.
  */
 import { Resolver } from 'node:dns/promises';
 import {
@@ -66,59 +70,69 @@ export interface NameClient {
 export class ProxiedNames {
   readonly #options: ProxiedNamesOptions;
   readonly #real: Pick<RealAddresses, 'of'>;
-  readonly #domains: string[];
-  readonly #direct: Cidr[];
+  readonly #directDomains: string[];
+  readonly #directRanges: Cidr[];
 
   constructor(options: ProxiedNamesOptions) {
     this.#options = options;
     this.#real = options.real ?? new RealAddresses();
-    this.#domains = [...LOCAL_DOMAINS, ...options.exceptions.domains];
-    this.#direct = [...LOCAL, ...options.exceptions.cidrs.map(parseCidr)];
-  }
-
-  /** Implements `NameRules.ownAddresses`: returns undefined for a name that the DNS server answers as usual. */
-  addressesOf(name: string, client: NameClient): Promise<string[] | undefined> | undefined {
-    const isExcepted = this.#domains.some((each) => each === '*' || `.${name}`.endsWith(`.${each}`));
-    if (isExcepted || !SERVER_NAME.test(name)) return undefined;
-    return client.isAudited || isNamed(name, client.rules) ? this.#choose(name, client) : undefined;
+    this.#directDomains = [...LOCAL_DOMAINS, ...options.exceptions.domains];
+    this.#directRanges = [...LOCAL, ...options.exceptions.cidrs.map(parseCidr)];
   }
 
   /**
-   * Returns the addresses that a container gets for a name: the real ones that must be reached directly, or else a
-   * synthetic one. A denied address is returned unchanged, so that the proxy cannot be used to bypass the rule.
+   * Returns the addresses with which weir answers a container's query (`NameRules.ownAddresses`). Returns undefined if
+   * the DNS server answers as usual: the name is excepted from the proxy, or no rule has it. The promise resolves to
+   * undefined if no synthetic address is left.
+   */
+  addressesOf(name: string, client: NameClient): Promise<string[] | undefined> | undefined {
+    const isExcepted = this.#directDomains.some((each) => each === '*' || `.${name}`.endsWith(`.${each}`));
+    if (isExcepted || !SERVER_NAME.test(name)) return undefined;
+    return client.isAudited || isNameAllowed(name, client.rules) ? this.#choose(name, client) : undefined;
+  }
+
+  /**
+   * Returns the real addresses of a name that must not go through the proxy, if there are any, or else a synthetic one.
    */
   async #choose(name: string, { rules, server }: NameClient): Promise<string[] | undefined> {
-    const { isInside, addressOf } = this.#options;
-    const direct = (await this.#real.of(name, server)).filter(
+    const { isInside, addressOf: syntheticAddressOf } = this.#options;
+    const unproxied = (await this.#real.of(name, server)).filter(
       (address) =>
-        this.#direct.some((cidr) => cidrContains(cidr, address)) ||
+        this.#directRanges.some((cidr) => cidrContains(cidr, address)) ||
         isInside(address) ||
-        // `*` in a label (`PUBLIC_NAMES`) allows only public addresses, so the proxy must not reach a private one for
-        // it.
-        (!isPublicAddress(address) && !isNamed(name, rules, { isPrivate: true })) ||
+        // The Docker label `weir.egress=*` allows all names, but only their public addresses. So a private address
+        // needs another rule for the name.
+        (!isPublicAddress(address) && !isNameAllowed(name, rules, { forPrivateAddress: true })) ||
         isDenied(address, rules),
     );
-    if (direct.length > 0) return direct;
-    const synthetic = addressOf(name);
+    if (unproxied.length > 0) return unproxied;
+    const synthetic = syntheticAddressOf(name);
     return synthetic === undefined ? undefined : [synthetic];
   }
 }
 
-/** Whether a rule allows a name, or has a secret for it. With `isPrivate`, what only `*` allows does not count. */
-function isNamed(name: string, rules: readonly CompiledRule[], { isPrivate = false } = {}): boolean {
+/**
+ * Whether a rule allows a name, or has a secret for it: a credential that weir inserts into requests to that name. With
+ * `forPrivateAddress`, rules that allow only public addresses do not count, such as `weir.egress=*` (`PUBLIC_NAMES`).
+ */
+function isNameAllowed(
+  name: string,
+  rules: readonly CompiledRule[],
+  { forPrivateAddress = false } = {},
+): boolean {
   return rules.some(({ items, rule }) =>
     [
       ...items.egress.flatMap(({ verdict, peers }) =>
-        verdict === 'allow' && !(isPrivate && peers.isOnlyPublic) ? peers.names : [],
+        verdict === 'allow' && !(forPrivateAddress && peers.isOnlyPublic) ? peers.names : [],
       ),
       ...(rule.secret?.names ?? []),
-    ].some((selector) => !(isPrivate && selector === PUBLIC_NAMES) && selectsName(selector, name)),
+    ].some((selector) => !(forPrivateAddress && selector === PUBLIC_NAMES) && selectsName(selector, name)),
   );
 }
 
 /**
  * Returns whether a rule denies an address, but would not deny a synthetic one. That is a deny rule for a range other
- * than /0, or an exception of an allow rule for /0.
+ * than /0, or an allow rule for /0 that has the address in its `except` list.
  */
 function isDenied(address: string, rules: readonly CompiledRule[]): boolean {
   const contains = (cidr: string): boolean => cidrContains(parseCidr(cidr), address);
@@ -139,26 +153,26 @@ function isDenied(address: string, rules: readonly CompiledRule[]): boolean {
  */
 export class RealAddresses {
   /** The cached results, by server and name. */
-  readonly #kept = new Map<string, { addresses: string[]; until: number }>();
+  readonly #cache = new Map<string, { addresses: string[]; until: number }>();
   readonly #running = new Map<string, Promise<string[]>>();
 
   /** Resolves to no addresses if the server fails or is silent. Rejects if too many lookups are in progress. */
   async of(name: string, server: string): Promise<string[]> {
     const key = `${server} ${name}`;
-    const kept = this.#kept.get(key);
-    if (kept !== undefined && monotonicClock.now() < kept.until) return kept.addresses;
+    const cached = this.#cache.get(key);
+    if (cached !== undefined && monotonicClock.now() < cached.until) return cached.addresses;
     if (!this.#running.has(key) && this.#running.size >= MAX_RUNNING) throw new Error('too many lookups');
     const running = this.#running.get(key) ?? this.#start(key, name, server);
-    // If the last lookup found nothing, do not wait for the new one. So a silent server delays only the first query for a
-    // name.
-    return kept?.addresses.length === 0 ? [] : running;
+    // If the last lookup found nothing, do not wait for the new one. So a silent server delays only the first query for
+    // a name.
+    return cached?.addresses.length === 0 ? [] : running;
   }
 
   #start(key: string, name: string, server: string): Promise<string[]> {
     const running = lookUp(name, server).then((addresses) => {
       this.#running.delete(key);
-      if (this.#kept.size >= MAX_KEPT) this.#kept.clear();
-      this.#kept.set(key, { addresses, until: monotonicClock.now() + KEEP_MS });
+      if (this.#cache.size >= MAX_KEPT) this.#cache.clear();
+      this.#cache.set(key, { addresses, until: monotonicClock.now() + KEEP_MS });
       return addresses;
     });
     this.#running.set(key, running);

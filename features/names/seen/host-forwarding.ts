@@ -1,9 +1,12 @@
 /**
- * Finds the containers whose queries Docker forwards from the host's network namespace: since Docker 28, and to servers on
- * loopback addresses. The datapath sees neither these queries nor their answers.
+ * Helps `weir observe` to show each DNS query of a container exactly once.
  *
- * So for these containers, the flows of DNS queries come from copies of the answers of Docker's own server
- * (seen-queries.ts).
+ * Docker's DNS server forwards a query either through the container's interface, where weir's eBPF programs (the
+ * datapath) copy the answer, or from the host's network namespace, where they see nothing. It does the latter since
+ * Docker 28, and for servers on loopback addresses. This file finds the containers of the second kind. Only their
+ * queries are reported from copies of the answers that Docker's own server gives (seen-queries.ts).
+ *
+ * An endpoint is a container's interface on one network, and its `owner` is that container.
  */
 import type { Endpoint, Owner } from '../../../network/datapath/index.ts';
 import type { NamesOptions } from '../options.ts';
@@ -21,8 +24,9 @@ export class HostForwarding {
   }
 
   /**
-   * Returns the address under which to report an answer of Docker's server to the endpoint `id`. Returns undefined if
-   * the datapath has copied that answer too, and for the names of containers, which Docker does not forward.
+   * Returns the container address under which to report an answer that Docker's server gave to the endpoint `id`.
+   * Returns undefined if the datapath has also copied that answer at the interface, and for the names of containers,
+   * which Docker does not forward.
    */
   readonly clientOf: ClientOf = (id, name) => {
     const { datapath, files } = this.#options;

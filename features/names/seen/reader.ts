@@ -1,6 +1,7 @@
 /**
- * Reads the datapath's copies of DNS answers while the agent runs. They show the lookups that do not pass the agent's DNS
- * proxy; each answer repeats its query.
+ * Runs the background task that reads copies of DNS answers from a BPF ring buffer. Many lookups of containers never
+ * pass weir's DNS proxy, so weir's eBPF programs copy their answers, and `weir observe` can show them too. The answer
+ * is enough, because it repeats the question. seen-queries.ts decodes the copies.
  */
 import type { Subsystem, Task } from '../../../base/core/index.ts';
 import { RingBuffer } from '../../../base/kernel/index.ts';

@@ -1,10 +1,14 @@
 /**
- * Reports the answered DNS queries of containers, from the datapath's copies of answers and from the agent's own
- * servers.
+ * Reports each answered DNS query of a container once, so that `weir observe` can show it as a flow (one event), and
+ * can show names for the addresses of later connections.
  *
- * Each query becomes one flow. The datapath copies answers, and the queries that it drops, into a ring buffer. If the
- * agent answers in place of Docker's server, and Docker has forwarded the same query through the container's interface,
- * both see it. The list of recent queries detects that duplicate.
+ * The answers have two sources. The datapath (weir's eBPF programs) writes "copies" of answers into a ring buffer, and
+ * the agent (weir's daemon) passes in its "own": those that its DNS servers send. Both can see the same query: the
+ * agent answers in place of Docker's DNS server, passes the query on to Docker, and Docker forwards it through the
+ * container's interface. The list of recent queries detects that duplicate.
+ *
+ * The datapath also copies the queries that it drops. This file keeps their names, so that the event of the drop can
+ * show the name.
  */
 import { type api, TCP, UDP } from '../../../base/core/index.ts';
 import type { RingBuffer } from '../../../base/kernel/index.ts';
@@ -98,7 +102,7 @@ export class SeenQueries {
         protocol: protocol === TCP ? TCP : UDP,
         dns,
       };
-      if (endpoint === 0) this.#add(query);
+      if (endpoint === 0) this.#publishAndRemember(query);
       // A TCP segment can begin in the middle of a message, whose content the container may control.
       else this.#publish(protocol === UDP ? query : { ...query, isForgeable: true });
     });
@@ -113,7 +117,9 @@ export class SeenQueries {
     return name;
   }
 
-  /** Reports a response that the agent sends to a container: in the next `drain`, at the latest before the agent sleeps. */
+  /**
+   * Reports a response that the agent sends to a container: in the next `drain`, at the latest before the agent sleeps.
+   */
   report(response: Buffer, ends: QueryEnds): void {
     this.#defer({ time: Date.now(), response, ends, isOfDocker: false });
   }
@@ -141,8 +147,8 @@ export class SeenQueries {
     const dns = describeResponse(response);
     if (dns === undefined) return;
     const query = { time, client, server, protocol, dns };
-    if (!isOfDocker) return this.#add(query);
-    const forwarded = this.#recent.find((other) => isForwarded(query, other));
+    if (!isOfDocker) return this.#publishAndRemember(query);
+    const forwarded = this.#recent.find((other) => isDuplicate(query, other));
     if (forwarded === undefined) this.#publish(query);
     // Each copy hides only one answer, so it is marked as used.
     else forwarded.time = -Infinity;
@@ -159,7 +165,7 @@ export class SeenQueries {
   }
 
   /** Publishes a query, and remembers it to detect a duplicate. */
-  #add(query: SeenQuery): void {
+  #publishAndRemember(query: SeenQuery): void {
     const recent = (this.#recent[this.#next] ??= { time: -Infinity, client: '', name: '', type: '' });
     recent.time = query.time;
     recent.client = query.client.address;
@@ -172,7 +178,8 @@ export class SeenQueries {
 
 const queryKey = (time: bigint, address: string, port: number): string => `${time} ${address} ${port}`;
 
-function isForwarded({ time, client, dns }: SeenQuery, other: RecentQuery): boolean {
+/** Whether a recent query is the same one, as it was seen when Docker forwarded it. */
+function isDuplicate({ time, client, dns }: SeenQuery, other: RecentQuery): boolean {
   return (
     time - other.time < RECENT_MS &&
     client.address === other.client &&
