@@ -1,8 +1,12 @@
 /**
- * Adds traffic to the history's totals of its "edge": the combination of client, server, protocol, port and verdict.
- * Connections and bytes come from the datapath's counters; requests and denials come from flows. A flow arrives as its
- * `kind`, which similar flows share, and its `occurrence`, which has the time, path and latency. An edge's totals are a
- * `Row` of an `EdgeTable`.
+ * Counts this host's traffic for the history, from which `weir top` and `weir ui` show who has talked to whom. The
+ * history keeps only totals for each "edge": a combination of client, server, protocol, port and verdict (allowed,
+ * denied, or audited: denied by the rules, but not enforced). This file finds the edge to which traffic belongs, and
+ * adds to its `Row` in an `EdgeTable`.
+ *
+ * Connections and bytes come from the counters of the datapath, weir's eBPF programs (`addTraffic`). Requests and
+ * denials come from flows: events that each report one packet or request (`addFlow`). A flow arrives in two parts: its
+ * `kind`, which similar flows share, and its `occurrence`, which has the time, the HTTP path and the latency.
  */
 import { ABSENCE_DROP_REASONS, type api } from '../../base/core/index.ts';
 import { CtState } from '../../bpf/index.ts';
@@ -38,7 +42,9 @@ type Ends = Pick<FlowKind, 'source' | 'destination' | 'protocol'>;
 const WORLD = outside('world');
 /** Multicast and unspecified addresses, which are not servers. */
 const GROUP_ADDRESS = /^(ff|2(2[4-9]|3\d)\.|::$|$)/;
-/** The codes with which the proxies deny a request: HTTP's 403, and Kafka's codes for topics, groups and the cluster. */
+/**
+ * The codes with which the proxies deny a request: HTTP's 403, and Kafka's codes for topics, groups and the cluster.
+ */
 const REFUSALS = new Set([403, 29, 30, 31]);
 
 /**
@@ -63,8 +69,8 @@ function isError({ request }: FlowKind): boolean {
 }
 
 /**
- * Returns the cause under which denials are grouped. Requests that differ only in numbers and in the query have the same
- * cause.
+ * Returns the cause under which denials are grouped. Requests that differ only in numbers and in the query have the
+ * same cause.
  */
 function denialCause({ reasonCode, direction, request }: FlowKind, path = ''): string {
   const packet = `${reasonCode} ${direction}`;
@@ -76,7 +82,7 @@ function denialCause({ reasonCode, direction, request }: FlowKind, path = ''): s
 const destinationName = ({ dnsNames, ip }: api.FlowPeer): string => dnsNames?.[0] ?? ip;
 
 /** Whether a peer is on another host of this cluster, which counts the same traffic too. */
-function isElsewhere(peer: api.FlowPeer): boolean {
+function isOnOtherHost(peer: api.FlowPeer): boolean {
   if (peer.cluster !== undefined) return false;
   return peer.endpointId === undefined && (isContainer(peer) || peer.labels.includes('reserved:remote-node'));
 }
@@ -113,9 +119,10 @@ export class EdgeCounter {
   addFlow(kind: FlowKind, occurrence: Occurrence): void {
     const verdict = edgeVerdict(kind);
     if (verdict === 'allowed' && kind.type !== 'drop' && !hasRequest(kind)) return;
-    const hasOwnCause = verdict !== 'allowed' && occurrence.path !== undefined;
+    const causeDependsOnPath = verdict !== 'allowed' && occurrence.path !== undefined;
+    // Denied requests of one kind can differ in their path, and so in their row. The cache cannot be used for them.
     let row = this.#rows.get(kind);
-    if (hasOwnCause || (row === undefined && !this.#rows.has(kind)))
+    if (causeDependsOnPath || (row === undefined && !this.#rows.has(kind)))
       this.#rows.set(kind, (row = this.#findRow(this.#edgeOfFlow(kind, verdict, occurrence.path))));
     if (row === undefined) return;
     if (verdict !== 'allowed') this.#newest.set(row, [kind, occurrence]);
@@ -137,6 +144,10 @@ export class EdgeCounter {
     return edge && this.#tableOf(edge.verdict).rowOf(edgeKey(edge));
   }
 
+  /**
+   * Returns the edge of a flow, with the cause if it is a denial. Returns undefined for replies, and for what another
+   * host counts.
+   */
   #edgeOfFlow(kind: FlowKind, verdict: Verdict, path: string | undefined): EdgeKey | undefined {
     const { request, dnsName, ctState } = kind;
     if (ctState === 'reply' || ctState === 'related') return undefined;
@@ -153,21 +164,23 @@ export class EdgeCounter {
   }
 
   /**
-   * Returns the edge of a flow; undefined if this host does not count it. `site` is the server name from TLS, which names
-   * an external server. `side` says which end is on this host if the other host counts the same traffic.
+   * Returns the edge between two peers; undefined if this host does not count it. `serverName` is the name from TLS,
+   * which names an external server. If another host counts the same traffic, the edge's `side` says which end is on
+   * this host, so that the totals of both hosts are not added up (merge-edges.ts).
    */
-  #findEdge({ source, destination, protocol }: Ends, verdict: Verdict, site = ''): EdgeKey | undefined {
+  #findEdge({ source, destination, protocol }: Ends, verdict: Verdict, serverName = ''): EdgeKey | undefined {
     if (GROUP_ADDRESS.test(destination.ip)) return undefined;
     const client = this.#endKey(source) ?? WORLD;
-    const server = this.#endKey(destination) ?? outside(site || destinationName(destination));
+    const server = this.#endKey(destination) ?? outside(serverName || destinationName(destination));
     const edge = { client, server, verdict, protocol, port: String(destination.port ?? ''), cause: '' };
     // Only one host denies a packet or request, so it cannot be counted twice.
     if (verdict === 'denied') return { ...edge, side: '' };
-    if (!isElsewhere(destination)) return { ...edge, side: isElsewhere(source) ? 'server' : '' };
+    if (!isOnOtherHost(destination)) return { ...edge, side: isOnOtherHost(source) ? 'server' : '' };
     // If this host only relays an external client, the backend's host counts it.
     return client === WORLD ? undefined : { ...edge, side: 'client' };
   }
 
+  /** Returns the text that stands for a host, service or container in an edge; undefined for an external peer. */
   #endKey(peer: api.FlowPeer): string | undefined {
     const { node, nodeAt } = this.#options;
     if (peer.labels.includes('reserved:host')) return endText({ kind: 'host', name: node });
@@ -176,6 +189,7 @@ export class EdgeCounter {
   }
 }
 
+/** Adds one flow to the totals of its edge: as a drop, or as a request with its error and latency. */
 function count(totals: number[], kind: FlowKind, verdict: Verdict, { time, latencyMs }: Occurrence): void {
   totals[Column.lastSeen] = Math.max(totals[Column.lastSeen]!, Math.floor(Number(time) / 1e6));
   if (!hasRequest(kind)) {

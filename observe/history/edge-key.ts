@@ -1,7 +1,11 @@
 /**
- * Encodes the ends of an edge, and the key that identifies an edge, as text. Files and other hosts use the same form. An
- * edge is a combination of client, server, port and verdict, for which traffic is summed. For example, the service `web`
- * of the project `shop` is the end "service\nweb\nshop". A key is seven such parts, separated by tabs.
+ * Encodes the keys under which the history sums up traffic for `weir top` and `weir ui`. The history has totals for
+ * each "edge": a combination of client, server, protocol, port and verdict. The client and the server are its "ends".
+ * An end is a service, a container, a host or something outside, so all replicas of a service count as one.
+ *
+ * Ends and keys are text, which files and other hosts use too. An end is its kind, name, project and cluster on
+ * separate lines, the last two only if needed. For example, the service `web` of the Compose project `shop` is
+ * "service\nweb\nshop". A key is the seven fields of `EdgeKey`, separated by tabs.
  */
 import type { api } from '../../base/core/index.ts';
 import { NETWORK_LABEL, POD_NAMESPACE_LABEL, WORKLOAD_LABEL } from '../../base/identity/index.ts';
@@ -17,16 +21,20 @@ export interface EdgeKey {
   client: string;
   server: string;
   verdict: api.Edge['verdict'];
-  /** Which end is on the host that has counted it, if another host may count it too. */
+  /**
+   * If another host may count the same traffic: which end is on the host that has counted this edge. Otherwise empty.
+   */
   side: 'client' | 'server' | '';
   protocol: string;
   /** The server's port; empty if there is none. */
   port: string;
-  /** The reason and the request of a denial. */
+  /** For a denial: its reason and the denied request. Otherwise empty. */
   cause: string;
 }
 
-/** Shortens a text and replaces its control characters, which separate the parts of a key. Containers choose most texts. */
+/**
+ * Shortens a text and replaces its control characters, which separate the parts of a key. Containers choose most texts.
+ */
 export function plain(text: string): string {
   return text.slice(0, MAX_TEXT).replace(/\p{Cc}/gu, '\ufffd');
 }
@@ -35,7 +43,10 @@ export function endText({ kind, name, project }: api.EdgeEnd): string {
   return project === undefined ? `${kind}\n${plain(name)}` : `${kind}\n${plain(name)}\n${plain(project)}`;
 }
 
-/** Returns the text of the same end in another cluster. Its name is the fourth line, so the project may be empty. */
+/**
+ * Returns the text of an end that is in another weir cluster, or the end unchanged without `cluster`. The cluster's
+ * name is the fourth line, so the project may be empty.
+ */
 export function endIn(end: string, cluster: string | undefined): string {
   if (cluster === undefined) return end;
   const [kind, name, project = ''] = end.split('\n');
@@ -65,8 +76,8 @@ export function edgeKey({ client, server, verdict, side, protocol, port, cause }
 }
 
 /**
- * Reverses `edgeKey`. It avoids `split`, which enters each part into V8's table of strings and so takes several times as
- * long.
+ * Reverses `edgeKey`. It avoids `split`, which enters each part into V8's table of strings and so takes several times
+ * as long.
  */
 export function parseKey(key: string): EdgeKey {
   let end = -1;
@@ -91,6 +102,7 @@ function serviceEnd(service: string, project: string | undefined, isStack: boole
   return endText({ kind: 'service', name: isStack ? service.replace(`${project}_`, '') : service, project });
 }
 
+/** Returns the end for a service or container, as the connections that are kept for suggested rules describe it. */
 export function endOfNamed({ subject, isService, project, selector, cluster }: Named): string {
   return endIn(
     isService ? serviceEnd(subject, project, STACK_LABEL in selector) : containerEnd(subject),
@@ -107,6 +119,7 @@ function containerEnd(fullName: string): string {
 /** Caches the service's end by list of labels, which all flows of a container share. */
 const services = new WeakMap<readonly string[], string | undefined>();
 
+/** Returns the end for the Compose service, Swarm service or Kubernetes workload that a container's labels name. */
 function labelledService(labels: readonly string[]): string | undefined {
   if (services.has(labels)) return services.get(labels);
   const valueOf = (key: string): string | undefined =>
@@ -126,7 +139,8 @@ export function isContainer({ labels }: api.FlowPeer): boolean {
 }
 
 /**
- * Returns the end for a flow's peer: its service if it has one, else its container. Returns undefined for any other peer.
+ * Returns the end for a flow's peer: its service if it has one, else its container. Returns undefined for any other
+ * peer.
  */
 export function endOfPeer(peer: api.FlowPeer): string | undefined {
   const service = labelledService(peer.labels);

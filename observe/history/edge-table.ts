@@ -1,8 +1,11 @@
 /**
- * Holds the totals of edges in one period, in a limited number of rows. When a limit is reached, an edge is counted in a
- * less specific row (without its cause, port, server or client), so that the sums stay correct. An edge is a
- * combination of client, server, port and verdict, for which traffic is summed. A period is the span of time that one
- * table or file of totals covers.
+ * A table of traffic totals for one span of time (a period), from which `weir top` and `weir ui` show who has talked to
+ * whom. It has one row for each "edge": a combination of client, server, protocol, port and verdict, and for a denial
+ * also its cause. The row's key encodes these (edge-key.ts).
+ *
+ * Containers can cause any number of edges, so the rows are limited. When a limit is reached, traffic is not discarded,
+ * but counted in a less specific row: without its cause, port, server or client. So the sums stay correct. For example,
+ * a port scan gets rows for its first 100 ports, and one row without a port for all the rest.
  */
 import { clusterOfEnd, edgeKey, endIn, endText, OTHER, parseKey, TAB } from './edge-key.ts';
 
@@ -11,10 +14,12 @@ export const Column = {
   /** The time in milliseconds since 1970. */
   lastSeen: 0,
   maxLatencyMs: 1,
+  /** Attempts to connect, and how many of them the server has accepted or refused. */
   opened: 2,
   accepted: 3,
   refused: 4,
   drops: 5,
+  /** Bytes that the client has sent and received. */
   sent: 6,
   received: 7,
   requests: 8,
@@ -43,10 +48,10 @@ const CLIENT_SHARE = 0.1;
 const CLUSTER_SHARE = 0.25;
 const OTHER_CONTAINERS = endText({ kind: 'container', name: 'other' });
 
-/** Merges the totals `more` into `sum`. */
-export function addTotals(sum: number[], more: readonly number[]): void {
-  for (let at = 0; at < FIRST_SUM; at++) sum[at] = Math.max(sum[at]!, more[at] ?? 0);
-  for (let at = FIRST_SUM; at < COLUMNS; at++) sum[at]! += more[at] ?? 0;
+/** Merges the totals `added` into `sum`. */
+export function addTotals(sum: number[], added: readonly number[]): void {
+  for (let at = 0; at < FIRST_SUM; at++) sum[at] = Math.max(sum[at]!, added[at] ?? 0);
+  for (let at = FIRST_SUM; at < COLUMNS; at++) sum[at]! += added[at] ?? 0;
 }
 
 /** Stores a flow in a row if it is the newest. Call it before the totals of the flow's period are added. */
@@ -78,9 +83,12 @@ export class EdgeTable {
 
   /** Returns the row in which an edge is counted. */
   rowOf(key: string): Row {
-    return this.#rows.get(key) ?? this.#admit(this.#ofClusters.size === 0 ? key : this.#withinShare(key));
+    return (
+      this.#rows.get(key) ?? this.#admit(this.#ofClusters.size === 0 ? key : this.#withinClusterLimit(key))
+    );
   }
 
+  /** Adds the rows of another table or file to this one. */
   merge(rows: Iterable<Row>): void {
     for (const [key, totals, flow] of rows) {
       const row = this.rowOf(key);
@@ -89,8 +97,11 @@ export class EdgeTable {
     }
   }
 
-  /** Returns the key without its ends if the cluster of the client has used up its share. */
-  #withinShare(key: string): string {
+  /**
+   * If the client is in another cluster that has used up `CLUSTER_SHARE`, returns the key of that cluster's row for all
+   * other traffic. Otherwise returns the key unchanged.
+   */
+  #withinClusterLimit(key: string): string {
     const cluster = clusterOfEnd(key.slice(0, key.indexOf(TAB)));
     if (cluster === undefined) return key;
     if ((this.#ofClusters.get(cluster) ?? 0) < this.#capacity * CLUSTER_SHARE) return key;
@@ -104,8 +115,8 @@ export class EdgeTable {
     const pair = wanted.slice(0, wanted.indexOf(TAB, afterClient + 1));
     const [client, server] = [wanted.slice(0, afterClient), pair.slice(afterClient + 1)];
     const counts = this.#counts.get(client) ?? { rows: 0, servers: new Map<string, number>() };
-    const ofPair = counts.servers.get(server) ?? 0;
-    const key = this.#fitting(wanted, counts.rows, ofPair);
+    const pairRows = counts.servers.get(server) ?? 0;
+    const key = this.#keyWithinLimits(wanted, counts.rows, pairRows);
     const known = this.#rows.get(key);
     if (known !== undefined) return known;
     const row: Row = [key, noTotals()];
@@ -113,20 +124,20 @@ export class EdgeTable {
     if (counts.rows++ === 0 && this.size <= this.#capacity) this.#counts.set(client, counts);
     const cluster = clusterOfEnd(client);
     if (cluster !== undefined) this.#ofClusters.set(cluster, (this.#ofClusters.get(cluster) ?? 0) + 1);
-    if (key.startsWith(pair)) counts.servers.set(server, ofPair + 1);
+    if (key.startsWith(pair)) counts.servers.set(server, pairRows + 1);
     return row;
   }
 
   /**
-   * Returns the key, made less specific as the limits require. The numbers are the rows of its client, and of that client
-   * with its server.
+   * Returns the key, made less specific as the limits require. `clientRows` is the number of rows that its client has,
+   * and `pairRows` the number between that client and its server.
    */
-  #fitting(key: string, ofClient: number, ofPair: number): string {
-    const [isFull, hasMany] = [this.size >= this.#capacity, ofClient >= this.#capacity * CLIENT_SHARE];
-    if (!isFull && !hasMany && ofPair < MAX_CAUSES) return key;
+  #keyWithinLimits(key: string, clientRows: number, pairRows: number): string {
+    const [isFull, isClientFull] = [this.size >= this.#capacity, clientRows >= this.#capacity * CLIENT_SHARE];
+    if (!isFull && !isClientFull && pairRows < MAX_CAUSES) return key;
     const edge = { ...parseKey(key), cause: '' };
     if (isFull) return edgeKey({ ...edge, client: OTHER, server: OTHER, port: '' });
-    if (hasMany) return edgeKey({ ...edge, server: OTHER, port: '' });
-    return edgeKey(ofPair < MAX_PORTS ? edge : { ...edge, port: '' });
+    if (isClientFull) return edgeKey({ ...edge, server: OTHER, port: '' });
+    return edgeKey(pairRows < MAX_PORTS ? edge : { ...edge, port: '' });
   }
 }

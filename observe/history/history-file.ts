@@ -1,9 +1,11 @@
 /**
- * Reads and writes the files of the history. A file has a line of JSON (`content`), which includes the version of its
- * format, and may have binary data after it (`rest`). It is compressed with gzip, whose checksum shows damage.
+ * Reads and writes the files in which weir keeps its history of traffic across restarts. A file has a line of JSON
+ * (`content`), which includes the version of its format, and may have binary data after it (`rest`). It is compressed
+ * with gzip, whose checksum shows damage.
  *
- * That checksum covers the unpacked bytes, and computing it takes half as long as unpacking them. So the gzip header has
- * a second one, of the far fewer packed bytes. A file in which that is missing or wrong is left to gzip's own check.
+ * A query for weeks reads many files, so reading must be fast. gzip's checksum covers the unpacked bytes, and computing
+ * it takes half as long as unpacking them. So this file puts a second checksum, of the far fewer packed bytes, into the
+ * gzip header. If that one matches, gzip's own check is skipped. If it is missing or wrong, gzip's check decides.
  */
 import { readFile } from 'node:fs/promises';
 import { promisify } from 'node:util';
@@ -62,8 +64,8 @@ function headerFor(body: Buffer): Buffer {
 }
 
 /**
- * Unpacks a file, in one chunk if its trailer has the right size. That chunk needs no copy, and the thread that fills it
- * never waits for the event loop.
+ * Unpacks a file, in one chunk if its trailer has the right size. That chunk needs no copy, and the thread that fills
+ * it never waits for the event loop.
  */
 async function unpack(packed: Buffer): Promise<Buffer> {
   // The last four bytes of a gzip file are its uncompressed size.
@@ -77,8 +79,8 @@ async function unpack(packed: Buffer): Promise<Buffer> {
 }
 
 /**
- * Frees the memory of a large buffer at once. V8 collects the whole heap when the memory of buffers has grown by a certain
- * amount, which would happen every few files. It does nothing on Node.js 20, which lacks `transfer`.
+ * Frees the memory of a large buffer at once. V8 collects the whole heap when the memory of buffers has grown by a
+ * certain amount, which would happen every few files. It does nothing on Node.js 20, which lacks `transfer`.
  */
 export function free(memory: ArrayBufferLike & { transfer?: (length: number) => unknown }): void {
   if (memory.byteLength >= LARGE_BYTES) memory.transfer?.(0);

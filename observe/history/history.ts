@@ -1,12 +1,16 @@
 /**
- * Keeps what the containers of this host have done, across restarts: the totals of each edge (client, server, port and
- * verdict), the connections for suggested rules, and the time that both cover.
+ * Keeps the history of this host's traffic across restarts, so that users can see later who has talked to whom. It has
+ * three parts:
+ * - For `weir top` and `weir ui`, the totals of each "edge": a combination of client, server, port and verdict.
+ * - For suggesting rules, the distinct connections that were seen (`ConnectionLog`), which this file only saves and
+ *   loads.
+ * - The timeline: when the history begins, and where it has gaps.
  *
  * Weeks of traffic must fit in a fixed size, while `weir top` needs the last few seconds. So totals are counted in a
- * small table in memory, which is replaced every few seconds (`Periods`). About once a minute, the finished tables are
- * written as one file, and older files are merged into longer periods (period-files.ts). Allowed and denied edges have
- * separate folders and size limits, so that neither can displace the other. A disk failure loses history and shows in
- * the status; no call rejects because of it.
+ * small table in memory, which `turn` replaces every few seconds. The span of time that a table or file covers is its
+ * "period". About once a minute, the finished tables are written as one file, and older files are merged into longer
+ * periods (period-files.ts). Allowed and denied edges have separate folders and size limits, so that neither can
+ * displace the other. A disk failure loses history and shows in the status; no call rejects because of it.
  *
  * For example, `weir top --since 1h` adds up the tables in memory and each file whose period ends within the last hour.
  * If the agent was stopped for five minutes of that hour, the timeline reports a gap.
@@ -38,13 +42,20 @@ const [MINUTE, DAY] = [60_000, 86_400_000];
  * For each folder, its fraction of the size limit and the most rows in one file. The remaining size is for the
  * connections.
  */
-const ROOM = { allowed: { share: 0.65, capacity: 50_000 }, denied: { share: 0.25, capacity: 10_000 } };
+const FOLDER_LIMITS = {
+  allowed: { share: 0.65, capacity: 50_000 },
+  denied: { share: 0.25, capacity: 10_000 },
+};
 /** The shortest time between two writes of an idle host. */
 const IDLE_MS = 10 * MINUTE;
-/** The connections file is rewritten as a whole, so the pause between writes grows by a minute for each 2,000 entries. */
+/**
+ * The connections file is rewritten as a whole, so the pause between writes grows by a minute for each 2,000 entries.
+ */
 const CONNECTIONS_A_MINUTE = 2_000;
-/** After the clock jumps a day ahead, nothing expires for this many saves (about a day), because the clock may be wrong. */
-const DOUBTFUL_SAVES = 1_440;
+/**
+ * After the clock jumps a day ahead, nothing expires for this many saves (about a day), because the clock may be wrong.
+ */
+const SAVES_WITHOUT_EXPIRY = 1_440;
 /** How long the status names a damaged file. */
 const DAMAGE_MS = 10 * MINUTE;
 
@@ -55,7 +66,7 @@ export interface HistoryOptions extends EdgeCounterOptions {
   connections: ConnectionLog;
   /** Returns the function that gives connections their DNS names, as they are known now. */
   withNames: () => WithNames;
-  /** Returns what the datapath has counted since the last call. */
+  /** Returns what weir's eBPF programs (the datapath) have counted since the last call. */
   takeTraffic: () => readonly Traffic[];
   now: () => number;
   log: Log;
@@ -71,9 +82,9 @@ export class History {
   readonly #lock = new KeyedLock();
   /** For each file, the change counter that it contains, and the last time at which it was up to date. */
   readonly #saved = { connections: { changes: 0, at: 0, bytes: 0 }, timeline: { changes: -1, at: 0 } };
-  /** The last attempt to save. */
-  #last = { at: 0, size: 0, hadDenials: false };
-  #doubtfulSaves = 0;
+  /** The last attempt to save: its time, the number of connections then, and whether there were denials to write. */
+  #lastSave = { at: 0, size: 0, hadDenials: false };
+  #savesWithoutExpiry = 0;
   #isOpen = false;
   #writeProblem: string | undefined;
   #damage: { message: string; at: number } | undefined;
@@ -81,9 +92,9 @@ export class History {
   constructor(options: HistoryOptions) {
     const { folder, limitBytes, connections } = (this.#options = options);
     const now = (this.#saved.connections.at = options.now());
-    const periodsOf = (name: keyof typeof ROOM): Periods => {
-      const { share, capacity } = ROOM[name];
-      const onLost = this.#lost.bind(this);
+    const periodsOf = (name: keyof typeof FOLDER_LIMITS): Periods => {
+      const { share, capacity } = FOLDER_LIMITS[name];
+      const onLost = this.#recordLostFile.bind(this);
       return new Periods(
         { folder: join(folder, name), limitBytes: limitBytes * share, capacity, onLost },
         now,
@@ -101,7 +112,7 @@ export class History {
     connections.onMissed.add(() => this.missed());
   }
 
-  /** Reads what earlier agents have written. If that fails, `save` tries again. */
+  /** Reads what weir has written before its restart. If that fails, `save` tries again. */
   open(): Promise<void> {
     return this.#onDisk(async () => {});
   }
@@ -112,7 +123,9 @@ export class History {
     this.#timeline.add({ start: now - 1_000, end: now + 1_000, reason: 'overload' });
   }
 
-  /** Adds the datapath's counters to the totals. Call it while the containers that have just stopped still have names. */
+  /**
+   * Adds the datapath's counters to the totals. Call it while the containers that have just stopped still have names.
+   */
   collect(): void {
     const now = this.#options.now();
     for (const traffic of this.#options.takeTraffic()) this.counter.addTraffic(traffic, now);
@@ -126,17 +139,17 @@ export class History {
   }
 
   /**
-   * Whether to save now. That is so once a minute, and earlier for things that a power failure should not lose: the first
-   * denial after a save without any, or a new kind of connection while the log is small.
+   * Whether to save now. That is so once a minute, and earlier for things that a power failure should not lose: the
+   * first denial after a save without any, or a new kind of connection while the log is small.
    */
   get isDue(): boolean {
-    const { at, size, hadDenials } = this.#last;
+    const { at, size, hadDenials } = this.#lastSave;
     const { connections, now } = this.#options;
-    const hasNews = connections.size > size && connections.size < CONNECTIONS_A_MINUTE;
+    const hasNewConnections = connections.size > size && connections.size < CONNECTIONS_A_MINUTE;
     return (
       (this.#saved.timeline.at === 0 && this.#writeProblem === undefined) ||
       Math.abs(now() - at) >= MINUTE ||
-      hasNews ||
+      hasNewConnections ||
       (!hadDenials && this.#denied.hasUnwritten)
     );
   }
@@ -146,9 +159,13 @@ export class History {
     return this.#onDisk(async () => {
       if (isLast) this.turn();
       const now = this.#options.now();
-      const hasJumped = this.#last.at > 0 && now - this.#last.at > DAY;
-      this.#doubtfulSaves = hasJumped ? DOUBTFUL_SAVES : Math.max(0, this.#doubtfulSaves - 1);
-      this.#last = { at: now, size: this.#options.connections.size, hadDenials: this.#denied.hasUnwritten };
+      const hasJumped = this.#lastSave.at > 0 && now - this.#lastSave.at > DAY;
+      this.#savesWithoutExpiry = hasJumped ? SAVES_WITHOUT_EXPIRY : Math.max(0, this.#savesWithoutExpiry - 1);
+      this.#lastSave = {
+        at: now,
+        size: this.#options.connections.size,
+        hadDenials: this.#denied.hasUnwritten,
+      };
       // Prune first, because that makes room on a full disk.
       if (!isLast) await this.#prune(now);
       const written = [await this.#denied.write(), await this.#allowed.write()];
@@ -185,8 +202,8 @@ export class History {
   }
 
   /**
-   * Returns the newest `count` stored denials in a time span that match, oldest first. Each edge stores one for each
-   * period.
+   * Returns the newest `count` stored denials in a time span that match, oldest first. These are only examples: each
+   * denied edge stores one event (flow) for each period, its newest.
    */
   denials({ start, end }: Span, count: number, matches: (flow: api.Flow) => boolean): Promise<api.Flow[]> {
     return this.#lock.run('', async () => {
@@ -230,7 +247,9 @@ export class History {
     return join(this.#options.folder, `${name}${SUFFIX}`);
   }
 
-  /** Runs `work` under the lock, after the files have been loaded. A failure goes to the status, and does not reject. */
+  /**
+   * Runs `work` under the lock, after the files have been loaded. A failure goes to the status, and does not reject.
+   */
   #onDisk(work: () => Promise<void>): Promise<void> {
     const { folder, log } = this.#options;
     return this.#lock.run('', async () => {
@@ -264,26 +283,27 @@ export class History {
         free(rest.buffer);
         use(content as never);
       } catch (error) {
-        this.#lost({ start: this.#timeline.started, end }, this.#filePath(name), error);
+        this.#recordLostFile({ start: this.#timeline.started, end }, this.#filePath(name), error);
       }
     };
     await load('timeline', (saved: SavedTimeline) => {
       this.#timeline.restore(saved, end);
-      this.#last.at = saved.savedUntil;
+      this.#lastSave.at = saved.savedUntil;
     });
     await load('connections', (saved: SavedConnections) => connections.restore(saved));
   }
 
   /** Records a gap for a file that cannot be read. */
-  #lost(span: Span, path: string, error: unknown): void {
+  #recordLostFile(span: Span, path: string, error: unknown): void {
     const message = `cannot read ${path}, so the history has a gap: ${describeError(error)}`;
     if (message !== this.#damage?.message) this.#options.log.warn(message);
     this.#damage = { message, at: this.#options.now() };
     this.#timeline.add({ ...span, reason: 'lost' });
   }
 
+  /** Deletes what is older than `days`, unless the clock has recently jumped, and what exceeds the size limits. */
   async #prune(now: number): Promise<void> {
-    const since = this.#doubtfulSaves > 0 ? 0 : this.#expiry(now).since;
+    const since = this.#savesWithoutExpiry > 0 ? 0 : this.#expiry(now).since;
     for (const { files } of [this.#allowed, this.#denied])
       this.#timeline.evictedUntil = Math.max(this.#timeline.evictedUntil, (await files.prune(since)) ?? 0);
     this.#timeline.expire(since);
@@ -312,6 +332,7 @@ export class History {
   }
 }
 
+/** Returns the other end of a connection, as the key of an edge has it: a container, this host or an external name. */
 function peerEnd({ other, peer, serverName }: SeenConnection, node: string): string {
   if (other !== undefined) return endOfNamed(other);
   if (peer === 'host') return endText({ kind: 'host', name: node });
@@ -327,8 +348,8 @@ export function requestPatterns(seen: readonly SeenConnection[], node: string): 
     const { direction, other, port, requests: { http = [], kafka = [] } = {} } = each;
     // Requests between containers are kept for both ends, so use only the client's.
     if (direction === 'ingress' && other !== undefined) return [];
-    const [own, peer] = [endOfNamed(each), peerEnd(each, node)];
-    const [client, server] = direction === 'egress' ? [own, peer] : [peer, own];
+    const [local, peer] = [endOfNamed(each), peerEnd(each, node)];
+    const [client, server] = direction === 'egress' ? [local, peer] : [peer, local];
     const texts = [
       ...http.map(({ method = '', path = '' }) => `${method} ${path}`.trim()),
       ...kafka.map(({ role, apiKey = '', topic = '' }) => `${role ?? apiKey} ${topic}`.trim()),
@@ -338,7 +359,7 @@ export function requestPatterns(seen: readonly SeenConnection[], node: string): 
 }
 
 /** A table in memory, and the time at which its period began. */
-interface Open {
+interface MemoryPeriod {
   start: number;
   table: EdgeTable;
 }
@@ -350,23 +371,27 @@ export interface Totals {
 }
 
 /**
- * The totals of either the allowed or the denied edges through time: the last seconds and the last minute in memory, the
- * rest in files.
+ * The totals of either the allowed or the denied edges through time: the last seconds and the last minute in memory,
+ * the rest in files.
  */
 export class Periods {
   readonly files: PeriodFiles;
   readonly #capacity: number;
   /** The table in which edges are counted now. */
-  #current: Open;
+  #current: MemoryPeriod;
   /** The previous table. Its totals are also in `#unwritten`, or in a file. */
-  #previous: Open;
+  #previous: MemoryPeriod;
   /** The sum of the finished tables that are not in a file yet. */
-  #unwritten: Open;
+  #unwritten: MemoryPeriod;
 
   constructor(options: PeriodFilesOptions, now: number) {
     this.files = new PeriodFiles(options);
     this.#capacity = options.capacity;
-    [this.#current, this.#previous, this.#unwritten] = [this.#open(now), this.#open(now), this.#open(now)];
+    [this.#current, this.#previous, this.#unwritten] = [
+      this.#newPeriod(now),
+      this.#newPeriod(now),
+      this.#newPeriod(now),
+    ];
   }
 
   get table(): EdgeTable {
@@ -384,13 +409,15 @@ export class Periods {
   /** Begins a new table. Call it every few seconds. */
   turn(now: number): void {
     this.#unwritten.table.merge(this.table.rows());
-    [this.#previous, this.#current] = [this.#current, this.#open(now)];
+    [this.#previous, this.#current] = [this.#current, this.#newPeriod(now)];
   }
 
-  /** Writes the totals up to the last `turn`, and returns whether there were any. If it rejects, they stay in memory. */
+  /**
+   * Writes the totals up to the last `turn`, and returns whether there were any. If it rejects, they stay in memory.
+   */
   async write(): Promise<boolean> {
     const [written, end] = [this.#unwritten, this.#current.start];
-    this.#unwritten = this.#open(end);
+    this.#unwritten = this.#newPeriod(end);
     if (written.table.size === 0) return false;
     try {
       await this.files.add({ start: Math.min(written.start, end - 1), end }, written.table.rows());
@@ -413,14 +440,16 @@ export class Periods {
     return { start: Math.min(before.start, spans.at(-1)?.start ?? time, time), rows: table.rows() };
   }
 
-  /** Yields the rows of each period that ends after a time, the newest first. Do not call it while `write` is running. */
+  /**
+   * Yields the rows of each period that ends after a time, the newest first. Do not call it while `write` is running.
+   */
   async *each(time: number, now: number): AsyncGenerator<Iterable<Row>> {
     const spans = this.files.after(time, now);
     yield* [this.table.rows(), this.#unwritten.table.rows()];
     yield* this.files.read(spans);
   }
 
-  #open(start: number): Open {
+  #newPeriod(start: number): MemoryPeriod {
     return { start, table: new EdgeTable(this.#capacity * MEMORY_SHARE) };
   }
 }

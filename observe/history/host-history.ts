@@ -1,12 +1,14 @@
 /**
- * The part of the history that one host contributes to a query. merge-edges.ts joins those of all hosts.
- *
- * `Patterns` has request patterns such as `GET /users/[0-9]+` for one "link": a client, server, protocol and port
- * (`linkKey`).
+ * The answer that one host gives when `weir top` or `weir ui` requests the totals of past traffic. Each host counts its
+ * own traffic, and merge-edges.ts joins the answers of all hosts.
  */
 import type { Row } from './edge-table.ts';
 import type { CoveredTime } from './timeline.ts';
 
+/**
+ * The patterns of the requests that were seen, such as `GET /users/[0-9]+`, for one "link": a client, server, protocol
+ * and port, as `linkKey` encodes them.
+ */
 export type Patterns = [link: string, patterns: string[]];
 
 /** The answer of one host. */

@@ -1,6 +1,8 @@
 /**
- * Merges the totals of several hosts into one list of edges. An edge is a combination of client, server, port and
- * verdict, for which traffic is summed.
+ * Merges the traffic totals of all hosts into the one list of edges that `weir top` and `weir ui` show. An "edge" is a
+ * combination of client, server, protocol, port and verdict, for which traffic is summed. The client and the server are
+ * its "ends". A "link" is the same without the verdict, so it has up to three edges: allowed, denied and audited
+ * (denied by the rules, but not enforced).
  *
  * Traffic between two hosts is counted by both, so adding their rows would count it twice. Each row therefore records
  * whether its host had the client or the server. For each group of columns, the side with the larger count is used. The
@@ -52,7 +54,10 @@ export function linkKey({
 
 const UNNAMED = endText({ kind: 'container', name: '(unnamed)' });
 
-/** Looks up the parts of an edge. Many edges share an end, and also a time, because traffic is collected for all at once. */
+/**
+ * Looks up the parts of an edge. Many edges share an end, and also a time, because traffic is collected for all at
+ * once.
+ */
 interface Lookups {
   endOf: (text: string) => api.EdgeEnd;
   timeOf: (ms: number) => string;
@@ -68,9 +73,10 @@ function endJoiner(running: ReadonlySet<string>, { endOf }: Lookups): (end: stri
   });
 }
 
+/** Groups the rows of all hosts by their client. */
 function* rowsByClient(
   hosts: readonly Pick<HostHistory, 'rows'>[],
-  join: (end: string) => string,
+  joinUnnamed: (end: string) => string,
 ): Steps<Map<string, Row[]>> {
   const clients = new Map<string, Row[]>();
   // Most rows have the client of the row before, and comparing is faster than looking up.
@@ -79,7 +85,7 @@ function* rowsByClient(
     yield* eachInSteps(rows, (row) => {
       const client = clientInKey(row[0]);
       if (last?.client !== client) {
-        const joined = join(client);
+        const joined = joinUnnamed(client);
         last = { client, rows: clients.get(joined) ?? [] };
         clients.set(joined, last.rows);
       }
@@ -89,19 +95,20 @@ function* rowsByClient(
 }
 
 /**
- * Returns the links of a client with their names, sorted by these. It sorts the rows instead of using a map, because V8
- * copies each key of a map into its table of strings, from which only a full garbage collection removes it.
+ * Groups the rows of one client into links, and returns each with its `linkKey`, sorted by that key. It sorts the rows
+ * instead of using a map, because V8 copies each key of a map into its table of strings, from which only a full garbage
+ * collection removes it.
  */
 function* reportedLinks(
   client: string,
   rows: readonly Row[],
-  join: (end: string) => string,
+  joinUnnamed: (end: string) => string,
 ): Steps<[string, Link][]> {
   const named: { name: string; key: EdgeKey; row: Row }[] = [];
   yield* eachInSteps(rows, (row) => {
     const key = parseKey(row[0]);
     key.client = client;
-    key.server = join(key.server);
+    key.server = joinUnnamed(key.server);
     named.push({ name: linkKey(key), key, row });
   });
   named.sort((a, b) => (a.name < b.name ? -1 : Number(a.name > b.name)));
@@ -119,21 +126,23 @@ function* reportedLinks(
  * Returns the totals of an edge. Where both the client's and the server's host have reported it, the larger count is
  * used.
  */
-function edgeTotals({ sides: { client, server, '': own = noTotals() } }: Reports): number[] {
+function edgeTotals({ sides: { client, server, '': sum = noTotals() } }: Reports): number[] {
   if (client === undefined || server === undefined) {
-    addTotals(own, client ?? server ?? []);
-    return own;
+    addTotals(sum, client ?? server ?? []);
+    return sum;
   }
-  const fuller = server.map((value, at) => Math.max(value, client[at]!));
+  const largerCounts = server.map((value, at) => Math.max(value, client[at]!));
   for (const columns of GROUPS) {
     const side = client[columns[0]!]! > server[columns[0]!]! ? client : server;
-    for (const column of columns) fuller[column] = side[column]!;
+    for (const column of columns) largerCounts[column] = side[column]!;
   }
-  addTotals(own, fuller);
-  return own;
+  addTotals(sum, largerCounts);
+  return sum;
 }
 
-/** Removes allowed traffic that the other host has audited or denied. Each host knows only the verdict of its own end. */
+/**
+ * Removes allowed traffic that the other host has audited or denied. Each host knows only the verdict of its own end.
+ */
 function reconcile({ allowed, audited, denied }: Link): void {
   if (allowed === undefined) return;
   const { sides } = allowed;
@@ -142,9 +151,11 @@ function reconcile({ allowed, audited, denied }: Link): void {
   if (denied === undefined || sides.client === undefined) return;
   // A connection that the server's host has dropped looks unanswered or refused to the client's host.
   const { client, server } = sides;
-  const isUsed = [Column.accepted, Column.received, Column.requests].some((column) => client[column]! > 0);
+  const wasAnswered = [Column.accepted, Column.received, Column.requests].some(
+    (column) => client[column]! > 0,
+  );
   [client[Column.opened], client[Column.refused]] = [client[Column.accepted]!, 0];
-  if (server === undefined && !isUsed) delete sides.client;
+  if (server === undefined && !wasAnswered) delete sides.client;
 }
 
 function mergedEdge(reports: Reports, link: string, { endOf, timeOf, patternsOf }: Lookups): api.Edge {
@@ -179,8 +190,8 @@ function mergedEdge(reports: Reports, link: string, { endOf, timeOf, patternsOf 
 }
 
 /**
- * Passes the edges to `add`, sorted by client, server and port. `running` has the names of the containers that still exist. It is
- * a generator, so that the agent can do other work between its steps.
+ * Passes the merged edges to `add`, sorted by client, server and port. `running` has the names of the containers that
+ * still exist. It is a generator, so that the caller can do other work between its steps.
  */
 export function* mergeEdges(
   hosts: readonly Pick<HostHistory, 'rows' | 'patterns'>[],
@@ -195,11 +206,11 @@ export function* mergeEdges(
     timeOf: remembering((ms) => new Date(ms).toISOString()),
     patternsOf: (link) => patterns.get(link),
   };
-  const join = endJoiner(running, lookups);
-  const clients = yield* rowsByClient(hosts, join);
+  const joinUnnamed = endJoiner(running, lookups);
+  const clients = yield* rowsByClient(hosts, joinUnnamed);
   // One client at a time, so that its links are garbage before they reach the old generation of the heap.
   for (const client of [...clients.keys()].toSorted()) {
-    const links = yield* reportedLinks(client, clients.get(client)!, join);
+    const links = yield* reportedLinks(client, clients.get(client)!, joinUnnamed);
     yield* eachInSteps(links, ([name, link]) => {
       reconcile(link);
       for (const reports of Object.values(link))

@@ -1,10 +1,12 @@
 /**
- * Manages a folder with one file of totals for each period, named START-END.gz in milliseconds since 1970. Each file is
- * self-contained, so damage loses only its period. Make one call at a time.
+ * Stores weeks of traffic totals, for `weir top` and `weir ui`, in a folder of limited size. Each file has the totals
+ * of one span of time, its "period", and is named START-END.gz in milliseconds since 1970. Each file is self-contained,
+ * so damage loses only its period. Make one call at a time.
  *
- * As periods get older, they are merged into longer ones: 5 minutes, an hour, 3 hours, and finally a day. A crash during
- * a merge must neither lose totals nor count them twice. So the merged file is first written with the suffix `.joined`,
- * then its parts are deleted, and then it is renamed. `open` finishes a merge that was interrupted.
+ * A file is added about once a minute. As periods get older, they are merged into longer ones: 5 minutes, an hour,
+ * 3 hours, and finally a day. A crash during a merge must neither lose totals nor count them twice. So the merged file
+ * is first written with the suffix `.joined`, then its parts are deleted, and then it is renamed. `open` finishes a
+ * merge that was interrupted.
  */
 import { mkdir, readdir, rename, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -19,8 +21,8 @@ const READ_AHEAD = 2;
 
 const [MINUTE, HOUR] = [60_000, 3_600_000];
 /**
- * The lengths of merged periods. The files within a block of `length` are merged once that block has been over for
- * `age`.
+ * The lengths of merged periods. Time is divided into "blocks" of each `length`, and the files within a block are
+ * merged once that block has been over for `age`.
  */
 const LENGTHS = [
   { length: 24 * HOUR, age: 25 * HOUR },
@@ -48,7 +50,9 @@ export interface PeriodFilesOptions {
   onLost: (span: Span, path: string, error: unknown) => void;
 }
 
-/** Names the longest block of `LENGTHS` that contains a period's start and is due to be merged; undefined if none is. */
+/**
+ * Names the longest block of `LENGTHS` that contains a period's start and is due to be merged; undefined if none is.
+ */
 function blockName({ start }: Span, now: number): string | undefined {
   const fitting = LENGTHS.find(({ length, age }) => start - (start % length) + length + age <= now);
   return fitting && `${fitting.length} ${Math.floor(start / fitting.length)}`;
@@ -110,16 +114,16 @@ export class PeriodFiles {
 
   /** Yields the rows of periods, and leaves out those that cannot be read. */
   read(spans: readonly Span[]): AsyncGenerator<Row[]> {
-    return this.#map(spans, (rows) => rows.list());
+    return this.#readEach(spans, (rows) => rows.list());
   }
 
   /** Adds the rows of periods to a table. Resolves to whether all could be read. */
   async addTo(table: EdgeTable, spans: readonly Span[]): Promise<boolean> {
     const sums = new RowSums(table);
-    let [former, count]: [AddedPeriod | undefined, number] = [undefined, 0];
-    const add = (rows: PeriodRows): Promise<AddedPeriod> => inTurns(rows.addTo(sums, former));
-    for await (const added of this.#map(spans, add)) [former, count] = [added, count + 1];
-    former?.free();
+    let [previous, count]: [AddedPeriod | undefined, number] = [undefined, 0];
+    const add = (rows: PeriodRows): Promise<AddedPeriod> => inTurns(rows.addTo(sums, previous));
+    for await (const added of this.#readEach(spans, add)) [previous, count] = [added, count + 1];
+    previous?.free();
     await inTurns(sums.finish());
     return count === spans.length;
   }
@@ -158,6 +162,7 @@ export class PeriodFiles {
     });
   }
 
+  /** Finishes a merge whose `.joined` file is written: deletes the parts, and gives that file its final name. */
   async #replace(parts: readonly Period[], joined: Period): Promise<void> {
     for (const part of parts) await this.#remove(part);
     await rename(this.#filePath(joined) + JOINED, this.#filePath(joined));
@@ -172,7 +177,7 @@ export class PeriodFiles {
    * Yields the result of `use` for each period, and leaves out those for which reading or `use` fails. It unpacks the
    * next files meanwhile.
    */
-  async *#map<T>(spans: readonly Span[], use: (rows: PeriodRows) => T | Promise<T>): AsyncGenerator<T> {
+  async *#readEach<T>(spans: readonly Span[], use: (rows: PeriodRows) => T | Promise<T>): AsyncGenerator<T> {
     const read = (span: Span): Promise<PeriodRows | undefined> =>
       this.#unlessLost(span, () => readRows(this.#filePath(span)));
     const reading = spans.slice(0, READ_AHEAD).map(read);

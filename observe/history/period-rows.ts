@@ -1,13 +1,14 @@
 /**
- * Reads and writes the file of one period. After its line of JSON come the totals of all rows as little-endian doubles,
- * and then their keys in UTF-8, separated by zero bytes. The rows are sorted by key. An edge is a combination of client,
- * server, port and verdict, for which traffic is summed. A period is the span of time that one table or file of totals
- * covers.
+ * Reads and writes one file of the traffic history, and adds such files up quickly for `weir top` and `weir ui`. A file
+ * covers one span of time, its "period". It has a row of totals for each "edge" (client, server, port and verdict),
+ * which the row's key encodes. After a line of JSON come the totals of all rows as little-endian doubles, and then
+ * their keys in UTF-8, separated by zero bytes. The rows are sorted by key.
  *
- * A month has millions of rows, but most periods have the same edges as the one before. So `addTo` compares the bytes of
- * many keys at once with those of the previous period, and reuses its slots for them. A slot is the position of an edge's
- * totals in `RowSums`. The run doubles after each match, from 1 to 256 keys, and starts again at 1 after a mismatch. Only
- * keys that differ are searched for their end, decoded and looked up.
+ * To add a row, `addTo` needs its "slot": the position of that edge's totals in `RowSums`. A month has millions of
+ * rows, and decoding and looking up each key would be slow. But most periods have the same edges as the one before. So
+ * `addTo` compares the bytes of a run of keys at once with the keys of the previous period, and if they are equal,
+ * reuses that period's slots. The run doubles after each match, from 1 to 256 keys, and starts again at 1 after a
+ * mismatch. Only keys that differ are searched for their end, decoded and looked up.
  */
 import type { Steps } from '../../base/core/index.ts';
 import { COLUMNS, FIRST_SUM, noTotals, type Row } from './edge-table.ts';
@@ -23,7 +24,7 @@ const MISSING = 'rows are missing';
 interface Header {
   rows: number;
   columns: number;
-  /** The newest flow of each row. The list is empty if no row has one. */
+  /** For each row of denials, its newest event as JSON. The list is empty if no row has one. */
   flows: (string | null)[];
 }
 
@@ -111,19 +112,20 @@ export class PeriodRows {
   /** Returns the slot of each row. Both periods are sorted by key, so it walks through them side by side. */
   *#findSlots(sums: RowSums, former: AddedPeriod | undefined): Steps<Uint32Array> {
     const { rows } = this.#header;
-    const [known, slots] = [former?.slots ?? new Uint32Array(), new Uint32Array(rows)];
-    // `next` is the row of the previous period whose key is expected next, and `run` is how many keys to compare at once.
+    const [formerSlots, slots] = [former?.slots ?? new Uint32Array(), new Uint32Array(rows)];
+    // `next` is the row of the previous period whose key is expected next, and `run` the number of keys to compare.
     for (let [at, next, run] = [0, 0, 1]; at < rows;) {
-      const count = Math.min(run, rows - at, known.length - next);
+      const count = Math.min(run, rows - at, formerSlots.length - next);
       if (former !== undefined && count > 0 && this.#takeSameKeys(at, former.period, next, count)) {
-        slots.set(known.subarray(next, (next += count)), at);
+        slots.set(formerSlots.subarray(next, (next += count)), at);
         at += count;
         run = Math.min(2 * run, LONGEST_RUN);
       } else if (count > 1) run = 1;
       else {
+        // This key is not the expected one. Look it up, and skip the previous period's keys up to it.
         const key = this.#takeKey(at);
         slots[at++] = sums.slotOf(key);
-        while (next < known.length && sums.rowAt(known[next]!)[0] <= key) next++;
+        while (next < formerSlots.length && sums.rowAt(formerSlots[next]!)[0] <= key) next++;
       }
       yield;
     }
@@ -156,21 +158,24 @@ export class PeriodRows {
     return true;
   }
 
+  /**
+   * Adds the rows from `first` to before `end` to their slots. The first columns keep their maximum instead of a sum.
+   */
   #addRows(sums: RowSums, slots: Uint32Array, first: number, end: number): void {
     const { columns, flows } = this.#header;
     const doubles = this.#doubles;
     const { values } = sums;
-    const [used, largest] = [Math.min(columns, COLUMNS), Math.min(columns, FIRST_SUM)];
+    const [used, maxColumns] = [Math.min(columns, COLUMNS), Math.min(columns, FIRST_SUM)];
     for (let at = first; at < end; at++) {
       const from = at * columns * DOUBLE;
       const to = slots[at]! * COLUMNS;
       const flow = at < flows.length ? flows[at] : undefined;
       if (typeof flow === 'string') sums.keepNewerFlow(slots[at]!, flow, doubles.getFloat64(from, true));
-      for (let column = 0; column < largest; column++) {
+      for (let column = 0; column < maxColumns; column++) {
         const value = doubles.getFloat64(from + column * DOUBLE, true);
         if (value > values[to + column]!) values[to + column] = value;
       }
-      for (let column = largest; column < used; column++)
+      for (let column = maxColumns; column < used; column++)
         values[to + column]! += doubles.getFloat64(from + column * DOUBLE, true);
     }
   }

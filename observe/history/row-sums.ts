@@ -1,17 +1,18 @@
 /**
- * Holds the totals of a table's rows while files are added to it. They are contiguous in one array, because adding
- * millions of rows to a separate array for each edge would mostly wait for memory. An edge is a combination of client,
- * server, port and verdict, for which traffic is summed.
+ * Speeds up adding many files of traffic totals into one table, as `weir top --since` needs for a long time
+ * (period-rows.ts reads the files).
  *
- * A query for a long time adds many files (period-rows.ts). Each row of the table gets a "slot", its index in that array,
- * and `finish` copies the sums back.
+ * The table has a row for each "edge" (client, server, port and verdict), and each row keeps its totals in an array of
+ * its own. Adding millions of rows from files to these scattered arrays would mostly wait for memory. So this class
+ * keeps all totals in one contiguous array meanwhile. Each row of the table gets a "slot", its index in that array, and
+ * `finish` copies the sums back.
  */
 import { eachInSteps, type Steps } from '../../base/core/index.ts';
 import { Column, COLUMNS, type EdgeTable, type Row } from './edge-table.ts';
 import { free } from './history-file.ts';
 
 export class RowSums {
-  /** The columns of each slot. `slotOf` may replace the array. */
+  /** The totals: `COLUMNS` numbers for each slot. `slotOf` may replace the array. */
   values = new Float64Array(COLUMNS);
   readonly #table: EdgeTable;
   readonly #rows: Row[] = [];
@@ -32,7 +33,10 @@ export class RowSums {
     return this.#rows[slot]!;
   }
 
-  /** Stores a flow in a slot's row if it is the newest. Call it before the totals of the flow's period are added. */
+  /**
+   * A row of denials keeps its newest event (`flow`) as an example. Stores this one if it is newer than the row's. Call
+   * it before the totals from the same file are added.
+   */
   keepNewerFlow(slot: number, flow: string, lastSeen: number): void {
     const row = this.rowAt(slot);
     if (row[2] === undefined || lastSeen >= this.values[slot * COLUMNS + Column.lastSeen]!) row[2] = flow;
@@ -51,9 +55,9 @@ export class RowSums {
     const slot = this.#rows.push(row) - 1;
     this.#slots.set(row, slot);
     if (slot * COLUMNS === this.values.length) {
-      const former = this.values;
-      (this.values = new Float64Array(2 * former.length)).set(former);
-      free(former.buffer);
+      const smaller = this.values;
+      (this.values = new Float64Array(2 * smaller.length)).set(smaller);
+      free(smaller.buffer);
     }
     this.values.set(row[1], slot * COLUMNS);
     return slot;

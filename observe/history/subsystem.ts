@@ -1,8 +1,10 @@
 /**
- * Runs the history of this host (history.ts), which keeps totals of traffic for `weir top` and `weir ui`. A query to the
- * API gets the totals of all hosts, which the agents request from each other as "questions". An edge is a combination of
- * client, server, port and verdict, for which traffic is summed. A period is the span of time that one table or file of
- * totals covers.
+ * Runs the traffic history (history.ts) inside the agent, weir's daemon. It collects and saves this host's totals on
+ * timers, and serves the API route from which `weir top` and `weir ui` show who has talked to whom.
+ *
+ * Each host counts only its own traffic. So the route requests the totals of all other hosts (`questions` carries such
+ * requests between agents), and merges them into one list of "edges": combinations of client, server, port and verdict.
+ * Hosts that do not answer are listed as unavailable.
  */
 import { join } from 'node:path';
 import {
@@ -32,7 +34,7 @@ const ANSWER_MS = 10_000;
 const MEGABYTE = 1_000_000;
 /** The interval at which traffic is collected. Stopped containers keep their names a little longer than this. */
 const COLLECT_MS = 2_000;
-/** The number of collections in the shortest period. */
+/** After this many collections, the history begins a new table of totals. That is its finest resolution in time. */
 const COLLECTS = 3;
 const SAVE_MS = 5_000;
 /** The interval at which open connections are recorded again, because they cause no further events. */
@@ -75,12 +77,12 @@ export const historySubsystem = defineSubsystem({
     inputs.questions.handle(HISTORY_QUESTION, (seconds: number) => hostHistory(history, seconds));
     let collects = 0;
     const collect = (): void => (++collects % COLLECTS === 0 ? history.turn() : history.collect());
-    const keepOpen = async (): Promise<void> => {
+    const recordOpenConnections = async (): Promise<void> => {
       for (const seen of (await namer.value?.listOpen()) ?? []) connections.store(seen);
     };
     const tasks = backgroundTasks(inputs.supervisor, [
       { name: 'count traffic', afterMs: COLLECT_MS, everyMs: COLLECT_MS, run: collect },
-      { name: 'note the open connections', afterMs: OPEN_MS, everyMs: OPEN_MS, run: keepOpen },
+      { name: 'note the open connections', afterMs: OPEN_MS, everyMs: OPEN_MS, run: recordOpenConnections },
       { name: 'save the history', everyMs: SAVE_MS, run: () => (history.isDue ? history.save() : undefined) },
     ]);
     let isServing = false;
@@ -109,7 +111,10 @@ interface Sources {
   history: History;
 }
 
-/** Returns the totals of this host. A long time has many files, each of which is unpacked into a large buffer. */
+/**
+ * Returns this host's totals for the last `seconds`. It reuses memory, because a long time has many files, each of
+ * which is unpacked into a large buffer.
+ */
 function hostHistory(history: History, seconds: number): Promise<HostHistory> {
   return reusingMemory(() => history.totals(seconds));
 }
@@ -120,14 +125,14 @@ async function clusterHistory(
   seconds: number,
 ): Promise<Omit<api.History, 'edges'> & { edges: JsonList<api.Edge> }> {
   const { questions, config, history } = parts;
-  const own = hostHistory(history, seconds).then((found) => ({ node: config.nodeName, found }));
+  const ofThisHost = hostHistory(history, seconds).then((found) => ({ node: config.nodeName, found }));
   const others = questions.others.toSorted().map((node) =>
     questions.ask(node, HISTORY_QUESTION, seconds, ANSWER_MS).then(
       (answer) => ({ node, found: answer as HostHistory }),
       (error: unknown) => ({ node, reason: describeError(error) }),
     ),
   );
-  const answers = await Promise.all([own, ...others]);
+  const answers = await Promise.all([ofThisHost, ...others]);
   const hosts = answers.filter((answer) => 'found' in answer);
   const edges = new JsonList<api.Edge>();
   await inTurns(
@@ -158,8 +163,8 @@ function remoteNames({ overlay }: Sources['datapath']): string[] {
 }
 
 /**
- * Returns a function for the same names as `containerNames`. Metrics call it every few seconds, so it reads the names of
- * other hosts' containers only when one is looked up and they have changed.
+ * Returns a function for the same names as `containerNames`. Metrics call it every few seconds, so it reads the names
+ * of other hosts' containers only when one is looked up and they have changed.
  */
 export function followContainerNames({
   datapath,

@@ -1,7 +1,7 @@
 /**
- * The time that a host's history covers: when it begins, and its gaps. Times are milliseconds since 1970. A gap is a time
- * in which the agent was stopped, events were missed, or whose file is damaged. Queries report the gaps, so that a user
- * can tell missing data from no traffic.
+ * Records which time a host's history of traffic covers: when it begins, and its gaps. `weir top` and other queries
+ * report both, so that a user can tell missing data from no traffic. A gap is a time in which the agent (weir's daemon)
+ * was stopped, in which events were missed, or whose file is damaged. Times are milliseconds since 1970.
  */
 import { Listeners } from '../../base/core/index.ts';
 import type { api } from '../../base/core/index.ts';
@@ -39,7 +39,10 @@ export class Timeline {
     this.started = now;
   }
 
-  /** Continues the timeline of an earlier agent. `end` is when the current agent started. */
+  /**
+   * Continues the timeline that was saved before a restart. The time from the last save until `end`, when the current
+   * process started, becomes a gap.
+   */
   restore({ started, evictedUntil, savedUntil, gaps }: SavedTimeline, end: number): void {
     if (![started, evictedUntil, savedUntil].every(Number.isFinite)) throw new Error('a time is missing');
     for (const gap of [...gaps, { start: savedUntil, end, reason: 'stopped' } as const]) this.add(gap);
@@ -67,8 +70,8 @@ export class Timeline {
   }
 
   /**
-   * Returns the covered time and its gaps. It begins at the start of the history, or at the latest of `limits` if that is
-   * later. Each limit is a time before which data is missing, with the reason.
+   * Returns the covered time and its gaps. It begins at the start of the history, or at the latest of `limits` if that
+   * is later. Each limit is a time before which data is missing, with the reason.
    */
   covered(limits: readonly Coverage[], now: number): CoveredTime {
     const { since, reason } = [...limits, { since: this.started, reason: 'started' } as const].reduce(
