@@ -1,7 +1,11 @@
 /**
- * Makes the kernel complete checksums that could be written over a checked address or port, before egress rules are
- * applied. bpf/lib/policy/checksum-guard.h says which packets these are. They pass a veth pair without checksum offload,
- * which exists from the first container with egress rules on.
+ * Keeps a container from bypassing its egress rules by means of checksum offload. With a packet socket, a container can
+ * have a packet's checksum written at any offset, such as over the port or address, after weir has checked these.
+ *
+ * So weir's eBPF programs send such packets on a detour before the rules apply: through a veth pair without checksum
+ * offload, where the kernel completes the checksum. bpf/lib/policy/checksum-guard.h says which packets these are. This
+ * file creates and repairs that pair, which exists from the first container with egress rules on. It also writes the
+ * BPF map of the "guarded" devices: the host-side interfaces of these containers.
  */
 import type { DatapathObject } from '../../../bpf/index.ts';
 import {

@@ -1,12 +1,18 @@
 /**
- * Writes the source addresses that endpoints may use in addition to their own (bpf/lib/router/claims.h). Such an address
- * or prefix is a claim. For a virtual one, the map also has an entry without a device, which names the holder: the
- * endpoint that gets the packets to it.
+ * Writes the BPF map for the label `weir.sources` (bpf/lib/router/claims.h). weir drops a container's packets if their
+ * source address is not its own, and that label allows further addresses or prefixes, as a router or keepalived needs.
+ * Each is a "claim" of an endpoint: the container's interface on one network.
+ *
+ * A claim within the network's subnet is "virtual", and several containers may have the same one. The map then has one
+ * more entry, without a device. It names the "holder": the interface that gets the packets to that address. The eBPF
+ * programs change the holder when a container announces the address by ARP or neighbour discovery.
  */
 import type { Cidr } from '../../../base/core/index.ts';
 import type { Claim, ClaimKey, Maps } from '../../../bpf/index.ts';
 
-/** The number of key bits before the address: 32 for the device, and for IPv4 another 96 for the prefix ::ffff:0:0/96. */
+/**
+ * The number of key bits before the address: 32 for the device, and for IPv4 another 96 for the prefix ::ffff:0:0/96.
+ */
 const KEY_BITS = { 4: 128, 6: 32 } as const;
 const ANY_DEVICE = 0;
 
@@ -25,7 +31,7 @@ export class Claims {
     this.#map = map;
   }
 
-  /** Whether the entries of an earlier process are still in force. */
+  /** Whether weir has restarted and `commit` was not called yet. Until then, the map keeps its old entries. */
   get isRestoring(): boolean {
     return this.#isRestoring;
   }

@@ -1,6 +1,10 @@
 /**
- * Undoes settings that earlier versions of weir made at the container's end of a veth pair. That end is on the host until
- * Docker moves it into the container.
+ * After an upgrade of weir, repairs containers that an earlier version has set up and that still run. Those versions
+ * changed two things at the container's end of its veth pair:
+ * - They turned off checksum offload in containers with egress rules. checksum-guard.ts has made that unnecessary.
+ * - They gave other addresses the gateway's MAC address in the container's neighbour (ARP) cache.
+ *
+ * An endpoint is one such veth pair. The container's end is on the host until Docker moves it into the container.
  */
 import {
   ERRNO,
@@ -22,11 +26,13 @@ export class ContainerInterfaces {
     this.#namespaceOf = namespaceOf;
   }
 
-  /** Turns on checksum offload, which earlier versions turned off in containers with egress rules. Throws KernelError. */
+  /**
+   * Turns on checksum offload, which earlier versions turned off in containers with egress rules. Throws KernelError.
+   */
   restoreOffload(endpoint: Endpoint): void {
     for (let attempt = 1; ; attempt++) {
       try {
-        return this.#withName(endpoint, (name) => setChecksumOffload(name, true));
+        return this.#withContainerEnd(endpoint, (name) => setChecksumOffload(name, true));
       } catch (error) {
         if (attempt === ATTEMPTS) throw error;
       }
@@ -34,14 +40,14 @@ export class ContainerInterfaces {
   }
 
   /**
-   * Removes cached neighbours to which earlier versions have given the gateway's MAC address, which hides the next hop.
-   * Throws KernelError.
+   * Removes cached neighbours that have the gateway's MAC address although they are no gateway. With such an entry, a
+   * packet's MAC address does not show which next hop the container chose. Throws KernelError.
    */
   forgetFormerNeighbours(endpoint: Endpoint): void {
     const path = this.#namespaceOf(endpoint);
     if (path === undefined) return;
     try {
-      inside(path, (netlink) => {
+      withNetlink(path, (netlink) => {
         for (const neighbour of netlink.neighbours()) {
           const isFormer =
             neighbour.mac === endpoint.gatewayMac && !endpoint.gateways.includes(neighbour.address);
@@ -55,26 +61,29 @@ export class ContainerInterfaces {
     }
   }
 
-  /** Calls `change` in the namespace that has the interface. Does nothing if the pair was deleted. */
-  #withName(endpoint: Endpoint, change: (name: string) => void): void {
+  /**
+   * Calls `change` with the name of the container's end, in the network namespace where that end is now: the host's or
+   * the container's. Does nothing if the pair was deleted.
+   */
+  #withContainerEnd(endpoint: Endpoint, change: (name: string) => void): void {
     const { ifindex, containerInterface } = endpoint;
-    const [own, peer] = inside(undefined, (netlink) => [
+    const [hostEnd, unmovedEnd] = withNetlink(undefined, (netlink) => [
       netlink.link(ifindex),
       netlink.link(containerInterface),
     ]);
-    if (own?.peerIndex === undefined) return;
-    if (peer !== undefined) return change(peer.name);
-    const { peerIndex } = own;
+    if (hostEnd?.peerIndex === undefined) return;
+    if (unmovedEnd !== undefined) return change(unmovedEnd.name);
+    const { peerIndex } = hostEnd;
     const path = this.#namespaceOf(endpoint);
-    const link = path === undefined ? undefined : inside(path, (netlink) => netlink.link(peerIndex));
+    const link = path === undefined ? undefined : withNetlink(path, (netlink) => netlink.link(peerIndex));
     if (path === undefined || link?.peerIndex !== ifindex)
-      throw new KernelError(`find the peer of ${own.name}`, ERRNO.ENODEV);
+      throw new KernelError(`find the peer of ${hostEnd.name}`, ERRNO.ENODEV);
     inNetworkNamespace(path, () => change(link.name));
   }
 }
 
 /** Runs `task` with a netlink socket in the network namespace at `path`, or in the host's if there is no path. */
-function inside<T>(path: string | undefined, task: (netlink: Netlink) => T): T {
+function withNetlink<T>(path: string | undefined, task: (netlink: Netlink) => T): T {
   const netlink = path === undefined ? Netlink.open() : Netlink.openIn(path);
   try {
     return task(netlink);

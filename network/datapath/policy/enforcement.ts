@@ -1,20 +1,27 @@
 /**
- * Keeps the policy in the kernel up to date while rules, containers and the addresses of DNS names change. A verdict
- * depends on two maps: the ipcache gives an address its identity, and the policy map has the entries of each subject
- * (an identity of this host) for its peers. The two cannot be changed in one step, and packets keep flowing meanwhile.
- * If an address got an identity that has no entries yet, its packets could get a verdict that neither the old nor the
- * new policy gives them.
+ * Keeps the policy in the kernel up to date while rules, containers and the addresses of DNS names change, without a
+ * moment in which a packet gets a wrong verdict.
+ *
+ * The kernel knows no labels or names, only "identities": numbers that each stand for the containers with the same
+ * labels, for an address range, or for addresses of DNS names. A verdict depends on two BPF maps. The ipcache gives an
+ * address its identity. The policy map has the entries of each "subject" (an identity with containers on this host) for
+ * its "peers" (the identities at the other end). The two maps cannot be changed in one step, and packets keep flowing
+ * meanwhile. If an address got an identity that has no entries yet, its packets could get a verdict that neither the
+ * old nor the new policy gives them.
  *
  * So an identity is written to the policy map before the ipcache, and removed in the opposite order. A change of rules
- * writes a new generation of the policy map (map.ts). A new container or DNS answer usually only adds entries to the
- * current one. After a restart, changes are collected in memory, and the previous agent's policy stays in force until
- * `commit`.
+ * writes a new "generation", a complete version of the policy map's entries (map.ts). A new container or DNS answer
+ * usually only adds entries to the current one. After a restart of weir ("restoring"), changes are collected in memory,
+ * and the previous process's policy stays in force until `commit`.
  *
  * For example, an import replaces a rule that allows 192.0.2.0/24 by one that allows 198.51.100.0/24:
  * 1. 198.51.100.0/24 gets an identity, and the old policy gets its entries for that identity, so no verdict changes.
  * 2. The ipcache maps the range to the identity.
  * 3. The new policy is written with entries for both ranges, and one write puts it into force.
  * 4. 192.0.2.0/24 is removed from the ipcache, and then its entries are removed from the policy map.
+ *
+ * Rules have three sources: the user imports them (`apply`), Kubernetes provides them, or a container "declares" them
+ * with a label such as `weir.egress`, or through its network. A mesh is several connected weir clusters.
  */
 import { Listeners } from '../../../base/core/index.ts';
 import { type CidrIdentities, type CidrIdentity, isMeshIdentity } from '../../../base/identity/index.ts';
@@ -86,7 +93,7 @@ export class Enforcement {
   constructor(options: EnforcementOptions) {
     this.#options = options;
     this.#subjects = new Subjects(options.policyMap, options.context, (identity) => {
-      this.#displace(identity);
+      this.#evictRemoteIdentity(identity);
       this.onMeshDisplaced.emit(identity);
     });
     this.#compiled = compile([], options.context.cluster?.());
@@ -102,7 +109,7 @@ export class Enforcement {
     return this.#options.context;
   }
 
-  /** The sets of rules on requests. */
+  /** The numbered sets of L7 rules, such as those on HTTP requests, that weir's proxy has to enforce. */
   get requests(): RequestSets {
     return this.#options.policyMap.requests;
   }
@@ -142,12 +149,12 @@ export class Enforcement {
     return allowsDns((peers) => this.#options.policyMap.entriesFor(identity, peers));
   }
 
-  /** Returns in which directions policy is enforced for an identity. */
+  /** Returns the directions in which an identity has default deny. */
   enforced(identity: number): Enforced {
     return this.#subjects.enforced(identity);
   }
 
-  /** Returns the identities of which the user's rules deny any egress. */
+  /** Returns the identities whose egress the user's rules restrict in any way. */
   restricted(): number[] {
     return this.#subjects.restricted();
   }
@@ -164,23 +171,23 @@ export class Enforcement {
   }
 
   /**
-   * Applies the policy again if labels now stand for other rules, as after a secret's names have changed. Throws as
-   * `apply`.
+   * Applies the policy again if the labels of containers now stand for other rules, as after the DNS names of a secret
+   * in `weir.secrets` have changed. Throws as `apply`.
    */
   redeclare(): void {
-    if (this.#undeclared(this.declared).length === 0) return;
+    if (this.#notInForce(this.declared).length === 0) return;
     this.apply(this.rules.filter((rule) => !isDeclared(rule) && !rule.isOfKubernetes));
     this.onDeclared.emit();
   }
 
   /**
-   * Replaces the rules from the API server of Kubernetes, which have `isOfKubernetes`. Throws as `apply`. The other rules
-   * keep their numbers, by which earlier flows refer to them, until many are retired.
+   * Replaces the rules from the API server of Kubernetes, which have `isOfKubernetes`. Throws as `apply`. The other
+   * rules keep their numbers, by which earlier flows refer to them, until many are retired.
    */
   setKubernetes(rules: readonly Rule[]): void {
     const used = new Set(rules);
     const kept = withoutRules(this.#compiled, (rule) => !rule.isOfKubernetes || used.has(rule));
-    const compiled = compacted(withRules(kept, this.#undeclared(rules)), this.#isRestoring ? 0 : MAX_RETIRED);
+    const compiled = compacted(withRules(kept, this.#notInForce(rules)), this.#isRestoring ? 0 : MAX_RETIRED);
     if (this.#isRestoring) this.#compiled = compiled;
     else this.#subjects.change(() => this.#enforce(compiled, { isPartial: true }));
     this.#ofKubernetes = rules;
@@ -200,7 +207,7 @@ export class Enforcement {
   /** Ends restoring: puts the applied policy and all added identities into force at once. */
   commit(): void {
     this.#changeWithSpace(undefined, () => {
-      this.#enforce(withRules(this.#compiled, this.#undeclared(this.declared)));
+      this.#enforce(withRules(this.#compiled, this.#notInForce(this.declared)));
       this.#isRestoring = false;
     });
   }
@@ -212,12 +219,12 @@ export class Enforcement {
   addIdentity(identity: number, labels: readonly string[]): void {
     if (this.#subjects.has(identity)) return;
     const added: Peer = { id: identity, labels };
-    if (this.#subjects.isAmbiguous(added)) this.#displace(identity);
+    if (this.#subjects.isAmbiguous(added)) this.#evictRemoteIdentity(identity);
     this.onIdentity.emit(labels);
     if (this.#isRestoring) return this.#subjects.add(added);
     this.#changeWithSpace(added, () => {
       try {
-        this.#declare(this.#undeclared(this.#declaredBy(labels)));
+        this.#declare(this.#notInForce(this.#declaredBy(labels)));
         this.#subjects.addPeers(this.#compiled, [added]);
         this.#subjects.add(added);
         this.#subjects.addPeers(this.#compiled, this.#peers(), { subjects: [added] });
@@ -272,8 +279,8 @@ export class Enforcement {
   }
 
   /**
-   * Allows the addresses to which a DNS name has resolved where rules contain this name. In force when this returns.
-   * Throws UserError POLICY_TOO_LARGE or MapFullError.
+   * Records that a DNS name has resolved to these addresses, so that the rules with this name apply to them. In force
+   * when this returns. Throws UserError POLICY_TOO_LARGE or MapFullError.
    */
   addNames(name: string, addresses: readonly string[]): void {
     const added = this.#named.add(name, addresses);
@@ -339,7 +346,8 @@ export class Enforcement {
     }
   }
 
-  #displace(identity: number): void {
+  /** Disconnects the containers of other hosts that have an identity, and removes it as a peer. */
+  #evictRemoteIdentity(identity: number): void {
     this.#onDisplaced.get(identity)?.();
     this.removePeer(identity);
   }
@@ -350,15 +358,15 @@ export class Enforcement {
 
   #remove(identity: number): void {
     this.#subjects.delete(identity);
-    this.#retire();
+    this.#retireUnusedRules();
   }
 
   #declaredBy(labels: readonly string[]): Rule[] {
     return this.#options.declaredRules?.(labels) ?? [];
   }
 
-  /** Returns those of `rules` that are not in force yet. */
-  #undeclared(rules: readonly Rule[]): Rule[] {
+  /** Returns the rules among `rules` that are not in force yet. */
+  #notInForce(rules: readonly Rule[]): Rule[] {
     const missing = new Set(rules);
     for (const { rule, isRetired } of this.#compiled.rules) if (isRetired !== true) missing.delete(rule);
     return [...missing];
@@ -395,9 +403,9 @@ export class Enforcement {
 
   /**
    * Retires the rules that no container declares any more. They keep their numbers and address ranges until the next
-   * revision, or until there are MAX_RETIRED of them.
+   * `apply`, or until there are MAX_RETIRED of them.
    */
-  #retire(): void {
+  #retireUnusedRules(): void {
     const used = new Set(this.declared);
     const isUsed = (rule: Rule): boolean => !isDeclared(rule) || used.has(rule);
     if (this.#compiled.rules.every(({ rule, isRetired }) => isRetired === true || isUsed(rule))) return;

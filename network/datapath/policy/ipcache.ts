@@ -1,13 +1,17 @@
 /**
- * Keeps the ipcache up to date: the map that gives an identity to each address that is not an endpoint of this host.
+ * Keeps the ipcache up to date. Rules apply to "identities": numbers that stand for a kind of peer, such as the
+ * containers with certain labels, a CIDR in a rule, this host or the world. The ipcache is the BPF map in which weir's
+ * programs look up the identity of each address that is not a container of this host, with flags for routing it.
  *
  * A lookup returns only the entry with the longest matching prefix, but the prefixes come from independent sources,
  * such as the networks, the policy and the host's addresses. So each entry must also carry what the shorter prefixes
  * around it would have given. `update` computes all entries from the sources, and writes those that differ. Addresses
- * of services, of remote containers and of DNS names can number thousands, so they are added one by one.
+ * of services, of remote containers and of DNS names can number thousands, so they are added one by one. These are the
+ * "single" entries, and the last kind is called "named".
  *
  * For example, a rule names 10.0.0.0/8 and a network has 10.210.0.0/24. The entry for the /24 gets the identity of the
- * /8, and the flag IPCACHE_UNROUTABLE because it belongs to the cluster.
+ * /8, and the flag IPCACHE_UNROUTABLE because it belongs to the cluster (the hosts that run weir together): an address
+ * in it is reachable only if a container has it.
  */
 import { addressBits, cidrContains, ipFamily, Listeners, parseCidr } from '../../../base/core/index.ts';
 import type { Cidr } from '../../../base/core/index.ts';
@@ -39,7 +43,7 @@ export interface IpcacheSources {
   nodes: NodeAddress[];
   /** The host's own addresses. */
   host: string[];
-  /** Floating addresses. They count as the host's own, also while another host holds them. */
+  /** Addresses of services that move between hosts. They count as this host's, also while another host holds them. */
   floating: string[];
 }
 
@@ -57,13 +61,16 @@ export interface RemoteContainer {
   announced?: number;
   /** Address of its host. */
   host: string;
-  /** Network group of this address, and those of all networks of the container. */
+  /**
+   * The network group of this address, and in `groups` those of all networks of the container. A group is a number for
+   * networks whose containers reach each other.
+   */
   network: number;
   groups: number[];
 }
 
 /** The sources that determine flags. */
-type Flagged = Record<'cluster' | 'external' | 'disconnected' | 'native', Cidr[]>;
+type FlagRanges = Record<'cluster' | 'external' | 'disconnected' | 'native', Cidr[]>;
 
 interface Desired {
   cidr: Cidr;
@@ -110,7 +117,10 @@ function closestLength(ranges: Cidr[], cidr: Cidr): number {
   return Math.max(-1, ...around.map(({ length }) => length));
 }
 
-function cidrFlags(cidr: Cidr, sources: Flagged): number {
+/**
+ * Returns the flags of a prefix, from the ranges that contain it. Between `cluster` and `external`, the smaller wins.
+ */
+function cidrFlags(cidr: Cidr, sources: FlagRanges): number {
   const cluster = closestLength(sources.cluster, cidr);
   const isCluster = cluster >= 0 && cluster >= closestLength(sources.external, cidr);
   return (
@@ -126,7 +136,7 @@ function cidrFlags(cidr: Cidr, sources: Flagged): number {
  * Returns the identity of the smallest address range that contains a prefix. The prefix needs it, because the map
  * only returns the longest match.
  */
-function closest(ranges: { range: Cidr; id: number }[], cidr: Cidr): number {
+function enclosingIdentity(ranges: { range: Cidr; id: number }[], cidr: Cidr): number {
   const around = ranges.filter(({ range }) => cidrContains(range, cidr));
   return around.sort((a, b) => b.range.length - a.range.length)[0]?.id ?? RESERVED.world;
 }
@@ -144,16 +154,13 @@ export class Ipcache {
   readonly #parsed = new Map<string, Cidr>();
   /** Entries in the map, by canonical prefix. */
   #present = new Map<string, { key: IpcacheKey; entry: IpcacheEntry }>();
-  /**
-   * Addresses of services and of containers on other hosts. There may be thousands, so each is added and removed on its
-   * own.
-   */
+  /** The single entries, by address: those of services, of containers on other hosts and of DNS names. */
   readonly #single: Map<string, IpcacheEntry>;
   /**
-   * The prefixes that the next `update` compares besides those of its sources: those of the former sources, and of
-   * removed names. All other entries are in `#single`, and are up to date.
+   * The prefixes that the next `update` may have to change or delete, besides those of its own sources: the prefixes of
+   * the previous sources, and removed single entries. All other entries are in `#single`, and are up to date.
    */
-  #unsettled = new Set<string>();
+  #prefixesToRecheck = new Set<string>();
   #sources: IpcacheSources;
   #ranges = new Map<number, string>();
 
@@ -227,39 +234,51 @@ export class Ipcache {
       throw new MapFullError(name, maxEntries, ERRNO.ENOSPC);
   }
 
-  /** Adds or replaces external addresses to which DNS names of the policy have resolved. Ignores those of hosts. Idempotent. */
+  /**
+   * Adds or replaces external addresses to which DNS names of the policy have resolved. Ignores those of hosts.
+   * Idempotent.
+   */
   addNamed(peers: ReadonlyMap<string, { id: number }>): void {
-    const flagged = this.#flagged(this.#sources);
+    const flagged = this.#flagRanges(this.#sources);
     for (const [address, { id }] of peers) {
-      const { text } = this.#host(address);
+      const { text } = this.#addressPrefix(address);
       if (isOfHost(this.#present.get(text)?.entry)) continue;
       const flags = cidrFlags(this.#parse(text), flagged) | IpcacheFlag.IPCACHE_NAMED;
       this.#add(address, plainEntry(id, flags));
     }
   }
 
-  /** Removes addresses that were added with `addNamed`: they have the identities of the ranges around them again. Idempotent. */
+  /**
+   * Removes addresses that were added with `addNamed`: they have the identities of the ranges around them again.
+   * Idempotent.
+   */
   removeNamed(addresses: readonly string[]): void {
     const removed = addresses.filter((address) => this.#single.delete(address));
-    for (const address of removed) this.#unsettled.add(this.#host(address).text);
+    for (const address of removed) this.#prefixesToRecheck.add(this.#addressPrefix(address).text);
     if (removed.length > 0) this.update({});
   }
 
-  /** Removes a service or a container of another host. The address is unassigned afterwards, unless a host has it. Idempotent. */
+  /**
+   * Removes a service or a container of another host. The address is unassigned afterwards, unless a host has it.
+   * Idempotent.
+   */
   remove(address: string): void {
     if (!this.#single.has(address)) return;
     const { host, nodes } = this.#sources;
     // `removeNamed` works for any single entry, and restores the entry that the sources give to the address.
     if (host.includes(address) || nodes.some((node) => node.address === address))
       return this.removeNamed([address]);
-    const { text, key } = this.#host(address);
+    const { text, key } = this.#addressPrefix(address);
     this.#map.delete(key);
     this.#single.delete(address);
     this.#present.delete(text);
     this.#parsed.delete(text);
   }
 
-  /** The current sources. Initially the policy's address ranges and the other hosts that an earlier process left in the map. */
+  /**
+   * The current sources. Initially the policy's address ranges and the other hosts that an earlier process left in the
+   * map.
+   */
   get sources(): IpcacheSources {
     return this.#sources;
   }
@@ -274,11 +293,13 @@ export class Ipcache {
     const next = { ...this.#sources, ...sources };
     const desired = this.#sourceEntries(next);
     const ofSources = new Set(desired.keys());
-    for (const text of new Set([...ofSources, ...this.#unsettled])) this.#preferSingle(desired, text);
+    for (const text of new Set([...ofSources, ...this.#prefixesToRecheck])) this.#preferSingle(desired, text);
     const changes: [IpcacheKey, IpcacheEntry][] = [];
     for (const [text, { cidr, entry }] of desired)
       if (!isSame(this.#present.get(text)?.entry, entry)) changes.push([ipcacheKey(cidr), entry]);
-    const stale = [...this.#unsettled].filter((text) => !desired.has(text) && this.#present.has(text));
+    const stale = [...this.#prefixesToRecheck].filter(
+      (text) => !desired.has(text) && this.#present.has(text),
+    );
     try {
       this.#map.setAll(changes);
       this.#map.deleteAll(stale.map((text) => this.#present.get(text)!.key));
@@ -286,7 +307,7 @@ export class Ipcache {
       this.#read();
       throw error;
     }
-    [this.#sources, this.#unsettled] = [next, ofSources];
+    [this.#sources, this.#prefixesToRecheck] = [next, ofSources];
     if (sources.policy !== undefined) this.#ranges = rangesByIdentity(next);
     for (const [key, entry] of changes) this.#present.set(ipcacheKeyText(key), { key, entry });
     for (const text of stale) {
@@ -299,7 +320,7 @@ export class Ipcache {
 
   #add(address: string, entry: IpcacheEntry): void {
     if (isSame(this.#single.get(address), entry)) return;
-    const { text, key } = this.#host(address);
+    const { text, key } = this.#addressPrefix(address);
     this.#map.set(key, entry);
     this.#single.set(address, entry);
     this.#present.set(text, { key, entry });
@@ -313,7 +334,7 @@ export class Ipcache {
     this.#present = new Map(
       [...this.#map.entries()].map(([key, entry]) => [ipcacheKeyText(key), { key, entry }]),
     );
-    this.#unsettled = new Set(this.#present.keys());
+    this.#prefixesToRecheck = new Set(this.#present.keys());
   }
 
   /**
@@ -340,18 +361,18 @@ export class Ipcache {
   /** Returns the entries for the sources, by canonical prefix. */
   #sourceEntries(sources: IpcacheSources): Map<string, Desired> {
     const parse = (text: string): Cidr => this.#parse(text);
-    const flagged = this.#flagged(sources);
+    const flagged = this.#flagRanges(sources);
     const ranges = sources.policy.map(({ cidr, id }) => ({ range: parse(cidr), id }));
     const desired = new Map<string, Desired>();
     const put = (cidr: Cidr, identity: number, flags = cidrFlags(cidr, flagged)): void =>
       void desired.set(cidr.text, { cidr, entry: plainEntry(identity, flags) });
     for (const cidr of [...WORLD.map(parse), ...Object.values(flagged).flat()])
-      put(cidr, closest(ranges, cidr));
+      put(cidr, enclosingIdentity(ranges, cidr));
     for (const { range, id } of ranges) put(range, id);
     for (const node of sources.nodes) {
       const cidr = parse(hostPrefix(node.address));
       const flags = cidrFlags(cidr, flagged) & IpcacheFlag.IPCACHE_NATIVE;
-      const range = closest(ranges, cidr);
+      const range = enclosingIdentity(ranges, cidr);
       const entry = { ...plainEntry(RESERVED['remote-node'], flags), tunnel: node.host };
       desired.set(cidr.text, { cidr, entry: { ...entry, range: range === RESERVED.world ? 0 : range } });
     }
@@ -374,7 +395,7 @@ export class Ipcache {
       desired.set(text, { cidr: this.#parse(text), entry });
   }
 
-  #flagged({ cluster, external, disconnected, native }: IpcacheSources): Flagged {
+  #flagRanges({ cluster, external, disconnected, native }: IpcacheSources): FlagRanges {
     const parse = (text: string): Cidr => this.#parse(text);
     return {
       cluster: cluster.map(parse),
@@ -384,7 +405,8 @@ export class Ipcache {
     };
   }
 
-  #host(address: string): { text: string; key: IpcacheKey } {
+  /** Returns the /32 or /128 prefix of an address, as text and as a key of the map. */
+  #addressPrefix(address: string): { text: string; key: IpcacheKey } {
     const cidr = this.#parse(hostPrefix(address));
     return { text: cidr.text, key: ipcacheKey(cidr) };
   }

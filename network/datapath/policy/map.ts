@@ -1,14 +1,19 @@
 /**
- * Writes policy entries to the policy map. A policy has many entries, but a packet must see either the whole old policy
- * or the whole new one. So each key contains a generation, and the programs look only at the generation that the config
- * map names. Identities that are added or removed later change the entries of the current generation.
+ * Writes the policy map: the BPF map in which weir's programs look up whether a connection is allowed. Its keys have
+ * "identities", numbers that stand for containers or address ranges. An entry allows or denies some ports between a
+ * "subject", the identity to which the rule applies, and a "peer", the identity at the other end.
+ *
+ * A policy has many entries, but a packet must see either the whole old policy or the whole new one. So each key also
+ * contains a version number, the "generation", and the programs look only at the generation that the config map names.
+ * Identities that are added or removed later change the entries of the current generation.
  *
  * For example, while generation 7 is in force, `replace` writes all entries of generation 8 beside it, and then writes
  * 8 to the config map. After 20 ms, a background task starts to delete generation 7. Since both exist for a moment, a
  * policy can use only half of the map.
  *
- * A connection without an entry in the request map bypasses the proxy and its L7 rules. So those entries are written
- * before the entries that allow the connection, and deleted after them.
+ * A second map, the request map, sends connections to weir's proxy if they have L7 rules, such as on HTTP requests. A
+ * connection without an entry there bypasses these rules. So the request map's entries are written before the entries
+ * that allow the connection, and deleted after them.
  */
 import { UserError } from '../../../base/core/index.ts';
 import type { Supervisor, Task } from '../../../base/core/index.ts';
@@ -44,9 +49,14 @@ export class PolicyTooLargeError extends UserError {
   readonly mapSize: number;
 
   /**
-   * @error POLICY_TOO_LARGE The policy does not fit into its BPF map, so the previous one stays in force. Use ranges of
-   * ports and addresses. [Other clusters](mesh.md#policy) get half of the map; their further containers are not
-   * reachable.
+   * @error POLICY_TOO_LARGE weir compiles the rules into entries of [BPF maps](maps.md), and a change, such as new
+   * rules or a new container, needs more entries than a map can hold. The change is refused, and the previous policy
+   * stays in force. Replace lists of ports and addresses by ranges. If the message names the policy map, you can
+   * instead enlarge it with a setting such as `bpf-map-size: policy=262144`, and restart the agent. It needs twice the
+   * entries of the policy, because it holds the old and the new one during a change. If the message names rules on
+   * requests (HTTP, Kafka or TLS), use them for fewer ports and peers, or use the same rules for more of them. If it
+   * names [other clusters](mesh.md#policy), their containers need more than the half of a map that they may use, and
+   * some of them are not reachable: write rules that allow fewer of them, or enlarge the map.
    */
   constructor(size: number, capacity: number) {
     super(
@@ -59,7 +69,7 @@ export class PolicyTooLargeError extends UserError {
 }
 
 /** An entry with its subject: the identity to which the entry applies. */
-type Owned = readonly [subject: number, entry: PolicyEntry];
+type SubjectEntry = readonly [subject: number, entry: PolicyEntry];
 
 /** The entries of a subject, by peer. */
 type ByPeer = Map<number, PolicyEntry[]>;
@@ -84,7 +94,7 @@ function mapValue(entry: PolicyEntry): MapEntry {
   return { verdict: entryVerdict(entry), scope: entryScope(entry), authentication, rule };
 }
 
-function encodeKeys(generation: number, entries: readonly Owned[]): Buffer {
+function encodeKeys(generation: number, entries: readonly SubjectEntry[]): Buffer {
   const keys = Buffer.alloc(entries.length * policyKeySize);
   entries.forEach(([subject, entry], at) =>
     encodePolicyKey(toMapKey(generation, subject, entry), keys, at * policyKeySize),
@@ -92,7 +102,7 @@ function encodeKeys(generation: number, entries: readonly Owned[]): Buffer {
   return keys;
 }
 
-function encodeValues(entries: readonly Owned[]): Buffer {
+function encodeValues(entries: readonly SubjectEntry[]): Buffer {
   const values = Buffer.alloc(entries.length * policyEntrySize);
   entries.forEach(([, entry], at) => encodePolicyEntry(mapValue(entry), values, at * policyEntrySize));
   return values;
@@ -106,7 +116,7 @@ interface Encoded {
   meshSize: number;
 }
 
-function encode(generation: number, entries: readonly Owned[]): Encoded {
+function encode(generation: number, entries: readonly SubjectEntry[]): Encoded {
   const meshSize = countMeshEntries(entries.map(([, entry]) => entry));
   return { keys: encodeKeys(generation, entries), values: encodeValues(entries), meshSize };
 }
@@ -121,7 +131,7 @@ function joined(generation: number, parts: readonly Encoded[]): Encoded {
   return { keys, values: Buffer.concat(parts.map(({ values }) => values)), meshSize };
 }
 
-function* ownedEntries(bySubject: ReadonlyMap<number, ByPeer>): Generator<Owned, undefined> {
+function* subjectEntries(bySubject: ReadonlyMap<number, ByPeer>): Generator<SubjectEntry, undefined> {
   for (const [subject, peers] of bySubject)
     for (const entries of peers.values()) for (const entry of entries) yield [subject, entry];
 }
@@ -138,7 +148,7 @@ export class PolicyMap implements PeerTable {
   #meshSize = 0;
   #generation: number;
   /** Entries of the previous generation that are not deleted yet. */
-  #retired: { generation: number; entries: Iterator<Owned, undefined> } | undefined;
+  #retired: { generation: number; entries: Iterator<SubjectEntry, undefined> } | undefined;
   #retiring: Task | undefined;
   /** Whether the map contains entries of an earlier process. */
   #isInherited = true;
@@ -166,7 +176,7 @@ export class PolicyMap implements PeerTable {
   }
 
   *entries(): Generator<PolicyEntry> {
-    for (const [, entry] of ownedEntries(this.#bySubject)) yield entry;
+    for (const [, entry] of subjectEntries(this.#bySubject)) yield entry;
   }
 
   /** Maximum number of entries of a policy. */
@@ -208,14 +218,14 @@ export class PolicyMap implements PeerTable {
   ): void {
     const next = this.#generation + 1;
     const bySubject = new Map([...desired].map(([subject, entries]) => [subject, byPeer(entries)]));
-    const entries = [...ownedEntries(bySubject)];
+    const entries = [...subjectEntries(bySubject)];
     const staying = [...this.#bySubject].filter(([subject]) => kept.has(subject));
     const size = staying.reduce((sum, [subject]) => sum + this.sizeOf(subject), entries.length);
     this.requireSpace(size);
     const encoded = joined(next, [encode(next, entries), ...staying.map((each) => this.#encodedOf(...each))]);
     this.#finishRetiring();
     // An import that the previous agent did not finish may have left entries under the next generation.
-    if (this.#isInherited) this.#sweep();
+    if (this.#isInherited) this.#deleteOtherGenerations();
     this.requests.replace(this.#generation, requests, () =>
       this.#write(encoded, () => this.#activate(next, hostFlags)),
     );
@@ -224,8 +234,8 @@ export class PolicyMap implements PeerTable {
       // The old generation is deleted later, from this copy, because `peers` may change meanwhile.
       this.#bySubject.set(subject, new Map(peers));
     }
-    if (this.#isInherited) this.#sweep();
-    else this.#retire(next - 1, ownedEntries(this.#bySubject));
+    if (this.#isInherited) this.#deleteOtherGenerations();
+    else this.#retire(next - 1, subjectEntries(this.#bySubject));
     this.#isInherited = false;
     this.#bySubject = bySubject;
     this.#size = size;
@@ -255,19 +265,19 @@ export class PolicyMap implements PeerTable {
 
   /** Deletes all entries that have one of the identities as subject, or one of `peers` as peer. */
   remove(identities: readonly number[], peers = identities): void {
-    const removed: Owned[] = [];
+    const removed: SubjectEntry[] = [];
     for (const identity of identities) {
       for (const entries of this.#bySubject.get(identity)?.values() ?? [])
         removed.push(...entries.map((entry) => [identity, entry] as const));
       this.#bySubject.delete(identity);
     }
-    for (const [subject, own] of this.#bySubject) {
+    for (const [subject, entriesByPeer] of this.#bySubject) {
       for (const identity of peers) {
-        const entries = own.get(identity);
+        const entries = entriesByPeer.get(identity);
         if (entries === undefined) continue;
         removed.push(...entries.map((entry) => [subject, entry] as const));
-        own.delete(identity);
-        this.#encoded.delete(own);
+        entriesByPeer.delete(identity);
+        this.#encoded.delete(entriesByPeer);
       }
     }
     this.#size -= removed.length;
@@ -289,7 +299,7 @@ export class PolicyMap implements PeerTable {
 
   #encodedOf(subject: number, peers: ByPeer): Encoded {
     // Generation 0 is a placeholder, which `joined` overwrites.
-    const encoded = this.#encoded.get(peers) ?? encode(0, [...ownedEntries(new Map([[subject, peers]]))]);
+    const encoded = this.#encoded.get(peers) ?? encode(0, [...subjectEntries(new Map([[subject, peers]]))]);
     this.#encoded.set(peers, encoded);
     return encoded;
   }
@@ -307,6 +317,7 @@ export class PolicyMap implements PeerTable {
     }
   }
 
+  /** Puts a generation into force, together with the flags of the host firewall, by one write to the config map. */
   #activate(generation: number, hostFlags: number): void {
     const config = this.#maps.config.get(0);
     if (config !== undefined)
@@ -314,7 +325,8 @@ export class PolicyMap implements PeerTable {
     this.#generation = generation;
   }
 
-  #retire(generation: number, entries: Iterator<Owned, undefined>): void {
+  /** Starts the background task that deletes the entries of a generation that is no longer in force. */
+  #retire(generation: number, entries: Iterator<SubjectEntry, undefined>): void {
     this.#retired = { generation, entries };
     this.#retiring = this.#supervisor.start({
       name: 'delete the previous policy from the policy map',
@@ -328,17 +340,17 @@ export class PolicyMap implements PeerTable {
     while (this.#retired !== undefined) this.#deleteRetired(RETIRE_BATCH);
   }
 
-  #deleteRetired(most: number): void {
+  #deleteRetired(limit: number): void {
     if (this.#retired === undefined) return;
     const { generation, entries } = this.#retired;
-    const some: Owned[] = [];
+    const batch: SubjectEntry[] = [];
     let next = entries.next();
     while (next.done !== true) {
-      some.push(next.value);
-      if (some.length === most) break;
+      batch.push(next.value);
+      if (batch.length === limit) break;
       next = entries.next();
     }
-    this.#maps.policy.map.deleteBatch(encodeKeys(generation, some), some.length);
+    this.#maps.policy.map.deleteBatch(encodeKeys(generation, batch), batch.length);
     if (next.done !== true) return;
     this.requests.sweep(this.#generation);
     this.#retired = undefined;
@@ -346,7 +358,7 @@ export class PolicyMap implements PeerTable {
   }
 
   /** Deletes all entries that do not belong to the generation in force. */
-  #sweep(): void {
+  #deleteOtherGenerations(): void {
     const { map } = this.#maps.policy;
     const stale = [...map.keys()].filter((key) => decodePolicyKey(key).generation !== this.#generation);
     map.deleteBatch(Buffer.concat(stale), stale.length);

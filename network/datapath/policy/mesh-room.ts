@@ -1,10 +1,20 @@
-/** Keeps the identities of other clusters from taking the space in a map that this cluster needs. */
+/**
+ * Keeps other clusters from filling the BPF maps that this cluster's policy needs.
+ *
+ * In a "mesh", several weir clusters are connected. The containers of the others appear here as identities (numbers
+ * that stand for their labels), and each needs entries in the policy map, and in the request map for L7 rules. So two
+ * limits apply: other clusters may together use only half of a map (`requireMeshRoom`), and their identities are
+ * evicted when this cluster needs the space (`displacedBy`). The containers of a refused or evicted identity are not
+ * reachable.
+ */
 import { UserError } from '../../../base/core/index.ts';
 import { isMeshIdentity } from '../../../base/identity/index.ts';
 
 /**
- * @limit policy | percent of the policy map, and of the request map, for containers of other clusters | Further ones
- * are not reachable (POLICY_TOO_LARGE). | bpf-map-size: policy=N
+ * @limit policy | percentage of the [BPF maps](maps.md) `policy` and `request` that the entries for containers in other
+ * clusters of a mesh may fill | Further containers of other clusters are not reachable from this host
+ * (POLICY_TOO_LARGE). Write rules that allow fewer of them, or enlarge the map that the error names. | bpf-map-size:
+ * policy=N
  */
 const MESH_PERCENT = 50;
 
@@ -43,20 +53,20 @@ export function requireMeshRoom(name: string, table: PeerTable, added: readonly 
 }
 
 /**
- * Returns the identities of other clusters that must be evicted so that the entries fit. It chooses those with the most
- * entries first, and among equals the newest. Returns none if evicting all would not be enough. `known` has the oldest
- * first.
+ * Returns the identities of other clusters that must be evicted so that `entries` fit into `capacity`. It chooses the
+ * identities with the most entries first, and among equals the newest. Returns none if evicting all would not be
+ * enough. `meshIdentities` are the candidates, the oldest first.
  */
 export function displacedBy(
   entries: readonly Entry[],
   capacity: number,
-  known: Iterable<{ id: number }>,
+  meshIdentities: Iterable<{ id: number }>,
 ): number[] {
   let excess = entries.length - capacity;
   if (excess <= 0 || countMeshEntries(entries) < excess) return [];
   const counts = new Map<number, number>();
   for (const { peer } of entries) counts.set(peer, (counts.get(peer) ?? 0) + 1);
-  const newest = Array.from(known, ({ id }) => ({ id, count: counts.get(id) ?? 0 })).toReversed();
+  const newest = Array.from(meshIdentities, ({ id }) => ({ id, count: counts.get(id) ?? 0 })).toReversed();
   const displaced: number[] = [];
   for (const { id, count } of newest.toSorted((a, b) => b.count - a.count)) {
     if (excess <= 0) break;

@@ -1,6 +1,9 @@
 /**
- * Gives identities to the external addresses to which the DNS names of rules have resolved. One name can have thousands
- * of addresses, and an identity for each would fill the policy map.
+ * Makes rules with DNS names apply to the external addresses to which these names have resolved.
+ *
+ * The kernel decides in two steps: one BPF map, the ipcache, gives an address a number (its "identity"), and the policy
+ * map has the verdicts for each identity. A `Peer` is such an identity with its labels. One name can have thousands of
+ * addresses, and an identity for each would fill the policy map.
  *
  * So addresses that the rules treat alike share an identity: those that match the same name patterns and lie in the
  * same address range of the policy. A new address then usually needs one write to the ipcache, and none to the policy
@@ -43,8 +46,8 @@ const MAX_SHOWN = 10;
 export type NamedPeers = ReadonlyMap<string, Peer>;
 
 /**
- * What the addresses with one identity have in common: the name patterns that match them (`selectors`), and the smallest
- * address range of the policy that contains them (`within`).
+ * What the addresses with one identity have in common: the name patterns that match them (`selectors`), and the
+ * smallest address range of the policy that contains them (`within`).
  */
 type Group = NonNullable<Peer['named']>;
 
@@ -80,11 +83,11 @@ export class NamedAddresses {
    */
   add(name: string, addresses: readonly string[]): string[] {
     const { cluster, host, nodes } = this.#ipcache.sources;
-    const own = new Set([...host, ...nodes.map(({ address }) => address)]);
+    const hostAddresses = new Set([...host, ...nodes.map(({ address }) => address)]);
     const ranges = [...NEVER, ...cluster.map(parseCidr)];
     const isExternal = (address: string): boolean => {
       const cidr = parseCidr(finalAddress(address));
-      return !own.has(cidr.address) && !ranges.some((range) => cidrContains(range, cidr));
+      return !hostAddresses.has(cidr.address) && !ranges.some((range) => cidrContains(range, cidr));
     };
     const added = addresses.filter(
       (address) => this.#names.get(address)?.has(name) !== true && isExternal(address),
@@ -123,8 +126,8 @@ export class NamedAddresses {
   }
 
   /**
-   * Returns, for each new identity, the identities that its addresses have now. An address that has none yet
-   * contributes the new identity itself.
+   * Returns, for each new identity, the identities that its addresses have now, so that open connections can keep their
+   * L7 rules (renumber.ts). An address that has no identity yet contributes the new identity itself.
    */
   formerPeers(planned: NamedPeers): Map<number, Set<number>> {
     const former = new Map<number, Set<number>>();
@@ -164,8 +167,8 @@ export class NamedAddresses {
   }
 
   /**
-   * Keeps the identities of an earlier process whose addresses still form one group. With another identity they would get
-   * other sets of rules on requests, which resets their connections.
+   * After a restart of weir, keeps each identity in the ipcache whose addresses still form one group. With another
+   * identity, these addresses would get other numbers for their L7 rules, which resets their connections.
    */
   #inherit(groups: ReadonlyMap<string, Group>): void {
     // An identity gets undefined here if its addresses now belong to different groups, or to none.

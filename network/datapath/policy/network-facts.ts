@@ -1,6 +1,10 @@
 /**
- * Records the properties of the networks from which policy entries were computed. Networks can change afterwards, so
- * entries may only be reused while `areCurrent` is true.
+ * Detects whether the entries in the kernel's policy map are outdated because a network has changed.
+ *
+ * weir computes these entries from the rules, and from properties of the containers' networks (`Facts`). After a small
+ * change, subjects.ts saves time by computing only the entries that the change concerns. That is correct only if the
+ * networks are still the same. So each computation reads the networks through a `snapshot`, which records what was
+ * read, and `areCurrent` later compares that record with the networks as they are then.
  */
 import type { PolicyContext } from '../../../policy/index.ts';
 
@@ -17,7 +21,7 @@ interface Facts {
   isClosed: boolean;
   /** Whether the network exists on all hosts of the cluster. */
   isSpanned: boolean;
-  /** Whether other clusters reach the network. */
+  /** Whether containers of other connected weir clusters reach the network. */
   isMesh: boolean;
 }
 
@@ -54,7 +58,8 @@ export class NetworkFacts {
   /** Returns a context that reads each network only once, so that its answers do not change during a computation. */
   snapshot(): PolicyContext {
     const known = new Map<string, Facts>();
-    const factsOf = (name: string): Facts => known.get(name) ?? known.set(name, this.#use(name)).get(name)!;
+    const factsOf = (name: string): Facts =>
+      known.get(name) ?? known.set(name, this.#readAndRecord(name)).get(name)!;
     return {
       ...this.#context,
       groupOf: (name) => factsOf(name).group,
@@ -64,7 +69,7 @@ export class NetworkFacts {
     };
   }
 
-  #use(name: string): Facts {
+  #readAndRecord(name: string): Facts {
     const facts = this.#read(name);
     if (!isSame(facts, this.#used?.get(name) ?? facts) || this.#used?.size === MAX_NETWORKS)
       this.#used = undefined;

@@ -1,7 +1,10 @@
 /**
- * The key that the policy map and the request map have in common. A subject is an identity to which rules apply; its
- * peers are the other ends of its connections. A generation is one complete version of the entries, of which only one
- * is in force (map.ts).
+ * Builds the keys of the two BPF maps that hold the policy: the policy map, which allows or denies a connection, and
+ * the request map, which names its L7 rules. Both have the same key:
+ * - `generation`: the version of the policy. During a change a map has two versions, of which one is in force (map.ts).
+ * - `subject`: the identity (a number for containers with the same labels) to which the rule applies.
+ * - `peer`: the identity at the other end of the connection.
+ * - The direction, the protocol and the port.
  */
 import { PolicyDirection, type PolicyKey } from '../../../bpf/index.ts';
 import type { PolicyEntry } from '../../../policy/index.ts';
@@ -17,8 +20,8 @@ const PROTOCOL_BITS = 8;
 export const GENERATIONS = 2;
 
 /**
- * The maps match by longest prefix: protocol 0 stands for all protocols, and `portBits` is the number of leading bits of
- * the port that must match.
+ * The maps match by longest prefix: protocol 0 stands for all protocols, and `portBits` is the number of leading bits
+ * of the port that must match.
  */
 export function toMapKey(generation: number, subject: number, entry: Key): PolicyKey {
   const { peer, protocol, port, portBits } = entry;

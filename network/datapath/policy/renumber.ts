@@ -1,20 +1,21 @@
 /**
- * Numbers the L7 filters of a new policy. A filter with its number is called a set. Each proxied connection stores the
- * number of its set, and the datapath resets the connection if that number changes. Editing a rule should not reset
- * connections, so a set keeps its number wherever it can. A filter has the L7 rules of one side of a connection
- * (policy/requests/filter.ts).
+ * Lets users edit L7 rules (on HTTP, Kafka or TLS) without resetting the connections that pass weir's proxy.
  *
- * Old and new sets are therefore matched by position (subject, peer, ports and distance), not by content. The distance
- * is `near` for a peer on a shared network or for another host of the cluster, otherwise `far`. Positions whose filter
- * is unchanged keep the number first. If there are none, the largest group of positions that share a new filter keeps
- * it. All others get the number of an equal, unchanged set, or a new one.
+ * A "filter" has the L7 rules of one side of a connection (policy/requests/filter.ts). The kernel knows a filter only
+ * by a number, and a filter with its number is called a "set". Each proxied connection stores the number of its set,
+ * and is reset if the policy later gives it another number. So this file numbers the filters of a new policy such that
+ * connections keep their numbers wherever they can.
  *
  * For example, set 3 allows `GET /a` on port 80 for the clients web and cron. If the rule changes to `GET /b` for both,
  * it stays set 3 and no connection is reset. If it changes only for cron, web keeps set 3, and cron gets a new number.
  *
- * The code has three types for this. A `Position` is a key of the request map, old or new. A `PendingFilter` is the
- * filter of a new entry, which is still without a number. A `Move` links a position of an old set to the `PendingFilter`
- * that covers it now.
+ * Old and new sets are therefore matched by "position", not by content. A position says which connections a filter is
+ * for: the subject (the containers to which the rule applies), the peer (the other end), the ports and the distance.
+ * The distance is `near` for a peer on a shared network or for another host of the cluster, otherwise `far`. The
+ * numbers are then assigned in this order:
+ * 1. Positions whose filter is unchanged keep the number of their old set.
+ * 2. If a set has no such position, the largest group of its positions that share a new filter keeps the number.
+ * 3. All other positions get the number of an equal, unchanged set, or a new number.
  */
 import { isDeepStrictEqual } from 'node:util';
 import { TCP } from '../../../base/core/index.ts';
@@ -68,10 +69,10 @@ interface PendingFilter {
 type PendingTable = RequestTable<RequestKey & Record<Distance, PendingFilter | undefined>>;
 
 /**
- * A position of an old set, with the `PendingFilter` that covers it in the new policy. That is undefined if it has no filter
- * now.
+ * A position of an old set, with the `PendingFilter` that covers it in the new policy. That is undefined if it has no
+ * filter now.
  */
-type Move = Position & { pending: PendingFilter | undefined };
+type OldPosition = Position & { pending: PendingFilter | undefined };
 
 /**
  * Returns the numbering for the policy `next`. `released` lists the old sets whose connections are no longer
@@ -83,14 +84,14 @@ export function renumber(
   newSet: () => number,
 ): Numbering & { released: number[] } {
   const pendingFilters = pendingTable(next);
-  const moves = findMoves(before.table, pendingFilters, next);
-  const released = [...moves].filter(([, own]) => isReleased(own, next)).map(([set]) => set);
-  for (const set of released) moves.delete(set);
-  const sets = keepUnchanged(moves, before.sets);
+  const oldPositions = findOldPositions(before.table, pendingFilters, next);
+  const released = [...oldPositions].filter(([, ofSet]) => isReleased(ofSet, next)).map(([set]) => set);
+  for (const set of released) oldPositions.delete(set);
+  const sets = keepUnchanged(oldPositions, before.sets);
   // The proxy learns of a change later than the datapath. So only unchanged sets are shared with further positions.
   const shared = new Map([...sets].map(([set, filter]) => [filterText(filter), set]));
-  for (const [set, own] of moves) {
-    const filter = sets.has(set) ? undefined : assign(set, largestPart(set, own, before.sets.get(set)));
+  for (const [set, ofSet] of oldPositions) {
+    const filter = sets.has(set) ? undefined : assign(set, largestPart(set, ofSet, before.sets.get(set)));
     if (filter !== undefined) sets.set(set, filter);
   }
   const setOf = (pending: PendingFilter | undefined): number => {
@@ -121,12 +122,12 @@ function pendingTable({ subjects }: NextPolicy): PendingTable {
  * Returns, for each old set, its positions that still exist, with the largest set first. Fills in
  * `PendingFilter.previous`.
  */
-function findMoves(
+function findOldPositions(
   before: RequestTable,
   pendingFilters: PendingTable,
   next: NextPolicy,
-): Map<number, Move[]> {
-  const moves = new Map<number, Move[]>();
+): Map<number, OldPosition[]> {
+  const oldPositions = new Map<number, OldPosition[]>();
   for (const subject of next.subjects.keys()) {
     const old = tableEntries(before, subject).filter(({ peer }) => next.hasPeer(peer));
     for (const key of [...old, ...tableEntries(pendingFilters, subject)]) {
@@ -136,20 +137,26 @@ function findMoves(
         for (const peer of next.formerPeers?.get(key.peer) ?? [key.peer]) {
           const set = valueAt(before, { ...position, key: { ...key, peer } }) ?? 0;
           pending?.previous.add(set);
-          if (set !== 0) append(moves, set, { ...position, pending });
+          if (set !== 0) append(oldPositions, set, { ...position, pending });
         }
       }
     }
   }
-  return new Map([...moves].toSorted(([, a], [, b]) => b.length - a.length));
+  return new Map([...oldPositions].toSorted(([, a], [, b]) => b.length - a.length));
 }
 
-/** Whether an old set is no longer needed: some of its positions have lost their filter, and the others are denied now. */
-function isReleased(moves: readonly Move[], next: NextPolicy): boolean {
-  if (moves.every(({ pending }) => pending !== undefined)) return false;
-  return !moves.some((move) => move.pending !== undefined && isAllowed(move, next));
+/**
+ * Whether an old set is no longer needed: some of its positions have lost their filter, and the others are denied now.
+ */
+function isReleased(oldPositions: readonly OldPosition[], next: NextPolicy): boolean {
+  if (oldPositions.every(({ pending }) => pending !== undefined)) return false;
+  return !oldPositions.some((each) => each.pending !== undefined && isAllowed(each, next));
 }
 
+/**
+ * Whether the new policy allows any connections at a position. It assumes a published port and an authenticated peer,
+ * so that conditional allow entries count.
+ */
 function isAllowed({ subject, key, distance }: Position, { subjects }: NextPolicy): boolean {
   const sameNetwork = distance === 'near';
   const isNode = sameNetwork && isOutside(key.peer);
@@ -162,11 +169,14 @@ function isAllowed({ subject, key, distance }: Position, { subjects }: NextPolic
 }
 
 /** Gives the old number to each `PendingFilter` whose filter allows the same as before, and returns these sets. */
-function keepUnchanged(moves: ReadonlyMap<number, Move[]>, before: Numbering['sets']): Numbering['sets'] {
+function keepUnchanged(
+  oldPositions: ReadonlyMap<number, OldPosition[]>,
+  before: Numbering['sets'],
+): Numbering['sets'] {
   const sets: Numbering['sets'] = new Map();
-  for (const [set, own] of moves) {
+  for (const [set, ofSet] of oldPositions) {
     const old = before.get(set);
-    const same = unnumberedFilters(own).filter(
+    const same = unnumberedFilters(ofSet).filter(
       ({ filter }) => old && filterContent(filter) === filterContent(old),
     );
     const filter = assign(set, same);
@@ -179,36 +189,48 @@ function keepUnchanged(moves: ReadonlyMap<number, Move[]>, before: Numbering['se
  * Returns the largest group of `PendingFilter`s that may keep the number `set`: they have equal filters, the proxy can
  * switch from the old filter to theirs, and all their connections had this set.
  */
-function largestPart(set: number, moves: readonly Move[], old: RequestFilter | undefined): PendingFilter[] {
+function largestPart(
+  set: number,
+  oldPositions: readonly OldPosition[],
+  old: RequestFilter | undefined,
+): PendingFilter[] {
   const parts = new Map<string, PendingFilter[]>();
-  for (const pending of unnumberedFilters(moves))
+  for (const pending of unnumberedFilters(oldPositions))
     if ([...pending.previous].every((each) => each === set))
       append(parts, filterContent(pending.filter), pending);
   const largestFirst = [...parts.values()].toSorted((a, b) => b.length - a.length);
   return (
-    largestFirst.find(([pending]) => old === undefined || (pending && continues(old, pending.filter))) ?? []
+    largestFirst.find(
+      ([pending]) => old === undefined || (pending && canKeepConnections(old, pending.filter)),
+    ) ?? []
   );
 }
 
 /**
- * Whether the proxy can apply the filter `next` to connections that began under `old`, so that the set keeps its number.
- * Both filters must be for the same list in the label `weir.secrets`. Otherwise, until the proxy has the new filter, it
- * would give the former secrets to a container that has this set now. A listed secret may have been deleted, but not
- * created, because open connections to its DNS names were not intercepted.
+ * Whether the proxy can apply the filter `next` to connections that began under `old`, so that the set keeps its
+ * number.
+ *
+ * TLS filters can have secrets: credentials that the proxy inserts into requests. Both filters must be for the same
+ * list in the label `weir.secrets`. Otherwise, until the proxy has the new filter, it would give the former secrets to
+ * a container that has this set now. A listed secret may have been deleted, but not created, because the proxy did not
+ * decrypt the open connections to its DNS names.
  */
-function continues(old: RequestFilter, next: RequestFilter): boolean {
+function canKeepConnections(old: RequestFilter, next: RequestFilter): boolean {
   if (old.kind !== 'tls' || next.kind !== 'tls') return old.kind === next.kind;
   if (old.secrets && next.secrets && old.secretPort !== next.secretPort) return false;
   const gainsSecret = next.secrets?.some((secret) => old.secrets?.includes(secret) !== true) ?? false;
-  return isDeepStrictEqual(filterLabel(old), filterLabel(next)) && !gainsSecret && !interceptsMore(old, next);
+  return (
+    isDeepStrictEqual(listedSecrets(old), listedSecrets(next)) && !gainsSecret && !interceptsMore(old, next)
+  );
 }
 
-function filterLabel({ secrets = [], missing = [] }: TlsFilter): string[] {
+/** Returns the names in the label `weir.secrets` from which a filter was made, whether these secrets exist or not. */
+function listedSecrets({ secrets = [], missing = [] }: TlsFilter): string[] {
   return [...secrets, ...missing].toSorted();
 }
 
-function unnumberedFilters(moves: readonly Move[]): PendingFilter[] {
-  return moves.flatMap(({ pending }) => (pending?.set === 0 ? pending : []));
+function unnumberedFilters(oldPositions: readonly OldPosition[]): PendingFilter[] {
+  return oldPositions.flatMap(({ pending }) => (pending?.set === 0 ? pending : []));
 }
 
 /** Gives the number `set` to each `PendingFilter`, and returns their filter; undefined if the list is empty. */

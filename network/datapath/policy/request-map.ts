@@ -1,11 +1,16 @@
 /**
- * Writes the request map, which maps a connection to its set of L7 rules. A set is a filter with a number
- * (renumber.ts). `PolicyMap` calls this in an order in which every allowed connection finds its entry. A subject is an
- * identity to which rules apply; its peers are the other ends of its connections. A generation is one complete version
- * of the entries, of which only one is in force (map.ts).
+ * Writes the request map: the BPF map that says which connections must pass weir's proxy, and which L7 rules (on HTTP,
+ * Kafka or TLS) the proxy applies to them. It also notifies the code that configures the proxy when these rules change.
  *
- * Each entry has two sets: `near` for a peer on a shared network or another host of the cluster, and `far` for all
- * others. Set 0 means that no L7 rules apply.
+ * A "filter" has the L7 rules of one side of a connection. The map holds only a number for it, and a filter with its
+ * number is a "set" (renumber.ts). Set 0 means that no L7 rules apply. A key has the ports, a "subject" (the identity
+ * of the containers to which the rule applies), a "peer" (the identity at the other end), and a "generation": the
+ * version of the policy, of which only one is in force (map.ts). Each entry has a set for two "distances": `near` for a
+ * peer on a shared network or another host of the cluster, and `far` for all others.
+ *
+ * For example, a rule lets `web` send only `GET /a` to port 80 of `api`. The entry for the subject `api`, the peer
+ * `web` and port 80 then has the number of that filter. A connection without an entry bypasses the proxy, so
+ * `PolicyMap` calls this class before it allows a connection.
  */
 import { Listeners, TCP, UserError } from '../../../base/core/index.ts';
 import type { Maps, PolicyKey } from '../../../bpf/index.ts';
@@ -60,7 +65,7 @@ export interface Added {
   formerPeers?: FormerPeers | undefined;
 }
 
-type Owned = readonly [subject: number, entry: SetEntry];
+type SubjectEntry = readonly [subject: number, entry: SetEntry];
 
 export class RequestMap implements RequestSets, PeerTable {
   readonly onChanged = new Listeners();
@@ -131,7 +136,7 @@ export class RequestMap implements RequestSets, PeerTable {
     if (!this.#isInherited) this.#emit();
   }
 
-  /** Emits `onChanged` if something has changed since the last call. */
+  /** Computes `pairs` again and emits `onChanged`, if something has changed since the last call. */
   announce(canBeNear: CanBeNear): void {
     if (!this.#isChanged) return;
     this.#isChanged = false;
@@ -159,7 +164,7 @@ export class RequestMap implements RequestSets, PeerTable {
     this.#maps.released.deleteAll([...this.#released].filter((set) => !released.includes(set)));
     this.#released = new Set(released);
     this.#isInherited = false;
-    this.#adopt(after, entries.length);
+    this.#setState(after, entries.length);
   }
 
   /** Writes the entries of a subject for new peers, then calls `allow`. If either fails, nothing has changed. */
@@ -169,7 +174,7 @@ export class RequestMap implements RequestSets, PeerTable {
     if (fresh.length === 0) return allow();
     this.requireSpace(this.#size + fresh.length);
     const sets = new Map(this.#sets);
-    const entries = this.#numbered({ ...added, requests: fresh }, sets).map((entry): Owned => [
+    const entries = this.#numbered({ ...added, requests: fresh }, sets).map((entry): SubjectEntry => [
       subject,
       entry,
     ]);
@@ -181,12 +186,12 @@ export class RequestMap implements RequestSets, PeerTable {
       throw error;
     }
     for (const [, entry] of entries) insert(this.#table, subject, entry);
-    this.#adopt({ table: this.#table, sets }, this.#size + entries.length);
+    this.#setState({ table: this.#table, sets }, this.#size + entries.length);
   }
 
   /** Deletes all entries that have one of the identities as subject, or one of `asPeers` as peer. */
   remove(generation: number, identities: readonly number[], asPeers = identities): void {
-    const removed: Owned[] = [];
+    const removed: SubjectEntry[] = [];
     for (const [subject, peers] of this.#table) {
       for (const peer of identities.includes(subject) ? [...peers.keys()] : asPeers) {
         for (const entry of peers.get(peer) ?? []) removed.push([subject, entry]);
@@ -197,7 +202,7 @@ export class RequestMap implements RequestSets, PeerTable {
     if (removed.length === 0) return;
     const used = setsIn(this.#table);
     const sets = new Map([...this.#sets].filter(([set]) => used.has(set)));
-    this.#adopt({ table: this.#table, sets }, this.#size - removed.length);
+    this.#setState({ table: this.#table, sets }, this.#size - removed.length);
     this.#delete(generation, removed);
   }
 
@@ -219,7 +224,8 @@ export class RequestMap implements RequestSets, PeerTable {
   }
 
   /**
-   * Reads the entries that the previous agent left in force. The map has only the numbers of their sets, not the filters.
+   * Reads the entries that the previous agent left in force. The map has only the numbers of their sets, not the
+   * filters.
    */
   #inherit(generation: number): Numbering {
     const table: RequestTable = new Map();
@@ -243,10 +249,10 @@ export class RequestMap implements RequestSets, PeerTable {
       const filter = entry[distance];
       if (filter === undefined) return 0;
       const text = filterText(filter);
-      const own = [...(formerPeers?.get(entry.peer) ?? [])]
+      const formerSet = [...(formerPeers?.get(entry.peer) ?? [])]
         .map((peer) => valueAt(this.#table, { subject, key: { ...entry, peer }, distance }) ?? 0)
         .find((set) => sets.has(set) && filterText(sets.get(set)!) === text);
-      if (own !== undefined) return own;
+      if (formerSet !== undefined) return formerSet;
       const set = known.get(text) ?? this.#newSet(taken);
       known.set(text, set);
       sets.set(set, filter);
@@ -261,18 +267,18 @@ export class RequestMap implements RequestSets, PeerTable {
     return set;
   }
 
-  #adopt({ table, sets }: Numbering, size: number): void {
+  #setState({ table, sets }: Numbering, size: number): void {
     this.#table = table;
     this.#sets = sets;
     this.#size = size;
     this.#isChanged = true;
   }
 
-  #write(generation: number, entries: readonly Owned[]): void {
+  #write(generation: number, entries: readonly SubjectEntry[]): void {
     this.#maps.request.setAll(entries.map((owned) => [requestKey(generation, owned), owned[1]]));
   }
 
-  #delete(generation: number, entries: readonly Owned[]): void {
+  #delete(generation: number, entries: readonly SubjectEntry[]): void {
     this.#maps.request.deleteAll(entries.map((owned) => requestKey(generation, owned)));
   }
 
@@ -288,7 +294,7 @@ export class RequestMap implements RequestSets, PeerTable {
   }
 }
 
-function requestKey(generation: number, [subject, entry]: Owned): PolicyKey {
+function requestKey(generation: number, [subject, entry]: SubjectEntry): PolicyKey {
   return toMapKey(generation, subject, { ...entry, protocol: TCP });
 }
 
@@ -327,7 +333,9 @@ export class SetNumbers {
 /** The numbers of a connection's egress set and ingress set; 0 stands for none. */
 export type SetPair = Record<Direction, number>;
 
-/** Whether a client can be on the network of a server's address. Both are subjects. */
+/**
+ * Whether a client can be on the network of a server's address, so that the `near` sets can apply. Both are subjects.
+ */
 export type CanBeNear = (client: number, server: number) => boolean;
 
 type Ports = Pick<RequestKey, 'port' | 'portBits'>;
@@ -370,10 +378,10 @@ function listSides(table: RequestTable, direction: Direction): Side[] {
     const entriesFor = (peer: number): SetEntry[] =>
       peers.get(peer)?.filter((entry) => entry.direction === direction) ?? [];
     const ports = entriesFor(PEER_ANY);
-    const isGeneral = [...ports, ...entriesFor(PEER_NETWORK)].some(({ far, near }) => far + near > 0);
+    const restrictsAllPeers = [...ports, ...entriesFor(PEER_NETWORK)].some(({ far, near }) => far + near > 0);
     return ports.length === 0
       ? []
-      : { subject, ports, restricts: (peer: number) => isGeneral || peers.has(peer) };
+      : { subject, ports, restricts: (peer: number) => restrictsAllPeers || peers.has(peer) };
   });
 }
 

@@ -1,9 +1,12 @@
 /**
- * The entries of the request map in memory. A subject is an identity to which rules apply; its peers are the other ends
- * of its connections.
+ * The in-memory form of the request map: the BPF map that says which L7 rules (on HTTP, Kafka or TLS) apply to a
+ * connection. weir keeps this copy to look up what the kernel would find, for example to compare an old policy with a
+ * new one (renumber.ts).
  *
- * A set is a numbered group of L7 rules. The distance is `near` for a peer on a shared network or another host of the
- * cluster, otherwise `far`.
+ * Entries are stored by "subject", the containers to which a rule applies, and by "peer", the other end of the
+ * connection. Both are identities: numbers that stand for labels or address ranges. An entry names a "set", a numbered
+ * group of L7 rules, for each of two "distances": `near` for a peer on a shared network or another host of the cluster,
+ * and `far` for all others.
  */
 import { type Distance, lookUp, type RequestKey } from '../../../policy/index.ts';
 
@@ -34,14 +37,14 @@ export function allEntries<Entry>(table: RequestTable<Entry>): [subject: number,
   );
 }
 
-/** The connections of a subject with a peer or peer class, on some ports. */
+/** The connections of a subject with a peer, or with a class of peers such as "any", on some ports. */
 export interface Position {
   subject: number;
   key: RequestKey;
   distance: Distance;
 }
 
-/** Returns what the datapath finds for a position. */
+/** Returns the value that the kernel's lookup would find for a position; undefined if no entry matches. */
 export function valueAt<Value>(
   table: RequestTable<RequestKey & Record<Distance, Value>>,
   { subject, key, distance }: Position,

@@ -1,8 +1,15 @@
 /**
- * The identities of containers, and their entries in the policy map and the request map. A subject is an identity to
- * which rules apply; its peers are the other ends of its connections.
+ * Computes from the rules which entries the containers of this host need in the kernel, and writes them to the policy
+ * map (which allows or denies connections) and the request map (which names their L7 rules). enforcement.ts decides
+ * when that happens.
  *
- * To resolve a subject means to compute its entries from the rules. `Enforcement` decides when that happens.
+ * The maps know containers by "identity": a number for all containers with the same labels. An identity with containers
+ * on this host is a "subject", and has entries for its "peers": the identities that can be at the other end of a
+ * connection, also of other hosts, address ranges and DNS names. To "resolve" a subject means to compute its entries.
+ *
+ * There can be thousands of identities, so this file avoids resolving all subjects where it can. For example, when a
+ * container with new labels starts, `addPeers` resolves only the subjects whose rules name it. If a map is full, it
+ * evicts identities of other connected clusters (the "mesh"), so that this cluster's entries fit.
  */
 import { isDeepStrictEqual } from 'node:util';
 import {
@@ -29,7 +36,7 @@ import { displacedBy, countMeshEntries, type PeerTable, requireMeshRoom } from '
 import { NetworkFacts } from './network-facts.ts';
 import type { FormerPeers } from './renumber.ts';
 
-const SHARED = { sharesFilters: true };
+const RESOLVER_OPTIONS = { sharesFilters: true };
 /** Checking this many rules for a peer takes about as long as resolving one subject. */
 const RULES_PER_SUBJECT = 30;
 
@@ -42,7 +49,9 @@ export interface Enforced {
 type Entries = Pick<Resolution, 'entries' | 'requests'>;
 
 export class Subjects {
-  /** All identities of containers, also of other hosts. It is updated with each change, because there may be thousands. */
+  /**
+   * All identities of containers, also of other hosts. It is updated with each change, because there may be thousands.
+   */
   readonly endpoints = new EndpointIndex();
   /**
    * The host as a subject of policy, or undefined while the host firewall is off. A change takes effect with the next
@@ -59,12 +68,15 @@ export class Subjects {
   /** Identities of containers on other hosts. They may be local too; `endpoints` has each of them once. */
   readonly #remote = new Set<number>();
   readonly #enforced = new Map<number, Enforced>();
-  /** The subjects of which the user's rules deny some egress. */
+  /** The subjects whose egress the user's rules restrict in any way. */
   readonly #restricted = new Set<number>();
 
   readonly #displace: (identity: number) => void;
 
-  /** `displace` must disconnect and remove an identity of another cluster, whose map entries this cluster needs. */
+  /**
+   * `displace` must disconnect and remove an identity of another cluster. It is called when this cluster needs the
+   * space that the entries for that identity take.
+   */
   constructor(policyMap: PolicyMap, context: PolicyContext, displace: (identity: number) => void) {
     this.#displace = displace;
     this.#policyMap = policyMap;
@@ -109,7 +121,10 @@ export class Subjects {
     if (!this.#local.has(peer.id)) this.endpoints.add(peer);
   }
 
-  /** Removes a subject with its entries, and those that have it as a peer unless other hosts have it. */
+  /**
+   * Removes a subject with its entries. The entries that have it as their peer are removed too, unless other hosts
+   * still have containers with this identity.
+   */
   delete(identity: number): void {
     const subject = this.#local.get(identity);
     if (subject !== undefined) this.#localIndex.delete(subject);
@@ -128,7 +143,7 @@ export class Subjects {
 
   /** Throws UserError POLICY_TOO_LARGE if the maps have no space for a policy, even without other clusters. */
   check(policy: CompiledPolicy, peers: PeerIndex): void {
-    const resolutions = this.list().map(resolver(policy, peers, this.#facts.snapshot(), SHARED));
+    const resolutions = this.list().map(resolver(policy, peers, this.#facts.snapshot(), RESOLVER_OPTIONS));
     this.#policyMap.requireSpace(
       resolutions.reduce(
         (sum, { entries }) => sum + entries.length - countMeshEntries(entries),
@@ -141,23 +156,23 @@ export class Subjects {
   }
 
   /**
-   * Replaces the entries of all subjects. `isPartial` computes only those that can differ from the entries in force.
-   * `formerPeers` must then name all peers that have none yet.
+   * Replaces the entries of all subjects atomically. With `isPartial`, it resolves only the subjects whose entries can
+   * differ from those in force. `formerPeers` must then name all peers that have no entries yet.
    */
   replace(policy: CompiledPolicy, peers: PeerIndex, formerPeers: FormerPeers, isPartial = false): void {
     const kept = isPartial && formerPeers.size === 0 ? this.#unchangedBy(policy) : new Set<number>();
     this.#replacedWith = undefined;
     if (kept.size === 0) this.#facts.begin();
-    const resolveOne = resolver(policy, peers, this.#facts.snapshot(), SHARED);
+    const resolveOne = resolver(policy, peers, this.#facts.snapshot(), RESOLVER_OPTIONS);
     const changed = this.list().filter(({ id }) => !kept.has(id));
     const planned = new Map(changed.map((subject) => [subject.id, resolveOne(subject)]));
     const ofHost = this.#hostEntries(policy, peers);
     // The choice of which identities of other clusters to evict needs all entries, so compute them all.
     if (kept.size > 0 && !this.#fits(kept, planned, ofHost)) return this.replace(policy, peers, formerPeers);
-    const subjects = this.#withRoom(planned, ofHost ?? [], { areAdded: false });
-    const outside = new Set([...peers.cidrIds.values(), ...peers.named.map(({ id }) => id)]);
+    const subjects = this.#evictMeshIfFull(planned, ofHost ?? [], { areAdded: false });
+    const externalIdentities = new Set([...peers.cidrIds.values(), ...peers.named.map(({ id }) => id)]);
     const hasPeer = (peer: number): boolean => {
-      if (isCidrIdentity(peer)) return outside.has(peer);
+      if (isCidrIdentity(peer)) return externalIdentities.has(peer);
       return peer === PEER_NETWORK || !isEndpointIdentity(peer) || this.endpoints.get(peer) !== undefined;
     };
     const desired = new Map([...subjects].map(([id, { entries }]) => [id, entries]));
@@ -168,13 +183,13 @@ export class Subjects {
       ofHost && this.host && hostSubjectFlags(this.host),
       kept,
     );
-    for (const [id, resolution] of subjects) this.#note(id, resolution);
+    for (const [id, resolution] of subjects) this.#noteEnforcement(id, resolution);
     this.#replacedWith = policy.rules;
   }
 
   /**
    * Returns the subjects whose entries the new rules do not change. Subjects with L7 rules are never among them,
-   * because all sets are numbered together.
+   * because the sets of L7 rules of all subjects get their numbers together (renumber.ts).
    */
   #unchangedBy({ rules }: CompiledPolicy): Set<number> {
     if (this.#replacedWith === undefined || !this.#facts.areCurrent()) return new Set();
@@ -188,6 +203,7 @@ export class Subjects {
     );
   }
 
+  /** Whether the policy map has space for the present entries of `kept`, with the planned ones and the host's. */
   #fits(kept: Set<number>, planned: Map<number, Entries>, ofHost: readonly PolicyEntry[] = []): boolean {
     let size = ofHost.length;
     for (const subject of kept) size += this.#policyMap.sizeOf(subject);
@@ -205,20 +221,19 @@ export class Subjects {
     const ofHost = (hasHost ? (this.#hostEntries(policy, peers) ?? []) : []).filter(
       ({ peer }) => !this.#policyMap.hasPeer(RESERVED.host, peer),
     );
-    this.#add(
-      this.#withRoom(this.#missing(policy, peers, subjects ?? this.#concernedBy(policy, peers)), ofHost, {
-        areAdded: true,
-      }),
-      formerPeers,
-    );
+    const missing = this.#missingEntries(policy, peers, subjects ?? this.#concernedBy(policy, peers));
+    this.#add(this.#evictMeshIfFull(missing, ofHost, { areAdded: true }), formerPeers);
     if (hasHost) this.#policyMap.add(RESERVED.host, ofHost);
   }
 
-  /** Returns the subjects that may need entries for new peers. For one identity or a DNS answer, these are usually few. */
+  /**
+   * Returns the subjects that may need entries for new peers. For one identity or a DNS answer, these are usually few.
+   */
   #concernedBy(policy: CompiledPolicy, peers: readonly Peer[] | PeerIndex): Peer[] {
-    const isComplete = this.#replacedWith !== undefined && this.#facts.areCurrent();
-    const isWorthIt = isComplete && policy.rules.length <= RULES_PER_SUBJECT * this.#local.size;
-    const rules = isWorthIt && Array.isArray(peers) ? rulesFor(policy, peers) : undefined;
+    const areEntriesCurrent = this.#replacedWith !== undefined && this.#facts.areCurrent();
+    const isFilteringFaster =
+      areEntriesCurrent && policy.rules.length <= RULES_PER_SUBJECT * this.#local.size;
+    const rules = isFilteringFaster && Array.isArray(peers) ? rulesFor(policy, peers) : undefined;
     if (rules === undefined) return this.list();
     const selected = rules.flatMap(({ subject }) => this.#localIndex.matching(subject));
     return [...new Set(selected.flatMap(({ id }) => this.#local.get(id) ?? []))];
@@ -229,7 +244,7 @@ export class Subjects {
    * exceed their share of a map.
    */
   addMeshPeer(policy: CompiledPolicy, peer: Peer): void {
-    const missing = this.#missing(policy, [peer]);
+    const missing = this.#missingEntries(policy, [peer]);
     const { entries, requests } = joined(missing);
     requireMeshRoom('policy map', this.#policyMap, entries);
     requireMeshRoom('request map', this.#policyMap.requests, requests);
@@ -237,12 +252,12 @@ export class Subjects {
   }
 
   /** Returns the entries that the maps do not have yet. */
-  #missing(
+  #missingEntries(
     policy: CompiledPolicy,
     peers: readonly Peer[] | PeerIndex,
     subjects: readonly Peer[] = this.list(),
   ): Map<number, Resolution> {
-    const resolveOne = resolver(policy, peers, this.#facts.snapshot(), SHARED);
+    const resolveOne = resolver(policy, peers, this.#facts.snapshot(), RESOLVER_OPTIONS);
     const missingOf = (subject: Peer): Resolution => {
       const resolution = resolveOne(subject);
       return {
@@ -259,7 +274,7 @@ export class Subjects {
   #add(resolutions: ReadonlyMap<number, Resolution>, formerPeers?: FormerPeers): void {
     for (const [subject, resolution] of resolutions) {
       this.#policyMap.add(subject, resolution.entries, resolution.requests, formerPeers);
-      this.#note(subject, resolution);
+      this.#noteEnforcement(subject, resolution);
     }
   }
 
@@ -267,7 +282,7 @@ export class Subjects {
    * Evicts identities of other clusters if the entries fit only without them, and returns the remaining entries.
    * `areAdded` says whether `planned` comes on top of the entries in force, instead of replacing them.
    */
-  #withRoom(
+  #evictMeshIfFull(
     planned: Map<number, Resolution>,
     ofHost: readonly PolicyEntry[],
     { areAdded }: { areAdded: boolean },
@@ -294,7 +309,10 @@ export class Subjects {
     return new Map([...planned].map(([subject, resolution]) => [subject, kept(resolution)]));
   }
 
-  /** Runs a change, then notifies the listeners of the request sets, even if the change fails halfway. */
+  /**
+   * Runs a change, then notifies the listeners for L7 rules, even if the change fails halfway. They learn which rules
+   * of a client and a server can meet on one connection, which depends on whether the two share a network.
+   */
   change(run: () => void): void {
     try {
       run();
@@ -321,7 +339,10 @@ export class Subjects {
     this.#policyMap.remove([identity]);
   }
 
-  #note(identity: number, { ingressEnforced, egressEnforced, egressRestricted }: Resolution): void {
+  #noteEnforcement(
+    identity: number,
+    { ingressEnforced, egressEnforced, egressRestricted }: Resolution,
+  ): void {
     if (egressRestricted) this.#restricted.add(identity);
     else this.#restricted.delete(identity);
     this.#enforced.set(identity, { ingress: ingressEnforced, egress: egressEnforced });
