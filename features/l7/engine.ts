@@ -125,7 +125,7 @@ export interface Slot extends Partial<Record<Direction, SlotSide>> {
    */
   draining?: Required<Omit<InterceptedName, 'certificate'>>[];
   /** Kind `tls`: the only server addresses to which a connection may pass without being intercepted. Default: any. */
-  unopenedAt?: string[];
+  passthroughTo?: string[];
   /** Kind `http`: if set, the proxy sends the requests to the server in TLS, with their host as server name. */
   origin?: Origin;
 }

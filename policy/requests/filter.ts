@@ -70,12 +70,12 @@ export type RequestFilter = Limits &
         /** The other secrets of that label, which this host does not have. */
         missing?: string[];
         /**
-         * Restricts the connections whose TLS the proxy does not intercept ("unopened"). Each element is a list of DNS
+         * Restricts the connections whose TLS the proxy does not intercept. Each element is a list of DNS
          * names or patterns. Such a connection passes only if each list matches a name that has resolved to the
          * server's address. A connection for an intercepted name passes if that name has resolved to the address. Only
          * the datapath's filters have this field: see `sharedLayer` in resolve/resolve-requests.ts.
          */
-        unopenedAt?: string[][];
+        passthroughTo?: string[][];
       }
   );
 

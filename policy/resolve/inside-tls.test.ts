@@ -62,7 +62,7 @@ function outcomeOf(filter: RequestFilter | undefined, name: string, names: strin
   }
   const isListed = (selectors: string[]): boolean =>
     selectors.some((selector) => names.some((each) => selectsName(selector, each)));
-  return (filter.unopenedAt ?? []).every(isListed) ? treatment.action : 'refuse';
+  return (filter.passthroughTo ?? []).every(isListed) ? treatment.action : 'refuse';
 }
 
 test('a shared filter treats the names of an address alike, and lets no other name pass in addition', () => {

@@ -268,8 +268,8 @@ function directionFilter(
   const limits = unions.slice(names.has('') ? 1 : 0).filter((union) => union !== undefined).length;
   const all = intersectFilters(unions.filter((union) => union !== undefined));
   const filter = all && limits > 0 && direction === 'egress' ? { ...all, limits } : all;
-  const unopenedAt = layers.flatMap((layer) => (layer.unopenedAt ? [[...layer.unopenedAt]] : []));
-  return filter?.kind === 'tls' && unopenedAt.length > 0 ? { ...filter, unopenedAt } : filter;
+  const passthroughTo = layers.flatMap((layer) => (layer.passthroughTo ? [[...layer.passthroughTo]] : []));
+  return filter?.kind === 'tls' && passthroughTo.length > 0 ? { ...filter, passthroughTo } : filter;
 }
 
 function tcpPorts(sets: readonly PortSet[]): PortSet[] {
@@ -297,7 +297,7 @@ export interface SharedLayer {
    * The selectors of the names whose addresses may be reached without interception. Absent if `grants` need no such
    * check.
    */
-  unopenedAt?: readonly string[];
+  passthroughTo?: readonly string[];
 }
 
 /**
@@ -309,7 +309,7 @@ export interface SharedLayer {
  * `a.io`.
  *
  * The shared filter allows no more than separate ones. The proxy intercepts a name only at that name's own addresses.
- * And `unopenedAt` keeps the names that are not intercepted away from the addresses of intercepted ones, whose servers
+ * And `passthroughTo` keeps the names that are not intercepted away from the addresses of intercepted ones, whose servers
  * could treat such a connection as one for the intercepted name.
  */
 export function sharedLayer(own: readonly Grant[], named: readonly Grant[]): SharedLayer {
@@ -321,10 +321,10 @@ export function sharedLayer(own: readonly Grant[], named: readonly Grant[]): Sha
     own.every((grant) => named.includes(grant)) &&
     others.every(isPlain);
   if (!canShare) return { grants: own };
-  // A layer has only one `unopenedAt` list, which cannot distinguish several grants. So share only the intercepted ones.
+  // A layer has only one `passthroughTo` list, which cannot distinguish several grants. So share only the intercepted ones.
   if (others.length > 1)
     return { grants: named.filter((grant) => isIntercepted(grant) || own.includes(grant)) };
-  return { grants: named, unopenedAt: others[0]?.names ?? [] };
+  return { grants: named, passthroughTo: others[0]?.names ?? [] };
 }
 
 function isIntercepted({ requests }: Grant): boolean {

@@ -16,7 +16,7 @@ function sharedWith(...items: string[]): string {
   return `${filter.layers
     .flat()
     .map(({ match }) => match)
-    .join()} ${JSON.stringify(filter.unopenedAt)}`;
+    .join()} ${JSON.stringify(filter.passthroughTo)}`;
 }
 
 test('opened names share a filter with one item of names that pass', () => {

@@ -40,7 +40,7 @@ function withPlainName(isTlsOnly: boolean): Slot {
     ...siteSlot(SLOT, SITE),
     egress,
     intercepted: [a.name, moved.name, '*.wild.test'],
-    unopenedAt: [],
+    passthroughTo: [],
   };
 }
 
@@ -51,7 +51,7 @@ test('gives a slot its second listener only while nothing may pass it unopened',
   const cases: [Slot, number][] = [
     [slot, DIRECT],
     [withPlainName(false), DIRECT],
-    [{ ...withPlainName(false), unopenedAt: [SERVER] }, SLOT],
+    [{ ...withPlainName(false), passthroughTo: [SERVER] }, SLOT],
     [{ ...slot, egress: { ...slot.egress!, isAudited: true } }, SLOT],
     [siteSlot(SLOT, SITE, { names: [{ name: '*.api.test', certificate: a.certificate }] }), SLOT],
     [siteSlot(SLOT, SITE, { names: [{ ...b, name: a.name }] }), SLOT],
@@ -159,7 +159,7 @@ test('an open connection obeys new rules, also after its slot has gone back to t
   await apply({
     ...withPlainName(false),
     ...{ sites: siteSlot(SLOT, { names: [a] }).sites! },
-    unopenedAt: [SERVER],
+    passthroughTo: [SERVER],
   });
   assert.deepEqual([await talk.status('PUT /', HOST), lastKey(DIRECT)], [200, undefined]);
   assert.equal(await (await clients.talk(DIRECT, a.name)).status('GET /', HOST), 200);

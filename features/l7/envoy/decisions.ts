@@ -139,14 +139,14 @@ export function refusedNamesIn(slots: readonly Slot[]): string | undefined {
 }
 
 /**
- * Returns the condition for connections to a server address that the slot does not allow. `unopenedAt`, if it is set,
+ * Returns the condition for connections to a server address that the slot does not allow. `passthroughTo`, if it is set,
  * lists the only addresses to which TLS may pass without interception.
  */
-function addressDenials({ unopenedAt }: Slot): Condition[] {
+function addressDenials({ passthroughTo }: Slot): Condition[] {
   const isAt = (address: string): Condition => ({
     destination_ip: { address_prefix: address, prefix_len: address.includes(':') ? 128 : 32 },
   });
-  return unopenedAt === undefined ? [] : [not(some(unopenedAt.map(isAt)))];
+  return passthroughTo === undefined ? [] : [not(some(passthroughTo.map(isAt)))];
 }
 
 function sideLayers({ filter }: SlotSide, problems: string[]): Layer[] {

@@ -83,7 +83,7 @@ const TLS: Slot = {
   ],
   intercepted: ['api.example.com'],
   draining: [{ name: 'old.example.org', addresses: ['192.0.2.2'] }],
-  unopenedAt: ['192.0.2.2'],
+  passthroughTo: ['192.0.2.2'],
 };
 
 export const EXAMPLE_SLOTS: readonly Slot[] = [INGRESS, LAYERS, CHANGES, TLS];

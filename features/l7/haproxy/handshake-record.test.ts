@@ -81,7 +81,7 @@ test('a client that closes right after the handshake distrusts the certificate, 
 test('a listener that ends TLS explains a refusal as the first listener of its slot would', () => {
   const named = { layers: [[{ rule: 4, match: 'plain.example', isTlsOnly: true as const }]] };
   const denied = (more = {}) => ({ denied: [{ rule: 7, match: { text: '', name: 'a.example', ...more } }] });
-  const [listed, notTls] = [{ unopenedAt: [] }, { detail: 'SSL routines::http request' }];
+  const [listed, notTls] = [{ passthroughTo: [] }, { detail: 'SSL routines::http request' }];
   const cases: [Partial<typeof LINE>, Slot, rule: number | undefined, reason: string | undefined][] = [
     [{ name: 'a.example.' }, slotOf(), 0, UNTRUSTED],
     [{ detail: NO_CIPHER }, slotOf(), 0, FAILED],
@@ -119,14 +119,14 @@ test('a slot ends TLS itself only if it lets nothing pass unopened, and each nam
   const able = [
     slotOf(),
     slotOf({ layers: [plain, []] }),
-    slotOf({ layers: [plain] }, { unopenedAt: [] }),
+    slotOf({ layers: [plain] }, { passthroughTo: [] }),
     slotOf({}, { number: 896 }),
   ];
   const unable = [
     ...[864, 897].map((number) => slotOf({}, { number })),
     slotOf({}, { egress: { ...slotOf().egress!, isAudited: true } }),
     slotOf({ layers: [plain] }),
-    slotOf({ layers: [plain] }, { unopenedAt: ['192.0.2.1'] }),
+    slotOf({ layers: [plain] }, { passthroughTo: ['192.0.2.1'] }),
     ...[[], [A, A], [A, { name: '*.example', certificate: '' }]].map((names) => slotOf({}, {}, names)),
   ];
   assert.deepEqual([able.filter((slot) => !canTerminate(slot)), unable.filter(canTerminate)], [[], []]);

@@ -124,7 +124,7 @@ function siteLookups(directive: string, scope: string): [exact: string, pattern:
 
 /**
  * Returns the rule that sets `IS_UNLISTED` for a connection which fits `condition`. A slot can have a list of the only
- * addresses that it may reach without interception (`Slot.unopenedAt`), and the rule marks connections to other
+ * addresses that it may reach without interception (`Slot.passthroughTo`), and the rule marks connections to other
  * addresses. The map can change between two lookups, so the rule checks that the slot has such a list both before and
  * after it looks up the address.
  */

@@ -132,7 +132,7 @@ class Round {
     if (kind === 'tls') this.#addTls(slot);
   }
 
-  #addTls({ number, sites = [], intercepted = [], draining, unopenedAt, ...slot }: Slot): void {
+  #addTls({ number, sites = [], intercepted = [], draining, passthroughTo, ...slot }: Slot): void {
     this.#addDenied(number, slot.egress?.filter.denied);
     const earlier: Earlier = { patterns: [], names: new Map() };
     for (const site of sites) {
@@ -140,7 +140,8 @@ class Round {
       for (const name of site.names) this.#addName(number, name, target, earlier);
     }
     this.#addDraining(number, draining);
-    for (const line of unopenedAt ? passthroughLines(number, unopenedAt) : []) this.#lines.names.push(line);
+    for (const line of passthroughTo ? passthroughLines(number, passthroughTo) : [])
+      this.#lines.names.push(line);
     const refusals = this.#memos.refusals.get([number, ...intercepted].join(' '), () =>
       intercepted.map((pattern) => patternLine(number, pattern, REFUSED)),
     );

@@ -47,16 +47,16 @@ function namesWithCertificate({ sites = [] }: Slot): InterceptedName[] {
  * unchanged, and the server name alone identifies each certificate.
  */
 export function canTerminate(slot: Slot): boolean {
-  const { number, egress, unopenedAt } = slot;
+  const { number, egress, passthroughTo } = slot;
   // The client needs enforced egress rules: in audit mode, a connection that the rules deny must pass through.
   if (!isTerminatingSlot(number) || egress?.isAudited !== false) return false;
   const names = namesWithCertificate(slot);
   // A pattern has no `addresses`. So this set is smaller than `names` if there is a pattern, or a name occurs twice.
   const exactNames = new Set(names.flatMap(({ name, addresses }) => (addresses === undefined ? [] : name)));
-  // `unopenedAt`, if set, has the only addresses that may be reached without interception. Each layer lists the names
+  // `passthroughTo`, if set, has the only addresses that may be reached without interception. Each layer lists the names
   // that one source of rules lets pass through, and a connection needs a match in all layers.
   const passesNothingThrough =
-    unopenedAt?.length === 0 || egress.filter.layers.some((layer) => layer.length === 0);
+    passthroughTo?.length === 0 || egress.filter.layers.some((layer) => layer.length === 0);
   return passesNothingThrough && names.length > 0 && exactNames.size === names.length;
 }
 
@@ -85,7 +85,7 @@ export function withRefusal(
   const intercepted = [...(slot.intercepted ?? []), ...namesWithCertificate(slot).map(({ name }) => name)];
   if (!isDenied && intercepted.some((pattern) => selectsName(pattern, serverName)))
     return withReason(record, 'site');
-  if (!isDenied && slot.unopenedAt !== undefined) return withReason(record, 'address');
+  if (!isDenied && slot.passthroughTo !== undefined) return withReason(record, 'address');
   return { ...record, rule: decideRequest(filter, { kind: 'tls', serverName }).rule };
 }
 

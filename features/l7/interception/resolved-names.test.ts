@@ -51,7 +51,7 @@ test('an answer waits until the engine has loaded its addresses', async () => {
   const sites = completerOf(ALL);
   const { onLoaded } = await sites.complete([
     WILDCARD,
-    { ...slotOf({ layers: [[]], unopenedAt: [['c.example']] }), number: 514 },
+    { ...slotOf({ layers: [[]], passthroughTo: [['c.example']] }), number: 514 },
   ]);
   assert.deepEqual([sites.lacks('a.example'), sites.lacks('c.example')], [true, true]);
   onLoaded();
@@ -59,10 +59,11 @@ test('an answer waits until the engine has loaded its addresses', async () => {
 });
 
 test('an unopened connection needs an address that is in each of three lists', async () => {
-  const unopenedAt = [['*.example'], ['*.example'], ['c.example']];
-  assert.deepEqual((await complete(completerOf(ALL), slotOf({ layers: [[]], unopenedAt }))).unopenedAt, [
-    '192.0.2.2',
-  ]);
+  const passthroughTo = [['*.example'], ['*.example'], ['c.example']];
+  assert.deepEqual(
+    (await complete(completerOf(ALL), slotOf({ layers: [[]], passthroughTo }))).passthroughTo,
+    ['192.0.2.2'],
+  );
 });
 
 test('a name is refused and reported if the authority cannot sign its certificate', async () => {

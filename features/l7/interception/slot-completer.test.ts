@@ -110,14 +110,20 @@ test('a released slot keeps its names without rules and secrets', async () => {
 test('unopened connections need an address of each list, which the engine gets before the answer', async () => {
   const resolved: Record<string, string[]> = { ...ALL };
   const sites = completerOf(resolved);
-  const filter = { layers: [[https('a.example')]], unopenedAt: [['*.example'], ['c.example', 'd.example']] };
-  assert.deepEqual((await complete(sites, slotOf(filter))).unopenedAt, ['192.0.2.2']);
+  const filter = {
+    layers: [[https('a.example')]],
+    passthroughTo: [['*.example'], ['c.example', 'd.example']],
+  };
+  assert.deepEqual((await complete(sites, slotOf(filter))).passthroughTo, ['192.0.2.2']);
   resolved['d.example'] = ['192.0.2.3'];
   assert.deepEqual([sites.lacks('c.example'), sites.lacks('d.example')], [false, true]);
-  assert.deepEqual((await sites.complete([slotOf(filter)])).slots[0]?.unopenedAt, ['192.0.2.2', '192.0.2.3']);
+  assert.deepEqual((await sites.complete([slotOf(filter)])).slots[0]?.passthroughTo, [
+    '192.0.2.2',
+    '192.0.2.3',
+  ]);
   delete resolved['c.example'];
-  assert.deepEqual((await complete(sites, slotOf(filter))).unopenedAt, ['192.0.2.3']);
-  assert.equal((await complete(sites, slotOf(filter, true))).unopenedAt, undefined);
+  assert.deepEqual((await complete(sites, slotOf(filter))).passthroughTo, ['192.0.2.3']);
+  assert.equal((await complete(sites, slotOf(filter, true))).passthroughTo, undefined);
 });
 
 test('a name that is no longer opened drains only where it may pass unopened', async () => {
@@ -129,7 +135,7 @@ test('a name that is no longer opened drains only where it may pass unopened', a
   };
   const layers = [[{ rule: 1, match: 'a.example' }]];
   assert.deepEqual(await drained({ layers }), [{ name: 'a.example', addresses: ['192.0.2.1'] }]);
-  assert.equal(await drained({ layers, unopenedAt: [['c.example']] }), undefined);
+  assert.equal(await drained({ layers, passthroughTo: [['c.example']] }), undefined);
   assert.equal(await drained({ layers, secrets: ['key'] }), undefined);
   assert.equal(await drained({ layers: [[{ rule: 1, match: 'b.example' }]] }), undefined);
 });

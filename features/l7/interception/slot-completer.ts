@@ -236,7 +236,7 @@ export function drainingNames(slot: Slot, former: Slot | undefined, secrets: Sec
     .filter(({ name }) => passes(name))
     .map(({ name, addresses = [] }) => ({
       name,
-      addresses: addresses.filter((address) => slot.unopenedAt?.includes(address) ?? true),
+      addresses: addresses.filter((address) => slot.passthroughTo?.includes(address) ?? true),
     }))
     .filter(({ addresses }) => addresses.length > 0)
     .slice(-MAX_DRAINING);
@@ -248,12 +248,12 @@ export function drainingNames(slot: Slot, former: Slot | undefined, secrets: Sec
  * rules deny.
  */
 function addressLists({ egress }: Slot): string[][] | undefined {
-  return egress?.filter.kind === 'tls' && !egress.isAudited ? egress.filter.unopenedAt : undefined;
+  return egress?.filter.kind === 'tls' && !egress.isAudited ? egress.filter.passthroughTo : undefined;
 }
 
 /**
- * Tracks the addresses that a slot may reach without interception ("unopened"). The filter's `unopenedAt` has DNS names
- * and patterns; this class turns them into the addresses for the slot's `unopenedAt`.
+ * Tracks the addresses that a slot may reach without interception. The filter's `passthroughTo` has DNS names
+ * and patterns; this class turns them into the addresses for the slot's `passthroughTo`.
  */
 export class PassthroughAddresses {
   readonly #names: ResolvedNames;
@@ -286,7 +286,7 @@ export class PassthroughAddresses {
     return isLacking;
   }
 
-  /** Returns the slots with `unopenedAt`. Call `onLoaded` when the engine has them. */
+  /** Returns the slots with `passthroughTo`. Call `onLoaded` when the engine has them. */
   complete(slots: readonly Slot[]): { slots: Slot[]; onLoaded(): void } {
     const known = new Map(
       [...this.#addresses].map(([selector, addresses]) => [selector, new Set(addresses)]),
@@ -297,7 +297,7 @@ export class PassthroughAddresses {
       const [first, ...others] = addressLists(slot)?.map(addressesOf) ?? [];
       if (first === undefined) return slot;
       const inAll = [...first].filter((address) => others.every((each) => each.has(address)));
-      return { ...slot, unopenedAt: inAll.toSorted() };
+      return { ...slot, passthroughTo: inAll.toSorted() };
     };
     return { slots: slots.map(complete), onLoaded: () => (this.#loaded = known) };
   }
