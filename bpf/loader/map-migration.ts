@@ -20,7 +20,10 @@ import { Conversion } from './conversion.ts';
 import type { Amendment } from './conversion.ts';
 import { amendConnection, selectAffinity } from './former-connections.ts';
 
-/** The maps that are copied first, because the new process needs their entries until it has restored its own state. */
+/**
+ * The maps that the constructor copies, before the agent restores its own state. The new agent needs their entries
+ * until it has done so. docs/reference/maps.md describes each map.
+ */
 const STATE = [
   'weir_config',
   'weir_device',
@@ -39,7 +42,10 @@ const STATE = [
   'weir_turn',
 ] as const;
 
-/** A map whose entries are copied, by default into the new map of the same name. */
+/**
+ * A map whose entries are copied, by default into the new map of the same name. `amendment` corrects each copied entry,
+ * or leaves it out.
+ */
 interface Copy {
   from: string;
   to?: string;
@@ -50,6 +56,7 @@ interface Copy {
 const FLOWS: readonly Copy[] = [
   { from: 'weir_ct', amendment: amendConnection },
   ...['weir_nat', 'weir_balance', 'weir_affinity', 'weir_fragment', 'weir_traffic'].map((from) => ({ from })),
+  // Earlier versions kept the entries for session affinity in weir_balance. This copies those to their own map.
   { from: 'weir_balance', to: 'weir_affinity', amendment: selectAffinity },
 ];
 
@@ -58,9 +65,9 @@ export interface Hook {
   /** Replaces the old program by the new one. */
   swap(): void;
   /**
-   * For hooks that receive replies to packets of both the old and the new programs: attaches the new program in
-   * addition, after the old one, for packets that the old one does not know. Dispose the result after the old program
-   * is detached.
+   * Only for the hooks where replies from outside arrive: the ingress of uplinks, of the tunnel and of loopback.
+   * Attaches the new program as a second one, behind the old. The old program passes on a packet whose connection is
+   * not in the old maps, and the new program then looks it up in the new maps. Dispose the result after `swap`.
    */
   attachBeside?(): Promise<Disposable>;
 }
@@ -147,19 +154,36 @@ export class MapMigration {
     this.#hooks.delete(where);
   }
 
-  /** Runs the migration. All other state must be in the new maps. Hooks of deleted devices are skipped. */
+  /**
+   * Copies the flows, and gives every hook its new program. Before the call, the agent must have written all that it
+   * can rebuild, such as the policy, into the new maps. Hooks of deleted devices are skipped.
+   *
+   * Hooks can only be swapped one by one, while traffic continues. An old program records a new connection only in the
+   * old maps, and a new program only in the new maps. This order lets replies find their connection in either:
+   * 1. Copy all flows. This is the slow copy, and only the old programs run.
+   * 2. Where replies arrive from outside, attach the new program behind the old one (`Hook.attachBeside`).
+   * 3. Copy what has changed since step 1. Then swap the other hooks, such as those of containers.
+   * 4. Copy what the old programs have recorded during step 3, without overwriting newer entries (`onlyNew`).
+   * 5. Swap the hooks of step 2, which removes their old programs. Then delete the old maps.
+   *
+   * For example, the containers A and B each connect to the internet during step 3. A still has its old program, so its
+   * connection is in the old maps, and the uplink's old program delivers the reply. Step 4 copies that connection
+   * before step 5 removes that program. B already has its new program, so its connection is only in the new maps. The
+   * uplink's old program does not find it and passes the reply on, and the new program behind it delivers the reply.
+   */
   async run(): Promise<void> {
+    // After a crash, some programs already write to the new maps, so no copy may overwrite their newer entries.
     const onlyNew = this.#isResumed;
     const flows = this.#conversions(FLOWS);
     copy(flows, { onlyNew });
     this.#folders.begin();
     const attached = await this.#attachBeside();
-    // There is no await from here to the end, because meanwhile each new connection is known to only one of the two
-    // programs. These copies only write what has changed, which keeps that time short.
+    // Steps 3 to 5 must be quick, because a connection that opens meanwhile is in only one set of maps. So they have no
+    // await. Also, each copy skips the entries that are unchanged since the last one, with or without `onlyNew`.
     copy(flows, { onlyNew });
     const hooks = [...this.#hooks.values()];
     hooks.filter(({ attachBeside }) => !attachBeside).forEach(swap);
-    // Copy the connections that the old programs have opened meanwhile, before the hooks with two programs lose theirs.
+    // Step 4. After step 5, no program reads the old maps.
     copy(flows, { onlyNew: true });
     hooks.filter((hook) => attached.has(hook)).forEach(swap);
     for (const secondProgram of attached.values()) secondProgram[Symbol.dispose]();

@@ -59,9 +59,10 @@ export async function revokeTokens(store: Store): Promise<void> {
 
 /**
  * Rejects with UserError JOIN_REFUSED unless a secret is that of a valid token.
- * @error JOIN_REFUSED The cluster does not admit this host. A token is valid for 24 hours, and only until a host is
- * evicted; run `weir cluster token` in the cluster for a new one. If another host has the same name, set `node-name` on
- * this one. A host that is switched off keeps its name; if it is lost for good, run `weir cluster evict` for it.
+ * @error JOIN_REFUSED The cluster does not admit this host. A token is valid for 24 hours, and evicting any host makes
+ * all tokens invalid; run `weir cluster token` on a host of the cluster for a new one. If another host has the same
+ * name, set `node-name` on this one. The name of a host that is switched off stays reserved; if that host is lost for
+ * good, run `weir cluster evict` for it.
  */
 export async function requireToken(store: Store, secret: string): Promise<void> {
   const found = await store.get(SECRETS + certificateFingerprint(secret));

@@ -10,7 +10,7 @@ import { alignedDelay } from '../../base/core/index.ts';
 /** The polling interval with inotify, and without it. A host with many containers can run out of watches. */
 const [WATCHED_MS, UNWATCHED_MS] = [1_000, 100];
 
-/** Calls `onRemoved` when the file is missing, until the caller calls the returned function. */
+/** Calls `onRemoved` at every check that finds the file missing. The returned function stops the checks. */
 export function watchRemoval(path: string, onRemoved: () => void): () => void {
   const check = (): void => {
     if (!existsSync(path)) onRemoved();

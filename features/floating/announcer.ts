@@ -23,7 +23,7 @@ export interface Announcer {
    * regularly.
    */
   run(): void;
-  /** Whether the network may send packets for the address to this host. */
+  /** Whether it is possible that the network sends packets for the address to this host. */
   isAnnounced(address: string): boolean;
   /** Returns why the last attempts for an address have failed, and their number. */
   failureOf(address: string): { reason: string; count: number } | undefined;

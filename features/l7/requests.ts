@@ -1,8 +1,8 @@
 /**
  * Puts L7 rules into force: rules on HTTP or Kafka requests and on TLS server names. The eBPF datapath redirects
- * connections with such rules to a proxy, which enforces them. `Requests` starts and stops the two proxies ("engines"),
- * one for HTTP and TLS and one for Kafka. It keeps them and the datapath in sync with the policy, and reports their
- * status.
+ * connections with such rules to a proxy, which enforces them. `Requests` starts and stops the two proxies, one for
+ * HTTP and TLS and one for Kafka. It keeps them and the datapath in sync with the policy, and reports their status. An
+ * "engine" is the implementation behind a `Proxy`: HAProxy or Envoy for HTTP, and weir's own for Kafka.
  *
  * A connection is subject to two numbered rule sets, the client's and the server's. Each pair of sets gets a "slot": a
  * numbered listening port of a proxy, which applies the rules of that pair (engine.ts). The "plan" lists the slot of
@@ -102,8 +102,8 @@ export interface RequestsOptions extends InterceptionSources {
   recordsValues: boolean;
   threads: number;
   /**
-   * Whether the setting `policy-labels` keeps the entries of the label `weir.egress` from allowing anything. The
-   * response to a denied request then suggests no such entry.
+   * Whether the setting `policy-labels` forbids containers to allow themselves traffic with entries ("items") in the
+   * label `weir.egress`. The response to a denied request then does not suggest adding one (`asLimited`).
    */
   ignoresItems?: boolean;
   /** Whether a container may resolve an intercepted name. The proxy runs then, so that no answer waits for its start. */
@@ -128,17 +128,24 @@ export class Requests {
   readonly #completer: SlotCompleter;
   readonly #expectedNames: ExpectedNames;
   readonly #lock = new KeyedLock();
+  /** The current plan: the slot of each pair of rule sets, and the kinds of rules that have run out of slots. */
   #plan: Plan = { assigned: [], exhausted: new Set() };
   /**
-   * The slot keys of the last successful update, as text. A key has the numbers of both rule sets, and whether each
-   * side is in audit mode. So comparing them shows a change of audit modes.
+   * The slot keys that were last planned and loaded, as text. A key has the numbers of both rule sets, and whether each
+   * side is in audit mode. A change of audit mode does not set `#isStale`, so `#update` finds it by comparing keys.
    */
   #keysText = '';
-  /** The slots of the plan, as `SlotCompleter` gets them. */
+  /** The slots of `#plan`, before `SlotCompleter` adds addresses, certificates and secrets to them. */
   #planned: readonly Slot[] = [];
-  /** Whether the next update must plan the slots again, because rules or secrets have changed or an update has failed. */
+  /**
+   * Whether the next update must make a new plan: rules, secrets or certificates have changed, the BPF map has lost a
+   * slot, or the last update has failed.
+   */
   #isStale = true;
-  /** Whether a DNS answer waits for an update. That alone needs no new plan. */
+  /**
+   * Whether a DNS answer is held until the proxy has that name. The next update then loads the proxy, even if the plan
+   * stays the same.
+   */
   #lacksNames = false;
   #repairedAt = 0;
   /** The processes that had no listeners at the last `#repair`. One that still has none at the next is killed. */
@@ -151,8 +158,8 @@ export class Requests {
   #certificateTask: Task | undefined;
 
   /**
-   * Takes over the namespace of proxies that run. Create it before the datapath's `commit`, which puts the restored
-   * rules into force.
+   * Proxies outlive the agent. If those of an earlier agent still run, this takes over their network namespace. Create
+   * it before the datapath's `commit`, which puts the restored rules into force.
    */
   constructor(options: RequestsOptions) {
     this.#options = options;
@@ -214,7 +221,10 @@ export class Requests {
     await this.settled();
   }
 
-  /** Resolves when the proxies have the rules in force, or their connections are dropped. Never rejects. */
+  /**
+   * Runs an update, and resolves when it has ended. The proxies then have the current rules. If one has failed, the
+   * datapath drops the connections that need it. Never rejects.
+   */
   async settled(): Promise<void> {
     // A failure is ignored here, because the background task retries and reports it.
     await this.#lock.run('', () => this.#update()).catch(() => undefined);
@@ -321,8 +331,9 @@ export class Requests {
   }
 
   /**
-   * Kills a proxy that has had no listeners at two calls in a row. HAProxy closes its listeners at SIGUSR1 and can
-   * then run for a day, and its engine replaces it only when it has ended.
+   * Kills a proxy that has had no listeners at two calls in a row, so that it is replaced. For example, an HAProxy that
+   * gets SIGUSR1 from anyone closes its listeners, but can run on for a day. Its engine starts a new process only when
+   * the old one has ended.
    */
   #repair(): void {
     const { redirect, log, portsIn } = this.#options;
@@ -396,14 +407,24 @@ export class Requests {
   }
 
   /**
-   * Brings proxies and slots up to date, if anything has changed. A slot is in the datapath only while its proxy has
-   * its rules.
+   * Brings the proxies and the BPF map of slots up to date. It runs every second and after each change, always under
+   * `#lock`, and does one of three things:
+   * - It makes a new plan and loads it, if `#keysToPlan` returns keys. Example: a container with a new rule has
+   *   started.
+   * - It loads the same plan again, if only `#lacksNames` is set. Example: a container has resolved an intercepted
+   *   name, and the proxy needs that name's addresses and certificate.
+   * - Otherwise it does nothing.
+   *
+   * To load a plan, it completes the slots and gives them to the proxies. `#apply` writes a slot into the map only
+   * after its proxy has the rules. After a failure, this sets `#isStale`, so that the next call starts over, and
+   * throws. `cause` is 'answer' if a DNS answer has started the update.
    */
   async #update(cause?: 'answer'): Promise<void> {
     if (this.#task === undefined) return;
     const { datapath } = this.#options;
     const next = this.#keysToPlan(cause);
     if (next === undefined && !this.#lacksNames) return;
+    // Clear both before the first await, so that a change during this update causes another update.
     this.#isStale = this.#lacksNames = false;
     this.#loadingSince = monotonicClock.now();
     try {
@@ -430,8 +451,9 @@ export class Requests {
   }
 
   /**
-   * Returns the slot keys if the slots need a new plan. An update for a DNS answer does not look for changed audit modes,
-   * which get their own updates.
+   * Returns the slot keys if a new plan is needed, else undefined. It is needed if `#isDue` says so, or if the keys
+   * differ from `#keysText`. An update for a DNS answer does not list the keys just to compare them, because a change
+   * of audit mode gets its own update.
    */
   #keysToPlan(cause: 'answer' | undefined): { keys: Demand['keys']; text: string } | undefined {
     const isDue = this.#isDue();
@@ -442,6 +464,10 @@ export class Requests {
     return isDue || text !== this.#keysText ? { keys, text } : undefined;
   }
 
+  /**
+   * Gives each pair of rule sets a slot, and deletes all other slots from the BPF map. `released` has the sets that
+   * have lost their rules, and are kept only for their open connections.
+   */
   #planSlots(keys: Demand['keys']): void {
     const { datapath, ignoresItems } = this.#options;
     const { sets, released } = datapath.enforcement.requests;
@@ -450,7 +476,13 @@ export class Requests {
     this.#planned = this.#plan.assigned.map(({ slot }) => (ignoresItems === true ? asLimited(slot) : slot));
   }
 
-  /** Returns whether the slots need a new plan even if their keys are unchanged. */
+  /**
+   * Returns whether a new plan is needed even if the slot keys are unchanged. There are four reasons:
+   * - `#isStale` is set.
+   * - It is time for `SlotCompleter` to choose again which names are intercepted.
+   * - The HTTP engine asks for a reload (`Engine.isDue`).
+   * - The HTTP proxy is needed, but has not been started.
+   */
   #isDue(): boolean {
     const { isOpen, isDue } = this.#proxies.http;
     return this.#isStale || this.#completer.isDue || isDue || (!isOpen && this.#isNeeded('http'));

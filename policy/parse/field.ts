@@ -141,7 +141,10 @@ export class Field {
     return this.#view.kind === 'object' ? this.children() : this.#reject('write an object, {...}');
   }
 
-  /** Returns the entries of an object or the numbered items of a list, also with a tag of Compose; otherwise none. */
+  /**
+   * Returns the entries of an object or the numbered items of a list, and none for other values. Unlike `entries` and
+   * `list`, it accepts Compose's YAML tags (`COMPOSE_TAGS`).
+   */
   children(): [key: string, value: Field][] {
     if (this.#view.kind === 'list')
       return this.#view.items.map((item, at) => [String(at), this.#child(item, `[${at}]`)]);

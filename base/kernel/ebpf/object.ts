@@ -35,8 +35,9 @@ export interface LoadOptions {
   /** Map name → number of entries, if it differs from the compiled default. */
   maxEntries?: Record<string, number>;
   /**
-   * Folder in a bpffs for the programs. The next load of the same code with the same maps uses them, and the kernel does
-   * not verify them again. Maps that are neither pinned nor shared keep their entries then.
+   * Folder in a bpffs for the programs. The next load of the same code with the same maps uses them, and the kernel
+   * does not verify them again. Reused programs bring all their maps along, so even the maps outside `mapPins` and
+   * `sharedMaps` then keep their entries.
    */
   programPins?: string;
   /**
@@ -140,7 +141,10 @@ export class BpfObject {
   readonly #deferred: readonly string[];
   /** Names of the maps that are pinned together with the programs (`keptMaps`). */
   readonly #privateMaps: readonly string[];
-  /** Descriptors that were opened from `#pins`, by name. */
+  /**
+   * Descriptors of programs and maps that were opened from `#pins`, by name. If it has any during a load, an earlier
+   * process has loaded the same code.
+   */
   readonly #pinned = new Map<string, number>();
   /** All other descriptors. */
   readonly #descriptors: number[] = [];

@@ -125,6 +125,9 @@ static __noinline int parse6(struct __sk_buff *skb)
 	if (addr_is4(&packet->source) || addr_is4(&packet->destination))
 		return DROP_INVALID;
 	reason = parse_headers(skb, packet, bpf_ntohs(ip->payload_len));
-	/* multicast is not forwarded; neighbour solicitations are answered by the caller */
+	/*
+	 * Multicast is not forwarded. DROP_FORBIDDEN_ICMP6 is kept, because it tells the caller to check for a
+	 * neighbour solicitation, and to answer it (gateway/nd.h).
+	 */
 	return addr_is_multicast6(&packet->destination) && reason != DROP_FORBIDDEN_ICMP6 ? DROP_MULTICAST : reason;
 }

@@ -13,7 +13,10 @@ import { isOtherMachine } from '../../../policy/index.ts';
 /** A connection whose destination is an address and a port of the host. */
 export type HostConnection = Pick<TrackedConnection, 'protocol' | 'source' | 'destination'>;
 
-/** Returns the connections of external clients that have got a reply, including those that have just ended. */
+/**
+ * Returns the connections from other machines, including hosts of the cluster, that have got a reply. Those that have
+ * just ended are included.
+ */
 export async function translatedConnections(
   conntrack: Pick<Datapath['conntrack'], 'flows'>,
 ): Promise<(HostConnection & { isOpen: boolean })[]> {

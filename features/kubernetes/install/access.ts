@@ -68,6 +68,7 @@ async function ask<T>(credentials: Credentials, path: string, body?: object): Pr
 }
 
 /**
+ * Returns the token of weir's service account if the given credentials may read it, and else the given credentials.
  * @error KUBERNETES_FORBIDDEN The API server does not accept the credentials that you gave to
  * [`weir kubernetes install`](kubernetes.md#installation), they lack a permission, or weir's service account has no
  * token yet. `sudo weir kubernetes install | kubectl apply -f -` creates that account with its permissions.
@@ -139,8 +140,10 @@ function accessFailure(error: unknown, { origin }: URL): UserError {
   });
 }
 
-// Returns the Kubernetes objects that weir needs, as text for `kubectl apply`.
-
+/**
+ * Returns the Kubernetes objects that weir needs, as text for `kubectl apply`. For a node, they include the definitions
+ * of Cilium's two kinds of policy, because the agent reads policies of these kinds.
+ */
 export function buildManifest(role: Role): string {
   const definitions = [
     resourceDefinition('CiliumNetworkPolicy', 'Namespaced', 'cnp'),
@@ -208,7 +211,10 @@ function resourceDefinition(kind: string, scope: string, shortName: string): obj
 // The rest of this file lists the agent's permissions in Kubernetes. Both the printed roles and the check of
 // credentials use them.
 
-/** The role of a host. With `services`, it is not a node, and only serves Services. */
+/**
+ * How a host takes part in Kubernetes; not an RBAC role. With `services`, it is not a node, and its containers only use
+ * Services.
+ */
 export type Role = 'node' | 'services';
 
 export interface Permission {

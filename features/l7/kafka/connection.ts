@@ -6,6 +6,9 @@
  * answer it with an error. The other passes the broker's responses on, and rewrites those for which the plan says so.
  * Kafka answers in the order of the requests, so the proxy's own answers wait for earlier responses. A "frame" is one
  * message with its size in the first four bytes.
+ *
+ * An example of a rewrite: a Metadata request names an allowed and a denied topic. The broker is asked only for the
+ * first, and the proxy adds an error for the second to the response.
  */
 import type { RequestRecord, Slot, SocketAddress } from '../engine.ts';
 import { Malformed } from './decode.ts';

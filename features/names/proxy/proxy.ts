@@ -16,8 +16,9 @@ import type { NameRules, QueryEnds } from './name-rules.ts';
 import { reset } from './stream.ts';
 
 /**
- * The limits of open connections, and of new ones per period, for each container. Beyond them, its connections are not
- * redirected to the proxy, and go straight to their server.
+ * The limits of open connections, and of new ones per period, for each container. Beyond them, the connections of a
+ * container without DNS rules go straight to their server. The eBPF programs still redirect those of a container with
+ * DNS rules, so that it cannot escape its rules.
  */
 const MAX_OPEN = 64;
 const MAX_NEW = 200;
@@ -129,7 +130,7 @@ export class DnsProxy {
     this.#options.redirect(address, isOn);
   }
 
-  /** Resets the counts of new connections, and redirects a container again once half of its connections have closed. */
+  /** Resets the counts of new connections, and redirects a container again once it has less than half of `MAX_OPEN`. */
   #startPeriod(): void {
     for (const [address, client] of this.#clients) {
       client.recent = 0;

@@ -10,7 +10,8 @@
  * For example, a.example.com and b.example.com have the same address, and the allow for the first is removed during a
  * download. That download is ended, and connections to b.example.com stay open.
  *
- * `endRefused` handles the opposite case: an idle connection on which a new allow would not take effect.
+ * `endDenied` does that after an allow is removed. `endRefused` is for the opposite case, after an allow is added: it
+ * closes old connections on which the client's retry would still get a 403, because the new allow does not reach them.
  */
 import { type api, UserError } from '../../../base/core/index.ts';
 import {
@@ -48,7 +49,10 @@ function endConnectionsIn(namespace: string, shouldEnd: (local: End, remote: End
   inNetworkNamespace(namespace, () => selectConnections(shouldEnd));
 }
 
-/** The requests that may be in progress on a connection. Undefined if they are not known. */
+/**
+ * The requests that may be in progress on a connection. Empty means that none depends on an allow. Undefined means that
+ * they are not known, so `endDenied` ends the connection to be safe.
+ */
 type Activity = readonly RequestRecord[] | undefined;
 
 function endKey(client: End, server: End): string {
@@ -114,10 +118,17 @@ export class OpenRequests {
   }
 
   /**
-   * Handles a container whose connections from before its first allow keep the old rules. If the last request on such a
-   * connection was denied, the client would repeat it there and be denied again, despite the new allow. So this ends
-   * these connections, and the client opens new ones. Returns a warning if other connections to the added destinations
-   * are open.
+   * Makes a new allow work for a client that retries on a kept-alive connection. Call it only for a container that
+   * shared its L7 rules with another one, such as a replica, when it got its first allow (`keepsFormer`).
+   *
+   * The proxy checks each request against the rule set that the connection got when it was opened. weir cannot add an
+   * allow to a shared set, because the other container would get the allow too. So the container gets its own set, but
+   * only for new connections. Its older connections stay with the shared set.
+   *
+   * For example, one of two replicas gets a 403 for `POST /orders`, and the user allows that request. The client would
+   * retry on the same connection, and get another 403. So this closes the connections to the added destinations that
+   * are idle after a 403, and the retry opens a new one. Other connections to them may be in use and stay open. If
+   * there are any, it returns a warning.
    */
   endRefused(container: AllowRecord, added: readonly string[]): string[] {
     const covers = this.#coverageCheck(added);
@@ -139,8 +150,8 @@ export class OpenRequests {
    * not in progress, and is not kept.
    */
   #recordRequest(record: RequestRecord): void {
-    // An allowed TLS record with a `reason` is skipped. It stands for a connection that does not speak TLS, and so has
-    // no server name to trace.
+    // A record of the kind `tls` that is allowed and has a `reason` means that the client sent something other than TLS
+    // to a port with TLS rules. There is no server name to trace, so it is skipped.
     if (record.request.kind === 'tls' && record.verdict === 'allowed' && record.reason !== undefined) return;
     const key = endKey(record.client, record.server);
     const isKnown = this.#activities.has(key);
@@ -180,7 +191,7 @@ export class OpenRequests {
 
   /**
    * Ends the container's proxied connections that `shouldEnd` selects. It ends both the proxy's socket and the
-   * container's own, because the datapath may drop the proxy's reset.
+   * container's own, because the datapath may drop the proxy's reset. `sandbox` is the container's network namespace.
    */
   #endWhere({ sandbox }: AllowRecord, shouldEnd: (key: string, server: End) => boolean): void {
     const { redirect, runtime, endConnections = endConnectionsIn } = this.#parts;

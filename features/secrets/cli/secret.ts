@@ -209,7 +209,8 @@ export function addSecret(program: Command, context: Context): void {
     });
 }
 
-// Reads the value of a secret from a file, a pipe or the terminal. No error quotes it, or a path that may be it.
+// The functions below read a secret's value from a file, a pipe or the terminal. Their errors quote neither the value
+// nor a path, which could be the value by mistake.
 
 /** Reads the file of `option`; "-" is standard input. */
 export async function readInput(io: Io, path: string, option: string): Promise<string> {

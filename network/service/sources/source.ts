@@ -1,6 +1,6 @@
 /**
- * The common interface of everything that can ask for a service, which is a load balancer in front of containers, its
- * backends. There are three such sources: labels of containers (`LabelSource`), `weir service create`
+ * A service is a load balancer in front of containers, which are its backends. This file has the common interface of
+ * the three sources that can declare one: labels of containers (`LabelSource`), `weir service create`
  * (`DefinitionSource`) and Docker Swarm (`SwarmSource`). Several can declare the same service, which then has the ports
  * and backends of all of them.
  */
@@ -34,7 +34,7 @@ export interface DeclaredPort {
   protocol: PortProtocol;
   /** Ports of the host that lead to this port. */
   publish: readonly number[];
-  /** Ports on single addresses that lead to this port. */
+  /** Ports on single addresses, such as a floating address that moves between hosts, that lead to this port. */
   floating?: readonly FloatingPort[];
   affinitySeconds: number;
   backends: readonly DeclaredBackend[];
