@@ -171,7 +171,7 @@ const UPSTREAM_PROXY = {
   ),
   upstreamProxyRange: setting(
     '<cidr>',
-    'unused addresses to which names resolve that are reached through --upstream-proxy',
+    'an unused range; each DNS name behind --upstream-proxy resolves to a stand-in address from it',
     '198.18.0.0/16',
     syntheticRange,
   ),

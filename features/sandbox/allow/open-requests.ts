@@ -140,7 +140,7 @@ export class OpenRequests {
     });
     return isOpen
       ? [
-          'connections from before the first allow keep their rules on requests, which another container shares',
+          'connections from before the first allow keep their rules on requests, because another container has the same rules',
         ]
       : [];
   }

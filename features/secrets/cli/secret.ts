@@ -24,7 +24,7 @@ import {
 } from '../../../base/command/index.ts';
 import type { api } from '../../../base/core/index.ts';
 
-/** @limit secrets | size of a file for `weir secret set --cert`, `--key` or `--ca` | The command fails. */
+/** @limit secrets | size of what `weir secret set` reads: its standard input, or the file of an option such as `--cert` | The command fails. */
 const MAX_BYTES = 1024 * 1024;
 /** The texts for errors of reading a file. Node's own messages quote the path, which could be the secret. */
 const REASONS: Record<string, string> = {
