@@ -120,7 +120,9 @@ test.long('20,000 allowed connections are all counted, and erase no denial', asy
   await expectBackup(host);
 });
 
-test.long('a full disk costs no traffic, and the status warns until there is room', async (host) => {
+test.long('a full disk costs no traffic, and the status warns until there is room', async (host, context) => {
+  if (PLUGIN_FOLDER !== '')
+    return context.skip('dockerd starts the plugin again before the small disk is mounted');
   const small = `cp -a ${FOLDER} /run/kept; mount -t tmpfs -o size=256k none ${FOLDER}; cp -a /run/kept/. ${FOLDER}`;
   await restart(host, `${small}; dd if=/dev/zero of=${FOLDER}/filler; true`);
   await until('the status warns', async () =>
@@ -137,8 +139,9 @@ test.long('a full disk costs no traffic, and the status warns until there is roo
 
 test.long('the history outlasts a power failure', async (host) => {
   await host.reboot();
-  await host.agent();
+  if (PLUGIN_FOLDER === '') await host.agent(); // dockerd starts a managed plugin itself
   await host.startDockerd();
+  if (PLUGIN_FOLDER !== '') await host.agent();
   await expectBackup(host);
 });
 

@@ -9,7 +9,7 @@ import { callApi, setPolicy } from './api.ts';
 import type { ClusterLab } from './cluster-lab.ts';
 import { type Dual, reaches, remove, startDual } from './containers.ts';
 import { watchDropsWithoutAgent } from './denials.ts';
-import { DRIVERS } from './driver.ts';
+import { DRIVERS, PLUGIN_FOLDER } from './driver.ts';
 import type { LabHost } from './host.ts';
 import { createOnAll } from './network-tests.ts';
 import { killProxies } from './proxies.ts';
@@ -221,7 +221,10 @@ requests.test.long('the proxy outlives the agent, and its device is created agai
   } finally {
     await cluster.startAgent(0);
   }
-  assert.deepEqual([await client.get('/public/a'), proxyPids(host)], [allowed, pids]);
+  // A proxy can leave the cgroup of a managed plugin only with cgroup v2. Otherwise Docker ends it with the agent.
+  const hasCgroup2 = (await host.attempt(['test', '-e', '/sys/fs/cgroup/cgroup.procs'])).code === 0;
+  if (PLUGIN_FOLDER === '' || hasCgroup2)
+    assert.deepEqual([await client.get('/public/a'), proxyPids(host)], [allowed, pids]);
 
   await host.run(['ip', 'link', 'delete', 'weirl7']);
   await check(app, web.ipv4, PORT, web);

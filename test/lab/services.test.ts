@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import type { api } from '../../base/core/index.ts';
 import { callApi } from './api.ts';
 import { IMAGE, remove, start } from './containers.ts';
+import { PLUGIN_FOLDER } from './driver.ts';
 import type { LabHost } from './host.ts';
 import { CHECKOUT } from './host.ts';
 import { create } from './network-tests.ts';
@@ -124,7 +125,8 @@ services.test.long('a killed agent continues with the last states and addresses'
 
 services.test.long(
   'Compose scales the example behind one port, and removes its service with the network',
-  async (host) => {
+  async (host, context) => {
+    if (PLUGIN_FOLDER !== '') return context.skip('the example names the driver weir, not the plugin');
     await host.run([join(CHECKOUT, 'scripts/demo-image')]);
     const file = ['-p', 'site', '-f', join(CHECKOUT, 'examples/services/compose.yaml')];
     await host.compose(...file, 'up', '-d', '--scale', 'front=3');
