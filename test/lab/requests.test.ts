@@ -210,7 +210,10 @@ requests.test(
   },
 );
 
-requests.test.long('the proxy outlives the agent, and its device is created again', async (host) => {
+requests.test.long('the proxy outlives the agent, and its device is created again', async (host, context) => {
+  const hasCgroup2 = (await host.attempt(['test', '-e', '/sys/fs/cgroup/cgroup.procs'])).code === 0;
+  if (PLUGIN_FOLDER !== '' && !hasCgroup2)
+    return context.skip('with cgroup v1, the proxy ends with the plugin');
   await setPolicy(host, [rule('web', 'ingress', '/public/.*')]);
   using client = new Client(app, web.ipv4, PORT);
   const allowed = await client.get('/public/a');
@@ -221,10 +224,7 @@ requests.test.long('the proxy outlives the agent, and its device is created agai
   } finally {
     await cluster.startAgent(0);
   }
-  // A proxy can leave the cgroup of a managed plugin only with cgroup v2. Otherwise Docker ends it with the agent.
-  const hasCgroup2 = (await host.attempt(['test', '-e', '/sys/fs/cgroup/cgroup.procs'])).code === 0;
-  if (PLUGIN_FOLDER === '' || hasCgroup2)
-    assert.deepEqual([await client.get('/public/a'), proxyPids(host)], [allowed, pids]);
+  assert.deepEqual([await client.get('/public/a'), proxyPids(host)], [allowed, pids]);
 
   await host.run(['ip', 'link', 'delete', 'weirl7']);
   await check(app, web.ipv4, PORT, web);
