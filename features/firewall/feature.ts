@@ -235,7 +235,7 @@ export const firewallCommandsSubsystem = defineSubsystem({
   open: (inputs) => {
     const lockout = new Lockout({ ...inputs, log: inputs.log.child('firewall') });
     inputs.policy.onPrepare.add((rules) => inputs.hostFirewall.prepareRules(rules));
-    inputs.policy.onApplied.add(() => inputs.hostFirewall.save());
+    inputs.policy.onApplied.add(() => inputs.hostFirewall.settle());
     // The lock-out checks also run before this host joins, leaves or restores a cluster.
     inputs.membershipHooks.guards.push(lockout);
     inputs.policy.onCheck.add(async (before, after, held) => {

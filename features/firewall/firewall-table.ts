@@ -99,6 +99,11 @@ export class FirewallTable {
     return this.#isRebuilding;
   }
 
+  /** Whether new sets still lack some UDP clients, which a `conntrack -F` would now lose. */
+  get isRecalling(): boolean {
+    return this.#recalling !== undefined;
+  }
+
   /** Whether `catchUp` has work left. */
   get isBehind(): boolean {
     const isUnfinished = (this.#resumed ?? this.#recalling) !== undefined;
@@ -124,12 +129,23 @@ export class FirewallTable {
    * next `write` can finish the rest quickly.
    */
   catchUp(): boolean {
-    if (this.#recallPart()) return true;
+    if (this.recallPart()) return true;
     if (this.#isRebuilding && this.#large.some((set) => this.#table?.writePart(set))) return true;
     if (this.#resumed?.sets.some((set) => this.#guard.writePart(set)) === true) return true;
     if (this.#table?.comparePart() === true) return true;
     [this.#isRebuilding, this.#resumed] = [false, undefined];
     return false;
+  }
+
+  /** Fills a part of the new sets of UDP clients, and returns whether more are left. After a failure, it begins again. */
+  recallPart(): boolean {
+    try {
+      if (this.#recalling?.next().done === true) this.#recalling = undefined;
+    } catch (error) {
+      this.#beginRecalling();
+      throw error;
+    }
+    return this.#recalling !== undefined;
   }
 
   /** The state of the guard: whether the kernel supports it, and whether it lacks the process that keeps it alive. */
@@ -150,7 +166,7 @@ export class FirewallTable {
     if (ordinary === undefined) return this.close();
     const areNew = [this.#table, this.#guard.table].map((table) => table?.takeNewDynamicSet());
     if (areNew.includes(true)) this.#beginRecalling();
-    this.#recallPart(); // for most hosts, this is all of it
+    this.recallPart(); // for most hosts, this is all of it
   }
 
   /**
@@ -200,17 +216,6 @@ export class FirewallTable {
   #beginRecalling(): void {
     this.#recalling?.return();
     this.#recalling = recallUdpClients(() => [this.#table ?? [], this.#guard.table ?? []].flat());
-  }
-
-  /** Fills a part of the new sets of UDP clients, and returns whether more are left. After a failure, it begins again. */
-  #recallPart(): boolean {
-    try {
-      if (this.#recalling?.next().done === true) this.#recalling = undefined;
-    } catch (error) {
-      this.#beginRecalling();
-      throw error;
-    }
-    return this.#recalling !== undefined;
   }
 
   /** Returns what the ordinary table gets now: the content, or only staged sets while it is rebuilt. */

@@ -33,6 +33,19 @@ class MemoryTable {
   isClosed = false;
   isBehind = false;
   isRebuilding = false;
+  /** The number of steps that recording the UDP clients still needs. */
+  recallSteps = 0;
+  refusesClients = false;
+
+  get isRecalling(): boolean {
+    return this.recallSteps > 0;
+  }
+
+  recallPart(): boolean {
+    if (this.refusesClients) throw new Error('no memory');
+    if (this.isRecalling) this.recallSteps--;
+    return this.isRecalling;
+  }
 
   resume(): void {}
 

@@ -311,3 +311,26 @@ test('the saved rules are imported only into a store that has never had a policy
   assert.deepEqual(await importsOf(FIRST_REVISION, WEB), [[WEB]]);
   assert.deepEqual([await importsOf(FIRST_REVISION), await importsOf(FIRST_REVISION + 1, WEB)], [[], []]);
 });
+
+test('a change of the rules or the mode ends when the table knows all UDP clients, and the status warns until then', async (context) => {
+  const host = new Host(context);
+  const firewall = await host.start([WEB]);
+  for (const change of [() => firewall.settle(), () => firewall.setMode('audit')]) {
+    host.table.recallSteps = 100_000;
+    const done = change();
+    assert.match(statusOf(firewall), /^warning: .*still recording the present UDP clients/);
+    await done;
+    assert.equal(host.table.recallSteps, 0);
+    assert.match(statusOf(firewall), /^ok: /);
+  }
+});
+
+test('if the kernel keeps refusing the UDP clients, the change still ends, and the warning stays', async (context) => {
+  const host = new Host(context);
+  const firewall = await host.start();
+  Object.assign(host.table, { recallSteps: 1, refusesClients: true });
+  firewall.apply([WEB], nothing);
+  await firewall.settle();
+  assert.deepEqual(savedRules(host), [WEB]);
+  assert.match(statusOf(firewall), /^warning: .*still recording the present UDP clients/);
+});

@@ -127,6 +127,11 @@ export class HostFirewall {
     return this.#content?.stamp;
   }
 
+  /** Whether the table is still learning the present UDP clients (udp-clients.ts). */
+  get isRecalling(): boolean {
+    return this.#table.isRecalling;
+  }
+
   get guard(): FirewallTable['guard'] {
     return this.#table.guard;
   }
@@ -196,7 +201,17 @@ export class HostFirewall {
         await this.#writeSetsInAdvance(() => savedContent({ ...this.#state, mode }, this.#options.sets));
       this.#change({ ...this.#state, mode }, () => this.#options.applyMode(mode, this.host));
     });
-    await this.save();
+    await this.settle();
+  }
+
+  /**
+   * Resolves when the last change is saved, and a new table knows all present UDP clients. A command waits for this, so
+   * that a `conntrack -F` after it cannot lose a client. Never rejects: the status reports what has failed.
+   */
+  async settle(): Promise<void> {
+    const warn = (error: unknown): void =>
+      this.#options.log.warn('cannot record the present UDP clients', { reason: describeError(error) });
+    await Promise.all([this.save(), this.#inParts(() => this.#table.recallPart()).catch(warn)]);
   }
 
   /** Ends restoring, then writes the table and the file for the current rules and cluster hosts. Never rejects. */

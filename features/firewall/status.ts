@@ -24,6 +24,9 @@ const UNGUARDED =
 const NO_HOLDER =
   'no process holds the host firewall, so `nft flush ruleset` would open the host while the agent is stopped: install the program sleep, and restart the agent';
 
+const RECALLING =
+  'it is still recording the present UDP clients: do not run `conntrack -F` until this warning ends';
+
 /**
  * Returns the line `host-firewall`, or undefined if no rule selects the host and nothing has failed. `setProblem` is why
  * an address set of the rules does not work.
@@ -37,6 +40,7 @@ export function firewallStatus(firewall: HostFirewall, setProblem?: string): api
   const notes = firewall.guard.isSupported ? [] : [UNGUARDED];
   const warnings = [
     setProblem,
+    firewall.isRecalling ? RECALLING : undefined,
     fileProblem && `the next boot would load former rules: ${fileProblem}`,
     formerName && `a rule selects this host by its former name: replace it, or set node-name: ${formerName}`,
   ].filter((warning) => warning !== undefined);

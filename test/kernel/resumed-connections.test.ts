@@ -10,6 +10,7 @@ import { after, before, describe, test, type TestContext } from 'node:test';
 import { UDP } from '../../base/core/index.ts';
 import { until } from '../../base/core/wait.test-support.ts';
 import {
+  KernelError,
   Netlink,
   NftTable,
   openServer,
@@ -293,6 +294,15 @@ describe('after conntrack has lost a connection', needsNetfilter(), () => {
     nft('delete table inet weir-firewall');
     deny();
     assert.deepEqual(counts(), [1000, 0], 'a restored table begins again');
+
+    // The next part fails, because another program has just deleted the table.
+    nft('delete table inet weir-firewall');
+    assert.throws(() => guarded!.recallPart(), KernelError);
+    assert.throws(() => guarded!.recallPart(), KernelError, 'a failure does not count as the end');
+    assert.ok(guarded!.isRecalling);
+    deny();
+    while (guarded!.recallPart());
+    assert.deepEqual([counts(), guarded!.isRecalling], [[1200, 1200], false]);
   });
 
   test('a datagram in either direction renews a client whose connection has a stamp', async (context) => {
