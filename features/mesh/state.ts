@@ -114,7 +114,7 @@ function hostFaults(
       {
         host,
         port: UDP,
-        message: `${there} does not answer on UDP port ${UDP.number}: start it, or allow that port in one direction`,
+        message: `${there} does not answer on UDP port ${UDP.number}: start weir there, or allow that port in one direction`,
       },
     ];
   if ((probed?.reply?.idleSeconds ?? 0) < IDLE_SECONDS) return [];
@@ -122,7 +122,7 @@ function hostFaults(
     {
       host,
       port: TCP,
-      message: `${there} has no agent on TCP port ${TCP.number}: its containers keep their connections; start it`,
+      message: `${there} has no agent on TCP port ${TCP.number}: its containers keep their connections; start the agent there`,
     },
   ];
 }

@@ -92,7 +92,8 @@ function differences(wanted: Omit<MapShape, 'name'>, pinned: MapShape): string[]
  * Checks that a pinned map has the same shape and layout. libbpf only returns EINVAL for other sizes, and ignores a
  * different order of fields. `isSameCode` means that this code has used this map before, so only its size can differ.
  * @error MAP_INCOMPATIBLE A BPF map that an earlier agent has left in the kernel has another layout than this agent
- * needs. The agent should have converted the map, so please [report](../troubleshooting.md#report-a-bug) this as a bug.
+ * needs. To go on with an empty map, remove the pin that the message names. The agent should have converted the map, so
+ * please also [report](../troubleshooting.md#report-a-bug) this as a bug.
  */
 function checkPinned(
   object: Pointer,
