@@ -7,8 +7,16 @@ import { existsSync, readdirSync, rmSync } from 'node:fs';
 import { createServer, type Socket } from 'node:net';
 import { dirname, join } from 'node:path';
 import { after, afterEach, before, describe, test } from 'node:test';
+import { UDP } from '../../base/core/index.ts';
 import { eventually, until } from '../../base/core/wait.test-support.ts';
-import { Netlink, openServer, readChains, readCounters, writeSysctl } from '../../base/kernel/index.ts';
+import {
+  Netlink,
+  openServer,
+  readChains,
+  readCounters,
+  TrackedConnections,
+  writeSysctl,
+} from '../../base/kernel/index.ts';
 import { Client, dial, flushConntrack, inside, Mirror, type Place } from '../lab/sockets.ts';
 import { needsNetfilter } from '../support/needs.ts';
 import { Crowd } from './crowd.ts';
@@ -229,6 +237,32 @@ describe('the firewall and the block lists of an agent', needsNetfilter(), () =>
       }
       assert.equal(received.includes('denied'), false);
     });
+
+  test('when the first rule is answered, the table has all UDP clients, so that conntrack may lose them', async (context) => {
+    // An agent that only waited for its files would have recorded about 13,000 clients by its answer.
+    const [client, clients] = ['192.0.2.9', 20_000];
+    const tracked = new TrackedConnections(0);
+    context.after(() => (tracked.close(), flushConntrack()));
+    for (let port = 1; port <= clients; port++) {
+      const ends = { source: { address: client, port }, destination: { address: UPLINK, port: 5300 } };
+      tracked.replace({ ...ends, protocol: UDP, hasLabel: false }, 3600);
+    }
+    assert.equal(hasTable(), false);
+    await setList('all:22');
+    // The agent is stopped, or it would go on recording while the flush takes its time.
+    crowd.signal('SIGSTOP');
+    try {
+      flushConntrack();
+    } finally {
+      crowd.signal('SIGCONT');
+    }
+    assert.match(await statusOf('host-firewall'), /^ok: /);
+    const listed = execFileSync('nft', ['-s', 'list set inet weir-firewall udp-clients-ipv4'], {
+      encoding: 'utf8',
+      maxBuffer: Infinity,
+    });
+    assert.equal(listed.split(`${client} . `).length - 1, clients);
+  });
 
   test('a connection that the host only routes continues when conntrack has lost it, also on the port of a server of the host', async (context) => {
     const listener = createServer().listen({ fd: inside(inner, () => openServer('0.0.0.0', 8080, 'TCP')) });

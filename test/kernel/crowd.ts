@@ -122,6 +122,11 @@ export class Crowd implements AsyncDisposable {
     this.#agent = undefined;
   }
 
+  /** Sends the agent a signal that does not end it. */
+  signal(signal: 'SIGSTOP' | 'SIGCONT'): void {
+    this.#agent?.kill(signal);
+  }
+
   async createNetwork(): Promise<void> {
     const pool = await this.#plug('IpamDriver.RequestPool', { AddressSpace: 'local', Pool: '', V6: false });
     this.#poolId = String(pool['PoolID']);
