@@ -29,6 +29,8 @@ export class Host {
   readonly applied: string[] = [];
   /** Whether the datapath refuses all policies. */
   isFull = false;
+  /** Whether the shared store does not answer, whatever the rules are. */
+  isUnplugged = false;
   /** The messages about pending changes. */
   readonly logged: string[] = [];
   policy!: PolicyRepository;
@@ -72,7 +74,8 @@ export class Host {
   #through(shared: Store): Store {
     return new Proxy(shared, {
       get: (store, method: Exclude<keyof Store, 'isConnected'>) => {
-        if (method === 'watch' || !this.names.includes('cut')) return store[method].bind(store);
+        const isCutOff = this.isUnplugged || this.names.includes('cut');
+        if (method === 'watch' || !isCutOff) return store[method].bind(store);
         return () => Promise.reject(new HostError('STORE_UNREACHABLE', 'no answer'));
       },
     });

@@ -78,7 +78,10 @@ export class PolicyRepository {
    * Revision of the last entry that this host has received from the shared store. It orders the changes of all hosts.
    */
   #appliedStoreRevision = 0;
+  /** Why the last attempt to apply the cluster's policy has failed. */
   #problem: string | undefined;
+  /** The warning that `applyHere` has left this host with other rules than the cluster. */
+  #localRollback: string | undefined;
   /**
    * The stored rules that this version enforces differently than the version that imported them (corrections.ts).
    * Importing a rule again creates a new object that is not in this map, which ends the warning about it.
@@ -112,7 +115,8 @@ export class PolicyRepository {
 
   /** The reason why the cluster's policy is not in force on this host, or a warning about corrected rules. */
   get problem(): string | undefined {
-    return this.#problem ?? correctionWarning(this.#state.rules, this.#corrected);
+    const problems = [this.#localRollback, this.#problem].filter((each) => each !== undefined);
+    return problems.length > 0 ? problems.join('; ') : correctionWarning(this.#state.rules, this.#corrected);
   }
 
   get state(): PolicyState {
@@ -174,7 +178,8 @@ export class PolicyRepository {
 
   /** Tries again to apply the shared policy if that has failed. */
   repair(): Promise<void> {
-    return this.#problem === undefined || this.#shared === undefined ? Promise.resolve() : this.catchUp();
+    const isBehind = (this.#problem ?? this.#localRollback) !== undefined;
+    return isBehind && this.#shared !== undefined ? this.catchUp() : Promise.resolve();
   }
 
   /** Reads the shared policy and applies it, without waiting for the watch. Never rejects. */
@@ -269,7 +274,7 @@ export class PolicyRepository {
       const problem = `revision ${this.revision} is rolled back on this host only, until etcd answers`;
       await this.#enforce(state);
       this.#appliedStoreRevision = 0;
-      if (this.#shared !== undefined) this.#problem = problem;
+      if (this.#shared !== undefined) this.#localRollback = problem;
     });
   }
 
@@ -387,7 +392,7 @@ export class PolicyRepository {
 
   #install(state: PolicyState): void {
     this.#state = state;
-    this.#problem = undefined;
+    this.#problem = this.#localRollback = undefined;
     this.#changes.notify();
     this.onChange.emit();
   }
@@ -419,7 +424,7 @@ export class PolicyRepository {
   async #publishOwnRules(): Promise<void> {
     const isPublished = this.#state.rules.length === 0 || (await this.#shared?.create(KEY, this.#state));
     if (isPublished === false) await this.#catchUp();
-    else this.#problem = undefined;
+    else this.#problem = this.#localRollback = undefined;
   }
 
   async #applySharedEntry(entry: Entry): Promise<void> {

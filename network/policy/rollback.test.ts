@@ -117,6 +117,18 @@ test('changes of several hosts at once are all undone', async () => {
   );
 });
 
+test('a host that has rolled back alone keeps saying so while its attempts to read the store fail', async () => {
+  const host = await start(await openStore());
+  await host.add('a', 60);
+  host.isUnplugged = true;
+  await assert.rejects(host.pass(60), { code: 'STORE_UNREACHABLE' });
+  await host.policy.repair();
+  assert.match(String(host.policy.problem), /^revision 2 is rolled back on this host only.*; no answer/);
+  host.isUnplugged = false;
+  await host.pass(0);
+  assert.deepEqual([host.names, host.policy.problem], ['', undefined]);
+});
+
 test('hosts that the change cuts off from the store restore their own rules, and then those of the cluster', async () => {
   const shared = await openStore();
   const [first, second] = [await start(shared), await start(shared)];
