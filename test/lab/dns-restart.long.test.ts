@@ -120,6 +120,8 @@ async function assertNoFailure(
   await host.docker('stop', '--time', '100', ...names);
   const results = names.map((name) => `${name}: ${output(name).split('\n').at(-1)}`);
   for (const result of results) context.diagnostic(result);
+  for (const name of names)
+    for (const line of output(name).match(/^failure .*/gm) ?? []) context.diagnostic(`${name}: ${line}`);
   assert.deepEqual(
     results.filter((result) => !result.includes('"failed": 0,')),
     [],

@@ -1,7 +1,12 @@
-/* lookups NAME: resolves a name with the C library until SIGTERM. Prints a line for ten answers, and then the results. */
+/*
+ * lookups NAME: resolves a name with the C library until SIGTERM. Prints a line for ten answers and for each failure,
+ * and then the results.
+ */
+#include <errno.h>
 #include <netdb.h>
 #include <signal.h>
 #include <stdio.h>
+#include <string.h>
 #include <time.h>
 
 #define PAUSE_US 5000
@@ -12,6 +17,16 @@ static long now_ms(void)
 
 	clock_gettime(CLOCK_MONOTONIC, &now);
 	return now.tv_sec * 1000 + now.tv_nsec / 1000000;
+}
+
+static void print_failure(int error, long ms)
+{
+	const char *cause = strerror(errno);
+	const time_t now = time(NULL);
+	char clock[sizeof("00:00:00")];
+
+	strftime(clock, sizeof(clock), "%T", gmtime(&now));
+	printf("failure at %s after %ld ms: %s (errno: %s)\n", clock, ms, gai_strerror(error), cause);
 }
 
 int main(int count, char **arguments)
@@ -30,8 +45,10 @@ int main(int count, char **arguments)
 	do {
 		const long start = now_ms();
 		struct addrinfo *found;
+		const int error = getaddrinfo(arguments[1], NULL, &hints, &found);
 
-		if (getaddrinfo(arguments[1], NULL, &hints, &found)) {
+		if (error) {
+			print_failure(error, now_ms() - start);
 			failed++;
 		} else {
 			freeaddrinfo(found);
