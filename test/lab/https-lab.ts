@@ -24,9 +24,10 @@ export const NETWORK = 'shop';
 export const REAL = 'real-authority';
 /** The managed plugin sees no other folder. */
 const UPSTREAM = '/etc/weir/upstream.crt';
+const AGENT_FLAGS = ['--upstream-ca', UPSTREAM];
 /** Makes /etc of a lab host one mount, because the plugin does not see those below it. */
 const OWN_ETC = `
-  mkdir "$1" "$1.work"
+  mkdir -p "$1" "$1.work"
   cp /etc/resolv.conf "$1"
   mount -t overlay overlay -o "lowerdir=/etc,upperdir=$1,workdir=$1.work" /etc`;
 /** The sites have no certificate for other names. */
@@ -52,6 +53,8 @@ export interface HttpsLab extends Lab {
   readonly outside: Outside;
   /** Kills the agent, and starts one that trusts the sites. */
   restart(...flags: string[]): Promise<void>;
+  /** Cuts the power, and starts the agent and dockerd again. */
+  reboot(): Promise<void>;
 }
 
 function addressesOf(name: string): string[] {
@@ -91,11 +94,24 @@ export async function startSites(name: string): Promise<Sites> {
   };
 }
 
+async function showEtcToPlugin(host: LabHost): Promise<void> {
+  await host.run(['sh', '-ec', OWN_ETC, 'sh', join(host.machine.folder, 'own-etc')]);
+}
+
+/** An agent that is a process starts before dockerd, whereas dockerd starts a managed plugin itself. */
+async function reboot(host: LabHost): Promise<void> {
+  await host.reboot();
+  if (PLUGIN_FOLDER === '') await host.agent(AGENT_FLAGS);
+  else await showEtcToPlugin(host);
+  await host.startDockerd();
+  if (PLUGIN_FOLDER !== '') await host.agent(AGENT_FLAGS);
+}
+
 export function httpsLab(name: string): HttpsLab {
   let sites: Sites | undefined;
   const restart = async (host: LabHost, flags: string[] = []): Promise<void> => {
     await host.killAgent();
-    await host.agent(['--upstream-ca', UPSTREAM, ...flags]);
+    await host.agent([...AGENT_FLAGS, ...flags]);
   };
   const shared = lab(
     async () => {
@@ -103,8 +119,7 @@ export function httpsLab(name: string): HttpsLab {
       return LabHost.start({ name, lan: sites.lan, resolvConf: sites.resolvConf });
     },
     async (host) => {
-      if (PLUGIN_FOLDER !== '')
-        await host.run(['sh', '-ec', OWN_ETC, 'sh', join(host.machine.folder, 'own-etc')]);
+      if (PLUGIN_FOLDER !== '') await showEtcToPlugin(host);
       await host.run(['cp', sites!.outside.authority.cert, UPSTREAM]);
       await Promise.all([host.image(IMAGE), restart(host)]);
       await host.docker('network', 'create', ...DRIVERS, '--ipv6', NETWORK);
@@ -114,6 +129,7 @@ export function httpsLab(name: string): HttpsLab {
   return {
     test: shared.test,
     restart: (...flags) => restart(shared.host, flags),
+    reboot: () => reboot(shared.host),
     get host() {
       return shared.host;
     },

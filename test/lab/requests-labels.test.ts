@@ -12,7 +12,7 @@ import type { api } from '../../base/core/index.ts';
 import { openServer } from '../../base/kernel/index.ts';
 import { callApi, setPolicy } from './api.ts';
 import { IMAGE, remove, start } from './containers.ts';
-import { DRIVERS } from './driver.ts';
+import { DRIVERS, PLUGIN_FOLDER } from './driver.ts';
 import type { LabHost } from './host.ts';
 import { WEIR } from './host.ts';
 import { Lan } from './lan.ts';
@@ -199,7 +199,8 @@ labels.test.long(
 
 labels.test.long(
   'without HAProxy, rules on HTTP are refused, and names work with a warning',
-  async (host) => {
+  async (host, context) => {
+    if (PLUGIN_FOLDER !== '') return context.skip('the plugin has its own HAProxy');
     await host.killAgent();
     await host.run(['sh', '-c', 'mount --bind /dev/null "$(realpath "$(command -v haproxy)")"']);
     await host.agent();

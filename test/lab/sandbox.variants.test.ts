@@ -271,9 +271,7 @@ lab.test.long('a sandbox with a restart policy has its rules, key and trust afte
       ['-d', '--restart', 'always', '--name', 'kept', IMAGE, 'sleep', '1d'],
     ),
   );
-  await host.reboot();
-  await lab.restart();
-  await host.startDockerd();
+  await lab.reboot();
   const script = `${STATUS} https://api.openai.com/; ${STATUS} https://api.example/; true`;
   await until('it runs', async () => (await host.docker('ps', '-q')) !== '');
   assert.equal(await host.docker('exec', 'kept', 'sh', '-c', script), '200\n000');

@@ -43,6 +43,7 @@ const ROTATION_LIMIT_MINUTES = 20;
 /** The lab tests that cannot run with the managed plugin. */
 const NOT_WITH_PLUGIN = [
   'adopt', // `weir adopt` refuses to run with the plugin
+  'tutorial', // uses `weir adopt`
   'quickstart', // starts its own agent
   'plugin', // starts its own plugin
   'kill', // also kills the agent while it starts, and dockerd does not restart a plugin that dies that early
