@@ -62,6 +62,9 @@ test('the server cannot reopen a revoked connection after its client has spoofed
   t.after(() => rmSync(folder, { recursive: true }));
   const probe = compileProbe(folder);
   const datapath = await rig.startDatapath(bpffs.path);
+  // The periodic sweep would delete the entry that this test lets expire. Without an entry, the server's segments count
+  // as a connection from the server to the client, which this policy allows.
+  t.mock.method(datapath.conntrack, 'sweep', async () => {});
   try {
     await revoke(datapath, probe);
   } finally {
