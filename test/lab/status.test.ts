@@ -74,13 +74,10 @@ status.test.long(
 
 /** `$1` is the network namespace of the proxy. Linux reports none of these changes to the agent. */
 const DAMAGES = [
-  ['tc filter delete dev weirl7 ingress', /requests: .*device weirl7: the programs are not attached/],
-  [
-    'nsenter --net=$1 tc filter delete dev weirl7p ingress',
-    /requests: .*device weirl7p: the programs are not/,
-  ],
-  ['nsenter --net=$1 ip route flush table 100', /requests: .*behind device weirl7 has lost its routes/],
-  ['ip address flush dev weirl7', /requests: .*device weirl7 has lost its address/],
+  ['tc filter delete dev weirl7 ingress', /device weirl7: the programs are not attached/],
+  ['nsenter --net=$1 tc filter delete dev weirl7p ingress', /device weirl7p: the programs are not/],
+  ['nsenter --net=$1 ip route flush table 100', /behind device weirl7 has lost its routes/],
+  ['ip address flush dev weirl7', /device weirl7 has lost its address/],
 ] as const;
 
 for (const [command, cause] of variants(DAMAGES))
@@ -89,6 +86,7 @@ for (const [command, cause] of variants(DAMAGES))
     async (host) => {
       await host.run(['sh', '-c', command, 'sh', `/proc/${proxyOf(host)}/ns/net`]);
       const failures = await failuresOf(host);
+      // The line `datapath` starts the repair, which may have ended before the line `requests` is written.
       if (failures !== '') assert.match(failures, cause);
       await expectRecovery(host);
       assert.match(await host.run(['ip', '-4', 'address', 'show', 'weirl7']), /inet /);
