@@ -89,12 +89,13 @@ export function sharesPorts(from: string, backend: string, service: string): Att
   };
 }
 
-/** Returns a function that runs kcat in a container, for topic1 of the container `kafka`. */
+/** Returns a function that runs kcat in a container, for topic1 of the container `kafka`. `broker` is its name or address. */
 export function kcatIn(
   site: Site,
   from: string,
   seconds: number,
+  broker = 'kafka',
 ): (flags: string, input?: string) => Promise<Result> {
-  const always = `timeout -s KILL ${seconds} kcat -b kafka -t topic1 -p 0 -m ${seconds} -X fetch.wait.max.ms=10`;
+  const always = `timeout -s KILL ${seconds} kcat -b ${broker} -t topic1 -p 0 -m ${seconds} -X fetch.wait.max.ms=10`;
   return (flags, input = '') => site.workload.attempt(from, `${always} ${flags}`.split(' '), { input });
 }

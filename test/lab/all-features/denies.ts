@@ -111,13 +111,14 @@ export function isCounted(
 /** The broker's proxy refuses what kcat does with these flags, or the connection is dropped with an event. */
 export function kafkaFails(from: string, flags: string): Attempt {
   return async (site, mark) => {
-    const address = site.workload.addressOf(from);
+    // Where Docker forwards queries from the host, the name of another host's container resolves only with an agent.
+    const [address, broker] = [from, 'kafka'].map((name) => site.workload.addressOf(name));
     const hasDrop = watchFor(
       site,
       ({ source, destination }) => source.ip === address && destination.port === 9092,
     );
     await prove(
-      (seconds) => kcatIn(site, from, seconds)(flags, mark),
+      (seconds) => kcatIn(site, from, seconds, broker)(flags, mark),
       ({ code, stdout, stderr }) => {
         assert.ok(code !== 0 && stdout === '', `exit code ${code} ${stdout}`);
         return /authorization failed/.test(stderr) || hasDrop();
