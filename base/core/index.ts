@@ -8,6 +8,7 @@ export * from './address.ts';
 export type * as api from './api.gen.ts';
 export * from './changes.ts';
 export * from './clock.ts';
+export * from './disposables.ts';
 export * from './drift.ts';
 export * from './drop-reasons.ts';
 export * from './durable-file.ts';

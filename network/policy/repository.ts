@@ -14,6 +14,7 @@
 import {
   Changes,
   describeError,
+  Disposables,
   HostError,
   isSameJson,
   Listeners,
@@ -96,7 +97,7 @@ export class PolicyRepository {
    * an SSH connection. Resources that a listener adds to `held` are disposed of when the change ends.
    */
   readonly onCheck = new Listeners<
-    [before: readonly Rule[], after: readonly Rule[], held: DisposableStack],
+    [before: readonly Rule[], after: readonly Rule[], held: Disposables],
     Promise<void>
   >();
   /** Called directly before the target gets new rules. The change waits for the listeners, which never reject. */
@@ -287,12 +288,12 @@ export class PolicyRepository {
 
   async #change(plan: Plan, { force = false, rollbackSeconds }: ChangeOptions): Promise<Changed> {
     let count = 0;
-    using attempts = new DisposableStack();
-    let held: DisposableStack | undefined;
+    using attempts = new Disposables();
+    let held: Disposables | undefined;
     const { revision } = await this.update(async (current) => {
       // The step is repeated if another host has changed the policy meanwhile.
-      held?.dispose();
-      held = attempts.use(new DisposableStack());
+      held?.[Symbol.dispose]();
+      held = attempts.use(new Disposables());
       if (rollbackSeconds === undefined) await this.pending.requireNone(current);
       const { rules, ...planned } = plan(current.rules);
       await pauseIfMany(rules);
