@@ -13,6 +13,7 @@ import {
   CLIENT6,
   httpSide,
   httpSlot,
+  OTHER_CLIENT,
   pathOf,
   ProxyRig,
   requestText,
@@ -222,16 +223,36 @@ test('sends no byte to a server whose certificate is not valid, and says why', a
   );
 });
 
-test('does not let a client resume the session of one name for another', async () => {
-  await apply(siteSlot(SLOT, { names: [a], headers: [KEY] }, { names: [b], egress: GET }));
+test('gives no other name the rules or the secret of a name whose session a client resumes', async () => {
   for (const maxVersion of ['TLSv1.2', 'TLSv1.3'] as const) {
-    const first = await clients.talk(SLOT, a.name, { maxVersion });
+    await apply(siteSlot(SLOT, { names: [a], headers: [KEY] }, { names: [b], egress: GET }));
+    // The usual client may count as busy by now, and would then move to a listener with other sessions.
+    const first = await clients.talk(SLOT, a.name, { maxVersion }, OTHER_CLIENT);
     let session = (first.socket as TLSSocket).getSession();
     first.socket.on('session', (ticket: Buffer<ArrayBuffer>) => (session = ticket));
     await first.status('GET /', HOST);
-    const resume = { maxVersion, session };
-    assert.equal(await (await clients.talk(SLOT, b.name, resume)).status('GET /', HOST), 421);
-    assert.equal(await (await clients.talk(SLOT, b.name, resume)).status('GET /', `Host: ${b.name}`), 403);
+    const status = async (line: string, host: string): Promise<number> =>
+      (await clients.resumeAs(b.name, SLOT, a.name, { maxVersion, session }, OTHER_CLIENT)).status(
+        line,
+        `Host: ${host}`,
+      );
+    seen.length = 0;
+    const statuses = [
+      await status('GET /', a.name),
+      await status('GET /', b.name),
+      await status('GET /public', b.name),
+    ];
+    // With TLS 1.2, the connection keeps the name of its session. With TLS 1.3, it has the name of the new hello.
+    assert.deepEqual(
+      [statuses, valuesOf('authorization')],
+      maxVersion === 'TLSv1.2'
+        ? [[200, 421, 421], [[`authorization: ${KEY.value}`]]]
+        : [[421, 403, 200], [[]]],
+    );
+
+    // The session does not bring back a name that the rules no longer allow.
+    await open({ names: [b], egress: GET });
+    assert.equal(await status('GET /', a.name), 421);
   }
 });
 
