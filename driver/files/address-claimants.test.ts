@@ -155,6 +155,18 @@ test('ignores a stopped container from which files are copied', async (context) 
   assert.equal(await find(), 'back');
 });
 
+test("with containerd's image store, tells a copy of files from a start after a copy", async (context) => {
+  const { folder, find, claimants } = await setUp(context);
+  for (const name of ['old', 'web']) {
+    folder.container(name, { storage: 'overlayfs', finishedAt: 5000 });
+    claimants.handleEvent({ action: 'archive-path', id: idOf(name), time: 60_001 });
+  }
+  folder.mountSnapshot('old', 60_000);
+  assert.equal(await find(), undefined, 'docker network connect to a running container');
+  folder.mountSnapshot('web', 60_002);
+  assert.equal(await find(), 'web');
+});
+
 test('ignores a container that was mounted long before another one', async (context) => {
   const { folder, find, claimants } = await setUp(context);
   for (const name of ['old', 'back']) folder.container(name, { finishedAt: 5000 });

@@ -73,6 +73,19 @@ export class FakeDockerFolder implements DockerFolder {
     appendFileSync(this.mounts, `overlay ${layer}/merged overlay rw 0 0\n`);
   }
 
+  /** Mounts the root file system of a container with the storage `overlayfs`, as containerd's image store does. */
+  mountSnapshot(name: string, time: number): void {
+    rmSync(join(this.path, 'image/overlayfs/layerdb/mounts', idOf(name)), { recursive: true });
+    const work = join(this.path, 'containerd snapshots', name, 'work');
+    mkdirSync(work, { recursive: true });
+    utimesSync(work, time / 1000, time / 1000);
+    const options = `rw,workdir=${work.replaceAll(' ', '\\040')},uuid=on`;
+    appendFileSync(
+      this.mounts,
+      `overlay ${this.path}/rootfs/overlayfs/${idOf(name)} overlay ${options} 0 0\n`,
+    );
+  }
+
   /** Mounts a network namespace for the container. `sandbox` has 12 digits. */
   namespace(name: string, sandbox: string, more: object = {}): void {
     const record = JSON.stringify({ ID: sandbox.padEnd(64, '1'), Cid: idOf(name), Eps: [], ...more });

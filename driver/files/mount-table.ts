@@ -22,6 +22,15 @@ export class MountTable {
     return [...this.#mentioning(name)].findLast(({ path }) => path.at(-1) === name)?.at;
   }
 
+  /** Returns the option `workdir` of the overlay mount at a position, or undefined for another kind of mount. */
+  workdirAt(at: number): string | undefined {
+    const option = /.*,workdir=([^, ]+)/y;
+    option.lastIndex = at;
+    // The kernel writes a space or a comma in a path as an octal escape.
+    const unescape = (_: string, code: string): string => String.fromCodePoint(Number.parseInt(code, 8));
+    return option.exec(this.#text)?.[1]?.replaceAll(/\\([0-7]{3})/g, unescape);
+  }
+
   *#mentioning(name: string): Generator<{ at: number; path: string[] }> {
     const text = this.#text;
     for (let found = text.indexOf(name); found >= 0 && found < text.length;) {

@@ -54,6 +54,8 @@ interface Candidate {
 interface Mounted extends Candidate {
   /** Position in the list of mounts. */
   at: number;
+  /** Wall time of the mount in milliseconds, or 0 if it is unknown. */
+  mountedAt: number;
 }
 
 /**
@@ -79,7 +81,8 @@ export function startedContainers(stopped: ContainerFile[], signs: StartSigns): 
   const mounts = candidates.length === 0 ? new MountTable('') : signs.readMounts();
   const mounted = candidates.flatMap(({ file, layer }) => {
     const at = mounts.firstWithin(layer);
-    return at === undefined ? [] : [{ file, layer, at }];
+    if (at === undefined) return [];
+    return [{ file, layer, at, mountedAt: mountTime(signs.folder, { file, layer }, mounts.workdirAt(at)) }];
   });
   if (mounted.length === 0) {
     // btrfs and vfs leave no mount to look for, so there is a guess only if exactly one container is stopped.
@@ -96,9 +99,8 @@ export function startedContainers(stopped: ContainerFile[], signs: StartSigns): 
     const time = times.get(id) ?? 0;
     return [time < newest - MAX_START_MS ? 2 : 1, time];
   };
-  const isCopied = ({ file, layer }: Mounted): boolean =>
-    mountTime(signs.folder, file, layer) > 0 &&
-    (times.get(file.id) ?? 0) <= (signs.copiedAt.get(file.id) ?? 0);
+  const isCopied = ({ file, mountedAt }: Mounted): boolean =>
+    mountedAt > 0 && (times.get(file.id) ?? 0) <= (signs.copiedAt.get(file.id) ?? 0);
   // dockerd locks a container while it copies files from it, so it cannot start then.
   const ranked = mounted
     .filter((item) => !isCopied(item))
@@ -125,7 +127,7 @@ function mayBeMounted(folder: string, candidate: Candidate): boolean {
 /** Whether dockerd has created a candidate's mount point a moment ago, and not in order to copy files. */
 function isJustMounted(candidate: Candidate, { folder, now, copiedAt }: StartSigns): boolean {
   if (!hasOwnMountPoint(candidate)) return false;
-  const time = mountTime(folder, candidate.file, candidate.layer);
+  const time = mountTime(folder, candidate);
   return now - time < CERTAIN_MS && time > (copiedAt.get(candidate.file.id) ?? 0);
 }
 
@@ -161,10 +163,11 @@ function startedNamespaces(
 
 /**
  * Returns the wall time of the last mount in milliseconds. Mounting changes the modification time of the layer's
- * folder.
+ * folder. containerd's image store has no such folder, but the kernel changes the mount's `workdir` at the same time.
  */
-function mountTime(folder: string, { storage }: ContainerFile, layer: string): number {
-  return statSync(join(folder, storage, layer), { throwIfNoEntry: false })?.mtimeMs ?? 0;
+function mountTime(folder: string, { file, layer }: Candidate, workdir?: string): number {
+  const changed = layer === file.id && workdir !== undefined ? workdir : join(folder, file.storage, layer);
+  return statSync(changed, { throwIfNoEntry: false })?.mtimeMs ?? 0;
 }
 
 /**
@@ -172,12 +175,12 @@ function mountTime(folder: string, { storage }: ContainerFile, layer: string): n
  * that has not been reported yet counts as the latest one: its time is Infinity. File times have a low resolution, so
  * the order of mounts is used too.
  */
-function startTimes(mounted: Mounted[], { folder, stoppedAt }: StartSigns): Map<string, number> {
+function startTimes(mounted: Mounted[], { stoppedAt }: StartSigns): Map<string, number> {
   const times = new Map<string, number>();
-  let mountedAt = 0;
-  for (const { file, layer } of mounted.toSorted((a, b) => a.at - b.at)) {
-    mountedAt = Math.max(mountedAt, mountTime(folder, file, layer));
-    const time = Math.max(mountedAt, stoppedAt.get(file.id) ?? 0);
+  let latest = 0;
+  for (const { file, mountedAt } of mounted.toSorted((a, b) => a.at - b.at)) {
+    latest = Math.max(latest, mountedAt);
+    const time = Math.max(latest, stoppedAt.get(file.id) ?? 0);
     times.set(file.id, time < file.finishedAt ? Infinity : time);
   }
   return times;

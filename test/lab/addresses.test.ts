@@ -84,10 +84,11 @@ async function restartDuring(host: LabHost, command: string, mebibytes: number):
   const state = { isOver: false };
   const RELEASE = join(host.machine.folder, randomUUID());
   const options = { env: { DOCKER_HOST: `unix://${host.dockerSocket}`, RELEASE }, timeoutMs: 600_000 };
-  const read = host.run(['sh', '-c', command], options).then(() => (state.isOver = true));
   const mounts = async (): Promise<number> =>
-    (await host.run(['cat', '/proc/self/mountinfo'])).split('/merged ').length - 1;
-  await until('three containers are mounted', async () => (await mounts()) === 3);
+    (await host.run(['cat', '/proc/self/mountinfo'])).split(' - overlay ').length - 1;
+  const mountsBefore = await mounts();
+  const read = host.run(['sh', '-c', command], options).then(() => (state.isOver = true));
+  await until('the stopped container is mounted', async () => (await mounts()) > mountsBefore);
   await sleep(150); // longer than a container needs from its start to the address request
   await host.docker('restart', '-t', '1', 'neighbour');
   const hasLasted = !state.isOver;
