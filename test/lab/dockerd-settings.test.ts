@@ -129,7 +129,9 @@ test('a container finds its plain IPv4 address in /etc/hosts from its start, als
   await host.docker('network', 'connect', 'inside', 'proxy');
   assert.doesNotMatch(await hosts(), /ffff/);
   await host.docker('network', 'disconnect', 'inside', 'proxy');
-  assert.equal(await hosts(), before);
+  // Docker 26 deletes the container's lines of all networks, also on its own bridges.
+  const deletesAll = (await host.dockerdMajor()) === 26;
+  assert.equal(await hosts(), deletesAll ? before.replace(/\n10\.44\..*/g, '') : before);
 });
 
 test('status warns about an interface_name that a container does not get', async (host) => {
