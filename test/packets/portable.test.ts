@@ -112,3 +112,13 @@ test('global functions only have number parameters, which work without BTF', () 
     [],
   );
 });
+
+// Before Linux 6.4, a compiled program gets the error of these helpers in 32 bits, so it looks like a positive number.
+test('tells the failure of a map operation from zero, and not by its sign or value', () => {
+  const folder = join(SOURCES, '..');
+  const comparison = /bpf_map_(update|delete|push|pop|peek)_elem\([^;{]*?\)\s*([<>]=? 0|[=!]= -)/;
+  const wrong = readdirSync(folder, { recursive: true, encoding: 'utf8' }).filter(
+    (name) => /\.[ch]$/.test(name) && comparison.test(readFileSync(join(folder, name), 'utf8')),
+  );
+  assert.deepEqual(wrong, []);
+});

@@ -233,7 +233,8 @@ static __always_inline int table_insert(struct context *context, bool replaces)
 	if (replaces)
 		table_release(/* is_replaced */ true);
 	entry->serial = serial_new();
-	if (bpf_map_update_elem(&weir_ct, &context->ct.key, entry, BPF_ANY) < 0) {
+	/* Do not test for a negative result: before Linux 6.4, the error has only 32 bits, and so looks positive. */
+	if (bpf_map_update_elem(&weir_ct, &context->ct.key, entry, BPF_ANY)) {
 		table_turn(context_tick(context));
 		return DROP_CT_INSERT_FAILED;
 	}
