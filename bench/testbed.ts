@@ -6,7 +6,7 @@ import { LabHost, run, sleep } from '../test/index.ts';
 
 export const IMAGE = 'bench';
 
-/** Duration of one measurement in milliseconds. A short one is exact on the machine of `scripts/run-emulated`. */
+/** Duration of one measurement in milliseconds. A short one is exact on the machine of `scripts/run-kernel`. */
 export const MS = process.env['WEIR_EMULATED'] === undefined ? '700' : '50';
 /** The same for `pairedClosely`. */
 export const SHORT_MS = '60';

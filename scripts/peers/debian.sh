@@ -100,6 +100,9 @@ from_kernel() {
   kernel=$(apt-cache depends --important "$2" | grep -oP 'Depends: \Klinux-image-.*' || echo "$2")
   download_only "$kernel" || refuse "apt-get could not download $kernel"
   extract "$dir"
+  # Before Debian 13, the modules are not below /usr.
+  if [[ -d $dir/lib/modules ]]; then mkdir -p "$dir/usr/lib" && mv "$dir/lib/modules" "$dir/usr/lib"; fi
+  depmod -b "$dir/usr" "$(ls "$dir/usr/lib/modules")" || refuse "depmod has failed; it is in the package kmod"
 }
 
 # from_dockerd MAJOR SUITE…: dockerd with its client, containerd, runc and Compose, from the first suite that has this

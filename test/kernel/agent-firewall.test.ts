@@ -18,7 +18,6 @@ import {
   writeSysctl,
 } from '../../base/kernel/index.ts';
 import { Client, dial, flushConntrack, inside, Mirror, type Place } from '../lab/sockets.ts';
-import { needsNetfilter } from '../support/needs.ts';
 import { Crowd } from './crowd.ts';
 import { enterEmptyNamespace } from './empty-namespace.ts';
 import { Sandbox } from './sandbox.ts';
@@ -50,7 +49,7 @@ async function openInner(netlink: Netlink, world: Sandbox): Promise<Sandbox> {
   return inner;
 }
 
-describe('the firewall and the block lists of an agent', needsNetfilter(), () => {
+describe('the firewall and the block lists of an agent', () => {
   const crowd = new Crowd();
   let world: Sandbox, inner: Sandbox, server: Mirror;
   const setList = (entries: string) => crowd.client.call('setFirewallRule', { body: { entries } });

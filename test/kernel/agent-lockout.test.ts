@@ -7,7 +7,6 @@ import { eventually } from '../../base/core/wait.test-support.ts';
 import { Netlink } from '../../base/kernel/index.ts';
 import { POLICY_KEY } from '../../network/index.ts';
 import { Client as Session, Mirror } from '../lab/sockets.ts';
-import { needsNetfilter } from '../support/needs.ts';
 import { Crowd } from './crowd.ts';
 import { enterEmptyNamespace } from './empty-namespace.ts';
 import { Place } from './place.ts';
@@ -30,7 +29,7 @@ function admit(peers: object, name = 'ssh'): object {
 const CLIENT = admit({ fromCIDR: [`${WORLD}/32`] }, 'client');
 const OTHERS = admit({ fromCIDR: ['198.51.100.0/24'] }, 'others');
 
-describe('with an open SSH connection', needsNetfilter(), () => {
+describe('with an open SSH connection', () => {
   const crowd = new Crowd();
   let world: Sandbox, server: Mirror, session: Session;
   const setList = (id: string, text: string, query: object = {}): Promise<unknown> =>

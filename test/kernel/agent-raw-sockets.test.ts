@@ -5,7 +5,6 @@ import { createSocket } from 'node:dgram';
 import { after, before, describe, test } from 'node:test';
 import { eventually, until } from '../../base/core/wait.test-support.ts';
 import { inNetworkNamespace, openServer } from '../../base/kernel/index.ts';
-import { needsNetfilter } from '../support/needs.ts';
 import { Crowd, type RunningMember } from './crowd.ts';
 import { enterEmptyNamespace } from './empty-namespace.ts';
 import { lateChecksum } from './late-checksum.ts';
@@ -19,7 +18,7 @@ const RULE = {
   egress: [{ toEndpoints: [{}], toPorts: [{ ports: [{ port: ALLOWED, protocol: 'UDP' }] }] }],
 };
 
-describe('a datagram that is disguised for an allowed port', needsNetfilter(), () => {
+describe('a datagram that is disguised for an allowed port', () => {
   const crowd = new Crowd();
   const receiver = createSocket('udp4');
   let arrived = 0;

@@ -4,7 +4,6 @@ import { execFileSync } from 'node:child_process';
 import { after, before, describe, test } from 'node:test';
 import { eventually, until } from '../../base/core/wait.test-support.ts';
 import { Client, Mirror } from '../lab/sockets.ts';
-import { needsNetfilter } from '../support/needs.ts';
 import { Crowd, type RunningMember } from './crowd.ts';
 import { enterEmptyNamespace } from './empty-namespace.ts';
 
@@ -34,7 +33,7 @@ const allowOf = (path: string): string => `app=server:80 GET ${path}`;
 const statusOf = async (client: Client, path: string): Promise<string> =>
   (await client.get(path)).split(' ')[0]!;
 
-describe('requests through the proxy of an agent', needsNetfilter(), () => {
+describe('requests through the proxy of an agent', () => {
   const crowd = new Crowd();
   let server: RunningMember, box: RunningMember, mirror: Mirror | undefined;
   const connect = ({ sandbox }: RunningMember): Client => new Client(sandbox, server.address, 80);

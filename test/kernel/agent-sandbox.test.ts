@@ -8,7 +8,6 @@ import { after, before, describe, test } from 'node:test';
 import { eventually, until } from '../../base/core/wait.test-support.ts';
 import { listeningSockets } from '../../base/kernel/index.ts';
 import { Client, inside, Mirror } from '../lab/sockets.ts';
-import { needsNetfilter } from '../support/needs.ts';
 import { Crowd, type RunningMember } from './crowd.ts';
 import { enterEmptyNamespace } from './empty-namespace.ts';
 
@@ -17,7 +16,7 @@ execFileSync('ip', ['link', 'set', 'lo', 'up']);
 
 const LABELS = { 'weir.egress': 'host:8001/tcp, host:8003/tcp', 'weir.localhost': '8001,8002,8003' };
 
-describe('a sandbox of an agent', needsNetfilter(), () => {
+describe('a sandbox of an agent', () => {
   const crowd = new Crowd();
   let box: RunningMember, mirrors: Mirror[];
   const ask = async (port: number): Promise<string> => {

@@ -15,7 +15,7 @@ import { BlockLists, Dropper, loadAtBoot, StoredLists } from '../../features/blo
 // past the index: the cleanup of the feature takes all settings of an agent
 import { liftLists } from '../../features/block/load-at-boot.ts';
 import { enterOwnNamespace } from '../packets/own-namespace.ts';
-import { needs, needsNetfilter } from '../support/needs.ts';
+import { needs } from '../support/needs.ts';
 import { Packet } from '../support/packet.ts';
 import { addDevice, indexOf, ip, sendFrom, startProbe } from './probe.ts';
 import { scratchBpffs } from './scratch.ts';
@@ -101,7 +101,7 @@ async function assertBlocked(device: string, blocked: string[], passing: string[
   );
 }
 
-describe('block lists', needsNetfilter(), () => {
+describe('block lists', () => {
   before(startProbe);
 
   for (const tcx of [true, false]) {

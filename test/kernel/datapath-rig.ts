@@ -33,8 +33,7 @@ export function openDatapath(bpffs: string, options: Partial<DatapathOptions> = 
     log: silentLog,
     supervisor: new Supervisor(silentLog),
     uplinks: [],
-    // user-mode Linux has no NAT in nf_tables
-    hostRouting: process.env['WEIR_TEST_KERNEL'] === undefined ? 'auto' : 'direct',
+    hostRouting: 'auto',
     masqueradePorts: MASQUERADE,
     clusterCidrs: () => [CLUSTER, CLUSTER6],
     nativeCidrs: [],

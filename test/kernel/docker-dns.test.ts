@@ -43,16 +43,14 @@ const bpffs = scratchBpffs();
 const object = new DatapathObject({ bpffs: bpffs.path, tcx: hasFeature('tcx') });
 const resolvers = new DockerResolvers(object.maps);
 let container: Sandbox;
-/** The kernels of `scripts/run-kernel` have none, so the server listens on port 53 there. */
-let hasNat = false;
 
 before(async () => {
   container = await Sandbox.open();
-  hasNat = ['tcp', 'udp'].every((protocol) => {
+  for (const protocol of ['tcp', 'udp']) {
     const rule = `OUTPUT -d ${DOCKER_DNS} -p ${protocol} --dport 53 -j DNAT --to-destination ${DOCKER_DNS}:${PORT}`;
-    return container.run(['iptables', '-t', 'nat', '-A', ...rule.split(' ')]).status === 0;
-  });
-  await once(node(hasNat ? SERVER : SERVER.replaceAll(String(PORT), '53')).stdout!, 'data');
+    assert.equal(container.run(['iptables', '-t', 'nat', '-A', ...rule.split(' ')]).status, 0);
+  }
+  await once(node(SERVER).stdout!, 'data');
 });
 after(async () => {
   await container[Symbol.asyncDispose]();
@@ -175,8 +173,7 @@ test('a query that the agent has read waits until it is answered', async () => {
   assert.equal(object.maps.unanswered.count(), 0);
 });
 
-test("copies Docker's answers with the endpoint, but none that the container sends from Docker's address", async (context) => {
-  if (!hasNat) return context.skip('the kernel has no NAT');
+test("copies Docker's answers with the endpoint, but none that the container sends from Docker's address", async () => {
   attach('none');
   const ring = new RingBuffer(object.maps.answers);
   ring.consume(() => {});

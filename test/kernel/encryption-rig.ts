@@ -26,9 +26,6 @@ import { enterOwnNamespace } from '../packets/own-namespace.ts';
 
 type TaskOptions = Parameters<Supervisor['start']>[0];
 
-export const NEEDS_WIREGUARD = {
-  skip: process.env['WEIR_TEST_KERNEL'] !== undefined && 'user-mode Linux has no WireGuard',
-};
 /** The device that stands for another host. */
 const FAR = { name: 'far', port: 9000 };
 

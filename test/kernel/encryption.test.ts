@@ -9,13 +9,7 @@ import { memoryStore } from '../../base/kvstore/memory-store.test-support.ts';
 import { removeEncryption } from '../../features/multi-host/encryption/encryption.ts';
 import { keyIn, readDevice } from '../../features/multi-host/index.ts';
 import { allowedIps } from '../../network/datapath/index.ts';
-import {
-  deleteDevice,
-  EncryptedHost,
-  enterWireguardNamespace,
-  NEEDS_WIREGUARD,
-  wireguardNames,
-} from './encryption-rig.ts';
+import { deleteDevice, EncryptedHost, enterWireguardNamespace, wireguardNames } from './encryption-rig.ts';
 
 const netlink = enterWireguardNamespace();
 after(() => netlink.close());
@@ -66,7 +60,7 @@ async function assertWorks(
   );
 }
 
-test('devices and keys follow the phases of on, rotate and off', NEEDS_WIREGUARD, async (context) => {
+test('devices and keys follow the phases of on, rotate and off', async (context) => {
   const host = await EncryptedHost.start(context, netlink);
   assert.deepEqual([host.hosts.ownEncryption, host.delayMs], [{ keys: [], completed: 0 }, 60_000]);
   const [one, two] = [
@@ -91,32 +85,28 @@ test('devices and keys follow the phases of on, rotate and off', NEEDS_WIREGUARD
   assert.deepEqual(wireguardNames(netlink), []);
 });
 
-test(
-  'a phase ends only after the handshake, and when the other host has completed it',
-  NEEDS_WIREGUARD,
-  async (context) => {
-    const host = await EncryptedHost.start(context, netlink);
-    const far = await host.keyOf('far', '127.0.0.2');
-    const progress = (): unknown[] => {
-      const { completed, problem } = host.hosts.ownEncryption!;
-      return [host.encryption.setting.current?.phase, completed, problem, host.delayMs];
-    };
-    await host.setOthers([far], 1);
-    await host.turnOn();
-    assert.deepEqual(progress(), ['starting', undefined, undefined, 200]);
-    host.now += 7_000;
-    await host.setOthers([far], 0);
-    const problem = 'has no handshake with far: allow UDP port 8474 between the hosts';
-    assert.deepEqual(progress(), ['starting', undefined, problem, 5_000]);
-    await host.shakeHands(far);
-    assert.deepEqual(progress(), ['starting', 1, undefined, 5_000]);
-    assert.deepEqual(host.state?.devices[0]?.connected, new Set([far.publicKey]));
-    await host.setOthers([far], 1);
-    assert.deepEqual(progress(), ['on', 2, undefined, 5_000]);
-  },
-);
+test('a phase ends only after the handshake, and when the other host has completed it', async (context) => {
+  const host = await EncryptedHost.start(context, netlink);
+  const far = await host.keyOf('far', '127.0.0.2');
+  const progress = (): unknown[] => {
+    const { completed, problem } = host.hosts.ownEncryption!;
+    return [host.encryption.setting.current?.phase, completed, problem, host.delayMs];
+  };
+  await host.setOthers([far], 1);
+  await host.turnOn();
+  assert.deepEqual(progress(), ['starting', undefined, undefined, 200]);
+  host.now += 7_000;
+  await host.setOthers([far], 0);
+  const problem = 'has no handshake with far: allow UDP port 8474 between the hosts';
+  assert.deepEqual(progress(), ['starting', undefined, problem, 5_000]);
+  await host.shakeHands(far);
+  assert.deepEqual(progress(), ['starting', 1, undefined, 5_000]);
+  assert.deepEqual(host.state?.devices[0]?.connected, new Set([far.publicKey]));
+  await host.setOthers([far], 1);
+  assert.deepEqual(progress(), ['on', 2, undefined, 5_000]);
+});
 
-test('a handshake stops counting when either host has another key', NEEDS_WIREGUARD, async (context) => {
+test('a handshake stops counting when either host has another key', async (context) => {
   const host = await EncryptedHost.start(context, netlink);
   const [far, next] = [await host.keyOf('far', '127.0.0.2'), await host.keyOf('next', '127.0.0.3')];
   await host.turnOn();
@@ -138,31 +128,27 @@ test('a handshake stops counting when either host has another key', NEEDS_WIREGU
   );
 });
 
-test(
-  'the peers of a device are the hosts with an address and a key of its generation',
-  NEEDS_WIREGUARD,
-  async (context) => {
-    const host = await EncryptedHost.start(context, netlink);
-    await host.turnOn();
-    const [four, six] = [await host.keyOf('four', '127.0.0.2'), await host.keyOf('six', '2001:db8::2')];
-    await host.setOthers([
-      four,
-      six,
-      await host.keyOf('newer', '127.0.0.3', 2),
-      await host.keyOf('named', 'no address'),
-    ]);
-    assert.deepEqual(await endpoints(), {
-      [four.publicKey]: '127.0.0.2:8474',
-      [six.publicKey]: '[2001:db8::2]:8474',
-    });
-    await host.setOthers([{ ...four, address: '127.0.0.4' }]);
-    assert.deepEqual(await endpoints(), { [four.publicKey]: '127.0.0.4:8474' });
-    const { peers } = await readDevice(DEVICE);
-    assert.deepEqual(peers.get(four.publicKey)?.allowedIps.toSorted(), allowedIps(four.publicKey).toSorted());
-  },
-);
+test('the peers of a device are the hosts with an address and a key of its generation', async (context) => {
+  const host = await EncryptedHost.start(context, netlink);
+  await host.turnOn();
+  const [four, six] = [await host.keyOf('four', '127.0.0.2'), await host.keyOf('six', '2001:db8::2')];
+  await host.setOthers([
+    four,
+    six,
+    await host.keyOf('newer', '127.0.0.3', 2),
+    await host.keyOf('named', 'no address'),
+  ]);
+  assert.deepEqual(await endpoints(), {
+    [four.publicKey]: '127.0.0.2:8474',
+    [six.publicKey]: '[2001:db8::2]:8474',
+  });
+  await host.setOthers([{ ...four, address: '127.0.0.4' }]);
+  assert.deepEqual(await endpoints(), { [four.publicKey]: '127.0.0.4:8474' });
+  const { peers } = await readDevice(DEVICE);
+  assert.deepEqual(peers.get(four.publicKey)?.allowedIps.toSorted(), allowedIps(four.publicKey).toSorted());
+});
 
-test('a device is repaired after each kind of damage', NEEDS_WIREGUARD, async (context) => {
+test('a device is repaired after each kind of damage', async (context) => {
   const host = await EncryptedHost.start(context, netlink);
   await host.turnOn();
   await assertWorks(host);
@@ -186,84 +172,68 @@ test('a device is repaired after each kind of damage', NEEDS_WIREGUARD, async (c
   }
 });
 
-test(
-  'a host that cannot set up its device still refuses the clear, reports why, and tries again',
-  NEEDS_WIREGUARD,
-  async (context) => {
-    const host = await EncryptedHost.start(context, netlink);
-    await host.turnOn();
-    host.programs.clear();
-    host.attachError = new Error('no program');
-    await host.poll();
-    const { completed, problem } = host.hosts.ownEncryption!;
-    assert.deepEqual(
-      [host.state, completed, problem, host.delayMs],
-      [{ mode: 'required', devices: [] }, undefined, 'no program', 1_000],
-    );
-    host.attachError = undefined;
-    await host.poll();
-    await assertWorks(host);
-  },
-);
+test('a host that cannot set up its device still refuses the clear, reports why, and tries again', async (context) => {
+  const host = await EncryptedHost.start(context, netlink);
+  await host.turnOn();
+  host.programs.clear();
+  host.attachError = new Error('no program');
+  await host.poll();
+  const { completed, problem } = host.hosts.ownEncryption!;
+  assert.deepEqual(
+    [host.state, completed, problem, host.delayMs],
+    [{ mode: 'required', devices: [] }, undefined, 'no program', 1_000],
+  );
+  host.attachError = undefined;
+  await host.poll();
+  await assertWorks(host);
+});
 
-test(
-  'after a restart without the shared store, a host encrypts at once and keeps peers and sessions',
-  NEEDS_WIREGUARD,
-  async (context) => {
-    const host = await EncryptedHost.start(context, netlink);
-    const far = await host.keyOf('far', '127.0.0.2');
-    await host.turnOn();
-    await host.setOthers([far]);
-    await host.shakeHands(far);
-    const before = host.state;
-    await host.encryption.close();
-    assert.equal(host.tasks.size, 0);
-    Object.assign(host.hosts, { facts: undefined, keys: [] });
-    host.state = undefined;
-    await host.restore(AWAY);
-    assert.deepEqual([host.state, Object.keys(await endpoints())], [before, [far.publicKey]]);
-    assert.deepEqual(
-      [host.hosts.ownEncryption?.completed, host.hosts.ownEncryption?.problem],
-      [undefined, undefined],
-    );
-  },
-);
+test('after a restart without the shared store, a host encrypts at once and keeps peers and sessions', async (context) => {
+  const host = await EncryptedHost.start(context, netlink);
+  const far = await host.keyOf('far', '127.0.0.2');
+  await host.turnOn();
+  await host.setOthers([far]);
+  await host.shakeHands(far);
+  const before = host.state;
+  await host.encryption.close();
+  assert.equal(host.tasks.size, 0);
+  Object.assign(host.hosts, { facts: undefined, keys: [] });
+  host.state = undefined;
+  await host.restore(AWAY);
+  assert.deepEqual([host.state, Object.keys(await endpoints())], [before, [far.publicKey]]);
+  assert.deepEqual(
+    [host.hosts.ownEncryption?.completed, host.hosts.ownEncryption?.problem],
+    [undefined, undefined],
+  );
+});
 
-test(
-  'a new host that cannot read the setting sends nothing in the clear',
-  NEEDS_WIREGUARD,
-  async (context) => {
-    const host = await EncryptedHost.start(context, netlink);
-    await host.encryption.close();
-    await host.local.delete(`cluster/${SETTING}`);
-    await host.restore(AWAY);
-    assert.deepEqual(host.state, { mode: 'required', devices: [] });
-  },
-);
+test('a new host that cannot read the setting sends nothing in the clear', async (context) => {
+  const host = await EncryptedHost.start(context, netlink);
+  await host.encryption.close();
+  await host.local.delete(`cluster/${SETTING}`);
+  await host.restore(AWAY);
+  assert.deepEqual(host.state, { mode: 'required', devices: [] });
+});
 
-test(
-  'a host follows a command of another one, and writes a lost setting again',
-  NEEDS_WIREGUARD,
-  async (context) => {
-    const host = await EncryptedHost.start(context, netlink);
-    const on = { phase: 'on', step: 2, generations: [1] };
-    await host.shared.put(SETTING, on);
-    await host.settle();
-    await host.shared.delete(SETTING);
-    await host.poll();
-    assert.deepEqual((await host.shared.get(SETTING))?.value, on);
-    await assertWorks(host);
-  },
-);
+test('a host follows a command of another one, and writes a lost setting again', async (context) => {
+  const host = await EncryptedHost.start(context, netlink);
+  const on = { phase: 'on', step: 2, generations: [1] };
+  await host.shared.put(SETTING, on);
+  await host.settle();
+  await host.shared.delete(SETTING);
+  await host.poll();
+  assert.deepEqual((await host.shared.get(SETTING))?.value, on);
+  await assertWorks(host);
+});
 
-test('leaving the cluster removes devices, programs and keys', NEEDS_WIREGUARD, async (context) => {
+test('leaving the cluster removes devices, programs and keys', async (context) => {
   const host = await EncryptedHost.start(context, netlink);
   await host.turnOn();
   await removeEncryption(host.datapath, host.keyFolder);
   assert.deepEqual([wireguardNames(netlink), host.programs.size, existsSync(host.keyFolder)], [[], 0, false]);
 });
 
-test('the check for WireGuard leaves no device, also if wg is missing', NEEDS_WIREGUARD, async (context) => {
+test('the check for WireGuard leaves no device, also if wg is missing', async (context) => {
   const host = await EncryptedHost.start(context, netlink);
   await host.encryption.check();
   assert.deepEqual(wireguardNames(netlink), []);

@@ -11,14 +11,13 @@ import { FirewallTable } from '../../features/firewall/index.ts';
 // past the index: only `HostRouting` uses `OwnTables`.
 import { OwnTables } from '../../network/datapath/stack/own-tables.ts';
 import { enterOwnNamespace } from '../packets/own-namespace.ts';
-import { needsNetfilter } from '../support/needs.ts';
 import { firewall, nft, setList, SETS, useFirewall } from './firewall-rig.ts';
 
 enterOwnNamespace();
 
 const ADDRESSES = Array.from({ length: 6_000 }, (_, at) => `10.0.${at >> 7}.${(at & 127) * 2}`);
 
-describe('a host firewall with a large set', needsNetfilter(), () => {
+describe('a host firewall with a large set', () => {
   useFirewall();
 
   test('delays the closing of sockets when it looks for its table, but not for longer if it looks again', async (context) => {
@@ -52,27 +51,23 @@ describe('a host firewall with a large set', needsNetfilter(), () => {
   });
 });
 
-test(
-  "the parts of a set start no check of weir's tables, but another program's change does",
-  needsNetfilter(),
-  (context) => {
-    const [own, table] = [new OwnTables(), new NftTable({ family: 'inet', table: 'parts' })];
-    context.after(() => [own, table].forEach((each) => each.close()));
-    const bounds = Array.from({ length: 12_000 }, (_, at) => ({
-      key: Buffer.of(10, 0, at >> 8, at & 255),
-      isEnd: at % 2 === 1,
-    }));
-    const set: NftSet = {
-      name: 'large',
-      key: [expressions.SOURCE[4]],
-      hasIntervals: true,
-      bounds: () => bounds,
-    };
-    table.writePart(set);
-    const before = own.foreignChanges();
-    for (let part = 0; part < 3; part++) assert.ok(table.writePart(set));
-    assert.equal(own.foreignChanges(), before);
-    nft('delete table inet parts');
-    assert.equal(own.foreignChanges(), before + 1);
-  },
-);
+test("the parts of a set start no check of weir's tables, but another program's change does", (context) => {
+  const [own, table] = [new OwnTables(), new NftTable({ family: 'inet', table: 'parts' })];
+  context.after(() => [own, table].forEach((each) => each.close()));
+  const bounds = Array.from({ length: 12_000 }, (_, at) => ({
+    key: Buffer.of(10, 0, at >> 8, at & 255),
+    isEnd: at % 2 === 1,
+  }));
+  const set: NftSet = {
+    name: 'large',
+    key: [expressions.SOURCE[4]],
+    hasIntervals: true,
+    bounds: () => bounds,
+  };
+  table.writePart(set);
+  const before = own.foreignChanges();
+  for (let part = 0; part < 3; part++) assert.ok(table.writePart(set));
+  assert.equal(own.foreignChanges(), before);
+  nft('delete table inet parts');
+  assert.equal(own.foreignChanges(), before + 1);
+});

@@ -1,7 +1,7 @@
 /** weir's tables and its accept rule, while other programs change the firewall. */
 import assert from 'node:assert/strict';
 import { execSync } from 'node:child_process';
-import { after, before, mock, test as nodeTest } from 'node:test';
+import { after, before, mock, test } from 'node:test';
 import { Drift, silentLog } from '../../base/core/index.ts';
 import { ConfigFlag } from '../../bpf/index.ts';
 import {
@@ -16,14 +16,11 @@ import type { Datapath } from '../../network/datapath/index.ts';
 import { lockFolder, Netlink, NftTable, readChains } from '../../base/kernel/index.ts';
 import { enterOwnNamespace } from '../packets/own-namespace.ts';
 import { variants } from '../support/long.ts';
-import { needsNetfilter } from '../support/needs.ts';
 import * as rig from './datapath-rig.ts';
 import { scratchBpffs } from './scratch.ts';
 
 enterOwnNamespace();
 
-const test = (name: string, run: () => void | Promise<void>): void =>
-  void nodeTest(name, needsNetfilter(), run);
 const COMMANDS = ['nft', 'legacy'].flatMap((kind) => variants([`iptables-${kind}`, `ip6tables-${kind}`]));
 const bpffs = scratchBpffs();
 let datapath: Datapath;

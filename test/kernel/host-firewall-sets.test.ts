@@ -10,7 +10,6 @@ import { entriesOf } from '../../features/block/host.test-support.ts';
 import { FirewallTable } from '../../features/firewall/index.ts';
 import { ruleOf } from '../../features/firewall/firewall.test-support.ts';
 import { enterOwnNamespace } from '../packets/own-namespace.ts';
-import { needsNetfilter } from '../support/needs.ts';
 import type { Packet } from '../support/packet.ts';
 import {
   far,
@@ -40,12 +39,13 @@ function largeSet(member: string): ReturnType<typeof entriesOf> {
 const kernelSets = (): string[] =>
   execFileSync('nft', ['-t', 'list sets'], { encoding: 'utf8' }).match(/set-\S+-ipv4-\S+/g) ?? [];
 
-describe('a host firewall with a large set', needsNetfilter(), () => {
+describe('a host firewall with a large set', () => {
   useFirewall();
 
   test('gets a large set in many turns while the former rules hold, and then switches without writing it', async () => {
     const packets = (): Packet[] => [tcp(STRANGER, 80), tcp(HOST2, 80)];
-    const copies = withGuard().length;
+    // The first write finds out whether the kernel supports a guard.
+    const copies = (): number => withGuard().length;
     const generation = (): number => {
       const table = new NftTable({ family: 'inet', table: 'none' });
       using _ = { [Symbol.dispose]: () => table.close() };
@@ -55,7 +55,7 @@ describe('a host firewall with a large set', needsNetfilter(), () => {
       const { turns } = await countTurns(prepare);
       const before = generation();
       change();
-      assert.deepEqual([turns >= 3 * copies, generation() - before], [true, copies]);
+      assert.deepEqual([turns >= 3 * copies(), generation() - before], [true, copies()]);
     };
     SETS.set('large', largeSet(STRANGER));
     await switchAfter(
@@ -78,7 +78,7 @@ describe('a host firewall with a large set', needsNetfilter(), () => {
         firewall.followSets();
       },
     );
-    assert.deepEqual([await passing(packets()), kernelSets().length], [[false, true], copies]);
+    assert.deepEqual([await passing(packets()), kernelSets().length], [[false, true], copies()]);
   });
 
   test('does not use a set that another program has changed while it was written', async () => {

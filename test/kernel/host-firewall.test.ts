@@ -14,7 +14,6 @@ import * as model from '../../features/trace/firewall/model.test-support.ts';
 import { HOST_CLIENTS_TABLE } from '../../network/datapath/index.ts';
 import { parsePolicy } from '../../policy/index.ts';
 import { enterOwnNamespace } from '../packets/own-namespace.ts';
-import { needsNetfilter } from '../support/needs.ts';
 import type { Packet } from '../support/packet.ts';
 import {
   cluster,
@@ -56,7 +55,7 @@ async function checked(...packets: Packet[]): Promise<number | undefined> {
   return count;
 }
 
-describe('the table of the host firewall', needsNetfilter(), () => {
+describe('the table of the host firewall', () => {
   useFirewall();
 
   test('lets pass exactly what random rules allow, alone and in a cluster', async () => {

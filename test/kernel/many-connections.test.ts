@@ -12,7 +12,7 @@ import {
 } from '../../network/datapath/index.ts';
 import { parsePolicy } from '../../policy/index.ts';
 import { longTest } from '../support/long.ts';
-import { needsBursts } from '../support/needs.ts';
+import { isEmulated } from '../support/needs.ts';
 import * as rig from './datapath-rig.ts';
 import { enterEmptyNamespace } from './empty-namespace.ts';
 import { IdleConnections } from './idle-connections.ts';
@@ -86,12 +86,11 @@ test('status and log name a container whose share is nearly full, until its conn
   assert.equal((await status())?.state, 'ok');
 });
 
-/** User-mode Linux takes milliseconds for each switch between client and server. */
-const PER_PORT = process.env['WEIR_TEST_KERNEL'] === undefined ? 10_000 : 500;
+/** An emulated machine takes milliseconds for each connection. */
+const PER_PORT = isEmulated ? 500 : 10_000;
 
 longTest(
   `${(20 * PER_PORT).toLocaleString('en')} idle connections of one container all continue, also after a sweep and a migration`,
-  needsBursts(),
   async () => {
     await using host = await openHost({ mapSizes: mapSizesFor({}, { memory: 2 ** 33, conntrackMax: 0 }) });
     using idle = new IdleConnections();

@@ -6,7 +6,6 @@ import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import type { BalancedPort, Datapath } from '../../network/datapath/index.ts';
 import { enterOwnNamespace } from '../packets/own-namespace.ts';
-import { needsNetfilter } from '../support/needs.ts';
 import { openDatapath, startDatapath } from './datapath-rig.ts';
 import { scratchBpffs } from './scratch.ts';
 
@@ -80,7 +79,7 @@ function expectAll({ object, hostRouting }: Datapath): void {
   assert.equal(table.match(/ : 10\.24\d\.\d+\.\d+ \. 8080\b/g)?.length, 2 * 3000);
 }
 
-test('5,000 Services fit, and a later process takes them over', needsNetfilter(), async (context) => {
+test('5,000 Services fit, and a later process takes them over', async (context) => {
   using bpffs = scratchBpffs();
   const first = await startDatapath(bpffs.path, OPTIONS);
   const empty = heapMb();

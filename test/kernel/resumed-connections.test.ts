@@ -22,7 +22,7 @@ import {
 import { MASQUERADE_PORTS, ruleOf } from '../../features/firewall/firewall.test-support.ts';
 import { FirewallTable, savedContent } from '../../features/firewall/index.ts';
 import { dial, flushConntrack, inside, type Place } from '../lab/sockets.ts';
-import { needsNetfilter } from '../support/needs.ts';
+import { needsLinux } from '../support/needs.ts';
 import { enterEmptyNamespace } from './empty-namespace.ts';
 import { nft } from './firewall-rig.ts';
 import { Sandbox } from './sandbox.ts';
@@ -52,7 +52,7 @@ async function openBehind(netlink: Netlink, device: string, address: string): Pr
   return machine;
 }
 
-describe('after conntrack has lost a connection', needsNetfilter(), () => {
+describe('after conntrack has lost a connection', () => {
   let world: Sandbox, behindNat: Sandbox, routed: Sandbox, table: NftTable;
   let [lastPort, capacity] = [7000, undefined as number | undefined];
 
@@ -200,6 +200,15 @@ describe('after conntrack has lost a connection', needsNetfilter(), () => {
       restart,
       deny,
     ],
+    'the table was deleted and written again': [
+      (client) => client.sends(),
+      deny,
+      () => nft('delete table inet weir-firewall'),
+      deny,
+    ],
+  };
+  /** In these stories, only the sets of a new guard have the client at the end. */
+  const NEW_GUARD: typeof NEW_SETS = {
     'the table was deleted before and after a restart': [
       (client) => client.sends(),
       deny,
@@ -220,13 +229,15 @@ describe('after conntrack has lost a connection', needsNetfilter(), () => {
   };
 
   for (const [kind, server] of Object.entries(SERVERS)) {
-    for (const [story, steps] of Object.entries(NEW_SETS))
-      test(`a UDP client of a ${kind} can be cut if ${story}`, async (context) => {
+    for (const [story, steps] of Object.entries({ ...NEW_SETS, ...NEW_GUARD })) {
+      const options = story in NEW_GUARD ? needsLinux('5.12', 'owned tables') : {};
+      test(`a UDP client of a ${kind} can be cut if ${story}`, options, async (context) => {
         const client = serve(context, server)();
         beginGuarded(context);
         for (const step of steps) await step(client);
         await assertStaysCut(client);
       });
+    }
 
     for (const [story, steps] of Object.entries(STORIES))
       test(`a UDP client of a ${kind} can be cut if ${story}`, async (context) => {

@@ -4,7 +4,6 @@ import { execFileSync } from 'node:child_process';
 import { describe, test, type TestContext } from 'node:test';
 import { nft, NftTable, readChains, removeNftTable, type TableContent } from '../../base/kernel/index.ts';
 import { enterOwnNamespace } from '../packets/own-namespace.ts';
-import { needsNetfilter } from '../support/needs.ts';
 
 enterOwnNamespace();
 
@@ -36,7 +35,7 @@ function openTable(context: TestContext, content: TableContent): () => boolean {
   return () => table.repair(content, readChains());
 }
 
-describe('a table of nf_tables', needsNetfilter(), () => {
+describe('a table of nf_tables', () => {
   const replaceRule = (): string => {
     const handle = readChains().find(({ table }) => table === NAME.table)?.rules[0]?.handle;
     return `replace rule inet repaired input handle ${handle} drop`;

@@ -25,8 +25,8 @@ export interface Result {
   error?: string;
 }
 
-/** In user-mode Linux, a datagram each millisecond would leave the test no CPU. */
-const EVERY_MS = process.env['WEIR_TEST_KERNEL'] === undefined ? 1 : 40;
+/** On an emulated machine, a datagram each millisecond would leave the test no CPU. */
+const EVERY_MS = process.env['WEIR_EMULATED'] === undefined ? 1 : 40;
 const LAST_ANSWERS_MS = 30_000;
 /** A talker continues until it has sent and received more datagrams than this. */
 const LEAST = 500;

@@ -14,7 +14,7 @@ import { tearDownHost } from '../../network/datapath/index.ts';
 import type { Datapath } from '../../network/datapath/index.ts';
 import { BpfMap, hasFeature, Netlink } from '../../base/kernel/index.ts';
 import { parsePolicy } from '../../policy/index.ts';
-import { needs, needsNetfilter } from '../support/needs.ts';
+import { isEmulated, needs } from '../support/needs.ts';
 import { isLong, longTest, variants } from '../support/long.ts';
 import * as rig from './datapath-rig.ts';
 import { enterEmptyNamespace } from './empty-namespace.ts';
@@ -34,10 +34,9 @@ const TALKER = fileURLToPath(new URL('./talker.js', import.meta.url));
 const ADOPTER = fileURLToPath(new URL('./adopting-process.js', import.meta.url));
 /**
  * Times at which the agent is killed, in milliseconds after the start of the commit, which takes about 10 to 30. Each
- * needs minutes in user-mode Linux.
+ * needs minutes on an emulated machine.
  */
-const KILLS =
-  process.env['WEIR_TEST_KERNEL'] === undefined ? [0, 2, 4, 6, 8, 10, 13, 16, 20, 25, 30, 35] : [35];
+const KILLS = isEmulated ? [35] : [0, 2, 4, 6, 8, 10, 13, 16, 20, 25, 30, 35];
 /** The default run migrates from maps of other sizes, because compiling another layout takes longer than the test. */
 const FORMER: Former = isLong
   ? { elf: formerObject() }
@@ -191,7 +190,7 @@ for (const tcx of variants([hasTcx, !hasTcx])) {
     assert.ok(translated.length >= 2, 'translated connections are kept');
     // without netfilter, the host stays on the direct way
     const isHandedOver = (datapath.object.maps.config.get(0)!.flags & ConfigFlag.CONFIG_HANDED_OVER) !== 0;
-    assert.equal(isHandedOver, needsNetfilter().skip === undefined);
+    assert.ok(isHandedOver);
     await sleep(300);
     for (const talk of stage.talks) await talk.isWhole();
   });

@@ -4,7 +4,6 @@ import { after, test } from 'node:test';
 import { DropReason, TraceLevel } from '../../bpf/index.ts';
 import { CASTS, client, db, partner, uplink, web, world } from '../support/cast.ts';
 import { variants } from '../support/long.ts';
-import { needsBursts } from '../support/needs.ts';
 import type { Packet } from '../support/packet.ts';
 import { balance, serviceAddress } from './balanced.ts';
 import { arriving, leaving, packetFrom, packetTo, pass, runOn, unwanted } from './case.ts';
@@ -26,7 +25,7 @@ after(() => rig.close());
 /** Defines a test on each of the ways. */
 function on(ways: readonly Way[], title: string, run: () => void, options = (_: Way) => ({})): void {
   for (const way of ways)
-    test(titleOn(way, title), { ...options(way), ...needsBursts() }, () => {
+    test(titleOn(way, title), options(way), () => {
       rig.reset(way);
       rig.configure({ traceLevel: TraceLevel.TRACE_NONE, natLow: 1024, natHigh: 32_767 });
       run();

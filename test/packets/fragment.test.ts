@@ -2,7 +2,6 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { DropReason } from '../../bpf/index.ts';
 import { CASTS } from '../support/cast.ts';
-import { needsBursts } from '../support/needs.ts';
 import type { Packet } from '../support/packet.ts';
 import {
   arriving,
@@ -268,7 +267,7 @@ for (const { family, client, db, host, uplink, web, world, icmp } of CASTS) {
   );
 }
 
-test('a flood of first fragments evicts the oldest datagrams, and new ones still pass', needsBursts(), () => {
+test('a flood of first fragments evicts the oldest datagrams, and new ones still pass', () => {
   const { web, db } = CASTS[0];
   const rig = sharedRig();
   rig.reset();

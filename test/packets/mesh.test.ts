@@ -15,6 +15,7 @@ import { PEER_ANY } from './policy-entries.ts';
 import { PORT, publish } from './published.ts';
 import { inWireguard, RealArrivals } from './real-arrivals.ts';
 import { Rig } from './rig.ts';
+import { FORWARDING } from './way.ts';
 
 /** Numbers of keys: of this host, and of two hosts of the other cluster. A host of this cluster has the first one too. */
 const [OWN, OWNER, SECOND] = [0x01020304, 0x05060708, 0x090a0b0c];
@@ -24,12 +25,11 @@ const IDENTITY = meshIdentity(3, 7777);
 const NEIGHBOUR = 1010;
 const RESERVED = { host: 1, world: 2, health: 4, 'remote-node': 6, relay: 8 };
 const [DROP, VERDICT, REDIRECT] = [1, 5, 7];
-const OPTIONS = { skip: process.env['WEIR_TEST_KERNEL'] !== undefined && 'needs TUN and VXLAN devices' };
 const OWN_PACKETS: Where = { program: 'to_overlay', device: 'uplink' };
 
 const rig = new Rig();
 const real = new RealArrivals(rig);
-before(() => (OPTIONS.skip ? undefined : real.open(['mesh', 'inside'])));
+before(() => real.open(['mesh', 'inside']));
 after(() => {
   real.close();
   rig.close();
@@ -87,7 +87,7 @@ function receive(
 }
 
 for (const { family, web, webBack, db, host, uplink, world } of CASTS)
-  describe(family, OPTIONS, () => {
+  describe(family, () => {
     const [range, peer, absent, neighbour] =
       family === 'IPv4'
         ? ['10.222.0.0/16', '10.222.0.9', '10.222.0.10', '10.210.9.5']
@@ -171,7 +171,7 @@ for (const { family, web, webBack, db, host, uplink, world } of CASTS)
           assert.equal(receive(packet, sender), 'DROP_FOREIGN_SENDER', JSON.stringify(sender));
       });
 
-      test(`${when} accepts nothing in the clear`, async () => {
+      test(`${when} accepts nothing in the clear`, FORWARDING, async () => {
         given();
         assert.equal(send(arriving, onUplink(packet)), 'DROP_UNENCRYPTED');
         assert.equal(send(forwarded(web), packet), 'DROP_INVALID_SOURCE_IP');
@@ -192,7 +192,7 @@ for (const { family, web, webBack, db, host, uplink, world } of CASTS)
       });
     }
 
-    test('only an address on a mesh network is reachable', () => {
+    test('only an address on a mesh network is reachable', FORWARDING, () => {
       publish(rig, web);
       const published = (destination: string): Packet =>
         syn.ip({ destination }).tcp({ destinationPort: PORT });
@@ -250,7 +250,7 @@ for (const { family, web, webBack, db, host, uplink, world } of CASTS)
           );
     });
 
-    test('an address of the range that no container has is not the world', () => {
+    test('an address of the range that no container has is not the world', FORWARDING, () => {
       const packet = syn.ip({ source: absent });
       assert.equal(send(leaving(web), packetFrom(web, absent).tcp()), 'DROP_STALE_OR_UNROUTABLE');
       assert.equal(receive(packet), 'DROP_FOREIGN_SENDER');
@@ -269,7 +269,7 @@ function probe(kind: number): Buffer {
   return Buffer.concat([headers, encodeHealthProbe(fields)]);
 }
 
-test('only replies of another cluster reach the agent, in a ring of their own', OPTIONS, (context) => {
+test('only replies of another cluster reach the agent, in a ring of their own', (context) => {
   prepare();
   const rings = [rig.maps.meshProbes, rig.maps.probes].map((map) => new RingBuffer(map));
   context.after(() => rings.forEach((ring) => ring.close()));

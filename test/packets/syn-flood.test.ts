@@ -5,7 +5,6 @@ import { TraceLevel } from '../../bpf/index.ts';
 import { RESERVED } from '../../base/identity/index.ts';
 import { CASTS, partner, web } from '../support/cast.ts';
 import { variants } from '../support/long.ts';
-import { needsBursts } from '../support/needs.ts';
 import { leaving, pass, runOn } from './case.ts';
 import type { Where } from './case.ts';
 import { alter, lives, only } from './connection.ts';
@@ -29,8 +28,7 @@ const { published, reply } = publicationOf(CASTS[0]);
 
 for (const way of WAYS) {
   const { outside, call, forwards } = entranceOf(CASTS[0], way);
-  const it = (title: string, run: () => void): void =>
-    void test(titleOn(way, title), { ...needsOn(way), ...needsBursts() }, run);
+  const it = (title: string, run: () => void): void => void test(titleOn(way, title), needsOn(way), run);
 
   /** On the direct way, the largest floods run only with `--long`. */
   const flooding: typeof it = variants(WAYS).includes(way) ? it : () => {};

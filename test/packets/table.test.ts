@@ -4,7 +4,6 @@ import { beforeEach, test } from 'node:test';
 import { CtFlag, TraceLevel } from '../../bpf/index.ts';
 import type { CtEntry, Share } from '../../bpf/index.ts';
 import { CASTS } from '../support/cast.ts';
-import { needsBursts } from '../support/needs.ts';
 import { balance, serviceAddress } from './balanced.ts';
 import { entering, leaving, packetFrom, packetTo, pass, runOn } from './case.ts';
 import { alter, connectionOf, only } from './connection.ts';
@@ -80,30 +79,26 @@ for (const [what, change, share] of [
   ['a connection that was reset is deleted', reset(9), NOTHING],
   ['an expired connection is deleted', () => ({ expires: tick() - 2 }), NOTHING],
 ] as const)
-  test(what, needsBursts(), () => {
+  test(what, () => {
     connect();
     alter(rig, change());
     pushOut();
     assert.deepEqual([ofWeb().length, shareOfWeb()], [share.open + share.brief, share]);
   });
 
-test(
-  'an older connection that closes stays as a brief one, and no longer counts when it has expired',
-  needsBursts(),
-  () => {
-    connect();
-    const [key, entry] = only(rig);
-    pushOut();
-    rig.maps.ct.set(key, { ...entry, flags: entry.flags | CtFlag.CT_RESET, expires: tick() + 9 });
-    rig.reclaim();
-    assert.deepEqual([ofWeb().length, shareOfWeb()], [1, { open: 0, brief: 1 }]);
-    rig.maps.ct.set(key, { ...entry, expires: tick() - 2 });
-    rig.reclaim();
-    assert.deepEqual([ofWeb().length, shareOfWeb()], [0, NOTHING]);
-  },
-);
+test('an older connection that closes stays as a brief one, and no longer counts when it has expired', () => {
+  connect();
+  const [key, entry] = only(rig);
+  pushOut();
+  rig.maps.ct.set(key, { ...entry, flags: entry.flags | CtFlag.CT_RESET, expires: tick() + 9 });
+  rig.reclaim();
+  assert.deepEqual([ofWeb().length, shareOfWeb()], [1, { open: 0, brief: 1 }]);
+  rig.maps.ct.set(key, { ...entry, expires: tick() - 2 });
+  rig.reclaim();
+  assert.deepEqual([ofWeb().length, shareOfWeb()], [0, NOTHING]);
+});
 
-test('a connection that replaces another one counts once, in the total too', needsBursts(), () => {
+test('a connection that replaces another one counts once, in the total too', () => {
   connect();
   alter(rig, { initiatorClosed: 1, responderClosed: 1 });
   connect();
@@ -111,17 +106,13 @@ test('a connection that replaces another one counts once, in the total too', nee
   assert.deepEqual([shareOfWeb(), rig.maps.share.get(0)?.open], [{ open: 1, brief: 0 }, 1]);
 });
 
-test(
-  'a connection from elsewhere counts for its server, apart from those that it opens',
-  needsBursts(),
-  () => {
-    pass(rig, entering(web), packetTo(web, host.ip).tcp());
-    pushOut();
-    assert.deepEqual([shareOfWeb(), rig.maps.share.get(2 * web.id + 1)], [NOTHING, { open: 0, brief: 1 }]);
-  },
-);
+test('a connection from elsewhere counts for its server, apart from those that it opens', () => {
+  pass(rig, entering(web), packetTo(web, host.ip).tcp());
+  pushOut();
+  assert.deepEqual([shareOfWeb(), rig.maps.share.get(2 * web.id + 1)], [NOTHING, { open: 0, brief: 1 }]);
+});
 
-test('a deleted connection releases its masquerade port and its backend', needsBursts(), () => {
+test('a deleted connection releases its masquerade port and its backend', () => {
   connectTranslated();
   alter(rig, { expires: tick() - 2 });
   pushOut();

@@ -5,7 +5,6 @@ import { ConfigFlag, TraceLevel } from '../../bpf/index.ts';
 import { Traffic } from '../../network/datapath/index.ts';
 import type { TrafficCount } from '../../network/datapath/index.ts';
 import { CASTS } from '../support/cast.ts';
-import { needsBursts } from '../support/needs.ts';
 import type { Packet } from '../support/packet.ts';
 import { balance, serviceAddress } from './balanced.ts';
 import { arriving, entering, forwarded, leaving, packetFrom, packetTo, pass, translated } from './case.ts';
@@ -242,19 +241,15 @@ for (const cast of CASTS) {
   });
 
   if (family === 'IPv6') continue;
-  it(
-    'a port scan passes, leaves room for other clients, and has room again in the next turn',
-    () => {
-      const before = traffic.missed();
-      for (let port = 1000; port < 1000 + SHARE + 10; port++)
-        pass(rig, leaving(web), syn.tcp({ destinationPort: port }));
-      pass(rig, entering(db), packetTo(db, host.ip).tcp());
-      const sources = traffic.take().map(({ source }) => source);
-      assert.deepEqual([sources.length, sources.includes(host.ip)], [SHARE + 1, true]);
-      assert.equal(traffic.missed() - before, 10);
-      pass(rig, leaving(web), syn.tcp({ destinationPort: 999 }));
-      counted({ source: web.ip, opened: 1 });
-    },
-    needsBursts(),
-  );
+  it('a port scan passes, leaves room for other clients, and has room again in the next turn', () => {
+    const before = traffic.missed();
+    for (let port = 1000; port < 1000 + SHARE + 10; port++)
+      pass(rig, leaving(web), syn.tcp({ destinationPort: port }));
+    pass(rig, entering(db), packetTo(db, host.ip).tcp());
+    const sources = traffic.take().map(({ source }) => source);
+    assert.deepEqual([sources.length, sources.includes(host.ip)], [SHARE + 1, true]);
+    assert.equal(traffic.missed() - before, 10);
+    pass(rig, leaving(web), syn.tcp({ destinationPort: 999 }));
+    counted({ source: web.ip, opened: 1 });
+  });
 }

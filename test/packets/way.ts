@@ -15,10 +15,7 @@ export const WAY_FLAGS = { stack: ConfigFlag.CONFIG_HOST_STACK | ConfigFlag.CONF
 export const FORWARDING = needsLinux('5.15', 'ingress_ifindex of a test run');
 
 /** Options of a test with packets that have `Metadata`. */
-export const METADATA =
-  process.env['WEIR_TEST_KERNEL'] === undefined
-    ? needsLinux('6.0', 'the source address of a tunnel key')
-    : { skip: 'user-mode Linux has no JIT compiler, which a tail call from a function needs' };
+export const METADATA = needsLinux('6.0', 'the source address of a tunnel key');
 
 /** Returns the title of a test on a way. */
 export function titleOn(way: Way, title: string): string {

@@ -171,23 +171,36 @@ export async function runWithPlugin(context: Context, extent: Extent = 'variants
     });
 }
 
+/**
+ * Runs the packet and kernel tests on Debian's kernels. Emulation is slow, so random tests have the sizes of the default
+ * run, and the long tests run only on the oldest kernel.
+ */
 async function runOnKernels(context: Context): Promise<void> {
-  const all = context.files.filter(
-    (file) => /^test\/(packets|kernel)\//.test(file.path) && isWithin(file, 'variants'),
+  const all = context.files.filter(({ path }) => /^test\/(packets|kernel)\//.test(path));
+  const named = (...names: string[]): TestFile[] => all.filter((file) => isNamed(file, ...names));
+  const usual = [...all.filter((file) => isWithin(file, 'default')), ...named('wireguard')];
+  const long = named(
+    'agent',
+    'changed-host',
+    'datapath-host',
+    'full',
+    'many-connections',
+    'small-map',
+    'traffic',
+    'upgrade',
   );
-  // The churn test does not depend on the kernel's version.
-  const usual = all.filter((file) => !isNamed(file, 'churn'));
-  // Emulation is slow, so it only loads all programs, and tries WireGuard, which the other kernels lack.
-  const few = all.filter((file) => isNamed(file, 'arp', 'programs', 'sockets', 'wireguard'));
-  const kernels = [
-    { version: '5.10', files: usual, wrapper: ['scripts/run-kernel', 'bullseye'] },
-    { version: '6.1', files: usual, wrapper: ['scripts/run-kernel', 'bookworm'] },
-    { version: '6.12', files: few, wrapper: ['scripts/run-emulated'] },
+  const runs: [version: string, Extent, TestFile[]][] = [
+    ['5.10', 'default', usual],
+    ['5.10', 'variants', long],
+    ['6.1', 'default', usual],
+    // The default run already covers a recent kernel, so this one only loads all programs, and tries WireGuard.
+    ['6.12', 'default', named('arp', 'programs', 'sockets', 'wireguard')],
   ];
-  for (const { version, files, wrapper } of kernels) {
-    const name = `Linux ${version}`;
+  for (const [version, extent, files] of runs) {
+    const name = `Linux ${version}${extent === 'default' ? '' : ', long tests'}`;
+    const wrapper = ['scripts/run-kernel', version];
     if (files.length > 0 && (await requirePeer(context, `linux-${version}`)) !== undefined)
-      await context.runner.run({ name, setting: name, files, wrapper, extent: 'variants', lanes: 1 });
+      await context.runner.run({ name, setting: name, files, wrapper, extent, lanes: 2, limitMinutes: 120 });
   }
 }
 

@@ -18,16 +18,5 @@ export function needsLinux(since: string, what: string): Skip {
   return isKernelAtLeast(since) ? {} : { skip: `${what}, in Linux since ${since}` };
 }
 
-/** Returns the options of a test that needs nf_tables or iptables. Debian builds user-mode Linux without both. */
-export function needsNetfilter(): Skip {
-  return process.env['WEIR_TEST_KERNEL'] === undefined ? {} : { skip: 'user-mode Linux has no nf_tables' };
-}
-
-/**
- * Returns the options of a test that inserts into a hash map in bursts. Since Linux 6.1, an interrupt refills the cache
- * of free entries. User-mode Linux has none, and refills it only at each tick, so most inserts of a burst fail there.
- */
-export function needsBursts(): Skip {
-  const isSlowToRefill = process.env['WEIR_TEST_KERNEL'] !== undefined && isKernelAtLeast('6.1');
-  return isSlowToRefill ? { skip: 'user-mode Linux 6.1 cannot allocate entries of maps in bursts' } : {};
-}
+/** Whether the test runs on the slow machine of scripts/run-kernel. */
+export const isEmulated = process.env['WEIR_EMULATED'] !== undefined;
