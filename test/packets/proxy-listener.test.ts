@@ -9,6 +9,7 @@ import type { AddressInfo, Server, Socket } from 'node:net';
 import { after, before, beforeEach, test } from 'node:test';
 import type { TestContext } from 'node:test';
 import { addressBytes } from '../../base/core/index.ts';
+import { eventually } from '../../base/core/wait.test-support.ts';
 import { attachClsact, detachClsact } from '../../base/kernel/index.ts';
 import { DropReason } from '../../bpf/index.ts';
 import { CASTS } from '../support/cast.ts';
@@ -216,6 +217,16 @@ for (const { family, web, db, beyond, icmp } of CASTS) {
     const [, accepted] = await socketPair(context, local);
     const ways = ['PA', 'S', 'R'].map((flags) => wayOf(to(accepted, SLOT).tcp({ flags })));
     assert.deepEqual(ways, [listener, 'stack', 'stack']);
+  });
+
+  test(`${family}: a SYN is not used as a probe if the proxy's own connection to the server has its port`, async (context) => {
+    const [upstream, server] = await socketPair(context, local);
+    const clashing = to(server, SLOT).tcp({ flags: 'S' });
+    // A real server's socket is in another namespace. Closing removes it, and leaves the proxy's in TIME_WAIT.
+    upstream.end();
+    await Promise.all([upstream, server].map((socket) => once(socket.resume(), 'close')));
+    await eventually(() => assert.equal(wayOf(clashing), listener));
+    assert.equal(wayOf(clashing.tcp({ sourcePort: 999 })), 'returned');
   });
 
   test(`${family}: on a second listener, a socket that has sent segments but no data gets no bare acknowledgement`, async (context) => {

@@ -135,6 +135,25 @@ static __always_inline struct bpf_sock *listener_find(struct __sk_buff *skb, con
 }
 
 /*
+ * Whether the proxy has a connection to the server with the same addresses and ports as the client's. That happens
+ * because the proxy uses the client's address, but chooses its own ports. The client's SYN must then not be sent as a
+ * probe: the server would take it for a part of the proxy's connection, and would ignore it or reset both.
+ */
+static __noinline bool port_is_taken_by_proxy(struct __sk_buff *skb, const struct tuple *client)
+{
+	struct tuple reply = { .source = client->destination,
+			       .destination = client->source,
+			       .source_port = client->destination_port,
+			       .destination_port = client->source_port };
+	struct bpf_sock *socket = socket_find(skb, &reply);
+
+	if (!socket)
+		return false;
+	bpf_sk_release(socket);
+	return true;
+}
+
+/*
  * Gives a packet without a socket to a listener, or sends a SYN to the server first, to see if that is reachable
  * (probe.h). Returns the tc action. A busy client gets the slot's first listener instead of the second one, so that
  * separate threads handle its connections.
@@ -154,7 +173,8 @@ static __always_inline int listener_assign(struct __sk_buff *skb, struct context
 		return drop(skb, DIRECTION_INGRESS, DROP_NO_REQUEST_PROXY);
 	}
 	skb->mark = slot & SLOT_MASK;
-	if (!is_later_tcp_segment(&context->packet) && probe_begin(skb, slot))
+	if (!is_later_tcp_segment(&context->packet) && !port_is_taken_by_proxy(skb, &context->packet.tuple) &&
+	    probe_begin(skb, slot))
 		action = frame_return(skb);
 	else if (!bpf_sk_assign(skb, listener, 0))
 		action = TC_ACT_OK;
