@@ -70,6 +70,8 @@ const BENCHES: Record<string, { run: Bench; rounds: number }> = {
   'connect-rate': { run: connectRate, rounds: 101 },
   flows: { run: flows, rounds: 5 },
   history: { run: history, rounds: 5 },
+  // This runs before all benchmarks with services. Those outlast their containers, and make the agent answer lookups.
+  'dns-lookups': { run: dnsLookups, rounds: 15 },
   'published-port': { run: publishedPort, rounds: 9 },
   floating: { run: floating, rounds: 101 },
   service: { run: service, rounds: 9 },
@@ -83,7 +85,6 @@ const BENCHES: Record<string, { run: Bench; rounds: number }> = {
   convergence: { run: convergence, rounds: 100 },
   'floating-failover': { run: floatingFailover, rounds: 5 },
   'dns-denial': { run: dnsDenial, rounds: 9 },
-  'dns-lookups': { run: dnsLookups, rounds: 15 },
   'dns-rules': { run: dnsRules, rounds: 9 },
   requests: { run: requests, rounds: 15 },
   https: { run: https, rounds: 15 },
