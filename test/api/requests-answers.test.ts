@@ -92,12 +92,22 @@ async function curl(slot: number, paths: string[], ...options: string[]): Promis
   return output.split('\n').at(-1) ?? '';
 }
 
-/** Returns how often the server has got the last path, after it has checked that each time has a record. */
-async function arrivals(slot: number, paths: string[], ...options: string[]): Promise<number> {
-  seen.length = rig.records.length = 0;
-  await curl(slot, paths, ...options);
+/** Waits for the records of all requests so far. They arrive in order, but can arrive after the client has its answer. */
+async function awaitRecords(): Promise<void> {
   await rig.connect(PLAIN).status('GET /last');
   await rig.record((record) => pathOf(record) === '/last');
+}
+
+async function forgetRequests(): Promise<void> {
+  await awaitRecords();
+  seen.length = rig.records.length = 0;
+}
+
+/** Returns how often the server has got the last path, after it has checked that each time has a record. */
+async function arrivals(slot: number, paths: string[], ...options: string[]): Promise<number> {
+  await forgetRequests();
+  await curl(slot, paths, ...options);
+  await awaitRecords();
   const count = seen.filter(({ url }) => url === paths.at(-1)).length;
   const records = rig.records.filter((record) => pathOf(record) === paths.at(-1));
   const expected = ['allowed', slot < H1 ? undefined : ['key']];
@@ -141,7 +151,7 @@ test("a request whose body is checked has its client's address, a used connectio
 });
 
 test('a denied POST has one record, and also has one if its client leaves before the end of the body', async () => {
-  rig.records.length = 0;
+  await forgetRequests();
   assert.equal(await curl(H1, ['/denied/graphql'], ...QUERY), '403 0');
   assert.match(await curl(H1, ['/left/graphql'], '-m1', '-dx', '-H', 'Content-Length: 9'), /^000 /);
   assert.equal((await rig.record((record) => pathOf(record) === '/left/graphql')).verdict, 'denied');
@@ -229,7 +239,7 @@ test('an answer that the server has cut is an error for a client with only HTTP/
 });
 
 test('a client with only HTTP/2 gets a whole answer without a length, or the reason why it cannot', async () => {
-  rig.records.length = 0;
+  await forgetRequests();
   assert.equal(await curl(PLAIN_H2, ['/ok?parts'], '--http2-prior-knowledge'), '200 0');
   assert.equal((await rig.record(({ status }) => status === 200)).reason, undefined);
   assert.equal(
@@ -259,7 +269,7 @@ except Exception as error: print(repr(error))`,
 }
 
 test('a client that is still sending a denied upload gets status 403, and the server nothing', async () => {
-  seen.length = rig.records.length = 0;
+  await forgetRequests();
   assert.deepEqual([await python(PLAIN, '/denied'), await python(H1, '/denied')], ['403', '403']);
   for (const options of [[], ['-XPUT'], ['--http1.1', '-H', 'Transfer-Encoding: chunked']])
     assert.equal(await curl(H2, ['/denied'], ...options, ...UPLOAD), '403 0');
