@@ -25,7 +25,7 @@ async function failure(): Promise<string> {
   return state === 'failure' ? message : '';
 }
 
-test('the tunnel opens once its port is free, and until then the status says who has it', async () => {
+test('the tunnel starts when its UDP port is free; until then, the status shows what uses the port', async () => {
   for (const [name, options] of [
     ['flannel.1', 'id 1'],
     ['cilium_vxlan', 'external'],

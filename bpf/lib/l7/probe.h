@@ -6,7 +6,7 @@
  *
  * So the client's SYN is stored and sent to the server first, as a probe, unless the server has accepted a connection
  * of this client recently. A reset or an ICMP error goes to the client unchanged. After a SYN-ACK, the proxy gets the
- * stored SYN.
+ * stored SYN. No probe is sent from a source port that the proxy itself uses for that server (listener.h).
  */
 #pragma once
 #include "../gateway/reply.h"
