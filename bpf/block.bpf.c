@@ -48,7 +48,7 @@ static __always_inline bool ip_read(struct __sk_buff *skb, __u32 offset, __be16 
 {
 	union {
 		struct iphdr v4;
-		struct ipv6hdr v6;
+		struct ipv6hdr v6 __attribute__((aligned(8)));
 	} ip;
 
 	headers->is6 = ethertype == bpf_htons(ETH_P_IPV6);

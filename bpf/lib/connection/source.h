@@ -54,8 +54,10 @@ static __always_inline const struct addr *source_find(__u32 ifindex, const struc
  */
 static __always_inline const struct addr *source_of_router(__u32 ifindex, const struct bpf_redir_neigh *next_hop)
 {
-	const struct addr router =
-		next_hop->nh_family == FAMILY_IPV4 ? addr_from4(next_hop->ipv4_nh) : addr_from6(next_hop->ipv6_nh);
+	const __u32 *words = next_hop->ipv6_nh; /* not aligned as addr_from6() needs it */
+	struct addr router = { .word = { words[0], words[1], words[2], words[3] } };
 
+	if (next_hop->nh_family == FAMILY_IPV4)
+		router = addr_from4(next_hop->ipv4_nh);
 	return source_find(ifindex | SOURCE_OF_ROUTER, &router);
 }

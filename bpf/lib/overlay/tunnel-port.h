@@ -50,7 +50,7 @@ static __always_inline bool uses_tunnel_port4(struct __sk_buff *skb, struct addr
 static __always_inline bool uses_tunnel_port6(struct __sk_buff *skb, struct addresses *addresses)
 {
 	__u32 at = L4_OFFSET6;
-	struct ipv6hdr ip;
+	struct ipv6hdr ip __attribute__((aligned(8)));
 	__u8 header[4], next;
 
 	if (bpf_skb_load_bytes(skb, L3_OFFSET, &ip, sizeof(ip)))

@@ -27,7 +27,10 @@ static __always_inline struct addr addr_from4(__be32 ip)
 	return a;
 }
 
-/* Reads an IPv6 address from a packet header. It is aligned to 8 bytes there, so two reads are enough. */
+/*
+ * Reads an IPv6 address from a packet header. It is aligned to 8 bytes there, so two reads are enough. A copy of the
+ * header on the stack must be declared with that alignment, or the verifier refuses the reads.
+ */
 static __always_inline struct addr addr_from6(const void *ip)
 {
 	const __u64 *half = ip;

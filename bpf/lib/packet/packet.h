@@ -113,11 +113,19 @@ struct packet {
 	__u8 unused[2];
 };
 
-/* Returns a pointer to a header in the frame, or NULL if the frame is too short. */
+/*
+ * Returns a pointer to a header in the frame, or NULL if the frame is too short.
+ *
+ * The empty assembly hides from clang where the result comes from. clang 18 and newer would replace the caller's test
+ * for NULL with a second comparison of the lengths. The verifier does not know that both comparisons agree, and would
+ * find a path that reads through NULL.
+ */
 #define HEADER_AT(skb, offset, type)                                                                                   \
 	({                                                                                                             \
 		void *start_ = (void *)(long)(skb)->data + (offset);                                                   \
-		start_ + sizeof(type) > (void *)(long)(skb)->data_end ? (type *)0 : (type *)start_;                    \
+		type *header_ = start_ + sizeof(type) > (void *)(long)(skb)->data_end ? 0 : start_;                    \
+		asm("" : "+r"(header_));                                                                               \
+		header_;                                                                                               \
 	})
 
 /* Makes the headers directly accessible. Frames from a socket nearly always are already. */
