@@ -1874,6 +1874,11 @@ components:
       properties:
         revision: { type: integer }
         count: { type: integer, description: Deleted rules }
+        behind: { $ref: '#/components/schemas/HostsBehind' }
+    HostsBehind:
+      description: Hosts that run, but have not confirmed the revision in time. Missing if there are none.
+      type: array
+      items: { type: string }
     Import:
       type: object
       additionalProperties: false
@@ -1881,6 +1886,7 @@ components:
       properties:
         revision: { type: integer }
         count: { type: integer, description: Rules in the files }
+        behind: { $ref: '#/components/schemas/HostsBehind' }
         rules: { type: array, items: { $ref: '#/components/schemas/RuleReport' } }
     PendingChange:
       type: object
@@ -1959,6 +1965,7 @@ components:
       required: [revision, mode, hasRules, changed, ssh, warnings]
       properties:
         revision: { type: integer }
+        behind: { $ref: '#/components/schemas/HostsBehind' }
         mode: { type: string, enum: [enforce, audit, 'off'] }
         hasRules: { type: boolean }
         changed:

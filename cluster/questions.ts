@@ -19,6 +19,7 @@ interface OtherHosts {
   /** The channel to the other hosts. It is undefined until the agent's `serve` step. */
   readonly channel: Pick<PeerChannel, 'request'> | undefined;
   readonly peers: ReadonlyMap<string, { address: string }>;
+  roundTripTo?(node: string): number;
 }
 
 export class Questions {
@@ -32,6 +33,11 @@ export class Questions {
 
   addressOf(node: string): string | undefined {
     return this.#hosts?.peers.get(node)?.address;
+  }
+
+  /** Returns the round trip to a host in ms, or 0 if it is unknown. The timeout of `ask` grows with it. */
+  roundTripTo(node: string): number {
+    return this.#hosts?.roundTripTo?.(node) ?? 0;
   }
 
   /** Names of the other hosts, also of those that are switched off. */

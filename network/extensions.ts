@@ -48,6 +48,8 @@ export class Extensions {
   readonly ruleReports = new ExtensionSlot<
     (policy: CompiledPolicy, rules: readonly Rule[]) => Promise<api.RuleReport[]>
   >('ruleReports');
+  /** A function that waits a moment for other hosts to enforce a revision, and names the living ones that do not. */
+  readonly hostsBehind = new ExtensionSlot<(revision: number) => Promise<string[]>>('hostsBehind');
   /** Functions that return warnings for the line `policy` of `weir status`. */
   readonly policyWarnings: (() => (string | undefined)[])[] = [];
   /**

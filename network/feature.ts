@@ -19,7 +19,7 @@ import { ENDPOINTS_QUESTION, hostEndpoints } from './api/endpoint-views.ts';
 import { configRoutes, networkView } from './api/host-routes.ts';
 import { agentMetrics, countPolicyChanges } from './api/metrics.ts';
 import { type AuditedChange, auditPolicy } from './api/policy-audit.ts';
-import { policyRoutes } from './api/policy-routes.ts';
+import { policyRoutes, withHostsBehind } from './api/policy-routes.ts';
 import { type AuditedServiceChange, auditServices } from './api/service-audit.ts';
 import { serviceRoutes } from './api/services.ts';
 import { releasePorts, restoreTcpTracking, tearDownHost } from './datapath/index.ts';
@@ -109,7 +109,10 @@ export const networkApiSubsystem = defineSubsystem({
       },
       metrics: async () => [...(await agentMetrics(inputs, inputs.all.checks)), ...readCounters()],
       restore: () => {
-        changes = { policy: auditPolicy(inputs), services: auditServices(inputs) };
+        changes = {
+          policy: withHostsBehind(auditPolicy(inputs), inputs.extensions),
+          services: auditServices(inputs),
+        };
       },
     };
   },

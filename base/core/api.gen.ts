@@ -7,6 +7,8 @@ export type EndpointState = 'restoring' | 'creating' | 'waiting-for-identity' | 
 export type FlowType = 'drop' | 'trace' | 'policy-verdict' | 'l7' | 'dns';
 /** The request of a flow of type l7 */
 export type FlowRequest = FlowHttp | FlowKafka | FlowTls;
+/** Hosts that run, but have not confirmed the revision in time. Missing if there are none. */
+export type HostsBehind = string[];
 export type ChangedVerdict = 'allowed' | 'denied';
 /** audited: denied by policy, but allowed because of audit mode */
 export type DirectionVerdict = 'allowed' | 'denied' | 'audited' | 'none';
@@ -436,11 +438,13 @@ export interface Revision {
   revision: number;
   /** Deleted rules */
   count: number;
+  behind?: HostsBehind;
 }
 export interface Import {
   revision: number;
   /** Rules in the files */
   count: number;
+  behind?: HostsBehind;
   rules: RuleReport[];
 }
 /** What a rule selects on this host, with warnings about likely mistakes */
@@ -526,6 +530,7 @@ export interface SshPort {
 }
 export interface FirewallChange {
   revision: number;
+  behind?: HostsBehind;
   mode: 'enforce' | 'audit' | 'off';
   hasRules: boolean;
   /** Ports that are open to other peers than before, as if the rules were enforced */

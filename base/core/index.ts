@@ -9,6 +9,7 @@ export type * as api from './api.gen.ts';
 export * from './changes.ts';
 export * from './clock.ts';
 export * from './disposables.ts';
+export * from './distance.ts';
 export * from './drift.ts';
 export * from './drop-reasons.ts';
 export * from './durable-file.ts';

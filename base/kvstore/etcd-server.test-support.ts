@@ -47,6 +47,8 @@ export class EtcdServer implements AsyncDisposable {
   maxBytes = Infinity;
   /** Speed of the proxy. */
   bytesPerSecond = Infinity;
+  /** The proxy delays each direction by half of this time. */
+  roundTripMs = 0;
   /** Further flags of the server. */
   readonly #flags: Record<string, string>;
   /** URL of the proxy. */
@@ -143,7 +145,8 @@ export class EtcdServer implements AsyncDisposable {
       from.on('error', () => {});
       from.on('data', (chunk) => {
         if (server.bytesRead > this.maxBytes) return void from.destroy();
-        to.write(chunk);
+        if (this.roundTripMs === 0) to.write(chunk);
+        else setTimeout(() => to.write(chunk), this.roundTripMs / 2);
         if (this.bytesPerSecond === Infinity) return;
         from.pause();
         setTimeout(() => from.resume(), (1000 * chunk.length) / this.bytesPerSecond);

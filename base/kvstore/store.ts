@@ -70,6 +70,8 @@ export interface Store {
    * request, but a store that falls silent is noticed only after up to eight seconds.
    */
   readonly isConnected?: boolean;
+  /** The time that a remote store has lately needed for a small request, for `distantTimeout`. */
+  readonly roundTripMs?: number;
   /** Rejects if the store does not work. The embedded store tries a write if the last one has failed; etcd is read once. */
   probe(): Promise<void>;
   /** Waits for pending writes and closes the store. Later calls reject. */

@@ -202,3 +202,20 @@ test('without alerts, a round at rest has at most 12 probes for 100 or 1,000 hos
   for (const doAnswer of [true, false])
     assert.ok(countProbes(1_000, doAnswer) <= 12 && countProbes(100, doAnswer) <= 12);
 });
+
+test('at 600 ms and 5 % loss each way, no host counts as failed and no MTU as smaller, until one really fails', () => {
+  const network = new Network(8);
+  let seed = 1;
+  network.latencyMs = 600;
+  network.run(5_000);
+  network.passes = () => (seed = (seed * 48_271) % 0x7fffffff) % 10 > 0;
+  const sizes = new Set<number | undefined>();
+  for (let second = 0; second < 900; second++) {
+    network.run(1_000);
+    for (const { prober } of network.hosts) for (const { mtu } of prober.hosts.values()) sizes.add(mtu.size);
+  }
+  assert.deepEqual([network.losses, [...sizes]], [[], [MTU]]);
+  network.hosts[0]!.isDown = true;
+  network.run(6_000);
+  assert.deepEqual(network.statesOf([network.hosts[0]!]), ['unreachable']);
+});

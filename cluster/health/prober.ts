@@ -38,6 +38,8 @@ const ALERT_ROUNDS = 25;
 const MISSES = 6;
 /** An MTU check ends after this many rounds in which the host replies, but to no larger probe than before. */
 const ATTEMPTS = 4;
+/** The most rounds that distance adds to these numbers. */
+const MAX_LAG = 10;
 
 /** Sends and receives the probes. network/datapath/overlay/probes.ts implements it. */
 export interface ProbeTransport {
@@ -174,9 +176,10 @@ export class Prober {
 
   /** Returns whether a neighbour has missed enough probes to cause an alert now, and if so records the round. */
   #isNewSuspect(host: ProbedHost): boolean {
-    if (host.misses < ALERT_MISSES || !this.#neighbours.includes(host)) return false;
+    const misses = host.misses - host.lag;
+    if (misses < ALERT_MISSES || !this.#neighbours.includes(host)) return false;
     // The second condition covers a neighbour that really fails soon after a false alert.
-    const isDue = this.#round >= host.alertedIn + ALERT_ROUNDS || host.misses === 2 * ALERT_MISSES;
+    const isDue = this.#round >= host.alertedIn + ALERT_ROUNDS || misses === 2 * ALERT_MISSES;
     if (isDue) host.alertedIn = this.#round;
     return isDue;
   }
@@ -279,6 +282,14 @@ export class ProbedHost {
     return this.state === 'unknown' || (this.state === 'reachable' && this.misses > 0);
   }
 
+  /**
+   * The further rounds that a distant host gets before a missing reply counts. They last two round trips: one for the
+   * probe that may be lost, and one for those that repeat it.
+   */
+  get lag(): number {
+    return Math.min(Math.floor((2 * (this.reply?.latencyMs ?? 0)) / FAST_ROUND_MS), MAX_LAG);
+  }
+
   /** Records a reply of the current round. */
   take(reply: ProbeReply): void {
     if (this.#largest === undefined || this.reply?.boot !== reply.boot) this.reply = reply;
@@ -292,8 +303,8 @@ export class ProbedHost {
     if (largest !== undefined) {
       this.misses = 0;
       this.state = 'reachable';
-      this.mtu.endRound(largest);
-    } else if (++this.misses >= MISSES) {
+      this.mtu.endRound(largest, this.lag);
+    } else if (++this.misses >= MISSES + this.lag) {
       this.state = 'unreachable';
       this.mtu.cancel();
     }
@@ -345,14 +356,14 @@ export class PathMtu {
   }
 
   /** Ends a round in which the host has answered. `answered` is the size of the largest reply. */
-  endRound(answered: number): void {
+  endRound(answered: number, lag = 0): void {
     const check = this.#check;
     if (check === undefined) return;
     const isConfirmed = answered === this.full || (!check.isSearching && answered === this.size);
     check.failures = answered > check.largest ? 0 : check.failures + 1;
     check.largest = Math.max(check.largest, answered);
     check.isSearching = true;
-    if (!isConfirmed && check.failures < ATTEMPTS) return;
+    if (!isConfirmed && check.failures < ATTEMPTS + lag) return;
     this.size = Math.min(check.largest, this.full);
     this.cancel();
   }

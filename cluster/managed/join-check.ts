@@ -66,6 +66,10 @@ interface CheckResult extends Omit<Side, 'isEncrypted'> {
 }
 
 const [MIN_MTU, MAX_MTU] = [576, 65_535];
+/** A new host's distance is unknown. With this one, the probe of a port has time for two lost SYNs at 600 ms. */
+const ASSUMED_ROUND_TRIP_MS = 300;
+/** Datagrams are repeated for at least this long, so that a lost one does not look like a small MTU. */
+const REPEAT_MS = 250;
 
 function neededTcpPorts({ hasEtcd }: Pick<Side, 'hasEtcd'>): number[] {
   return [...(hasEtcd ? [CLIENT_PORT, PEER_PORT] : []), PEER_CHANNEL_PORT];
@@ -76,7 +80,7 @@ function neededUdpPorts({ isEncrypted }: Side): readonly number[] {
 }
 
 async function closedPorts(address: string, ports: readonly number[]): Promise<number[]> {
-  const states = await Promise.all(ports.map((port) => probePort(address, port)));
+  const states = await Promise.all(ports.map((port) => probePort(address, port, ASSUMED_ROUND_TRIP_MS)));
   return ports.filter((_, index) => states[index] !== 'open');
 }
 
@@ -114,7 +118,7 @@ export async function answerCheck(
   const sending = new AbortController();
   const [closed, largest] = await Promise.all([
     closedPorts(request.address, neededTcpPorts(request)),
-    arrivals.largest(mtu).finally(() => sending.abort()),
+    arrivals.largest(mtu).finally(() => setTimeout(() => sending.abort(), REPEAT_MS)),
     sendDatagrams(exchange, sending.signal),
   ]);
   return { ...own, mtu, closed, largest };
@@ -154,7 +158,7 @@ async function checkHost(
   own: Applicant,
   isMember: boolean,
 ): Promise<string[]> {
-  if ((await probePort(address, JOIN_PORT)) !== 'open') return [];
+  if ((await probePort(address, JOIN_PORT, ASSUMED_ROUND_TRIP_MS)) !== 'open') return [];
   const source = await sourceTo(joinHost(address)).catch(() => own.address);
   // Only members are checked here: the host that has admitted this one may have been reached at a secondary address.
   if (isMember && source !== own.address && !own.isTranslated)

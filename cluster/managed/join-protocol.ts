@@ -22,7 +22,9 @@ import { certificateFingerprint } from './token.ts';
 
 export const JOIN_PORT = 2481;
 const MAX_BODY = 16_384;
-const ANSWER_MS = 5_000;
+const CONNECT_MS = 5_000;
+/** The time for a whole request. Between distant hosts, it has to cover TLS and several requests to etcd. */
+const ANSWER_MS = 15_000;
 /** Any machine on the network can connect to the server. This limit protects the agent's file descriptors and memory. */
 const MAX_CONNECTIONS = 100;
 /** Minimum time between two warnings about refused hosts. */
@@ -175,7 +177,7 @@ export async function fetchAuthority(host: string, fingerprint: string): Promise
 
 /** Returns the source address with which this host connects to another one. */
 export async function sourceTo(host: string): Promise<string> {
-  const socket = connect({ ...parseHost(host), signal: AbortSignal.timeout(ANSWER_MS) });
+  const socket = connect({ ...parseHost(host), signal: AbortSignal.timeout(CONNECT_MS) });
   try {
     await once(socket, 'connect');
     return socket.localAddress!;
@@ -250,11 +252,15 @@ async function call(host: string, options: RequestOptions, body?: string): Promi
     ...SMALL_HANDSHAKE,
     ...options,
   });
-  const timer = setTimeout(() => {
-    const mtu =
-      outgoing.socket?.connecting === false ? ', although it accepts connections: check the MTU' : '';
-    outgoing.destroy(new Error(`no complete answer within ${ANSWER_MS / 1000} s${mtu}`));
-  }, ANSWER_MS);
+  const failAfter = (ms: number, hint = ''): NodeJS.Timeout =>
+    setTimeout(() => outgoing.destroy(new Error(`no complete answer within ${ms / 1000} s${hint}`)), ms);
+  let timer = failAfter(CONNECT_MS);
+  outgoing.once('socket', (socket) =>
+    socket.once('connect', () => {
+      clearTimeout(timer);
+      timer = failAfter(ANSWER_MS, ', although it accepts connections: check the MTU');
+    }),
+  );
   try {
     outgoing.end(body);
     const response = await new Promise<IncomingMessage>((resolve, reject) =>

@@ -99,10 +99,10 @@ test('a host that accepts the connection and stays silent gets a hint about the 
   const asked = fetchRevocation(`127.0.0.1:${(silent.address() as AddressInfo).port}`, CA, '0A');
   const [socket] = await once(silent, 'connection');
   await once(socket, 'data');
-  context.mock.timers.tick(5_000);
+  context.mock.timers.tick(15_000);
   await assert.rejects(
     asked,
-    /no complete answer within 5 s, although it accepts connections: check the MTU/,
+    /no complete answer within 15 s, although it accepts connections: check the MTU/,
   );
 });
 

@@ -6,6 +6,7 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { connect } from 'node:tls';
+import { monotonicClock } from '../../base/core/index.ts';
 import type { EtcdMember, EtcdMembership } from '../../base/kvstore/index.ts';
 import type { KeyPair } from '../certificates/authority.ts';
 import { PEER_PORT } from './etcd-process.ts';
@@ -33,10 +34,12 @@ function probeEtcd(
   host: string,
   port: number,
   { authority: ca, certificate: cert, key }: Pair,
+  roundTripMs = 0,
 ): Promise<PortState> {
   return connectionOutcome(
     connect({ host, port, ca, cert, key, checkServerIdentity: () => undefined }),
     'secureConnect',
+    roundTripMs,
   );
 }
 
@@ -44,8 +47,10 @@ function probeEtcd(
 async function closedPort({ name, address }: Target, port: number, pair: Pair): Promise<string[]> {
   if ((await probeEtcd(address, port, pair)) === 'open') return [];
   await sleep(AGAIN_MS);
-  const [state, agent] = await Promise.all([probeEtcd(address, port, pair), probePort(address, JOIN_PORT)]);
-  if (state === 'open' || agent !== 'open') return [];
+  const start = monotonicClock.now();
+  if ((await probePort(address, JOIN_PORT)) !== 'open') return [];
+  const state = await probeEtcd(address, port, pair, monotonicClock.now() - start);
+  if (state === 'open') return [];
   const what = `TCP port ${port} of ${name === undefined ? address : `${name} (${address})`}`;
   if (state === 'blocked') return [`${what} is blocked: allow it in the firewall`];
   return [

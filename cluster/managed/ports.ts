@@ -9,7 +9,7 @@ import { once } from 'node:events';
 import { connect, createServer } from 'node:net';
 import type { Socket } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { ipFamily, monotonicClock } from '../../base/core/index.ts';
+import { distantTimeout, ipFamily, monotonicClock } from '../../base/core/index.ts';
 import { UdpTap } from '../../base/kernel/index.ts';
 
 /** UDP ports for packets of containers: that of VXLAN, and with encryption those of the two WireGuard devices. */
@@ -29,11 +29,15 @@ const SIZES = [8950, 1500, 1492, 1480, 1460, 1450, 1420, 1400, 1380, 1350, 1300,
  * Waits until a socket emits `event`, closes it, and returns the state of its port. A port counts as open once TCP has
  * connected, even if the TLS handshake then fails.
  */
-export async function connectionOutcome(socket: Socket, event = 'connect'): Promise<PortState> {
+export async function connectionOutcome(
+  socket: Socket,
+  event = 'connect',
+  roundTripMs = 0,
+): Promise<PortState> {
   let isConnected = false;
   socket.once('connect', () => (isConnected = true));
   try {
-    await once(socket, event, { signal: AbortSignal.timeout(WAIT_MS) });
+    await once(socket, event, { signal: AbortSignal.timeout(distantTimeout(WAIT_MS, roundTripMs)) });
     socket.on('error', () => {}).destroySoon();
     return 'open';
   } catch (error) {
@@ -43,8 +47,8 @@ export async function connectionOutcome(socket: Socket, event = 'connect'): Prom
   }
 }
 
-export function probePort(host: string, port: number): Promise<PortState> {
-  return connectionOutcome(connect({ host, port }));
+export function probePort(host: string, port: number, roundTripMs = 0): Promise<PortState> {
+  return connectionOutcome(connect({ host, port }), 'connect', roundTripMs);
 }
 
 /** Accepts and closes connections until the returned function is called. Ignores ports that are in use. */

@@ -7,7 +7,7 @@
  * traffic does not grow with the square of the number of hosts.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { Changes, Listeners, monotonicClock } from '../../base/core/index.ts';
+import { Changes, distantTimeout, Listeners, monotonicClock } from '../../base/core/index.ts';
 import type { Entry, Store, Watch, WatchEvent } from '../../base/kvstore/index.ts';
 
 /** What is in force on a host. */
@@ -19,7 +19,7 @@ export interface Applied {
 }
 
 export interface ConfirmationsOptions {
-  store: Pick<Store, 'list' | 'watch'>;
+  store: Pick<Store, 'list' | 'watch' | 'roundTripMs'>;
   /** Name of this host. */
   node: string;
   /** Writes an entry to the shared store that is deleted if this host disappears. */
@@ -85,11 +85,14 @@ export class Confirmations {
   }
 
   /**
-   * Returns what is in force on each host. If the store does not answer within a second, returns the last known state.
+   * Returns what is in force on each host. If the store does not answer in time, returns the last known state.
    */
   async read(): Promise<ReadonlyMap<string, Applied>> {
     const found = this.#options.store.list(PREFIX).catch(() => []);
-    const entries = await Promise.race([found, sleep(READ_MS, [], { ref: false })]);
+    const entries = await Promise.race([
+      found,
+      sleep(distantTimeout(READ_MS, this.#options.store.roundTripMs), [], { ref: false }),
+    ]);
     for (const entry of entries) this.#set(entry);
     return new Map([...this.#appliedByHost, [this.#options.node, this.#appliedHere]]);
   }
@@ -99,10 +102,7 @@ export class Confirmations {
    * change is given by its kind (`what`) and its revision.
    */
   async wait(what: keyof Applied, revision: number, { hosts, ...limits }: Awaited): Promise<string[]> {
-    const missing = (): string[] =>
-      hosts().filter(
-        (host) => (this.#appliedByHost.get(host)?.[what] ?? 0) < revision && host !== this.#options.node,
-      );
+    const missing = (): string[] => this.missing(what, revision, hosts());
     if (missing().length === 0) return [];
     const end = monotonicClock.now() + limits.timeoutMs;
     this.#open();
@@ -117,6 +117,13 @@ export class Confirmations {
     } finally {
       this.#close();
     }
+  }
+
+  /** Returns those of `hosts` that had not confirmed a change at the last `read` or `wait`. */
+  missing(what: keyof Applied, revision: number, hosts: readonly string[]): string[] {
+    return hosts.filter(
+      (host) => (this.#appliedByHost.get(host)?.[what] ?? 0) < revision && host !== this.#options.node,
+    );
   }
 
   #open(): void {

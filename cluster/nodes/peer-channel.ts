@@ -19,7 +19,7 @@ import { once } from 'node:events';
 import type { Socket } from 'node:net';
 import { connect, createSecureContext, createServer } from 'node:tls';
 import type { Server, TLSSocket } from 'node:tls';
-import { NO_ANSWER } from '../../base/core/index.ts';
+import { distantTimeout, NO_ANSWER } from '../../base/core/index.ts';
 import type { Store } from '../../base/kvstore/index.ts';
 
 export const PEER_CHANNEL_PORT = 2482;
@@ -31,7 +31,7 @@ const KEY = 'cluster/trust/peer-key';
  */
 const TLS = { ciphers: 'ECDHE-PSK-CHACHA20-POLY1305', maxVersion: 'TLSv1.2' } as const;
 const TIMEOUT_MS = 2_000;
-/** Time that the receiver of a request has for its answer. */
+/** Time that the receiver of a request has for its answer, and that it gives a sender at any distance for the request. */
 const ANSWER_MS = 15_000;
 /**
  * The limit for connections from one address. A host has one at a time, but its containers can open more with its
@@ -53,6 +53,8 @@ export interface PeerChannelOptions {
   node: string;
   /** Returns the other hosts by name. */
   peers: () => ReadonlyMap<string, Peer>;
+  /** Returns the round trip to a host in ms, by which the timeouts of requests grow. */
+  roundTripTo?: (node: string) => number;
 }
 
 export class PeerChannel {
@@ -87,11 +89,10 @@ export class PeerChannel {
       senders.set(socket, sender);
       return this.#preSharedKey(sender, sender);
     };
-    const server = createServer({ ...TLS, pskCallback, handshakeTimeout: TIMEOUT_MS }, (socket) => {
+    const server = createServer({ ...TLS, pskCallback, handshakeTimeout: ANSWER_MS }, (socket) => {
       const handle = async (): Promise<void> => {
-        const [message, sender] = [await readLine(socket), senders.get(socket)];
+        const [message, sender] = [await readLine(socket, ANSWER_MS), senders.get(socket)];
         if (sender === undefined || !server.listening) throw new Error('a resumed or late connection');
-        socket.setTimeout(ANSWER_MS);
         const answer = await onMessage(sender, JSON.parse(message));
         socket.end(`${JSON.stringify(answer) ?? ''}\n`);
       };
@@ -110,7 +111,7 @@ export class PeerChannel {
 
   /** Resolves to the answer of the other host; undefined if it has none. */
   async request(to: string, port: number, message: unknown, timeoutMs = ANSWER_MS): Promise<unknown> {
-    const { node: identity, peers } = this.#options;
+    const { node: identity, peers, roundTripTo } = this.#options;
     const [host, psk] = [peers().get(to)?.address, this.#preSharedKey(to, identity)];
     if (host === undefined || psk === null) throw new Error('it has published no key');
     const socket = connect({
@@ -121,7 +122,9 @@ export class PeerChannel {
       checkServerIdentity: () => undefined,
     });
     socket.setNoDelay().write(`${JSON.stringify(message)}\n`);
-    const answer = await readLine(socket, timeoutMs).finally(() => socket.destroy());
+    const answer = await readLine(socket, distantTimeout(timeoutMs, roundTripTo?.(to))).finally(() =>
+      socket.destroy(),
+    );
     return answer === '\n' ? undefined : JSON.parse(answer);
   }
 
@@ -155,7 +158,7 @@ export class PeerChannel {
   }
 }
 
-function readLine(socket: TLSSocket, timeoutMs = TIMEOUT_MS): Promise<string> {
+function readLine(socket: TLSSocket, timeoutMs: number): Promise<string> {
   return new Promise((resolve, reject) => {
     let text = '';
     socket

@@ -3,16 +3,26 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 import { test, type TestContext } from 'node:test';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { memoryStore } from '../../base/kvstore/memory-store.test-support.ts';
 import { type Peer, PeerChannel } from './peer-channel.ts';
 
 const HOST = '127.0.0.1';
 
 /** Returns host a, and the server of host b. */
-async function start(context: TestContext, onMessage: (node: string, message: unknown) => unknown) {
+async function start(
+  context: TestContext,
+  onMessage: (node: string, message: unknown) => unknown,
+  roundTripMs = 0,
+) {
   const peers = new Map<string, Peer>();
   const open = async (node: string): Promise<PeerChannel> => {
-    const channel = await PeerChannel.open({ local: memoryStore(), node, peers: () => peers });
+    const channel = await PeerChannel.open({
+      local: memoryStore(),
+      node,
+      peers: () => peers,
+      roundTripTo: () => roundTripMs,
+    });
     peers.set(node, { address: HOST, publicKey: channel.publicKey });
     return channel;
   };
@@ -97,4 +107,9 @@ test('listening fails if the port is in use', async (context) => {
     a.listen(port, () => {}),
     { code: 'EADDRINUSE' },
   );
+});
+
+test('the time limit of a request grows with the round trip to the host', async (context) => {
+  const { a, port } = await start(context, () => sleep(50, 'late'), 1_500);
+  assert.equal(await a.request('b', port, 'hello', 1), 'late');
 });

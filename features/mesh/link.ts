@@ -8,7 +8,7 @@ import { once } from 'node:events';
 import type { Socket } from 'node:net';
 import { connect, createServer } from 'node:tls';
 import type { Server, TLSSocket } from 'node:tls';
-import { Listeners } from '../../base/core/index.ts';
+import { distantTimeout, Listeners, monotonicClock } from '../../base/core/index.ts';
 import { keepAlive } from '../../base/kernel/index.ts';
 
 /**
@@ -17,6 +17,8 @@ import { keepAlive } from '../../base/kernel/index.ts';
  */
 const TLS = { ciphers: 'ECDHE-PSK-CHACHA20-POLY1305', maxVersion: 'TLSv1.2' } as const;
 const HANDSHAKE_MS = 3_000;
+/** The time that a caller at any distance has for its handshake. */
+const ACCEPT_MS = 10_000;
 /** The maximum length of one message, in characters. */
 const MAX_LINE = 1 << 20;
 /** The maximum number of unsent bytes for a receiver that does not read. */
@@ -45,7 +47,11 @@ export class Link {
   #silence: NodeJS.Timeout | undefined;
   #check: NodeJS.Immediate | undefined;
 
-  constructor(socket: TLSSocket) {
+  readonly #roundTripMs: number;
+
+  /** The limits on silence grow with `roundTripMs`. */
+  constructor(socket: TLSSocket, roundTripMs = 0) {
+    this.#roundTripMs = roundTripMs;
     this.#socket = socket.setNoDelay().setEncoding('utf8');
     this.address = (socket.remoteAddress ?? '').replace(/^::ffff:/, '');
     socket.on('error', () => socket.destroy());
@@ -93,7 +99,7 @@ export class Link {
     // After a stall, timers fire before pending data is read. So the link ends only after the event loop has polled the
     // socket again.
     const check = (): void => void (this.#check = setImmediate(() => (this.#check = setImmediate(end))));
-    this.#silence = setTimeout(check, silenceMs).unref();
+    this.#silence = setTimeout(check, distantTimeout(silenceMs, this.#roundTripMs)).unref();
   }
 
   /**
@@ -102,7 +108,10 @@ export class Link {
    */
   keepAlive(timeoutMs: number): void {
     this.#allowSilence();
-    keepAlive(this.#socket, { idleMs: timeoutMs / 2, timeoutMs });
+    keepAlive(this.#socket, {
+      idleMs: timeoutMs / 2,
+      timeoutMs: distantTimeout(timeoutMs, this.#roundTripMs),
+    });
   }
 
   /** Closes the connection after the messages are sent. */
@@ -129,6 +138,11 @@ function linkKey(secret: string, { kind, name }: Caller): Buffer {
   return createHmac('sha256', secret).update(`${kind} ${name}`).digest();
 }
 
+/** Estimates the round trip from a TLS handshake that has just ended, and has taken up to two of them. */
+function roundTripOfHandshake(startedAt = monotonicClock.now()): number {
+  return (monotonicClock.now() - startedAt) / 2;
+}
+
 /** Why `dial` has failed: nothing listens, no answer, or the other end does not accept the key. */
 export type DialFailure = 'refused' | 'blocked' | 'rejected';
 
@@ -146,8 +160,13 @@ export async function dial(
     checkServerIdentity: () => undefined,
   });
   try {
-    await once(socket, 'secureConnect', { signal: AbortSignal.timeout(HANDSHAKE_MS) });
-    return new Link(socket);
+    const start = monotonicClock.now();
+    await once(socket, 'connect', { signal: AbortSignal.timeout(HANDSHAKE_MS) });
+    const connectedAt = monotonicClock.now();
+    await once(socket, 'secureConnect', {
+      signal: AbortSignal.timeout(distantTimeout(HANDSHAKE_MS, connectedAt - start)),
+    });
+    return new Link(socket, roundTripOfHandshake(connectedAt));
   } catch (error) {
     socket.on('error', () => {}).destroy();
     const { code = '' } = error as NodeJS.ErrnoException;
@@ -166,7 +185,7 @@ export interface Reception {
 /** Accepts connections until the caller closes the server. Rejects if the port is in use. */
 export async function listen(port: number, reception: Reception): Promise<Server> {
   const callers = new WeakMap<TLSSocket, Caller>();
-  const unknown = new Map<string, Socket>();
+  const unknown = new Map<string, { socket: Socket; since: number }>();
   const endOf = ({ remoteAddress, remotePort }: Socket): string => `${remoteAddress} ${remotePort}`;
   const pskCallback = (socket: TLSSocket, identity: string): Buffer | null => {
     const [kind, name = ''] = identity.split(' ');
@@ -176,18 +195,19 @@ export async function listen(port: number, reception: Reception): Promise<Server
     callers.set(socket, { kind, name });
     return linkKey(secret, { kind, name });
   };
-  const server = createServer({ ...TLS, pskCallback, handshakeTimeout: HANDSHAKE_MS }, (socket) => {
+  const server = createServer({ ...TLS, pskCallback, handshakeTimeout: ACCEPT_MS }, (socket) => {
+    const roundTripMs = roundTripOfHandshake(unknown.get(endOf(socket))?.since);
     unknown.delete(endOf(socket));
     const caller = callers.get(socket); // A resumed TLS session has no caller, because it skips `pskCallback`.
     if (caller === undefined || !server.listening) socket.destroy();
-    else reception.accept(caller, new Link(socket));
+    else reception.accept(caller, new Link(socket, roundTripMs));
   });
   server.on('tlsClientError', (_error, socket) => socket.destroySoon());
   server.on('connection', (socket: Socket) => {
     const end = endOf(socket);
-    unknown.set(end, socket);
+    unknown.set(end, { socket, since: monotonicClock.now() });
     socket.once('close', () => unknown.delete(end));
-    if (unknown.size > MAX_UNKNOWN) unknown.values().next().value?.destroy();
+    if (unknown.size > MAX_UNKNOWN) unknown.values().next().value?.socket.destroy();
   });
   await once(server.listen(port), 'listening');
   return server.on('error', () => {}); // a connection was not accepted, for example without free descriptors

@@ -4,6 +4,7 @@
  * cluster's etcd answers. While etcd does not answer this host, its records may be outdated. The other cluster then
  * reads them from another host if it can, and shows a warning otherwise.
  */
+import { distantTimeout } from '../../base/core/index.ts';
 import type { HostMesh } from '../../network/datapath/index.ts';
 import { Catalog } from './catalog.ts';
 import type { MeshOptions } from './options.ts';
@@ -28,7 +29,7 @@ const OUTDATED = 'its agent has not started the mesh: start or upgrade it';
 
 function answersInTime(store: MeshOptions['cluster']['store']): Promise<boolean> {
   return new Promise((resolve) => {
-    const timer = setTimeout(resolve, STORE_MS, false).unref();
+    const timer = setTimeout(resolve, distantTimeout(STORE_MS, store.roundTripMs), false).unref();
     const end = (isAnswered: boolean): void => {
       clearTimeout(timer); // otherwise the timer would wake the agent
       resolve(isAnswered);

@@ -34,6 +34,7 @@ import { type Extensions, namedService } from '../../network/index.ts';
 import type { MembershipHooks } from './cluster/commands.ts';
 import { encryptionRoutes, openEncryptionReports } from './cluster/encryption.ts';
 import { openProbing } from './cluster/health.ts';
+import { awaitHosts } from './cluster/hosts-behind.ts';
 import { auditMembers, clusterMetrics, clusterRoutes } from './cluster/routes.ts';
 import { multiHostOptions } from './cluster/multi-host-options.ts';
 import { openClusterSync } from './cluster/sync.ts';
@@ -130,8 +131,12 @@ export const multiHostSubsystem = defineSubsystem({
             onLabels: (labels) => void policyLabels.follow(policyLabels.rulesOf(labels)),
           });
     if (traffic.hosts !== undefined) inputs.questions.connect(traffic.hosts);
-    if (cluster !== undefined && traffic.containers !== undefined)
+    if (cluster !== undefined && traffic.containers !== undefined) {
       extendNetwork(inputs.extensions, cluster, traffic.containers, config.nodeName);
+      inputs.extensions.hostsBehind.set((revision) =>
+        awaitHosts({ cluster, hosts: traffic.hosts }, revision),
+      );
+    }
     return { ...traffic, membershipHooks: { guards: [], data: [] }, observer: new ExtensionSlot('observer') };
   },
 });

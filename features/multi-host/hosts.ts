@@ -60,6 +60,11 @@ export class ClusterHosts {
     this.#records = new SharedRecords({ store, local, prefix: PREFIX, node, onChange });
   }
 
+  /** Returns the round trip of the last probe that a host has answered, in ms, or 0 if there is none. */
+  roundTripTo(node: string): number {
+    return this.health.of(node)?.reply?.latencyMs ?? 0;
+  }
+
   /** Restores the other hosts from before a restart. */
   async restore(): Promise<void> {
     this.#set(await this.#records.restore());

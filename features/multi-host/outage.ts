@@ -136,7 +136,12 @@ export function openOutageExchange(options: Options): Subsystem {
     if (isNew) void sender?.send({ retries: false });
   };
   const listen = async (): Promise<void> => {
-    const channel = await PeerChannel.open({ local, node: cluster.node, peers: () => hosts.peers });
+    const channel = await PeerChannel.open({
+      local,
+      node: cluster.node,
+      peers: () => hosts.peers,
+      roundTripTo: (node) => hosts.roundTripTo(node),
+    });
     hosts.channel = channel;
     sender ??= new Sender(channel, containers, hosts);
     server = await channel.listen(PORT, (node, message) => {

@@ -9,6 +9,7 @@
  */
 import {
   type api,
+  distantTimeout,
   eachInSteps,
   filterInSteps,
   HostError,
@@ -84,7 +85,9 @@ async function requestFrom(
   try {
     const answer = await Promise.race([
       hosts?.channel?.request(node, PEER_CHANNEL_PORT, { observe }, ANSWER_MS),
-      new Promise((resolve) => (timer = setTimeout(resolve, ANSWER_MS))),
+      new Promise(
+        (resolve) => (timer = setTimeout(resolve, distantTimeout(ANSWER_MS, hosts?.roundTripTo(node)))),
+      ),
     ]);
     if (answer === undefined) throw new Error('no answer');
     return answer as Observations;

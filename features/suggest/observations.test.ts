@@ -79,7 +79,7 @@ test('fails after 5 seconds if a host does not answer', async (t) => {
   t.mock.timers.enable({ apis: ['setTimeout'] });
   const others = sketchOf<SuggestSources>({
     cluster: { nodes: { list: () => [{ name: 'b', isLocal: false }] } },
-    hosts: { channel: { request: () => new Promise(() => {}) } },
+    hosts: { roundTripTo: () => 0, channel: { request: () => new Promise(() => {}) } },
   });
   let code: unknown;
   collectSuggestions({ ...open('http', ON_SERVER).sources, ...others }, QUERY).catch(

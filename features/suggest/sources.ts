@@ -31,7 +31,7 @@ export interface SuggestSources extends ObservationSources {
   /** The cluster; undefined on a single host. */
   cluster: Pick<Cluster, 'nodes'> | undefined;
   /** The channel to the other hosts; undefined on a single host. */
-  hosts: Pick<ClusterHosts, 'channel'> | undefined;
+  hosts: Pick<ClusterHosts, 'channel' | 'roundTripTo'> | undefined;
 }
 
 export interface HostSources extends NameSources {

@@ -60,6 +60,18 @@ export function policyRoutes(parts: Sources): Routes {
   };
 }
 
+/** Makes each change wait for the other hosts, and adds those that have not confirmed it to its result. */
+export function withHostsBehind(
+  audited: AuditedChange,
+  { hostsBehind }: Pick<Extensions, 'hostsBehind'>,
+): AuditedChange {
+  return async (call, event, change) => {
+    const result = await audited(call, event, change);
+    const behind = (await hostsBehind.value?.(result.revision)) ?? [];
+    return behind.length === 0 ? result : { ...result, behind };
+  };
+}
+
 /** Returns the files of an ImportRequest. A bare array is the content of one policy file. */
 export async function readImport(
   call: Pick<Call<'importPolicy'>, 'body' | 'json'>,

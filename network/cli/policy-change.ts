@@ -16,7 +16,7 @@ import {
   usage,
   withOutput,
 } from '../../base/command/index.ts';
-import type { OperationId } from '../../base/core/index.ts';
+import type { api, OperationId } from '../../base/core/index.ts';
 
 /**
  * The timeout for requests on the policy. A large policy takes minutes on a busy host, and a preview compares all pairs
@@ -75,6 +75,11 @@ export async function change<Id extends OperationId>(
     const answer = await context
       .client(command)
       .call(operation, { ...call, query, timeoutMs: POLICY_MS, outcomeHint: OUTCOME });
+    const { revision, behind } = (answer ?? {}) as Partial<api.Revision>;
+    if (behind !== undefined)
+      context.io.err(
+        `Warning: earlier rules may still apply on ${behind.join(', ')}: run \`weir policy wait ${revision}\` here, or \`weir status\` there\n`,
+      );
     if (rollback !== undefined)
       context.io.err(
         `The change is rolled back in ${durationText(rollback)} unless you run \`weir policy confirm\`.\n`,

@@ -73,7 +73,7 @@ export class Host {
 
   #through(shared: Store): Store {
     return new Proxy(shared, {
-      get: (store, method: Exclude<keyof Store, 'isConnected'>) => {
+      get: (store, method: Exclude<keyof Store, 'isConnected' | 'roundTripMs'>) => {
         const isCutOff = this.isUnplugged || this.names.includes('cut');
         if (method === 'watch' || !isCutOff) return store[method].bind(store);
         return () => Promise.reject(new HostError('STORE_UNREACHABLE', 'no answer'));

@@ -7,7 +7,7 @@
  * agent, and registers the handlers for the requests that other agents send.
  */
 import { once } from 'node:events';
-import { type api, NO_ANSWER } from '../../base/core/index.ts';
+import { type api, distantTimeout, NO_ANSWER } from '../../base/core/index.ts';
 import type { FlowLog } from '../flows/flow-log.ts';
 import { type HostReader, failureReason } from './cursor.ts';
 import { compileFlowQuery } from './filter.ts';
@@ -32,6 +32,7 @@ export interface ClusterFlowsOptions {
   questions: {
     readonly others: string[];
     handle(question: string, handler: (body: never) => unknown): void;
+    roundTripTo?(node: string): number;
     ask(node: string, question: string, body: unknown, timeoutMs: number): Promise<unknown>;
   };
 }
@@ -99,7 +100,10 @@ export class ClusterFlows implements FlowSource {
    */
   #ask<T>(node: string, question: string, body: unknown): Promise<T> {
     const late = new AbortController();
-    const timer = setTimeout(() => late.abort(), ANSWER_MS);
+    const timer = setTimeout(
+      () => late.abort(),
+      distantTimeout(ANSWER_MS, this.#options.questions.roundTripTo?.(node)),
+    );
     const silence = once(late.signal, 'abort').then(() => Promise.reject(new Error(NO_ANSWER)));
     const ask = (): Promise<unknown> => this.#options.questions.ask(node, question, body, ANSWER_MS);
     const answer = this.#askWhenFree(node, ask, late.signal) as Promise<T>;

@@ -52,6 +52,26 @@ export class Lan implements AsyncDisposable {
       await this.#bridge.run(['ip', 'link', 'set', port, 'master', 'lan']);
   }
 
+  /**
+   * Moves a machine with one device far away. `program` is the compiled delay.c, and the loss applies to each direction.
+   * `reconnect` brings the machine back. Resolves to a function that cuts or repairs the long link.
+   */
+  async delay(
+    machine: LabNamespace,
+    program: string,
+    { roundTripMs, lossPercent }: { roundTripMs: number; lossPercent: number },
+  ): Promise<(state: 'up' | 'down') => Promise<unknown>> {
+    const port = this.#portsOf.get(machine)![0]!;
+    const [site, near, far] = [`${port}-site`, `${port}-near`, `${port}-far`];
+    const ip = (line: string): Promise<unknown> => this.#bridge.run(['ip', ...line.split(' ')]);
+    for (const tap of [near, far]) await ip(`tuntap add ${tap} mode tap`);
+    this.#bridge.background([program, near, far, String(roundTripMs / 2), String(lossPercent)]);
+    await ip(`link add ${site} up type bridge mcast_snooping 0`);
+    await ip(`link set ${near} master lan up`);
+    for (const device of [far, port]) await ip(`link set ${device} master ${site} up`);
+    return (state) => ip(`link set ${near} ${state === 'up' ? 'master lan' : 'nomaster'}`);
+  }
+
   /** Starts a machine without Docker on this segment. It is stopped with the segment. */
   async neighbour(name: string, ...addresses: string[]): Promise<LabNamespace> {
     const machine = await LabNamespace.start(name);

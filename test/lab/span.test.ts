@@ -65,6 +65,21 @@ span.test('containers of two hosts reach each other by address and by name', asy
   assert.equal(identities.find(({ labels }) => labels.includes('container:app=db'))?.endpoints, 1);
 });
 
+span.test('a change of the policy and the status name a living host that is behind', async (host) => {
+  const problem = /Warning.*host node2 has not confirmed revision/;
+  const status = async (): Promise<string> => (await host.attemptWeir('status')).stdout;
+  await stopProcess(other.agentPid);
+  try {
+    const { code, stderr } = await host.attemptWeir('policy', 'delete', '--all');
+    assert.equal(code, 0);
+    assert.match(stderr, /Warning: earlier rules may still apply on node2: run `weir policy wait \d+`/);
+    await eventually(async () => assert.match(await status(), problem));
+  } finally {
+    process.kill(other.agentPid, 'SIGCONT');
+  }
+  await eventually(async () => assert.doesNotMatch(await status(), problem));
+});
+
 /** Returns the number of packets that a host has sent through the kernel's VXLAN device. */
 async function sentByDevice(host: LabHost): Promise<number> {
   const [link] = JSON.parse(await host.run(['ip', '-j', '-s', 'link', 'show', 'weir-vxlan']));

@@ -4,31 +4,19 @@
  * The etcd servers, called members, can fail at any time, and most of this file deals with that. A read without an
  * answer is repeated, but a write only if it certainly has not arrived (failure.ts). `Members` avoids a member that has
  * failed, and `Recovery` holds back all requests until etcd answers again. Leases and watches survive such outages
- * (lease.ts, watch.ts).
+ * (lease.ts, watch.ts). The timeouts are for a LAN, and grow with the measured round trip.
  */
-import {
-  BrokenCircuitError,
-  handleWhen,
-  type IDefaultPolicyContext,
-  type IPolicy,
-  noop,
-  retry,
-} from 'cockatiel';
-import { Etcd3, GRPCDeadlineExceededError, type IOptions, isRecoverableError, type Namespace } from 'etcd3';
-import { KeyedLock, type Log, monotonicClock, UserError } from '../../core/index.ts';
+import { handleWhen, retry } from 'cockatiel';
+import { Etcd3, GRPCDeadlineExceededError, type IOptions, type Namespace } from 'etcd3';
+import { distantTimeout, KeyedLock, type Log, monotonicClock, UserError } from '../../core/index.ts';
 import type { Entry, Lease, Operation, Store, Watch, WatchEvent } from '../store.ts';
 import { checkedKey, encodeOperations, encodeValue } from '../value.ts';
 import { decodeEntry } from './entry.ts';
-import { isFromLearner, isUnanswered, isUnsent, storeError } from './failure.ts';
+import { isUnanswered, isUnsent, storeError } from './failure.ts';
 import { EtcdLease } from './lease.ts';
+import { Members } from './members.ts';
 import { Recovery } from './recovery.ts';
 import { EtcdWatch } from './watch.ts';
-
-/** The shortest and the longest time for which a member that has failed gets no requests. */
-const MIN_PAUSE_MS = 500;
-const MAX_PAUSE_MS = 30_000;
-/** The time that a connection has to open before it is replaced. TCP itself would repeat its SYN at growing intervals. */
-const CONNECT_MS = 2_000;
 
 export interface EtcdOptions {
   /** URLs of members, such as "https://10.0.0.5:2379". */
@@ -52,12 +40,13 @@ const SHORT_CALL_MS = 1_000;
 const SLOW_CALL_MS = 48_000;
 /** Time that a request waits for etcd to answer again, if the previous one has failed. */
 const RECOVERY_MS = 1_000;
-const PROBE_MS = 300;
 /**
- * gRPC's options that detect a broken connection. etcd disconnects clients that send more than one keepalive in five
+ * The times of gRPC's keepalives, which detect a broken connection. etcd disconnects clients that send more than one keepalive in five
  * seconds.
  */
-const KEEPALIVE = { 'grpc.keepalive_time_ms': 6_000, 'grpc.keepalive_timeout_ms': 2_000 };
+const KEEPALIVE = { everyMs: 6_000, timeoutMs: 2_000, distantTimeoutMs: 8_000 };
+/** From this round trip on, two lost packets in a row can take longer than the usual timeout of a keepalive. */
+const DISTANT_MS = 200;
 /** Attempts for a request, each with another member. */
 const ATTEMPTS = 3;
 const REPEATED = retry(handleWhen(isUnanswered), { maxAttempts: ATTEMPTS });
@@ -90,17 +79,18 @@ function requireLeader(call: Call): Call {
 }
 
 /** Returns the options of the client library. */
-export function clientOptions({
-  urls,
-  nearest,
-  certificates,
-  serverName,
-}: Omit<EtcdOptions, 'prefix' | 'log'>): IOptions {
-  const members = new Members(urls, nearest);
+export function clientOptions(
+  { urls, nearest, certificates, serverName }: Omit<EtcdOptions, 'prefix' | 'log'>,
+  members = new Members(urls, nearest),
+): IOptions {
   return {
     hosts: urls,
     grpcOptions: {
-      ...KEEPALIVE,
+      'grpc.keepalive_time_ms': KEEPALIVE.everyMs,
+      // This has only two values, because each value needs a connection of its own.
+      get 'grpc.keepalive_timeout_ms'() {
+        return members.roundTripMs < DISTANT_MS ? KEEPALIVE.timeoutMs : KEEPALIVE.distantTimeoutMs;
+      },
       ...SIZES,
       callInvocationTransformer: requireLeader,
       ...(serverName && { 'grpc.ssl_target_name_override': serverName }),
@@ -114,7 +104,8 @@ export function clientOptions({
       global: retry(handleWhen(isUnsent), { maxAttempts: ATTEMPTS }),
       host: (url) => members.policyOf(url),
     },
-    defaultCallOptions: ({ isStream }) => (isStream ? {} : { deadline: Date.now() + CALL_MS }),
+    defaultCallOptions: ({ isStream }) =>
+      isStream ? {} : { deadline: Date.now() + distantTimeout(CALL_MS, members.roundTripMs) },
     ...(certificates && {
       credentials: {
         rootCertificate: certificates.authority,
@@ -125,31 +116,24 @@ export function clientOptions({
   };
 }
 
-/** Returns the deadline of a call. Each attempt gets the whole time. */
-function within(ms: number): { deadline: number } {
-  return {
-    get deadline() {
-      return Date.now() + ms;
-    },
-  };
-}
-
 export class EtcdStore implements Store {
   readonly #client: Etcd3;
+  readonly #members: Members;
   readonly #keys: Namespace;
   readonly #options: EtcdOptions;
   /** Keeps the order of writes to one key. */
   readonly #writes = new KeyedLock();
   readonly #leases = new Set<EtcdLease>();
   readonly #watches = new Set<EtcdWatch>();
-  readonly #recovery = new Recovery(() => this.#keys.get('probe').options(within(PROBE_MS)).exec());
+  readonly #recovery = new Recovery((ms) => this.#keys.get('probe').options(this.#within(ms)).exec());
   /** The longer timeouts of reads that have timed out before, by the description of the read. */
   readonly #slowReads = new Map<string, number>();
   #isClosed = false;
 
   constructor(options: EtcdOptions) {
     this.#options = options;
-    this.#client = new Etcd3(clientOptions(options));
+    this.#members = new Members(options.urls, options.nearest);
+    this.#client = new Etcd3(clientOptions(options, this.#members));
     this.#keys = this.#client.namespace(options.prefix);
   }
 
@@ -214,7 +198,7 @@ export class EtcdStore implements Store {
     const { header } = await this.#call('write several keys', () =>
       always
         .then(...changes)
-        .options(within(SHORT_CALL_MS))
+        .options(this.#within(SHORT_CALL_MS))
         .commit(),
     );
     return Number(header.revision);
@@ -255,6 +239,10 @@ export class EtcdStore implements Store {
 
   get isConnected(): boolean {
     return !this.#recovery.isWaiting && [...this.#watches].some((watch) => watch.isConnected);
+  }
+
+  get roundTripMs(): number {
+    return this.#members.roundTripMs;
   }
 
   async probe(): Promise<void> {
@@ -308,6 +296,16 @@ export class EtcdStore implements Store {
     return { entries, revision };
   }
 
+  /** Returns the deadline of a call. Each attempt gets the whole time. */
+  #within(lanMs: number): { deadline: number } {
+    const ms = distantTimeout(lanMs, this.roundTripMs);
+    return {
+      get deadline() {
+        return Date.now() + ms;
+      },
+    };
+  }
+
   #write<T>(key: string, write: () => Promise<T>): Promise<T> {
     return this.#writes.run(key, () => this.#call(`write ${key}`, write));
   }
@@ -325,7 +323,7 @@ export class EtcdStore implements Store {
     return this.#call(what, async () => {
       const [ms, start] = [this.#slowReads.get(what) ?? CALL_MS, monotonicClock.now()];
       try {
-        const answer = await REPEATED.execute(() => request(within(ms)));
+        const answer = await REPEATED.execute(() => request(this.#within(ms)));
         if (monotonicClock.now() - start < SHORT_CALL_MS) this.#slowReads.delete(what);
         return answer;
       } catch (error) {
@@ -338,76 +336,11 @@ export class EtcdStore implements Store {
 
   async #call<T>(what: string, request: () => Promise<T>): Promise<T> {
     try {
-      await this.#recovery.wait(RECOVERY_MS);
+      await this.#recovery.wait(distantTimeout(RECOVERY_MS, this.roundTripMs));
       return await request();
     } catch (error) {
       if (isUnanswered(error)) this.#recovery.start(error);
       throw storeError(what, this.#options.urls, error);
-    }
-  }
-}
-
-/** The time until which a member gets no requests, and the length of that pause, which doubles with each failure. */
-interface Pause {
-  until: number;
-  ms: number;
-}
-
-/**
- * Selects the member of etcd for each request. A member that fails gets no requests for some time, unless all have
- * failed. This replaces the client's own circuit breaker, which uses wall time and stays open if the clock is set back.
- */
-export class Members {
-  /** A number that changes while requests fail, so that they use a new connection. */
-  connection = 0;
-  readonly #pauses: Map<string, Pause>;
-  readonly #nearest: string | undefined;
-
-  /** Takes the URLs of all members. The member at `nearest` gets all requests as long as it answers. */
-  constructor(urls: readonly string[], nearest?: string) {
-    this.#nearest = nearest;
-    this.#pauses = new Map(urls.map((url) => [url, { until: 0, ms: 0 }]));
-  }
-
-  /**
-   * Returns the policy (of the library cockatiel) that wraps each request to one member. When it throws BrokenCircuitError,
-   * the client tries another member.
-   */
-  policyOf(url: string): IPolicy {
-    const { onSuccess, onFailure } = noop;
-    return {
-      _altReturn: undefined as never,
-      onSuccess,
-      onFailure,
-      execute: (task) => this.#execute(url, task),
-    };
-  }
-
-  /**
-   * Runs a request on the member at `url`, or refuses it so that the client tries another member. It refuses while this
-   * member is paused and another is not, and while another member is on this host and not paused. A failure pauses the
-   * member.
-   */
-  async #execute<T>(url: string, task: (context: IDefaultPolicyContext) => PromiseLike<T> | T): Promise<T> {
-    const pause = this.#pauses.get(url)!;
-    const now = monotonicClock.now();
-    const hasOther = [...this.#pauses.values()].some(({ until }) => until <= now);
-    if (pause.until > now && hasOther) throw new BrokenCircuitError(`${url} has failed before`);
-    const nearest = this.#nearest === undefined ? undefined : this.#pauses.get(this.#nearest);
-    if (nearest !== undefined && nearest !== pause && nearest.until <= now)
-      throw new BrokenCircuitError(`${this.#nearest} is nearer than ${url}`);
-    try {
-      const result = await task({ signal: new AbortController().signal });
-      pause.ms = pause.until = 0;
-      return result;
-    } catch (error) {
-      if (isRecoverableError(error as Error) || isFromLearner(error)) {
-        if (monotonicClock.now() - this.connection >= CONNECT_MS) this.connection = monotonicClock.now();
-        const longest = url === this.#nearest ? MIN_PAUSE_MS : MAX_PAUSE_MS;
-        pause.ms = Math.min(Math.max(2 * pause.ms, MIN_PAUSE_MS), longest);
-        pause.until = monotonicClock.now() + pause.ms;
-      }
-      throw error;
     }
   }
 }

@@ -156,3 +156,16 @@ test('a watch that has missed entries gets them, although together they are larg
   store.watch('large/', onEvent, first);
   await until('the watch has all entries', () => keys.size === 24);
 });
+
+test('a watch gets what it has missed in an outage, although etcd is 600 ms away afterwards', async (t) => {
+  const store = open(t, '/distant/');
+  let events = '';
+  store.watch('', (event) => (events += JSON.stringify(event)));
+  await until('the watch is accepted', () => store.isConnected === true);
+  t.after(() => (server.roundTripMs = 0));
+  server.maxBytes = 0;
+  await assert.rejects(store.probe());
+  await direct.put('/distant/permission').value('"withdrawn"');
+  [server.maxBytes, server.roundTripMs] = [Infinity, 600];
+  await until('the change arrives', () => events.includes('withdrawn'));
+});

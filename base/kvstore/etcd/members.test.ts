@@ -7,7 +7,8 @@ import {
   type IOptions,
 } from 'etcd3';
 import { monotonicClock } from '../../core/index.ts';
-import { clientOptions, Members } from './etcd-store.ts';
+import { clientOptions } from './etcd-store.ts';
+import { Members } from './members.ts';
 
 /** Returns the members that accept a request. */
 async function accepting(members: Members, urls: readonly string[]): Promise<string> {
@@ -129,4 +130,22 @@ test('the client uses the certificates and the server name that it is given, and
     [['grpc.ssl_target_name_override', 'etcd']],
   ]);
   assert.deepEqual(tlsOf(clientOptions({ urls: ['a'] })), [undefined, []]);
+});
+
+test('the round trip is that of the slowest member in use, whatever a stream or one slow request takes', async (t) => {
+  let now = 0;
+  t.mock.method(monotonicClock, 'now', () => now);
+  const members = new Members(['near', 'far'], 'near');
+  const answer = (url: string, ms: number, result: object = { header: {} }): Promise<unknown> =>
+    members.policyOf(url).execute(() => ((now += ms), result));
+  await answer('near', 2);
+  await answer('near', 900);
+  await answer('near', 0, {});
+  assert.equal(members.roundTripMs, 2);
+  await failAt(members, 'near');
+  await answer('far', 600);
+  assert.equal(members.roundTripMs, 600);
+  assert.equal(clientOptions({ urls: [] }, members).grpcOptions?.['grpc.keepalive_timeout_ms'], 8_000);
+  await answer('near', 3);
+  assert.equal(members.roundTripMs, 2);
 });

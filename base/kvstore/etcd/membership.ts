@@ -39,7 +39,8 @@ export interface EtcdAlarms {
   revision: number;
 }
 
-const STATE_MS = 1_000;
+/** The time for a member's state. It includes a new TLS connection to a host that may be distant. */
+const STATE_MS = 6_000;
 /** Timeout for rewriting a database of 2 GB. */
 const REWRITE_MS = 120_000;
 

@@ -7,17 +7,22 @@
 import { Changes } from '../../core/index.ts';
 
 const PROBE_MS = 250;
+/**
+ * The timeout of a probe. It starts short, to pass over a failed member quickly. It doubles with each failure, because
+ * etcd may be further away than any answer has shown yet.
+ */
+const [FIRST_TIMEOUT_MS, MAX_TIMEOUT_MS] = [300, 3_000];
 
 export class Recovery {
-  readonly #probe: () => Promise<unknown>;
+  readonly #probe: (timeoutMs: number) => Promise<unknown>;
   readonly #changes = new Changes();
   /** Why the last request has failed; undefined if it has not. */
   #reason: unknown;
   #timer: NodeJS.Timeout | undefined;
   #isClosed = false;
 
-  /** Takes a `probe` that sends a small request, and rejects soon if there is no answer. */
-  constructor(probe: () => Promise<unknown>) {
+  /** Takes a `probe` that sends a small request, and rejects if there is no answer in time. */
+  constructor(probe: (timeoutMs: number) => Promise<unknown>) {
     this.#probe = probe;
   }
 
@@ -36,7 +41,7 @@ export class Recovery {
   start(reason: unknown): void {
     const isRunning = this.#reason !== undefined;
     this.#reason = reason;
-    if (!isRunning) this.#scheduleProbe();
+    if (!isRunning) this.#scheduleProbe(FIRST_TIMEOUT_MS);
   }
 
   close(): void {
@@ -44,18 +49,18 @@ export class Recovery {
     clearTimeout(this.#timer);
   }
 
-  #scheduleProbe(): void {
+  #scheduleProbe(timeoutMs: number): void {
     if (this.#isClosed) return;
-    this.#timer = setTimeout(() => void this.#sendProbe(), PROBE_MS * (0.5 + Math.random())).unref();
+    this.#timer = setTimeout(() => void this.#sendProbe(timeoutMs), PROBE_MS * (0.5 + Math.random())).unref();
   }
 
-  async #sendProbe(): Promise<void> {
+  async #sendProbe(timeoutMs: number): Promise<void> {
     try {
-      await this.#probe();
+      await this.#probe(timeoutMs);
       this.#reason = undefined;
       this.#changes.notify();
     } catch {
-      this.#scheduleProbe();
+      this.#scheduleProbe(Math.min(2 * timeoutMs, MAX_TIMEOUT_MS));
     }
   }
 }

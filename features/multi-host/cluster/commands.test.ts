@@ -22,6 +22,7 @@ for (const force of [false, true])
       membershipHooks: { guards: [] },
       services: { list: () => [] },
       cluster: {
+        store: {},
         nodes: {
           requireUnique: () => Promise.reject(new UserError('NODE_IS_COPY', 'another host has this id')),
           resume: () => {},

@@ -11,6 +11,7 @@ import {
   type api,
   cidrContains,
   describeError,
+  distantTimeout,
   HostError,
   type Log,
   parseCidr,
@@ -271,7 +272,13 @@ export class ClusterCommands {
       if (!force) for (const guard of this.#parts.membershipHooks.guards) guard.checkLeave();
       managed.isLeaving = true;
       try {
-        if (force) await Promise.race([this.#removeHost(force), sleep(LEAVE_MS, undefined, { ref: false })]);
+        if (force)
+          await Promise.race([
+            this.#removeHost(force),
+            sleep(distantTimeout(LEAVE_MS, this.#parts.cluster?.store.roundTripMs), undefined, {
+              ref: false,
+            }),
+          ]);
         else await this.#removeHost(force);
       } catch (error) {
         managed.isLeaving = false;

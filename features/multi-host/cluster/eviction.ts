@@ -6,7 +6,7 @@
  * what is still free.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { api, Log } from '../../../base/core/index.ts';
+import { type api, distantTimeout, type Log } from '../../../base/core/index.ts';
 import type { Environment } from '../../../base/feature/index.ts';
 import type { Store, Watch } from '../../../base/kvstore/index.ts';
 import {
@@ -57,7 +57,10 @@ interface Sources {
  */
 export async function wasEvicted({ config }: Environment, shared: Store): Promise<boolean> {
   const answer = isEvicted(shared, config.nodeName).catch(() => false);
-  return Promise.race([answer, sleep(EVICTION_MS, false, { ref: false })]);
+  return Promise.race([
+    answer,
+    sleep(distantTimeout(EVICTION_MS, shared.roundTripMs), false, { ref: false }),
+  ]);
 }
 
 /** Calls `onEvicted` when another host evicts this one, and again until it succeeds. */

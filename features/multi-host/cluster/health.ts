@@ -77,7 +77,7 @@ function healthStatus(parts: Sources): api.Component {
   return { state: 'ok', message: `${count} of ${all.length} other hosts answer${others}` };
 }
 
-/** Checks the TCP ports of all hosts now, which takes up to two seconds. */
+/** Checks the TCP ports of all hosts now, which takes up to two seconds on a LAN. */
 export async function clusterHealth(parts: Sources): Promise<api.ClusterHealth> {
   const all = hostFindings(parts);
   const situation = healthSituation(parts, all);
@@ -89,7 +89,7 @@ async function hostHealth(parts: Sources, findings: Findings, situation: Situati
   const { name, address, state, latencyMs, pathMtu, expectedMtu, tunnelPort } = findings;
   const tcp = await Promise.all(
     tcpPorts(parts, address).map(async ([port, purpose]): Promise<api.HostPort> => {
-      return { port, protocol: 'TCP', purpose, state: await probePort(address, port) };
+      return { port, protocol: 'TCP', purpose, state: await probePort(address, port, latencyMs) };
     }),
   );
   const isUp = tcp.some((port) => port.state !== 'blocked');

@@ -6,7 +6,7 @@
  * host's local state, and from its old member of etcd if that still answers. On the other hosts, `requireCurrent`
  * detects that they were left behind in the old cluster.
  */
-import { type api, HostError, UserError } from '../../../base/core/index.ts';
+import { type api, distantTimeout, HostError, UserError } from '../../../base/core/index.ts';
 import type { Store } from '../../../base/kvstore/index.ts';
 import {
   type Cluster,
@@ -52,7 +52,10 @@ const HOSTS_PER_CHECK = 3;
  */
 export async function requireLost({ cluster, hosts, managed }: Sources): Promise<void> {
   const pair = managed.ownPair();
-  const isConnected = withRetries(() => cluster!.store.probe(), ELECTION_MS).then(
+  const isConnected = withRetries(
+    () => cluster!.store.probe(),
+    distantTimeout(ELECTION_MS, cluster!.store.roundTripMs),
+  ).then(
     () => true,
     () => false,
   );

@@ -3,7 +3,7 @@
  * fallback to VXLAN. `kvstore` shows whether this host's own store and the cluster's etcd work, and what to do if not.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { type api, describeError, errorParts } from '../../../base/core/index.ts';
+import { type api, describeError, distantTimeout, errorParts } from '../../../base/core/index.ts';
 import type { Store } from '../../../base/kvstore/index.ts';
 import { type Cluster, type ManagedCluster, validityProblem } from '../../../cluster/index.ts';
 import type { Datapath } from '../../../network/datapath/index.ts';
@@ -75,7 +75,7 @@ async function kvstore(parts: Sources, problemsOf: () => string[]): Promise<api.
   if (cluster === undefined) return { state: 'ok', message: 'embedded, this host only' };
   const hosts = `${cluster.nodes.list().length} hosts in cluster ${cluster.name}`;
   try {
-    const isLate = sleep(PING_MS, true as const, { ref: false });
+    const isLate = sleep(distantTimeout(PING_MS, cluster.store.roundTripMs), true as const, { ref: false });
     const answers = await Promise.race([
       Promise.all([cluster.slices.problems(), cluster.store.probe()]),
       isLate,

@@ -1,7 +1,7 @@
 /**
  * Starts the background tasks that keep this host in step with the other hosts of its cluster, through etcd (the
  * "shared store"). They publish this host's addresses, containers and networks, and apply the policy and what the other
- * hosts publish. This file also provides their part of `weir status`, including two "comparisons", which are checks
+ * hosts publish. This file also provides their part of `weir status`, including "comparisons", which are checks
  * with a repair step: for a missed change of the policy, and for a full etcd.
  *
  * A task with `inputs` skips most runs while those values stay the same. A task with `isVital` makes the status a
@@ -11,6 +11,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import {
   backgroundTasks,
   type Comparison,
+  distantTimeout,
   type Log,
   type Subsystem,
   type Task,
@@ -42,6 +43,7 @@ import type { Encryption } from '../encryption/encryption.ts';
 import type { ClusterHosts } from '../hosts.ts';
 import type { MembershipHooks } from './commands.ts';
 import { evictionHandler, followEviction, forgetEviction, wasEvicted, withEviction } from './eviction.ts';
+import { compareHosts } from './hosts-behind.ts';
 import { openManagedCluster } from './managed.ts';
 import { multiHostOptions } from './multi-host-options.ts';
 import { clusterChecks } from './status.ts';
@@ -107,7 +109,8 @@ export function openClusterSync(environment: Environment, parts: Sources): Subsy
     comparisons: [
       parts.managed.comparison,
       comparePolicy(policy, store),
-      compareAlarms(openEtcd, () => etcdOperator(parts.managed)),
+      compareAlarms(openEtcd, () => etcdOperator(parts.managed), store),
+      compareHosts({ cluster, hosts }, policy),
     ],
     restore: () => void policy.share(store),
     serve: async () => {
@@ -255,17 +258,23 @@ function syncTasks(parts: Sources, { nodes }: Cluster, changes: () => number): T
 /** Who runs etcd: this host among others, only other hosts of the cluster, or the user. */
 export type EtcdOperator = 'this host' | 'other hosts' | 'user';
 
-/** Resolves to undefined if `answer` rejects or takes more than a second. */
-function answerOrUndefined<T>(answer: Promise<T>): Promise<T | undefined> {
-  return Promise.race([answer.catch(() => undefined), sleep(ANSWER_MS, undefined, { ref: false })]);
+/** Resolves to undefined if `answer` rejects or is late. */
+function answerOrUndefined<T>(answer: Promise<T>, roundTripMs?: number): Promise<T | undefined> {
+  return Promise.race([
+    answer.catch(() => undefined),
+    sleep(distantTimeout(ANSWER_MS, roundTripMs), undefined, { ref: false }),
+  ]);
 }
 
 /** Finds a change of the policy that the watch has not delivered, and applies it. */
-export function comparePolicy(policy: PolicyRepository, store: Pick<Store, 'revisionOf'>): Comparison {
+export function comparePolicy(
+  policy: PolicyRepository,
+  store: Pick<Store, 'revisionOf' | 'roundTripMs'>,
+): Comparison {
   return {
     name: 'the policy with that of the cluster',
     differences: async () => {
-      const stored = await answerOrUndefined(store.revisionOf(POLICY_KEY));
+      const stored = await answerOrUndefined(store.revisionOf(POLICY_KEY), store.roundTripMs);
       if (stored === undefined || (await policy.hasFollowed(stored))) return [];
       return [
         `this host enforces revision ${policy.revision} of the policy, not the one in etcd (its revision ${stored}): remove the cause in the line \`policy\``,
@@ -282,13 +291,14 @@ export function comparePolicy(policy: PolicyRepository, store: Pick<Store, 'revi
 export function compareAlarms(
   open: () => Promise<Pick<EtcdMembership, 'alarms' | 'reclaim'>>,
   operator: () => EtcdOperator,
+  store: Pick<Store, 'roundTripMs'> = {},
 ): Comparison {
   /** The revision at which the database was found full. */
   let full: number | undefined;
   return {
     name: 'the alarms of etcd',
     differences: async () => {
-      const alarms = await answerOrUndefined((await open()).alarms());
+      const alarms = await answerOrUndefined((await open()).alarms(), store.roundTripMs);
       if (alarms === undefined) return [];
       const revision = full ?? alarms.revision;
       full = alarms.names.includes('NOSPACE') ? revision : undefined;

@@ -162,7 +162,7 @@ export class ChannelChecks {
 
   async #update(host: ProbedHost): Promise<void> {
     const before = host.state;
-    const state = await this.#check(host.address, PEER_CHANNEL_PORT);
+    const state = await this.#check(host.address, PEER_CHANNEL_PORT, host.reply?.latencyMs);
     if (host.state !== before) return;
     const [last, { reply }] = [this.#results.get(host), host];
     const isRepeated = last?.state === state;

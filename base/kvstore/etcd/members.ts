@@ -1,0 +1,95 @@
+/** Chooses the etcd server ("member") for each request, and measures how far away the members are. */
+import { BrokenCircuitError, type IDefaultPolicyContext, type IPolicy, noop } from 'cockatiel';
+import { isRecoverableError } from 'etcd3';
+import { distantTimeout, monotonicClock } from '../../core/index.ts';
+import { isFromLearner } from './failure.ts';
+
+/** The shortest and the longest time for which a member that has failed gets no requests. */
+const MIN_PAUSE_MS = 500;
+const MAX_PAUSE_MS = 30_000;
+/** The time that a connection has to open before it is replaced. TCP itself would repeat its SYN at growing intervals. */
+const CONNECT_MS = 2_000;
+/** A member's round trip is the shortest of this many requests, because the others may have been large or have waited. */
+const SAMPLES = 5;
+
+/** The time until which a member gets no requests, and the length of that pause, which doubles with each failure. */
+interface Pause {
+  until: number;
+  ms: number;
+}
+
+/**
+ * Selects the member of etcd for each request. A member that fails gets no requests for some time, unless all have
+ * failed. This replaces the client's own circuit breaker, which uses wall time and stays open if the clock is set back.
+ */
+export class Members {
+  /** A number that changes while requests fail, so that they use a new connection. */
+  connection = 0;
+  readonly #pauses: Map<string, Pause>;
+  /** The durations of the last answered requests, by member. */
+  readonly #durations = new Map<string, number[]>();
+  readonly #nearest: string | undefined;
+
+  /** Takes the URLs of all members. The member at `nearest` gets all requests as long as it answers. */
+  constructor(urls: readonly string[], nearest?: string) {
+    this.#nearest = nearest;
+    this.#pauses = new Map(urls.map((url) => [url, { until: 0, ms: 0 }]));
+  }
+
+  /** The round trip to the slowest member that may get the next request. It is 0 until one has answered. */
+  get roundTripMs(): number {
+    const usesNearest = this.#pauses.get(this.#nearest ?? '')?.ms === 0;
+    const used = [...this.#durations].filter(([url]) => !usesNearest || url === this.#nearest);
+    return Math.max(0, ...used.map(([, durations]) => Math.min(...durations)));
+  }
+
+  /**
+   * Returns the policy (of the library cockatiel) that wraps each request to one member. When it throws BrokenCircuitError,
+   * the client tries another member.
+   */
+  policyOf(url: string): IPolicy {
+    const { onSuccess, onFailure } = noop;
+    return {
+      _altReturn: undefined as never,
+      onSuccess,
+      onFailure,
+      execute: (task) => this.#execute(url, task),
+    };
+  }
+
+  /**
+   * Runs a request on the member at `url`, or refuses it so that the client tries another member. It refuses while this
+   * member is paused and another is not, and while another member is on this host and not paused. A failure pauses the
+   * member.
+   */
+  async #execute<T>(url: string, task: (context: IDefaultPolicyContext) => PromiseLike<T> | T): Promise<T> {
+    const pause = this.#pauses.get(url)!;
+    const now = monotonicClock.now();
+    const hasOther = [...this.#pauses.values()].some(({ until }) => until <= now);
+    if (pause.until > now && hasOther) throw new BrokenCircuitError(`${url} has failed before`);
+    const nearest = this.#nearest === undefined ? undefined : this.#pauses.get(this.#nearest);
+    if (nearest !== undefined && nearest !== pause && nearest.until <= now)
+      throw new BrokenCircuitError(`${this.#nearest} is nearer than ${url}`);
+    try {
+      const result = await task({ signal: new AbortController().signal });
+      pause.ms = pause.until = 0;
+      this.#measure(url, result, monotonicClock.now() - now);
+      return result;
+    } catch (error) {
+      if (isRecoverableError(error as Error) || isFromLearner(error)) {
+        if (monotonicClock.now() - this.connection >= distantTimeout(CONNECT_MS, this.roundTripMs))
+          this.connection = monotonicClock.now();
+        const longest = url === this.#nearest ? MIN_PAUSE_MS : MAX_PAUSE_MS;
+        pause.ms = Math.min(Math.max(2 * pause.ms, MIN_PAUSE_MS), longest);
+        pause.until = monotonicClock.now() + pause.ms;
+      }
+      throw error;
+    }
+  }
+
+  #measure(url: string, result: unknown, ms: number): void {
+    // Only an answer has a header. A task that opens a stream returns before it has sent anything.
+    if (result instanceof Object && 'header' in result)
+      this.#durations.set(url, [...(this.#durations.get(url) ?? []), ms].slice(-SAMPLES));
+  }
+}
