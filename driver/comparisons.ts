@@ -1,6 +1,7 @@
 /**
  * Lets `weir status` report what a user has configured on a running Docker container, but is not in force: policy rules
- * in its labels, ports of `-p`, and interface names. Each function returns a `Comparison`, a check that lists such
+ * in its labels, ports of `-p`, interface names, and its restart policy.
+ * Each function returns a `Comparison`, a check that lists such
  * differences and may have a repair. The configuration comes from Docker's files, which cost far less to read than its
  * API.
  *
@@ -67,6 +68,23 @@ export function compareInterfaceNames({ files, networks }: DockerSources): Compa
           `container ${name} has no interface ${interfaceName}, because Docker names those of weir eth0, eth1 and so on: remove its interface_name`,
       );
   return { name: "the interfaces of Docker's containers", differences: () => files.running().flatMap(lines) };
+}
+
+/** Matches Docker's errors about the network of a container that starts. */
+const NETWORK_ERROR = /network|endpoint|plugin|ipam|address/i;
+
+/**
+ * Reports containers on weir's networks that stay down despite their restart policy. dockerd does not try again after a
+ * start has failed, for example because the agent was not running.
+ */
+export function compareRestarts({ files, networks }: { files: Pick<DockerFiles, 'failedRestarts'>; networks: Pick<Networks, 'find'> }): Comparison {
+  const differences = (): string[] =>
+    files
+      .failedRestarts()
+      .filter((file) => [...file.networks.values()].some(({ id }) => networks.find(id) !== undefined))
+      .filter(({ restartError }) => NETWORK_ERROR.test(restartError))
+      .map(({ name, restartError }) => `container ${name} is down, because Docker could not restart it (${restartError}): run docker start ${name}, or remove it`);
+  return { name: "the restarts of Docker's containers", differences };
 }
 
 /** Reports ports of `-p` and `-P` that weir has not published. That breaks traffic, so it is a failure (`isVital`). */

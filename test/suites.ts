@@ -304,7 +304,7 @@ const LONG_LAB: Omit<Suite, 'part' | 'folder'>[] = [
   },
   {
     name: 'shapes of stacks',
-    files: 'adopt-shapes',
+    files: 'adopt-restarts adopt-shapes',
     peers: 'compose dockerd-28',
     concerns: 'features/adopt features/suggest/cli',
   },

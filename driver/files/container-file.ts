@@ -31,6 +31,8 @@ export interface ContainerFile {
   exposed: string[];
   /** Whether its process has ended, which dockerd does not store until the container has left its networks. */
   hasEnded: boolean;
+  /** Why it could not start again; empty if it runs, has never run, or has not tried. */
+  restartError: string;
   /** Whether it has a HEALTHCHECK. */
   isChecked: boolean;
   /** Wall time in milliseconds at which the container stopped last; a time long ago if it has never run. */
@@ -63,7 +65,8 @@ interface Content {
   ImageManifest?: { digest?: string } | null;
   Driver: string;
   /** `Pid` is 0 if the container is created, stopped, or waiting for a restart. */
-  State: { Pid: number; FinishedAt: string; Health?: object | null };
+  State: { Pid: number; FinishedAt: string; Health?: object | null; Error?: string };
+  HasBeenStartedBefore?: boolean;
   Config: {
     Hostname?: string;
     Domainname?: string;
@@ -92,6 +95,7 @@ interface NetworkContent {
 
 interface HostConfig {
   Dns?: string[] | null;
+  RestartPolicy?: { Name?: string };
   VolumesFrom?: string[] | null;
   PortBindings?: Record<string, { HostPort?: string }[] | null> | null;
   PublishAllPorts?: boolean;
@@ -120,6 +124,7 @@ export function readContainerFile(folder: string, id: string): ContainerFile {
     pid: content.State.Pid,
     exposed: Object.keys(content.Config.ExposedPorts ?? {}),
     hasEnded: content.State.Pid !== 0 && !existsSync(`/proc/${content.State.Pid}`),
+    restartError: parseRestartError(content),
     isChecked: (content.State.Health ?? null) !== null,
     finishedAt: Date.parse(content.State.FinishedAt),
     sandbox: content.NetworkSettings.SandboxID ?? '',
@@ -153,6 +158,10 @@ export function readPorts(folder: string, { id, exposed }: ContainerFile): Wante
       return Number(port) > 0 ? { protocol, port: Number(port), hostPort, hostPortEnd } : [];
     });
   });
+}
+
+function parseRestartError({ State, HasBeenStartedBefore }: Content): string {
+  return State.Pid === 0 && HasBeenStartedBefore === true ? (State.Error ?? '') : '';
 }
 
 function toContainerNetwork(content: NetworkContent | null): ContainerNetwork {

@@ -14,7 +14,7 @@ import type { Container, WantedPort } from '../../network/endpoint/index.ts';
 import { isPolicyKey, type ProxyVariable } from '../../policy/index.ts';
 import { NO_NETWORKS } from '../client/docker-client.ts';
 import type { OwnLabels } from '../labels/own-labels.ts';
-import { containerFile, type ContainerFile, readContainerFile, readPorts } from './container-file.ts';
+import { containerFile, type ContainerFile, readContainerFile, readHostConfig, readPorts } from './container-file.ts';
 import { ContainerList } from './container-list.ts';
 import { DnsServers } from './dns-servers.ts';
 import type { DockerFolder, DockerFolderSource } from './docker-folder.ts';
@@ -122,6 +122,13 @@ export class DockerFiles {
   /** Returns the running containers; none if the files cannot be read. */
   running(): ContainerFile[] {
     return this.#all().filter(({ isRunning }) => isRunning);
+  }
+
+  /** Returns the containers that have a restart policy, but are down because a start has failed. */
+  failedRestarts(): ContainerFile[] {
+    const policyOf = (id: string): string =>
+      readHostConfig(this.#options.folder()?.path ?? '', id).RestartPolicy?.Name || 'no';
+    return this.#all().filter(({ id, restartError }) => restartError !== '' && policyOf(id) !== 'no');
   }
 
   /** Returns the ports that a container is configured to publish. */

@@ -24,6 +24,8 @@ interface ContainerOptions {
   /** Process ID of a running container. */
   pid?: number;
   sandbox?: string;
+  /** Why it could not start again. */
+  error?: string;
 }
 
 /** Returns a container ID of 64 digits that is derived from `name`. */
@@ -58,7 +60,8 @@ export class FakeDockerFolder implements DockerFolder {
       Image: image,
       ImageManifest: options.manifest === undefined ? null : { digest: options.manifest },
       Driver: storage,
-      State: { Pid: isRunning ? pid : 0, FinishedAt: new Date(finishedAt).toISOString() },
+      State: { Pid: isRunning ? pid : 0, FinishedAt: new Date(finishedAt).toISOString(), Error: options.error },
+      HasBeenStartedBefore: finishedAt > 0,
       Config: { Labels: labels },
       NetworkSettings: { SandboxID: sandbox, Networks: networks },
     });

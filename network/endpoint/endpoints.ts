@@ -56,6 +56,8 @@ export interface EndpointsOptions extends Pick<SandboxOptions, 'allowIn' | 'addr
   identities: IdentitySource;
   filter: LabelFilter;
   routing: SandboxRouting;
+  /** Whether the network namespace of a sandbox still exists. Default: it does. */
+  hasNamespace?: (sandbox: string) => boolean;
   meshRanges?: () => readonly string[];
   /** Monotonic milliseconds. */
   now: () => number;
@@ -380,11 +382,14 @@ export class Endpoints {
 
   /**
    * Removes an endpoint with this address that no container uses. Docker reuses an address only after it was released,
-   * so such an endpoint is left from a call that failed.
+   * so such an endpoint is left from a call that failed, or from a crash: at its start, dockerd deletes the namespaces
+   * of dead containers and releases their addresses, but does not call a driver that it has not loaded yet.
    */
   async #removeUnused(address: string): Promise<void> {
     const other = this.#table.withAddress(address);
-    if (other === undefined || other.state === 'joined' || this.#calls.isBusy(other.key)) return;
+    if (other === undefined) return;
+    const isDead = other.sandbox !== undefined && this.#options.hasNamespace?.(other.sandbox) === false;
+    if (!isDead && (other.state === 'joined' || this.#calls.isBusy(other.key))) return;
     await this.#steps.attempt('remove an unused endpoint', () => this.remove(other.key));
   }
 

@@ -50,3 +50,4 @@ export { requestedSpec } from './requested-spec.ts';
 export { DOCKER_RUNTIME } from './requests.ts';
 export { ExpectedNetworks } from './runtime-networks.ts';
 export { requireMeshSubnets } from './mesh-subnets.ts';
+export { isMountedNamespace } from './mounted-namespace.ts';

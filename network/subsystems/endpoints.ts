@@ -14,7 +14,7 @@ import {
   endpointsStatus,
   guestLabels,
   withoutTasks,
-  withSourceLabel,
+  isMountedNamespace, withSourceLabel,
 } from '../endpoint/index.ts';
 import { extensionsSubsystem, wrapped, wrappedBy } from '../extensions.ts';
 import { datapathSubsystem } from './datapath.ts';
@@ -65,6 +65,7 @@ export const endpointsSubsystem = defineSubsystem({
       filter: LabelFilter.parse(config.labels),
       runtime,
       routing: new SandboxRoutes((sandbox) => runtime.namespaceOf(sandbox), datapath.localSegments),
+      hasNamespace: (sandbox) => isMountedNamespace(runtime.namespaceOf(sandbox)),
       meshRanges: () => inputs.meshPrefixes.foreign.map(({ cidr }) => cidr),
       // When a container joins, these steps run in order: its label `weir.sources` is applied, the wrappers of features
       // run, the rules in its labels are checked, and it is added to its services.
