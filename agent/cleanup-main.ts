@@ -1,16 +1,18 @@
 /**
  * Entry point of `weir cleanup`, which removes from a host everything that weir has created there. This file reads the
- * options, prints each change and sets the exit code; cleanup.ts does the removal. The agent must be stopped for this,
- * so the command does not use the agent's API.
+ * options, prints each change and sets the exit code; cleanup.ts does the removal.
  */
 import { describeError, UserError } from '../base/core/index.ts';
 import { cleanUp } from './cleanup.ts';
 import { type HelpHeading, loadConfig } from './config/config.ts';
 
 const FIREWALL_ONLY = '--firewall-only';
+const CHECK = '--check';
 const EFFECT = `Removes everything that weir created on this host, and prints each change. Stop the agent first.
 It disconnects all containers from weir's networks, and removes these from Docker.
+It refuses while Compose projects use them, unless WEIR_FORCE_REMOVAL=1 is set.
 
+With ${CHECK}, it only looks for such projects, and changes nothing. The agent may run.
 With ${FIREWALL_ONLY}, it only lifts the host firewall and the block lists until the agent starts.`;
 
 const HEADING: HelpHeading = { name: 'weir cleanup', description: EFFECT };
@@ -22,15 +24,16 @@ async function run(argv: string[]): Promise<unknown[]> {
     process.stdout.write(`${line}\n`);
     hasPrinted = true;
   };
-  const options = argv.filter((word) => word !== FIREWALL_ONLY);
+  const options = argv.filter((word) => word !== FIREWALL_ONLY && word !== CHECK);
   const loaded = loadConfig(options, undefined, HEADING);
   if ('help' in loaded) {
     print(loaded.help);
     return [];
   }
   const firewallOnly = argv.includes(FIREWALL_ONLY);
-  const errors = await cleanUp(loaded.config, { firewallOnly, print });
-  if (!hasPrinted && errors.length === 0)
+  const [checkOnly, isForced] = [argv.includes(CHECK), process.env['WEIR_FORCE_REMOVAL'] === '1'];
+  const errors = await cleanUp(loaded.config, { firewallOnly, checkOnly, isForced, print });
+  if (!checkOnly && !hasPrinted && errors.length === 0)
     print(firewallOnly ? 'no host firewall and no block list is in force' : 'nothing to remove');
   return errors;
 }

@@ -8,6 +8,7 @@ import { basename, join } from 'node:path';
 import { HostError, isListening } from '../base/core/index.ts';
 import { apiSocket } from '../base/feature/index.ts';
 import { lockFolder } from '../base/kernel/index.ts';
+import { requireNoStacks } from '../features/adopt/feature.ts';
 import { blockFeature } from '../features/block/feature.ts';
 import { firewallFeature } from '../features/firewall/feature.ts';
 import { USER_SOCKET } from './api/user-socket.ts';
@@ -21,6 +22,10 @@ const NOT_REMOVABLE = new Set(['ENOTEMPTY', 'EEXIST', 'EBUSY']);
 export interface CleanUpOptions {
   /** Only turns off the host firewall and the block lists. They apply again when the agent starts. */
   firewallOnly: boolean;
+  /** Only checks that no Compose project needs weir. The agent may run. */
+  checkOnly: boolean;
+  /** Skips that check. */
+  isForced: boolean;
   /** Gets one line for each change. */
   print: (line: string) => void;
 }
@@ -28,12 +33,19 @@ export interface CleanUpOptions {
 /**
  * Runs the clean-up of each feature, and resolves to their errors. One failure does not stop the other features, but weir's
  * state and run files then stay for another attempt. Throws HostError AGENT_RUNNING if an agent listens on the API socket
- * or uses the datapath.
+ * or uses the datapath, and STACKS_ON_WEIR if Compose projects need weir.
  */
 export async function cleanUp(config: AgentConfig, options: CleanUpOptions): Promise<unknown[]> {
+  const isGuarded = !options.firewallOnly && !options.isForced;
+  // Moving a stack back needs the agent, so the user learns of it before being told to stop the agent.
+  if (await isListening(apiSocket(config))) {
+    if (isGuarded) await requireNoStacks(config, true);
+    if (options.checkOnly) return [];
+  }
   const lock = await excludeAgents(config);
   try {
-    return await removeAll(config, options);
+    if (isGuarded) await requireNoStacks(config, false);
+    return options.checkOnly ? [] : await removeAll(config, options);
   } finally {
     lock?.[Symbol.dispose]();
   }

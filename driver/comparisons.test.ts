@@ -7,7 +7,11 @@ import { DockerFiles } from './files/index.ts';
 
 test('status names a container that its restart policy could not bring back on a weir network', async (context) => {
   const folder = new FakeDockerFolder(context);
-  const failed = { finishedAt: 1, error: 'plugin "weir" not found', networks: { app: { NetworkID: 'ours' } } };
+  const failed = {
+    finishedAt: 1,
+    error: 'plugin "weir" not found',
+    networks: { app: { NetworkID: 'ours' } },
+  };
   const cases = {
     web: {},
     job: {},
@@ -19,7 +23,9 @@ test('status names a container that its restart policy could not bring back on a
   };
   for (const [name, differences] of Object.entries(cases)) {
     folder.container(name, { ...failed, ...differences });
-    folder.write(`containers/${idOf(name)}/hostconfig.json`, { RestartPolicy: { Name: name === 'job' ? 'no' : 'always' } });
+    folder.write(`containers/${idOf(name)}/hostconfig.json`, {
+      RestartPolicy: { Name: name === 'job' ? 'no' : 'always' },
+    });
   }
   const files = new DockerFiles({ folder: () => folder, labels: { of: () => assert.fail() } });
   const networks = { find: (id: string) => (id === 'ours' ? ({ id } as Network) : undefined) };

@@ -77,13 +77,22 @@ const NETWORK_ERROR = /network|endpoint|plugin|ipam|address/i;
  * Reports containers on weir's networks that stay down despite their restart policy. dockerd does not try again after a
  * start has failed, for example because the agent was not running.
  */
-export function compareRestarts({ files, networks }: { files: Pick<DockerFiles, 'failedRestarts'>; networks: Pick<Networks, 'find'> }): Comparison {
+export function compareRestarts({
+  files,
+  networks,
+}: {
+  files: Pick<DockerFiles, 'failedRestarts'>;
+  networks: Pick<Networks, 'find'>;
+}): Comparison {
   const differences = (): string[] =>
     files
       .failedRestarts()
       .filter((file) => [...file.networks.values()].some(({ id }) => networks.find(id) !== undefined))
       .filter(({ restartError }) => NETWORK_ERROR.test(restartError))
-      .map(({ name, restartError }) => `container ${name} is down, because Docker could not restart it (${restartError}): run docker start ${name}, or remove it`);
+      .map(
+        ({ name, restartError }) =>
+          `container ${name} is down, because Docker could not restart it (${restartError}): run docker start ${name}, or remove it`,
+      );
   return { name: "the restarts of Docker's containers", differences };
 }
 

@@ -30,3 +30,4 @@ export { DockerRuntime } from './runtime.ts';
 export { dockerStatus } from './status.ts';
 export { NetworkCommands, driverName } from './network-routes.ts';
 export { unprotected } from './subsystems/client.ts';
+export { dependentProjects } from './dependent-projects.ts';

@@ -19,7 +19,7 @@ import { listenForDocker } from './plugin/plugin-socket.ts';
 import type { DockerConfig } from './settings.ts';
 
 /** Time for each answer of dockerd, which systemd may start for the first request. */
-const ANSWER_MS = 120_000;
+export const ANSWER_MS = 120_000;
 /** Errors of a connection to a dockerd that does not run. */
 const NOT_RUNNING = new Set(['ENOENT', 'ECONNREFUSED']);
 /** The calls that the minimal driver answers with an empty success. */
@@ -43,10 +43,8 @@ export async function* removeDockerNetworks(config: DockerConfig): AsyncGenerato
   const log = createLog({ level: 'error', format: config.logFormat });
   const stopServing = await serveReleases(config, log);
   const docker = new Dockerode({ socketPath: config.dockerSocket, timeout: ANSWER_MS });
-  const driver = basename(config.pluginSocket, '.sock');
   try {
-    for (const { Id, Name, Driver, IPAM, Scope, ConfigOnly } of await docker.listNetworks()) {
-      if (ConfigOnly || (Driver !== driver && IPAM?.Driver !== driver)) continue;
+    for (const { Id, Name, Scope } of await weirNetworks(docker, config)) {
       // on a swarm manager, the call would remove the network from all nodes
       if (Scope !== 'local') yield `Docker network ${Name} stays: it belongs to the swarm`;
       else yield* removeNetwork(docker, Id, Name);
@@ -60,6 +58,17 @@ export async function* removeDockerNetworks(config: DockerConfig): AsyncGenerato
   } finally {
     await stopServing();
   }
+}
+
+/** Returns Docker's networks that have weir as their network driver or as their IPAM driver. */
+export async function weirNetworks(
+  docker: Docker,
+  { pluginSocket }: DockerConfig,
+): ReturnType<Docker['listNetworks']> {
+  const driver = basename(pluginSocket, '.sock');
+  return (await docker.listNetworks()).filter(
+    ({ Driver, IPAM, ConfigOnly }) => !ConfigOnly && [Driver, IPAM?.Driver].includes(driver),
+  );
 }
 
 async function* removeNetwork(docker: Docker, id: string, name: string): AsyncGenerator<string> {
@@ -110,7 +119,7 @@ function releasingDriver({ scope }: DockerConfig, log: Log): RequestListener {
  * Serves `releasingDriver` on the plugin socket, and resolves to a function that stops it. A socket that systemd keeps
  * open is moved aside meanwhile, because a call on it would start the agent.
  */
-async function serveReleases(config: DockerConfig, log: Log): Promise<() => Promise<void>> {
+export async function serveReleases(config: DockerConfig, log: Log): Promise<() => Promise<void>> {
   const path = config.pluginSocket;
   const aside = `${path}.kept`;
   const isKept = existsSync(path) && readFileSync('/proc/net/unix', 'utf8').includes(` ${path}\n`);

@@ -32,7 +32,7 @@ cp -a %{weir_files}/. %{buildroot}
 
 %pre
 if [ -e /opt/weir/created ]; then
-  echo "weir: it is installed from the archive. First run: /opt/weir/uninstall --keep-state" >&2
+  echo "weir: it is installed from the archive. First run: WEIR_FORCE_REMOVAL=1 /opt/weir/uninstall --keep-state" >&2
   exit 1
 fi
 

@@ -14,7 +14,13 @@ import type { Container, WantedPort } from '../../network/endpoint/index.ts';
 import { isPolicyKey, type ProxyVariable } from '../../policy/index.ts';
 import { NO_NETWORKS } from '../client/docker-client.ts';
 import type { OwnLabels } from '../labels/own-labels.ts';
-import { containerFile, type ContainerFile, readContainerFile, readHostConfig, readPorts } from './container-file.ts';
+import {
+  containerFile,
+  type ContainerFile,
+  readContainerFile,
+  readHostConfig,
+  readPorts,
+} from './container-file.ts';
 import { ContainerList } from './container-list.ts';
 import { DnsServers } from './dns-servers.ts';
 import type { DockerFolder, DockerFolderSource } from './docker-folder.ts';

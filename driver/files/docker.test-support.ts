@@ -60,7 +60,11 @@ export class FakeDockerFolder implements DockerFolder {
       Image: image,
       ImageManifest: options.manifest === undefined ? null : { digest: options.manifest },
       Driver: storage,
-      State: { Pid: isRunning ? pid : 0, FinishedAt: new Date(finishedAt).toISOString(), Error: options.error },
+      State: {
+        Pid: isRunning ? pid : 0,
+        FinishedAt: new Date(finishedAt).toISOString(),
+        Error: options.error,
+      },
       HasBeenStartedBefore: finishedAt > 0,
       Config: { Labels: labels },
       NetworkSettings: { SandboxID: sandbox, Networks: networks },

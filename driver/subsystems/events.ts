@@ -22,7 +22,12 @@ import { LabelSync } from '../client/label-sync.ts';
 import { releaseLostAddresses } from '../client/lost-addresses.ts';
 import { Reconciler } from '../client/reconciler.ts';
 import { readSwarmServices } from '../client/swarm-services.ts';
-import { compareDockerPorts, compareDockerRules, compareInterfaceNames, compareRestarts } from '../comparisons.ts';
+import {
+  compareDockerPorts,
+  compareDockerRules,
+  compareInterfaceNames,
+  compareRestarts,
+} from '../comparisons.ts';
 import { checkDockerFiles } from '../files/docker-files-check.ts';
 import { dockerAddressesSubsystem, dockerLabelsSubsystem, dockerSubsystem } from './client.ts';
 import { dockerPluginSubsystem } from './sockets.ts';
@@ -125,7 +130,12 @@ export const dockerEventsSubsystem = defineSubsystem({
     return {
       serve,
       close,
-      comparisons: [...rules, compareDockerPorts(inputs), compareInterfaceNames(inputs), compareRestarts(inputs)],
+      comparisons: [
+        ...rules,
+        compareDockerPorts(inputs),
+        compareInterfaceNames(inputs),
+        compareRestarts(inputs),
+      ],
     };
   },
 });

@@ -30,6 +30,7 @@ export function addAdopt(program: Command, context: Context): void {
       collect,
     )
     .option('--undo', 'move adopted projects back to the bridge, and restore their files')
+    .option('--edited', 'you have put `driver: weir` into the files yourself, or with --undo removed it')
     .addOption(new Option('-y, --yes', 'do not ask').conflicts('dryRun'))
     .option('--dry-run', 'only show the plan')
     .option('--force', "move although rules of the host's firewall stop matching")

@@ -17,6 +17,8 @@ import { networksSubsystem } from '../../network/feature.ts';
 import { bridgeDifferences, moveDifferences, ruleDifferences } from './differences.ts';
 import { AdoptionRecords } from './records.ts';
 
+export { requireNoStacks } from './removal.ts';
+
 const MAX_FILE_BYTES = 4 << 20;
 
 /**

@@ -69,16 +69,27 @@ describe('after a restart', () => {
 
   test('the address of a container whose namespace is gone is free, and that of a running one is not', async () => {
     const before = await appHost();
-    const sandboxes = { '10.210.0.5': '/ns/gone', '10.210.0.6': '/dev/null', '10.210.0.7': '/proc/self/ns/net' };
-    for (const [address, sandbox] of Object.entries(sandboxes)) await before.run(sandbox, 'n-app', address, sandbox);
+    const sandboxes = {
+      '10.210.0.5': '/ns/gone',
+      '10.210.0.6': '/dev/null',
+      '10.210.0.7': '/proc/self/ns/net',
+    };
+    for (const [address, sandbox] of Object.entries(sandboxes))
+      await before.run(sandbox, 'n-app', address, sandbox);
     const after = fakeHost(before.records, undefined, { hasNamespace: isMountedNamespace });
     await after.networks.load();
     await after.endpoints.restore();
     // A comparison with Docker may be removing the old endpoint at the same time.
-    await Promise.all([after.endpoints.remove('/ns/gone'), after.run('one', 'n-app', '10.210.0.5', '/ns/one')]);
+    await Promise.all([
+      after.endpoints.remove('/ns/gone'),
+      after.run('one', 'n-app', '10.210.0.5', '/ns/one'),
+    ]);
     await after.run('two', 'n-app', '10.210.0.6', '/ns/two');
     await assert.rejects(after.run('three', 'n-app', '10.210.0.7', '/ns/three'), { code: 'ADDRESS_IN_USE' });
-    assert.deepEqual(after.endpoints.list().map(({ key }) => key), ['/proc/self/ns/net', 'one', 'two']);
+    assert.deepEqual(
+      after.endpoints.list().map(({ key }) => key),
+      ['/proc/self/ns/net', 'one', 'two'],
+    );
   });
 
   test('a container keeps the identity init until its labels are known', async () => {

@@ -14,7 +14,8 @@ import {
   endpointsStatus,
   guestLabels,
   withoutTasks,
-  isMountedNamespace, withSourceLabel,
+  isMountedNamespace,
+  withSourceLabel,
 } from '../endpoint/index.ts';
 import { extensionsSubsystem, wrapped, wrappedBy } from '../extensions.ts';
 import { datapathSubsystem } from './datapath.ts';

@@ -103,3 +103,23 @@ export async function settingsOf(host: LabHost): Promise<Record<string, unknown>
     [Name, { Internal, Options, subnets: IPAM.Config.map(({ Subnet }) => Subnet).toSorted() }] as const;
   return Object.fromEntries((await ownNetworks(host)).map(describe));
 }
+
+/** Asserts that each command refuses to remove weir under a stack, and leaves the agent running. `sh` runs a script there. */
+export async function assertRemovalRefused(
+  sh: (script: string) => Promise<string>,
+  ...commands: string[]
+): Promise<void> {
+  const agent = (): Promise<string> => sh('systemctl is-enabled weir; systemctl show -P MainPID weir');
+  const before = await agent();
+  await sh(`docker network create --driver weir wiki_default
+    tar -c /etc/passwd | docker import - wiki
+    docker create --name wiki --network wiki_default \\
+      -l com.docker.compose.project=wiki -l com.docker.compose.config-hash=1 wiki true`);
+  for (const command of commands) {
+    assert.match(await sh(`! ${command} 2>&1`), /would lose their networks: wiki/);
+    assert.equal(await agent(), before);
+  }
+  await sh(
+    'weir adopt --undo --all --edited --yes; weir cleanup --check; docker rm -f wiki; docker network rm wiki_default',
+  );
+}

@@ -190,6 +190,10 @@ test('suggested rules join the drivers in their file, and status says until they
 
 test('status warns when an adopted stack runs on a bridge again, and an undo restores files and networks', async (host) => {
   await stack.compose('down');
+  assert.match(
+    (await host.attemptWeir('cleanup')).stderr,
+    /lose their networks: shop .*`weir adopt --undo --all`/,
+  );
   rmSync(join(stack.folder, 'compose.override.yaml'));
   await stack.compose('up', '-d');
   assert.match(await drift(host), /adopted project shop runs on a bridge again \(.*shop_default/);
@@ -208,4 +212,23 @@ test('status warns when an adopted stack runs on a bridge again, and an undo res
     (await stack.attemptWeir('adopt', '--yes')).stdout,
     /skipped, because Compose cannot read[^]*back:\n +driver: weir/,
   );
+});
+
+test("weir cannot be removed under a stack with the user's own drivers, and the advice keeps its containers", async (host) => {
+  const plain = `services:\n  wiki:\n    ${serves('wiki')}\n    ports: ['8081:80']\n`;
+  const wiki = new Stack(host, 'wiki', {
+    'compose.yaml': `${plain}networks:\n  default: { driver: weir, ipam: { driver: weir } }\n`,
+  });
+  await wiki.compose('up', '-d');
+  const containers = await containersOf(host);
+  const { code, stderr } = await host.attemptWeir('cleanup', '--check');
+  assert.equal(code, 1);
+  const [, advice] = /files of wiki, and run `weir (.*?)`/.exec(stderr) ?? assert.fail(stderr);
+  const undo = [...advice!.split(' '), '--yes'];
+  assert.match((await wiki.attemptWeir(...undo)).stderr, /not moved.*still have `driver: weir` for default/);
+  wiki.write('compose.yaml', plain);
+  await wiki.weir(...undo);
+  await wiki.compose('up', '-d');
+  assert.deepEqual([await host.weir('cleanup', '--check'), await containersOf(host)], ['', containers]);
+  assert.equal(await host.run(['curl', '-s', '127.0.0.1:8081']), 'wiki');
 });

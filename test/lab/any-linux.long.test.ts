@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
 import { eventually } from '../../base/core/wait.test-support.ts';
 import { peer } from '../support/peers.ts';
+import { assertRemovalRefused } from './adopt-lab.ts';
 import { BootedMachine } from './booted-machine.ts';
 import { CHECKOUT } from './host.ts';
 import { differences, hostSnapshot } from './host-snapshot.ts';
@@ -190,6 +191,9 @@ function testUse({ name, install }: Form): void {
 }
 
 function testRemoval({ name, install, remove }: Form): void {
+  test(`${name}: a removal under a Compose project is refused, and the agent keeps running`, () =>
+    assertRemovalRefused(sh, remove, ...(name === 'archive' ? [`${remove} --keep-state`] : [])));
+
   test(`${name}: a removal that cannot read the settings keeps the command, and can be repeated`, async () => {
     await sh("echo 'no-such-setting: 1' >>/etc/weir/weir.yaml");
     assert.match(await refusal(remove), /no-such-setting[^]*weir stays installed/);

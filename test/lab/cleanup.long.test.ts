@@ -1,9 +1,10 @@
 /** `weir cleanup` and Docker's networks. package.test.ts compares a whole host before and after. */
 import assert from 'node:assert/strict';
 import { existsSync } from 'node:fs';
+import { serves, Stack } from './adopt-lab.ts';
 import { importLabImage, start } from './containers.ts';
 import { DRIVERS } from './driver.ts';
-import { LabHost } from './host.ts';
+import { LabHost, WEIR } from './host.ts';
 import { lab } from './lab-test.ts';
 import { until } from './run.ts';
 
@@ -63,4 +64,28 @@ test('the state stays if Docker fails, and the other steps continue', async (hos
   assert.match(stderr, /^weir cleanup: remove Docker.*full\n$/);
   assert.match(stdout, /device weir0 removed/);
   assert.match(await host.weir('cleanup'), /Docker network one removed[^]*store\.json removed/);
+});
+
+test('an adopted stack keeps its network until it has moved back, unless the removal is forced', async (host) => {
+  const stack = new Stack(host, 'shop', {
+    'compose.yaml': `services:\n  web:\n    ${serves('web')}\n    ports: ['8080:80']\n`,
+  });
+  const page = (): Promise<string> => host.run(['curl', '-sm', '10', '127.0.0.1:8080']);
+  const adopt = async (...flags: string[]): Promise<void> => {
+    await host.agent();
+    await stack.weir('adopt', '--yes', ...flags);
+    await host.killAgent();
+  };
+  await stack.compose('up', '-d');
+  await adopt();
+  const { code, stdout } = await host.attemptWeir('cleanup');
+  assert.deepEqual([code, stdout, await page()], [1, '', 'web']);
+  await adopt('--undo', '--all');
+  await host.weir('cleanup');
+  assert.equal(await page(), 'web');
+  await adopt();
+  assert.match(
+    await host.run(['env', 'WEIR_FORCE_REMOVAL=1', WEIR, 'cleanup']),
+    /network shop_default removed/,
+  );
 });

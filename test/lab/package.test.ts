@@ -7,6 +7,7 @@ import { lstatSync } from 'node:fs';
 import { after, before, test } from 'node:test';
 import { join } from 'node:path';
 import { eventually } from '../../base/core/wait.test-support.ts';
+import { assertRemovalRefused } from './adopt-lab.ts';
 import { BootedMachine, NEEDS_SYSTEMD } from './booted-machine.ts';
 import { CHECKOUT } from './host.ts';
 import { differences, hostSnapshot } from './host-snapshot.ts';
@@ -180,6 +181,10 @@ test('the host firewall is loaded before the network, also if the agent cannot s
   await sh('mv /weir.kept /etc/weir/weir.yaml; systemctl unmask weir.socket weir docker.socket docker');
   await sh('systemctl start weir docker');
 });
+
+test('apt refuses to remove weir under a Compose project, and the agent keeps running', NEEDS_SYSTEMD, () =>
+  assertRemovalRefused(sh, 'apt-get remove -y weir', ...(isLong ? ['apt-get purge -y weir'] : [])),
+);
 
 test('apt remove lifts the firewall and the block lists, says so, and keeps the traffic', LONG, async () => {
   await sh(`${UPLINK}; weir block add 203.0.113.9; test -d /sys/fs/bpf/weir/block`);

@@ -31,6 +31,7 @@ import { hasWork, planText, viewOf } from './plan-text.ts';
 export interface AdoptOptions extends OutputOptions {
   all?: boolean;
   undo?: boolean;
+  edited?: boolean;
   yes?: boolean;
   dryRun?: boolean;
   force?: boolean;
@@ -186,6 +187,7 @@ export async function adopt(context: Context, client: Client, options: AdoptOpti
     action: options.undo ? 'undo' : 'adopt',
     choice,
     env,
+    isEdited: options.edited === true,
     mayBeEmpty: unfinished.length > 0,
   });
   if (!(await confirmAndCarryOut(plan, io, options, setting))) context.exitCode = FAILED;

@@ -8,6 +8,7 @@
  */
 import { printable } from '../../../base/command/index.ts';
 import { readText } from '../compose/files.ts';
+import { shellWord } from '../compose/project.ts';
 import { type Container, nameOf } from '../docker.ts';
 import type { FileChange } from '../move/journal.ts';
 import { textAt } from '../move/reach.ts';
@@ -105,17 +106,17 @@ function moveLines(move: MoveView, action: Plan['action']): string[] {
 
 /** Returns why a project is skipped, and how the user can move it by hand. */
 function skippedLines({ project, reason, byHand, external }: Skipped): string[] {
-  const advice = [
-    '  Add this to its Compose file. Then take the stack down, and bring it up again:',
+  const edit = [
+    '  Add this to its Compose file, and do not deploy it yet:',
     ...byHand.map((line) => `    ${line}`),
   ];
+  const command = `weir adopt --edited -p ${shellWord(project)}`;
   return [
     `${project}: skipped, because ${reason}`,
-    ...(byHand.length > 0 ? advice : []),
-    ...external.map(
-      (name) =>
-        `  Its external network ${name} stays a bridge. While the stack is down, create that again with --driver weir.`,
-    ),
+    ...(byHand.length > 0 ? edit : []),
+    ...(byHand.length + external.length > 0
+      ? [`  To move its networks and keep its containers, run: ${command}`]
+      : []),
   ];
 }
 

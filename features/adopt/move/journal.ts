@@ -109,6 +109,13 @@ export function withDriver(spec: NetworkSpec, Driver: string): NetworkSpec {
   return { ...spec, Driver, Labels };
 }
 
+/** Returns the specification with Docker's IPAM driver in place of weir's, and the same subnets. */
+export function withDockerIpam(spec: NetworkSpec): NetworkSpec {
+  return spec.IPAM.Driver === 'weir'
+    ? { ...spec, IPAM: { ...spec.IPAM, Driver: 'default', Options: null } }
+    : spec;
+}
+
 /**
  * Returns whether a MAC address is derived from the IP address, as before Docker 28. It must then change with that
  * address.

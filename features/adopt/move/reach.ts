@@ -135,8 +135,8 @@ async function networksWithWantedDriver(
   docker: Docker,
   specs: readonly NetworkSpec[],
 ): Promise<Map<string, string>> {
-  const isRight = ({ Name, Driver }: NetworkSpec): boolean =>
-    specs.some((spec) => spec.Name === Name && spec.Driver === Driver);
+  const isRight = ({ Name, Driver, IPAM }: NetworkSpec): boolean =>
+    specs.some((spec) => spec.Name === Name && spec.Driver === Driver && spec.IPAM.Driver === IPAM.Driver);
   return new Map((await docker.networks()).filter(isRight).map(({ Name, Id }) => [Name, Id]));
 }
 

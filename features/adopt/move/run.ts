@@ -15,7 +15,7 @@ import { askCompose, type ComposeConfig } from '../compose/program.ts';
 import type { Project } from '../compose/project.ts';
 import { type Docker, endpointsOf } from '../docker.ts';
 import { type Move, type Part, type Plan, titleOf } from '../plan/plan.ts';
-import { type Journal, journalId, specOf, withDriver } from './journal.ts';
+import { type Journal, journalId, specOf, withDockerIpam, withDriver } from './journal.ts';
 import type { DependsOn } from './order.ts';
 import { check, findMembers, reach, type Reaching, writeFiles } from './reach.ts';
 import type { Turns } from './turns.ts';
@@ -77,9 +77,27 @@ function requireAdopted(before: ComposeConfig, after: ComposeConfig): void {
     });
 }
 
+/** Throws if a project still names one of weir's drivers, with which its next `up` would need weir again. */
+function requireLeft({ name, networks, content }: ComposeConfig): void {
+  const left = networks.filter(({ key, driver }) =>
+    [driver, valueAt(content, ['networks', key, 'ipam', 'driver'])].includes('weir'),
+  );
+  if (left.length > 0)
+    throw new CommandError(
+      `the files of ${name} still have \`driver: weir\` for ${left.map(({ key }) => key).join(', ')}: remove it, also below ipam`,
+    );
+}
+
 /** Checks the edited files with Compose, before any container stops. */
-async function confirmFiles({ read }: Part, { env }: Setting): Promise<void> {
-  if (read !== undefined) requireAdopted(read.config, await askCompose(withPresentFiles(read.project), env));
+async function confirmFiles(
+  { read, leavesWeir }: Part,
+  action: Plan['action'],
+  { env }: Setting,
+): Promise<void> {
+  if (read === undefined || (action === 'undo' && leavesWeir !== true)) return;
+  const config = await askCompose(withPresentFiles(read.project), env);
+  if (action === 'adopt') requireAdopted(read.config, config);
+  else requireLeft(config);
 }
 
 async function beginJournal(
@@ -87,11 +105,12 @@ async function beginJournal(
   action: Plan['action'],
   { client, docker, bridgeDefaults }: Setting,
 ): Promise<Journal> {
+  const leavesWeir = move.parts.some((part) => part.leavesWeir);
   const networks = move.networks
     .map((network) => specOf(network, bridgeDefaults))
     .map((before) => ({
       before,
-      after: withDriver(before, action === 'adopt' ? 'weir' : 'bridge'),
+      after: withDriver(leavesWeir ? withDockerIpam(before) : before, action === 'adopt' ? 'weir' : 'bridge'),
     }));
   const members = await findMembers(
     docker,
@@ -179,7 +198,7 @@ export async function runMove(
       signal.throwIfAborted();
       const begun = (journal = await beginJournal(move, action, setting));
       writeFiles('after', begun);
-      for (const part of action === 'adopt' ? move.parts : []) await confirmFiles(part, setting);
+      for (const part of move.parts) await confirmFiles(part, action, setting);
       await reach('after', begun, reaching(begun, setting, signal));
       return begun;
     });

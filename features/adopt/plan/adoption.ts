@@ -10,7 +10,7 @@ import type { api } from '../../../base/core/index.ts';
 import { requireWritable, usualOverride } from '../compose/files.ts';
 import { definingFile, fileFor } from '../compose/includes.ts';
 import { NotEditable, yamlKey } from '../compose/marked-lines.ts';
-import { askCompose, type ComposeConfig } from '../compose/program.ts';
+import { askCompose, type ComposeConfig, guessConfig } from '../compose/program.ts';
 import { type Project, upCommand } from '../compose/project.ts';
 import { endpointsOf, type Network, NETWORK_KEY, PROJECT } from '../docker.ts';
 import type { FileChange } from '../move/journal.ts';
@@ -82,7 +82,7 @@ function ownNetworks({ networks }: Inventory, name: string | undefined): Network
 }
 
 /** Returns the networks that a project defines, names as external, or has containers on. */
-function usedNetworks(
+export function usedNetworks(
   inventory: Inventory,
   { name, networks }: Pick<ComposeConfig, 'name' | 'networks'>,
 ): Network[] {
@@ -135,7 +135,7 @@ async function partFor(given: Project, config: ComposeConfig, inventory: Invento
   const project = { ...given, name: config.name };
   const used = usedNetworks(inventory, config);
   const isOwn = (network: Network): boolean => network.Labels?.[PROJECT] === config.name;
-  const ownDrivers = driversOf(project, config);
+  const ownDrivers = driversOf(project, config, inventory.isEdited ? [] : undefined);
   const bridges = used.filter(isMovable);
   const foreign = await Promise.all(
     bridges.filter((each) => !isOwn(each)).map((each) => foreignNetwork(each, inventory)),
@@ -179,6 +179,10 @@ export async function planAdoption(project: Project, inventory: Inventory): Prom
     return await partFor(project, config, inventory);
   } catch (error) {
     if (!(error instanceof CommandError)) throw error;
+    if (inventory.isEdited && config === undefined && project.name !== undefined) {
+      const guessed = { ...guessConfig(project, inventory.env), networks: [] };
+      return { ...(await partFor(project, guessed, inventory)), read: undefined };
+    }
     const used = usedNetworks(inventory, config ?? { name: project.name ?? '', networks: [] });
     const existing = ownNetworks(inventory, project.name).filter(isMovable);
     const keys =

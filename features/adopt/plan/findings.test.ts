@@ -19,6 +19,7 @@ function found(one: Container, networks = [network('net')], rules: api.BridgeRul
     containers: [one],
     projects: [],
     records: [],
+    isEdited: false,
     env: {},
   };
   return adoptionFindings(moveOf([one], networks), inventory, rules).map(

@@ -280,7 +280,7 @@ export function adoptionFindings(
   ];
 }
 
-export function undoFindings({ containers, networks }: Move): Finding[] {
+export function undoFindings({ containers, networks, parts }: Move): Finding[] {
   const multiHost = networks.filter(({ Options }) =>
     ['cluster', 'mesh'].includes(Options?.['weir.span'] ?? ''),
   );
@@ -292,12 +292,12 @@ export function undoFindings({ containers, networks }: Move): Finding[] {
       remedy: 'remove its option weir.span first',
     })),
     ...networks
-      .filter(({ IPAM }) => IPAM.Driver === 'weir')
+      .filter(({ IPAM }) => IPAM.Driver === 'weir' && !parts.some(({ leavesWeir }) => leavesWeir))
       .map(({ Name }): Finding => ({
         kind: 'ipam',
         level: 'note',
         text: `${Name}: it keeps weir's IPAM driver, so its containers still need the agent`,
-        remedy: 'remove that driver from its ipam, then take the stack down and bring it up',
+        remedy: 'remove that driver from its ipam, and add --edited to this command',
       })),
     ...runChecks([...OF_RESTART, ...OF_UNDO], containers, networks),
   ];

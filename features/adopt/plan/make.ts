@@ -16,13 +16,14 @@ import { Turns } from '../move/turns.ts';
 import { planAdoption } from './adoption.ts';
 import { adoptionFindings, bridgeOf, undoFindings } from './findings.ts';
 import { groupParts, type Inventory, type Part, type Plan, type Skipped } from './plan.ts';
-import { planUndo } from './undo.ts';
+import { planUndo, withUnrecorded } from './undo.ts';
 
 export interface Request {
   action: Plan['action'];
   /** The user's choice; undefined for all projects. */
   choice: Choice | undefined;
   env: Inventory['env'];
+  isEdited: boolean;
   /** Whether an empty plan is acceptable. An undo has nothing left to do after rolling back an interrupted adoption. */
   mayBeEmpty: boolean;
 }
@@ -98,20 +99,21 @@ function planParts(
         turns.take(() => planAdoption(each, inventory)),
       ),
     );
-  const records = chosenRecords(listed, inventory, request);
+  const candidates = request.isEdited ? withUnrecorded(inventory) : inventory.records;
+  const records = chosenRecords(listed, { ...inventory, records: candidates }, request);
   return Promise.all(records.map((record) => turns.take(() => planUndo(record, records, inventory))));
 }
 
 /** Makes the plan without changing anything. Rejects with CommandError. */
 export async function makePlan(client: Client, docker: Docker, request: Request): Promise<Plan> {
-  const { action, env } = request;
+  const { action, env, isEdited } = request;
   const [listed, networks, { projects: records }] = await Promise.all([
     docker.list(),
     docker.networks(),
     client.call('getAdoption'),
   ]);
   const containers = await docker.inspectAll(listed.map(({ Id }) => Id));
-  const inventory = { networks, containers, projects: listProjects(listed, env), records, env };
+  const inventory = { networks, containers, projects: listProjects(listed, env), records, env, isEdited };
   const results = await planParts(listed, inventory, request);
   const containersOn = (names: string[]): Container[] => affectedAmong(containers, names);
   const moves = groupParts(

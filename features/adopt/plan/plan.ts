@@ -26,8 +26,10 @@ export interface Finding {
 export interface Part {
   /** The project's record after an adoption, or the one that an undo removes. */
   record: api.AdoptedProject;
-  /** The project as Compose has read it. Undefined in an undo if Compose can no longer read it. */
+  /** The project as Compose has read it. Undefined in an undo, or with `--edited`, if Compose cannot read it. */
   read: { project: Project; config: ComposeConfig } | undefined;
+  /** Set if its networks also leave weir's IPAM driver, so that the project no longer needs weir. */
+  leavesWeir?: boolean;
   /** The existing networks that get another driver. */
   networks: Network[];
   files: FileChange[];
@@ -67,6 +69,8 @@ export interface Inventory {
   projects: Project[];
   /** The agent's records of the projects that were adopted earlier. */
   records: api.AdoptedProject[];
+  /** Whether the user has changed the drivers in the files (`--edited`). */
+  isEdited: boolean;
   env: Record<string, string | undefined>;
 }
 

@@ -7,9 +7,35 @@ import { CommandError } from '../../../base/command/index.ts';
 import type { api } from '../../../base/core/index.ts';
 import { readText, requireWritable } from '../compose/files.ts';
 import { askCompose } from '../compose/program.ts';
-import { PROJECT } from '../docker.ts';
+import { upCommand } from '../compose/project.ts';
+import { type Network, PROJECT } from '../docker.ts';
 import { textAt } from '../move/reach.ts';
+import { usedNetworks } from './adoption.ts';
 import { type Finding, type Inventory, mergeFiles, type Part, type Skipped } from './plan.ts';
+
+const needsWeir = ({ Driver, IPAM, Scope }: Network): boolean =>
+  Scope === 'local' && (Driver === 'weir' || (Driver === 'bridge' && IPAM.Driver === 'weir'));
+
+/** Returns the records as if weir had also adopted the networks to which users have given its drivers themselves. */
+export function withUnrecorded(inventory: Inventory): api.AdoptedProject[] {
+  const records = new Map(inventory.records.map((record) => [record.name, record]));
+  for (const project of inventory.projects) {
+    const { name = '', folder } = project;
+    const used = usedNetworks(inventory, { name, networks: [] })
+      .filter(needsWeir)
+      .map(({ Name }) => Name);
+    const record = records.get(name) ?? {
+      name,
+      folder,
+      command: upCommand(project, false),
+      networks: [],
+      files: [],
+    };
+    if (used.length > 0)
+      records.set(name, { ...record, networks: [...new Set([...record.networks, ...used])] });
+  }
+  return [...records.values()];
+}
 
 /**
  * Plans the undo of one project. `undone` are all projects that are being undone. A network stays on weir while another
@@ -20,7 +46,7 @@ export async function planUndo(
   undone: readonly api.AdoptedProject[],
   inventory: Inventory,
 ): Promise<Part | Skipped> {
-  const staying = inventory.records.filter((each) => !undone.includes(each));
+  const staying = inventory.records.filter((each) => !undone.some(({ name }) => name === each.name));
   // Returns the adopted projects that keep a network on weir; none if the project being undone defines it.
   const usersOf = (name: string): string[] =>
     inventory.networks.some(({ Name, Labels }) => Name === name && Labels?.[PROJECT] === record.name)
@@ -52,11 +78,13 @@ export async function planUndo(
       textAt('after', change);
     }
     const networks = inventory.networks.filter(
-      ({ Name, Driver }) => backToBridge.includes(Name) && Driver === 'weir',
+      (each) =>
+        backToBridge.includes(each.Name) && (inventory.isEdited ? needsWeir(each) : each.Driver === 'weir'),
     );
     return {
       record: { ...record, networks: backToBridge },
       read: project && config && { project, config },
+      leavesWeir: inventory.isEdited,
       networks,
       files,
       findings,

@@ -1,0 +1,36 @@
+import assert from 'node:assert/strict';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { type api, silentLog } from '../../base/core/index.ts';
+import { STORE_FILE } from '../../base/feature/index.ts';
+import { openEmbeddedStore } from '../../base/kvstore/index.ts';
+import type { DockerConfig } from '../../driver/settings.ts';
+import { AdoptionRecords } from './records.ts';
+import { requireNoStacks } from './removal.ts';
+
+test('with the agent and dockerd stopped, an adopted project and an unfinished move each prevent the removal', async (context) => {
+  const stateDir = mkdtempSync(join(tmpdir(), 'weir-removal-'));
+  context.after(() => rmSync(stateDir, { recursive: true }));
+  const config = {
+    stateDir,
+    dockerSocket: join(stateDir, 'docker.sock'),
+    pluginSocket: join(stateDir, 'weir.sock'),
+  } as DockerConfig;
+  const checkAfter = async (change: api.AdoptionChange): Promise<void> => {
+    const store = await openEmbeddedStore({ file: join(stateDir, STORE_FILE), log: silentLog });
+    await new AdoptionRecords(store).change(change);
+    await store.close();
+    await requireNoStacks(config, false);
+  };
+  const refusal = {
+    code: 'STACKS_ON_WEIR',
+    message: /: shop$/,
+    hint: /start the agent, then run `weir adopt --undo --all`/,
+  };
+  await assert.rejects(checkAfter({ begin: { id: '1', title: 'shop', journal: '' } }), refusal);
+  const shop = { name: 'shop', folder: '/shop', command: '', networks: ['net'], files: [] };
+  await assert.rejects(checkAfter({ end: '1', adopted: [shop] }), refusal);
+  await checkAfter({ undone: { projects: ['shop'], networks: ['net'] } });
+});
