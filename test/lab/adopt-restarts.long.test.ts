@@ -11,9 +11,10 @@ import { importLabImage } from './containers.ts';
 import { LabHost } from './host.ts';
 import { lab } from './lab-test.ts';
 
+/** After a crash, dockerd ends the containers. With a `stop_signal`, it takes that for a stop by the user, also on a bridge. */
 const COMPOSE = `services:
   web:
-    ${serves('web')}
+    ${serves('web').replace('stop_signal: SIGKILL', 'init: true')}
     restart: unless-stopped
     ports: ['8080:80']
     networks: [default, back]
