@@ -2276,6 +2276,12 @@ export interface Operations {
     body: undefined;
     result: BridgeRules[];
   };
+  listInnerRules: {
+    id: undefined;
+    query: { bridge: string; subnet?: string[] };
+    body: undefined;
+    result: string[];
+  };
   listAllows: {
     id: undefined;
     query: Record<string, never>;

@@ -103,6 +103,7 @@ export const OPERATIONS = {
   getAdoption: ['get', '/v1/adoption'],
   changeAdoption: ['patch', '/v1/adoption'],
   listBridgeRules: ['get', '/v1/adoption/bridge-rules'],
+  listInnerRules: ['get', '/v1/adoption/inner-rules'],
   listAllows: ['get', '/v1/allows'],
   getAllows: ['get', '/v1/allows/{id}'],
   addAllows: ['post', '/v1/allows/{id}'],

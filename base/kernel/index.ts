@@ -40,7 +40,7 @@ export { hostProc, isContained } from './host/host-view.ts';
 export type { GsoLimits, Link } from './netlink/link.ts';
 export type { Neighbour } from './netlink/neighbour.ts';
 export * from './netlink/netlink.ts';
-export type { Chain, FirewallRule, NewFirewallRule } from './firewall/chain.ts';
+export type { Chain, FirewallRule, NewFirewallRule, RuleTest } from './firewall/chain.ts';
 export { removeNftTable } from './firewall/nftables-write.ts';
 export {
   clearLabels,

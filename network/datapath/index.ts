@@ -67,6 +67,8 @@ export {
 export type { EncryptionState, PeerKey, WireguardDevice } from './overlay/encrypted-paths.ts';
 export type { HostEncryption, HostFacts, HostKey, HostMesh, Routing, HostPath } from './overlay/host-path.ts';
 export type { NetworkOwners } from './stack/host-routing.ts';
+export { DOCKER_TABLE, isOfFamily } from './stack/docker-rules.ts';
+export { isOwnTable } from './stack/marks.ts';
 export { bridgeRules, closedChains, closedPorts, rulesForBridge } from './stack/obstacles.ts';
 export { hostRulesComparisons } from './stack/status.ts';
 export { datapathChecks } from './status.ts';

@@ -9,7 +9,24 @@
 /** Netfilter's hooks, in the order of their numbers. */
 export const HOOKS = ['prerouting', 'input', 'forward', 'output', 'postrouting', 'ingress'] as const;
 
+/** A condition on the input or output device, or on an address. A range has its first and last address as numbers. */
+export type RuleTest = { isNegated: boolean } & (
+  | { field: 'device'; names: string[] }
+  | { field: 'source' | 'destination'; family: 4 | 6; ranges: (readonly [bigint, bigint])[] }
+);
+
+/** What is needed to follow a packet through a rule. */
+export interface RuleMatch {
+  tests: RuleTest[];
+  /** Whether the rule has no other conditions than `tests`. */
+  isComplete: boolean;
+  /** A reject counts as `drop`, and a goto as a jump that is followed by `return`. */
+  verdict: 'accept' | 'drop' | 'return' | undefined;
+}
+
 export interface FirewallRule {
+  /** Only set on request, because it reads all sets of addresses. */
+  match?: RuleMatch;
   /** The names in its conditions on the input and output device. A name that ends with "+" is a prefix. */
   devices: string[];
   /** The subset of `devices` that is in conditions on the output device. */

@@ -43,11 +43,11 @@ const META_PROTOCOL = 16;
 const PROTOCOL_LOAD = [1, 1, 9, 1];
 const ALL_PORTS = { first: 0, last: 0xffff };
 
-function expressionNumber({ data }: Expression, type: number): number | undefined {
+export function expressionNumber({ data }: Expression, type: number): number | undefined {
   return data.get(type)?.readUInt32BE();
 }
 
-function expressionValue(expression: Expression | undefined, type: number): Buffer | undefined {
+export function expressionValue(expression: Expression | undefined, type: number): Buffer | undefined {
   return expression && readNested(expression.data, type).get(VALUE);
 }
 
@@ -55,7 +55,7 @@ function expressionValue(expression: Expression | undefined, type: number): Buff
  * Returns the values with which a rule compares a field. The first argument has the expressions that follow the load of
  * that field.
  */
-function testedSpans([test, next]: readonly Expression[], readSet: ReadSet): Span[] {
+export function testedSpans([test, next]: readonly Expression[], readSet: ReadSet): Span[] {
   const span = (first?: Buffer, last = first): Span[] => (first && last ? [[first, last]] : []);
   if (test === undefined) return [];
   switch (test.name) {
@@ -84,7 +84,7 @@ function previousValue(key: Buffer): Buffer {
   return last.fill(last[at]! - 1, at, at + 1).fill(0xff, at + 1);
 }
 
-function loadsDevice(load: Expression | undefined, sides = DEVICE_NAMES): boolean {
+export function loadsDevice(load: Expression | undefined, sides = DEVICE_NAMES): boolean {
   return load?.name === 'meta' && sides.includes(expressionNumber(load, META_KEY) ?? 0);
 }
 
@@ -122,10 +122,12 @@ export function matchedDevices(
 
 /** Whether a rule has a negated condition on a device, as in `iifname != eth0`. */
 export function excludesDevice(expressions: readonly Expression[]): boolean {
-  return expressions.some((test, at) => {
-    if (!loadsDevice(expressions[at - 1])) return false;
-    return expressionNumber(test, test.name === 'lookup' ? LOOKUP_FLAGS : CMP.operator) === NEGATED;
-  });
+  return expressions.some((test, at) => loadsDevice(expressions[at - 1]) && isNegated(test));
+}
+
+/** Whether a `cmp`, `range` or `lookup` matches the values that it does not list. */
+export function isNegated(test: Expression): boolean {
+  return expressionNumber(test, test.name === 'lookup' ? LOOKUP_FLAGS : CMP.operator) === NEGATED;
 }
 
 function loads(expression: Expression, field: readonly number[]): boolean {

@@ -12,8 +12,9 @@ import { KernelError } from '../failure.ts';
 import type { PolledFiles } from '../host/polled-files.ts';
 import { AF_INET, AF_INET6, SOCK_CLOEXEC, SOCK_DGRAM } from '../netlink/socket-address.ts';
 import { HOOKS } from './chain.ts';
-import type { Chain, FirewallRule } from './chain.ts';
+import type { Chain, FirewallRule, RuleMatch } from './chain.ts';
 import { portsOfMatch } from './conditions.ts';
+import { legacyTests } from './rule-tests.ts';
 
 /** The socket of each family, and offsets in its struct ipt_entry or ip6t_entry. */
 export const FAMILIES = {
@@ -59,8 +60,10 @@ export function legacyTables(read = (path: string): string => readFileSync(path,
   });
 }
 
-export function legacyChains(): Chain[] {
-  return legacyTables().flatMap(decodeChains);
+export function legacyChains(needsMatch?: (table: string) => boolean): Chain[] {
+  return legacyTables().flatMap((table) =>
+    decodeChains(table, (entry) => (needsMatch?.(table.table) ? { match: decodeMatch(entry, table) } : {})),
+  );
 }
 
 /**
@@ -81,7 +84,7 @@ export function readTable(table: Table): { info: Buffer; entries: Entry[] } {
   return { info, entries: decodeEntries(table, get(table, GET.entries, request).subarray(ENTRIES.first)) };
 }
 
-function decodeChains(table: Table): Chain[] {
+function decodeChains(table: Table, detailsOf: (entry: Entry) => Partial<FirewallRule>): Chain[] {
   const { info, entries } = readTable(table);
   const chainDefaults = { firewall: 'iptables-legacy', ...table, drops: false } as const;
   const chains = new Map<number, Chain>();
@@ -103,7 +106,7 @@ function decodeChains(table: Table): Chain[] {
     current = chains.get(entry.at) ?? current;
     const rule = decodeRule(entry, chains);
     if (current !== undefined && policies.has(entry.at)) current.drops = rule.affects;
-    else current?.rules.push(rule);
+    else current?.rules.push({ ...rule, ...detailsOf(entry) });
   }
   return [...chains.values()];
 }
@@ -138,6 +141,20 @@ function decodeRule(
     redirects: false,
     dropsAll: verdict === VERDICT.drop && !hasConditions,
     ...(jump !== undefined && { jump }),
+  };
+}
+
+function decodeMatch({ bytes, target, data }: Entry, { family }: Table): RuleMatch {
+  const layout = FAMILIES[family];
+  const tests = legacyTests(
+    bytes,
+    family === 'ip' ? 4 : 6,
+    matchesIn(bytes.subarray(layout.size, bytes.readUInt16LE(layout.target))),
+  );
+  if (target !== '') return { ...tests, verdict: target === 'REJECT' ? 'drop' : undefined };
+  return {
+    ...tests,
+    verdict: (['accept', 'drop', 'return'] as const).find((name) => VERDICT[name] === data.readInt32LE()),
   };
 }
 

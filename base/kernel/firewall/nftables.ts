@@ -6,7 +6,7 @@
 import { decodeAttributes, decodeList, readNested, readText, text } from '../netlink/attribute.ts';
 import type { Attributes } from '../netlink/attribute.ts';
 import { HOOKS } from './chain.ts';
-import type { Chain, FirewallRule } from './chain.ts';
+import type { Chain, FirewallRule, RuleMatch } from './chain.ts';
 import {
   excludesDevice,
   matchedDevices,
@@ -17,6 +17,7 @@ import {
 } from './conditions.ts';
 import type { Expression, ReadSet } from './conditions.ts';
 import { dump, dumpInParts } from './dump.ts';
+import { nftTests } from './rule-tests.ts';
 
 /** The netlink protocol, with its multicast group for changes. */
 export const NETFILTER = { protocol: 12, groups: 1 << 6 } as const; // NFNLGRP_NFTABLES
@@ -48,6 +49,12 @@ const IMMEDIATE_DATA = 2;
 const VERDICT = { code: 1, chain: 2 } as const;
 const DROP = 0;
 const ACCEPT = 1;
+/** NF_ACCEPT, NFT_GOTO and NFT_RETURN. */
+const PASSING_VERDICTS: Record<number, RuleMatch['verdict']> = {
+  [ACCEPT]: 'accept',
+  [-4]: 'return',
+  [-5]: 'return',
+};
 const TARGET_NAME = 1;
 /** The attribute with the field of a `meta`, and the number of the mark. */
 const META = { key: 2, mark: 3 } as const;
@@ -119,7 +126,7 @@ export function findHostChain(isExcepted: (table: string) => boolean): string | 
   return chain && `${readText(chain.found, CHAIN.table)} ${readText(chain.found, CHAIN.name)}`;
 }
 
-export function nftChains(): Chain[] {
+export function nftChains(needsMatch?: (table: string) => boolean): Chain[] {
   const chains = new Map<string, Chain>();
   for (const { family: number, found } of list('chains')) {
     const [table = '', name = ''] = [readText(found, CHAIN.table), readText(found, CHAIN.name)];
@@ -139,7 +146,9 @@ export function nftChains(): Chain[] {
   const decoded = new Map<string, FirewallRule>();
   for (const { family, found } of list('rules')) {
     const chain = chains.get(`${family} ${readText(found, RULE.table)} ${readText(found, RULE.chain)}`);
-    chain?.rules.push(decodeOnce(found, chain, decoded));
+    if (chain === undefined) continue;
+    const rule = decodeOnce(found, chain, decoded);
+    chain.rules.push(needsMatch?.(chain.table) ? { ...rule, match: decodeMatch(found, chain) } : rule);
   }
   lastDecoded = decoded;
   return [...chains.values()];
@@ -219,6 +228,15 @@ function decodeRule(rule: Attributes, readSet: ReadSet): FirewallRule {
       expressions.slice(0, -1).every(({ name }) => ['counter', 'log'].includes(name)),
     ...(jump !== undefined && { jump }),
   };
+}
+
+function decodeMatch(rule: Attributes, chain: Chain): RuleMatch {
+  const expressions = decodeExpressions(rule);
+  const tests = nftTests(expressions, (set) => readElements(chain, set), chain.family);
+  if (expressions.some(isDrop)) return { ...tests, verdict: 'drop' };
+  const last = expressions.at(-1);
+  const code = last?.name === 'immediate' ? decodeVerdict(last).get(VERDICT.code)?.readInt32BE() : undefined;
+  return { ...tests, verdict: PASSING_VERDICTS[code ?? DROP] };
 }
 
 function isDrop(expression: Expression): boolean {

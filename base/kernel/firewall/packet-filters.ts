@@ -34,9 +34,12 @@ function listPolicies(): Buffer[] {
   return dump(XFRM.protocol, { type: GET_POLICIES, body: POLICY_ID, action: 'list IPsec policies' });
 }
 
-/** Returns all chains for IPv4 and IPv6 with their rules, from both of the kernel's firewalls. */
-export function readChains(): Chain[] {
-  return [...nftChains(), ...legacyChains()];
+/**
+ * Returns all chains for IPv4 and IPv6 with their rules, from both of the kernel's firewalls. In the tables for which
+ * `needsMatch` is true, each rule also has its `match`.
+ */
+export function readChains(needsMatch?: (table: string) => boolean): Chain[] {
+  return [...nftChains(needsMatch), ...legacyChains(needsMatch)];
 }
 
 /**
