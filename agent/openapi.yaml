@@ -1179,6 +1179,20 @@ paths:
             application/json:
               schema: { type: array, items: { $ref: '#/components/schemas/BridgeRules' } }
         default: { $ref: '#/components/responses/Error' }
+  /v1/adoption/inner-rules:
+    get:
+      operationId: listInnerRules
+      summary: List the rules of the host's firewall that drop traffic between the containers of a bridge
+      parameters:
+        - { name: bridge, in: query, required: true, schema: { type: string } }
+        - { name: subnet, in: query, schema: { type: array, items: { type: string } } }
+      responses:
+        '200':
+          description: The position and chain of each rule
+          content:
+            application/json:
+              schema: { type: array, items: { type: string } }
+        default: { $ref: '#/components/responses/Error' }
   /v1/allows:
     get:
       operationId: listAllows

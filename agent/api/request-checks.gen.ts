@@ -504,6 +504,12 @@ export const REQUEST_CHECKS: Partial<Record<string, c.RequestChecks>> = {
       bridge: c.repeated(c.checked(c.text(0))),
     },
   },
+  listInnerRules: {
+    query: {
+      bridge: c.single(c.checked(c.text(0)), 'required'),
+      subnet: c.repeated(c.checked(c.text(0))),
+    },
+  },
   addAllows: {
     body: AllowRequest,
   },

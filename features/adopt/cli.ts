@@ -33,9 +33,9 @@ export function addAdopt(program: Command, context: Context): void {
     .option('--edited', 'you have put `driver: weir` into the files yourself, or with --undo removed it')
     .addOption(new Option('-y, --yes', 'do not ask').conflicts('dryRun'))
     .option('--dry-run', 'only show the plan')
-    .option('--force', "move although rules of the host's firewall stop matching")
+    .option('--force', 'move although the plan says WOULD OPEN or WOULD BREAK, or an address changes')
     .addOption(
-      new Option('--timeout <time>', 'how long a port may take to answer again')
+      new Option('--timeout <time>', 'how long a port may take to answer again, and a hook to end')
         .argParser(timeoutSeconds)
         .default(120, '2m'),
     )

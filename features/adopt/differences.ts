@@ -8,6 +8,7 @@
  */
 import { createHash } from 'node:crypto';
 import type { api } from '../../base/core/index.ts';
+import { shellWord } from './compose/shell-word.ts';
 
 const PROJECT = 'com.docker.compose.project';
 const SERVICE = 'com.docker.compose.service';
@@ -37,7 +38,8 @@ export function bridgeDifferences(
       .map((each) => each.name)
       .toSorted();
     if (names.length === 0) return [];
-    return `the adopted project ${name} runs on a bridge again (${names.join(', ')}): run weir adopt in ${folder}, or weir adopt --undo`;
+    const command = `weir adopt -p ${shellWord(name)}`;
+    return `the adopted project ${name} runs on a bridge again (${names.join(', ')}): run ${command} in ${folder}, or ${command} --undo`;
   });
 }
 

@@ -1,10 +1,12 @@
 /**
- * The few calls of Docker's API that `weir adopt` needs to move containers to other networks. They name no API version,
- * so dockerd answers with its newest one.
+ * The few calls of Docker's API that `weir adopt` needs to move containers to other networks. They use dockerd's
+ * newest API version, except to inspect a container.
  */
 import { request } from 'node:http';
 import { text } from 'node:stream/consumers';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { CommandError } from '../../base/command/index.ts';
+import { tryAddress } from '../../base/core/index.ts';
 
 export const PROJECT = 'com.docker.compose.project';
 export const SERVICE = 'com.docker.compose.service';
@@ -36,6 +38,8 @@ export interface Network extends NetworkSpec {
   Id: string;
   Scope: string;
   ConfigFrom?: { Network: string };
+  /** The running containers by ID, with addresses such as 172.18.0.2/16. A list of networks has none. */
+  Containers?: Record<string, { Name: string; IPv4Address: string; IPv6Address: string }> | null;
 }
 
 /** How a container is connected to a network. */
@@ -71,10 +75,20 @@ export interface Container {
     Paused: boolean;
     Restarting: boolean;
     ExitCode: number;
+    Pid?: number;
     StartedAt: string;
     Health?: { Status: string } | null;
   };
-  Config: { Image: string; Labels: Labels | null; Env: string[] | null; MacAddress?: string };
+  Config: {
+    Image: string;
+    Labels: Labels | null;
+    Env: string[] | null;
+    MacAddress?: string;
+    ExposedPorts?: object | null;
+  };
+  /** The program, and its arguments. */
+  Path?: string;
+  Args?: string[] | null;
   HostConfig: {
     NetworkMode: string;
     PidMode?: string;
@@ -90,6 +104,19 @@ export interface Container {
   NetworkSettings: { Networks: Record<string, Endpoint> | null };
 }
 
+/** A command to run in a container. */
+export interface Exec {
+  Cmd: string[];
+  User: string;
+  Privileged: boolean;
+  WorkingDir: string;
+  Env: string[];
+}
+
+/** API 1.51 is the last version that tells a MAC address that the user has set from one that Docker has chosen. */
+const LAST_WITH_MAC = 51;
+const EMPTY_TAR = Buffer.alloc(1024);
+const POLL_MS = 100;
 const NOT_MODIFIED = 304;
 const NOT_FOUND = 404;
 
@@ -105,10 +132,16 @@ export class DockerRefused extends CommandError {
 export const nameOf = ({ Name }: Container): string => Name.replace(/^\//, '');
 export const endpointsOf = ({ NetworkSettings }: Container): Record<string, Endpoint> =>
   NetworkSettings.Networks ?? {};
+/** Returns the addresses that a container has on a network now; none if it is stopped. */
+export function addressesOn(container: Container, network: string): string[] {
+  const { IPAddress, GlobalIPv6Address } = endpointsOf(container)[network] ?? {};
+  return [IPAddress, GlobalIPv6Address].flatMap((address) => tryAddress(address ?? '') ?? []);
+}
 
 /** Each method rejects with DockerRefused, which has Docker's message, or with CommandError if Docker does not answer. */
 export class Docker {
   readonly #socketPath: string;
+  #inspectPrefix: Promise<string> | undefined;
 
   constructor(socketPath: string) {
     this.#socketPath = socketPath;
@@ -116,6 +149,10 @@ export class Docker {
 
   networks(): Promise<Network[]> {
     return this.#call('GET', '/networks');
+  }
+
+  network(name: string): Promise<Network> {
+    return this.#call('GET', `/networks/${encodeURIComponent(name)}`);
   }
 
   async createNetwork(spec: NetworkSpec): Promise<void> {
@@ -145,12 +182,18 @@ export class Docker {
 
   /** Resolves to undefined for a container that no longer exists. */
   async inspect(id: string): Promise<Container | undefined> {
-    try {
-      return await this.#call<Container>('GET', `/containers/${id}/json`);
-    } catch (error) {
-      if (error instanceof DockerRefused && error.status === NOT_FOUND) return undefined;
-      throw error;
-    }
+    const prefix = await (this.#inspectPrefix ??= this.#versionWithMac());
+    return this.#call<Container>('GET', `${prefix}/containers/${id}/json`).catch(ignoreMissing);
+  }
+
+  /** Returns the start of a path in the API version `LAST_WITH_MAC`; '' if dockerd does not offer that. */
+  async #versionWithMac(): Promise<string> {
+    const { ApiVersion, MinAPIVersion } = await this.#call<{ ApiVersion: string; MinAPIVersion: string }>(
+      'GET',
+      '/version',
+    );
+    const isOffered = minorOf(MinAPIVersion) <= LAST_WITH_MAC && LAST_WITH_MAC <= minorOf(ApiVersion);
+    return isOffered ? `/v1.${LAST_WITH_MAC}` : '';
   }
 
   async inspectAll(ids?: readonly string[]): Promise<Container[]> {
@@ -169,9 +212,38 @@ export class Docker {
     await this.#call('POST', `/containers/${id}/${verb}`);
   }
 
+  /** Runs a command in a container, and resolves to its exit code. The signal ends only the wait. */
+  async exec(id: string, command: Exec, signal: AbortSignal): Promise<number> {
+    const { Id } = await this.#call<{ Id: string }>('POST', `/containers/${id}/exec`, command);
+    await this.#call('POST', `/exec/${Id}/start`, { Detach: true });
+    for (; ; await sleep(POLL_MS, undefined, { signal })) {
+      const { Running, ExitCode } = await this.#call<{ Running: boolean; ExitCode: number | null }>(
+        'GET',
+        `/exec/${Id}/json`,
+      );
+      if (!Running && ExitCode !== null) return ExitCode;
+    }
+  }
+
+  /** Creates and starts a container. */
+  async run(name: string, spec: object): Promise<void> {
+    await this.#call('POST', `/containers/create?name=${name}`, spec);
+    await this.change(name, 'start');
+  }
+
+  async createEmptyImage(name: string): Promise<void> {
+    await this.#call('POST', `/images/create?fromSrc=-&repo=${name}`, EMPTY_TAR);
+  }
+
+  /** Removes a container, also a running one, or an image. Idempotent. */
+  async remove(kind: 'containers' | 'images', name: string): Promise<void> {
+    await this.#call('DELETE', `/${kind}/${name}?force=true`).catch(ignoreMissing);
+  }
+
   #call<Result>(method: string, path: string, body?: object): Promise<Result> {
     const socketPath = this.#socketPath;
-    const headers = body === undefined ? {} : { 'content-type': 'application/json' };
+    const isTar = Buffer.isBuffer(body);
+    const headers = body === undefined ? {} : { 'content-type': `application/${isTar ? 'x-tar' : 'json'}` };
     return new Promise((resolve, reject) => {
       const fail = (error: Error): void =>
         reject(
@@ -184,13 +256,21 @@ export class Docker {
           .then((answer) => parseAnswer(response.statusCode ?? 0, answer) as Result)
           .then(resolve, fail);
       });
-      outgoing.on('error', fail).end(body === undefined ? undefined : JSON.stringify(body));
+      outgoing.on('error', fail).end(body === undefined || isTar ? body : JSON.stringify(body));
     });
   }
 }
 
+function ignoreMissing(error: unknown): undefined {
+  if (error instanceof DockerRefused && error.status === NOT_FOUND) return undefined;
+  throw error;
+}
+
+const minorOf = (version: string): number => Number(version.split('.')[1]);
+
 function parseAnswer(status: number, answer: string): unknown {
-  const content = JSON.parse(answer.trim() || 'null') as { message?: string } | null;
+  // An import reports its progress in several lines.
+  const content = JSON.parse(answer.trim().split('\n').at(-1) || 'null') as { message?: string } | null;
   if (status <= NOT_MODIFIED) return content;
   throw new DockerRefused(status, content?.message ?? `Docker has answered with status ${status}`);
 }

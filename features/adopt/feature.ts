@@ -6,8 +6,7 @@
  *
  * The agent also compares the records with what Docker runs, for the warnings of `weir status` (differences.ts).
  */
-import { statSync } from 'node:fs';
-import { readHostFile, type Routes } from '../../base/core/index.ts';
+import { parseCidr, type Routes } from '../../base/core/index.ts';
 import { defineSubsystem, type Feature, storeSubsystem } from '../../base/feature/index.ts';
 import { readChains } from '../../base/kernel/index.ts';
 import { dockerSubsystem } from '../../driver/feature.ts';
@@ -15,20 +14,12 @@ import { driverName } from '../../driver/index.ts';
 import { rulesForBridge } from '../../network/datapath/index.ts';
 import { networksSubsystem } from '../../network/feature.ts';
 import { bridgeDifferences, moveDifferences, ruleDifferences } from './differences.ts';
+import { filtersBridge, innerRules } from './inner-rules.ts';
 import { AdoptionRecords } from './records.ts';
+import { readSmallFile } from './small-file.ts';
 
+export { innerRules };
 export { requireNoStacks } from './removal.ts';
-
-const MAX_FILE_BYTES = 4 << 20;
-
-/**
- * Reads a small regular file; '' otherwise. The file belongs to a user, who could replace it with a pipe to block the
- * agent.
- */
-function readSmallFile(path: string): string {
-  const found = statSync(path, { throwIfNoEntry: false });
-  return found?.isFile() === true && found.size <= MAX_FILE_BYTES ? readHostFile(path) : '';
-}
 
 const adoptionSubsystem = defineSubsystem({
   name: 'adopted projects',
@@ -50,6 +41,10 @@ const adoptionSubsystem = defineSubsystem({
           call.audit({ event: 'project.adopt', project, networks });
         for (const project of change.undone?.projects ?? []) call.audit({ event: 'project.undo', project });
         return {};
+      },
+      listInnerRules: ({ query: { bridge, subnet = [] } }) => {
+        const filtered = subnet.map((each) => parseCidr(each)).filter(({ family }) => filtersBridge(family));
+        return innerRules(bridge, filtered);
       },
       listBridgeRules: ({ query }) => {
         const chains = readChains();

@@ -21,8 +21,9 @@ export {
   withRuleLabels,
   writeText,
 } from './compose/files.ts';
+export { upCommand } from './compose/commands.ts';
 export { fileFor } from './compose/includes.ts';
 export { NotEditable } from './compose/marked-lines.ts';
 export { askCompose, type ComposeConfig, ComposeFailed, guessConfig } from './compose/program.ts';
-export { findProjects, type Project, upCommand } from './compose/project.ts';
+export { findProjects, type Project } from './compose/project.ts';
 export { Docker, type ListedContainer, PROJECT, SERVICE } from './docker.ts';

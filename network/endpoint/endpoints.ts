@@ -347,12 +347,8 @@ export class Endpoints {
 
   /** Returns the sandboxes with their containers; undefined for one that is not known yet. With `label`, only those that have it. */
   sandboxes(label?: string): Map<string, Container | undefined> {
-    const sandboxes = new Map<string, Container | undefined>();
-    for (const { sandbox, container } of label === undefined
-      ? this.#table.all()
-      : this.#table.withLabel(label))
-      if (sandbox) sandboxes.set(sandbox, container);
-    return sandboxes;
+    const all = label === undefined ? this.#table.all() : this.#table.withLabel(label);
+    return new Map(all.flatMap(({ sandbox, container }) => (sandbox ? [[sandbox, container]] : [])));
   }
 
   /** Returns the path of the network namespace of the container with this address. */

@@ -1,6 +1,6 @@
 /** Compose projects for the tests of `weir adopt`. The commands run in a project's folder, as a user types them. */
 import assert from 'node:assert/strict';
-import { mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readdirSync, readFileSync, rmSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { IMAGE } from './containers.ts';
 import { type LabHost, WEIR } from './host.ts';
@@ -13,6 +13,15 @@ export const serves = (name: string, before = 'true'): string =>
     'stop_signal: SIGKILL',
     `command: sh -c 'echo ${name} >/www/index.html; ${before}; exec httpd -f -h /www'`,
   ].join('\n    ');
+
+/** Returns the variables with which `docker compose` and `docker-compose` are this program. */
+export function composeAt(host: LabHost, program: string): Record<string, string> {
+  const plugins = join(host.machine.folder, 'client/cli-plugins');
+  mkdirSync(plugins, { recursive: true });
+  rmSync(join(plugins, 'docker-compose'), { force: true });
+  symlinkSync(program, join(plugins, 'docker-compose'));
+  return { DOCKER_CONFIG: dirname(plugins), PATH: `${plugins}:${process.env['PATH']}` };
+}
 
 export class Stack {
   readonly folder: string;
@@ -66,6 +75,12 @@ interface Listed {
   Names: string[];
   State: string;
   Labels: Record<string, string>;
+  NetworkSettings: {
+    Networks: Record<
+      string,
+      { IPAddress: string; GlobalIPv6Address: string; IPAMConfig: { IPv4Address?: string } | null }
+    >;
+  };
 }
 
 /** Returns the containers by their service, or else by their name. */
@@ -77,6 +92,18 @@ export async function containersOf(host: LabHost): Promise<Record<string, { id: 
       { id, state },
     ]),
   );
+}
+
+/** Returns the addresses of the running containers, and which of them are fixed. */
+export async function addressesOf(host: LabHost): Promise<string[]> {
+  const all = JSON.parse(await host.callDocker('/containers/json')) as Listed[];
+  return all
+    .flatMap(({ Names, NetworkSettings }) =>
+      Object.values(NetworkSettings.Networks).map((each) =>
+        [Names[0], each.IPAddress, each.GlobalIPv6Address, each.IPAMConfig?.IPv4Address].join(' '),
+      ),
+    )
+    .toSorted();
 }
 
 interface ListedNetwork {

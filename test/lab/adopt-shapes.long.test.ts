@@ -1,11 +1,11 @@
 /** However a project names its files, its user's usual command keeps it on weir. Each shape runs on two Dockers and three Composes. */
 import assert from 'node:assert/strict';
-import { mkdirSync, rmSync, symlinkSync } from 'node:fs';
+import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe } from 'node:test';
 import { eventually } from '../../base/core/wait.test-support.ts';
 import { peer } from '../support/peers.ts';
-import { containersOf, driversOf, serves, settingsOf, Stack } from './adopt-lab.ts';
+import { addressesOf, composeAt, containersOf, driversOf, serves, settingsOf, Stack } from './adopt-lab.ts';
 import { statusOf } from './api.ts';
 import { CURL_RETRY, importLabImage, remove } from './containers.ts';
 import { LabHost, WEIR } from './host.ts';
@@ -53,15 +53,6 @@ const SHAPES: Record<string, Shape> = {
   },
 };
 
-/** Returns the variables with which `docker compose` is Compose 5. */
-function compose5(host: LabHost): Record<string, string> {
-  const plugins = join(host.machine.folder, 'client/cli-plugins');
-  mkdirSync(plugins, { recursive: true });
-  rmSync(join(plugins, 'docker-compose'), { force: true });
-  symlinkSync(join(peer('compose'), 'bin/docker-compose'), join(plugins, 'docker-compose'));
-  return { DOCKER_CONFIG: join(host.machine.folder, 'client') };
-}
-
 const drift = async (host: LabHost): Promise<string> =>
   (await statusOf(host)).components['drift']?.message ?? '';
 const bridgesOf = async (host: LabHost): Promise<string[]> =>
@@ -72,6 +63,7 @@ async function tryShape(host: LabHost, stack: Stack, { files, flags = [] }: Shap
   const first = flags.includes('--profile') ? [] : flags;
   await stack.compose(...first, 'up', '-d');
   const before = [await containersOf(host), await settingsOf(host)];
+  const addresses = await addressesOf(host);
   await stack.weir('adopt', '--yes');
   await stack.compose(...first, 'up', '-d');
   assert.deepEqual(
@@ -81,6 +73,7 @@ async function tryShape(host: LabHost, stack: Stack, { files, flags = [] }: Shap
   await stack.weir('adopt', '--undo', '--yes');
   await stack.compose(...first, 'up', '-d');
   assert.deepEqual([stack.files(), await containersOf(host), await settingsOf(host)], [files, ...before]);
+  assert.deepEqual(await addressesOf(host), addresses);
   await stack.weir('adopt', '--yes');
   await stack.compose(...flags, 'down');
   await stack.compose(...flags, 'up', '-d');
@@ -121,7 +114,11 @@ for (const prefersNewDockerd of [false, true])
           const newer = {
             PATH: `${peer('dockerd-28')}/usr/libexec/docker/cli-plugins:${process.env['PATH']}`,
           };
-          const env = isCompose5 ? compose5(host) : isCompose1 && shape.needsCompose2 ? newer : {};
+          const env = isCompose5
+            ? composeAt(host, join(peer('compose'), 'bin/docker-compose'))
+            : isCompose1 && shape.needsCompose2
+              ? newer
+              : {};
           await tryShape(
             host,
             new Stack(host, `shape${at}${isCompose5 ? 'new' : ''}`, shape.files, env),
@@ -150,6 +147,9 @@ for (const prefersNewDockerd of [false, true])
       const { proxy: client } = await containersOf(host);
       for (const name of ['blog', 'gone'])
         assert.equal(await host.runIn(client!.id, 'curl', '-s', ...CURL_RETRY, name), name);
+      await blog!.weir('adopt', '--edited', '-p', 'gone', '--yes');
+      assert.deepEqual(await bridgesOf(host), []);
+      await blog!.weir('adopt', '--undo', '-p', 'gone', '--yes');
       assert.match(await blog!.weir('adopt', '--undo', '--yes'), /edge stays on weir for proxy/);
       assert.deepEqual((await bridgesOf(host)).toSorted(), ['blog_default', 'gone_default']);
       await blog!.weir('adopt', '--undo', '--all', '--yes');
@@ -179,7 +179,7 @@ for (const prefersNewDockerd of [false, true])
           'compose.yaml': WHOLE.replaceAll('    networks', '    restart: unless-stopped\n    networks'),
         });
         await stack.compose('up', '-d');
-        const before = await containersOf(host);
+        const [before, addresses] = [await containersOf(host), await addressesOf(host)];
         const child = host.machine.background(stack.command(WEIR, 'adopt', '--yes'));
         child.stdout?.resume();
         child.stderr?.on('data', (chunk: Buffer) => chunk.includes(phase) && child.kill('SIGKILL'));
@@ -190,6 +190,7 @@ for (const prefersNewDockerd of [false, true])
         await until('status names the move', async () => (await drift(host)).includes('has not ended'));
         await stack.weir('adopt', '--yes');
         assert.deepEqual([await bridgesOf(host), await containersOf(host)], [[], before]);
+        assert.deepEqual(await addressesOf(host), addresses);
         await eventually(async () =>
           assert.equal(await host.runIn(before['web']!.id, 'curl', '-s', 'db'), 'db'),
         );

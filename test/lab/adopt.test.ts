@@ -3,9 +3,10 @@ import assert from 'node:assert/strict';
 import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { eventually } from '../../base/core/wait.test-support.ts';
-import { containersOf, driversOf, serves, settingsOf, Stack } from './adopt-lab.ts';
+import { peer } from '../support/peers.ts';
+import { addressesOf, composeAt, containersOf, driversOf, serves, settingsOf, Stack } from './adopt-lab.ts';
 import { statusOf } from './api.ts';
-import { addressOf, CURL_RETRY, IMAGE, start } from './containers.ts';
+import { addressOf, CURL_RETRY, IMAGE, remove, start } from './containers.ts';
 import { isDenied } from './denials.ts';
 import { type LabHost, USER_CHAIN, WEIR } from './host.ts';
 import { exitCode, until } from './run.ts';
@@ -50,6 +51,7 @@ networks:
 };
 
 let stack: Stack;
+let addresses: string[];
 let before: { containers: Awaited<ReturnType<typeof containersOf>>; settings: object };
 
 const { test } = scene('dual stack', async (host) => {
@@ -59,6 +61,7 @@ const { test } = scene('dual stack', async (host) => {
   await start(host, 'fleeting', { network: 'proxy', flags: ['--rm'] });
   await stack.compose('up', '-d');
   await stack.compose('stop', 'cron');
+  addresses = await addressesOf(host);
   before = { containers: await containersOf(host), settings: await settingsOf(host) };
   await host.runIn(idOf('web'), 'sh', '-c', 'echo volume >/data/file; echo own >/file');
   await assertAsBefore(host, 'bridge');
@@ -73,7 +76,7 @@ async function assertAsBefore(host: LabHost, driver: string): Promise<void> {
   assert.deepEqual(await driversOf(host), allWith(driver));
   assert.deepEqual({ containers: await containersOf(host), settings: await settingsOf(host) }, before);
   assert.equal(await host.runIn(idOf('web'), 'cat', '/data/file', '/file'), 'volume\nown');
-  assert.equal(await addressOf(host, idOf('db'), 'shop_back'), '172.29.7.2');
+  assert.deepEqual(await addressesOf(host), addresses);
   const page = (from: string, name: string): Promise<string> =>
     host.runIn(idOf(from), 'curl', '-s', ...CURL_RETRY, name);
   await eventually(async () => {
@@ -181,7 +184,7 @@ test('suggested rules join the drivers in their file, and status says until they
   assert.deepEqual(Object.keys(stack.files()), names);
   assert.match(
     await drift(host),
-    /rules for .*db.* in \S+compose\.override\.yaml are not in force: run docker compose up -d/,
+    /rules for .*db.* in \S+compose\.override\.yaml are not in force: run docker.compose up -d/,
   );
   await stack.compose('up', '-d');
   assert.match(await drift(host), /^no differences/);
@@ -210,8 +213,10 @@ test('status warns when an adopted stack runs on a bridge again, and an undo res
   writeFileSync(join(stack.folder, 'compose.yaml'), 'services: [');
   assert.match(
     (await stack.attemptWeir('adopt', '--yes')).stdout,
-    /skipped, because Compose cannot read[^]*back:\n +driver: weir/,
+    /skipped, because Compose cannot read[^]*back:\n +driver: weir[^]*weir adopt --edited -p shop/,
   );
+  const edited = await stack.weir('adopt', '--edited', '-p', 'shop', '--dry-run');
+  assert.match(edited, /network +shop_back .* to weir/);
 });
 
 test("weir cannot be removed under a stack with the user's own drivers, and the advice keeps its containers", async (host) => {
@@ -231,4 +236,80 @@ test("weir cannot be removed under a stack with the user's own drivers, and the 
   await wiki.compose('up', '-d');
   assert.deepEqual([await host.weir('cleanup', '--check'), await containersOf(host)], ['', containers]);
   assert.equal(await host.run(['curl', '-s', '127.0.0.1:8081']), 'wiki');
+});
+
+/** `site` has a higher address than `app`, but must start first. `app` crashes once if it has the file /crash. */
+const BLOG = `services:
+  site:
+    ${serves('site')}
+    expose: [80]
+    labels: { traefik.enable: 'true' }
+  app:
+    ${serves('app', '(until rm /crash; do sleep 0.1; done 2>&-; killall httpd) & true')}
+    init: true
+    restart: always
+    depends_on: [site]
+    post_start:
+      - { command: ip route add blackhole 192.0.2.0/24, privileged: true }
+      - command: sh -c '! rm /fail'
+      - command: sh -c 'mv /crash-next /crash && sleep 60; true'
+    pre_stop:
+      - { command: sh -c 'echo $$WORD >>stops', environment: { WORD: bye }, working_dir: /www }
+networks:
+  default:
+    enable_ipv6: true
+    ipam: { config: [{ subnet: 172.29.8.0/24 }, { subnet: 'fd00:29:8::/64' }] }
+`;
+let blog: Stack;
+
+test('a stack is not moved unasked if Traefik would lose its port, or a rule within its subnet would end', async (host) => {
+  // The Compose of an older Docker knows no hooks.
+  const isOld = (await host.dockerdMajor()) < 28;
+  blog = new Stack(
+    host,
+    'blog',
+    { 'stack.yml': BLOG, '.env': 'COMPOSE_FILE=stack.yml' },
+    isOld ? composeAt(host, join(peer('dockerd-28'), 'usr/libexec/docker/cli-plugins/docker-compose')) : {},
+  );
+  await blog.compose('up', '-d', '--no-deps', 'app');
+  await start(host, 'gap', { network: 'blog_default', flags: ['--ip', '172.29.8.99'] });
+  await blog.compose('up', '-d', 'site');
+  await remove(host, 'gap');
+  await host.run(blog.command('sh', '-c', 'git init -q && git add stack.yml'));
+  const { stdout, stderr } = await blog.attemptWeir('adopt', '--yes');
+  assert.match(stdout, /WOULD BREAK +\S*site\S*: Traefik[^]*stack\.yml: git tracks it/);
+  assert.match(stderr, /not moved: a part of it would stop working/);
+  const rule = `${USER_CHAIN} -s 172.29.8.0/24 -d 172.29.8.0/24 -j REJECT`.split(' ');
+  await host.run(['iptables', '-I', ...rule]);
+  // The rule applies on the bridge only if the kernel has loaded br_netfilter.
+  const { code } = await host.attemptIn(
+    (await containersOf(host))['app']!.id,
+    'curl',
+    '-sm',
+    '3',
+    '172.29.8.3',
+  );
+  const plan = (await blog.attemptWeir('adopt', '--dry-run')).stdout;
+  await host.run(['iptables', '-D', ...rule]);
+  assert.equal(/WOULD OPEN +rule 1 of .* drops traffic within blog_default/.test(plan), code !== 0, plan);
+});
+
+test("a move keeps each address and runs Compose's hooks, also if a hook fails or a container crashes", async (host) => {
+  const state = async (): Promise<unknown[]> => [
+    await addressesOf(host),
+    await containersOf(host),
+    await host.docker('images', '-q'),
+  ];
+  const [former, { id }] = [await state(), (await containersOf(host))['app']!];
+  const moveWith = async (file: string, result: RegExp): Promise<void> => {
+    await host.runIn(id, 'touch', file);
+    assert.match((await blog.attemptWeir('adopt', '--yes', '--force')).stderr, result);
+    assert.deepEqual(await state(), former);
+    assert.match(await host.runIn(id, 'ip', 'route'), /blackhole 192\.0\.2\.0/);
+  };
+  await moveWith('/fail', /not moved, and as before: \S+ its post_start hook sh exits with code 1/);
+  assert.equal(await host.runIn(id, 'cat', '/www/stops'), 'bye\nbye');
+  await moveWith('/crash-next', /once more[^]*runs on weir/);
+  await blog.compose('down');
+  await blog.weir('adopt', '--undo', '--yes');
 });

@@ -77,13 +77,16 @@ async function isConfirmed(io: Io): Promise<boolean> {
 
 /**
  * Returns why a move must not start; undefined if it may. A finding of the level `blocks` always prevents it. One of
- * the level `opens` means that the move would lift a restriction of the host's firewall, which needs `--force`.
+ * the level `opens` means that the move would lift a restriction of the host's firewall, and `breaks` that
+ * something would stop working. These two need `--force`.
  */
 function refusal({ findings }: Move, { force }: AdoptOptions): string | undefined {
   const levels = new Set(findings.map(({ level }) => level));
   if (levels.has('blocks')) return 'the plan names what has to change first';
   if (levels.has('opens') && force !== true)
-    return "rules of the host's firewall would stop matching; add them for weir, or pass --force";
+    return "rules of the host's firewall would stop matching; follow the plan's remedy, or pass --force";
+  if (levels.has('breaks') && force !== true)
+    return "a part of it would stop working; follow the plan's remedy, or pass --force";
   return undefined;
 }
 
@@ -91,7 +94,7 @@ type Result = Outcome | { result: 'refused'; reason: string };
 
 function resultText({ result, reason }: Result, action: Plan['action']): string {
   if (result === 'moved') return action === 'adopt' ? 'runs on weir' : 'is back on the bridge';
-  if (result === 'failed') return `FAILED: ${reason}; run weir adopt again to go on restoring it`;
+  if (result === 'failed') return `FAILED: ${reason}; repeat this command to go on restoring it`;
   return `not moved${result === 'undone' ? ', and as before' : ''}: ${reason}`;
 }
 
@@ -178,7 +181,16 @@ export async function adopt(context: Context, client: Client, options: AdoptOpti
     });
   const docker = new Docker(dockerSocket);
   const say = (title: string, text: string): void => io.err(`${printable(`${title}: ${text}`)}\n`);
-  const setting = { client, docker, env, bridgeDefaults, timeoutMs: options.timeout * 1000, signal, say };
+  const setting = {
+    client,
+    docker,
+    env,
+    bridgeDefaults,
+    timeoutMs: options.timeout * 1000,
+    isForced: options.force === true,
+    signal,
+    say,
+  };
   await recoverAll(unfinished, options, setting);
   const choice = options.all
     ? undefined

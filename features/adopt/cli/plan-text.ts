@@ -8,7 +8,7 @@
  */
 import { printable } from '../../../base/command/index.ts';
 import { readText } from '../compose/files.ts';
-import { shellWord } from '../compose/project.ts';
+import { shellWord } from '../compose/shell-word.ts';
 import { type Container, nameOf } from '../docker.ts';
 import type { FileChange } from '../move/journal.ts';
 import { textAt } from '../move/reach.ts';
@@ -74,7 +74,12 @@ const CONTAINER_ROWS = {
   reconnect: 'reconnect',
   'stay-stopped': 'stay stopped',
 } as const;
-const FINDING_ROWS = { note: 'note', opens: 'WOULD OPEN', blocks: 'CANNOT MOVE' } as const;
+const FINDING_ROWS = {
+  note: 'note',
+  opens: 'WOULD OPEN',
+  breaks: 'WOULD BREAK',
+  blocks: 'CANNOT MOVE',
+} as const;
 const row = (title: string, text: string): string => `  ${title.padEnd(13)}${text}`;
 
 function moveLines(move: MoveView, action: Plan['action']): string[] {

@@ -37,6 +37,8 @@ export interface ComposeConfig {
    * too.
    */
   isCompose1: boolean;
+  /** The command of the Compose that is installed: `docker compose` or `docker-compose`. */
+  program: string;
   /** The complete configuration that Compose has printed. */
   content: unknown;
 }
@@ -86,15 +88,16 @@ function configWords({ words, isCompose1 }: Program, { name, folder, files, envF
 
 const entriesOf = (value: unknown): [string, unknown][] => Object.entries(isObject(value) ? value : {});
 
-/** Returns the keys of the networks that services use. A service without `networks` is on the network `default`. */
+/** Returns the keys of a service's networks. One without `networks` is on the network `default`. */
+export function networkKeysOf(service: unknown): string[] {
+  const networks = valueAt(service, ['networks']);
+  if (valueAt(service, ['network_mode']) !== undefined) return [];
+  const listed = Array.isArray(networks) ? networks.map(String) : entriesOf(networks).map(([key]) => key);
+  return listed.length > 0 ? listed : ['default'];
+}
+
 function usedKeys(content: unknown): Set<string> {
-  const keys = entriesOf(valueAt(content, ['services'])).flatMap(([, service]) => {
-    const networks = valueAt(service, ['networks']);
-    if (valueAt(service, ['network_mode']) !== undefined) return [];
-    const listed = Array.isArray(networks) ? networks.map(String) : entriesOf(networks).map(([key]) => key);
-    return listed.length > 0 ? listed : ['default'];
-  });
-  return new Set(keys);
+  return new Set(entriesOf(valueAt(content, ['services'])).flatMap(([, service]) => networkKeysOf(service)));
 }
 
 function toNetwork(key: string, definition: unknown, project: string): ComposeNetwork {
@@ -106,7 +109,12 @@ function toNetwork(key: string, definition: unknown, project: string): ComposeNe
   return { key, name: String(name), driver, isExternal };
 }
 
-function toConfig(content: unknown, project: Project, env: Environment, isCompose1: boolean): ComposeConfig {
+function toConfig(
+  content: unknown,
+  project: Project,
+  env: Environment,
+  { words, isCompose1 }: Program,
+): ComposeConfig {
   const files = project.files.map((file) => lenientContent(file));
   const inFile = files.map((each) => valueAt(each, ['name'])).findLast((each) => each !== undefined);
   const usual = usualName(project, inFile, env);
@@ -119,6 +127,7 @@ function toConfig(content: unknown, project: Project, env: Environment, isCompos
     services: entriesOf(valueAt(content, ['services'])).map(([key]) => key),
     networks: [...usedKeys(content)].map((key) => toNetwork(key, valueAt(content, ['networks', key]), name)),
     isCompose1,
+    program: words.join(' '),
     content,
   };
 }
@@ -150,12 +159,7 @@ export async function askCompose(project: Project, env: Environment): Promise<Co
     throw new ComposeFailed('neither docker compose nor docker-compose is installed');
   try {
     const text = await output(configWords(program, project), env, project.folder);
-    return toConfig(
-      program.isCompose1 ? parseContent(text) : JSON.parse(text),
-      project,
-      env,
-      program.isCompose1,
-    );
+    return toConfig(program.isCompose1 ? parseContent(text) : JSON.parse(text), project, env, program);
   } catch (error) {
     throw new ComposeFailed(`Compose cannot read its files: ${complaint(error)}`, { cause: error });
   }
@@ -164,5 +168,8 @@ export async function askCompose(project: Project, env: Environment): Promise<Co
 /** Derives a configuration from the files alone, for a host on which Compose cannot read them. Ignores their includes. */
 export function guessConfig(project: Project, env: Environment): ComposeConfig {
   const services = project.files.flatMap((file) => entriesOf(valueAt(lenientContent(file), ['services'])));
-  return toConfig({ services: Object.fromEntries(services) }, project, env, false);
+  return toConfig({ services: Object.fromEntries(services) }, project, env, {
+    words: ['docker', 'compose'],
+    isCompose1: false,
+  });
 }

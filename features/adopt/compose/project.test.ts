@@ -3,10 +3,11 @@ import { mkdirSync, mkdtempSync, realpathSync, rmSync, writeFileSync } from 'nod
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import test, { type TestContext } from 'node:test';
-import { CONFIG_HASH, type ListedContainer, PROJECT } from '../docker.ts';
+import { CONFIG_HASH, type ListedContainer, PROJECT, SERVICE } from '../docker.ts';
+import { upCommand } from './commands.ts';
 import { withDrivers } from './files.ts';
 import { fileFor } from './includes.ts';
-import { findProjects, listProjects, upCommand } from './project.ts';
+import { findProjects, listProjects } from './project.ts';
 
 function folderWith(t: TestContext, files: Record<string, string>): string {
   const folder = realpathSync(mkdtempSync(join(tmpdir(), 'weir-project-')));
@@ -28,8 +29,9 @@ function started(folder: string, files: string[], name = 'shop', Created = 1): L
   return { Id: name, Created, State: 'running', Labels };
 }
 
+const PLAIN = { isUsualName: true, program: 'docker compose', services: [], content: {} };
 const commands = (containers: ListedContainer[]) =>
-  listProjects(containers, {}).map((each) => upCommand(each, true));
+  listProjects(containers, {}).map((each) => upCommand(each, PLAIN));
 
 test("a project's usual command has -f only if its containers were started with other files than the usual ones", (t) => {
   const folder = folderWith(t, { 'compose.yaml': '', 'my prod.yaml': '' });
@@ -100,5 +102,38 @@ test('an entry that a file includes is changed in the included file', (t) => {
   assert.deepEqual(
     found,
     ['compose.yaml', 'db/b.yaml', 'compose.yaml'].map((name) => join(folder, name)),
+  );
+});
+
+test("an advised command has the user's program, folder, files of variables, profiles and replicas", () => {
+  const services = { web: {}, tool: { profiles: ['all', 'tools'] }, debug: { profiles: ['all'] } };
+  const config = {
+    isUsualName: false,
+    program: 'docker-compose',
+    services: Object.keys(services),
+    content: { services },
+  };
+  const projectWith = (...names: string[]) => {
+    const base = started('/shop', ['deploy/stack.yml']);
+    const labels = {
+      ...base.Labels,
+      [`${PROJECT}.environment_file`]: '.env,prod.env',
+      'com.docker.compose.oneoff': 'False',
+    };
+    return listProjects(
+      names.map((name) => ({ ...base, Labels: { ...labels, [SERVICE]: name } })),
+      {},
+    )[0]!;
+  };
+  const start =
+    'docker-compose -p shop --project-directory . --env-file .env --env-file prod.env -f deploy/stack.yml';
+  assert.equal(
+    upCommand(projectWith('web', 'web', 'tool'), config),
+    `${start} --profile tools up -d --scale web=2`,
+  );
+  assert.equal(upCommand(projectWith('web', 'debug'), config), `${start} up -d web debug`);
+  assert.equal(
+    upCommand({ ...projectWith('web'), envFiles: [], namedBy: 'default' }, PLAIN, '/root'),
+    'cd /shop && docker compose up -d',
   );
 });

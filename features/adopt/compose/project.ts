@@ -7,9 +7,8 @@
  * files are those that Compose would find by itself in the folder.
  */
 import { existsSync, realpathSync, statSync } from 'node:fs';
-import { basename, dirname, join, relative, resolve } from 'node:path';
-import { printable } from '../../../base/command/index.ts';
-import { CONFIG_HASH, type Labels, type ListedContainer, PROJECT } from '../docker.ts';
+import { basename, dirname, join, resolve } from 'node:path';
+import { CONFIG_HASH, type Labels, type ListedContainer, PROJECT, SERVICE } from '../docker.ts';
 import { COMPOSE_FILES, isOwnFile, overrideBeside, readText } from './files.ts';
 
 type Environment = Record<string, string | undefined>;
@@ -23,6 +22,8 @@ export interface Project {
   envFiles: string[];
   /** How the files are named to Compose: by their default names, by COMPOSE_FILE, or by `-f`. */
   namedBy: 'default' | 'variable' | 'flags';
+  /** The service of each of its containers, except those of `docker compose run`. */
+  instances?: string[];
 }
 
 const real = (path: string): string => (existsSync(path) ? realpathSync(path) : resolve(path));
@@ -73,7 +74,9 @@ function fromLabels(labels: Labels, env: Environment): Project {
   const ofUser = (files: readonly string[]): string => files.filter(isOfUser).map(real).join();
   const isUsual = found !== undefined && ofUser(found.files) === ofUser(used);
   const files = isUsual ? found : { files: used, namedBy: 'flags' as const };
-  const envFiles = paths('environment_file').filter((path) => path !== join(folder, '.env'));
+  // Compose reads .env by itself only if no other file is named.
+  const named = paths('environment_file');
+  const envFiles = named.join() === join(folder, '.env') ? [] : named;
   return { name: labels[PROJECT], folder, envFiles, ...files };
 }
 
@@ -89,7 +92,15 @@ export function listProjects(containers: readonly ListedContainer[], env: Enviro
     labels?.['com.docker.compose.oneoff'] === 'True' ? 0 : Created;
   for (const { Labels: labels } of containers.toSorted((a, b) => rank(a) - rank(b)))
     if (labels?.[PROJECT] !== undefined && CONFIG_HASH in labels) newest.set(labels[PROJECT], labels);
-  return [...newest].toSorted(([a], [b]) => (a < b ? -1 : 1)).map(([, labels]) => fromLabels(labels, env));
+  const instancesOf = (name: string): string[] =>
+    containers.flatMap(({ Labels: labels }) =>
+      labels?.[PROJECT] === name && labels['com.docker.compose.oneoff'] === 'False'
+        ? (labels[SERVICE] ?? [])
+        : [],
+    );
+  return [...newest]
+    .toSorted(([a], [b]) => (a < b ? -1 : 1))
+    .map(([name, labels]) => ({ ...fromLabels(labels, env), instances: instancesOf(name) }));
 }
 
 /** How the user has selected a project: by the current folder, and optionally by name or files. */
@@ -141,20 +152,4 @@ export function usualName({ folder }: Project, inFile: unknown, env: Environment
     composeVariable('COMPOSE_PROJECT_NAME', folder, env) ??
     (typeof inFile === 'string' ? inFile : basename(folder));
   return name.toLowerCase().replace(/[^-\w]/g, '');
-}
-
-/** Quotes a word for a shell command that is shown to the user. */
-export function shellWord(text: string): string {
-  return /^[-\w./]+$/.test(text) ? text : `'${printable(text).replaceAll("'", "'\\''")}'`;
-}
-
-/** Returns the command that starts a project, for a user in `folder`. `isUsualName` says whether it needs no `-p`. */
-export function upCommand(project: Project, isUsualName: boolean, folder = project.folder): string {
-  const near = (path: string): string => (path.startsWith(`${folder}/`) ? relative(folder, path) : path);
-  const flags = [
-    ...(isUsualName || project.name === undefined ? [] : ['-p', project.name]),
-    ...project.envFiles.flatMap((file) => ['--env-file', near(file)]),
-    ...(project.namedBy === 'flags' ? project.files.flatMap((file) => ['-f', near(file)]) : []),
-  ];
-  return ['docker compose', ...flags.map(shellWord), 'up -d'].join(' ');
 }

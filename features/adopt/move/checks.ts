@@ -104,10 +104,14 @@ async function findProblem(member: Member, container: Container): Promise<Proble
 }
 
 /**
- * Resolves when a container that was running works as before, or no longer exists. Starts it again if it exits.
+ * Resolves when a container that was running works as before, or no longer exists. Calls `start` if it exits.
  * Otherwise rejects with what is wrong.
  */
-export async function untilAsBefore(member: Member, { docker, timeoutMs, signal }: Waiting): Promise<void> {
+export async function untilAsBefore(
+  member: Member,
+  { docker, timeoutMs, signal }: Waiting,
+  start: () => Promise<void>,
+): Promise<void> {
   const deadline = Date.now() + timeoutMs + SETTLE_MS;
   for (let starts = 1; ; await sleep(POLL_MS, undefined, { signal })) {
     const container = await docker.inspect(member.id);
@@ -120,7 +124,7 @@ export async function untilAsBefore(member: Member, { docker, timeoutMs, signal 
       const problem = await findProblem(member, container);
       if (problem === undefined) return;
       if (shouldGiveUp(problem, deadline)) throw new Error(problem.text);
-    } else await sleep(SETTLE_MS, undefined, { signal }).then(() => docker.change(member.id, 'start'));
+    } else await sleep(SETTLE_MS, undefined, { signal }).then(start);
   }
 }
 

@@ -8,6 +8,8 @@
  * either end from any state in between.
  */
 import { createHash } from 'node:crypto';
+import { ipFamily } from '../../../base/core/index.ts';
+import type { Hooks } from '../compose/hooks.ts';
 import {
   CONFIG_HASH,
   type Container,
@@ -44,6 +46,10 @@ export interface Member {
   follows: { id: string; mustBeHealthy: boolean }[];
   /** The published ports that accepted connections before the move. */
   ports: Port[];
+  /** The addresses to keep, on any of its networks. A journal of 0.4.0 lacks this field and the next two. */
+  addresses?: Record<string, string[]>;
+  startedAt?: string;
+  hooks?: Hooks;
 }
 
 /** The keys of the networks that have weir's driver in a file, before and after the move. */
@@ -126,7 +132,7 @@ function hasDerivedMac({ MacAddress, IPAddress }: Endpoint): boolean {
 }
 
 /** Returns the MAC address that the user has set for the first network, also if an earlier move made it an option. */
-function fixedMac(container: Container): string | undefined {
+export function fixedMac(container: Container): string | undefined {
   const options = endpointsOf(container)[container.HostConfig.NetworkMode]?.DriverOpts;
   return (container.Config.MacAddress || options?.[MAC_OPTION])?.toLowerCase();
 }
@@ -140,6 +146,11 @@ function settingsOf(endpoint: Endpoint, container: Container, network: string): 
   const mac = fixed ?? (keepsCurrentMac ? endpoint.MacAddress : undefined);
   const settings = { IPAMConfig, Links, Aliases, GwPriority, DriverOpts: DriverOpts ?? null };
   return mac ? { ...settings, MacAddress: mac, DriverOpts: { ...DriverOpts, [MAC_OPTION]: mac } } : settings;
+}
+
+/** Returns those of a container's addresses on one network that Docker has chosen. */
+export function dynamicAmong(addresses: readonly string[], settings: EndpointSettings | undefined): string[] {
+  return addresses.filter((address) => !settings?.IPAMConfig?.[`IPv${ipFamily(address)}Address`]);
 }
 
 export function stateOf({ State }: Container): Member['state'] {
@@ -160,7 +171,15 @@ export function isMeant(container: Container, reference: string): boolean {
 
 /** Returns the containers on these networks, and the running ones that share a namespace with one of them. */
 export function affectedAmong(all: readonly Container[], networks: readonly string[]): Container[] {
-  const affected = new Set(all.filter((each) => networks.some((name) => name in endpointsOf(each))));
+  return withGuests(
+    all.filter((each) => networks.some((name) => name in endpointsOf(each))),
+    all,
+  );
+}
+
+/** Returns these containers, and the running ones among `all` that share a namespace with one of them. */
+export function withGuests(hosts: readonly Container[], all: readonly Container[]): Container[] {
+  const affected = new Set(hosts);
   // The loop also visits the containers that it adds, so it follows chains of shared namespaces.
   for (const host of affected)
     for (const guest of all)
@@ -169,7 +188,7 @@ export function affectedAmong(all: readonly Container[], networks: readonly stri
   return [...affected].toSorted((a, b) => (a.Name < b.Name ? -1 : 1));
 }
 
-/** Records a container's state for the journal. The caller fills in `follows` and `ports`. */
+/** Records a container's state for the journal. The caller fills in `follows`, `ports`, `addresses` and `hooks`. */
 export function toMember(container: Container, networks: readonly string[]): Member {
   const moving = Object.entries(endpointsOf(container)).filter(([name]) => networks.includes(name));
   return {
@@ -180,6 +199,7 @@ export function toMember(container: Container, networks: readonly string[]): Mem
     wasHealthy: stateOf(container) === 'running' && container.State.Health?.Status === 'healthy',
     endpoints: Object.fromEntries(moving.map(([name, each]) => [name, settingsOf(each, container, name)])),
     mac: fixedMac(container),
+    startedAt: container.State.StartedAt,
     follows: [],
     ports: [],
   };

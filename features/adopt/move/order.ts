@@ -4,6 +4,9 @@
  * `depends_on`, after those whose namespaces it shares, and after those with fixed addresses on its networks. A
  * "member" is one of the containers that restart, as recorded beforehand (journal.ts).
  */
+import { addressBytes, isObject } from '../../../base/core/index.ts';
+import { valueAt } from '../compose/marked-lines.ts';
+import type { ComposeConfig } from '../compose/program.ts';
 import { type Container, endpointsOf, PROJECT, SERVICE } from '../docker.ts';
 import { hostsOf, isMeant, type Member } from './journal.ts';
 
@@ -12,6 +15,16 @@ type Follows = Member['follows'];
 
 /** Returns a service's `depends_on` by the names of project and service. Each value is the condition. */
 export type DependsOn = (project: string, service: string) => Record<string, string> | undefined;
+
+/** Returns a function that reads `depends_on` from the Compose files, because Compose 1 has no label for it. */
+export function dependsOnIn(configs: readonly ComposeConfig[]): DependsOn {
+  return (project, service) => {
+    const content = configs.find(({ name }) => name === project)?.content;
+    const found = valueAt(content, ['services', service, 'depends_on']);
+    const names = Array.isArray(found) ? found.map(String) : Object.keys(isObject(found) ? found : {});
+    return Object.fromEntries(names.map((name) => [name, String(valueAt(found, [name, 'condition']))]));
+  };
+}
 
 /**
  * Returns a container's dependencies. Compose 2 puts them in a label:
@@ -68,6 +81,14 @@ export function startOrder(all: readonly Container[], dependsOnInFiles: DependsO
   for (const container of all) add(container.Id, required(container, all, dependsOnInFiles));
   for (const container of all) add(container.Id, ownersOfAddresses(container, all));
   return order;
+}
+
+const firstAddress = ({ addresses = {} }: Member): Buffer =>
+  addressBytes(Object.values(addresses)[0]?.[0] ?? '::');
+
+/** Sorts members by address. Started in this order, they need the fewest placeholders. */
+export function byAddress(members: readonly Member[]): Member[] {
+  return members.toSorted((a, b) => firstAddress(a).compare(firstAddress(b)));
 }
 
 /**

@@ -15,9 +15,12 @@
  */
 import { CommandError } from '../../../base/command/index.ts';
 import { adoptedKeys, readText, withDrivers, writeText } from '../compose/files.ts';
+import { hooksOf } from '../compose/hooks.ts';
 import { NotEditable } from '../compose/marked-lines.ts';
+import type { ComposeConfig } from '../compose/program.ts';
 import { type Container, type Docker, endpointsOf, type NetworkSpec } from '../docker.ts';
 import { answeringPorts, untilAsBefore, untilChecked, type Waiting } from './checks.ts';
+import { addressOutlook } from './free-addresses.ts';
 import {
   affectedAmong,
   type End,
@@ -26,9 +29,13 @@ import {
   MAC_OPTION,
   type Member,
   toMember,
+  withGuests,
 } from './journal.ts';
-import { type DependsOn, inOrder, startOrder } from './order.ts';
+import { byAddress, dependsOnIn, inOrder, startOrder } from './order.ts';
+import { changedAddresses, type Restarter } from './restarter.ts';
 
+/** How often a container restarts once more because it lacks its address or the effects of its hooks. */
+const MOST_CORRECTIONS = 2;
 const OTHER_END = { before: 'after', after: 'before' } as const;
 
 /**
@@ -58,13 +65,16 @@ export function writeFiles(end: End, { files }: Journal): void {
 export async function findMembers(
   docker: Docker,
   networks: readonly string[],
-  dependsOn: DependsOn,
+  configs: readonly ComposeConfig[],
 ): Promise<Member[]> {
-  const affected = affectedAmong(await docker.inspectAll(), networks);
-  const order = startOrder(affected, dependsOn);
+  const host = { containers: await docker.inspectAll(), networks: await docker.networks() };
+  const affected = affectedAmong(host.containers, networks);
+  const order = startOrder(affected, dependsOnIn(configs));
   const describe = async (container: Container): Promise<Member> => ({
     ...toMember(container, networks),
     follows: order.get(container.Id) ?? [],
+    addresses: addressOutlook(container, host).kept,
+    hooks: hooksOf(container, configs),
     // Skip the port check if the container has ingress rules: they had no effect on a bridge, but may deny the host
     // now.
     ports: 'weir.ingress' in (container.Config.Labels ?? {}) ? [] : await answeringPorts(container),
@@ -73,6 +83,7 @@ export async function findMembers(
 }
 
 export interface Reaching extends Waiting {
+  restarter: Restarter;
   /** Called with a short description at the start of each phase. */
   onPhase: (text: string) => void;
 }
@@ -91,7 +102,11 @@ function staleNetworks(member: Member, container: Container, ids: ReadonlyMap<st
 }
 
 /** Stops a container. One with `--rm` (`staysUp`) is only disconnected, because a stop would remove it. */
-async function stop(member: Member, docker: Docker, replaced: readonly string[]): Promise<void> {
+async function stop(
+  member: Member,
+  { docker, restarter }: Reaching,
+  replaced: readonly string[],
+): Promise<void> {
   const container = await docker.inspect(member.id);
   if (container?.State.Running !== true) return;
   if (member.staysUp) {
@@ -99,7 +114,7 @@ async function stop(member: Member, docker: Docker, replaced: readonly string[])
     return;
   }
   if (container.State.Paused) await docker.change(member.id, 'unpause');
-  await docker.change(member.id, 'stop');
+  await restarter.stop(member);
 }
 
 async function connect(
@@ -126,7 +141,7 @@ async function start(member: Member, members: readonly Member[], how: Reaching):
     if (mustBeHealthy && members.some((each) => each.id === id && each.wasHealthy))
       await untilChecked(id, how);
   how.signal?.throwIfAborted();
-  if (!container.State.Running) await how.docker.change(member.id, 'start');
+  if (!container.State.Running) await how.restarter.start(member);
   if (member.state === 'paused' && !container.State.Paused) await how.docker.change(member.id, 'pause');
 }
 
@@ -150,6 +165,36 @@ async function replaceNetwork(spec: NetworkSpec, docker: Docker): Promise<void> 
   }
 }
 
+/** Stops members before those that they depend on. Resolves to the failures. */
+function stopAll(members: readonly Member[], networks: readonly string[], how: Reaching): Promise<string[]> {
+  const later = ({ id }: Member): Member[] =>
+    members.filter(({ follows }) => follows.some((each) => each.id === id));
+  return inOrder(members, later, async (member) =>
+    how.signal?.aborted ? undefined : stop(member, how, networks),
+  );
+}
+
+/** Starts members after those that they depend on, and connects those that have kept running. Resolves to the failures. */
+async function startAll(
+  members: readonly Member[],
+  specs: readonly NetworkSpec[],
+  how: Reaching,
+): Promise<string[]> {
+  const ids = await networksWithWantedDriver(how.docker, specs);
+  const run = (group: readonly Member[]): Promise<string[]> =>
+    inOrder(
+      byAddress(group),
+      ({ follows }) => group.filter(({ id }) => follows.some((each) => each.id === id)),
+      (member) =>
+        member.staysUp
+          ? how.restarter.withAddresses(member, () => connect(member, how.docker, specs, ids))
+          : start(member, members, how),
+    );
+  // A container in a restart loop had no address, and would take that of another one. So it starts last.
+  const looping = members.filter(({ state }) => state === 'restarting');
+  return [...(await run(members.filter((each) => !looping.includes(each)))), ...(await run(looping))];
+}
+
 /**
  * Brings networks and containers to one end of the move. Rejects with CommandError, or with the reason of the signal.
  * Without a signal, as during a rollback, it continues after a failure, so that as many containers as possible run
@@ -161,10 +206,6 @@ export async function reach(end: End, { networks, members }: Journal, how: Reach
   const finished = await networksWithWantedDriver(docker, specs);
   const replaced = specs.filter(({ Name }) => !finished.has(Name));
   const names = replaced.map(({ Name }) => Name);
-  const earlier = ({ follows }: Member): Member[] =>
-    members.filter(({ id }) => follows.some((each) => each.id === id));
-  const later = ({ id }: Member): Member[] =>
-    members.filter(({ follows }) => follows.some((each) => each.id === id));
   const failures: string[] = [];
   // Collects failures. A move (with a signal) stops at the first phase that fails; a rollback continues.
   const collectFailures = (found: readonly string[]): void => {
@@ -173,11 +214,7 @@ export async function reach(end: End, { networks, members }: Journal, how: Reach
   };
   if (replaced.length > 0) {
     onPhase('stopping containers');
-    collectFailures(
-      await inOrder(members, later, async (member) =>
-        signal?.aborted ? undefined : stop(member, docker, names),
-      ),
-    );
+    collectFailures(await stopAll(members, names, how));
     onPhase('replacing networks');
     for (const spec of replaced)
       collectFailures(
@@ -198,16 +235,12 @@ export async function reach(end: End, { networks, members }: Journal, how: Reach
     ),
   );
   if (members.some(({ state }) => state !== 'stopped')) onPhase('starting containers');
-  collectFailures(
-    await inOrder(members, earlier, (member) =>
-      member.staysUp ? connect(member, docker, specs, ids) : start(member, members, how),
-    ),
-  );
+  collectFailures(await startAll(members, specs, how));
   throwIfFailed(failures, signal);
 }
 
 /** Rejects with CommandError unless the members that were running work as before. The first failure ends the wait. */
-export async function check({ members }: Journal, how: Reaching): Promise<void> {
+async function untilAllAsBefore({ members }: Journal, how: Reaching): Promise<void> {
   const running = members.filter(({ state }) => state === 'running');
   if (running.length === 0) return;
   how.onPhase('checking health and ports');
@@ -218,11 +251,48 @@ export async function check({ members }: Journal, how: Reaching): Promise<void> 
     running,
     () => [],
     (member) =>
-      untilAsBefore(member, { ...how, signal }).catch((error: Error) => {
+      untilAsBefore(member, { ...how, signal }, () => how.restarter.start(member)).catch((error: Error) => {
         if (signal?.aborted) return;
         failed.abort();
         throw error;
       }),
   );
   throwIfFailed(failures, how.signal);
+}
+
+/**
+ * Rejects with CommandError unless the members work as before, and resolves to a line for each address that has changed.
+ * A container that has crashed meanwhile was restarted by Docker, with any address and without its hooks. It restarts
+ * once more, now that the others are up.
+ */
+export async function check(end: End, journal: Journal, how: Reaching): Promise<string[]> {
+  const members = new Map(
+    journal.members.filter(({ state }) => state !== 'stopped').map((each) => [each.id, each]),
+  );
+  const memberOf = ({ Id }: Container): Member => members.get(Id)!;
+  const changesOf = (each: Container): string[] => changedAddresses(memberOf(each), each);
+  const specs = journal.networks.map((each) => each[end]);
+  for (let corrections = 0; ; corrections++) {
+    await untilAllAsBefore(journal, how);
+    const running = (await how.docker.inspectAll([...members.keys()])).filter(
+      (each) => each.State.Running && memberOf(each).state !== 'restarting',
+    );
+    const unhooked = running.filter((each) => how.restarter.lacksHooks(memberOf(each), each));
+    const wrong = running.filter((each) => unhooked.includes(each) || changesOf(each).length > 0);
+    if (wrong.length === 0 || corrections === MOST_CORRECTIONS) {
+      throwIfFailed(
+        unhooked.map((each) => `${memberOf(each).name}: restarts after its post_start hook`),
+        how.signal,
+      );
+      return wrong.flatMap(changesOf);
+    }
+    const again = withGuests(wrong, running).map(memberOf);
+    how.onPhase(`restarting ${again.map(({ name }) => name).join(', ')} once more`);
+    const failures = await stopAll(
+      again,
+      specs.map(({ Name }) => Name),
+      how,
+    );
+    throwIfFailed([...failures, ...(await startAll(again, specs, how))], how.signal);
+  }
 }

@@ -8,7 +8,7 @@
  */
 import { isDeepStrictEqual } from 'node:util';
 import { type Client, CommandError } from '../../../base/command/index.ts';
-import { type api, isObject } from '../../../base/core/index.ts';
+import type { api } from '../../../base/core/index.ts';
 import { overrideBeside, withoutDrivers } from '../compose/files.ts';
 import { valueAt } from '../compose/marked-lines.ts';
 import { askCompose, type ComposeConfig } from '../compose/program.ts';
@@ -16,8 +16,9 @@ import type { Project } from '../compose/project.ts';
 import { type Docker, endpointsOf } from '../docker.ts';
 import { type Move, type Part, type Plan, titleOf } from '../plan/plan.ts';
 import { type Journal, journalId, specOf, withDockerIpam, withDriver } from './journal.ts';
-import type { DependsOn } from './order.ts';
+import { Placeholders } from './placeholders.ts';
 import { check, findMembers, reach, type Reaching, writeFiles } from './reach.ts';
+import { Restarter } from './restarter.ts';
 import type { Turns } from './turns.ts';
 
 /** What all moves of one run share. `timeoutMs` is how long a container's ports may take to answer again. */
@@ -28,6 +29,8 @@ export interface Setting {
   timeoutMs: number;
   /** The names of the options for which dockerd has a default on bridges. */
   bridgeDefaults: readonly string[];
+  /** Whether a move counts as done although a container has got another address (`--force`). */
+  isForced: boolean;
   /** Aborted by Ctrl-C. */
   signal: AbortSignal;
   /** Prints a line of progress. */
@@ -38,16 +41,6 @@ export interface Outcome {
   /** `undone`: the move has failed and was rolled back. `failed`: the rollback has failed too. */
   result: 'moved' | 'undone' | 'failed';
   reason?: string;
-}
-
-/** Returns a function that reads `depends_on` from the Compose files, because Compose 1 has no label for it. */
-function dependsOnIn({ parts }: Move): DependsOn {
-  return (project, service) => {
-    const content = parts.find(({ record }) => record.name === project)?.read?.config.content;
-    const found = valueAt(content, ['services', service, 'depends_on']);
-    const names = Array.isArray(found) ? found.map(String) : Object.keys(isObject(found) ? found : {});
-    return Object.fromEntries(names.map((name) => [name, String(valueAt(found, [name, 'condition']))]));
-  };
 }
 
 /** Returns a project with the override file that it has now, which a move may have created or removed. */
@@ -115,7 +108,7 @@ async function beginJournal(
   const members = await findMembers(
     docker,
     move.networks.map(({ Name }) => Name),
-    dependsOnIn(move),
+    move.configs,
   );
   const journal = { title: titleOf(move), networks, files: move.files, members };
   const begin = { id: journalId(journal), title: journal.title, journal: JSON.stringify(journal) };
@@ -123,8 +116,10 @@ async function beginJournal(
   return journal;
 }
 
-function reaching({ title }: Journal, { docker, timeoutMs, say }: Setting, signal?: AbortSignal): Reaching {
-  return { docker, timeoutMs, signal, onPhase: (text) => say(title, text) };
+function reaching(journal: Journal, { docker, timeoutMs, say }: Setting, signal?: AbortSignal): Reaching {
+  const waiting = { docker, timeoutMs, signal };
+  const onPhase = (text: string): void => say(journal.title, text);
+  return { ...waiting, onPhase, restarter: new Restarter(journal, waiting, onPhase) };
 }
 
 /**
@@ -138,7 +133,7 @@ async function warnAboutLostMacs({ title, members }: Journal, { docker, say }: S
       container?.State.Running &&
       !Object.values(endpointsOf(container)).some((each) => each.MacAddress === mac)
     )
-      say(title, `${name} has lost its MAC address ${mac}; recreate it to get that back`);
+      say(title, `${name} has lost its MAC address ${mac}, until it is recreated`);
   }
 }
 
@@ -154,11 +149,16 @@ export async function goBack(journal: Journal, setting: Setting): Promise<void> 
   } catch (error) {
     failures.push(error);
   }
-  await reach('before', journal, how).catch((error: unknown) => failures.push(error));
+  const fail = (error: unknown): string[] => (failures.push(error), []);
+  await how.restarter.placeholders.remove().catch(fail);
+  await reach('before', journal, how).catch(fail);
+  const isRestored = failures.length === 0;
+  for (const line of isRestored ? await check('before', journal, how).catch(fail) : [])
+    setting.say(journal.title, line);
+  await how.restarter.placeholders.remove().catch(fail);
+  if (isRestored) await setting.client.call('changeAdoption', { body: { end: journalId(journal) } });
   if (failures.length > 0)
     throw new CommandError(failures.map((error) => (error as Error).message).join('; '));
-  await setting.client.call('changeAdoption', { body: { end: journalId(journal) } });
-  await check(journal, how);
   await warnAboutLostMacs(journal, setting);
 }
 
@@ -166,8 +166,9 @@ export async function goBack(journal: Journal, setting: Setting): Promise<void> 
 export async function recover(interrupted: api.PendingMove, setting: Setting): Promise<void> {
   const journal = JSON.parse(interrupted.journal) as Journal;
   setting.say(journal.title, 'undoing a move that was interrupted');
+  await new Placeholders(setting.docker, journal).remove();
   const names = journal.networks.map(({ before }) => before.Name);
-  const present = await findMembers(setting.docker, names, () => undefined);
+  const present = await findMembers(setting.docker, names, []);
   const added = present.filter(({ id }) => !journal.members.some((member) => member.id === id));
   await goBack({ ...journal, members: [...journal.members, ...added] }, setting);
 }
@@ -194,15 +195,20 @@ export async function runMove(
   const { client, signal, say } = setting;
   let journal: Journal | undefined;
   try {
-    const started = await turns.take(async () => {
+    const { started, how } = await turns.take(async () => {
       signal.throwIfAborted();
       const begun = (journal = await beginJournal(move, action, setting));
       writeFiles('after', begun);
       for (const part of move.parts) await confirmFiles(part, action, setting);
-      await reach('after', begun, reaching(begun, setting, signal));
-      return begun;
+      const forward = reaching(begun, setting, signal);
+      await reach('after', begun, forward);
+      return { started: begun, how: forward };
     });
-    await check(started, reaching(started, setting, signal));
+    const changed = await check('after', started, how);
+    if (changed.length > 0 && !setting.isForced)
+      throw new CommandError(`${changed.join('; ')} (--force accepts that)`);
+    for (const line of changed) say(started.title, line);
+    await how.restarter.placeholders.remove();
     await warnAboutLostMacs(started, setting);
     await client.call('changeAdoption', { body: { end: journalId(started), ...recordChange(move, action) } });
     return { result: 'moved' };

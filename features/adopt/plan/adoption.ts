@@ -7,11 +7,13 @@
 import { isDeepStrictEqual } from 'node:util';
 import { CommandError } from '../../../base/command/index.ts';
 import type { api } from '../../../base/core/index.ts';
+import { upCommand } from '../compose/commands.ts';
 import { requireWritable, usualOverride } from '../compose/files.ts';
 import { definingFile, fileFor } from '../compose/includes.ts';
 import { NotEditable, yamlKey } from '../compose/marked-lines.ts';
 import { askCompose, type ComposeConfig, guessConfig } from '../compose/program.ts';
-import { type Project, upCommand } from '../compose/project.ts';
+import type { Project } from '../compose/project.ts';
+import { shellWord } from '../compose/shell-word.ts';
 import { endpointsOf, type Network, NETWORK_KEY, PROJECT } from '../docker.ts';
 import type { FileChange } from '../move/journal.ts';
 import { textAt } from '../move/reach.ts';
@@ -110,7 +112,7 @@ async function foreignNetwork(network: Network, inventory: Inventory): Promise<F
       kind: 'shared-network',
       level: 'note',
       text,
-      remedy: 'run weir adopt in its folder too',
+      remedy: `in its folder, run weir adopt -p ${shellWord(name ?? '')} too, with each -f that you give Compose`,
     };
     return { networks: [network], files: [], written: [], findings: name === undefined ? [] : [finding] };
   }
@@ -157,7 +159,7 @@ async function partFor(given: Project, config: ComposeConfig, inventory: Invento
     record: {
       name: config.name,
       folder: project.folder,
-      command: upCommand(project, config.isUsualName),
+      command: upCommand(project, config),
       networks: [...new Set([...(earlierRecord?.networks ?? []), ...names])].toSorted(),
       files: [...(earlierRecord?.files ?? []), ...written.filter(isNew)],
     },
@@ -165,6 +167,28 @@ async function partFor(given: Project, config: ComposeConfig, inventory: Invento
     networks,
     files: mergeFiles([...ownDrivers.files, ...foreign.flatMap((each) => each.files)]),
     findings: foreign.flatMap((each) => each.findings),
+  };
+}
+
+function skip(
+  project: Project,
+  config: ComposeConfig | undefined,
+  inventory: Inventory,
+  reason: string,
+): Skipped {
+  const used = usedNetworks(inventory, config ?? { name: project.name ?? '', networks: [] });
+  const existing = ownNetworks(inventory, project.name).filter(isMovable);
+  const keys =
+    config?.networks
+      .filter(({ driver, isExternal }) => driver === 'bridge' && !isExternal)
+      .map(({ key }) => key) ?? existing.flatMap(({ Labels }) => Labels?.[NETWORK_KEY] ?? []);
+  return {
+    project: config?.name ?? project.name ?? project.folder,
+    reason,
+    byHand: byHand(keys.toSorted()),
+    external: used
+      .filter((network) => isMovable(network) && !existing.includes(network))
+      .map(({ Name }) => Name),
   };
 }
 
@@ -183,19 +207,6 @@ export async function planAdoption(project: Project, inventory: Inventory): Prom
       const guessed = { ...guessConfig(project, inventory.env), networks: [] };
       return { ...(await partFor(project, guessed, inventory)), read: undefined };
     }
-    const used = usedNetworks(inventory, config ?? { name: project.name ?? '', networks: [] });
-    const existing = ownNetworks(inventory, project.name).filter(isMovable);
-    const keys =
-      config?.networks
-        .filter(({ driver, isExternal }) => driver === 'bridge' && !isExternal)
-        .map(({ key }) => key) ?? existing.flatMap(({ Labels }) => Labels?.[NETWORK_KEY] ?? []);
-    return {
-      project: config?.name ?? project.name ?? project.folder,
-      reason: error.message,
-      byHand: byHand(keys.toSorted()),
-      external: used
-        .filter((network) => isMovable(network) && !existing.includes(network))
-        .map(({ Name }) => Name),
-    };
+    return skip(project, config, inventory, error.message);
   }
 }

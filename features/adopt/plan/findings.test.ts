@@ -1,16 +1,18 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import type { api } from '../../../base/core/index.ts';
+import type { ComposeConfig } from '../compose/program.ts';
 import { container, network } from '../container.test-support.ts';
-import type { Container, Network } from '../docker.ts';
+import { CONFIG_HASH, type Container, type Network } from '../docker.ts';
 import { adoptionFindings, undoFindings } from './findings.ts';
 import type { Move } from './plan.ts';
+import { restartFindings } from './restart-findings.ts';
 
 const RECORD = { name: 'shop', folder: '/shop', command: '', networks: [], files: [] };
 
 function moveOf(containers: Container[], networks: Network[]): Move {
   const part = { record: RECORD, read: undefined, networks, files: [], findings: [] };
-  return { parts: [part], networks, containers, files: [], findings: [] };
+  return { parts: [part], networks, containers, configs: [], files: [], findings: [] };
 }
 
 function found(one: Container, networks = [network('net')], rules: api.BridgeRules[] = []): string[] {
@@ -87,5 +89,45 @@ test('an undo says that rules end, and refuses a network that spans hosts', () =
   assert.deepEqual(
     undoFindings(move).map(({ level, kind }) => `${level} ${kind}`),
     ['blocks span', 'note rules'],
+  );
+});
+
+const HOST = { containers: [], projects: [], records: [], isEdited: false, env: {} };
+const configWith = (web: object, networks: object[] = []): ComposeConfig =>
+  ({ name: 'shop', services: ['web'], networks, content: { services: { web } } }) as ComposeConfig;
+
+test('a ninth network stops a move if the other eight are on weir already, or if the service has no container', () => {
+  const names = Array.from({ length: 9 }, (_, at) => `net${at}`);
+  const networks = names.map((name, at) => network(name, { Driver: at === 0 ? 'bridge' : 'weir' }));
+  const web = container('web', { networks: Object.fromEntries(names.map((name) => [name, {}])) });
+  const down = moveOf([], networks.slice(0, 1));
+  const config = configWith(
+    { networks: names },
+    names.map((name) => ({ key: name, name })),
+  );
+  Object.assign(down.parts[0]!, { read: { config } });
+  for (const move of [moveOf([web], networks.slice(0, 1)), down])
+    assert.deepEqual(
+      adoptionFindings(move, { ...HOST, networks }, []).map(({ text }) => text),
+      ['web: a container can join at most 8 weir networks'],
+    );
+});
+
+test('the plan names an address that cannot be kept, and hooks that cannot run', () => {
+  const networks = [network('net', { IPAM: { Driver: 'default', Config: [{ Subnet: '10.1.0.0/24' }] } })];
+  const of = (sketch: Parameters<typeof container>[1], ...configs: ComposeConfig[]): string =>
+    restartFindings({ ...moveOf([container('web', sketch)], networks), configs }, { ...HOST, networks })
+      .map(({ level, kind }) => `${level} ${kind}`)
+      .join();
+  const IPAddress = '10.1.0.200';
+  assert.equal(of({ networks: { net: { IPAddress } } }), 'opens address');
+  assert.equal(of({ networks: { net: { IPAddress, IPAMConfig: { IPv4Address: IPAddress } } } }), '');
+  assert.deepEqual(
+    ['2.9.0', '2.30.0'].map((version) => of({ labels: { 'com.docker.compose.version': version } })),
+    ['', 'note hooks'],
+  );
+  assert.equal(
+    of({ labels: { [CONFIG_HASH]: '1' }, host: { AutoRemove: true } }, configWith({ post_start: [{}] })),
+    'breaks hooks',
   );
 });

@@ -4,19 +4,25 @@
  * produce these "findings", each with a remedy; docs/before-you-move.md explains them.
  *
  * A finding's level decides what happens. `note` only informs. `opens` means that a restriction of the host's firewall
- * would be lost, and stops the move unless the user passes `--force`. `blocks` always stops it.
+ * would be lost, and stops the move unless the user passes `--force`. So does `breaks`: something would stop working.
+ * `blocks` always stops it.
  */
 import { readHostFile, type api } from '../../../base/core/index.ts';
-import { type Container, endpointsOf, nameOf, type Network, PROJECT } from '../docker.ts';
-import { hostsOf } from '../move/journal.ts';
+import { valueAt } from '../compose/marked-lines.ts';
+import { networkKeysOf } from '../compose/program.ts';
+import { type Container, endpointsOf, nameOf, type Network, PROJECT, SERVICE } from '../docker.ts';
+import { fixedMac, hostsOf } from '../move/journal.ts';
 import type { Finding, Inventory, Move } from './plan.ts';
+import { DOCKER_SOCKET, mounts, proxyFindings, SOCKET_REMEDY } from './proxies.ts';
 
 const MOST_NETWORKS = 8;
 const CLOUD_VENDORS = /amazon|google|microsoft|alibaba|oracle|openstack|digitalocean|hetzner/i;
 const CLOUD_VARIABLE = /^(AWS_|GOOGLE_CLOUD|GCE_|AZURE_)/;
 const IGNORED_OPTIONS = /\.(bridge\.name|inhibit_ipv4|container_iface_prefix)$/;
 
-interface Check extends Omit<Finding, 'text'> {
+interface Check extends Omit<Finding, 'text' | 'remedy'> {
+  /** A function gets the names of the containers. */
+  remedy: string | ((names: string[]) => string);
   /** The message, which follows the names of the containers for which `applies` is true. */
   text: string;
   applies: (container: Container, moving: readonly Network[]) => boolean;
@@ -42,7 +48,8 @@ const OF_RESTART: Check[] = [
     kind: 'network-id',
     level: 'blocks',
     text: 'started with the ID of a network in place of its name, and could not start on the new one',
-    remedy: 'create the container again with --network NAME',
+    remedy:
+      "create a new container with the network's name in --network, and with --volumes-from this one; then remove this one",
     applies: ({ HostConfig: { NetworkMode }, NetworkSettings: { Networks } }, moving) => {
       // A name such as `db` can look like the start of another network's ID.
       const idOfNamed = Networks?.[NetworkMode]?.NetworkID ?? '';
@@ -54,7 +61,7 @@ const OF_RESTART: Check[] = [
     kind: 'shared-namespace',
     level: 'blocks',
     text: 'started with --rm in a namespace of a container that restarts',
-    remedy: 'stop it first',
+    remedy: 'wait until it has ended: a stop would remove it with its anonymous volumes',
     applies: (each) => each.State.Running && each.HostConfig.AutoRemove === true && hostsOf(each).length > 0,
   },
   {
@@ -92,13 +99,6 @@ const OF_ADOPTION: Check[] = [
     text: 'weir publishes no SCTP port of `ports`',
     remedy: 'use the label weir.publish (docs/reference/services.md)',
     applies: (each) => bindingsOf(each).some(([port]) => port.endsWith('/sctp')),
-  },
-  {
-    kind: 'network-count',
-    level: 'blocks',
-    text: `a container can join at most ${MOST_NETWORKS} weir networks`,
-    remedy: 'merge some of its networks, and separate their containers by rules',
-    applies: (each, moving) => movingEndpoints(each, moving).length > MOST_NETWORKS,
   },
   {
     kind: 'rules',
@@ -156,6 +156,14 @@ const OF_PROJECT: Check[] = [
 
 const OF_UNDO: Check[] = [
   {
+    kind: 'mac-address',
+    level: 'note',
+    text: 'Docker 25 and later drop its mac_address when it is connected to a bridge again',
+    remedy:
+      'if it needs that, add --force-recreate to your next up, which keeps its volumes but no other files',
+    applies: (each) => fixedMac(each) !== undefined,
+  },
+  {
     kind: 'rules',
     level: 'note',
     text: 'no rule applies on a bridge, so all that the labels deny will be open',
@@ -172,9 +180,15 @@ function runChecks(
   containers: readonly Container[],
   moving: readonly Network[],
 ): Finding[] {
-  return checks.flatMap(({ applies, text, ...finding }) => {
+  return checks.flatMap(({ applies, text, remedy, ...finding }) => {
     const names = containers.filter((container) => applies(container, moving)).map(nameOf);
-    return names.length === 0 ? [] : { ...finding, text: `${names.join(', ')}: ${text}` };
+    return names.length === 0
+      ? []
+      : {
+          ...finding,
+          text: `${names.join(', ')}: ${text}`,
+          remedy: typeof remedy === 'string' ? remedy : remedy(names),
+        };
   });
 }
 
@@ -192,7 +206,7 @@ function ofNetworks(networks: readonly Network[]): Finding[] {
               kind: 'config-from',
               level: 'blocks',
               text: template,
-              remedy: 'create it again with --driver weir',
+              remedy: 'connect its containers to a network that has these settings itself',
             } as const,
           ]
         : []),
@@ -209,11 +223,8 @@ function ofSocketUsers({ containers }: Inventory): Finding[] {
     kind: 'docker-socket',
     level: 'note',
     text: "it reads Docker's socket, which will not list the exposed and published ports of these containers",
-    remedy:
-      'if it routes by them, as Traefik does without a port in the labels, mount /run/weir/docker.sock there instead',
-    applies: ({ State, Mounts }) =>
-      State.Running &&
-      Mounts?.some(({ Source = '' }) => /^(\/var)?\/run\/docker\.sock$/.test(Source)) === true,
+    remedy: `if it needs them, ${SOCKET_REMEDY}`,
+    applies: (each) => each.State.Running && mounts(each, DOCKER_SOCKET),
   };
   return runChecks([check], containers, []);
 }
@@ -237,7 +248,7 @@ function ofMixed({ containers, networks }: Move, inventory: Inventory): Finding[
       kind: 'default-bridge',
       level: 'note',
       text: "it stays on Docker's default bridge too, where no rule applies",
-      remedy: 'run docker network disconnect bridge for it',
+      remedy: (names) => `run ${names.map((name) => `docker network disconnect bridge ${name}`).join('; ')}`,
       applies: (container) => 'bridge' in endpointsOf(container),
     },
   ];
@@ -261,13 +272,55 @@ function ofFirewall({ networks }: Move, rules: readonly api.BridgeRules[]): Find
   return [...new Map(byText).values()];
 }
 
+/** Describes the rules of the host's firewall that drop traffic between the containers of a network. */
+export function innerRuleFindings({ Name }: Network, rules: readonly string[]): Finding[] {
+  return rules.map((rule) => ({
+    kind: 'firewall',
+    level: 'opens',
+    text: `${rule} drops traffic within ${Name}, which will no longer pass the host's firewall`,
+    remedy:
+      'deploy the containers with weir.ingress labels that deny the same (docs/guides/rules.md), then pass --force',
+  }));
+}
+
+/**
+ * Finds containers that would be on too many weir networks, with those that they are on already. A service without a
+ * container counts too, because it would fail at its next start.
+ */
+function ofNetworkCount({ containers, networks, parts }: Move, inventory: Inventory): Finding[] {
+  const onWeir = new Set([
+    ...[...networks, ...inventory.networks.filter(({ Driver }) => Driver === 'weir')].map(({ Name }) => Name),
+    ...parts.flatMap(({ record }) => record.networks),
+  ]);
+  const crowded = containers.filter(
+    (each) => Object.keys(endpointsOf(each)).filter((name) => onWeir.has(name)).length > MOST_NETWORKS,
+  );
+  const services = parts
+    .flatMap(({ read }) => read?.config ?? [])
+    .flatMap((config) =>
+      config.services.filter((service) => {
+        const keys = networkKeysOf(valueAt(config.content, ['services', service]));
+        const own = config.networks.filter(
+          ({ key, name, driver }) => keys.includes(key) && (driver === 'weir' || onWeir.has(name)),
+        );
+        return (
+          own.length > MOST_NETWORKS && !crowded.some(({ Config }) => Config.Labels?.[SERVICE] === service)
+        );
+      }),
+    );
+  const names = [...crowded.map(nameOf), ...services].join(', ');
+  const text = `${names}: a container can join at most ${MOST_NETWORKS} weir networks`;
+  const remedy = 'merge some of its networks, and separate their containers by rules';
+  return names === '' ? [] : [{ kind: 'network-count', level: 'blocks', text, remedy }];
+}
+
 export function adoptionFindings(
   move: Move,
   inventory: Inventory,
   rules: readonly api.BridgeRules[],
 ): Finding[] {
   const { containers, networks, parts } = move;
-  if (networks.length === 0) return [];
+  if (networks.length === 0) return move.files.length === 0 ? [] : ofNetworkCount(move, inventory);
   const isOfProject = ({ Config }: Container): boolean =>
     parts.some(({ record }) => record.name === Config.Labels?.[PROJECT]);
   return [
@@ -275,6 +328,8 @@ export function adoptionFindings(
     ...ofNetworks(networks),
     ...runChecks([...OF_RESTART, ...OF_ADOPTION], containers, networks),
     ...runChecks(OF_PROJECT, inventory.containers.filter(isOfProject), networks),
+    ...ofNetworkCount(move, inventory),
+    ...proxyFindings(containers, inventory.containers),
     ...ofMixed(move, inventory),
     ...ofSocketUsers(inventory),
   ];

@@ -9,13 +9,24 @@
 import { realpathSync } from 'node:fs';
 import { type Client, CommandError } from '../../../base/command/index.ts';
 import type { api } from '../../../base/core/index.ts';
+import { askCompose, type ComposeConfig } from '../compose/program.ts';
 import { type Choice, findProjects, listProjects, type Project } from '../compose/project.ts';
-import type { Container, Docker, ListedContainer } from '../docker.ts';
+import { type Container, type Docker, type ListedContainer, PROJECT } from '../docker.ts';
 import { affectedAmong } from '../move/journal.ts';
 import { Turns } from '../move/turns.ts';
 import { planAdoption } from './adoption.ts';
-import { adoptionFindings, bridgeOf, undoFindings } from './findings.ts';
-import { groupParts, type Inventory, type Part, type Plan, type Skipped } from './plan.ts';
+import { adoptionFindings, bridgeOf, innerRuleFindings, undoFindings } from './findings.ts';
+import {
+  type Finding,
+  groupParts,
+  type Inventory,
+  type Move,
+  type Part,
+  type Plan,
+  type Skipped,
+} from './plan.ts';
+import { restartFindings } from './restart-findings.ts';
+import { trackedFileFindings } from './tracked-files.ts';
 import { planUndo, withUnrecorded } from './undo.ts';
 
 export interface Request {
@@ -104,6 +115,40 @@ function planParts(
   return Promise.all(records.map((record) => turns.take(() => planUndo(record, records, inventory))));
 }
 
+/** Reads the projects that only have containers on a move's networks, because their hooks must run too. */
+async function otherConfigs(
+  { parts, containers }: Move,
+  { projects, env }: Inventory,
+): Promise<ComposeConfig[]> {
+  const turns = new Turns(AT_ONCE);
+  const others = projects.filter(
+    ({ name }) =>
+      !parts.some(({ record }) => record.name === name) &&
+      containers.some(({ Config }) => Config.Labels?.[PROJECT] === name),
+  );
+  return (
+    await Promise.all(others.map((each) => turns.take(() => askCompose(each, env).catch(() => []))))
+  ).flat();
+}
+
+/** Returns the findings of an adoption, with those for which the host's firewall and git have to be asked. */
+async function findingsWithHost(client: Client, move: Move, inventory: Inventory): Promise<Finding[]> {
+  const query = { bridge: move.networks.map(bridgeOf) };
+  const rules = query.bridge.length > 0 ? await client.call('listBridgeRules', { query }) : [];
+  const inner = move.networks.map(async (network) => {
+    const subnet = (network.IPAM.Config ?? []).flatMap(({ Subnet }) => Subnet ?? []);
+    return innerRuleFindings(
+      network,
+      await client.call('listInnerRules', { query: { bridge: bridgeOf(network), subnet } }),
+    );
+  });
+  return [
+    ...(await Promise.all(inner)).flat(),
+    ...adoptionFindings(move, inventory, rules),
+    ...trackedFileFindings(move.files),
+  ];
+}
+
 /** Makes the plan without changing anything. Rejects with CommandError. */
 export async function makePlan(client: Client, docker: Docker, request: Request): Promise<Plan> {
   const { action, env, isEdited } = request;
@@ -121,11 +166,10 @@ export async function makePlan(client: Client, docker: Docker, request: Request)
     containersOn,
   );
   for (const move of moves) {
-    const query = { bridge: move.networks.map(bridgeOf) };
-    const rules =
-      action === 'adopt' && query.bridge.length > 0 ? await client.call('listBridgeRules', { query }) : [];
+    move.configs.push(...(await otherConfigs(move, inventory)));
     move.findings.push(
-      ...(action === 'adopt' ? adoptionFindings(move, inventory, rules) : undoFindings(move)),
+      ...(action === 'adopt' ? await findingsWithHost(client, move, inventory) : undoFindings(move)),
+      ...restartFindings(move, inventory),
     );
   }
   // A skipped project needs no advice about an external network that another project moves.

@@ -16,8 +16,8 @@ import type { FileChange } from '../move/journal.ts';
 export interface Finding {
   /** A word for scripts, such as `firewall`. */
   kind: string;
-  /** `opens` stops the move unless the user passes `--force`, and `blocks` stops it in any case. */
-  level: 'note' | 'opens' | 'blocks';
+  /** `opens` and `breaks` stop the move unless the user passes `--force`, and `blocks` stops it in any case. */
+  level: 'note' | 'opens' | 'breaks' | 'blocks';
   text: string;
   remedy: string;
 }
@@ -42,6 +42,8 @@ export interface Move {
   networks: Network[];
   files: FileChange[];
   containers: Container[];
+  /** The projects of these containers, as far as Compose can read them. */
+  configs: ComposeConfig[];
   findings: Finding[];
 }
 
@@ -121,6 +123,7 @@ export function groupParts(
       networks,
       files: mergeFiles(grouped.flatMap((part) => part.files)),
       containers: containersOn(networks.map(({ Name }) => Name)),
+      configs: grouped.flatMap(({ read }) => read?.config ?? []),
       findings: grouped.flatMap((part) => part.findings),
     };
   });

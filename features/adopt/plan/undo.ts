@@ -7,7 +7,6 @@ import { CommandError } from '../../../base/command/index.ts';
 import type { api } from '../../../base/core/index.ts';
 import { readText, requireWritable } from '../compose/files.ts';
 import { askCompose } from '../compose/program.ts';
-import { upCommand } from '../compose/project.ts';
 import { type Network, PROJECT } from '../docker.ts';
 import { textAt } from '../move/reach.ts';
 import { usedNetworks } from './adoption.ts';
@@ -27,7 +26,7 @@ export function withUnrecorded(inventory: Inventory): api.AdoptedProject[] {
     const record = records.get(name) ?? {
       name,
       folder,
-      command: upCommand(project, false),
+      command: '',
       networks: [],
       files: [],
     };

@@ -204,7 +204,7 @@ export async function writeRules(
   const rules = {
     project: config.name,
     folder: project.folder,
-    command: compose.upCommand(project, config.isUsualName),
+    command: compose.upCommand(project, config),
     services,
   };
   if (target.host !== undefined) await client.call('changeAdoption', { body: { rules } });
@@ -224,7 +224,7 @@ export async function writeRules(
     'Compose will recreate the containers, and these lose files that are in no volume',
     await servicesWithFiles(target, names),
   );
-  const command = compose.upCommand(project, config.isUsualName, process.cwd());
+  const command = compose.upCommand(project, config, process.cwd());
   io.out(
     `Wrote ${printable(files.map(({ path }) => shown(path)).join(', '))}. Check it, then run: ${command}\n`,
   );

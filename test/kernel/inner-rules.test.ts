@@ -1,0 +1,88 @@
+/** Which rules of the host's firewall `weir adopt` takes for restrictions between the containers of one bridge. */
+import assert from 'node:assert/strict';
+import { execSync } from 'node:child_process';
+import { test } from 'node:test';
+import { parseCidr } from '../../base/core/index.ts';
+import { innerRules } from '../../features/adopt/feature.ts';
+import { enterOwnNamespace } from '../packets/own-namespace.ts';
+
+enterOwnNamespace();
+
+const [NET, NET6] = ['172.18.0.0/16', 'fd00:18::/64'];
+const found = (): string[] => innerRules('br-shop', [parseCidr(NET), parseCidr(NET6)]);
+
+/** The rules of DOCKER-USER, and the number of the one that restricts. */
+const IPV4: [string[], number?][] = [
+  [[]],
+  [[`-s ${NET} -d ${NET} -j DROP`], 1],
+  [['-s 172.16.0.0/12 -j REJECT'], 1],
+  [['-s 172.18.0.2 -j RETURN', '-d 172.18.0.9 -p tcp --dport 5432 -j DROP'], 2],
+  [['-s 172.18.0.2 -j ACCEPT', '-p udp -j RETURN', '-j DROP'], 3],
+  [['-m iprange --src-range 172.18.0.5-172.18.0.7 -j DROP'], 1],
+  [['-i br-+ ! -o eth0 -j DROP'], 1],
+  [['-s 172.16.0.0/12 -m comment --comment ufw-docker -j RETURN', '-d 172.16.0.0/12 -p tcp -j DROP']],
+  [
+    [
+      `-s ${NET} ! -d ${NET} -j DROP`,
+      `! -s ${NET} -j DROP`,
+      '-s 172.19.0.0/16 -j DROP',
+      '-d 172.18.0.1 -j DROP',
+    ],
+  ],
+  [
+    [
+      `-i eth0 -d ${NET} -j DROP`,
+      '! -o br-shop -j DROP',
+      `-s ${NET} -j LOG`,
+      '-m conntrack --ctstate INVALID -j DROP',
+    ],
+  ],
+];
+const IPV6: typeof IPV4 = [
+  [[`-s ${NET6} -d fd00:18::4/126 -j DROP`], 1],
+  [[`-s ${NET6} ! -d fc00::/7 -j DROP`]],
+];
+
+for (const backend of ['nft', 'legacy'])
+  test(`a drop between the containers of a bridge is found in iptables-${backend}, and no other drop`, () => {
+    for (const [family, cases] of [
+      ['ip', IPV4],
+      ['ip6', IPV6],
+    ] as const)
+      for (const [rules, number] of cases) {
+        const docker = ['-j DOCKER-USER', '-i br-shop -o br-shop -j DROP'].map(
+          (rule) => `-A FORWARD ${rule}`,
+        );
+        const lines = [
+          '*filter',
+          ':DOCKER-USER -',
+          ...docker,
+          ...rules.map((rule) => `-A DOCKER-USER ${rule}`),
+          'COMMIT\n',
+        ];
+        execSync(`${family}tables-${backend}-restore`, { input: lines.join('\n') });
+        assert.deepEqual(
+          found(),
+          number ? [`rule ${number} of chain DOCKER-USER (${family} filter)`] : [],
+          rules.join(),
+        );
+      }
+  });
+
+test('a drop between the containers of a bridge is found in nftables, also by a set, a jump or the policy', () => {
+  const cases = {
+    'ip daddr { 10.0.0.1, 172.18.3.0/24 } drop': 'rule 1 of chain pass',
+    'ip saddr 172.18.0.4-172.18.0.9 reject': 'rule 1 of chain pass',
+    [`ip6 saddr ${NET6} goto deny`]: 'rule 1 of chain deny',
+    [`policy drop; ip saddr ${NET} accept`]: 'the policy of chain pass',
+    [`policy drop; ip saddr ${NET} accept; meta nfproto ipv6 accept`]: '',
+    'policy drop; iifname "br-*" accept': '',
+    [`ip saddr != { 10.0.0.1, ${NET} } jump deny`]: '',
+  };
+  for (const [rules, expected] of Object.entries(cases)) {
+    execSync(
+      `nft 'flush ruleset; table inet own { chain deny { drop; }; chain pass { type filter hook forward priority 0; ${rules}; }; }'`,
+    );
+    assert.equal(found().join(), expected && `${expected} (inet own)`, rules);
+  }
+});
