@@ -204,7 +204,14 @@ export type { TraceQuery, TracePort, TraceResult } from './verdict/query.ts';
 export { isBareName, labelValues, serviceSelector } from './advice/peers.ts';
 
 export { LABEL_METHODS, MAX_DNS_NAMES } from './advice/allowance.ts';
-export { checkDenials, DENY_KEY, denyLabels, narrowDenials, WEB_PORTS } from './declared/egress-deny.ts';
+export {
+  checkDenials,
+  DENY_KEY,
+  denyLabels,
+  ineffectiveDenials,
+  narrowDenials,
+  WEB_PORTS,
+} from './declared/egress-deny.ts';
 export { ENDED_LABEL } from './declared/sandbox-labels.ts';
 export {
   type Denials,
@@ -220,5 +227,11 @@ export { PUBLIC_NAMES } from './resolve/dns-name.ts';
 export { finalAddress, isPublicAddress, selectorsAt } from './resolve/public-address.ts';
 export type { DeniedName } from './rule.ts';
 export { fieldKey, IN_QUERY, secretBindings } from './secret-use.ts';
-export { type Body, type Operations, operationWords } from './requests/operations.ts';
+export {
+  type Body,
+  type Operations,
+  operationWords,
+  SERVER_WIDE,
+  STREAM_TYPES,
+} from './requests/operations.ts';
 export { LEARN_ITEM } from './declared/implied-rules.ts';

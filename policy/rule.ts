@@ -113,8 +113,13 @@ export interface DeniedName {
   name: string;
   method?: string;
   path?: string;
-  /** With a path: only the requests that may have one of these operations are denied. */
+  /**
+   * With a path: only the requests that may have one of these operations are denied. Those of GraphQL and MCP are denied
+   * at all other paths too.
+   */
   body?: Operations;
+  /** Only in filters: the connection leads to the server of this name, so the request's host does not matter. */
+  anyHost?: true;
 }
 
 /** All fields must match. At most one of `role` and `apiKey` is set. */
@@ -138,7 +143,7 @@ export interface PortRule {
   serverNames?: string[];
   /** Only in rules of labels: protocols other than TLS pass in spite of `serverNames`. */
   otherProtocols?: true;
-  /** Set only by `withInspection`: these ports carry HTTPS, which is intercepted whatever other rules allow. */
+  /** Set only by `inspectionStep`: these ports carry HTTPS, which is intercepted whatever other rules allow. */
   inspect?: Inspection;
   /** The certificate with which the proxy terminates the client's TLS. A rule with either context has `rules.http`. */
   terminatingTLS?: TlsContext;
@@ -198,7 +203,7 @@ export interface EgressItem {
   toEntities?: Entity[];
   /** External addresses to which these names have resolved on this host. */
   toFQDNs?: NameSelector[];
-  /** Set only by `withInspection`: the item is a part of one for `*`, so it allows only the public addresses of its names. */
+  /** Set only by `inspectionStep`: the item is a part of one for `*`, so it allows only the public addresses of its names. */
   isOnlyPublic?: true;
   /** Only in an `ApiPolicy`, beside an empty `toEndpoints`. It matches nothing until it is replaced by the backends. */
   toServices?: ServiceSelector[];
@@ -254,3 +259,6 @@ export interface Rule {
   /** The rule comes from the API server of Kubernetes. */
   isOfKubernetes?: true;
 }
+
+/** Returns a rule as it takes effect for one endpoint: the same object if it is unchanged, undefined if it is removed. */
+export type Rewrite = (rule: Rule) => Rule | undefined;

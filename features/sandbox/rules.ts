@@ -23,6 +23,7 @@ import {
   exampleName,
   isPreset,
   LEARN_ITEM,
+  ineffectiveDenials,
   narrowDenials,
   parseItem,
   type PeerItem,
@@ -221,12 +222,12 @@ export function planDenials(
   );
 }
 
-/** Returns a warning for each entry of `denials` that is probably too narrow for the name patterns that `egress` allows. */
+/** Returns a warning for each entry of `denials` that has no effect, or is too narrow for the patterns of `egress`. */
 export function denialWarnings(parts: Sources, denials: string, egress: string): string[] {
   const names = sandboxRules(parts, egress)
     .flatMap((rule) => rule.egress ?? [])
     .flatMap(({ toFQDNs = [] }) => toFQDNs.flatMap(({ matchPattern }) => matchPattern ?? []));
-  return narrowDenials(denials, names);
+  return [...narrowDenials(denials, names), ...ineffectiveDenials(denials)];
 }
 
 /** Whether a value of `weir.egress` names a host with the port of SSH. */

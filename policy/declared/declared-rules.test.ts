@@ -92,7 +92,7 @@ test('rules of a network restrict all its containers, also without policy labels
 
 test('with --policy-labels narrow, labels only restrict', () => {
   const declared = new DeclaredRules({ mode: 'narrow', optionsOf: () => ({}) });
-  assert.equal(declared.of(['container:weir.egress=world'])[0]?.layer, 'labels');
+  assert.equal(declared.of(['container:weir.egress=world'])[0]?.layer, 'container');
 });
 
 test('a label that the image has too only restricts, because an image must not allow its own connections', () => {

@@ -21,7 +21,14 @@ import { selectorName } from '../resolve/dns-name.ts';
 import { METADATA } from '../resolve/metadata.ts';
 import type { EgressItem, IngressItem, Rule } from '../rule.ts';
 import { ALLOW_LABEL } from './allows.ts';
-import { checkDenials, DENY_KEY, DENY_LABEL, denyRules, narrowDenials } from './egress-deny.ts';
+import {
+  checkDenials,
+  DENY_KEY,
+  DENY_LABEL,
+  denyRules,
+  ineffectiveDenials,
+  narrowDenials,
+} from './egress-deny.ts';
 import { isTooLarge, isTooLargeWhenSplit } from './image-limit.ts';
 import { LEARN_ITEM, rulesOfUnwanted, withoutCostlyUnwanted } from './implied-rules.ts';
 import { invalidItem } from './invalid-item.ts';
@@ -93,6 +100,7 @@ const NO_PRESETS = new Presets();
 const NONE: PeerItem[] = [{ entity: 'none' }];
 /** Keys of the identity labels for rules that may come from the image of a container. */
 const IMAGE_LABELS = { ingress: 'weir:image-ingress', egress: 'weir:image-egress' } as const;
+const IMAGE_LAYER = 'labels';
 /** Keys of the identity labels for the rules of guests: containers that use another container's network namespace. */
 const GUEST_LABELS = { ingress: 'weir:guest-ingress', egress: 'weir:guest-egress' } as const;
 
@@ -184,7 +192,8 @@ export function doubtsAbout(labels: Readonly<Record<string, string>>): string[] 
     if (entity === 'world' || entity === 'all') return '*';
     return name === undefined ? [] : selectorName(name);
   });
-  const narrow = narrowDenials(labels[DENY_KEY] ?? '', names);
+  const denied = labels[DENY_KEY] ?? '';
+  const narrow = [...narrowDenials(denied, names), ...ineffectiveDenials(denied)];
   return [...ofLists, ...narrow.map((doubt) => `label ${DENY_KEY}: ${doubt}`)];
 }
 
@@ -245,9 +254,14 @@ export class DeclaredRules {
         addition: adds,
       });
     };
-    const ofImage = mode === 'on' && valueOf(IMAGE_LABELS.egress) !== undefined ? addition('labels') : [];
+    const ofImage = valueOf(IMAGE_LABELS.egress) === undefined ? [] : addition(IMAGE_LAYER);
     const containerEgress = valueOf(`container:${POLICY_KEYS.egress}`);
-    return [...addition(mode === 'narrow' ? 'labels' : undefined, containerEgress), ...ofImage];
+    return [...addition(this.#ownLayer, containerEgress), ...ofImage];
+  }
+
+  /** The layer of a container's own lists. It is not that of its image, because the allows of one layer add up. */
+  get #ownLayer(): string | undefined {
+    return this.#sources.mode === 'narrow' ? 'container' : undefined;
   }
 
   #ofLabel(text: string, stack: string | undefined): Rule[] {
@@ -271,8 +285,7 @@ export class DeclaredRules {
     const declared = DIRECTIONS.find((each) => label === `container:${POLICY_KEYS[each]}`);
     const direction = declared ?? DIRECTIONS.find((each) => label === IMAGE_LABELS[each]);
     if (direction === undefined) return [];
-    const isNarrow = declared === undefined || this.#sources.mode === 'narrow';
-    const layer = isNarrow ? 'labels' : undefined;
+    const layer = declared === undefined ? IMAGE_LAYER : this.#ownLayer;
     return this.#rules({ direction, label, value, text: value, layer, stack });
   }
 

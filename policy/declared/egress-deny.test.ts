@@ -1,10 +1,12 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import type { PortSpec, Rule } from '../rule.ts';
+import { decideRequest } from '../requests/match.ts';
 import { Container } from '../resolve/container.test-support.ts';
 import { checkPolicyLabels, doubtsAbout } from './declared-rules.ts';
 import { checkDenials, denyLabels, denyRules, narrowDenials } from './egress-deny.ts';
 import { assertRefusals } from './refusal.test-support.ts';
+import { parseOperations } from './request-text.ts';
 
 function denialOf(entry: string): Rule {
   const [{ egressDeny, denies } = {}] = denyRules(entry, undefined);
@@ -153,16 +155,87 @@ test('a denial gets a warning if a pattern allows the rest of its domain', () =>
   assert.deepEqual(doubtsAbout({ 'weir.egress-deny': 'b.io', 'weir.egress': 'c.io:443' }), []);
 });
 
-test('the denial of a push holds for the path of the repository with and without .git', () => {
-  const paths = [
-    String.raw`/a/b\.git/git-receive-pack`,
-    '/a/b.git/git-receive-pack',
-    '/a/b/git-receive-pack',
+/** Whether a container that may reach everything but `entry` can POST these operations to a URL such as `a.io:443/a`. */
+function performs(entry: string, url: string, operations: string, host = 'a.io'): boolean {
+  const [target = '', path = ''] = url.split(/(\/.*)/);
+  const filter = new Container([`weir:egress-deny=${entry}`]).filter(target);
+  const body = parseOperations(operations.split(' '));
+  return (
+    !filter ||
+    decideRequest(filter, { kind: 'http', method: 'POST', path, host, headers: [], body }).isAllowed
+  );
+}
+
+test('a denied push holds at each path of its repository, whichever URL the entry has', () => {
+  const ends = [
+    '',
+    '/',
+    '.git',
+    '.git/',
+    '$',
+    '/.*',
+    '/info/refs',
+    '/git-receive-pack',
+    String.raw`\.git/git-receive-pack`,
+    String.raw`(\.git)?/git-receive-pack`,
+    '/git-receive-pack|/x',
   ];
-  for (const path of paths)
-    assert.equal(
-      denialOf(`a.io:443 POST ${path} push main`).denies?.site.path,
-      String.raw`/a/b(\.git)?/git-receive-pack`,
+  for (const end of ends) {
+    const pushes = (repository: string, ref = 'main'): boolean =>
+      performs(`a.io:443 /a/b${end} push main`, `a.io:443/a/${repository}/git-receive-pack`, `push ${ref}`);
+    assert.deepEqual(
+      ['b', 'b.git', 'b/.git', 'bc'].filter((each) => pushes(each)),
+      ['bc'],
+      end,
     );
-  assert.equal(denialOf(`a.io:443 POST ${paths[0]}`).denies?.site.path, paths[0]);
+    assert.ok(pushes('b', 'other'), end);
+  }
+  for (const path of [
+    '/.*',
+    '.*',
+    '/.*/git-receive-pack',
+    '^/a/b$',
+    '/a/(b|c)',
+    '/a/b/git-.*',
+    String.raw`/a\/b\/\.git`,
+  ]) {
+    checkDenials(`a.io:443 ${path} push main`);
+    assert.equal(
+      performs(`a.io:443 ${path} push main`, 'a.io:443/a/b/git-receive-pack', 'push main'),
+      false,
+      path,
+    );
+  }
+});
+
+test('a denied tool or mutation holds at every path of its server, and a field only for its object', () => {
+  const passing = ['tool x', 'call x', 'mutation x', 'query', 'field x'].filter((each) =>
+    performs(`a.io:443 /sse ${each}`, 'a.io:443/messages/', each),
+  );
+  assert.deepEqual(passing, ['field x']);
+  for (const other of ['tool y', 'mutation x', 'field x', 'push x'])
+    assert.ok(performs('a.io:443 /sse tool x', 'a.io:443/messages/', other), other);
+  assert.ok(performs('a.io:443 /sse tool x', 'b.io:443/sse', 'tool x', 'b.io'));
+});
+
+test('a denied operation holds without TLS, and outside the web ports for any host', () => {
+  assert.equal(performs('a.io:443 /a field x', 'a.io:80/a', 'field x'), false);
+  assert.equal(performs('a.io:443 /a field x', 'a.io:80/a', 'field x', 'b.io'), true);
+  assert.equal(performs('a.io:3000 /a tool x', 'a.io:3000/a', 'tool x', 'localhost'), false);
+  assert.equal(performs('a.io:3000 /a tool x', 'b.io:3000/a', 'tool x', 'b.io'), true);
+});
+
+test('a denied operation holds at a container that has the name', () => {
+  const server = { id: 300, labels: ['weir:name=a.io', 'weir:network=front'] };
+  const { requests } = new Container(['weir:egress-deny=a.io:80 /a tool x']).resolve(server);
+  assert.equal(requests.find(({ peer }) => peer === server.id)?.near?.denied?.[0]?.match.anyHost, true);
+});
+
+test('a denial of tools/call denies every tool, and one of a method that sessions need gets a warning', () => {
+  assert.equal(performs('a.io:443 /a call tools/call', 'a.io:443/a', 'tool x'), false);
+  const doubts = doubtsAbout({ 'weir.egress-deny': 'a.io:443 /a call tools/list|resources/read tool ping' });
+  assert.deepEqual(
+    doubts.map((each) => /denying (.*) has no effect/.exec(each)?.[1]),
+    ['call tools/list'],
+  );
 });

@@ -9,8 +9,10 @@
  * as in `.example.com`, stands for that name and all names below it.
  */
 import { type LabelKey, UserError } from '../../base/core/index.ts';
-import { sharesTcpPort, withoutPort } from '../parse/ports.ts';
+import { HTTP, HTTPS, sharesTcpPort, withoutPort } from '../parse/ports.ts';
 import { hasRequest } from '../requests/denials.ts';
+import { HOUSEKEEPING, type Operations } from '../requests/operations.ts';
+import { parsePattern } from '../requests/pattern.ts';
 import { selectorName, selectsName } from '../resolve/dns-name.ts';
 import type { DeniedName, LabelSelector, NameSelector, PortRule, PortSpec, Rule } from '../rule.ts';
 import { invalidItem } from './invalid-item.ts';
@@ -41,6 +43,10 @@ const MAX_REQUESTS = 16;
 export const WEB_PORTS: readonly number[] = [80, 443, 8443];
 const WEB: readonly PortSpec[] = WEB_PORTS.map((port) => ({ port: String(port), protocol: 'TCP' }));
 const EVERY_PORT = (['TCP', 'UDP', 'SCTP'] as const).map((protocol) => ({ port: '0', protocol }));
+/** These match parts of a path's pattern: `.git` at the end of a segment, and what follows the name of a repository. */
+const GIT_SUFFIX = /(?:\\?\/)?\\?\.git(?=$|[/|)$])/g;
+const AFTER_REPOSITORY =
+  /(?:\\?\/(?:git-\w+-pack|info\/refs|\.[*+])?)?(?<!\\)\$?$|\\?\/git-receive-pack(?=[|)])/g;
 
 type Labels = Readonly<Record<string, string>>;
 type Denial = Pick<Rule, 'egressDeny' | 'denies'>;
@@ -169,26 +175,53 @@ function requestDenial(text: string, name: NameSelector, { ports, rules }: PortR
   const [http] = rules?.http ?? [];
   if (http === undefined)
     throw invalidItem('only a request of HTTP can be denied', 'write it as in api.example.com:443 PUT /a/.*');
-  // An entry with operations applies to every method, because a server may accept operations without POST.
-  const { method, path, body } = typeof http.body === 'object' ? { ...http, method: undefined } : http;
+  const { method, path, body } = http;
   if (/\\\?|\[\?|%3f/i.test(path ?? ''))
     throw invalidItem('a query cannot be denied, because it has too many spellings', 'write the path alone');
+  const server = { text, name: selectorName(name) };
+  const quic = { name, toPorts: [{ ports: quicPorts(ports) }] };
+  if (typeof body !== 'object') {
+    const site = { ...server, ...(method && { method }), ...(path && { path }) };
+    return { egressDeny: [egressItem(quic)], denies: { site, ports, isWhole: false } };
+  }
+  // A server may accept operations without POST, and without TLS. It may also be a container with this name.
   const site = {
-    text,
-    name: selectorName(name),
-    ...(method && { method }),
-    ...(path && { path: typeof body === 'object' && body.kind === 'git' ? withAnyGitSuffix(path) : path }),
-    ...(typeof body === 'object' && { body }),
+    ...server,
+    ...(path && { path: body.kind === 'git' ? pushPaths(path) : path }),
+    body: withTools(body),
   };
   return {
-    egressDeny: [{ toFQDNs: [name], toPorts: [{ ports: quicPorts(ports) }] }],
-    denies: { site, ports, isWhole: false },
+    egressDeny: [quic, ...containerItems([quic])].map(egressItem),
+    denies: { site, ports: sharesTcpPort(ports, [HTTPS]) ? [...ports, HTTP] : ports, isWhole: false },
   };
 }
 
-/** Makes `.git` optional in a path, because Git servers accept a repository's path with and without it. */
-function withAnyGitSuffix(path: string): string {
-  return path.replaceAll(/\\?\.git(?=\/)|(?<!\.git)(?=\/git-receive-pack)/g, String.raw`(\.git)?`);
+/**
+ * Returns the pattern for the paths at which a repository takes a push. `path` is one of them, or another URL of the
+ * repository. Git servers accept its name with and without `.git` and `/.git`.
+ */
+function pushPaths(path: string): string {
+  const written = path.replaceAll(GIT_SUFFIX, '($&)?');
+  const pushes = String.raw`(${written.replaceAll(AFTER_REPOSITORY, '')})(\.git)?(/\.git)?/git-receive-pack`;
+  // A pattern can also have the last segment in another form, as in `/app/git-.*`.
+  const others = written.replaceAll(/\\?\/git-receive-pack/g, String.raw`(\.git)?$&`);
+  const all = /^[^|]*\/(?:git-\w+-pack|info\/refs)$/.test(path) ? pushes : `${pushes}|${others}`;
+  parsePattern(all); // throws if it has become too large
+  return all;
+}
+
+/** Adds all tools to a denial of the method that calls them, for which the checker reports only the tool. */
+function withTools(body: Operations): Operations {
+  const hasMethod = body.operations.some((each) => /^call tools\/(call|\*)$/i.test(each));
+  return hasMethod ? { ...body, operations: [...body.operations, 'tool *'] } : body;
+}
+
+/** Returns a warning for each denied method of MCP that is no operation, because every session needs it. */
+export function ineffectiveDenials(text: string): string[] {
+  const operations = denyRules(text, undefined).flatMap(({ denies }) => denies?.site.body?.operations ?? []);
+  return [...new Set(operations)]
+    .filter((each) => HOUSEKEEPING.test(each.replace(/^call /, '')))
+    .map((each) => `denying ${each} has no effect, because sessions need it: deny tools, or the server`);
 }
 
 /** Denies a whole name: by the proxy on the web ports (`denies`), and by its addresses on all others (`egressDeny`). */

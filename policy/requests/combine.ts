@@ -13,7 +13,7 @@ import type { Clause, HttpFilter, NameClause, RequestFilter, TlsFilter } from '.
 import { isHttp, type PortPart } from './port-rule.ts';
 import { hasEffect, hasMismatch } from './server-name.ts';
 
-const TLS_PORTS = [443, 8443];
+export const TLS_PORTS = [443, 8443];
 
 /** The fields of a TLS filter that come from the client's label `weir.secrets`. */
 export type LabelSecrets = Pick<TlsFilter, 'secrets' | 'secretPort' | 'missing'>;
@@ -25,6 +25,8 @@ export interface Grant {
   requests: PortPart | undefined;
   /** The DNS names of the item. */
   names: readonly string[];
+  /** Whether `names` are allowed only at public addresses, as with the item `*`. */
+  isOnlyPublic?: boolean;
   /** Set if the rule is for the item `* learn`. */
   isLearning?: true | undefined;
 }
@@ -133,6 +135,9 @@ export function withDenials(
   denied: Denials,
   port: number,
 ): RequestFilter | undefined {
-  if (denied.length === 0 || filter?.kind === 'kafka') return filter;
+  if (denied.length === 0) return filter;
+  // The proxy for Kafka cannot check names. A source that only restricts must not replace the proxy that can.
+  if (filter?.kind === 'kafka')
+    return filter.limits === filter.layers.length ? { ...filter, layers: [[]], limits: 1 } : filter;
   return { ...(filter ?? { kind: TLS_PORTS.includes(port) ? 'tls' : 'http', layers: [] }), denied };
 }

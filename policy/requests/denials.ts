@@ -17,7 +17,7 @@ import { type ByteSet, hasAtMost, hasByte, namedClass, toByteSet } from './byte-
 import { matchesEmpty, partsIn } from './compose.ts';
 import type { Clause } from './filter.ts';
 import { hasBody } from './http.ts';
-import { mayHaveOperation, type Operations } from './operations.ts';
+import { mayHaveOperation, type Operations, SERVER_WIDE, STREAM_TYPES } from './operations.ts';
 import { parsePattern, type Pattern } from './pattern.ts';
 import { MARK } from './query-split.ts';
 import type { HttpRequest } from './request.ts';
@@ -47,6 +47,8 @@ export const SPELLED = {
    * type.
    */
   formType: 'application/x-www-form-urlencoded|multipart/',
+  /** Matches a query with a GraphQL document or the ID of a stored one. Any name with an escaped letter could be that. */
+  graphqlParameter: String.raw`[^?\n]*\?(?:[^\n]*[&;])?(?:\+|%20)*(?:(?:query|extensions|[\w%]{0,30}%[4-7][\w%]{1,30})=[^&\n]*(?:\x7b|%7b)|(?:documentid|doc_id)=)`,
 };
 
 const SLASH = toByteSet('/');
@@ -128,17 +130,37 @@ export function denialsOfName(denials: Denials | undefined, name: string): Denia
 /** Returns the first entry that denies a request. */
 export function findDenial(denials: Denials | undefined, request: HttpRequest): Denials[number] | undefined {
   const host = request.host.replace(/:\d*$/, '');
+  const isAtPath = ({ method, path, body }: DeniedName): boolean =>
+    (method === undefined || mayHaveMethod(request, method)) &&
+    (path === undefined || mayHavePath(request, path)) &&
+    (body === undefined || mayDo(request, body));
   return denials?.find(
     ({ match }) =>
-      compileAutomaton(parsePattern(hostPattern(match.name), true))(host) &&
-      (match.method === undefined || mayHaveMethod(request, match.method)) &&
-      (match.path === undefined || mayHavePath(request, match.path)) &&
-      (match.body === undefined || mayDo(request, match.body)),
+      (match.anyHost ?? compileAutomaton(parsePattern(hostPattern(match.name), true))(host)) &&
+      (isAtPath(match) || (match.body !== undefined && mayDoElsewhere(request, match.body))),
   );
 }
 
 /**
- * Whether a request may perform a denied operation. The body checker reads only POST requests, so any other request
+ * Whether a request to any path may perform a denied operation. A server can take a tool's call at several paths, such
+ * as `/mcp` and `/messages/`. It can have other APIs too, so unlike in `mayDo`, a body of another kind does not match.
+ * What the checker never reads does: a WebSocket, a stream, the body of a GET, and GraphQL in the URL.
+ */
+function mayDoElsewhere(request: HttpRequest, denied: Operations): boolean {
+  if (!SERVER_WIDE.includes(denied.kind)) return false;
+  const { method, path, headers, body } = request;
+  if (denied.kind === 'graphql' && startsWith(path, SPELLED.graphqlParameter)) return true;
+  const isStream = headers.some(
+    ([name, value]) =>
+      name.toLowerCase() === 'content-type' && STREAM_TYPES.some((type) => value.startsWith(type)),
+  );
+  if (isStream || ['GET', 'HEAD', 'CONNECT'].includes(method)) return method === 'POST' || hasBody(request);
+  if (body === undefined || ('kind' in body && body.kind !== denied.kind)) return false;
+  return (denied.kind === 'graphql' && path.includes('?')) || mayHaveOperation(denied, body);
+}
+
+/**
+ * Whether a request may perform a denied operation at the entry's path. Operations need POST, so any other request
  * matches if it has a body. So does a request with a query, which could hold operations too, except with MCP. A POST
  * whose body is not known, as in a trace, does not match.
  */

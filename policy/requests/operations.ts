@@ -35,6 +35,19 @@ export const VERBS = new Map<string, BodyKind>([
   ['field', 'json'],
 ]);
 
+/**
+ * The kinds whose operations do the same at whichever path a server takes them. In the others, the path names what is
+ * changed: a repository, or an object of a REST API.
+ */
+export const SERVER_WIDE: readonly BodyKind[] = ['graphql', 'mcp'];
+
+/** The starts of Content-Type in streaming calls. Their client waits for a response, so their body cannot be read first. */
+export const STREAM_TYPES = ['application/grpc', 'application/connect+'];
+
+/** The methods with which a client of MCP opens a session, keeps it, and learns what the server offers. */
+export const HOUSEKEEPING =
+  /^(initialize|ping|server\/discover|subscriptions\/listen|logging\/setLevel|notifications\/[\w/]+|(tools|prompts|resources|resources\/templates)\/list)$/;
+
 const BRANCHES = 'refs/heads/';
 
 function hasRefs(verb: string): boolean {

@@ -6,26 +6,29 @@
  * Rules are grouped in "layers", one for each source that only restricts, such as an image's label or a network's
  * option. A connection must pass every layer (policy/rule.ts), and an addition extends one of them.
  */
-import type { CompiledRule } from './compile.ts';
+import type { Rewrite, Rule } from '../rule.ts';
+import { enforces } from './compile.ts';
+import type { PolicyMode } from './isolation.ts';
 
 /**
- * Returns the rules of one endpoint with its additions, the rules of `weir allow`, in effect.
+ * Puts the additions of an endpoint, the rules of `weir allow`, into effect.
  *
  * An addition to a layer without default deny is dropped: that layer allows everything, so the addition would restrict
  * it. An addition can repeat the items of the container's `weir.egress`. The rule for that label is dropped then, so
  * that all DNS names of the container stay in one rule, and share one set of rules in the proxy.
  *
- * `isAlwaysEnforced` is true with `policy-mode: always`, where the rules without a layer have default deny in any case.
+ * With `policy-mode: always`, the rules without a layer have default deny in any case.
  */
-export function withAdditions(rules: CompiledRule[], isAlwaysEnforced: boolean): CompiledRule[] {
-  const additions = rules.filter(({ rule }) => rule.addition !== undefined);
-  if (additions.length === 0) return rules;
-  const others = rules.filter((rule) => !additions.includes(rule));
-  const layers = new Set(others.filter(({ enforces }) => enforces.egress).map(({ rule }) => rule.layer));
-  if (isAlwaysEnforced) layers.add(undefined);
-  const isRepeated = ({ rule: { layer, labels = [] } }: CompiledRule): boolean =>
+export function additionsStep(rules: readonly Rule[], mode: PolicyMode): Rewrite | undefined {
+  const additions = rules.filter(({ addition }) => addition !== undefined);
+  if (additions.length === 0) return undefined;
+  const enforcing = rules.filter((rule) => rule.addition === undefined && enforces(rule, 'egress'));
+  const layers = new Set(enforcing.map(({ layer }) => layer));
+  if (mode === 'always') layers.add(undefined);
+  const isRepeated = ({ layer, labels = [] }: Rule): boolean =>
     additions.some(
-      ({ rule }) => rule.layer === layer && labels.some((label) => label === rule.addition?.repeats),
+      (each) => each.layer === layer && labels.some((label) => label === each.addition?.repeats),
     );
-  return rules.filter((each) => (additions.includes(each) ? layers.has(each.rule.layer) : !isRepeated(each)));
+  const isKept = (rule: Rule): boolean => (rule.addition ? layers.has(rule.layer) : !isRepeated(rule));
+  return (rule) => (isKept(rule) ? rule : undefined);
 }

@@ -76,8 +76,7 @@ function peerNarrowness({ ids, allOnNetwork, allEndpoints, ranges }: PeerSpec): 
 /** Returns the claims of a subject's items. */
 export function listClaims(direction: Direction, subject: Subject): Claim[] {
   return subject.rules.flatMap((rule) =>
-    rule.items[direction].flatMap((item) => {
-      if (item.authentication === undefined) return [];
+    rule.authenticated[direction].flatMap((item) => {
       const mode = MODES.indexOf(item.authentication);
       const rank = (ports: PortSet): number =>
         (ports.protocol === 0 ? 0 : 1 + ports.portBits) * NARROWNESS_LEVELS + peerNarrowness(item.peers);

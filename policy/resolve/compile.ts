@@ -72,6 +72,8 @@ export interface CompiledRule {
   items: Record<Direction, CompiledItem[]>;
   /** Peers of the selected endpoints must match all of these, whichever rule allows them. */
   requires: Record<Direction, Selector[]>;
+  /** The items with a mode of authentication. The mode applies to their peers and ports, whichever rule allows them. */
+  authenticated: Record<Direction, CompiledItem[]>;
   /** Whether the rule turns on default deny. */
   enforces: Record<Direction, boolean>;
   /** The name of this cluster with which the selectors were compiled. */
@@ -162,12 +164,10 @@ export function compacted(policy: CompiledPolicy, most: number): CompiledPolicy 
   );
 }
 
-/** Returns a compiled rule in which `egress` replaces the egress items. Its `rule` still has the original ones. */
-export function withEgress(compiled: CompiledRule, egress: EgressItem[]): CompiledRule {
-  return {
-    ...compiled,
-    items: compileNew({ ...compiled.rule, egress }, compiled.number, compiled.cluster).items,
-  };
+/** Whether a rule turns on default deny. */
+export function enforces(rule: Rule, direction: Direction): boolean {
+  const lists = [rule[direction], rule[`${direction}Deny`]];
+  return rule.enableDefaultDeny?.[direction] ?? lists.some((items = []) => items.length > 0);
 }
 
 const compiledRules = new WeakMap<Rule, CompiledRule>();
@@ -194,10 +194,6 @@ function compileNew(rule: Rule, number: number, cluster: string | undefined): Co
       ...(rule.egress ?? []).flatMap((item) => compileEgress('allow', item, rule, scope)),
     ],
   };
-  const enforces = {
-    ingress: rule.enableDefaultDeny?.ingress ?? items.ingress.length > 0,
-    egress: rule.enableDefaultDeny?.egress ?? items.egress.length > 0,
-  };
   const requires = {
     ingress: compileRequirements(
       rule.ingress?.map((item) => item.fromRequires),
@@ -209,7 +205,17 @@ function compileNew(rule: Rule, number: number, cluster: string | undefined): Co
     ),
   };
   const subject = new Selector(subjectSelector(rule), { cluster, isOfSubjects: true });
-  return { number, rule, subject, items, requires, enforces, cluster };
+  const hasMode = ({ authentication }: CompiledItem): boolean => authentication !== undefined;
+  return {
+    number,
+    rule,
+    subject,
+    items,
+    requires,
+    authenticated: { ingress: items.ingress.filter(hasMode), egress: items.egress.filter(hasMode) },
+    enforces: { ingress: enforces(rule, 'ingress'), egress: enforces(rule, 'egress') },
+    cluster,
+  };
 }
 
 function compileRequirements(
@@ -269,9 +275,10 @@ function compileEgress(
   if (item.isOnlyPublic) compiled.peers.isOnlyPublic = true;
   if (isOfKubernetes || clusterDnsSelectors(item).length === 0) return [compiled];
   const names = compiled.dns === undefined && { dns: ['*'], isPlain: true as const };
+  const { portRules: _, ...plain } = compiled;
   return [
     compiled,
-    { ...compiled, peers: { ...NO_PEERS, ids: [PEER_DNS] }, ports: itemDnsPorts(item), ...names },
+    { ...plain, peers: { ...NO_PEERS, ids: [PEER_DNS] }, ports: itemDnsPorts(item), ...names },
   ];
 }
 

@@ -9,8 +9,7 @@
  */
 import { HTTP, HTTPS, sharesTcpPort, withoutPort } from '../parse/ports.ts';
 import { isHttp } from '../requests/port-rule.ts';
-import type { EgressItem, NameSelector, PortRule, PortSpec } from '../rule.ts';
-import { type CompiledRule, withEgress } from './compile.ts';
+import type { EgressItem, NameSelector, PortRule, PortSpec, Rewrite, Rule } from '../rule.ts';
 import { commonSelectors, hostPattern, includesSelector, PUBLIC_NAMES, selectorName } from './dns-name.ts';
 import { portSetsOfRule } from './item-ports.ts';
 
@@ -25,23 +24,22 @@ const EVERY_PORT: PortRule = {
 const NEARLY_ALL = 65_000;
 
 /** Caches the rewritten rules, by the rule of `weir.inspect` and then by the original rule. */
-const results = new WeakMap<CompiledRule, WeakMap<CompiledRule, CompiledRule>>();
+const results = new WeakMap<Rule, WeakMap<Rule, Rule>>();
 
-/** Returns the rules of one endpoint as they take effect. They keep their numbers. */
-export function withInspection(rules: CompiledRule[]): CompiledRule[] {
-  const inspection = rules.find(({ rule }) => rule.inspect !== undefined);
-  if (inspection === undefined) return rules;
-  const { except = [] } = inspection.rule.inspect ?? {};
-  const known = results.get(inspection) ?? new WeakMap<CompiledRule, CompiledRule>();
+/** Rewrites the items with DNS names, if the endpoint has the label. */
+export function inspectionStep(rules: readonly Rule[]): Rewrite | undefined {
+  const inspection = rules.find(({ inspect }) => inspect !== undefined);
+  if (inspection === undefined) return undefined;
+  const { except = [] } = inspection.inspect ?? {};
+  const known = results.get(inspection) ?? new WeakMap<Rule, Rule>();
   results.set(inspection, known);
-  return rules.map((rule) => {
-    const { egress = [] } = rule.rule;
+  return (rule) => {
+    const { egress = [] } = rule;
     if (egress.every(({ toFQDNs }) => toFQDNs === undefined)) return rule;
-    const items = (): EgressItem[] => egress.flatMap((item) => inspectedItems(item, except));
-    const result = known.get(rule) ?? withEgress(rule, items());
-    known.set(rule, result);
-    return result;
-  });
+    if (!known.has(rule))
+      known.set(rule, { ...rule, egress: egress.flatMap((item) => inspectedItems(item, except)) });
+    return known.get(rule);
+  };
 }
 
 /**

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { parseApiObject } from '../parse/api-object.ts';
 import { compile } from './compile.ts';
-import { withoutOverridden } from './metadata.ts';
+import { effectiveRules } from './effective-rules.ts';
 
 const CIDR = '169.254.169.254/32';
 
@@ -12,7 +12,7 @@ test('only a clusterwide object of Kubernetes can allow cloud metadata', () => {
     const { rules, problem } = parseApiObject(object);
     assert.equal(problem, undefined);
     const denial = { endpointSelector: {}, egressDeny: [{ toCIDR: [CIDR] }], isDefault: true as const };
-    return withoutOverridden([...compile([...rules, denial]).rules]).some(({ rule }) => rule.isDefault);
+    return effectiveRules(compile([...rules, denial]).rules, 'default').some(({ rule }) => rule.isDefault);
   };
   assert.equal(
     staysDenied({ kind: 'CiliumNetworkPolicy', name: 'a', namespace: 'shop', uid: 'u', spec }),

@@ -5,8 +5,10 @@
  */
 import { TCP } from '../../base/core/index.ts';
 import { isOfNamespace } from '../origin.ts';
-import type { CompiledItem, CompiledRule } from './compile.ts';
-import { DNS_PORT, entryCovers, portSet } from './entry.ts';
+import type { EgressItem, Rewrite, Rule } from '../rule.ts';
+import { enforces } from './compile.ts';
+import { DNS_PORT, entryCovers } from './entry.ts';
+import { EVERY_PORT, itemPortSets } from './item-ports.ts';
 
 /** On Google Cloud and Oracle Cloud, the metadata service is also the DNS server. */
 export const METADATA_DNS = ['169.254.169.254/32', 'fd20:ce::254/128', 'fd00:c1::a9fe:a9fe/128'];
@@ -25,7 +27,7 @@ export const METADATA = [
 ];
 
 /** The TCP ports for credentials. All these services use port 80, which must stay first, and some also use the others. */
-const CREDENTIALS = [80, 443, 8080].map((port) => portSet(TCP, { port, bits: 16 }));
+const CREDENTIALS = [80, 443, 8080];
 
 /**
  * Removes or narrows the built-in rules that deny the metadata services, if another rule explicitly allows one of their
@@ -35,46 +37,46 @@ const CREDENTIALS = [80, 443, 8080].map((port) => portSet(TCP, { port, bits: 16 
  * Labels that only restrict cannot make this exception, nor can objects in a Kubernetes namespace. If networks of the
  * endpoint have egress rules, each of these networks must allow the address explicitly.
  */
-export function withoutOverridden(rules: CompiledRule[]): CompiledRule[] {
-  if (rules.every(({ rule }) => rule.isDefault !== true)) return rules;
+export function metadataStep(rules: readonly Rule[]): Rewrite | undefined {
   const ofNetworks = rules.filter(
-    ({ rule: { layer }, enforces }) => layer?.startsWith('network ') === true && enforces.egress,
+    (rule) => rule.layer?.startsWith('network ') === true && enforces(rule, 'egress'),
   );
   const sources =
     ofNetworks.length > 0
       ? ofNetworks.map((rule) => [rule])
-      : [rules.filter(({ rule }) => rule.layer === undefined && !isOfNamespace(rule))];
-  const allowing = sources.map(allowedRanges);
-  return rules.flatMap((rule) =>
-    rule.rule.isDefault === true
-      ? [...new Set(allowing.flatMap((items) => remainingRules(rule, items)))]
-      : rule,
+      : [rules.filter((rule) => rule.layer === undefined && !isOfNamespace(rule))];
+  const allowing = sources.map((source) =>
+    source.flatMap(({ egress = [] }) => egress.filter((item) => itemRanges(item).length > 0)),
   );
+  if (allowing.some((items) => items.length === 0)) return undefined;
+  return (rule) => (rule.isDefault === true ? remainingRule(rule, allowing) : rule);
 }
 
-function allowedRanges(rules: readonly CompiledRule[]): CompiledItem[] {
-  return rules
-    .flatMap(({ items }) => items.egress)
-    .filter(({ verdict, peers }) => verdict === 'allow' && peers.ranges.length > 0);
+/** Returns what remains of one built-in denial. `allowing` has the items of each source that must allow its address. */
+function remainingRule(rule: Rule, allowing: readonly EgressItem[][]): Rule | undefined {
+  const toCIDR = (rule.egressDeny ?? []).flatMap(itemRanges);
+  const denied = new Set(allowing.flatMap((items) => deniedPorts(toCIDR, items)));
+  if (denied.has('all')) return rule;
+  const ports = Array.from(denied, (port) => ({ port: String(port), protocol: 'TCP' as const }));
+  return ports.length === 0 ? undefined : { ...rule, egressDeny: [{ toCIDR, toPorts: [{ ports }] }] };
 }
 
 /**
- * Returns what remains of one built-in denial: all of it if no item names its address for more than DNS, nothing if port 80
- * is allowed, and otherwise the denial of the ports for credentials that are not allowed.
+ * Returns the ports of a metadata service that stay denied: all if no item names its address for more than DNS, none if
+ * port 80 is allowed, and otherwise the ports for credentials that are not allowed.
  */
-function remainingRules(rule: CompiledRule, allowing: readonly CompiledItem[]): CompiledRule[] {
-  const denied = itemRanges(rule.items.egress);
-  const named = allowing
-    .filter((item) => itemRanges([item]).some((cidr) => denied.includes(cidr)))
-    .flatMap(({ ports }) => ports);
-  if (named.every(({ port }) => port === DNS_PORT)) return [rule];
-  const ports = CREDENTIALS.filter((port) => !named.some((set) => entryCovers(set, port)));
-  if (ports[0] !== CREDENTIALS[0]) return [];
-  return [
-    { ...rule, items: { ...rule.items, egress: rule.items.egress.map((item) => ({ ...item, ports })) } },
-  ];
+function deniedPorts(addresses: readonly string[], items: readonly EgressItem[]): (number | 'all')[] {
+  const named = items
+    .filter((item) => itemRanges(item).some((cidr) => addresses.includes(cidr)))
+    .map(itemPortSets)
+    .flatMap((sets) => (sets.length === 0 ? EVERY_PORT : sets));
+  if (named.every(({ port }) => port === DNS_PORT)) return ['all'];
+  const ports = CREDENTIALS.filter(
+    (port) => !named.some((set) => entryCovers(set, { protocol: TCP, port, portBits: 16 })),
+  );
+  return ports[0] === CREDENTIALS[0] ? ports : [];
 }
 
-function itemRanges(items: readonly CompiledItem[]): string[] {
-  return items.flatMap(({ peers }) => peers.ranges.map(({ cidr }) => cidr));
+function itemRanges({ toCIDRSet, toCIDR = [] }: EgressItem): string[] {
+  return toCIDRSet?.map(({ cidr }) => cidr) ?? toCIDR;
 }

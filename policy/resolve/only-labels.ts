@@ -1,27 +1,21 @@
 /**
  * Implements the container label `weir.only-labels=true`, which `weir run` sets on a sandbox. A broad rule from `weir
  * policy import` could otherwise let the sandbox reach more than its own labels list. For such a container, imported
- * rules lose their allows. Their denials, `fromRequires` and `toRequires` stay in force, and rules that are "declared"
- * by labels or network options are not changed.
+ * rules lose their allows. Their denials, `fromRequires`, `toRequires` and `authentication` stay in force, and rules
+ * that are "declared" by labels or network options are not changed.
  */
 import { isDeclared } from '../declared/origin.ts';
-import type { CompiledItem, CompiledRule } from './compile.ts';
+import type { Rewrite, Rule } from '../rule.ts';
 
-const results = new WeakMap<CompiledRule, CompiledRule>();
+/** Caches the rewritten rules, so that each is compiled once. */
+const results = new WeakMap<Rule, Rule>();
 
-/** Returns the rules of one endpoint as they take effect. They keep their numbers. */
-export function withOnlyLabels(rules: CompiledRule[]): CompiledRule[] {
-  if (!rules.some(({ rule }) => rule.onlyLabels)) return rules;
-  return rules.map((each) => (isDeclared(each.rule) ? each : withoutAllows(each)));
-}
-
-function withoutAllows(rule: CompiledRule): CompiledRule {
-  const denies = (items: CompiledItem[]): CompiledItem[] => items.filter(({ verdict }) => verdict === 'deny');
-  const { ingress, egress } = rule.items;
-  const result = results.get(rule) ?? {
-    ...rule,
-    items: { ingress: denies(ingress), egress: denies(egress) },
+/** Removes the allows of imported rules, if the endpoint has the label. */
+export function onlyLabelsStep(rules: readonly Rule[]): Rewrite | undefined {
+  if (!rules.some(({ onlyLabels }) => onlyLabels)) return undefined;
+  return (rule) => {
+    if (isDeclared(rule)) return rule;
+    if (!results.has(rule)) results.set(rule, { ...rule, ingress: [], egress: [] });
+    return results.get(rule);
   };
-  results.set(rule, result);
-  return result;
 }

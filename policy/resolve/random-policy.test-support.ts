@@ -273,6 +273,14 @@ export const wholeRules: fc.Arbitrary<object[]> = fc
   .tuple(rulesWithAuthentication, few(proxiedRule))
   .map(([plain, proxied]) => [...plain.slice(0, 2), ...proxied]);
 
+/** A rule for all endpoints that only denies. */
+export const denyingRule: fc.Arbitrary<object> = fc.record({
+  endpointSelector: fc.constant({}),
+  ingressDeny: SECTIONS.ingressDeny,
+  egressDeny: fc.oneof({ weight: 5, arbitrary: SECTIONS.egressDeny }, fc.constant([{ toServices }])),
+  enableDefaultDeny,
+});
+
 const endpoint: fc.Arbitrary<ModelPeer> = fc.record({
   kind: fc.constant('endpoint' as const),
   labels: fc.uniqueArray(

@@ -21,10 +21,12 @@
  * the whole port, `web` needs no filter any more, and its connections bypass the proxy.
  */
 import { TCP } from '../../base/core/index.ts';
+import { WEB_PORTS } from '../declared/egress-deny.ts';
 import {
   type Grant,
   intersectFilters,
   type LabelSecrets,
+  TLS_PORTS,
   uniteGrants,
   withDenials,
   withSecrets,
@@ -34,6 +36,7 @@ import { isHttp } from '../requests/port-rule.ts';
 import type { DeniedName } from '../rule.ts';
 import { SECRET_PORT, secretNames, secretTarget } from '../secret-target.ts';
 import type { CompiledItem, CompiledRule } from './compile.ts';
+import { PUBLIC_NAMES } from './dns-name.ts';
 import { type Direction, entryCovers, PEER_ANY, PEER_WORLD, type PortSet } from './entry.ts';
 import { portSetsOfRule } from './item-ports.ts';
 import { DISTANCES, lookupOrder, type RequestEntry } from './request-entry.ts';
@@ -96,8 +99,11 @@ function denyingRules(direction: Direction, { rules }: Subject): CompiledRule[] 
   return direction === 'egress' ? rules.filter(({ rule }) => rule.denies !== undefined) : [];
 }
 
+/** Returns the ports of a denial. Those for TLS are also listed apart from a range, because they get another filter. */
 function deniedPorts({ rule: { denies } }: CompiledRule): PortSet[] {
-  return denies === undefined || denies.ports.length === 0 ? [] : portSetsOfRule({ ports: denies.ports });
+  const sets = portSetsOfRule({ ports: denies?.ports ?? [] });
+  const tls = TLS_PORTS.map((port) => ({ protocol: TCP, port, portBits: 16 }));
+  return distinct([...sets, ...tls.filter((set) => covers(sets, set))]);
 }
 
 /** Whether the secret of a rule has destinations. A secret that this host lacks has none. */
@@ -118,6 +124,12 @@ function allowSource({
 }: CompiledRule): Pick<Allow, 'rule' | 'layer' | 'isOfSecret' | 'isLearning'> {
   const { layer = '', secret, isLearning } = rule;
   return { rule: number, layer, isOfSecret: secret !== undefined, isLearning };
+}
+
+function allowedNames({
+  peers: { names, isOnlyPublic },
+}: CompiledItem): Pick<Allow, 'names' | 'isOnlyPublic'> {
+  return { names, isOnlyPublic: isOnlyPublic ?? names.includes(PUBLIC_NAMES) };
 }
 
 function restrictedPorts({ portRules = [] }: CompiledItem): PortSet[] {
@@ -147,18 +159,17 @@ class Allows {
       for (const item of rule.items[direction]) {
         if (item.verdict === 'deny' || item.dns !== undefined) continue;
         for (const { ports, requests } of item.portRules ?? [{ ports: item.ports }]) {
-          const { names } = item.peers;
           const allow = {
             ...allowSource(rule),
             ports: tcpPorts(ports).filter(isRestricted),
             requests,
-            names,
+            ...allowedNames(item),
           };
           if (allow.ports.length > 0) this.#add(allow, subject.peersOf(direction, item, rule));
         }
       }
     }
-    for (const rule of denyingRules(direction, subject)) this.#addDenial(rule);
+    for (const rule of denyingRules(direction, subject)) this.#addDenial(rule, subject);
     const ofSecrets = secretRules(direction, subject);
     this.#secrets = labelSecrets(ofSecrets);
     for (const rule of ofSecrets)
@@ -205,10 +216,24 @@ class Allows {
     return entry;
   }
 
-  /** Adds a denial for the whole world, because any external address may serve the denied name. */
-  #addDenial(rule: CompiledRule): void {
+  /**
+   * Adds a denial for the whole world, because any external address may serve the denied name. Operations are also denied
+   * whatever host a request names, where no other sites are expected: at a container with the name, and at the name's
+   * addresses outside the web ports.
+   */
+  #addDenial(rule: CompiledRule, subject: Subject): void {
+    const denied = rule.rule.denies!.site;
     const allow = { ...allowSource(rule), ports: deniedPorts(rule), requests: undefined, names: [] };
-    if (rule.rule.denies) this.#add({ ...allow, denied: rule.rule.denies.site }, [PEER_WORLD]);
+    this.#add({ ...allow, denied }, [PEER_WORLD]);
+    for (const item of denied.body === undefined ? [] : rule.items.egress) {
+      const ports = allow.ports.filter(
+        ({ port, portBits }) => item.peers.names.length === 0 || portBits < 16 || !WEB_PORTS.includes(port),
+      );
+      this.#add(
+        { ...allow, ports, denied: { ...denied, anyHost: true } },
+        subject.peersOf('egress', item, rule),
+      );
+    }
   }
 
   #add(added: Omit<Allow, 'order'>, peers: Iterable<number>): void {
@@ -227,14 +252,16 @@ class Allows {
 
   /**
    * Returns the filter for a connection that the allows in `covering` apply to, with the subject's secrets and denials
-   * added. `named` is as in `sharedLayer`.
+   * added. `named` is `all` of `sharedLayer`.
    */
   #combineAllows(
     covering: readonly Allow[],
     named: readonly Allow[],
     port: number,
   ): RequestFilter | undefined {
-    const denials = covering.flatMap(({ rule, denied }) => (denied ? { rule, match: denied } : []));
+    // A rule's denial with `anyHost` comes after its other one, and replaces it.
+    const byRule = new Map(covering.flatMap(({ rule, denied }) => (denied ? [[rule, denied] as const] : [])));
+    const denials = Array.from(byRule, ([rule, match]) => ({ rule, match }));
     const orders = [covering, named].map((list) => list.map(({ order }) => order).join());
     const key = [...orders, denials.length > 0 && port].join(' ');
     if (!this.#filters.has(key)) {
@@ -302,7 +329,7 @@ export interface SharedLayer {
 
 /**
  * Returns the grants of one layer such that all addresses of a subject's DNS names get the same filter, if possible.
- * `own` are the layer's grants for one address, and `named` are all its grants for DNS names on these ports, in order.
+ * `own` are the layer's grants for one address, and `all` are all its grants for DNS names on these ports, in order.
  *
  * The datapath resets a connection when its filter changes, and several names often share an address. With a filter for
  * each address, a DNS answer for `b.io` could change the filter of an address of `a.io`, and so reset the connections to
@@ -310,9 +337,12 @@ export interface SharedLayer {
  *
  * The shared filter allows no more than separate ones. The proxy intercepts a name only at that name's own addresses.
  * And `passthroughTo` keeps the names that are not intercepted away from the addresses of intercepted ones, whose servers
- * could treat such a connection as one for the intercepted name.
+ * could treat such a connection as one for the intercepted name. Private addresses share a filter without the grants of
+ * `*`, which would otherwise lift the HTTP rules of their names.
  */
-export function sharedLayer(own: readonly Grant[], named: readonly Grant[]): SharedLayer {
+export function sharedLayer(own: readonly Grant[], all: readonly Grant[]): SharedLayer {
+  const isPublic = own.some(({ isOnlyPublic }) => isOnlyPublic);
+  const named = isPublic ? all : all.filter(({ isOnlyPublic }) => isOnlyPublic !== true);
   const passesProxy = own.some(isIntercepted) || own.every(({ requests }) => requests !== undefined);
   const others = named.filter((grant) => !isIntercepted(grant));
   const canShare =

@@ -32,12 +32,10 @@ import {
   type PolicyEntry,
   type PortSet,
 } from './entry.ts';
-import { withAdditions } from './additions.ts';
 import { PUBLIC_NAMES } from './dns-name.ts';
+import { effectiveRules } from './effective-rules.ts';
 import { EndpointIndex } from './endpoint-index.ts';
-import { METADATA_DNS, withoutOverridden } from './metadata.ts';
-import { withInspection } from './inspection.ts';
-import { withOnlyLabels } from './only-labels.ts';
+import { METADATA_DNS } from './metadata.ts';
 import { intersect } from './intersect.ts';
 import {
   type Peer,
@@ -118,6 +116,11 @@ export function resolver(
 
 function isOfSecret({ rule }: CompiledRule): boolean {
   return rule.secret !== undefined;
+}
+
+/** Returns the ports on which an item matches DNS queries. A port with rules on HTTP, Kafka or TLS carries none. */
+function queryPorts({ ports, portRules }: CompiledItem): PortSet[] {
+  return portRules?.flatMap((each) => (each.requests === undefined ? each.ports : [])) ?? ports;
 }
 
 function deniesEgress({ rule }: CompiledRule): boolean {
@@ -204,11 +207,7 @@ export class SubjectPolicy {
     this.#peers = toPeerIndex(peers);
     this.#groups = peerGroups(subject, context);
     this.#isOnClosedNetwork = openGroups(subject, context).length < this.#groups.length;
-    const rules = withAdditions(RuleIndex.of(policy.rules).selecting(subject), context.mode === 'always');
-    this.rules =
-      context.mode === 'never'
-        ? rules.filter(isOfSecret)
-        : withInspection(withoutOverridden(withOnlyLabels(rules)));
+    this.rules = effectiveRules(RuleIndex.of(policy.rules).selecting(subject), context.mode);
     this.#networks = [...LabelIndex.of(subject.labels).networks];
     this.#meshNetworks = peerMeshNetworks(subject, context);
     this.isOnSpanned = this.#networks.some((network) => context.isSpanned?.(network));
@@ -219,7 +218,7 @@ export class SubjectPolicy {
     const rules = this.rules.filter(
       (rule) =>
         rule.enforces[direction] ||
-        rule.items[direction].length > 0 ||
+        [rule.items, rule.requires, rule.authenticated].some((lists) => lists[direction].length > 0) ||
         isOfSecret(rule) ||
         (rule.rule.inspect ?? rule.rule.denies),
     );
@@ -278,7 +277,7 @@ export class SubjectPolicy {
       [DNS_PORT, serverPort].some((port) => entryCovers(set, { protocol, port, portBits: 16 }));
     const matching = (rule: CompiledRule): CompiledItem[] =>
       rule.items.egress.filter((item) => {
-        if (rule.rule.isDefault === true || !item.ports.some(covers)) return false;
+        if (rule.rule.isDefault === true || !queryPorts(item).some(covers)) return false;
         const peers = this.peersOf('egress', item, rule);
         return ids.some((id) => peers.has(id));
       });

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { defaultDenyOrigins, proxyDenialOrigins } from '../declared/default-deny.ts';
+import { trace } from '../verdict/trace.ts';
 import { Container } from './container.test-support.ts';
 import { nameDenials } from './decide-name.ts';
 import { PEER_DNS } from './entry.ts';
@@ -75,6 +76,38 @@ test('with weir.only-labels, imported rules deny but allow nothing', () => {
   assert.equal(reached([ONLY_LABELS]), '');
   assert.equal(reached([egress('10.0.0.0/8')]), '10.0.0.1:80 192.0.2.1:80');
   assert.equal(reached([ONLY_LABELS], 'narrow'), '10.0.0.1:80 192.0.2.1:80');
+});
+
+test('inspection does not bring back the imported allows of a sandbox', () => {
+  const labels = [ONLY_LABELS, 'weir:inspect=all', egress('a.io:443 GET /v1/.*')];
+  const imported = [
+    'egress: [{toFQDNs: [{matchName: a.io}]}, {toCIDR: [10.0.0.1]}], ingress: [{fromEntities: [all]}]',
+  ];
+  const sandbox = new Container(labels, { imported });
+  assert.deepEqual(
+    ['GET /v1/a', 'POST /admin'].map((request) => sandbox.sends('a.io:443', request)),
+    [true, false],
+  );
+  assert.equal(sandbox.reached('a.io:80 10.0.0.1:80'), '');
+  assert.ok(sandbox.resolve().entries.every(({ direction }) => direction === 'egress'));
+});
+
+test('an imported requirement of authentication holds with weir.only-labels and weir.inspect', () => {
+  const imported = ['egress: [{toFQDNs: [{matchName: a.io}], authentication: {mode: required}}]'];
+  for (const label of [ONLY_LABELS, 'weir:inspect=all'])
+    assert.equal(
+      new Container([label, egress('world')], { imported }).reached('a.io:22 b.io:22'),
+      'b.io:22',
+      label,
+    );
+});
+
+test('a denied range of ports leaves TLS to other names working', () => {
+  const container = new Container(['weir:egress-deny=a.io:80-443 PUT']);
+  assert.deepEqual(
+    ['a.io:443', 'b.io:443', 'a.io:442'].map((each) => container.treatment(each)),
+    ['open', 'pass', 'http'],
+  );
 });
 
 test('the agent refuses the queries of a sandbox that may ask no server', () => {
@@ -182,4 +215,32 @@ test('an allow repeats the label of a container, and leaves the same list of its
     container.filter('a.io:443')?.layers[0]?.map(({ match }) => match),
     ['a.io', 'b.io'],
   );
+});
+
+test("a trace shows a sandbox's rules as they take effect, and denies its tool at another path", () => {
+  const labels = [
+    ONLY_LABELS,
+    'weir:inspect=all',
+    egress('a.io:443'),
+    'weir:egress-deny=a.io:443 /sse tool x',
+  ];
+  const { policy, self, context } = new Container(labels, { imported: ['egress: [{toEntities: [world]}]'] });
+  const body = { kind: 'mcp' as const, operations: ['tool x'] };
+  const request = { kind: 'http' as const, method: 'POST', path: '/messages/', host: '', headers: [], body };
+  const dports = [{ port: 443, protocol: 'TCP' as const }];
+  const { verdict, reason, lines } = trace(
+    policy,
+    { source: self.labels, destination: ['fqdn:a.io'], dports, request },
+    context,
+  );
+  assert.equal(verdict, 'denied');
+  assert.match(reason, /matches "a.io:443 \/sse tool x"/);
+  assert.ok(lines.includes('* Rule 1 {}: selected, but allows nothing with weir.only-labels'));
+  assert.doesNotMatch(lines.join('\n'), /not selected/);
+});
+
+test('a policy file that denies requests or names operations is refused', () => {
+  const item = (http: string): string => `[{toPorts: [{ports: [{port: 80}], rules: {http: [${http}]}}]}]`;
+  for (const fields of [`egressDeny: ${item('{path: /a}')}`, `egress: ${item('{body: tool x}')}`])
+    assert.throws(() => new Container([], { imported: [fields] }), { code: 'POLICY_INVALID' });
 });

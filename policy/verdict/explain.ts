@@ -5,6 +5,7 @@
  * A "side" is the egress policy of the source or the ingress policy of the destination. Its subject is the endpoint whose
  * policy it is, and its peer is the other end. A "probe" is one port of the query.
  */
+import { isDeclared } from '../declared/origin.ts';
 import { labelledCluster, RESERVED } from '../../base/identity/index.ts';
 import { type Denial, denialHint } from '../declared/denial-hint.ts';
 import type { Request } from '../requests/request.ts';
@@ -183,14 +184,12 @@ function explainSide(
   const verdict = `${side.direction === 'ingress' ? 'Ingress' : 'Egress'} verdict: ${side.verdict}`;
   if (side.resolution === undefined) return [title, withoutPolicy(side) ?? 'No policy applies', verdict];
   const subjectPolicy = new SubjectPolicy(policy, side.subject, [side.peer], context);
-  const selected = new Set(subjectPolicy.rules);
-  const rules = policy.rules.flatMap((rule) =>
-    rule.isRetired === true
-      ? []
-      : selected.has(rule)
-        ? explainRule(rule, side, { subjectPolicy, probes })
-        : [`${ruleTitle(rule)}: not selected`],
-  );
+  const selected = new Map(subjectPolicy.rules.map((rule) => [rule.number, rule]));
+  const rules = policy.rules.flatMap((rule) => {
+    const effective = selected.get(rule.number);
+    if (effective !== undefined) return explainRule(effective, side, { subjectPolicy, probes });
+    return rule.isRetired === true ? [] : `${ruleTitle(rule)}: not selected`;
+  });
   return [title, ...rules, ...summary(policy, selected.size, side), ...decisionLines(side, probes), verdict];
 }
 
@@ -215,10 +214,14 @@ interface RuleContext {
 
 function explainRule(rule: CompiledRule, side: SideTrace, context: RuleContext): string[] {
   const items = rule.items[side.direction];
-  if (items.length === 0) return [`${ruleTitle(rule)}: selected, has no ${side.direction} items`];
+  const isIgnored =
+    !isDeclared(rule.rule) && context.subjectPolicy.rules.some((each) => each.rule.onlyLabels);
+  const withoutItems = isIgnored
+    ? 'but allows nothing with weir.only-labels'
+    : `has no ${side.direction} items`;
   const unmet = rule.requires[side.direction].filter((selector) => !selector.matches(side.peer));
   return [
-    `${ruleTitle(rule)}: selected`,
+    `${ruleTitle(rule)}: selected${items.length === 0 ? `, ${withoutItems}` : ''}`,
     ...unmet.map(({ text }) => `    Found unsatisfied ${REQUIRES[side.direction]} constraint ${text}`),
     ...items.flatMap((item) => explainItem(item, rule, side, context)),
   ];

@@ -3,9 +3,16 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import { after, describe, test } from 'node:test';
+import { gzipSync } from 'node:zlib';
 import { sized } from '../../base/core/long.test-support.ts';
 import { packets, PUSH_TYPE, removal, update } from '../../features/l7/checker/bodies.test-support.ts';
-import { decideRequest, type HttpRequest, parseRequest, type RequestFilter } from '../../policy/index.ts';
+import {
+  decideRequest,
+  DeclaredRules,
+  type HttpRequest,
+  parseRequest,
+  type RequestFilter,
+} from '../../policy/index.ts';
 import { ENGINE, ProxyRig, requestText, until } from '../api/requests-rig.ts';
 import { enterOwnNamespace } from '../packets/own-namespace.ts';
 import { longTest } from '../support/long.ts';
@@ -29,12 +36,14 @@ const JSON_TYPE = 'application/json';
 const call = (name: string): string =>
   JSON.stringify({ jsonrpc: '2.0', method: 'tools/call', params: { name } });
 
+const declared = new DeclaredRules({ mode: 'on', optionsOf: () => ({}) });
+
 /** Puts entries into force, each written as after its port. */
 async function apply(allowed: string[], denied: string[] = []): Promise<RequestFilter> {
   const layer = allowed.flatMap((text) => parseRequest(text).http ?? []).map((match) => ({ rule: 9, match }));
   const denials = denied.map((text, at) => {
-    const { path = '', body } = parseRequest(text).http![0]!;
-    return { rule: at + 1, match: { text, name: 'api', path, ...(typeof body === 'object' && { body }) } };
+    const [rule] = declared.of([`weir:egress-deny=api.example:80 ${text}`]);
+    return { rule: at + 1, match: { ...rule!.denies!.site, name: 'api' } };
   });
   const filter: RequestFilter = {
     kind: 'http',
@@ -198,7 +207,7 @@ describe('rules on operations', { skip: ENGINE === 'envoy' && 'Envoy refuses suc
     const cases: [string, string, number][] = [
       ['POST /mcp?session=1', call('search'), 200],
       ['GET /mcp', '', 200],
-      ['POST /other', call('delete_all'), 200],
+      ['POST /other', call('delete_all'), 403],
       ['POST /mcp', call('Delete_all'), 403],
       ['POST //MCP/', call('delete_all'), 403],
       ['POST /mcp', `[${call('search')},${call('delete_all')}]`, 403],
@@ -207,6 +216,93 @@ describe('rules on operations', { skip: ENGINE === 'envoy' && 'Envoy refuses suc
     ];
     for (const [line, body, status] of cases)
       assert.equal((await send(line, JSON_TYPE, body)).status, status, `${line} ${body.slice(0, 200)}`);
+  });
+
+  test('a denied tool or mutation is denied at every path, and other APIs of the server keep working', async () => {
+    await apply(['/.*'], ['/sse tool delete_*', '/graphql mutation merge', '/notes field secret']);
+    const mutation = (name: string): string => JSON.stringify({ query: `mutation { ${name} }` });
+    const cases: [number, string, string, string?][] = [
+      [403, 'POST /messages/?session_id=1', call('delete_all')],
+      [403, 'POST /messages/', call('delete_all'), 'image/png'],
+      [403, 'POST /messages/', ' '.repeat(100_000) + call('delete_all')],
+      [403, 'POST /messages/', call('delete_all'), 'application/grpc'],
+      [403, 'PUT /messages/', call('delete_all')],
+      [403, 'GET /messages/', call('delete_all')],
+      [403, 'POST /notes', call('delete_all')],
+      [403, 'POST /v2', mutation('merge')],
+      [403, 'POST /v2', 'mutation { merge }', 'application/graphql'],
+      [403, 'GET /v2?a=1&query=mutation%7Bmerge%7D', ''],
+      [200, 'GET /sse', ''],
+      [200, 'POST /messages/?session_id=1', call('search')],
+      [200, 'POST /v2', mutation('comment')],
+      [200, 'GET /search?query=merge', ''],
+      [200, 'POST /token', 'grant_type=refresh_token', 'application/x-www-form-urlencoded'],
+      [200, 'PATCH /issues/1?a=1', '{"secret":1}'],
+      [200, 'POST /notes', '{"title":1}'],
+      [200, 'DELETE /issues/1', ''],
+      [200, 'PUT /files/a', 'x'.repeat(200_000), 'application/octet-stream'],
+      [200, 'POST /app/git-receive-pack', packets(update('refs/heads/main')), PUSH_TYPE],
+    ];
+    for (const [status, line, body, type = JSON_TYPE] of cases)
+      assert.equal((await send(line, type, body)).status, status, `${line} ${type} ${body.slice(0, 99)}`);
+  });
+
+  test('beside a denied tool, a fetch in gzip passes, but no compressed call, WebSocket or forged answer', async () => {
+    await apply(['/.*'], ['/sse tool delete_*']);
+    const statusOf = async (line: string, body: Buffer, ...headers: string[]): Promise<number> => {
+      const talk = rig.connect(SLOT).send(requestText(line, `Content-Length: ${body.length}`, ...headers));
+      talk.socket.write(body);
+      return (await talk.response().finally(() => talk.socket.destroy())).status;
+    };
+    const [gzip, denied] = ['Content-Encoding: gzip', Buffer.from(call('delete_all'))];
+    assert.equal(await statusOf('POST /a', gzipSync('0011command=fetch'), gzip), 200);
+    assert.equal(await statusOf('POST /a', gzipSync(denied), gzip), 403);
+    assert.equal(await statusOf('POST /a', gzipSync(gzipSync(denied)), gzip, gzip), 403);
+    assert.equal(await statusOf('POST /a', denied, 'weir-not: |mcp|'), 403);
+    const upgrade = ['Connection: upgrade', 'Upgrade: websocket', `Sec-WebSocket-Key: ${'A'.repeat(22)}==`];
+    assert.equal(
+      (
+        await rig
+          .connect(SLOT)
+          .send(requestText('GET /a', ...upgrade))
+          .response()
+      ).status,
+      403,
+    );
+  });
+
+  test('beside a denied tool, a request to another API still gets the item that would allow it', async () => {
+    await apply(['GET'], ['/sse tool delete_*']);
+    const { body, request } = await send('POST /notes', JSON_TYPE, '{"title":1}');
+    assert.match(body, /weir\.egress: api:\d+ POST \/notes\r/);
+    assert.equal(request.body, undefined);
+  });
+
+  test("at the server's own address, a denied tool is denied for any host", async () => {
+    const filter = await apply(['/.*'], ['/sse tool a']);
+    const denied = filter.denied!.map(({ rule, match }) => ({
+      rule,
+      match: { ...match, name: 'other', anyHost: true as const },
+    }));
+    await rig.engine.apply([
+      { number: SLOT, kind: 'http', egress: { filter: { ...filter, denied }, isAudited: false } },
+    ]);
+    assert.equal((await send('POST /b', JSON_TYPE, call('a'))).status, 403);
+    assert.equal((await send('POST /b', JSON_TYPE, call('b'))).status, 200);
+  });
+
+  test('as many denied operations as a label can have fit into the proxy', async () => {
+    for (const entry of [
+      '/api/graphql# mutation merge#|close*',
+      '/mcp# tool delete#_*',
+      '/acme/app#.git/git-receive-pack push main',
+    ]) {
+      await apply(
+        ['/.*'],
+        Array.from({ length: 16 }, (_, at) => entry.replaceAll('#', String(at))),
+      );
+      assert.equal((await send('POST /a', JSON_TYPE, call('search'))).status, 200, entry);
+    }
   });
 });
 

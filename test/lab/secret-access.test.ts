@@ -3,12 +3,13 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { after } from 'node:test';
 import type { api } from '../../base/core/index.ts';
-import { callApi, identified } from './api.ts';
+import { callApi, identified, setPolicy } from './api.ts';
 import { IMAGE } from './containers.ts';
 import { WEIR } from './host.ts';
 import { NETWORK, type Sites, startSites } from './https-lab.ts';
 import { create } from './network-tests.ts';
 import { until } from './run.ts';
+import { runSandbox } from './sandbox-lab.ts';
 import { plugIn, scene } from './scene.ts';
 import {
   CLIENT,
@@ -58,6 +59,42 @@ secrets.test(
     assert.equal((await secrets.send('claiming', 'api.example'))['authorization'], undefined);
   },
 );
+
+secrets.test('a sandbox sends its key neither by an imported rule nor with a denied tool', async (host) => {
+  const toPorts = [{ ports: [{ port: '443', protocol: 'TCP' }] }];
+  await setPolicy(host, [
+    { endpointSelector: {}, egress: [{ toFQDNs: [{ matchName: 'api.example' }], toPorts }] },
+  ]);
+  const { seen } = sites!.outside.server;
+  /** Runs curl with each of `requests`, and returns the statuses and what has reached the site. */
+  const send = async (rules: string[], requests: string[]): Promise<string[]> => {
+    const curl = String.raw`RES_OPTIONS=attempts:5 curl -s -m 60 -o /dev/null -w '%{http_code}\n'`;
+    const script = requests.map((each) => `${curl} ${each}`).join('; ');
+    seen.length = 0;
+    const options = [...rules, '--secret', 'api', '--network', NETWORK];
+    const { code, stdout, stderr } = await runSandbox(host, options, ['--rm', IMAGE, 'sh', '-c', script]);
+    assert.equal(code, 0, stderr);
+    return [
+      ...stdout.trim().split('\n'),
+      ...seen.map(({ line, headers }) => `${line} ${String(headers['authorization'])}`),
+    ];
+  };
+  assert.deepEqual(
+    await send(
+      ['--allow', 'api.example:443 GET /v1/.*'],
+      ['https://api.example/v1/a', '-d x https://api.example/admin'],
+    ),
+    ['200', '403', `GET api.example/v1/a Bearer ${VALUE}`],
+  );
+  const calls = ['search', 'delete_all'].map((name) => {
+    const message = JSON.stringify({ jsonrpc: '2.0', id: 1, method: 'tools/call', params: { name } });
+    return `-d '${message}' https://api.example/messages/`;
+  });
+  assert.deepEqual(
+    await send(['--allow', 'api.example:443', '--deny', 'api.example:443 /sse tool delete_*'], calls),
+    ['200', '403', `POST api.example/messages/ Bearer ${VALUE}`],
+  );
+});
 
 secrets.test('no output, log, flow, store, archive or process list has a value or a key', async (host) => {
   const { cert, key } = sites!.outside.certificate;

@@ -4,36 +4,49 @@
  * over its protocol SPOP. The checker answers with the "operations" in the body, such as `push refs/heads/main` or
  * `tool search`, and HAProxy compares them with the rules.
  *
- * The answer sets two variables in HAProxy. `body` has the operations, or the reason why they are unknown
- * (body-text.ts). `words` has the text to append to an entry of the label `weir.egress` to allow them.
+ * The answer sets three variables in HAProxy. `body` has the operations, or the reason why they are unknown
+ * (body-text.ts). `words` has the text to append to an entry of the label `weir.egress` to allow them. `not` has
+ * the kinds of body that are ruled out (rule-out.ts).
  *
  * The checker parses what containers send, so it has a user of its own, no capability, and neither keys nor rules.
  */
 import { chmodSync, renameSync, rmSync } from 'node:fs';
 import { createServer } from 'node:net';
 // past the index: the checker's process loads as little as it can
-import { allowingWords } from '../../../policy/requests/operations.ts';
+import { allowingWords, SERVER_WIDE } from '../../../policy/requests/operations.ts';
 import { bodyText } from './body-text.ts';
 import { probeSocket, SOCKET_FOLDER, SPOP_SOCKET } from './sockets.ts';
-import { type Purpose, readBody } from './read-body.ts';
+import { type Purpose, type Question, readBody } from './read-body.ts';
+import { ruleOut } from './rule-out.ts';
 import { serveSpop, type Value } from './spop.ts';
 
-/** Answers one message from HAProxy. ../haproxy/check-config.ts defines its arguments and reads the returned variables. */
-function answer(values: ReadonlyMap<string, Value>): Record<string, string> {
+/** Reads one message from HAProxy. ../haproxy/check-config.ts defines its arguments. */
+function readQuestion(values: ReadonlyMap<string, Value>): Question {
   const bytes = (name: string): Buffer => [values.get(name)].find(Buffer.isBuffer) ?? Buffer.alloc(0);
   const has = (name: string): boolean => values.get(name) !== undefined;
   const purpose = (bytes('purpose').toString() || 'record') as Purpose;
-  const body = readBody({
+  const isUnclear = has('upgrade') || Number(values.get('types')) > 1;
+  return {
     purpose,
     type: bytes('type').toString('latin1'),
-    isWrapped: has('encoding') || has('upgrade') || Number(values.get('types')) > 1,
+    isWrapped: has('encoding') || isUnclear,
+    isGzip: !isUnclear && values.get('encodings') === 1 && bytes('encoding').toString() === 'gzip',
     hasQuery: has('query'),
     body: bytes('body'),
     isWhole: values.get('whole') === true && values.get('length') === bytes('body').length,
-  });
-  // With these two purposes, no rule depends on the body, so an unreadable one sets no variable.
-  if ('problem' in body) return purpose === 'record' || purpose === 'learn' ? {} : { body: bodyText(body) };
-  return { body: bodyText(body), words: allowingWords(body) ?? '' };
+  };
+}
+
+/** Returns the variables that answer one message. */
+function answer(values: ReadonlyMap<string, Value>): Record<string, string> {
+  const question = readQuestion(values);
+  const { purpose } = question;
+  const [body, ruledOut] = [readBody(question), ruleOut(question)];
+  const not = ruledOut.join(' ');
+  if (!('problem' in body)) return { not, body: bodyText(body), words: allowingWords(body) ?? '' };
+  // If no rule depends on the operations, it is no problem that the body is unreadable.
+  const isOther = purpose === 'search' && ruledOut.length === SERVER_WIDE.length;
+  return isOther || purpose === 'record' || purpose === 'learn' ? { not } : { not, body: bodyText(body) };
 }
 
 // Both sockets are named after this process. `temporary` is for HAProxy, and gets its final name below. `probe` is for

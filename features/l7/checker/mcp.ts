@@ -7,14 +7,11 @@
  * rule has to list them. `Unreadable` denies the request.
  */
 // past the index: the checker's process loads as little as it can
-import { operation } from '../../../policy/requests/operations.ts';
+import { HOUSEKEEPING, operation } from '../../../policy/requests/operations.ts';
 import { isJsonObject, type JsonObject, requireKeys } from './json.ts';
 import { Unreadable } from './unreadable.ts';
 
 const KEYS = ['jsonrpc', 'id', 'method', 'params', 'result', 'error'];
-/** The methods with which a client opens a session, keeps it, and learns what the server offers. */
-const HOUSEKEEPING =
-  /^(initialize|ping|server\/discover|subscriptions\/listen|logging\/setLevel|notifications\/[\w/]+|(tools|prompts|resources|resources\/templates)\/list)$/;
 const METHOD = /^[\w./$-]+$/;
 /** Matches the accepted tool names. A server may trim a name, or take a letter outside ASCII for another one. */
 const TOOL = /^(?! )[ -~]+(?<! )$/;

@@ -18,12 +18,13 @@ import { Unreadable } from './unreadable.ts';
  * Why HAProxy needs the body:
  * - `fields`: a rule lists the allowed keys of a JSON object.
  * - `body`: a rule restricts the operations of git, GraphQL or MCP.
+ * - `search`: a mutation or tool is denied at another path of the server (rule-out.ts).
  * - `learn`: a sandbox is learning its rules.
  * - `record`: the request is already denied.
  *
  * With the last two, the operations are only reported, and a body without any is no problem.
  */
-export type Purpose = 'fields' | 'body' | 'learn' | 'record';
+export type Purpose = 'fields' | 'body' | 'search' | 'learn' | 'record';
 
 /** What HAProxy sends about a request. */
 export interface Question {
@@ -32,6 +33,8 @@ export interface Question {
   type: string;
   /** Whether the request has Content-Encoding or Upgrade, or has Content-Type twice. */
   isWrapped: boolean;
+  /** Whether the only reason for `isWrapped` is one Content-Encoding, gzip. */
+  isGzip?: boolean;
   /** Whether the URL has a query. */
   hasQuery: boolean;
   /** The start of the body. */

@@ -4,7 +4,7 @@
  * "operation" in the body differs.
  *
  * HAProxy cannot parse a git push or a GraphQL document, so a separate process, the "checker", lists the operations in
- * the body. A map lookup first tells whether a rule on operations fits a POST. Only then does the request take the
+ * the body. A map lookup first tells whether a rule on operations fits a request. Only then does the request take the
  * "detour": it goes to the section of check-config.ts, which asks the checker, and then returns to its frontend. On the
  * detour it waits for its body, up to the size of HAProxy's buffer; the rest of a push is never held back.
  *
@@ -14,9 +14,10 @@
  *
  *     (body) graphql mutation:addComment
  *
- * `hasOnly` and `hasNone` build the patterns that test this line.
+ * `hasOnly` and `hasNone` build the patterns that test this line. The line before it, such as `(not) mcp`, has the
+ * kinds of body that the checker has ruled out (`isRuledOut`).
  */
-import { literalToPcre, type Operations } from '../../../policy/index.ts';
+import { literalToPcre, type Operations, STREAM_TYPES } from '../../../policy/index.ts';
 import { operationToken, PROBLEM } from '../checker/body-text.ts';
 import { listenerSocket } from './answers-config.ts';
 
@@ -32,13 +33,15 @@ export const BODY = 'txn.checker.body';
  * The response to a denied request suggests them. It is empty if no entry of the label would allow the body.
  */
 export const WORDS = 'txn.checker.words';
+/** The variable with the kinds that the body certainly is not, separated by spaces. */
+export const RULED_OUT = 'txn.checker.not';
 /** The name of the section that calls the checker, and of that section's socket. */
 export const CHECK = 'check';
 /**
  * The headers that carry data on the detour. Towards the section `CHECK`, `check` has `PURPOSE/FRONTEND`. On the
- * return, `check` has the value of `BODY`, and `words` that of `WORDS`.
+ * return, `check` has the value of `BODY`, `words` that of `WORDS`, and `not` that of `RULED_OUT`.
  */
-export const HEADERS = { check: 'weir-check', words: 'weir-words' };
+export const HEADERS = { check: 'weir-check', words: 'weir-words', not: 'weir-not' };
 /** The delimiter around the values of `HEADERS`, which would otherwise lose their leading and trailing spaces. */
 export const FENCE = '|';
 /** The options of the `server` lines that lead to the internal listeners of the detour. */
@@ -68,9 +71,10 @@ const IS_BACK = '{ var(sess.again) -m found }';
 export const IS_WANTED = '{ var(txn.purpose) -m found }';
 /** The condition that the body is read only to report its operations, because a sandbox is learning its rules. */
 const IS_LEARNING = '{ var(txn.purpose) -m str learn }';
-const HAS_ANSWER = `{ var(${BODY}) -m found }`;
-/** The condition for streaming calls. Their client waits for a response before it sends more, so they must not be held. */
-const IS_STREAM = '{ req.fhdr(content-type) -m beg application/grpc application/connect+ }';
+/** The condition that the checker would not report why the body is unreadable. */
+const IS_LENIENT = '{ var(txn.purpose) -m str learn search }';
+const IS_UNANSWERED = `!{ var(${BODY}) -m found } !{ var(${RULED_OUT}) -m found }`;
+const IS_STREAM = `{ req.fhdr(content-type) -m beg ${STREAM_TYPES.join(' ')} }`;
 const NO_ANSWER = `${PROBLEM}the checker of request bodies did not answer; see weir status`;
 /** The condition for the paths of GraphQL and git push, where allowing the path alone would allow every operation. */
 const IS_GENERAL = "{ path -m reg '/(graphql/?|git-receive-pack)$' }";
@@ -92,6 +96,7 @@ export function againRules(frontend: string, threads: string): string[] {
     'tcp-request session set-var(sess.again) bool(1) if { so_name -m str again }',
     read(BODY, HEADERS.check),
     read(WORDS, HEADERS.words),
+    read(RULED_OUT, HEADERS.not),
     ...Object.values(HEADERS).map((header) => `http-request del-header ${header} if ${IS_BACK}`),
   ];
 }
@@ -107,7 +112,7 @@ function detour(frontend: string, condition: string): string[] {
 
 /** Returns the rule that sets the variable which `IS_WANTED` tests. `map` is the path of the map file. */
 export function purposeLookup(map: string): string {
-  return `http-request set-var(txn.purpose) str(${WANTS_BODY}),concat(,txn.key),map_regm(${map}) if METH_POST !${IS_STREAM}`;
+  return `http-request set-var(txn.purpose) str(${WANTS_BODY}),concat(,txn.key),map_regm(${map}) if !METH_GET !${IS_STREAM}`;
 }
 
 /**
@@ -116,11 +121,11 @@ export function purposeLookup(map: string): string {
  */
 export function bodyCheck(frontend: string): string[] {
   return [
-    `http-request set-var(txn.purpose) str(body) if ${IS_LEARNING} ${IS_GENERAL}`,
+    `http-request set-var(txn.purpose) str(body) if ${IS_LENIENT} ${IS_GENERAL} METH_POST`,
     `http-request set-log-level silent if ${IS_WANTED} !${IS_BACK}`,
     ...detour(frontend, IS_WANTED),
-    `http-request set-var(${BODY}) 'str( ${NO_ANSWER})' if ${IS_WANTED} !${HAS_ANSWER} !${IS_LEARNING}`,
-    String.raw`http-request set-var-fmt(txn.key) "%[var(txn.key)](body)%[var(${BODY})]\r\n" if ${IS_WANTED}`,
+    `http-request set-var(${BODY}) 'str( ${NO_ANSWER})' if ${IS_WANTED} ${IS_UNANSWERED} !${IS_LEARNING}`,
+    String.raw`http-request set-var-fmt(txn.key) "%[var(txn.key)](not) %[var(${RULED_OUT})]\r\n(body)%[var(${BODY})]\r\n" if ${IS_WANTED}`,
   ];
 }
 
@@ -137,8 +142,14 @@ export function lateBodyCheck(frontend: string, isDenied: string): string[] {
   ];
 }
 
-/** Skips the lines of the key up to and including `(body) `. */
-const BODY_LINE = String.raw`(?:(?!\x28body\x29)[^\n]*+\n)*+\x28body\x29\x20`;
+/** Returns a pattern that skips the lines of the key up to and including `(NAME) `. */
+function skipToLine(name: string): string {
+  return String.raw`(?:(?!\x28${name}\x29)[^\n]*+\n)*+\x28${name}\x29\x20`;
+}
+
+const BODY_LINE = skipToLine('body');
+/** A PCRE assertion that the request was not sent to the checker. */
+export const IS_UNCHECKED = `(?!${skipToLine('not')})`;
 const NAME = String.raw`[^\x20\r\n]`;
 
 /** Returns a pattern for any one of a rule's operations, with the space after it. `*` matches any part of a name. */
@@ -163,4 +174,9 @@ export function hasOnly(rule: Operations): string {
  */
 export function hasNone(rule: Operations): string {
   return String.raw`(?=${BODY_LINE}${rule.kind}\x20(?:(?!${anyOf(rule)})${NAME}++\x20)*+\r\n)`;
+}
+
+/** Returns a PCRE assertion that the body is certainly not of this kind. */
+export function isRuledOut(kind: Operations['kind']): string {
+  return String.raw`(?=${skipToLine('not')}[^\n]*${kind})`;
 }

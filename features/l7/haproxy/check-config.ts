@@ -20,7 +20,16 @@
 import { CHECKER_FOLDER, SPOP_SOCKET } from '../checker/sockets.ts';
 import { SHARED } from '../process.ts';
 import { listenerSocket } from './answers-config.ts';
-import { againSocket, BODY, CHECK, FENCE, HEADERS, INTERNAL_SERVER_OPTIONS, WORDS } from './body-config.ts';
+import {
+  againSocket,
+  BODY,
+  CHECK,
+  FENCE,
+  HEADERS,
+  INTERNAL_SERVER_OPTIONS,
+  RULED_OUT,
+  WORDS,
+} from './body-config.ts';
 import { note } from './causes.ts';
 import { isAtLeast } from './find.ts';
 import { KEEP_ENDS, logFormat, RING } from './records.ts';
@@ -38,7 +47,7 @@ spoe-agent checker
 spoe-message body
   args purpose=var(txn.purpose) type=req.fhdr(content-type) types=req.fhdr_cnt(content-type)
   args encoding=req.fhdr(content-encoding) upgrade=req.fhdr(upgrade) query=query
-  args body=req.body length=req.body_len whole=internal.htx.has_eom
+  args encodings=req.fhdr_cnt(content-encoding) body=req.body length=req.body_len whole=internal.htx.has_eom
 spoe-group body
   messages body
 `;
@@ -108,6 +117,7 @@ function askingRules(): string[] {
     'http-request send-spoe-group checker body',
     `http-request set-header ${HEADERS.check} ${FENCE}%[var(${BODY})]${FENCE}`,
     `http-request set-header ${HEADERS.words} ${FENCE}%[var(${WORDS})]${FENCE}`,
+    `http-request set-header ${HEADERS.not} ${FENCE}%[var(${RULED_OUT})]${FENCE}`,
     'http-request set-log-level silent',
   ];
 }

@@ -24,9 +24,10 @@ import {
   lineToPcre,
   type Operations,
   patternToPcre,
+  SERVER_WIDE,
   SPELLED,
 } from '../../../policy/index.ts';
-import { hasNone } from './body-config.ts';
+import { hasNone, IS_UNCHECKED, isRuledOut } from './body-config.ts';
 import { AUTHORITY, skipTo } from './branch.ts';
 import { isTooLarge } from './combine.ts';
 
@@ -38,6 +39,9 @@ export const BEFORE_ENTRY = ':';
 
 const LINE = String.raw`[^\n]*+\n`;
 const hasHeader = (start: string): string => `(?=(?:${LINE}){3}${skipTo(start)})`;
+/** Asserts at the start of the target that the method is POST. */
+export const IS_POST = String.raw`(?=${LINE}(?-i:POST)\n)`;
+const HAS_NO_BODY = String.raw`(?!${LINE}POST\n)(?!(?:${LINE}){3}${skipTo(BODY_HEADER)})`;
 const TYPE = String.raw`content-type:\x20`;
 /** Asserts that a server may read the body as a form: Content-Type is missing, empty, a form's, or given twice. */
 const IS_FORM = [
@@ -56,7 +60,28 @@ const ANY_HOST = String.raw`(?=(?:${LINE}){3}${skipTo('host:')}${skipTo('host:')
  * Sets the capture groups 1 to 3 as flags for the three assertions above. If a flag is set, an entry matches whatever
  * its method, path or host is: `(?(1)|…)` then skips that test.
  */
-const FLAGS = [ANY_METHOD, ANY_PATH, ANY_HOST].map((condition) => `(?>(?:${condition})()|)`).join('');
+const FLAGS = [ANY_METHOD, ANY_PATH, ANY_HOST].map(flag).join('');
+/**
+ * Sets the groups 4 to 8, which entries with operations share so that their patterns stay small: the request has no body
+ * (4), it is a POST (5), its URL has GraphQL (6), and its body is certainly not GraphQL (7) or not MCP (8).
+ */
+const BODY_FLAGS = [
+  HAS_NO_BODY,
+  IS_POST,
+  `(?=${SPELLED.graphqlParameter})`,
+  ...(['graphql', 'mcp'] as const).map((kind) => `${IS_UNCHECKED}${isSet(4)}|${isRuledOut(kind)}`),
+]
+  .map(flag)
+  .join('');
+
+function flag(condition: string): string {
+  return `(?>(?:${condition})()|)`;
+}
+
+/** Returns an assertion that a flag is set. A reference to an unset group does not match. */
+function isSet(group: number): string {
+  return `\\${group}`;
+}
 
 export interface DenialPatterns {
   /** The pattern for the keys that no entry matches. Undefined if it is too large. */
@@ -70,7 +95,8 @@ export interface DenialPatterns {
  * path matches its whole name.
  */
 export function denialPatterns(denials: Denials, isHttp: boolean): DenialPatterns {
-  const start = isHttp ? `(?i)${FLAGS}` : '';
+  const hasOperations = denials.some(({ match }) => match.body !== undefined);
+  const start = isHttp ? `(?i)${FLAGS}${hasOperations ? BODY_FLAGS : ''}` : '';
   const patterns = denials.map(({ match }) => (isHttp ? requestPattern(match) : namePattern(match)));
   // The entries that have only a name share one test of the host, which keeps the pattern small.
   const names = denials.flatMap(({ match }) => (isHttp && !hasRequest(match) ? match.name : []));
@@ -95,11 +121,17 @@ function hasHost(names: readonly string[]): string {
 }
 
 /**
- * Returns the pattern for the requests that fit an entry apart from its operations, and whose body must therefore be
+ * Returns the pattern for the POST requests that fit an entry apart from its operations, and whose body must therefore be
  * read. It matches the part of the key after the first line.
  */
 export function bodyDenialPattern({ body: _, ...site }: DeniedName): string {
-  return `(?i)${FLAGS}${requestPattern(site)}`;
+  return `(?i)${IS_POST}${FLAGS}${requestPattern(site)}`;
+}
+
+/** Returns the same for the requests to other paths in which a server may take an entry's operations, if there are any. */
+export function searchPatterns({ body, path: _, ...server }: DeniedName): string[] {
+  if (body === undefined || !SERVER_WIDE.includes(body.kind)) return [];
+  return [String.raw`(?i)(?!${LINE}CONNECT\n)${FLAGS}${requestPattern(server)}`];
 }
 
 /**
@@ -108,18 +140,24 @@ export function bodyDenialPattern({ body: _, ...site }: DeniedName): string {
  */
 function mayDo(body: Operations): string {
   const hasNoQuery = body.kind === 'mcp' ? '' : String.raw`(?=[^?\n]*+\n)`;
-  const hasNoBody = String.raw`(?!${LINE}POST\n)(?!(?:${LINE}){3}${skipTo(BODY_HEADER)})`;
-  return `(?!${hasNoQuery}(?:${hasNoBody}|${hasNone(body)}))`;
+  return `(?!${hasNoQuery}(?:${isSet(4)}|${isSet(5)}${hasNone(body)}))`;
 }
 
-/** Returns the pattern for the requests that one entry denies. It needs `FLAGS` before it. */
-function requestPattern({ name, method, path, body }: DeniedName): string {
-  return [
-    hasHost([name]),
+/** Returns the same for a request to another path than the entry's, like the policy's `mayDoElsewhere`. */
+function mayDoElsewhere(body: Operations): string {
+  const mayHave = (ruledOut: number): string => `(?!${isSet(ruledOut)}|${hasNone(body)})`;
+  return body.kind === 'graphql' ? `${isSet(6)}|${mayHave(7)}` : mayHave(8);
+}
+
+/** Returns the pattern for the requests that one entry denies. It needs `FLAGS` before it, and for operations `BODY_FLAGS`. */
+function requestPattern({ name, anyHost, method, path, body }: DeniedName): string {
+  const atPath = [
     body === undefined ? '' : mayDo(body),
     method === undefined ? '' : String.raw`(?(1)|(?=${LINE}(?:${deniedMethods(method)})\n))`,
     path === undefined
       ? ''
       : String.raw`(?(2)|${AUTHORITY}${lineToPcre(deniedPaths(path, false), true)}[?\n])`,
   ].join('');
+  const isWide = body !== undefined && SERVER_WIDE.includes(body.kind);
+  return (anyHost ? '' : hasHost([name])) + (isWide ? `(?:${mayDoElsewhere(body)}|${atPath})` : atPath);
 }

@@ -35,7 +35,7 @@ import { WANTS_BODY } from './body-config.ts';
 import { HTTP_OFFSET_GROUP, httpBranch, httpPattern, serverNameBranch } from './branch.ts';
 import { changeLines } from './changes.ts';
 import { type Branch, combine } from './combine.ts';
-import { bodyDenialPattern, denialPatterns } from './denials.ts';
+import { bodyDenialPattern, denialPatterns, IS_POST, searchPatterns } from './denials.ts';
 import { pemDigest } from './pem.ts';
 
 export const MAX_LAYERS = 4;
@@ -143,11 +143,13 @@ export function bodyLines(id: string, sides: Sides): string[] {
     ];
     return patterns.map((pattern) => `${tag}${pattern} ${purpose}`);
   };
+  const searched = new Set(filter?.denied?.flatMap(({ match }) => searchPatterns(match)));
   const isLearning = filter?.kind === 'http' && filter.isLearning === true;
   return [
     ...linesFor('fields'),
     ...linesFor('body'),
-    ...(isLearning ? [`${tag} ${'learn' satisfies Purpose}`] : []),
+    ...Array.from(searched, (pattern) => `${tag}${pattern} ${'search' satisfies Purpose}`),
+    ...(isLearning ? [`${tag}${IS_POST} ${'learn' satisfies Purpose}`] : []),
   ];
 }
 

@@ -1,0 +1,206 @@
+/** What should only restrict adds nothing to a container's reach, with random labels and imports of the whole language. */
+import assert from 'node:assert/strict';
+import test from 'node:test';
+import { sized } from '../../base/core/long.test-support.ts';
+import * as fc from '../../base/core/random.test-support.ts';
+import { checkDenials } from '../declared/egress-deny.ts';
+import { validItem } from '../declared/item-spelling.ts';
+import * as random from './random-policy.test-support.ts';
+import { type Passage, reach, type Setup } from './reach.test-support.ts';
+
+const ONLY_LABELS = 'weir:only-labels=true';
+const PEERS = ['world', 'all', 'host', 'db', 'role=a', '10.0.0.0/8', '203.0.113.0/24', '169.254.169.254'];
+const NAMES = ['a.io', 'api.a.io', 'b.io', '*.a.io', '**.io', '*'];
+const PORTS = [':443', ':443', ':80', ':8443', ':22', ':53', ':80-443'];
+const REQUESTS = [' GET', ' /a', ' PUT /b', ' /a tool x', ' /b tool y', ' produce t'];
+
+const maybe = <T>(value: fc.Arbitrary<T>): fc.Arbitrary<T | undefined> =>
+  fc.option(value, { nil: undefined, freq: 2 });
+const listOf = (item: fc.Arbitrary<string>): fc.Arbitrary<string> =>
+  fc.array(item, { minLength: 1, maxLength: 4 }).map((items) => items.join(', '));
+const label = (key: string, value: fc.Arbitrary<string>): fc.Arbitrary<string> =>
+  value.map((text) => `${key}=${text}`);
+
+function itemOf(peers: string[]): fc.Arbitrary<string> {
+  return fc
+    .tuple(fc.constantFrom(...peers), fc.constantFrom('', '', ...PORTS), maybe(fc.constantFrom(...REQUESTS)))
+    .map(([peer, port, request = '']) => peer + port + (port && request))
+    .filter((item) => validItem(item) !== undefined);
+}
+
+function isDenial(item: string): boolean {
+  try {
+    checkDenials(item);
+    return true;
+  } catch {
+    return false;
+  }
+}
+
+const item = itemOf([...NAMES, ...NAMES, ...PEERS]);
+const egress = listOf(fc.oneof({ weight: 8, arbitrary: item }, fc.constantFrom('* learn', '@tool', 'none')));
+const ingress = listOf(itemOf(PEERS));
+const denial = label('weir:egress-deny', listOf(item.filter(isDenial)));
+const inspection = label(
+  'weir:inspect',
+  fc.constantFrom('all', 'all', 'all except b.io', 'all except api.a.io', 'all except *.a.io,a.io'),
+);
+const limit = fc.oneof(
+  { weight: 3, arbitrary: label('weir:image-egress', egress) },
+  label('weir:guest-egress', egress),
+  label('weir:image-ingress', ingress),
+  label('weir:guest-ingress', ingress),
+);
+const LABELS: fc.Arbitrary<string | (string | undefined)[]>[] = [
+  // Without a list, the entries of `weir allow` would rest until any rule turns on default deny.
+  fc.tuple(label('container:weir.egress', egress), maybe(fc.constant('weir:allow=1'))),
+  label('container:weir.ingress', ingress),
+  ...[ONLY_LABELS, 'weir:secret=key', 'container:role=a'].map((text) => fc.constant(text)),
+  denial,
+  inspection,
+  limit,
+];
+
+const setups: fc.Arbitrary<Setup> = fc.record({
+  labels: fc.tuple(...LABELS.map(maybe)).map((all) => all.flat().filter((each) => each !== undefined)),
+  imported: fc.oneof(fc.constant([]), random.wholeRules),
+  allows: fc.array(item, { maxLength: 2 }),
+  network: maybe(maybe(egress)),
+  mode: fc.constantFrom('on', 'on', 'on', 'narrow', 'off'),
+  policyMode: fc.constantFrom('default', 'default', 'default', 'always'),
+  checksServerNames: fc.constantFrom(true, true, false),
+  sharesFilters: fc.boolean(),
+});
+
+type Change = [before: Setup, after: Setup];
+
+/** Returns a setup without any label of this key, and with this one. */
+function addingLabel(setup: Setup, added: string): Change {
+  const labels = setup.labels.filter((each) => each.split('=')[0] !== added.split('=')[0]);
+  return [
+    { ...setup, labels },
+    { ...setup, labels: [...labels, added] },
+  ];
+}
+
+type Exception = (before: Passage, after: Passage) => boolean;
+
+/** Returns what passes in the second reach, but not in the first. */
+function gains(first: Map<string, Passage>, second: Map<string, Passage>, isExcepted?: Exception): string[] {
+  return [...second].flatMap(([connection, after]) => {
+    const before = first.get(connection)!;
+    const hadPlainHttp = after.kind === 'http' && before.traffic.includes('any protocol');
+    if (hadPlainHttp || isExcepted?.(before, after)) return [];
+    return after.traffic
+      .filter((each) => !before.traffic.includes(each))
+      .map((each) => `${connection}: ${each}`);
+  });
+}
+
+function assertNeverWider<T>(
+  additions: fc.Arbitrary<T>,
+  change: (setup: Setup, added: T) => Change,
+  isExcepted?: Exception,
+): void {
+  let narrowed = 0;
+  const property = fc.property(setups, additions, (setup, added) => {
+    const [from, to] = change(setup, added);
+    const [before, after] = [reach(from), reach(to)];
+    assert.deepEqual(gains(before, after, isExcepted), []);
+    if (gains(after, before).length > 0) narrowed++;
+  });
+  fc.assert(property, { numRuns: sized(25, 500) });
+  assert.ok(narrowed > 0, 'no change has had an effect');
+}
+
+test('no import widens a sandbox', () => {
+  assertNeverWider(random.wholeRules, (setup, imported) => {
+    const [, sandbox] = addingLabel({ ...setup, mode: 'on', imported: [] }, ONLY_LABELS);
+    return [sandbox, { ...sandbox, imported }];
+  });
+});
+
+test('no imported deny rule widens anything', () => {
+  assertNeverWider(random.denyingRule, (setup, rule) => [
+    setup,
+    { ...setup, imported: [rule, ...setup.imported] },
+  ]);
+});
+
+test('no entry of weir.egress-deny widens anything', () => {
+  assertNeverWider(denial, (setup, added) => [setup, { ...setup, labels: [...setup.labels, added] }]);
+});
+
+test('no list of an image or a guest widens anything', () => {
+  assertNeverWider(limit, addingLabel);
+});
+
+test('no option of inspection widens anything', () => {
+  // A port carries one protocol. If rules allow both TLS and plain requests on 443 or 8443, inspection chooses TLS.
+  const choosesTls: Exception = ({ kind = 'tls' }, after) => kind !== 'tls' && after.kind === 'tls';
+  // A rule with its own certificate allows a name at any address, once an exemption has ended the name's other rules.
+  const change = (setup: Setup, added: string): Change => {
+    const isLeftOut = (rule: object): boolean =>
+      added.includes('except') && JSON.stringify(rule).includes('terminatingTLS');
+    return addingLabel({ ...setup, imported: setup.imported.filter((rule) => !isLeftOut(rule)) }, added);
+  };
+  assertNeverWider(inspection, change, choosesTls);
+});
+
+test('weir.only-labels, which an image can have, widens nothing', () => {
+  // These imports have no rules on requests. Such an allow also chooses the protocol of its port, which ends with it.
+  assertNeverWider(random.rulesWithAuthentication, (setup, imported) =>
+    addingLabel({ ...setup, imported }, ONLY_LABELS),
+  );
+});
+
+test('no list of a network widens anything, unless it names a metadata service', () => {
+  assertNeverWider(
+    egress.filter((text) => !text.includes('169.254.')),
+    (setup, network) => [
+      { ...setup, network: undefined },
+      { ...setup, network },
+    ],
+  );
+});
+
+// Random setups seldom have the following cases.
+
+function trafficOf(connection: string, labels: string[], mode: Setup['mode'] = 'on'): string[] | undefined {
+  const usual = {
+    imported: [],
+    allows: [],
+    network: undefined,
+    checksServerNames: true,
+    sharesFilters: true,
+  };
+  return reach({ ...usual, labels, mode, policyMode: 'default' }).get(`egress ${connection}`)?.traffic;
+}
+
+test('* does not lift the HTTP rules of a name at its private address', () => {
+  for (const more of [[], ['weir:inspect=all']])
+    assert.deepEqual(trafficOf('10.1.2.3 443/6', ['container:weir.egress=*, api.a.io:443 GET', ...more]), [
+      'GET api.a.io/a',
+    ]);
+});
+
+test('a denied name does not turn HTTP rules on port 53 into an allow for DNS', () => {
+  assert.deepEqual(
+    trafficOf('host 53/6', ['container:weir.egress=host:53 GET', 'weir:egress-deny=a.io']),
+    [],
+  );
+});
+
+test("an image's rule for Kafka does not lift the denial of a name", () => {
+  assert.deepEqual(
+    trafficOf('203.0.113.1 80/6', ['weir:image-egress=world:80 produce', 'weir:egress-deny=a.io']),
+    [],
+  );
+});
+
+test("an image's list does not add to the container's where labels only restrict", () => {
+  assert.deepEqual(
+    trafficOf('host 22/6', ['container:weir.egress=db', 'weir:image-egress=host'], 'narrow'),
+    [],
+  );
+});
