@@ -3,9 +3,18 @@
 
 # shellcheck disable=SC2034 # read by the scripts that source this file
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
+# The links to the programs that scripts/setup has unpacked instead of installing them.
+tools=${WEIR_CACHE:-/var/cache/weir}/bin
+[[ $tools == /* ]] || tools=$PWD/$tools
+[[ :$PATH: == *":$tools:"* ]] || PATH=$tools:$PATH:/usr/sbin:/sbin
+# The commands node and npm that scripts/fetch-node installs.
+pinned_node=$root/packaging/node/node_modules/.bin
 
 # say TEXT: prints a progress message.
 say() { printf '\e[1m==> %s\e[0m\n' "$*"; }
+
+# warn TEXT: prints a problem after which the script continues.
+warn() { printf '\e[33mwarning: %s\e[0m\n' "$*" >&2; }
 
 # fail TEXT [ADVICE…]: prints an error and advice, one line each, and exits with 1.
 fail() {
@@ -26,24 +35,43 @@ need_root() {
   [[ $EUID == 0 ]] || fail "$(basename "$0") must run as root" "run it again: sudo $(env | grep '^WEIR_' | tr '\n' ' ')$0 $*"
 }
 
-# need_node: fails unless Node 20.17 or newer is installed.
-need_node() {
-  has node npm || fail "node and npm are not on the PATH" \
-    "install Node 20 (https://nodejs.org or deb.nodesource.com)" \
-    "if sudo does not find the Node.js of your user: sudo env \"PATH=\$PATH\" $0"
-  node -e 'const [a, b] = process.versions.node.split(".").map(Number); process.exit(a > 20 || (a === 20 && b >= 17) ? 0 : 1)' ||
-    fail "Node $(node --version) is too old" "install Node 20.17 or newer (https://nodejs.org or deb.nodesource.com)"
+has_pinned_node() { cmp -s "$root/packaging/node/package-lock.json" "$pinned_node/../.installed"; }
+
+# find_npm: puts any npm on the PATH, or fails. sudo hides that of nvm, and WSL adds that of Windows, which has no `node`.
+find_npm() {
+  local folder home
+  if has node npm; then return; fi
+  home=$(getent passwd "${SUDO_USER:-$EUID}" | cut -d : -f 6)
+  while read -r folder; do
+    if [[ -x $folder/node && -x $folder/npm ]]; then PATH=$folder:$PATH && return; fi
+  done < <(echo "$pinned_node" && printf '%s\n' "$home"/{.nvm,.config/nvm}/versions/node/*/bin | sort -rV)
+  return 1
 }
+
+# need_node: puts the pinned Node.js first on the PATH. Without it, fails unless this machine has Node 20.17 or newer.
+need_node() {
+  if has_pinned_node; then
+    [[ $PATH == "$pinned_node":* ]] || PATH=$pinned_node:$PATH
+    return 0
+  fi
+  has node npm || fail "node and npm are not on the PATH" "run: sudo scripts/setup --no-docker"
+  node -e 'const [a, b] = process.versions.node.split(".").map(Number); process.exit(a > 20 || (a === 20 && b >= 17) ? 0 : 1)' ||
+    fail "Node $(node --version) is older than 20.17" "run: sudo scripts/setup --no-docker"
+}
+
+has_docker_desktop() { [[ -d /opt/docker-desktop || -d /mnt/wsl/docker-desktop ]]; }
+has_static_busybox() { has busybox && ! ldd "$(command -v busybox)" &>/dev/null; }
 
 # has_static_libc: whether features/cni/relay.c can be linked. Debian has the library in a folder for the architecture.
 has_static_libc() { [[ -e /usr/lib/$HOSTTYPE-linux-gnu/libc.a || -e /usr/lib64/libc.a || -e /usr/lib/libc.a ]]; }
 
-# need_compiler: sets `clang`. Fails with one line that names all packages that are missing to compile the BPF programs.
+# need_compiler: sets `clang`, to WEIR_CLANG if that is set. Fails with one line that names all packages that are missing to
+# compile the BPF programs.
 need_compiler() {
   local packages=()
-  clang="clang-14"
-  has "$clang" || clang=clang
-  has "$clang" || packages+=(clang)
+  clang=${WEIR_CLANG:-clang-14}
+  has "$clang" || clang=${WEIR_CLANG:-clang}
+  has "$clang" || packages+=("$clang")
   [[ -e /usr/include/linux/bpf.h ]] || packages+=(linux-libc-dev)
   [[ -e /usr/include/bpf/bpf_helpers.h ]] || packages+=(libbpf-dev)
   has_static_libc || packages+=(libc6-dev)
@@ -76,6 +104,7 @@ read_architecture() {
 # read_release: sets `version`, and exports the time that all delivered files get.
 # shellcheck disable=SC2034 # read by the scripts that source this file
 read_release() {
+  need_node
   version=$(node -p 'require(process.argv[1]).version' "$root/package.json")
   SOURCE_DATE_EPOCH=${SOURCE_DATE_EPOCH:-$(git -C "$root" log -1 --format=%ct 2>/dev/null || stat -c %Y "$root/package.json")}
   export SOURCE_DATE_EPOCH

@@ -76,6 +76,35 @@ from_debian() {
   esac
 }
 
+# from_commands NAME…: makes these programs of the earlier rows run where they are, and links them into the folder commands.
+from_commands() {
+  local command program loader libraries
+  has patchelf || refuse "patchelf is not installed; run scripts/setup"
+  loader=$(find "$dir" -type f -name 'ld-linux*' -print -quit)
+  libraries=$(find "$dir" -maxdepth 4 -name 'lib*.so.*' -printf '%h\n' | sort -u | paste -sd :)
+  mkdir "$dir/commands"
+  for command in "$@"; do
+    program=$(find "$dir" -maxdepth 3 -path "*bin/$command" -exec realpath {} \; -quit)
+    [[ $program == "$dir"/* ]] || refuse "the packages have no program $command"
+    if [[ -n $loader || $(ldd "$program" 2>&1) == *'not found'* ]]; then
+      # Unlike RUNPATH, RPATH also counts for what libraries load, unless those have a RUNPATH themselves.
+      patchelf --force-rpath --set-rpath "$libraries" "$program"
+      find "$dir" -type f \( -name 'libLLVM*.so*' -o -name 'libclang-cpp.so*' \) -exec patchelf --remove-rpath {} +
+    fi
+    if [[ -n $loader ]]; then patchelf --set-interpreter "$loader" "$program"; fi
+    ln -s "$program" "$dir/commands/$command"
+  done
+}
+
+# from_depends: the files of the packages that weir's Debian package depends on, and that this machine lacks.
+from_depends() {
+  has apt-get || refuse "apt-get is not installed"
+  mkdir -p "$dir/partial"
+  # shellcheck disable=SC2046 # one package a word
+  with_lists apt-get install -y -qq --download-only --no-upgrade --no-install-recommends -o Debug::NoLocking=1 \
+    -o APT::Sandbox::User=root -o "Dir::Cache::archives=$dir" $(weir_depends) || refuse "apt-get could not download them"
+}
+
 # configure_firewalls: does what the installation of ufw and firewalld would do.
 configure_firewalls() {
   local actions=$dir/usr/share/polkit-1/actions/org.fedoraproject.FirewallD1
@@ -130,7 +159,7 @@ weir_depends() { sed -n 's/ ([^)]*)//g; s/,//g; s/^Depends: //p' "$root/packagin
 # bootstrap SUITE OPTION…: runs mmdebstrap.
 bootstrap() {
   [[ $EUID == 0 ]] || refuse "a Debian system can be unpacked only by root"
-  has mmdebstrap || refuse "mmdebstrap is not installed; run scripts/setup"
+  has mmdebstrap || refuse "mmdebstrap is not installed; run scripts/setup --long"
   mmdebstrap --quiet --aptopt='Acquire::Languages "none"' "${@:2}" "$1" "$dir" "$(mirror)" ||
     refuse "mmdebstrap could not unpack $1 from $(mirror); WEIR_DEBIAN_MIRROR sets another mirror"
 }
@@ -143,6 +172,9 @@ from_system() {
     --customize-hook='chroot "$1" sh -c "command -v docker || apt-get install -y docker-cli"' \
     --customize-hook="chroot \"\$1\" apt-get install -y --download-only nftables $(weir_depends)"
 }
+
+# from_clean SUITE PACKAGE…: a minimal Debian with only these packages.
+from_clean() { bootstrap "$1" --variant=minbase --include="${*:2}"; }
 
 # from_arm64 SUITE PACKAGE…: the files of a Debian for arm64 with these packages and those that weir depends on. No program
 # of it runs here.

@@ -15,18 +15,21 @@ from_go() {
   for module in "$@"; do CGO_ENABLED=0 GOBIN=$dir/bin go install "$module" || refuse "Go could not build $module"; done
 }
 
-# from_etcd VERSION: bin/etcd. `go install` refuses its module, so another one requires it.
+# from_etcd VERSION: bin/etcd. `go install` refuses its module, so another one requires it. It needs a newer Go than
+# Debian has, which an earlier row provides.
 from_etcd() {
   local server=go.etcd.io/etcd/server/v3
+  PATH=$dir/bin:$PATH
   has go || refuse "Go is not installed; run scripts/setup --long"
   cd "$work" || exit
   export CGO_ENABLED=0
   { go mod init peer && go get "$server@v$1" && go build -mod=mod -trimpath -ldflags '-s -w' -o "$dir/bin/etcd" "$server"; } ||
-    refuse "Go could not build etcd $1; it needs a recent Go, or one since 1.21 with GOTOOLCHAIN=auto"
+    refuse "Go could not build etcd $1"
 }
 
 # from_npm PACKAGE@VERSION…: packages in node_modules. Their installation scripts do not run.
 from_npm() {
+  need_node
   npm install --loglevel=error --no-audit --no-fund --ignore-scripts --prefix "$dir" "$@" || refuse "npm could not get $*"
 }
 
@@ -57,6 +60,9 @@ POM
 from_git() {
   git -C "$root" cat-file -e "$1^{commit}" || refuse "this repository has no commit $1; run git fetch --unshallow"
   git clone --quiet --no-checkout "$root" "$dir"
+  need_node
+  # The programs of releases up to 0.4.0 do not load if clang 18 or newer has compiled them.
+  has clang-14 || PATH=$("$root/scripts/fetch" clang-14)/commands:$PATH
   cd "$dir" || exit
   git checkout --quiet --detach "$1"
   { npm ci --no-audit --no-fund --loglevel=error && scripts/build; } || refuse "commit $1 could not be built"

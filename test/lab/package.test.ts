@@ -8,6 +8,7 @@ import { after, before, test } from 'node:test';
 import { join } from 'node:path';
 import { eventually } from '../../base/core/wait.test-support.ts';
 import { assertRemovalRefused } from './adopt-lab.ts';
+import { peer } from '../support/peers.ts';
 import { BootedMachine, NEEDS_SYSTEMD } from './booted-machine.ts';
 import { CHECKOUT } from './host.ts';
 import { differences, hostSnapshot } from './host-snapshot.ts';
@@ -39,6 +40,10 @@ before(
       timeoutMs: 480_000,
     });
     await run(['mv', output.split('\n').at(-1) ?? '', `/proc/${machine.init}/root/weir.deb`]);
+    // The machine has no network, and scripts/setup installs neither etcd nor HAProxy.
+    if (ROOT !== '/') return;
+    await run(['cp', '-rT', peer('package-depends'), `/proc/${machine.init}/root/depends`]);
+    await sh('find /depends -name "*.deb" | xargs -r dpkg --install --refuse-downgrade --skip-same-version');
   },
   { timeout: 600_000 },
 );
