@@ -1,19 +1,14 @@
 /** Tests scripts/quickstart with and without a running dockerd, and that --down removes everything. */
 import assert from 'node:assert/strict';
-import { join } from 'node:path';
 import { DRIVERS } from './driver.ts';
-import { CHECKOUT, LabHost } from './host.ts';
+import { LabHost } from './host.ts';
 import { lab } from './lab-test.ts';
+import { hideMachinesWeir, QUICKSTART, RECORD, TIMEOUT } from './quickstart-lab.ts';
 
-const QUICKSTART = join(CHECKOUT, 'scripts/quickstart');
-const TIMEOUT = { timeoutMs: 480_000 };
 const MATRIX =
   /app2 -> app1:80\s+allowed\s+allowed\s+allowed\napp3 -> app1:80\s+allowed\s+denied\s+allowed\n/;
 
-const quickstart = lab(
-  () => LabHost.start({ name: 'quickstart' }),
-  async () => undefined,
-);
+const quickstart = lab(() => LabHost.start({ name: 'quickstart' }), hideMachinesWeir);
 
 async function expectNothingLeft(host: LabHost): Promise<void> {
   assert.doesNotMatch(await host.run(['ip', '-o', 'link']), /weir/);
@@ -24,6 +19,7 @@ async function expectNothingLeft(host: LabHost): Promise<void> {
     'find',
     '/var/lib/weir',
     '/run',
+    '/usr/local/bin',
     '-name',
     '*weir*',
     '-not',
@@ -49,9 +45,18 @@ quickstart.test.long('creates its network again if the state of weir was deleted
   assert.match(await host.run([QUICKSTART], TIMEOUT), MATRIX);
 });
 
-quickstart.test('--down removes everything and is idempotent', async (host) => {
+quickstart.test('takes over what a quickstart without a record has made', async (host) => {
+  await host.run(['rm', RECORD]);
+  assert.match(await host.run([QUICKSTART], TIMEOUT), MATRIX);
+});
+
+quickstart.test('--down removes everything once the user has moved away, and is idempotent', async (host) => {
   await host.docker('network', 'create', ...DRIVERS, 'own-net');
   await host.docker('run', '-d', '--name', 'own', '--network', 'own-net', 'weir-demo', 'sleep', '600');
+  await assert.rejects(host.run([QUICKSTART, '--down'], TIMEOUT), /network own-net: .*\(own\)/);
+  await host.docker('exec', 'weir-app2', 'curl', '-sf', 'http://weir-app1');
+  await host.docker('network', 'disconnect', 'own-net', 'own');
+  await host.docker('network', 'rm', 'own-net');
   await host.run([QUICKSTART, '--down'], TIMEOUT);
   assert.equal(await host.docker('network', 'ls', '-q', '--filter', 'driver=weir'), '');
   assert.equal(await host.docker('inspect', '-f', '{{.State.Running}}', 'own'), 'true');
