@@ -105,7 +105,9 @@ handover.test(
     await exchange(group, 'at first');
     await answerAfter(group, () => site.routeTo(0), 'after the move');
     await until('netfilter has seen both directions', async () => {
-      const entries = (await host.run(['cat', '/proc/net/nf_conntrack'])).split('\n');
+      const entries = (await host.run(['sh', '-ec', 'conntrack -L -f ipv4; conntrack -L -f ipv6'])).split(
+        '\n',
+      );
       const open = entries.filter((line) => / ESTABLISHED .*dport=80 /.test(line));
       return open.length >= COUNT * group.crowds.length && open.every((line) => line.includes('[ASSURED]'));
     });
