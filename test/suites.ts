@@ -4,7 +4,7 @@
  * docs/design/testing.md explains the commands, and `scripts/test --list` prints the suite of each file.
  */
 
-/** All parts except unit need root. */
+/** All parts except unit need root, unless a suite is unprivileged. */
 export type Part = 'unit' | 'api' | 'packets' | 'lab';
 
 export interface Suite {
@@ -21,9 +21,11 @@ export interface Suite {
   sharesProcess?: 'always' | 'by default';
   /**
    * Rows of test/peers.txt, which the runner fetches first. If it cannot, it skips the suite and prints the reason.
-   * scripts/setup has fetched those of the default run.
+   * test/runner/machine.ts has the needs of single files.
    */
   peers?: string;
+  /** Whether the files run without root and eBPF. That is the default for the part unit. */
+  isUnprivileged?: boolean;
   /** The folders and files whose change makes `--changed` run the suite, beside those of the tests themselves. */
   concerns?: string;
 }
@@ -88,14 +90,17 @@ const API: Omit<Suite, 'part'>[] = [
     folder: 'test/api',
     files: 'alerts',
     peers: 'promtool',
+    isUnprivileged: true,
     concerns: 'examples/monitoring',
   },
+  { name: 'setup', folder: 'test/api', files: 'setup', concerns: 'scripts' },
   { name: 'other interfaces', folder: 'test/api', files: '*', concerns: 'base/kvstore features/secrets' },
   {
     name: 'stored formats',
     folder: 'test/formats',
     files: '*',
     sharesProcess: 'by default',
+    isUnprivileged: true,
     concerns: 'base/kvstore',
   },
   {
@@ -127,6 +132,13 @@ const API: Omit<Suite, 'part'>[] = [
     files: 'resumed-connections',
     concerns: 'features/firewall base/kernel/firewall',
   },
+  {
+    name: 'more compilers',
+    folder: 'test/kernel',
+    files: 'compilers.long',
+    peers: 'clang-18 clang-21 clang-23',
+    concerns: 'bpf',
+  },
   { name: 'other kernel tests', folder: 'test/kernel', files: '*', concerns: `base/kernel ${DATAPATH}` },
   { name: 'scale', folder: 'test/scale', files: '*', concerns: CLUSTER },
 ];
@@ -152,7 +164,8 @@ const SCENES: Omit<Suite, 'part' | 'folder'>[] = [
   },
   {
     name: 'scene "one host"',
-    files: `bridge-options docker-features docker-socket journey local-segments policy-labels routes services traffic`,
+    files: `bridge-options docker-features docker-socket journey local-segments policy-labels quickstart-down routes
+      services traffic`,
     sharesProcess: 'by default',
     concerns: 'base/command base/identity cli driver network policy/declared',
   },
@@ -171,7 +184,7 @@ const SCENES: Omit<Suite, 'part' | 'folder'>[] = [
   { name: 'settings of dockerd', files: 'dockerd-settings', concerns: 'driver ipam network/datapath/stack' },
   { name: 'web page', files: 'ui', concerns: 'ui observe/query' },
   { name: 'Compose stacks', files: 'stacks/*', concerns: 'driver ipam network/endpoint' },
-  { name: 'Debian package', files: 'package', concerns: DELIVERY },
+  { name: 'Debian package', files: 'package', peers: 'package-depends', concerns: DELIVERY },
 ];
 
 /** The lab tests that run only with `--long`, each on hosts of its own. */

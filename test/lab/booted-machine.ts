@@ -16,7 +16,7 @@ const BOOT = `
   echo $$ >"$group/cgroup.procs"
   exec unshare --mount --net --pid --cgroup --uts --ipc --fork --kill-child --propagation private bash -euc '
     root=$1/root
-    mkdir -p "$root" "$1/changes" "$1/work" "$1/docker"
+    mkdir -p "$root" "$1/changes" "$1/work"
     mount -t overlay overlay -o "lowerdir=$2,upperdir=$1/changes,workdir=$1/work" "$root"
     mount -t proc proc "$root/proc"
     mount -t sysfs sysfs "$root/sys"
@@ -25,14 +25,18 @@ const BOOT = `
     mount -t tmpfs tmpfs "$root/tmp"
     mount -t tmpfs -o mode=755 tmpfs "$root/run"
     mount -t tmpfs -o mode=755 tmpfs "$root/dev"
-    mkdir -p "$root/dev/pts" "$root/dev/shm" "$root/dev/net" "$root/var/lib/docker"
+    mkdir -p "$root/dev/pts" "$root/dev/shm" "$root/dev/net"
     mount -t devpts -o newinstance,ptmxmode=666 devpts "$root/dev/pts"
     ln -s pts/ptmx "$root/dev/ptmx"
-    for device in null zero full random urandom tty; do
+    for device in null zero full random urandom tty net/tun; do
+      [ -e "/dev/$device" ] || continue
       touch "$root/dev/$device"
       mount --bind "/dev/$device" "$root/dev/$device"
     done
-    mount --bind "$1/docker" "$root/var/lib/docker"
+    for store in docker containerd; do # their overlays cannot lie on this one
+      mkdir -p "$1/$store" "$root/var/lib/$store"
+      mount --bind "$1/$store" "$root/var/lib/$store"
+    done
     if [ ! -e "$1/prepared" ]; then # of the services that the root folder has enabled, Docker alone is started
       rm -rf "$root"/etc/systemd/system/*.wants "$root"/etc/rc?.d/* "$root/etc/weir" "$root/var/lib/weir" "$root/usr/sbin/policy-rc.d"
       rm -f "$root/var/lib/man-db/auto-update" # each apt command would index all manual pages, for seconds

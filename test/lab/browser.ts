@@ -1,6 +1,7 @@
-/** Runs `weir ui` for an agent's socket, and shows its page in Debian's Chromium. */
+/** Runs `weir ui` for an agent's socket, and shows its page in this machine's Chromium. */
 import { once } from 'node:events';
 import type { Page } from 'playwright-core';
+import { findBrowser } from '../support/programs.ts';
 import { WEIR } from './host.ts';
 import { background, exitCode } from './run.ts';
 
@@ -18,7 +19,7 @@ export async function visit(socket: string, viewport = { width: 1440, height: 80
   const ended = exitCode(server);
   const [printed] = await Promise.race([once(server.stdout!, 'data'), ended.then(() => [])]);
   if (printed === undefined) throw new Error(`weir ui has ended: ${String(server.stderr?.read())}`);
-  const browser = await chromium.launch({ executablePath: '/usr/bin/chromium' });
+  const browser = await chromium.launch({ executablePath: findBrowser() ?? 'chromium' });
   const page = await browser.newPage({ viewport });
   const errors: string[] = [];
   page.on('pageerror', (error) => errors.push(error.message));

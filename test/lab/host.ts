@@ -56,10 +56,18 @@ export const USER_CHAIN = NFTABLES_BACKEND ? 'FORWARD' : 'DOCKER-USER';
 
 let ownMajor: number | undefined;
 
-/** Returns the folder of the peer dockerd 28, or '' if this machine's own dockerd is as new. */
-function newDockerd(): string {
+/**
+ * Returns the folder of the peer dockerd 28, or '' if this machine's own dockerd is as new. A test that does not need it also
+ * gets '' if the peer cannot be had, except in CI.
+ */
+function newDockerd(isNeeded: boolean): string {
   ownMajor ??= Number(/\d+/.exec(execFileSync('dockerd', ['--version'], { encoding: 'utf8' }))?.[0]);
-  return ownMajor >= 28 ? '' : peer('dockerd-28');
+  try {
+    return ownMajor >= 28 ? '' : peer('dockerd-28');
+  } catch (error) {
+    if (isNeeded || process.env['CI']) throw error;
+    return '';
+  }
 }
 
 /** What tests read of `docker inspect`. */
@@ -89,7 +97,7 @@ export class LabHost implements AsyncDisposable {
   static async start(options: HostOptions): Promise<LabHost> {
     const { name, hasContainerdStore = CONTAINERD_STORE } = options;
     const wantsNew = hasContainerdStore || options.prefersNewDockerd === true;
-    const dockerd = DOCKERD === '' && wantsNew ? newDockerd() : DOCKERD;
+    const dockerd = DOCKERD === '' && wantsNew ? newDockerd(hasContainerdStore) : DOCKERD;
     const host = new LabHost(await LabNamespace.start(name, dockerd), hasContainerdStore);
     try {
       if (options.lan !== undefined) await host.join(options.lan);

@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { filesOfShard } from './changes.ts';
 import { Checkout } from './checkout.ts';
 import { type CommandLine, parseCommandLine, USAGE } from './command-line.ts';
+import { Machine } from './machine.ts';
 import { MODES } from './modes.ts';
 import { Passes } from './passes.ts';
 import { runRelease } from './release.ts';
@@ -59,7 +60,8 @@ async function main(command: CommandLine, work: string): Promise<number> {
   const options = { root: checkout.root, env, passes, title, resumes, lists, soaks, print: console.log };
   const runner = new Runner({
     ...options,
-    isStrict: mode === 'release',
+    machine: new Machine(checkout),
+    isStrict: mode === 'release' || Boolean(env['CI']),
     seed: process.env['WEIR_MODEL_SEED'],
   });
   await (mode === 'release' ? runRelease : MODES[mode])({ command, checkout, runner, passes, files, work });

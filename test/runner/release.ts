@@ -1,6 +1,7 @@
 /** The steps of `scripts/test --release`. */
 import { git } from './changes.ts';
 import { type Context, isNamed, MODES, requirePeer, runWithDockerd, runWithPlugin } from './modes.ts';
+import { compiledPath } from './test-files.ts';
 
 /** The commit of the last release. It also has a row in test/peers.txt. */
 const LAST_RELEASE = 'c8f1c6d2';
@@ -10,10 +11,23 @@ function only(context: Context, name: string): Context {
 }
 
 /** Runs a script that takes long, unless it has passed for the present product. Its pass is recorded like that of a test. */
-async function runScriptOnce({ passes, runner, command }: Context, path: string): Promise<void> {
-  if (passes.find(path, '') !== undefined) runner.summary.addStep(`${path}, which had passed before`, true);
-  else if ((await runner.step(path, [path])) && !command.lists)
-    passes.record([{ path, passed: [], skipped: [], failed: [], seconds: 0, flaky: [] }], '');
+async function runScriptOnce(
+  { passes, runner, command }: Context,
+  path: string,
+  words = [path],
+): Promise<void> {
+  const name = words.join(' ');
+  if (passes.find(path, name) !== undefined) runner.summary.addStep(`${name}, which had passed before`, true);
+  else if ((await runner.step(name, words)) && !command.lists)
+    passes.record([{ path, passed: [], skipped: [], failed: [], seconds: 0, flaky: [] }], name);
+}
+
+/** Types the two commands of the README in each clean system, or in the one that the command names. */
+async function runInCleanSystems(context: Context): Promise<void> {
+  const path = 'test/lab/clean-system-main.ts';
+  for (const suite of ['bookworm', 'trixie', 'testing'])
+    if (suite.includes(context.command.word))
+      await runScriptOnce(context, path, ['node', compiledPath(path), suite]);
 }
 
 const STEPS: Record<string, (context: Context) => Promise<unknown>> = {
@@ -31,6 +45,7 @@ const STEPS: Record<string, (context: Context) => Promise<unknown>> = {
   containerd: MODES.containerd,
   plugin: MODES.plugin,
   package: MODES.package,
+  systems: runInCleanSystems,
   kernels: MODES.kernels,
   arm64: (context) => runScriptOnce(context, 'scripts/test-arm64'),
   workflow: async (context) => {

@@ -5,6 +5,7 @@ import { test, type TestContext } from 'node:test';
 import type { Suite } from '../suites.ts';
 import { Checkout } from './checkout.ts';
 import { exampleCheckout, writeFiles } from './example.test-support.ts';
+import { Machine } from './machine.ts';
 import { Passes } from './passes.ts';
 import { type Run, Runner, type RunnerOptions } from './runner.ts';
 import type { Summary } from './summary.ts';
@@ -48,6 +49,7 @@ async function runAll(
     root,
     env: process.env,
     passes,
+    machine: new Machine(checkout, () => true),
     title: undefined,
     seed: undefined,
     print() {},
@@ -169,6 +171,28 @@ test('a missing peer skips its suite with advice, records no pass, and fails a r
   assert.match(summary.toString(), /^skipped: missing: kafka; scripts\/fetch kafka says why$/m);
   assert.deepEqual([summary.failures, startsIn(root)], [0, '']);
   assert.equal((await runAll(root, { extent: 'long' }, { resumes: true, isStrict: true })).failures, 1);
+});
+
+test('without eBPF, the unit tests run, and the summary says what did not; CI fails', async (context) => {
+  const root = example(context, { 'shared/a': "test('t', () => {});", b: "test('t', () => {});" });
+  const machine = new Machine(new Checkout(root), (need) => need !== 'eBPF');
+  const summary = (await runAll(root, {}, { machine })).toString();
+  assert.equal(startsIn(root), 'shared/a');
+  assert.match(summary, /^skipped: missing: eBPF; .*\n +in b.test.ts$/m);
+  assert.match(summary, /\nINCOMPLETE: tests of 1 files could not run here.*\n1 passed, 0 failed$/);
+  assert.equal((await runAll(root, {}, { machine, isStrict: true })).failures, 1);
+});
+
+test('a missing program skips only those files of a process that import its module', async (context) => {
+  const root = example(context, {
+    'shared/a': "import '../test/lab/browser.ts';",
+    'shared/b': "test('t', () => {});",
+  });
+  writeFiles(root, { 'test/lab/browser.ts': '' });
+  const machine = new Machine(new Checkout(root), (need) => need !== 'Chromium');
+  const summary = (await runAll(root, {}, { machine })).toString();
+  assert.match(summary, /^skipped: missing: Chromium; run sudo scripts\/setup\n +in shared\/a.test.ts$/m);
+  assert.match(summary, /\n1 passed, 0 failed$/);
 });
 
 test('a release fails for a test that lacks a program, but not for one that the kernel rules out', async (context) => {

@@ -4,9 +4,10 @@ import { once } from 'node:events';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { emptyResult, type FileResult, runJob } from './job.ts';
+import type { Machine } from './machine.ts';
 import type { Passes } from './passes.ts';
-import { type Outcome, Summary } from './summary.ts';
-import { type Extent, groupIntoJobs, type TestFile, words } from './test-files.ts';
+import { MISSING, type Outcome, Summary } from './summary.ts';
+import { type Extent, groupIntoJobs, type TestFile } from './test-files.ts';
 
 /** Test files that run in the same setting. */
 export interface Run {
@@ -28,6 +29,7 @@ export interface RunnerOptions {
   root: string;
   env: NodeJS.ProcessEnv;
   passes: Passes;
+  machine: Machine;
   /** Whether files with a valid recorded pass are left out. */
   resumes: boolean;
   /** Whether a test that is skipped for a missing peer or program fails. */
@@ -42,8 +44,6 @@ export interface RunnerOptions {
   print: (text: string) => void;
 }
 
-/** Starts the reason of a test that is skipped for a missing peer or program. */
-const MISSING = 'missing: ';
 const LIMIT_MINUTES = { default: 30, variants: 120, long: 45, soak: 360 };
 /** The variables that change what a test runs on. */
 const OVERRIDES = /^(KUBE_BIN|WEIR_TEST_(DOCKERD|ENVOY|HAPROXIES|NFTABLES|PLUGIN))$/;
@@ -164,15 +164,33 @@ export class Runner {
     return outcomes;
   }
 
+  /** Runs those files of a job that have what they need, and skips the others. */
   async #resultsOf(job: readonly TestFile[], run: Run): Promise<FileResult[]> {
+    const lacks = await Promise.all(job.map((file) => this.#findLack(file)));
+    const ready = job.filter((_, at) => lacks[at] === undefined);
+    const results = ready.length === 0 ? [] : await this.#runFiles(ready, run);
+    return job.map(
+      ({ path }, at) =>
+        results.find((result) => result.path === path) ?? {
+          ...emptyResult(path),
+          skipped: [{ title: 'all tests', reason: `${MISSING}${lacks[at]}` }],
+        },
+    );
+  }
+
+  async #findLack(file: TestFile): Promise<string | undefined> {
+    const { machine, env } = this.#options;
+    const lack = machine.findLack(file);
+    if (lack !== undefined) return lack;
+    for (const peer of machine.peersFor(file))
+      if (env[REPLACED_BY[peer] ?? ''] === undefined && (await this.fetch(peer)) === undefined)
+        return `${peer}; scripts/fetch ${peer} says why`;
+    return undefined;
+  }
+
+  async #runFiles(job: readonly TestFile[], run: Run): Promise<FileResult[]> {
     const { root, title, print } = this.#options;
     const paths = job.map(({ path }) => path);
-    for (const peer of words(job[0]?.suite.peers)) {
-      const isReplaced = this.#options.env[REPLACED_BY[peer] ?? ''] !== undefined;
-      if (isReplaced || (await this.fetch(peer)) !== undefined) continue;
-      const skipped = [{ title: 'all tests', reason: `${MISSING}${peer}; scripts/fetch ${peer} says why` }];
-      return paths.map((path) => ({ ...emptyResult(path), skipped }));
-    }
     const size = this.#sizeOf(run);
     const env = {
       ...this.#options.env,

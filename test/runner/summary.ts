@@ -2,6 +2,8 @@
 import type { FileResult } from './job.ts';
 import type { Pass } from './passes.ts';
 
+/** Starts the reason of a test that is skipped because this machine lacks something. */
+export const MISSING = 'missing: ';
 const SLOWEST_SHOWN = 10;
 /** A reason for skipping is printed with at most this many files. */
 const FILES_SHOWN = 6;
@@ -36,6 +38,12 @@ export class Summary {
     return this.#steps + this.failures + tests === 0;
   }
 
+  /** The number of files with tests that could not run on this machine. */
+  get incompleteFiles(): number {
+    return this.outcomes.filter(({ skipped }) => skipped.some(({ reason }) => reason.startsWith(MISSING)))
+      .length;
+  }
+
   /** Adds a step that is not a test. Its failure counts as one failed test. */
   addStep(name: string, isOk: boolean): boolean {
     this.#lines.push(`${isOk ? 'ok  ' : 'FAIL'}  ${name}`);
@@ -54,8 +62,9 @@ export class Summary {
     );
     const recorded = outcomes.filter(({ isRecorded }) => isRecorded).length;
     const files = `${outcomes.length} files${recorded > 0 ? `, ${recorded} of which had passed before` : ''}`;
+    const success = passed === 0 && skipped !== 0 ? 'skip' : 'ok  ';
     this.#lines.push(
-      `${failed === 0 ? 'ok  ' : 'FAIL'}  ${name}: ${files}; tests: ${passed} ok, ${failed} not ok, ${skipped} skipped`,
+      `${failed === 0 ? success : 'FAIL'}  ${name}: ${files}; tests: ${passed} ok, ${failed} not ok, ${skipped} skipped`,
     );
     this.outcomes.push(...outcomes);
   }
@@ -68,6 +77,11 @@ export class Summary {
       ...this.#lines,
       ...this.outcomes.flatMap(({ path, flaky }) => describeFailures('flaky', path, flaky)),
       ...this.outcomes.flatMap(({ path, failed }) => describeFailures('failed', path, failed)),
+      ...(this.incompleteFiles === 0
+        ? []
+        : [
+            `INCOMPLETE: tests of ${this.incompleteFiles} files could not run here; "skipped: missing" above says why`,
+          ]),
       `${count(this.outcomes, 'passed')} passed, ${this.failures} failed`,
     ].join('\n');
   }

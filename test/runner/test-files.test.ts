@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { SUITES } from '../suites.ts';
 import { Checkout } from './checkout.ts';
+import { NAMED_FILES } from './machine.ts';
 import { findTestFiles, groupIntoJobs, matches, words } from './test-files.ts';
 
 const checkout = new Checkout();
@@ -30,6 +31,13 @@ test('the suites concern only paths that exist', () => {
   const concerns = SUITES.flatMap((suite) => words(suite.concerns));
   assert.deepEqual(
     concerns.filter((path) => !existsSync(join(checkout.root, path))),
+    [],
+  );
+});
+
+test('the files that are said to need a program exist', () => {
+  assert.deepEqual(
+    NAMED_FILES.filter((path) => !checkout.files.includes(path)),
     [],
   );
 });

@@ -23,7 +23,7 @@ export function kubeProgram(name: string): string {
   return join(process.env['KUBE_BIN'] ?? join(peer('kubernetes'), 'bin'), name);
 }
 
-/** Returns the reason to skip a test for which this machine lacks a program. A release run counts that as a failure. */
+/** Returns the reason to skip a test for which this machine lacks a program. CI and a release count that as a failure. */
 export function missing(what: string): string {
   return `missing: ${what}; run sudo scripts/setup --long`;
 }
