@@ -34,9 +34,21 @@ async function lines(script: string): Promise<string[]> {
   return (await machine.run(['sh', '-ec', script])).split('\n').filter(Boolean);
 }
 
-async function type(command: string): Promise<void> {
+/** Returns the words that run a command with this machine's cgroups. The lab needs their root, which a booted machine hides. */
+async function withRootCgroup(command: string[]): Promise<string[]> {
+  const mounts = await run(['findmnt', '-Rrn', '-o', 'TARGET,FSTYPE,FS-OPTIONS', '/sys/fs/cgroup']);
+  const script = `umount /sys/fs/cgroup
+    echo "$0" | while read -r path type options; do mkdir -p $path; mount -t $type -o $options,rw $type $path; done
+    exec "$@"`;
+  return machine
+    .enter(['unshare', '--mount', 'sh', '-ec', script, mounts, ...command])
+    .flatMap((word) => (word === '--all' ? ['--mount', '--net', '--pid', '--uts', '--ipc'] : word));
+}
+
+async function type(command: string, needsRootCgroup = false): Promise<void> {
   console.log(`\n${suite}$ ${command}`);
-  const shell = machine.enter(['runuser', '-l', 'user', '-c', `cd weir && ${command}`]);
+  const login = ['runuser', '-l', 'user', '-c', `cd weir && ${command}`];
+  const shell = needsRootCgroup ? await withRootCgroup(login) : machine.enter(login);
   assert.equal(
     await exitCode(background(shell, ['ignore', 'inherit', 'inherit'])),
     0,
@@ -72,7 +84,7 @@ await connect();
 const [services, packages] = [await lines(SERVICES), await lines(PACKAGES)];
 
 await type('sudo scripts/quickstart');
-await type('sudo CI=true scripts/test');
+await type('sudo CI=true scripts/test', true);
 await machine.powerOff();
 await machine.boot();
 await connect();

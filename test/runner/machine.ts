@@ -38,8 +38,8 @@ const FOR_KERNEL = ['root', 'network namespaces', 'a C compiler', 'eBPF', 'ip', 
 const FOR_LAB = ['dockerd', 'busybox', 'curl', 'haproxy'];
 
 const KERNEL_MODULE = JSON.stringify(new URL('../../base/kernel/index.js', import.meta.url).href);
-const PROBE = `import(${KERNEL_MODULE}).then(({ probeHost }) =>
-  process.exit(probeHost().every(({ present, required }) => present || !required) ? 0 : 1))`;
+const PROBE = `import(${KERNEL_MODULE}).then(({ openCgroupRoot, probeHost }) =>
+  process.exit(openCgroupRoot() && probeHost().every(({ present, required }) => present || !required) ? 0 : 1))`;
 const SAY = new URL('../../../scripts/say.sh', import.meta.url);
 
 const succeeds = (program: string, ...args: string[]): boolean => spawnSync(program, args).status === 0;
@@ -49,11 +49,11 @@ const CHECKS: Record<string, { isMet: () => boolean; advice?: string }> = {
   root: { isMet: () => process.geteuid?.() === 0, advice: 'run sudo scripts/test' },
   'network namespaces': {
     isMet: () => succeeds('unshare', '--net', '--mount', 'true'),
-    advice: 'a container needs --privileged',
+    advice: 'a container needs --privileged --cgroupns=host',
   },
   eBPF: {
     isMet: () => succeeds(process.execPath, '-e', PROBE),
-    advice: 'it needs Linux 5.10, libbpf 1, and in a container --privileged',
+    advice: 'it needs Linux 5.10, libbpf 1, and in a container --privileged --cgroupns=host',
   },
   'a C compiler': { isMet: () => succeeds('bash', '-c', '. "$0" && need_compiler', fileURLToPath(SAY)) },
   Chromium: { isMet: () => findBrowser() !== undefined },
