@@ -108,11 +108,11 @@ static __always_inline int host_frame(struct __sk_buff *skb, struct context *con
 	if (reason)
 		return is_from_container(skb) ? DROP_REDIRECTED : reason;
 	is_loopback = addr_is_loopback4(&packet->tuple.source);
-	if (is_loopback && skb->ingress_ifindex)
+	if (is_loopback && skb->ingress_ifindex && skb->priority != STACK_DESKTOP)
 		return DROP_INVALID_SOURCE_IP;
 	if (is_loopback)
 		context->source.identity = IDENTITY_HOST;
-	reason = host_admit(skb->ingress_ifindex, skb->priority, skb->mark);
+	reason = host_admit(is_loopback ? 0 : skb->ingress_ifindex, skb->priority, skb->mark);
 	if (reason)
 		return reason;
 	balance_track(context);

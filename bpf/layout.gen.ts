@@ -1642,6 +1642,7 @@ export const StackTag = {
   STACK_WANTED: 1996488713,
   STACK_UNWANTED: 1996488720,
   STACK_MARKED: 1996488721,
+  STACK_DESKTOP: 1996488722,
 } as const;
 
 /** enum event_type */

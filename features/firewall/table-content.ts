@@ -19,7 +19,7 @@
  */
 import { ICMP, ICMP6, ipFamily, parseCidr, SCTP, TCP, UDP } from '../../base/core/index.ts';
 import { nft, type NftChain, type NftSet, type TableContent } from '../../base/kernel/index.ts';
-import { masqueradeRanges, OWN_DEVICES, PUBLISHED } from '../../network/datapath/index.ts';
+import { FROM_DESKTOP, masqueradeRanges, OWN_DEVICES, PUBLISHED } from '../../network/datapath/index.ts';
 import {
   hasAllPorts,
   type HostClient,
@@ -79,6 +79,7 @@ function to(text: string): nft.Term {
 /** The rules for devices whose packets need no check here. The BPF programs have checked what arrives on weir's devices. */
 const EXEMPT_DEVICES: readonly nft.Rule[] = [
   [nft.input('lo'), nft.accept],
+  [nft.ipVersion(4), ...FROM_DESKTOP, nft.accept],
   [nft.input(OWN_DEVICES), nft.accept],
 ];
 const EXEMPT: readonly nft.Rule[] = [[nft.isReply, nft.accept], ...EXEMPT_DEVICES];

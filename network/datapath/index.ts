@@ -81,6 +81,7 @@ export {
   OWN_DEVICES,
   PUBLISHED,
   RESUMED,
+  FROM_DESKTOP,
   STAMP_LABELS,
   TUNNEL_PORTS,
 } from './stack/marks.ts';

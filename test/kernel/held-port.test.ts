@@ -1,8 +1,9 @@
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
 import { connect, createServer, type Server } from 'node:net';
 import { test } from 'node:test';
 import { reservePort } from '../../base/core/port.test-support.ts';
-import { holdPort, portUser } from '../../base/kernel/index.ts';
+import { holdPort, listeningSockets, portUser } from '../../base/kernel/index.ts';
 import type { HostPort } from '../../base/kernel/index.ts';
 
 const any: HostPort = { address: '0.0.0.0', port: 0, protocol: 'tcp' };
@@ -58,6 +59,21 @@ test('holds a port that only closed connections use, and no server can bind it a
   for (const host of ['127.0.0.1', '0.0.0.0'])
     await assert.rejects(listen(port, host), { code: 'EADDRINUSE' });
   held[Symbol.dispose]();
+});
+
+test('a held TCP port shows as listening in each family, and still refuses connections', async () => {
+  const port = await reservePort();
+  using _ = holdPort({ ...any, port, hasBothFamilies: true });
+  const listed = listeningSockets('tcp').flatMap(({ local }) => (local.port === port ? local.address : []));
+  assert.deepEqual(listed.toSorted(), ['0.0.0.0', '::']);
+  await assert.rejects(once(connect(port, '127.0.0.1').unref(), 'connect'), { code: 'ECONNREFUSED' });
+});
+
+test('a port that is in use in one family is not held in the other', async () => {
+  const port = await reservePort();
+  using _ = holdPort({ ...any, port, address: '::' });
+  assert.throws(() => holdPort({ ...any, port, hasBothFamilies: true }), { errno: 'EADDRINUSE' });
+  holdPort({ ...any, port })[Symbol.dispose]();
 });
 
 test('refuses an address that the host does not have', () => {

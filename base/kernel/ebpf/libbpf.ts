@@ -137,6 +137,7 @@ const LIBC = {
   socket: 'int socket(int domain, int type, int protocol)',
   umount2: 'int umount2(const char *target, int flags)',
   unshare: 'int unshare(int kind)',
+  listen: 'int listen(int fd, int backlog)',
   bind: 'int bind(int fd, const void *address, uint32_t size)',
   connect: 'int connect(int fd, const void *address, uint32_t size)',
   getsockname: 'int getsockname(int fd, void *address, void *size)',
@@ -171,6 +172,7 @@ export interface Libc {
   umount2(target: string, flags: number): number;
   unshare(kind: number): number;
   bind(fd: number, address: Buffer, size: number): number;
+  listen(fd: number, backlog: number): number;
   connect(fd: number, address: Buffer, size: number): number;
   getsockname(fd: number, address: Buffer, size: Buffer): number;
   if_indextoname(index: number, name: Buffer): string | null;

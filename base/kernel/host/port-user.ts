@@ -15,6 +15,7 @@ export interface HostPort {
 }
 
 const TIME_WAIT = '06';
+const LISTEN = '0A';
 
 interface Socket {
   address: string;
@@ -36,9 +37,9 @@ function socketsOn({ port, protocol }: Omit<HostPort, 'address'>): Socket[] {
   return [...socketsAt(protocol, port), ...socketsAt(`${protocol}6`, port)];
 }
 
-/** Whether a socket uses the port, other than closed connections in TIME_WAIT. */
+/** Whether a socket uses the port, other than closed connections in TIME_WAIT and listeners, which `bind` always detects. */
 export function isPortUsed(port: HostPort): boolean {
-  return socketsOn(port).some(({ state }) => state !== TIME_WAIT);
+  return socketsOn(port).some(({ state }) => state !== TIME_WAIT && state !== LISTEN);
 }
 
 /** Returns the addresses of the sockets that use a port, in both families. */

@@ -28,6 +28,7 @@ enum stack_tag {
 	STACK_WANTED = 0x77000009,    /* forwarded to a container, and accepted by the host's own rules */
 	STACK_UNWANTED = 0x77000010,  /* accepted only by a rule for all of weir's devices; users write it as 7700:10 */
 	STACK_MARKED = 0x77000011,    /* only between two chains (network/datapath/stack/tags.ts) */
+	STACK_DESKTOP = 0x77000012,   /* from the localhost of Windows (network/datapath/stack/desktop-rules.ts) */
 };
 
 /* A bit of the mark that means the same as STACK_UNWANTED. It counts only where the tables are missing. */

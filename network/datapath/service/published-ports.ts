@@ -6,8 +6,8 @@
  * already in use. The map entries survive the agent, and the sockets do not. If another process has bound a port during
  * a restart, the port stays published and a warning is logged.
  *
- * For example, `-p 8080:80` on a host with IPv6 gives two entries, for 0.0.0.0:8080 and [::]:8080, and one socket
- * reserves both. If nginx already listens there, nothing is published, and the error PORT_IN_USE names that process.
+ * For example, `-p 8080:80` on a host with IPv6 gives two entries, for 0.0.0.0:8080 and [::]:8080, and both are
+ * reserved at once. If nginx already listens there, nothing is published, and the error PORT_IN_USE names that process.
  *
  * To "hold" a port means to bind such a socket. A `key` parameter is Docker's id of an endpoint, a container's
  * interface on one network. The ports of load-balanced services are in balancer.ts, and only reserve their host ports

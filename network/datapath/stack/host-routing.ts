@@ -44,7 +44,7 @@ import { enableIpv4Forwarding, enableIpv6Forwarding, forwardedForWeir } from './
 import { ipv4ForwardingSetting, IPV6_FORWARDING, ipv6Forwarding, unforwardedDevices } from './forwarding.ts';
 import { consentPorts, usesFlag, canAsk } from './host-consent.ts';
 import type { ConsentPort } from './host-consent.ts';
-import { PUBLISHED } from './marks.ts';
+import { DESKTOP_DEVICE, PUBLISHED } from './marks.ts';
 import { keepsAddress } from './masquerade-rules.ts';
 import { OwnTables, removeTables } from './own-tables.ts';
 import type { Published } from './own-tables.ts';
@@ -71,7 +71,7 @@ export interface NetworkOwners {
 export interface HostRoutingOptions extends Pick<StaleOptions, 'isOurs' | 'isLive'> {
   skipsStack: boolean;
   maps: Pick<Maps, 'config'>;
-  netlink: Pick<Netlink, 'links' | 'addresses'>;
+  netlink: Pick<Netlink, 'link' | 'links' | 'addresses'>;
   uplinks: Pick<Uplinks, 'current' | 'exits'>;
   namedUplinks: readonly string[];
   conntrack: Conntrack;
@@ -447,7 +447,11 @@ export class HostRouting {
     const closesIpv6 = forwarding === 'for weir' || (forwarding === 'off' && needsIpv6);
     const owners = this.#options.owners?.() ?? { docker: true, others: false };
     const exits = uplinks.exits.map(({ name }) => name);
-    const closesIpv4From = forwardedForWeir(exits, forwarded.length > 0 && owners.others);
+    const hasDesktop = netlink.link(DESKTOP_DEVICE) !== undefined;
+    const closesIpv4From = forwardedForWeir(
+      hasDesktop ? [...exits, DESKTOP_DEVICE] : exits,
+      forwarded.length > 0 && owners.others,
+    );
     const nonBridgeUplinks = uplinks.current
       .map(({ name }) => name)
       .filter((name) => this.#hasExposed && !bridges.includes(name));
@@ -475,6 +479,7 @@ export class HostRouting {
       floating,
       hasExposed: this.#hasExposed,
       plainUplinks: nonBridgeUplinks,
+      hasDesktop,
       hasFirewalld: chains.some(({ table }) => table === 'firewalld'),
     };
   }

@@ -7,6 +7,8 @@
  * bit numbers. The "accept rule" is weir's rule in the FORWARD chain of iptables, which lets the traffic of containers
  * pass (accept-rule.ts). The "host firewall" is weir's optional policy for the host's own ports.
  */
+import { parseCidr } from '../../../base/core/index.ts';
+import { nft } from '../../../base/kernel/index.ts';
 
 /** The name of weir's tables in nf_tables. */
 export const TABLE = 'weir';
@@ -25,6 +27,13 @@ export function isOwnTable(name: string): boolean {
 
 /** Matches all devices whose names start with "weir", in the notation of iptables. */
 export const OWN_DEVICES = 'weir+';
+/** The device on which WSL's mirrored mode delivers what Windows sends to its own 127.0.0.1 (desktop-rules.ts). */
+export const DESKTOP_DEVICE = 'loopback0';
+/** Matches such IPv4 packets. The name alone opens nothing: Linux drops them unless the device has `route_localnet`. */
+export const FROM_DESKTOP: nft.Rule = [
+  nft.input(DESKTOP_DEVICE),
+  nft.within(nft.SOURCE, parseCidr('127.0.0.0/8')),
+];
 /**
  * The bit of the mark that says that a packet was accepted only by a rule for all of weir's devices, not by one of the
  * host's own. Usually the packet's priority says that (STACK_UNWANTED in tags.ts). Users' own rules of nftables may set

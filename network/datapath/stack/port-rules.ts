@@ -47,7 +47,7 @@ export function onDevices(devices: PortOptions['devices'], rule: nft.Rule): nft.
 }
 
 /** Returns one set for the ports on single addresses, and one for those on all. With `data`, they are maps to the target. */
-function portSets(name: string, { family, frontends }: PortOptions, data?: nft.Field[]): NftSet[] {
+export function portSets(name: string, { family, frontends }: PortOptions, data?: nft.Field[]): NftSet[] {
   const [single, all] = [new Map<string, string>(), new Map<string, string>()];
   for (const { address, protocol, port, targets } of frontends) {
     const target = data && targets[0] ? `${targets[0].address} ${targets[0].port}` : '';

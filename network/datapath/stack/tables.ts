@@ -18,6 +18,7 @@ import { StackTag } from '../../../bpf/index.ts';
 import { floatingRules } from '../floating/rules.ts';
 import type { Frontend } from '../service/frontend.ts';
 import { affinityRules } from './backend-rules.ts';
+import { desktopRules } from './desktop-rules.ts';
 import type { ExposedContent } from './exposed-rules.ts';
 import {
   acceptedCopyRule,
@@ -27,7 +28,7 @@ import {
   forwardConsent,
   inputConsent,
 } from './host-consent.ts';
-import { EXPOSED, OWN_DEVICES, PUBLISHED } from './marks.ts';
+import { DESKTOP_DEVICE, EXPOSED, OWN_DEVICES, PUBLISHED } from './marks.ts';
 import { type MasqueradeOptions, masqueradeRules, UNMASQUERADED } from './masquerade-rules.ts';
 import { FROM_LINK, inputCopyRules, inputRules, onDevices, translationRules } from './port-rules.ts';
 import { afterFilter, BEFORE_FILTER, FOREIGN_CLASSES, tagChains, type TagFacts } from './tags.ts';
@@ -69,6 +70,8 @@ export interface HostFacts
    * packets that would be forwarded from them.
    */
   closesIpv4From: readonly string[];
+  /** Whether the host has the device of WSL's mirrored mode (desktop-rules.ts). */
+  hasDesktop: boolean;
   /** Whether firewalld runs. weir's policy for it accepts all packets to containers. */
   hasFirewalld: boolean;
   /** Whether Docker drops packets to its containers that arrive on other devices. */
@@ -164,6 +167,7 @@ function forwardChain(family: Family, facts: HostFacts): NftChain {
     rules: [
       ...flagRules(family, facts, 'restore-mark'),
       [nft.output(OWN_DEVICES), nft.goTo('to-containers')],
+      ...(facts.hasDesktop ? [[nft.output(DESKTOP_DEVICE), nft.isReply, ...fromContainerRule]] : []),
       ...(named ? [...named, [nft.input(OWN_DEVICES), nft.drop]] : [fromContainerRule]),
       ...(closing.length > 0 ? [...bridged, ...exposed, ...closing] : []),
     ],
@@ -202,7 +206,9 @@ export function buildTable(
   const nativeCidrs = facts.nativeCidrs.map(parseCidr).filter((cidr) => cidr.family === family);
   const subnets = facts.subnets.filter(({ cidr }) => cidr.includes(':') === (family === 6));
   const devices = namedDevices(facts);
+  const hasDesktop = facts.hasDesktop && family === 4;
   const parts = [
+    ...(hasDesktop ? [desktopRules(all)] : []),
     translationRules({ family, frontends, devices, asking: askingOnHostAddresses }, facts.skipsStack),
     forwardConsent(family, facts, asked),
     ...(asking.length > 0 ? [inputConsent(family, takesInput)] : []),
@@ -228,7 +234,7 @@ export function buildTable(
     chains: [
       beforeHostChain(family, facts),
       forwardChain(family, facts),
-      ...tagChains(takesInput ? copyRules(family, asking.length > 0) : []),
+      ...tagChains(takesInput ? copyRules(family, asking.length > 0) : [], hasDesktop),
       ...(facts.guardsBridges && ofFamily.length > 0 ? bridgeReplyChains(family, facts.exits) : []),
       { name: 'to-containers', rules: toContainers(family, facts, affinity.length > 0) },
       { name: AFFINITY, rules: affinity },

@@ -19,7 +19,7 @@
  */
 import { nft, type NftChain, type NftSet } from '../../../base/kernel/index.ts';
 import { StackTag } from '../../../bpf/index.ts';
-import { OWN_DEVICES, PUBLISHED, RESTRICTED, WANTED } from './marks.ts';
+import { FROM_DESKTOP, OWN_DEVICES, PUBLISHED, RESTRICTED, WANTED } from './marks.ts';
 
 export interface TagFacts {
   /** Whether a rule accepts packets to containers with the mark `RESTRICTED`, instead of the class. */
@@ -65,7 +65,7 @@ export function afterFilter({ restrictsByMark }: TagFacts, acceptsAll: boolean):
  * Returns the chains that write the tags. The rules `ofCopies` restore the tags of packets that `dup` has copied to the
  * loopback device.
  */
-export function tagChains(ofCopies: readonly nft.Rule[]): NftChain[] {
+export function tagChains(ofCopies: readonly nft.Rule[], hasDesktop = false): NftChain[] {
   const tag = (value: number): nft.Rule => [nft.setPriority(value), nft.accept];
   return [
     {
@@ -83,6 +83,7 @@ export function tagChains(ofCopies: readonly nft.Rule[]): NftChain[] {
       name: 'tag-published',
       rules: [
         [nft.isReply, nft.goTo('tag-others')],
+        ...(hasDesktop ? [[...FROM_DESKTOP, nft.hasLabel(PUBLISHED), ...tag(StackTag.STACK_DESKTOP)]] : []),
         [nft.hasLabel(PUBLISHED), ...tag(STACK_PUBLISHED)],
         [nft.status('expected'), ...tag(STACK_PUBLISHED)],
         [nft.goTo('tag-others')],
