@@ -4,3 +4,9 @@
  * is stopped. A trailing "+" matches any rest of the name.
  */
 export const DOCKER_BRIDGES = ['docker0', 'docker_gwbridge', 'br-+'];
+
+export function isDockerBridge(name: string): boolean {
+  return DOCKER_BRIDGES.some((each) =>
+    each.endsWith('+') ? name.startsWith(each.slice(0, -1)) : name === each,
+  );
+}

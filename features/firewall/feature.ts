@@ -8,7 +8,13 @@
  */
 import { type api, describeError, type Log, type Task } from '../../base/core/index.ts';
 import { defineSubsystem, type Feature } from '../../base/feature/index.ts';
-import { listeningSockets, type LoggedPacket, readChains, readPacketLog } from '../../base/kernel/index.ts';
+import {
+  type Chain,
+  listeningSockets,
+  type LoggedPacket,
+  readChains,
+  readPacketLog,
+} from '../../base/kernel/index.ts';
 import { clusterSubsystem, meshSettingsSubsystem, questionsSubsystem } from '../../cluster/feature.ts';
 import type { Cluster } from '../../cluster/index.ts';
 import { dockerSubsystem } from '../../driver/feature.ts';
@@ -38,6 +44,7 @@ import { toFlowEvent } from './flows/logged-event.ts';
 import { HostFirewall } from './host-firewall.ts';
 import { Lockout, LOCKOUT_QUESTION, sshNetworks } from './lockout-checks.ts';
 import { NFLOG_GROUP } from './nflog-group.ts';
+import { OffloadedConnections } from './offloaded-connections.ts';
 import { findOwnPorts } from './own-ports.ts';
 import {
   findSetProblem,
@@ -212,6 +219,33 @@ export const stampsSubsystem = defineSubsystem({
   },
 });
 
+/** Applies each change of the rules to the connections in the host's flowtables (offloaded-connections.ts). */
+const offloadedSubsystem = defineSubsystem({
+  name: 'host firewall for flowtables',
+  needs: [datapathSubsystem, hostFirewallSubsystem],
+  open: (inputs) => {
+    const { hostFirewall, datapath, supervisor } = inputs;
+    const offloaded = new OffloadedConnections(inputs);
+    let task: Task | undefined;
+    const follow = (chains: readonly Chain[]): void => {
+      offloaded.hasFlowtable ||= chains.some(({ rules }) => rules.some(({ offloads }) => offloads));
+    };
+    datapath.hostRouting.onChains.add(follow);
+    hostFirewall.onChanged.add(() => task?.wake());
+    return {
+      comparisons: [offloaded],
+      serve: () => {
+        follow(datapath.hostRouting.update().chains);
+        task = supervisor.start({
+          name: 'cut denied connections in flowtables',
+          run: () => offloaded.repair(),
+        });
+      },
+      close: () => task?.stop(),
+    };
+  },
+});
+
 /** The commands of the host firewall, and the protection against lock-out for each change of the policy. */
 export const firewallCommandsSubsystem = defineSubsystem({
   name: 'commands of the host firewall',
@@ -284,7 +318,7 @@ export function describeHost(config: { nodeName: string; nodeLabels: string[]; e
 }
 
 export const firewallFeature: Feature = {
-  subsystems: [hostFlowsSubsystem, stampsSubsystem, firewallCommandsSubsystem],
+  subsystems: [hostFlowsSubsystem, stampsSubsystem, offloadedSubsystem, firewallCommandsSubsystem],
   cleanUp: async () => {
     const names = readChains().flatMap(({ family, table }) =>
       table.startsWith(HOST_FIREWALL_TABLE) || table === HOST_CLIENTS_TABLE ? `${family} ${table}` : [],

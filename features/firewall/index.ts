@@ -18,3 +18,4 @@ export { savedContent, type FirewallMode, readSaved } from './saved-firewall.ts'
 export type { SavedFirewall } from './saved-firewall.ts';
 export { type FirewallState } from './lockout-checks.ts';
 export { type PortSources, type UsedPort } from './used-ports.ts';
+export { OffloadedConnections } from './offloaded-connections.ts';

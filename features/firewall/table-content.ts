@@ -19,7 +19,7 @@
  */
 import { ICMP, ICMP6, ipFamily, parseCidr, SCTP, TCP, UDP } from '../../base/core/index.ts';
 import { nft, type NftChain, type NftSet, type TableContent } from '../../base/kernel/index.ts';
-import { FROM_DESKTOP, masqueradeRanges, OWN_DEVICES, PUBLISHED } from '../../network/datapath/index.ts';
+import { CUT, FROM_DESKTOP, masqueradeRanges, OWN_DEVICES, PUBLISHED } from '../../network/datapath/index.ts';
 import {
   hasAllPorts,
   type HostClient,
@@ -150,6 +150,7 @@ function bridgeChains({ ownBridges }: TableFacts): NftChain[] {
       name: 'forward',
       base: { hook: 'forward', type: 'filter', priority: BEFORE_DNAT },
       rules: [
+        [nft.hasLabel(CUT), nft.drop], // see offloaded-connections.ts
         RECORD_UDP.forward,
         // A packet whose destination was translated has been checked in prerouting.
         [nft.status('dnat'), nft.accept],

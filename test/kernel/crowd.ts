@@ -214,6 +214,17 @@ export class Crowd implements AsyncDisposable {
     return { member, joined: await this.#plug<Joined>('NetworkDriver.Join', { ...endpoint, SandboxKey }) };
   }
 
+  /** Publishes a TCP port with the call of `docker run -p`. */
+  async publish({ name }: RunningMember, HostPort: number, Port: number): Promise<void> {
+    const { endpointId } = [...this.#members.values()].find((each) => each.name === name)!;
+    const binding = { Proto: 6, IP: '', Port, HostIP: '', HostPort, HostPortEnd: HostPort };
+    await this.#plug('NetworkDriver.ProgramExternalConnectivity', {
+      NetworkID: this.networkId,
+      EndpointID: endpointId,
+      Options: { 'com.docker.network.portmap': [binding] },
+    });
+  }
+
   /** Removes an endpoint with the calls of `docker rm`. */
   async leave({ endpointId, address }: Member): Promise<void> {
     const endpoint = { NetworkID: this.networkId, EndpointID: endpointId };

@@ -210,7 +210,7 @@ describe('the table of the host firewall', () => {
       const arrived = sendFrom(far, [packet(), udp(STRANGER, script === saved ? 68 : 54, 67)]);
       await eventually(() => assert.deepEqual(arrived(), [false, true]));
     }
-    assert.deepEqual([withLabels(), rules.length], [rules, 16]);
+    assert.deepEqual([withLabels(), rules.length], [rules, 17]);
     await open().commit();
   });
 

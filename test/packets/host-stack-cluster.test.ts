@@ -102,9 +102,16 @@ for (const [cast, way] of CASTS_ON_WAYS) {
       verdict: 'DROP_INVALID_SOURCE_IP',
     },
     {
+      name: 'a relayed client continues through a flowtable, which sets no tag',
+      ...tunnelling,
+      where: { ...translating, priority: 0 },
+      packet: reset.tcp({ flags: 'A' }),
+      verdict: 'redirect',
+    },
+    {
       name: 'drops such a reset if the host only forwards it',
       ...tunnelling,
-      where: { ...tunnelling.where, from: uplink.name },
+      where: { ...translating, priority: StackTag.STACK_UNWANTED },
       packet: reset,
       verdict: 'DROP_HOST_MASQUERADED',
     },

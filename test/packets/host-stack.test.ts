@@ -75,7 +75,35 @@ for (const cast of CASTS) {
       verdict: 'DROP_REDIRECTED',
     },
   ];
+  const offloaded = { ...forwarded(web), priority: 0 };
+  const datagram = packetTo(web, world.ip).udp({ sourcePort: 5000, destinationPort: 80 });
   const inward: Case[] = [
+    ...[
+      { protocol: 'TCP', first: callInside, later: callInside.tcp({ flags: 'A' }) },
+      { protocol: 'UDP', first: datagram, later: datagram },
+    ].flatMap(({ protocol, first, later }): Case[] => [
+      {
+        name: `${protocol} to a published port continues through a flowtable, which sets no tag`,
+        where: offloaded,
+        given: after([translated(web), first]),
+        packet: later,
+        verdict: 'stack',
+      },
+      {
+        name: `${protocol} without a tag opens no connection`,
+        where: offloaded,
+        given: after(),
+        packet: later,
+        verdict: 'DROP_NOT_FORWARDED',
+      },
+    ]),
+    {
+      name: 'a SYN without a tag does not reopen a connection to a published port',
+      where: offloaded,
+      given: after([translated(web), callInside]),
+      packet: callInside,
+      verdict: 'DROP_NOT_FORWARDED',
+    },
     {
       name: 'netfilter gets a packet to a published port unchanged',
       where: arriving,

@@ -201,8 +201,8 @@ async function runOnKernels(context: Context): Promise<void> {
     ['5.10', 'default', usual],
     ['5.10', 'variants', long],
     ['6.1', 'default', usual],
-    // The default run already covers a recent kernel, so this one only loads all programs, and tries WireGuard.
-    ['6.12', 'default', named('arp', 'programs', 'sockets', 'wireguard')],
+    // The default run already covers a recent kernel, so this one only loads all programs, and tries WireGuard and flowtables.
+    ['6.12', 'default', named('arp', 'flowtable', 'programs', 'sockets', 'wireguard')],
   ];
   for (const [version, extent, files] of runs) {
     const name = `Linux ${version}${extent === 'default' ? '' : ', long tests'}`;

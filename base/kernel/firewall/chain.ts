@@ -48,6 +48,8 @@ export interface FirewallRule {
   dropsAll?: boolean;
   /** Whether it redirects packets to the address of their input device (REDIRECT). */
   redirects: boolean;
+  /** Whether it adds connections to a flowtable, after which their packets skip all chains. */
+  offloads?: true;
   /** Whether it writes the packet's mark. */
   setsMark?: boolean;
   /** The name of the chain to which the rule jumps. */

@@ -56,7 +56,14 @@ const FAMILIES = {
 const HEADER = 4;
 const NAT_PORTS = 3;
 const FILTER = { original: 1, reply: 2, bySource: 1, byProtocol: 1 << 3, byPort: 1 << 5 } as const;
-const STATUS = { replied: 1 << 1, assured: 1 << 2, confirmed: 1 << 3, snat: 1 << 4, dnat: 1 << 5 } as const;
+const STATUS = {
+  replied: 1 << 1,
+  assured: 1 << 2,
+  confirmed: 1 << 3,
+  snat: 1 << 4,
+  dnat: 1 << 5,
+  offloaded: 1 << 14,
+} as const;
 const TCP_ESTABLISHED = 3;
 /** State ESTABLISHED. Both ends use SACK, and their windows are not checked, because their scale is not known. */
 const ESTABLISHED = nested(
@@ -79,6 +86,8 @@ export interface TrackedConnection {
   newDestination?: AddressAndPort | undefined;
   /** Whether it has the conntrack label that was passed to `TrackedConnections`. */
   hasLabel: boolean;
+  /** Whether it is in a flowtable. */
+  isOffloaded?: true;
 }
 
 /**
@@ -109,6 +118,7 @@ function decode(entry: Attributes, family: Family, label = 0): TrackedConnection
     // the reply direction has the translated addresses, with source and destination swapped
     newSource: status & STATUS.snat ? decodeEnd(reply, family, 'destination') : undefined,
     newDestination: status & STATUS.dnat ? decodeEnd(reply, family, 'source') : undefined,
+    ...((status & STATUS.offloaded) !== 0 && { isOffloaded: true }),
     hasLabel: ((entry.get(ENTRY.labels)?.[label >> 3] ?? 0) & (1 << (label & 7))) !== 0,
   };
 }

@@ -221,6 +221,7 @@ function decodeRule(rule: Attributes, readSet: ReadSet): FirewallRule {
     handle: rule.get(RULE.handle)?.readBigUInt64BE() ?? 0n,
     affects: expressions.some(isAffecting),
     redirects: expressions.some(isRedirect),
+    ...(expressions.some(({ name }) => name === 'flow_offload') && { offloads: true }),
     setsMark: expressions.some(isMarking),
     dropsAll:
       last !== undefined &&

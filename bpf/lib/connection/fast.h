@@ -472,7 +472,10 @@ static __noinline bool fast_enter(struct __sk_buff *skb)
 	struct fast fast;
 
 	if (!skb->ingress_ifindex || !fast_parse(skb, &fast) || !fast_find(&fast, /* upstream */ false) ||
-	    !(fast.entry->path & CT_STACK) || fast.to->ifindex != skb->ifindex || fast_changes(&fast) ||
+	    !(fast.entry->path & CT_STACK) || fast.to->ifindex != skb->ifindex || fast_changes(&fast))
+		return false;
+	/* Packets from a flowtable have no tag (`published_is_open`). */
+	if (is_stack_tag(skb->priority) &&
 	    (skb->priority == STACK_PUBLISHED) != ((fast.entry->flags & CT_SERVICE) && !fast.reply))
 		return false;
 	fast_count(&fast, skb->len);

@@ -40,6 +40,34 @@ static __always_inline void published_accept(struct context *context)
 }
 
 /*
+ * Whether a client's packet continues a connection that netfilter has led to a published port. A flowtable of the host
+ * translates such packets and sends them on before any chain runs, so they have no tag. Only the first packets, which
+ * did have one, can create the entry, and policy still decides on each packet.
+ */
+__noinline int published_is_open(void)
+{
+	struct context *context = context_get();
+	const struct ct_entry *entry;
+	bool is_open;
+
+	if (!context || context->packet.is_error || (context->packet.tcp_flags & TCP_FLAG_SYN_BIT))
+		return false;
+	context->service.translated = true;
+	entry = connection_find(context);
+	is_open = entry && entry->way != WAY_INPUT && !ct_is_from_responder(entry, context) &&
+		  ct_frontend_matches(entry, context) &&
+		  (entry->expires >= context_tick(context) || is_later_tcp_segment(&context->packet));
+	context->service.translated = false;
+	return is_open;
+}
+
+/* Whether a forwarded packet with this priority is from a client of a published port. */
+static __always_inline bool is_published(__u32 priority)
+{
+	return priority == STACK_PUBLISHED || (!is_stack_tag(priority) && published_is_open());
+}
+
+/*
  * Whether a forwarded packet lacks the proof that the host's own firewall rules have accepted it. Such a packet opens a
  * connection only to a container whose address other machines may use (`is_for_routed`). A packet without a tag has not
  * passed weir's nftables tables, and only direct host routing works without these.
@@ -70,7 +98,7 @@ __noinline int host_admit(__u32 input, __u32 priority, __u32 mark)
 			stack_recall();
 	} else {
 		context->frame.input = input;
-		if (priority == STACK_PUBLISHED)
+		if (is_published(priority))
 			published_accept(context);
 		else if (is_unwanted(context, priority, mark))
 			context->stack.is_unwanted = true;
@@ -89,8 +117,7 @@ __noinline int host_admit(__u32 input, __u32 priority, __u32 mark)
  */
 static __always_inline bool is_for_relay(struct __sk_buff *skb, const struct context *context)
 {
-	return skb->ingress_ifindex ? skb->priority == STACK_PUBLISHED
-				    : is_refusal(&context->packet) && relay_is_open();
+	return skb->ingress_ifindex ? is_published(skb->priority) : is_refusal(&context->packet) && relay_is_open();
 }
 
 /*

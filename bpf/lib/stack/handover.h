@@ -31,6 +31,12 @@ enum stack_tag {
 	STACK_DESKTOP = 0x77000012,   /* from the localhost of Windows (network/datapath/stack/desktop-rules.ts) */
 };
 
+/* Whether a priority is a tag. A forwarded packet has none if a flowtable has sent it, or the tables are missing. */
+static __always_inline bool is_stack_tag(__u32 priority)
+{
+	return priority >> 8 == STACK_PUBLISHED >> 8;
+}
+
 /* A bit of the mark that means the same as STACK_UNWANTED. It counts only where the tables are missing. */
 #define STACK_UNWANTED_MARK 0x40000000
 

@@ -64,6 +64,8 @@ export const WANTED = 116;
 export const HAD_BIT = 115;
 /** The label of connections that conntrack has found in mid-stream; see resumed-connections.ts. */
 export const RESUMED = 114;
+/** The label of connections that the host firewall has taken out of a flowtable; see offloaded-connections.ts. */
+export const CUT = 113;
 /** The labels in which the host firewall notes that its rules have allowed a connection; see decided-connections.ts. */
 export const STAMP_LABELS = { first: 64, count: 32 } as const;
 /** The UDP ports of VXLAN and WireGuard. */
