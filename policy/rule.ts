@@ -118,7 +118,10 @@ export interface DeniedName {
    * at all other paths too.
    */
   body?: Operations;
-  /** Only in filters: the connection leads to the server of this name, so the request's host does not matter. */
+  /**
+   * Only in filters: the connection leads to the server of this name, so the request's host does not matter. A filter for
+   * TLS then refuses other protocols, because it cannot check plain HTTP.
+   */
   anyHost?: true;
 }
 

@@ -40,7 +40,13 @@ import { allowLabelValue, AllowTable, isExpired } from './allow/allow-table.ts';
 import { Allows } from './allow/allows.ts';
 import { rulesOfItems } from './allow/checks.ts';
 import { Jobs, JobTable } from './jobs.ts';
-import { followContainers, LOCALHOST_KEY, LocalhostRelays, parseLocalhostPorts } from './localhost.ts';
+import {
+  followContainers,
+  LOCALHOST_KEY,
+  LocalhostRelays,
+  mayRelay,
+  parseLocalhostPorts,
+} from './localhost.ts';
 import { planSandbox } from './plan.ts';
 import { Starts } from './starts.ts';
 
@@ -230,11 +236,8 @@ const localhostSubsystem = defineSubsystem({
         destination: { labels: ['reserved:host'] },
       };
       try {
-        const { verdict, requestRules = [] } = traceHere(inputs, {
-          ...ends,
-          dports: [{ port, protocol: 'TCP' }],
-        });
-        return inputs.config.policyLabels === 'on' && verdict !== 'denied' && requestRules.length === 0;
+        const traced = traceHere(inputs, { ...ends, dports: [{ port, protocol: 'TCP' }] });
+        return inputs.config.policyLabels === 'on' && mayRelay(traced);
       } catch {
         return false; // The container has ended.
       }

@@ -2,7 +2,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Listeners, type Task, type TaskOptions } from '../../base/core/index.ts';
 import { sketchOf } from '../../base/core/sketch.test-support.ts';
-import { followContainers, type RelayEvents } from './localhost.ts';
+import { compile, DeclaredRules, trace } from '../../policy/index.ts';
+import { followContainers, type RelayEvents, mayRelay } from './localhost.ts';
 
 test('a changed link starts an update only if the last one has found listeners or has failed', async () => {
   const [onLinkChange, onActivated] = [new Listeners(), new Listeners<[], Promise<void>>()];
@@ -32,4 +33,18 @@ test('a changed link starts an update only if the last one has found listeners o
   update = (): boolean => true;
   run();
   assert.equal(wakesAfter(onLinkChange), 1);
+});
+
+test('a port is not relayed if it is denied, or if the proxy has to check its requests', () => {
+  const source = ['container:weir.egress=host:1, host:2, host:3 GET', 'weir:egress-deny=a.io:2 /a tool x'];
+  const policy = compile(new DeclaredRules({ mode: 'on', optionsOf: () => ({}) }).of(source));
+  const isRelayed = (port: number): boolean =>
+    mayRelay(
+      trace(
+        policy,
+        { source, destination: ['reserved:host'], dports: [{ port, protocol: 'TCP' }] },
+        { mode: 'default', groupOf: () => 0 },
+      ),
+    );
+  assert.deepEqual([1, 2, 3, 4].filter(isRelayed), [1]);
 });

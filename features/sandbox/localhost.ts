@@ -51,6 +51,17 @@ export function parseLocalhostPorts(text: string): number[] {
   });
 }
 
+/** Whether the trace of a connection to the host lets it pass without the proxy, which a relay would bypass. */
+export function mayRelay({
+  verdict,
+  requestRules = [],
+}: {
+  verdict: string;
+  requestRules?: unknown[];
+}): boolean {
+  return verdict !== 'denied' && verdict !== 'redirected' && requestRules.length === 0;
+}
+
 interface Sources {
   endpoints: Pick<Endpoints, 'sandboxes'>;
   runtime: Pick<Runtime, 'namespaceOf'>;

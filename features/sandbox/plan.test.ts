@@ -90,6 +90,10 @@ test('a wrong rule is refused with the option or the line that has it', async ()
     [{ allow: ['a.example:443', 'world'], deny: ['a.example'] }, /^with --allow world, a program can reach/],
     [{ allow: ['[::]/0:443'], deny: ['a.example'] }, /^with --allow \[::\]\/0:443, a program can reach/],
     [{ allow: ['0.0.0.0/0', '@npm'], deny: ['a.example'] }, /^with --allow 0.0.0.0\/0, a program can reach/],
+    [
+      { allow: ['localhost:3000'], deny: ['a.example:3000 /a tool x'] },
+      /cannot be checked on localhost:3000/,
+    ],
     [{ deny: ['fd00::1'] }, /^--deny/],
     [{ allow: ['localhost/tcp'] }, /localhost takes one TCP port/],
     [{ allow: ['127.0.0.1:53/udp'] }, /localhost takes one TCP port/],
@@ -100,6 +104,7 @@ test('a wrong rule is refused with the option or the line that has it', async ()
   ];
   for (const [spec, message] of cases)
     await assert.rejects(plan(spec), { code: 'POLICY_LABEL_INVALID', message, hint: /./ });
+  await plan({ allow: ['localhost:80'], deny: ['a.example:3000 /a tool x', 'b.example', '*:80 PUT'] });
   await plan({ allow: ['world'], deny: ['10.0.0.0/8'] });
 });
 

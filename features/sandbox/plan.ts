@@ -130,7 +130,7 @@ function planLabels(
   { egress, localhost }: Egress,
   secrets: readonly Secret[],
 ): Record<string, string> {
-  const denials = planDenials(parts, spec, egress);
+  const denials = planDenials(parts, spec, egress, localhost);
   if (localhost.length > 0) requireLocalhost(parts, localhost);
   return {
     [POLICY_KEYS.ingress]: planIngress(parts, spec.ingress ?? []),

@@ -21,6 +21,7 @@ import {
   denyLabels,
   type Direction,
   exampleName,
+  holdsAtHosts,
   isPreset,
   LEARN_ITEM,
   ineffectiveDenials,
@@ -197,6 +198,7 @@ export function planDenials(
   parts: Sources,
   { deny = [], ruleFiles = [] }: Pick<api.SandboxSpec, 'deny' | 'ruleFiles'>,
   egress: string,
+  localhost: readonly number[],
 ): string {
   const ofFiles = linesOf(ruleFiles).flatMap(({ item, place }) => {
     const entry = unwantedEntry(item);
@@ -210,7 +212,9 @@ export function planDenials(
     ...ofFiles,
   ]);
   checkDenials(text, () => '--deny');
-  const hasNames = parts.policyLabels.rulesOf(denyLabels({ [DENY_KEY]: text })).some(({ denies }) => denies);
+  const rules = parts.policyLabels.rulesOf(denyLabels({ [DENY_KEY]: text }));
+  for (const port of localhost) checkRelayedPort(port, rules);
+  const hasNames = rules.some(({ denies }) => denies);
   const wide = hasNames ? splitItems(egress).find(allowsEveryAddress) : undefined;
   if (wide === undefined) return text;
   throw new UserError(
@@ -220,6 +224,19 @@ export function planDenials(
       hint: "write --allow '*' for all public sites",
     },
   );
+}
+
+/** Throws UserError POLICY_LABEL_INVALID if requests are denied on a port of localhost, whose relay bypasses the proxy. */
+function checkRelayedPort(port: number, rules: readonly Rule[]): void {
+  for (const { site, ports } of rules.filter(holdsAtHosts).flatMap(({ denies }) => denies ?? []))
+    if (sharesTcpPort(ports, [{ port: String(port), protocol: 'TCP' }]))
+      throw new UserError(
+        'POLICY_LABEL_INVALID',
+        `--deny ${JSON.stringify(site.text)} cannot be checked on localhost:${port}`,
+        {
+          hint: `let the server listen on another address than 127.0.0.1, and write --allow ${DOCKER_HOST}:${port}`,
+        },
+      );
 }
 
 /** Returns a warning for each entry of `denials` that has no effect, or is too narrow for the patterns of `egress`. */

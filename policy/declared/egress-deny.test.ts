@@ -1,7 +1,9 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
+import { RESERVED } from '../../base/identity/index.ts';
 import type { PortSpec, Rule } from '../rule.ts';
 import { decideRequest } from '../requests/match.ts';
+import { otherProtocolRule, passthroughFilter } from '../requests/server-name.ts';
 import { Container } from '../resolve/container.test-support.ts';
 import { checkPolicyLabels, doubtsAbout } from './declared-rules.ts';
 import { checkDenials, denyLabels, denyRules, narrowDenials } from './egress-deny.ts';
@@ -229,6 +231,52 @@ test('a denied operation holds at a container that has the name', () => {
   const server = { id: 300, labels: ['weir:name=a.io', 'weir:network=front'] };
   const { requests } = new Container(['weir:egress-deny=a.io:80 /a tool x']).resolve(server);
   assert.equal(requests.find(({ peer }) => peer === server.id)?.near?.denied?.[0]?.match.anyHost, true);
+});
+
+test('a denied request holds at the hosts and at a container with the name, and an operation for any Host', () => {
+  const server = { id: 300, labels: ['weir:name=a.io', 'weir:network=front'] };
+  const request = {
+    kind: 'http' as const,
+    method: 'POST',
+    path: '/a',
+    headers: [],
+    body: parseOperations(['tool', 'x']),
+  };
+  for (const [entry, passing] of [
+    ['/sse tool x', []],
+    ['POST /a', ['b.io']],
+  ] as const) {
+    const { requests } = new Container([`weir:egress-deny=a.io:3000 ${entry}`]).resolve(server);
+    for (const id of [RESERVED.host, RESERVED['remote-node'], server.id]) {
+      const filter = requests.find(({ peer }) => peer === id)?.far;
+      const passes = (host: string): boolean =>
+        !filter || decideRequest(filter, { ...request, host }).isAllowed;
+      assert.deepEqual(['a.io', 'b.io'].filter(passes), passing, `${entry} at ${id}`);
+    }
+  }
+});
+
+test('a denial on a port for TLS refuses plain HTTP at the addresses of its name, and nowhere else', () => {
+  for (const port of [443, 8443])
+    for (const request of [' /a tool x', ' PUT', '']) {
+      const labels = ['container:weir.egress=a.io, b.io', `weir:egress-deny=a.io:${port}${request}`];
+      const container = new Container(labels, { checksServerNames: true, sharesFilters: true });
+      const refusing = ['a.io', 'b.io'].map((name) => {
+        const filter = container.filter(`${name}:${port}`);
+        return filter?.kind === 'tls' && otherProtocolRule(passthroughFilter(filter));
+      });
+      assert.deepEqual(refusing, [2, undefined], labels[1]);
+    }
+});
+
+test('inspected names share one filter, also if one of them has a denial', () => {
+  const labels = [
+    'container:weir.egress=a.io, b.io',
+    'weir:inspect=all',
+    'weir:egress-deny=a.io:443 /a tool x',
+  ];
+  const container = new Container(labels, { checksServerNames: true, sharesFilters: true });
+  assert.deepEqual(container.filter('a.io:443'), container.filter('b.io:443'));
 });
 
 test('a denial of tools/call denies every tool, and one of a method that sessions need gets a warning', () => {

@@ -13,7 +13,7 @@ import { HTTP, HTTPS, sharesTcpPort, withoutPort } from '../parse/ports.ts';
 import { hasRequest } from '../requests/denials.ts';
 import { HOUSEKEEPING, type Operations } from '../requests/operations.ts';
 import { parsePattern } from '../requests/pattern.ts';
-import { selectorName, selectsName } from '../resolve/dns-name.ts';
+import { PUBLIC_NAMES, selectorName, selectsName } from '../resolve/dns-name.ts';
 import type { DeniedName, LabelSelector, NameSelector, PortRule, PortSpec, Rule } from '../rule.ts';
 import { invalidItem } from './invalid-item.ts';
 import { respellItem, validItem } from './item-spelling.ts';
@@ -180,20 +180,35 @@ function requestDenial(text: string, name: NameSelector, { ports, rules }: PortR
     throw invalidItem('a query cannot be denied, because it has too many spellings', 'write the path alone');
   const server = { text, name: selectorName(name) };
   const quic = { name, toPorts: [{ ports: quicPorts(ports) }] };
+  // The server may also be a container with this name.
+  const egressDeny = [quic, ...containerItems([quic])].map(egressItem);
   if (typeof body !== 'object') {
     const site = { ...server, ...(method && { method }), ...(path && { path }) };
-    return { egressDeny: [egressItem(quic)], denies: { site, ports, isWhole: false } };
+    return { egressDeny, denies: { site, ports, isWhole: false } };
   }
-  // A server may accept operations without POST, and without TLS. It may also be a container with this name.
+  // A server may accept operations without POST, and without TLS.
   const site = {
     ...server,
     ...(path && { path: body.kind === 'git' ? pushPaths(path) : path }),
     body: withTools(body),
   };
   return {
-    egressDeny: [quic, ...containerItems([quic])].map(egressItem),
+    egressDeny,
     denies: { site, ports: sharesTcpPort(ports, [HTTPS]) ? [...ports, HTTP] : ports, isWhole: false },
   };
+}
+
+/**
+ * Whether a rule denies its requests at this host and the cluster's other hosts too. A name may lead there, but their
+ * addresses never get the identity of a name. `*` and the unwanted requests of presets are for public servers.
+ */
+export function holdsAtHosts({ denies, unwantedBy }: Rule): boolean {
+  return (
+    denies !== undefined &&
+    hasRequest(denies.site) &&
+    denies.site.name !== PUBLIC_NAMES &&
+    unwantedBy === undefined
+  );
 }
 
 /**

@@ -7,11 +7,11 @@
  * request must pass every layer (`intersectFilters`). For example, grants for `GET /a` and for `POST /b` allow both
  * requests. A third grant for the whole port allows every request, so no filter is needed.
  */
-import type { HttpRule } from '../rule.ts';
+import type { DeniedName, HttpRule } from '../rule.ts';
 import type { Denials } from './denials.ts';
 import type { Clause, HttpFilter, NameClause, RequestFilter, TlsFilter } from './filter.ts';
 import { isHttp, type PortPart } from './port-rule.ts';
-import { hasEffect, hasMismatch } from './server-name.ts';
+import { hasEffect, hasMismatch, passesOtherProtocols } from './server-name.ts';
 
 export const TLS_PORTS = [443, 8443];
 
@@ -136,8 +136,23 @@ export function withDenials(
   port: number,
 ): RequestFilter | undefined {
   if (denied.length === 0) return filter;
-  // The proxy for Kafka cannot check names. A source that only restricts must not replace the proxy that can.
-  if (filter?.kind === 'kafka')
-    return filter.limits === filter.layers.length ? { ...filter, layers: [[]], limits: 1 } : filter;
-  return { ...(filter ?? { kind: TLS_PORTS.includes(port) ? 'tls' : 'http', layers: [] }), denied };
+  if (filter && liftsDenials(filter, denied, port)) return { ...filter, layers: [[]], limits: 1 };
+  if (filter?.kind === 'kafka') return filter;
+  const base: RequestFilter = filter ?? { kind: TLS_PORTS.includes(port) ? 'tls' : 'http', layers: [] };
+  return { ...base, denied: denied.map(({ rule, match }) => ({ rule, match: siteIn(base, match) })) };
+}
+
+/**
+ * Whether sources that only restrict have replaced the proxy that enforces a denial. The one for Kafka cannot check
+ * names, and the one for HTTP would accept what the one for TLS refuses at the name's server.
+ */
+function liftsDenials({ kind, limits, layers }: RequestFilter, denied: Denials, port: number): boolean {
+  const isTlsOnly = TLS_PORTS.includes(port) && denied.some(({ match }) => match.anyHost);
+  return limits === layers.length && (kind === 'kafka' || (kind === 'http' && isTlsOnly));
+}
+
+/** Keeps `anyHost` only for operations and to refuse other protocols, because it gives an address a filter of its own. */
+function siteIn(filter: RequestFilter, { anyHost, ...site }: DeniedName): DeniedName {
+  const isNeeded = filter.kind === 'tls' ? passesOtherProtocols(filter) : site.body !== undefined;
+  return anyHost && isNeeded ? { ...site, anyHost } : site;
 }

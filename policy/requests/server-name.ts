@@ -119,15 +119,18 @@ export function passthroughFilter({ layers, denied }: TlsFilter): TlsFilter {
   };
 }
 
-/** Whether traffic that is not TLS may pass: each layer must have a clause that allows it. */
-export function passesOtherProtocols({ layers }: TlsFilter): boolean {
-  return layers.every((layer) => layer.some(allowsOtherProtocols));
+/** Whether traffic that is not TLS may pass: no denial may be for this server, and each layer must allow it. */
+export function passesOtherProtocols(filter: TlsFilter): boolean {
+  return otherProtocolRule(filter) === undefined;
 }
 
-export function allowsOtherProtocols({
-  inside,
-  isTlsOnly,
-}: Pick<NameClause, 'rule' | 'inside' | 'isTlsOnly'>): boolean {
+/** Returns the rule that refuses traffic that is not TLS, or 0 for an empty layer; undefined if it passes. */
+export function otherProtocolRule({ layers, denied }: TlsFilter): number | undefined {
+  const refusing = layers.find((layer) => !layer.some(allowsOtherProtocols));
+  return refusing ? firstRule(refusing) : denied?.find(({ match }) => match.anyHost)?.rule;
+}
+
+function allowsOtherProtocols({ inside, isTlsOnly }: NameClause): boolean {
   return inside === undefined && isTlsOnly === undefined;
 }
 

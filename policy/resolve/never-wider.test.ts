@@ -204,3 +204,10 @@ test("an image's list does not add to the container's where labels only restrict
     [],
   );
 });
+
+test("an image's rule for HTTP does not bring back the plain HTTP that a denial refuses", () => {
+  assert.deepEqual(
+    trafficOf('203.0.113.1 8443/6', ['weir:image-egress=world:8443 PUT', 'weir:egress-deny=a.io:8443 PUT']),
+    [],
+  );
+});

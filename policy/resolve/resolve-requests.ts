@@ -21,7 +21,8 @@
  * the whole port, `web` needs no filter any more, and its connections bypass the proxy.
  */
 import { TCP } from '../../base/core/index.ts';
-import { WEB_PORTS } from '../declared/egress-deny.ts';
+import { RESERVED } from '../../base/identity/index.ts';
+import { holdsAtHosts } from '../declared/egress-deny.ts';
 import {
   type Grant,
   intersectFilters,
@@ -217,23 +218,24 @@ class Allows {
   }
 
   /**
-   * Adds a denial for the whole world, because any external address may serve the denied name. Operations are also denied
-   * whatever host a request names, where no other sites are expected: at a container with the name, and at the name's
-   * addresses outside the web ports.
+   * Adds a denial for the whole world, because any external address may serve the denied name. Where the name's server is
+   * expected, it is added again with `anyHost`: at a container with the name, and except on port 80, which many sites
+   * share, at the name's addresses and at the hosts.
    */
   #addDenial(rule: CompiledRule, subject: Subject): void {
-    const denied = rule.rule.denies!.site;
+    const { site, isWhole } = rule.rule.denies!;
     const allow = { ...allowSource(rule), ports: deniedPorts(rule), requests: undefined, names: [] };
-    this.#add({ ...allow, denied }, [PEER_WORLD]);
-    for (const item of denied.body === undefined ? [] : rule.items.egress) {
-      const ports = allow.ports.filter(
-        ({ port, portBits }) => item.peers.names.length === 0 || portBits < 16 || !WEB_PORTS.includes(port),
-      );
-      this.#add(
-        { ...allow, ports, denied: { ...denied, anyHost: true } },
-        subject.peersOf('egress', item, rule),
-      );
-    }
+    const hosts = holdsAtHosts(rule.rule) ? [RESERVED.host, RESERVED['remote-node']] : [];
+    this.#add({ ...allow, denied: site }, [PEER_WORLD, ...hosts]);
+    if (isWhole) return; // The name does not resolve.
+    const atContainer: Omit<Allow, 'order'> = { ...allow, denied: { ...site, anyHost: true } };
+    const atAddress = {
+      ...atContainer,
+      ports: allow.ports.filter(({ port, portBits }) => portBits < 16 || port !== 80),
+    };
+    this.#add(atAddress, hosts);
+    for (const item of rule.items.egress)
+      this.#add(item.peers.names.length > 0 ? atAddress : atContainer, subject.peersOf('egress', item, rule));
   }
 
   #add(added: Omit<Allow, 'order'>, peers: Iterable<number>): void {

@@ -21,15 +21,14 @@ import type {
 } from '../requests/filter.ts';
 import { decideHttp, headerChanges } from '../requests/http.ts';
 import { kafkaApiName } from '../requests/kafka.ts';
-import { decideLayers } from '../requests/layers.ts';
 import { decideRequest } from '../requests/match.ts';
 import { operationWords } from '../requests/operations.ts';
 import type { ProxyLimits } from '../requests/proxy-limits.ts';
 import type { HttpRequest, Request, TlsRequest } from '../requests/request.ts';
 import {
-  allowsOtherProtocols,
   type Interception,
   interceptedPatterns,
+  otherProtocolRule,
   passesOtherProtocols,
   treatName,
 } from '../requests/server-name.ts';
@@ -124,9 +123,9 @@ function decideByRules(
  * unchecked.
  */
 function withoutTls(filter: TlsFilter, request: Request): RequestDecision | undefined {
-  if (passesOtherProtocols(filter)) return undefined;
-  const verdict = decideLayers(filter.layers, (layer) => layer.find(allowsOtherProtocols));
-  return { filter, asked: { request, ...verdict, cause: `rule ${verdict.rule} allows only TLS` } };
+  const rule = otherProtocolRule(filter);
+  if (rule === undefined) return undefined;
+  return { filter, asked: { request, rule, isAllowed: false, cause: `rule ${rule} allows only TLS` } };
 }
 
 function sendsPlainHttp(client: RequestDecision | undefined): boolean {

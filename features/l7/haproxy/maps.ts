@@ -25,7 +25,7 @@ import {
   type Direction,
   hasRequest,
   type HttpRule,
-  passesOtherProtocols,
+  otherProtocolRule,
   patternToPcre,
 } from '../../../policy/index.ts';
 import type { Purpose } from '../checker/read-body.ts';
@@ -158,17 +158,17 @@ export function bodyLines(id: string, sides: Sides): string[] {
  * record.
  */
 function otherProtocolLines(id: string, slot: Slot): string[] {
-  const tlsOnlySides = DIRECTIONS.filter((each) => {
-    const filter = slot[each]?.filter;
-    return filter?.kind === 'tls' && !passesOtherProtocols(filter);
-  });
+  const ruleOf = (side: Direction): number | undefined => {
+    const filter = slot[side]?.filter;
+    return filter?.kind === 'tls' ? otherProtocolRule(filter) : undefined;
+  };
+  const tlsOnlySides = DIRECTIONS.filter((each) => ruleOf(each) !== undefined);
   const enforced = tlsOnlySides.find((each) => slot[each]?.isAudited === false);
   const result = enforced === undefined ? `${ACTION.allow}u` : `${ACTION.deny}d`;
   const side = enforced ?? tlsOnlySides[0];
-  const rule = (side && slot[side]?.filter.layers[0]?.[0]?.rule) ?? 0;
   return side === undefined
     ? []
-    : [String.raw`\A${OTHER_PROTOCOL}s${id}\n ${result}${side.slice(0, 1)}${rule}`];
+    : [String.raw`\A${OTHER_PROTOCOL}s${id}\n ${result}${side.slice(0, 1)}${ruleOf(side)}`];
 }
 
 /** Returns the step for the label `weir.egress-deny`, or no step if the side has no such entries. */

@@ -16,7 +16,7 @@ import {
   decideRequest,
   denialsOfName,
   hasRequest,
-  passesOtherProtocols,
+  otherProtocolRule,
   selectsName,
   type TlsFilter,
 } from '../../../policy/index.ts';
@@ -91,9 +91,10 @@ export function withRefusal(
 
 /** Explains a refused connection that is not TLS. If the rules allow other protocols, its address was the reason. */
 function withOtherProtocol(record: RequestRecord, filter: TlsFilter): RequestRecord | undefined {
-  if (passesOtherProtocols(filter)) return withReason(record, 'address');
+  const rule = otherProtocolRule(filter);
+  if (rule === undefined) return withReason(record, 'address');
   const isDecidedByRule = true;
-  return withCause({ ...record, rule: filter.layers[0]?.[0]?.rule ?? 0 }, 'protocol', isDecidedByRule);
+  return withCause({ ...record, rule }, 'protocol', isDecidedByRule);
 }
 
 /**
