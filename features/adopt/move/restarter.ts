@@ -2,11 +2,17 @@
  * Stops and starts the containers of a move ("members") so that they come back as they were: with their addresses
  * (placeholders.ts), and with the effects of Compose's hooks, such as a route that `post_start` adds.
  */
+import { setTimeout as sleep } from 'node:timers/promises';
 import type { Hooks } from '../compose/hooks.ts';
 import { addressesOn, type Container } from '../docker.ts';
 import type { Waiting } from './checks.ts';
 import type { Journal, Member } from './journal.ts';
 import { Placeholders } from './placeholders.ts';
+
+/** The exit code of a hook whose container has ended. Docker reports that end a little later, within END_MS. */
+const KILLED = 137;
+const END_MS = 10_000;
+const POLL_MS = 100;
 
 export class Restarter {
   readonly placeholders: Placeholders;
@@ -55,18 +61,30 @@ export class Restarter {
     return State?.Running && !State.Restarting ? State.StartedAt : undefined;
   }
 
+  /** Resolves to whether the run of a container that began at `startedAt` is over, or ends within `ms`. */
+  async #ends(id: string, startedAt: string | undefined, ms: number): Promise<boolean> {
+    const deadline = Date.now() + ms;
+    while (startedAt === (await this.#startOf(id))) {
+      if (Date.now() >= deadline) return false;
+      await sleep(POLL_MS, undefined, { signal: this.#how.signal });
+    }
+    return true;
+  }
+
   /** Resolves to the start of the container in which the hooks have run. A hook may fail because its container ends. */
   async #runHooks({ id, hooks }: Member, kind: keyof Hooks): Promise<string | undefined> {
     const { docker, timeoutMs, signal } = this.#how;
     const startedAt = await this.#startOf(id);
     for (const hook of startedAt === undefined ? [] : (hooks?.[kind] ?? [])) {
       const timeout = AbortSignal.timeout(timeoutMs);
-      const problem = await docker.exec(id, hook, signal ? AbortSignal.any([signal, timeout]) : timeout).then(
-        (code) => (code === 0 ? undefined : `exits with code ${code}`),
-        (error: Error) => (timeout.aborted ? 'takes longer than --timeout' : `fails: ${error.message}`),
-      );
-      if (problem === undefined) continue;
-      if (startedAt !== (await this.#startOf(id))) return undefined;
+      const result = await docker
+        .exec(id, hook, signal ? AbortSignal.any([signal, timeout]) : timeout)
+        .catch((error: Error) =>
+          timeout.aborted ? 'takes longer than --timeout' : `fails: ${error.message}`,
+        );
+      if (result === 0) continue;
+      if (await this.#ends(id, startedAt, result === KILLED ? END_MS : 0)) return undefined;
+      const problem = typeof result === 'number' ? `exits with code ${result}` : result;
       throw new Error(`its ${kind} hook ${hook.Cmd[0]} ${problem}`);
     }
     return startedAt;

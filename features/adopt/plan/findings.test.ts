@@ -81,14 +81,14 @@ test("a rule of the host's firewall that restricts a bridge stops its move, and 
   assert.deepEqual(found(container('web'), undefined, rule('br-0123456789ab', false)), ['note firewall']);
 });
 
-test('an undo says that rules end, and refuses a network that spans hosts', () => {
+test('an undo says that rules and services end, and refuses a network that spans hosts', () => {
   const move = moveOf(
-    [container('web', { labels: { 'weir.ingress': 'none' } })],
+    [container('web', { labels: { 'weir.ingress': 'none', 'weir.publish': '80' } })],
     [network('net', { Options: { 'weir.span': 'cluster' } })],
   );
   assert.deepEqual(
     undoFindings(move).map(({ level, kind }) => `${level} ${kind}`),
-    ['blocks span', 'note rules'],
+    ['blocks span', 'note weir-labels', 'note rules'],
   );
 });
 

@@ -156,6 +156,14 @@ const OF_PROJECT: Check[] = [
 
 const OF_UNDO: Check[] = [
   {
+    kind: 'weir-labels',
+    level: 'note',
+    text: 'the ports, services and secrets of its weir labels do not exist on a bridge',
+    remedy: 'deploy it with `ports`, network aliases and keys of its own instead',
+    applies: ({ Config }) =>
+      Object.keys(Config.Labels ?? {}).some((key) => /^weir\.(publish|service|secrets)/.test(key)),
+  },
+  {
     kind: 'mac-address',
     level: 'note',
     text: 'Docker 25 and later drop its mac_address when it is connected to a bridge again',
