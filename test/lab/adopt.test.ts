@@ -249,8 +249,9 @@ const BLOG = `services:
     init: true
     restart: always
     depends_on: [site]
+    cap_add: [NET_ADMIN]
     post_start:
-      - { command: ip route add blackhole 192.0.2.0/24, privileged: true }
+      - command: ip route add blackhole 192.0.2.0/24
       - command: sh -c '! rm /fail'
       - command: sh -c 'mv /crash-next /crash && sleep 60; true'
     pre_stop:
