@@ -11,10 +11,9 @@ import { importLabImage } from './containers.ts';
 import { LabHost } from './host.ts';
 import { lab } from './lab-test.ts';
 
-/** After a crash, dockerd ends the containers. With a `stop_signal`, it takes that for a stop by the user, also on a bridge. */
 const COMPOSE = `services:
   web:
-    ${serves('web').replace('stop_signal: SIGKILL', 'init: true')}
+    ${serves('web')}
     restart: unless-stopped
     ports: ['8080:80']
     networks: [default, back]
@@ -36,13 +35,19 @@ async function webPid(host: LabHost): Promise<number> {
   return (await host.inspect((await containersOf(host))['web']!.id)).State.Pid;
 }
 
+/** The next dockerd stops the containers, and then leaves those with `unless-stopped` down, also on a bridge. */
+async function crashDockerd(host: LabHost): Promise<void> {
+  await host.docker('update', '--restart', 'always', (await containersOf(host))['web']!.id);
+  await host.killDockerd();
+}
+
 const EVENTS: Record<string, (host: LabHost) => Promise<unknown>> = {
   'a power cut': boot,
   'a reboot': (host) => host.stopDockerd().then(() => boot(host)),
-  'a crash of dockerd': (host) => host.killDockerd().then(() => host.startDockerd()),
+  'a crash of dockerd': (host) => crashDockerd(host).then(() => host.startDockerd()),
   'a restart of dockerd': (host) => host.stopDockerd().then(() => host.startDockerd()),
   'a crash of dockerd and the agent': async (host) => {
-    await Promise.all([host.killDockerd(), host.killAgent()]);
+    await Promise.all([crashDockerd(host), host.killAgent()]);
     await Promise.all([host.startDockerd(), host.agent()]);
   },
   'a crash of a container and the agent': async (host) => {
