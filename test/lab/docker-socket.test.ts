@@ -26,7 +26,7 @@ function portFlags(prefix: number): string[] {
     '--expose',
     '90',
     '--ulimit',
-    'core=9223372036854775807',
+    'locks=9223372036854775807',
   ];
 }
 
