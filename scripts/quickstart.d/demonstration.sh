@@ -84,7 +84,7 @@ denial_shown() { [[ $(status_of /private) == 403 ]] && grep -q '^xx' "$1"; }
 demonstrate_requests() {
   local monitor events=$state/requests.log
   start_container "$site" "weir.ingress=$site_rule" \
-    sh -c 'mkdir /www/public && cp /www/index.html /www/public && exec httpd -f -p 80 -h /www'
+    sh -c 'mkdir -p /www/public && cp /www/index.html /www/public && exec httpd -f -p 80 -h /www'
   "$weir" monitor --type l7 --to "$site" >"$events" &
   monitor=$!
   if wait_for 30 site_ready; then wait_for 30 denial_shown "$events" || true; fi

@@ -23,6 +23,8 @@ docker_networks() {
     while read -r id driver ipam name; do
       if [[ $driver != weir && $ipam != weir ]] || is_recorded network "$id"; then continue; fi
       members=$(other_containers "$name" | sort | xargs)
+      # `weir run` has made this one, and `weir cleanup` removes it.
+      if [[ $name == weir-sandbox && -z $members ]] && is_recorded state; then continue; fi
       echo "network $name: ${members:+move or remove its containers ($members), then }sudo docker network rm $(printf %q "$name")"
     done
 }

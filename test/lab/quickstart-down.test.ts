@@ -44,12 +44,14 @@ down.test(
   '--down refuses while a network of the user needs its agent, if only for addresses',
   async (host) => {
     await host.docker('network', 'create', '--ipam-driver', 'weir', 'bridged');
+    await host.docker('network', 'create', ...DRIVERS, 'weir-sandbox');
     await record('agent', 'state');
     const { code, stderr } = await host.attempt([QUICKSTART, '--down'], TIMEOUT);
     await host.run(['rm', RECORD]);
     assert.equal(code, 1);
     assert.match(stderr, /nothing was removed[^]*network weir-net: .*\(weir-app1 weir-app2\)/);
     assert.match(stderr, /network bridged: sudo docker network rm bridged/);
+    assert.doesNotMatch(stderr, /weir-sandbox/);
     assert.equal(await reaches(host, 'weir-app2', server), true);
   },
 );

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { DRIVERS } from './driver.ts';
 import { LabHost } from './host.ts';
-import { lab } from './lab-test.ts';
+import { eventually, lab } from './lab-test.ts';
 import { hideMachinesWeir, QUICKSTART, RECORD, TIMEOUT } from './quickstart-lab.ts';
 
 const MATRIX =
@@ -37,6 +37,8 @@ quickstart.test('shows the verdicts, also when it is run again', async (host) =>
   assert.match(await host.run([QUICKSTART], TIMEOUT), MATRIX);
   assert.equal(await host.run(['cat', '/run/weir-quickstart/supervisor.pid']), agent);
   await host.weir('status');
+  await host.docker('restart', 'weir-site');
+  await eventually(() => host.docker('exec', 'weir-app2', 'curl', '-sfm', '5', 'http://weir-site/public/'));
 });
 
 quickstart.test.long('creates its network again if the state of weir was deleted', async (host) => {
