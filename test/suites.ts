@@ -156,6 +156,8 @@ const SCENES: Omit<Suite, 'part' | 'folder'>[] = [
     sharesProcess: 'by default',
     concerns: `${CLUSTER} ${PROXY} features/trace`,
   },
+  // Its bridge with IPv6 makes dockerd turn the host into a router, so no other file may follow it there.
+  { name: 'adopt', files: 'adopt', peers: 'dockerd-28', concerns: 'features/adopt' },
   {
     name: 'scene "restarts"',
     files: 'addresses dockerd first-packet history policy-change status',
@@ -171,9 +173,9 @@ const SCENES: Omit<Suite, 'part' | 'folder'>[] = [
   },
   {
     name: 'scene "dual stack"',
-    files: 'adopt flows ipv6 marks published security world',
+    files: 'flows ipv6 marks published security world',
     sharesProcess: 'by default',
-    concerns: `${DATAPATH} observe/flows features/adopt`,
+    concerns: `${DATAPATH} observe/flows`,
   },
   {
     name: 'scene "l7"',

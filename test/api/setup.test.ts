@@ -15,6 +15,7 @@ const SYSTEM = `
   mount -t tmpfs tmpfs "$PWD" && cd "$PWD"
   mkdir -p upper work repository scripts
   mount -t overlay overlay -o lowerdir=/usr,upperdir=upper,workdir=work /usr
+  for name in busybox haproxy; do cp "$(PATH=$OWN_PATH command -v $name)" . && mv $name /usr/local/bin; done
   cp "$0"/scripts/{setup,say.sh,packages.sh} scripts
   for name in fetch fetch-node; do printf '#!/bin/sh\\necho %s has run >&2; exit 1' $name >scripts/$name; done
   chmod +x scripts/*
@@ -32,7 +33,6 @@ const SYSTEM = `
   }
   have() { offer "$@" && dpkg --install repository/$1.deb >/dev/null; }
   lack() { for name in "$@"; do rm -f /usr/{,local/}{bin,sbin,lib{,exec}/docker/cli-plugins}/$name; done; }
-  for name in busybox haproxy; do cp "$(PATH=$OWN_PATH command -v $name)" /usr/local/bin || true; done
   lack node npm`;
 
 function inSystem(script: string): string {

@@ -28,7 +28,7 @@ const BOOT = `
     mkdir -p "$root/dev/pts" "$root/dev/shm" "$root/dev/net"
     mount -t devpts -o newinstance,ptmxmode=666 devpts "$root/dev/pts"
     ln -s pts/ptmx "$root/dev/ptmx"
-    for device in null zero full random urandom tty net/tun; do
+    for device in null zero full random urandom tty net/tun loop-control loop{0..7}; do
       [ -e "/dev/$device" ] || continue
       touch "$root/dev/$device"
       mount --bind "/dev/$device" "$root/dev/$device"
