@@ -71,7 +71,7 @@ install_each() {
 
 # link_tool PROGRAM: puts a program on the PATH of all scripts. Does nothing for an empty path, or without root.
 link_tool() {
-  if [[ -n $1 && $EUID == 0 ]]; then (umask 022 && mkdir -p "$tools" && ln -sf "$1" "$tools/") && hash -r; fi
+  if [[ -n $1 && $EUID == 0 ]]; then mkdir -p "$tools" && ln -sf "$1" "$tools/" && hash -r; fi
 }
 
 # get_wanted: gets what has been noted. Fails with a warning if some of it cannot be had.

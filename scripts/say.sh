@@ -3,6 +3,7 @@
 
 # shellcheck disable=SC2034 # read by the scripts that source this file
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
+umask 022 # weir's proxies run as other users, and read what the scripts build
 # The links to the programs that scripts/setup has unpacked instead of installing them.
 tools=${WEIR_CACHE:-/var/cache/weir}/bin
 [[ $tools == /* ]] || tools=$PWD/$tools
@@ -57,6 +58,13 @@ need_node() {
   has node npm || fail "node and npm are not on the PATH" "run: sudo scripts/setup --no-docker"
   node -e 'const [a, b] = process.versions.node.split(".").map(Number); process.exit(a > 20 || (a === 20 && b >= 17) ? 0 : 1)' ||
     fail "Node $(node --version) is older than 20.17" "run: sudo scripts/setup --no-docker"
+}
+
+# need_readable_clone: fails if the proxies could not read their code, as after a clone with umask 027. They need no access
+# to the folders above.
+need_readable_clone() {
+  [[ -z $(find "$root"/{,package.json,dist,node_modules} -maxdepth 0 ! -perm -o=r 2>/dev/null) ]] ||
+    fail "weir's proxies run as other users, which cannot read this clone" "allow it: chmod -R o+rX $(printf %q "$root")"
 }
 
 has_docker_desktop() { [[ -d /opt/docker-desktop || -d /mnt/wsl/docker-desktop ]]; }

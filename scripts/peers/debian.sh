@@ -5,8 +5,10 @@
 # mirror: prints WEIR_DEBIAN_MIRROR, or the mirror of Debian in this machine's apt sources, or Debian's own.
 mirror() {
   local own
-  own=$(grep -hv '^ *#' /etc/apt/sources.list /etc/apt/sources.list.d/* 2>/dev/null |
-    grep -oP 'https?://[^/ ]+/debian(?=/?( |$))' | head -n 1) || true
+  # Many vendors also have a repository called /debian, so its label decides.
+  # shellcheck disable=SC2016 # a field of apt
+  own=$(env -u APT_CONFIG apt-get indextargets --format '$(REPO_URI)' 'Label: Debian' 2>/dev/null | grep -m 1 '^http') || true
+  own=${own%/}
   echo "${WEIR_DEBIAN_MIRROR:-${own:-http://deb.debian.org/debian}}"
 }
 

@@ -55,3 +55,13 @@ down.test(
     assert.equal(await reaches(host, 'weir-app2', server), true);
   },
 );
+
+down.test(
+  'quickstart refuses a clone that the proxies cannot read, before it sets anything up',
+  async (host) => {
+    await host.run(['install', '-m', '640', '/dev/null', join(host.machine.folder, 'package.json')]);
+    const { code, stdout, stderr } = await host.attempt([unbuilt]);
+    assert.deepEqual([code, stdout], [1, '']);
+    assert.match(stderr, /cannot read this clone.*\n.*chmod -R o\+rX/);
+  },
+);
