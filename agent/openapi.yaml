@@ -1186,6 +1186,10 @@ paths:
       parameters:
         - { name: bridge, in: query, required: true, schema: { type: string } }
         - { name: subnet, in: query, schema: { type: array, items: { type: string } } }
+        - name: exceptPort
+          in: query
+          description: Leave out the rules that only match these original destination ports
+          schema: { type: array, items: { type: integer, minimum: 1, maximum: 65535 } }
       responses:
         '200':
           description: The position and chain of each rule

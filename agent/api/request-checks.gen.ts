@@ -508,6 +508,7 @@ export const REQUEST_CHECKS: Partial<Record<string, c.RequestChecks>> = {
     query: {
       bridge: c.single(c.checked(c.text(0)), 'required'),
       subnet: c.repeated(c.checked(c.text(0))),
+      exceptPort: c.repeated(c.decimal(1, 65535)),
     },
   },
   addAllows: {

@@ -2278,7 +2278,7 @@ export interface Operations {
   };
   listInnerRules: {
     id: undefined;
-    query: { bridge: string; subnet?: string[] };
+    query: { bridge: string; subnet?: string[]; exceptPort?: number[] };
     body: undefined;
     result: string[];
   };

@@ -61,6 +61,7 @@ export type { NftChain, TableContent } from './firewall/table.ts';
 export { type LoggedPacket, readPacketLog } from './firewall/packet-log.ts';
 export { legacyFingerprint } from './firewall/legacy.ts';
 export {
+  findBridgeFilters,
   findPacketFilter,
   hasIpsecPolicies,
   readChains,

@@ -42,9 +42,9 @@ const adoptionSubsystem = defineSubsystem({
         for (const project of change.undone?.projects ?? []) call.audit({ event: 'project.undo', project });
         return {};
       },
-      listInnerRules: ({ query: { bridge, subnet = [] } }) => {
+      listInnerRules: ({ query: { bridge, subnet = [], exceptPort = [] } }) => {
         const filtered = subnet.map((each) => parseCidr(each)).filter(({ family }) => filtersBridge(family));
-        return innerRules(bridge, filtered);
+        return innerRules(bridge, filtered, exceptPort);
       },
       listBridgeRules: ({ query }) => {
         const chains = readChains();

@@ -15,7 +15,13 @@ import {
   type Family,
   readHostFile,
 } from '../../base/core/index.ts';
-import { type Chain, type FirewallRule, readChains, type RuleTest } from '../../base/kernel/index.ts';
+import {
+  type Chain,
+  findBridgeFilters,
+  type FirewallRule,
+  readChains,
+  type RuleTest,
+} from '../../base/kernel/index.ts';
 import { DOCKER_TABLE, isOfFamily, isOwnTable } from '../../network/datapath/index.ts';
 
 interface Packet {
@@ -23,6 +29,8 @@ interface Packet {
   family: Family;
   source: bigint;
   destination: bigint;
+  /** Ports to which it is not sent. */
+  exceptPorts: readonly number[];
 }
 
 /** Whether the host's firewall sees the traffic within bridges. */
@@ -31,7 +39,12 @@ export function filtersBridge(family: Family): boolean {
 }
 
 function passes(test: RuleTest, packet: Packet): boolean {
-  const { bridge } = packet;
+  const { bridge, exceptPorts } = packet;
+  if (test.field === 'peer') return true;
+  if (test.field === 'originalPort') {
+    const excepted = new Set(exceptPorts.filter((port) => test.first <= port && port <= test.last));
+    return test.isNegated || excepted.size <= test.last - test.first;
+  }
   if (test.field === 'device')
     return (
       test.isNegated !==
@@ -103,8 +116,15 @@ function dropsFrom(base: Chain, chains: readonly Chain[], packet: Packet): strin
   return !follow(base, []) && base.drops ? [...found, `the policy of ${titleOf(base)}`] : found;
 }
 
-/** Names the rules that may drop traffic within these subnets of a bridge, as in "rule 1 of chain DOCKER-USER (ip filter)". */
-export function innerRules(bridge: string, subnets: readonly Cidr[]): string[] {
+/**
+ * Names the rules that may drop traffic within these subnets of a bridge, as in "rule 1 of chain DOCKER-USER (ip filter)".
+ * A rule does not count if its --ctorigdstport has only `exceptPorts`.
+ */
+export function innerRules(
+  bridge: string,
+  subnets: readonly Cidr[],
+  exceptPorts: readonly number[] = [],
+): string[] {
   // firewalld accepts the traffic of Docker's bridges by their zone.
   const isOfHost = (table: string): boolean =>
     !isOwnTable(table) && ![DOCKER_TABLE, 'firewalld'].includes(table);
@@ -115,9 +135,15 @@ export function innerRules(bridge: string, subnets: readonly Cidr[]): string[] {
     const destinations = samples(chains, subnet, 'destination');
     return samples(chains, subnet, 'source')
       .flatMap((source) =>
-        destinations.map((destination) => ({ bridge, family: subnet.family, source, destination })),
+        destinations.map((destination) => ({
+          bridge,
+          family: subnet.family,
+          source,
+          destination,
+          exceptPorts,
+        })),
       )
       .flatMap((packet) => bases.flatMap((base) => dropsFrom(base, chains, packet)));
   });
-  return [...new Set(found)];
+  return [...new Set([...found, ...findBridgeFilters(readHostFile('/proc/modules'))])];
 }

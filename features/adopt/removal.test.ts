@@ -31,6 +31,8 @@ test('with the agent and dockerd stopped, an adopted project and an unfinished m
   };
   await assert.rejects(checkAfter({ begin: { id: '1', title: 'shop', journal: '' } }), refusal);
   const shop = { name: 'shop', folder: '/shop', command: '', networks: ['net'], files: [] };
-  await assert.rejects(checkAfter({ end: '1', adopted: [shop] }), refusal);
+  await assert.rejects(checkAfter({ end: '1', adopted: [shop] }), { hint: /files of shop, .* --edited`/ });
+  const files = [{ path: '/shop/compose.yaml', key: 'net', network: 'net' }];
+  await assert.rejects(checkAfter({ adopted: [{ ...shop, files }] }), refusal);
   await checkAfter({ undone: { projects: ['shop'], networks: ['net'] } });
 });

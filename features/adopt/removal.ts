@@ -55,10 +55,12 @@ export async function requireNoStacks(config: DockerConfig, hasAgent: boolean): 
   const found = await dependentProjects(config, { hasAgent, networkIds: networks.map(({ id }) => id), log });
   const others = found.filter((name) => !adopted.has(name));
   if (adopted.size + others.length === 0) return;
+  // A record without files is from `weir adopt --edited`.
+  const byHand = [...projects.filter(({ files }) => files.length === 0).map(({ name }) => name), ...others];
   const undo =
-    others.length === 0
+    byHand.length === 0
       ? 'run `weir adopt --undo --all`'
-      : `remove each \`driver: weir\` from the files of ${others.join(', ')}, and run \`weir adopt --undo --all --edited\``;
+      : `remove each \`driver: weir\` from the files of ${byHand.join(', ')}, with each \`ipam:\` that is then empty, and run \`weir adopt --undo --all --edited\``;
   throw new HostError(
     'STACKS_ON_WEIR',
     `these Compose projects would lose their networks: ${[...adopted, ...others].join(', ')}`,

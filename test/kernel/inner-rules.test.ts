@@ -3,13 +3,14 @@ import assert from 'node:assert/strict';
 import { execSync } from 'node:child_process';
 import { test } from 'node:test';
 import { parseCidr } from '../../base/core/index.ts';
+import { findBridgeFilters } from '../../base/kernel/index.ts';
 import { innerRules } from '../../features/adopt/feature.ts';
 import { enterOwnNamespace } from '../packets/own-namespace.ts';
 
 enterOwnNamespace();
 
 const [NET, NET6] = ['172.18.0.0/16', 'fd00:18::/64'];
-const found = (): string[] => innerRules('br-shop', [parseCidr(NET), parseCidr(NET6)]);
+const found = (): string[] => innerRules('br-shop', [parseCidr(NET), parseCidr(NET6)], [8080]);
 
 /** The rules of DOCKER-USER, and the number of the one that restricts. */
 const IPV4: [string[], number?][] = [
@@ -19,6 +20,12 @@ const IPV4: [string[], number?][] = [
   [['-s 172.18.0.2 -j RETURN', '-d 172.18.0.9 -p tcp --dport 5432 -j DROP'], 2],
   [['-s 172.18.0.2 -j ACCEPT', '-p udp -j RETURN', '-j DROP'], 3],
   [['-m iprange --src-range 172.18.0.5-172.18.0.7 -j DROP'], 1],
+  [['-m physdev --physdev-is-bridged -j DROP'], 1],
+  [['-m mac --mac-source 02:00:00:00:00:01 -j RETURN', '-m mac --mac-source 02:00:00:00:00:02 -j DROP'], 2],
+  [['-m conntrack --ctorigsrc 10.0.0.0/8 -j DROP', '-m conntrack --ctorigsrc 172.18.0.7 -j DROP'], 2],
+  [[`-m conntrack ! --ctorigdst ${NET} -j DROP`, '-m conntrack --ctreplsrc 172.18.4.0/24 -j DROP'], 2],
+  [['8080', '8080:8081'].map((ports) => `-p tcp -m conntrack --ctorigdstport ${ports} -j DROP`), 2],
+  [['-p tcp -m conntrack ! --ctorigdstport 8080 -j DROP'], 1],
   [['-i br-+ ! -o eth0 -j DROP'], 1],
   [['-s 172.16.0.0/12 -m comment --comment ufw-docker -j RETURN', '-d 172.16.0.0/12 -p tcp -j DROP']],
   [
@@ -39,6 +46,7 @@ const IPV4: [string[], number?][] = [
   ],
 ];
 const IPV6: typeof IPV4 = [
+  [['fd00:19::7', 'fd00:18::7'].map((address) => `-m conntrack --ctorigsrc ${address} -j DROP`), 2],
   [[`-s ${NET6} -d fd00:18::4/126 -j DROP`], 1],
   [[`-s ${NET6} ! -d fc00::/7 -j DROP`]],
 ];
@@ -73,6 +81,8 @@ test('a drop between the containers of a bridge is found in nftables, also by a 
   const cases = {
     'ip daddr { 10.0.0.1, 172.18.3.0/24 } drop': 'rule 1 of chain pass',
     'ip saddr 172.18.0.4-172.18.0.9 reject': 'rule 1 of chain pass',
+    'ether saddr 02:00:00:00:00:01 drop': 'rule 1 of chain pass',
+    'ct state invalid drop; ct original ip saddr 172.18.0.7 drop': 'rule 2 of chain pass',
     [`ip6 saddr ${NET6} goto deny`]: 'rule 1 of chain deny',
     [`policy drop; ip saddr ${NET} accept`]: 'the policy of chain pass',
     [`policy drop; ip saddr ${NET} accept; meta nfproto ipv6 accept`]: '',
@@ -85,4 +95,15 @@ test('a drop between the containers of a bridge is found in nftables, also by a 
     );
     assert.equal(found().join(), expected && `${expected} (inet own)`, rules);
   }
+});
+
+test('each drop in the family bridge counts, also without br_netfilter, and so does a table of ebtables-legacy', () => {
+  for (const rules of ['policy drop', 'ip saddr 172.18.0.7 drop', 'counter accept']) {
+    execSync(
+      `nft 'flush ruleset; table bridge own { chain pass { type filter hook forward priority 0; ${rules}; }; }'`,
+    );
+    assert.deepEqual(innerRules('br-shop', []), rules.endsWith('drop') ? ['chain pass (bridge own)'] : []);
+  }
+  const modules = 'ebtables 45056 1 ebtable_filter, Live\nebtable_filter 12288 0 - Live\n';
+  assert.deepEqual(findBridgeFilters(modules), ['table filter of ebtables-legacy']);
 });

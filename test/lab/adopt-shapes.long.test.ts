@@ -136,8 +136,9 @@ for (const prefersNewDockerd of [false, true])
         ([name, rest]) => new Stack(host, name, { 'compose.yaml': user(name, rest) }),
       );
       for (const stack of [proxy!, blog!, gone!]) await stack.compose('up', '-d');
+      // Without its file, the hooks of this project are unknown, so its restarts need --force.
       rmSync(gone!.folder, { recursive: true });
-      const { code, stdout } = await proxy!.attemptWeir('adopt', '--all', '--yes');
+      const { code, stdout } = await proxy!.attemptWeir('adopt', '--all', '--yes', '--force');
       assert.equal(code, 1);
       assert.match(
         stdout,
@@ -147,12 +148,12 @@ for (const prefersNewDockerd of [false, true])
       const { proxy: client } = await containersOf(host);
       for (const name of ['blog', 'gone'])
         assert.equal(await host.runIn(client!.id, 'curl', '-s', ...CURL_RETRY, name), name);
-      await blog!.weir('adopt', '--edited', '-p', 'gone', '--yes');
+      await blog!.weir('adopt', '--edited', '-p', 'gone', '--yes', '--force');
       assert.deepEqual(await bridgesOf(host), []);
-      await blog!.weir('adopt', '--undo', '-p', 'gone', '--yes');
+      await blog!.weir('adopt', '--undo', '-p', 'gone', '--yes', '--force');
       assert.match(await blog!.weir('adopt', '--undo', '--yes'), /edge stays on weir for proxy/);
       assert.deepEqual((await bridgesOf(host)).toSorted(), ['blog_default', 'gone_default']);
-      await blog!.weir('adopt', '--undo', '--all', '--yes');
+      await blog!.weir('adopt', '--undo', '--all', '--yes', '--force');
       assert.equal((await bridgesOf(host)).length, 4);
       assert.deepEqual(Object.keys(proxy!.files()), ['compose.yaml']);
     });

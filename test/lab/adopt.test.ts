@@ -215,8 +215,8 @@ test('status warns when an adopted stack runs on a bridge again, and an undo res
     (await stack.attemptWeir('adopt', '--yes')).stdout,
     /skipped, because Compose cannot read[^]*back:\n +driver: weir[^]*weir adopt --edited -p shop/,
   );
-  const edited = await stack.weir('adopt', '--edited', '-p', 'shop', '--dry-run');
-  assert.match(edited, /network +shop_back .* to weir/);
+  const edited = await stack.weir('adopt', '--edited', '-p', 'shop', '--dry-run', '--force');
+  assert.match(edited, /network +shop_back .* to weir[^]*WOULD BREAK +shop: Compose cannot read/);
 });
 
 test("weir cannot be removed under a stack with the user's own drivers, and the advice keeps its containers", async (host) => {
@@ -224,15 +224,23 @@ test("weir cannot be removed under a stack with the user's own drivers, and the 
   const wiki = new Stack(host, 'wiki', {
     'compose.yaml': `${plain}networks:\n  default: { driver: weir, ipam: { driver: weir } }\n`,
   });
+  // Another container takes the first address, so that Docker would not give wiki its own by itself.
+  await wiki.compose('up', '--no-start');
+  await start(host, 'first', { network: 'wiki_default' });
   await wiki.compose('up', '-d');
+  await remove(host, 'first');
+  const addresses = await addressesOf(host);
   const containers = await containersOf(host);
   const { code, stderr } = await host.attemptWeir('cleanup', '--check');
   assert.equal(code, 1);
-  const [, advice] = /files of wiki, and run `weir (.*?)`/.exec(stderr) ?? assert.fail(stderr);
+  const [, advice] = /files of wiki, .* and run `weir (.*?)`/.exec(stderr) ?? assert.fail(stderr);
   const undo = [...advice!.split(' '), '--yes'];
   assert.match((await wiki.attemptWeir(...undo)).stderr, /not moved.*still have `driver: weir` for default/);
+  wiki.write('compose.yaml', `${plain}networks:\n  default:\n    ipam:\n`);
+  assert.match((await wiki.attemptWeir(...undo)).stdout, /WOULD BREAK +wiki: Compose cannot read/);
   wiki.write('compose.yaml', plain);
   await wiki.weir(...undo);
+  assert.deepEqual(await addressesOf(host), addresses);
   await wiki.compose('up', '-d');
   assert.deepEqual([await host.weir('cleanup', '--check'), await containersOf(host)], ['', containers]);
   assert.equal(await host.run(['curl', '-s', '127.0.0.1:8081']), 'wiki');
@@ -251,7 +259,7 @@ const BLOG = `services:
     depends_on: [site]
     cap_add: [NET_ADMIN]
     post_start:
-      - command: ip route add blackhole 192.0.2.0/24
+      - command: ip route add blackhole \${CLOSED:-192.0.2.0}/24
       - command: sh -c '! rm /fail'
       - command: sh -c 'mv /crash-next /crash && sleep 60; true'
     pre_stop:
@@ -292,7 +300,18 @@ test('a stack is not moved unasked if Traefik would lose its port, or a rule wit
   );
   const plan = (await blog.attemptWeir('adopt', '--dry-run')).stdout;
   await host.run(['iptables', '-D', ...rule]);
-  assert.equal(/WOULD OPEN +rule 1 of .* drops traffic within blog_default/.test(plan), code !== 0, plan);
+  assert.equal(/WOULD OPEN +rule 1 of .* may drop traffic within blog_default/.test(plan), code !== 0, plan);
+});
+
+test('a hook with another variable than in the deployment stops a move, and a rule for a published port does not', async (host) => {
+  const rule = `${USER_CHAIN} -p tcp -m conntrack --ctorigdstport 8081 -j DROP`.split(' ');
+  await host.run(['iptables', '-I', ...rule]);
+  blog.write('.env', 'COMPOSE_FILE=stack.yml\nCLOSED=198.51.100.0');
+  const { stdout } = await blog.attemptWeir('adopt', '--dry-run');
+  blog.write('.env', 'COMPOSE_FILE=stack.yml');
+  await host.run(['iptables', '-D', ...rule]);
+  assert.match(stdout, /WOULD OPEN +\S*app\S*: its files or variables may differ/);
+  assert.doesNotMatch(stdout, /WOULD OPEN +rule/);
 });
 
 test("a move keeps each address and runs Compose's hooks, also if a hook fails or a container crashes", async (host) => {

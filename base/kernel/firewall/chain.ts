@@ -9,16 +9,21 @@
 /** Netfilter's hooks, in the order of their numbers. */
 export const HOOKS = ['prerouting', 'input', 'forward', 'output', 'postrouting', 'ingress'] as const;
 
-/** A condition on the input or output device, or on an address. A range has its first and last address as numbers. */
+/**
+ * A condition on the input or output device, on an address, or on the destination port before NAT. A range has its first
+ * and last address as numbers. `peer` selects senders or receivers in a way that is not decoded, as by a MAC address.
+ */
 export type RuleTest = { isNegated: boolean } & (
   | { field: 'device'; names: string[] }
+  | { field: 'peer' }
+  | { field: 'originalPort'; first: number; last: number }
   | { field: 'source' | 'destination'; family: 4 | 6; ranges: (readonly [bigint, bigint])[] }
 );
 
 /** What is needed to follow a packet through a rule. */
 export interface RuleMatch {
   tests: RuleTest[];
-  /** Whether the rule has no other conditions than `tests`. */
+  /** Whether the rule has no other conditions than the devices and addresses in `tests`. */
   isComplete: boolean;
   /** A reject counts as `drop`, and a goto as a jump that is followed by `return`. */
   verdict: 'accept' | 'drop' | 'return' | undefined;
@@ -91,8 +96,15 @@ export interface Extension {
 }
 
 const STATES = { established: 2, related: 4, new: 8, dnat: 128 } as const;
-/** The size of struct xt_conntrack_mtinfo3 with its padding, and the offsets of two of its fields. */
-const CONNTRACK = { size: 168, conditions: 146, states: 150 } as const;
+/** The size of struct xt_conntrack_mtinfo3 with its padding, and the offsets of some of its fields. */
+export const CONNTRACK = {
+  size: 168,
+  port: 140,
+  conditions: 146,
+  negations: 148,
+  states: 150,
+  lastPort: 156,
+} as const;
 
 /** A chain that weir adds to another program's table, and the position of the only jump to it. */
 export interface Branch {

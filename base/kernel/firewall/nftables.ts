@@ -32,6 +32,7 @@ const HEADER = 4; // struct nfgenmsg: family, version, resource
 const FAMILIES: Record<number, Chain['family']> = { 1: 'inet', 2: 'ip', 10: 'ip6' };
 export const FAMILY_NUMBER = { inet: 1, ip: 2, ip6: 10 } as const;
 const NETDEV = 5;
+const BRIDGE = 7;
 /** The most rules that are cached between calls of `nftChains`. Each takes about 1 kB. */
 const MAX_DECODED = 1_000;
 const HOST_HOOKS: readonly Chain['hook'][] = ['input', 'output', 'postrouting', 'ingress'];
@@ -124,6 +125,20 @@ export function findHostChain(isExcepted: (table: string) => boolean): string | 
     return readNumber(found, CHAIN.policy) !== ACCEPT || readNumber(found, CHAIN.use) !== 0;
   });
   return chain && `${readText(chain.found, CHAIN.table)} ${readText(chain.found, CHAIN.name)}`;
+}
+
+/** Names the chains of the family `bridge`, which has those of ebtables-nft, that may drop or change a frame. */
+export function filteringBridgeChains(): string[] {
+  const all = (what: keyof typeof GET): Attributes[] =>
+    list(what, Buffer.of(BRIDGE, 0, 0, 0)).map(({ found }) => found);
+  const title = (found: Attributes, name: number): string =>
+    `chain ${readText(found, name)} (bridge ${readText(found, CHAIN.table)})`;
+  const chains = all('chains').filter((chain) => readNumber(chain, CHAIN.policy) === DROP);
+  const rules = all('rules').filter((rule) => decodeExpressions(rule).some(isAffecting));
+  return [
+    ...chains.map((chain) => title(chain, CHAIN.name)),
+    ...rules.map((rule) => title(rule, RULE.chain)),
+  ];
 }
 
 export function nftChains(needsMatch?: (table: string) => boolean): Chain[] {

@@ -11,7 +11,7 @@ import { dump, isUnsupported } from './dump.ts';
 import { legacyChains, legacyTables } from './legacy.ts';
 import { writeLegacyBranch } from './legacy-branch.ts';
 import { writeNftBranch } from './nftables-write.ts';
-import { findHostChain, NETFILTER, nftChains } from './nftables.ts';
+import { filteringBridgeChains, findHostChain, NETFILTER, nftChains } from './nftables.ts';
 
 /** The netlink protocol, with its multicast group for changes. */
 const XFRM = { protocol: 6, groups: 1 << 3 } as const; // XFRMNLGRP_POLICY
@@ -40,6 +40,15 @@ function listPolicies(): Buffer[] {
  */
 export function readChains(needsMatch?: (table: string) => boolean): Chain[] {
   return [...nftChains(needsMatch), ...legacyChains(needsMatch)];
+}
+
+/**
+ * Names what may filter the frames of any bridge. The rules of ebtables-legacy are not read, so each of its tables counts
+ * that is in `modules`, the text of /proc/modules.
+ */
+export function findBridgeFilters(modules: string): string[] {
+  const legacy = modules.match(/(?<=^ebtable_)\w+/gm) ?? [];
+  return [...filteringBridgeChains(), ...legacy.map((table) => `table ${table} of ebtables-legacy`)];
 }
 
 /**

@@ -3,7 +3,7 @@
  * a packet through the chains. conditions.ts explains the form of a rule of nf_tables.
  */
 import { readText } from '../netlink/attribute.ts';
-import type { Chain, RuleMatch, RuleTest } from './chain.ts';
+import { type Chain, CONNTRACK, type RuleMatch, type RuleTest } from './chain.ts';
 import {
   type Expression,
   expressionNumber,
@@ -18,7 +18,14 @@ import {
 type Tests = Omit<RuleMatch, 'verdict'>;
 
 const PAYLOAD = { header: 2, offset: 3 } as const;
+const LINK_HEADER = 0;
 const NETWORK_HEADER = 1;
+const CT_KEY = 2;
+/** The keys of `ct` that load an address or a port of the connection. */
+const CT_PEERS = new Set([8, 9, 11, 12, 19, 20, 21, 22]);
+/** The flags of `-m conntrack` for the first of its four addresses, for --ctorigdstport, and for all addresses and ports. */
+const CONNTRACK_FLAG = { address: 4, port: 0x200, peers: 0xf3c } as const;
+const PEER: RuleTest = { field: 'peer', isNegated: false };
 const BITWISE_MASK = 4;
 const MATCH = { name: 1, data: 3 } as const;
 const META = { key: 2, family: 15 } as const;
@@ -47,6 +54,25 @@ function rangeOf(
   return [numberOf(first, size), numberOf(last, size) | BigInt.asUintN(8 * size, ~numberOf(mask, size))];
 }
 
+/** Reads struct xt_conntrack_mtinfo3. Its addresses count as those of the first packet of a connection without NAT. */
+function conntrackTests(data: Buffer, family: 4 | 6): RuleTest[] | undefined {
+  const has = (flag: number): boolean => (data.readUInt16LE(CONNTRACK.conditions) & flag) !== 0;
+  const negates = (flag: number): boolean => (data.readUInt16LE(CONNTRACK.negations) & flag) !== 0;
+  if (!has(CONNTRACK_FLAG.peers)) return undefined;
+  const part = (index: number): Buffer => data.subarray(16 * index);
+  const tests = [...SIDES, ...SIDES.toReversed()].flatMap((field, at): RuleTest | [] => {
+    const flag = CONNTRACK_FLAG.address << at;
+    const ranges = [rangeOf([part(2 * at), part(2 * at)], SIZE[family], part(2 * at + 1))];
+    return has(flag) ? { field, family, ranges, isNegated: negates(flag) } : [];
+  });
+  // Earlier revisions are shorter, and have no range of ports.
+  if (has(CONNTRACK_FLAG.port) && data.length === CONNTRACK.size) {
+    const [first, last] = [data.readUInt16LE(CONNTRACK.port), data.readUInt16LE(CONNTRACK.lastPort)];
+    tests.push({ field: 'originalPort', first, last, isNegated: negates(CONNTRACK_FLAG.port) });
+  }
+  return [...tests, PEER];
+}
+
 /** Returns the tests of a match of iptables; undefined if it has other conditions. Reads struct xt_iprange_mtinfo. */
 function testsOfMatch(
   name: string | undefined,
@@ -54,6 +80,8 @@ function testsOfMatch(
   family: 4 | 6,
 ): RuleTest[] | undefined {
   if (name === 'comment') return [];
+  if (name === 'physdev' || name === 'mac') return [PEER];
+  if (name === 'conntrack') return data && conntrackTests(data, family);
   if (name !== 'iprange' || data === undefined) return undefined;
   const flags = data.readUInt8(64);
   const bound = (index: number): bigint => numberOf(data.subarray(16 * index), SIZE[family]);
@@ -74,6 +102,7 @@ function addressTests(
   rest: readonly Expression[],
   readSet: ReadSet,
 ): RuleTest[] | undefined {
+  if (expressionNumber(load, PAYLOAD.header) === LINK_HEADER) return [PEER];
   const address = FIELDS[expressionNumber(load, PAYLOAD.offset) ?? 0];
   if (address === undefined || expressionNumber(load, PAYLOAD.header) !== NETWORK_HEADER) return undefined;
   const mask = expressionValue(
@@ -83,7 +112,7 @@ function addressTests(
   const comparisons = rest.filter(({ name }) => name !== 'bitwise');
   const [spans, size] = [testedSpans(comparisons, readSet), SIZE[address.family]];
   // In a concatenation, such as `ip saddr . ip daddr`, only the last load has a test, and its keys are longer.
-  if (comparisons[0] === undefined || spans.some(([first]) => first.length > size)) return undefined;
+  if (comparisons[0] === undefined || spans.some(([first]) => first.length > size)) return [PEER];
   return [
     {
       ...address,
@@ -101,12 +130,21 @@ function testsOfCondition(
   family: Chain['family'],
 ): RuleTest[] | undefined {
   if (load.name === 'payload') return addressTests(load, rest, readSet);
+  if (load.name === 'ct' && CT_PEERS.has(expressionNumber(load, CT_KEY) ?? 0)) return [PEER];
   if (load.name === 'match')
     return testsOfMatch(readText(load.data, MATCH.name), load.data.get(MATCH.data), family === 'ip6' ? 6 : 4);
   if (loadsDevice(load) && rest[0] !== undefined)
     return [
       { field: 'device', isNegated: isNegated(rest[0]), names: matchedDevices([load, ...rest], readSet) },
     ];
+  return familyTests(load, rest, readSet);
+}
+
+function familyTests(
+  load: Expression,
+  rest: readonly Expression[],
+  readSet: ReadSet,
+): RuleTest[] | undefined {
   if (load.name !== 'meta' || expressionNumber(load, META.key) !== META.family || rest[0]?.name !== 'cmp')
     return undefined;
   // A test of the family is that of a source outside of no range. 2 is NFPROTO_IPV4.
@@ -115,7 +153,8 @@ function testsOfCondition(
 }
 
 function combine(conditions: readonly (RuleTest[] | undefined)[]): Tests {
-  return { tests: conditions.flatMap((each) => each ?? []), isComplete: !conditions.includes(undefined) };
+  const tests = conditions.flatMap((each) => each ?? []);
+  return { tests, isComplete: !conditions.includes(undefined) && !tests.includes(PEER) };
 }
 
 export function nftTests(

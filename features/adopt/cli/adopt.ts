@@ -77,14 +77,14 @@ async function isConfirmed(io: Io): Promise<boolean> {
 
 /**
  * Returns why a move must not start; undefined if it may. A finding of the level `blocks` always prevents it. One of
- * the level `opens` means that the move would lift a restriction of the host's firewall, and `breaks` that
+ * the level `opens` means that the move may lift a restriction, as of the host's firewall, and `breaks` that
  * something would stop working. These two need `--force`.
  */
 function refusal({ findings }: Move, { force }: AdoptOptions): string | undefined {
   const levels = new Set(findings.map(({ level }) => level));
   if (levels.has('blocks')) return 'the plan names what has to change first';
   if (levels.has('opens') && force !== true)
-    return "rules of the host's firewall would stop matching; follow the plan's remedy, or pass --force";
+    return "a restriction may end; follow the plan's remedy, or pass --force";
   if (levels.has('breaks') && force !== true)
     return "a part of it would stop working; follow the plan's remedy, or pass --force";
   return undefined;

@@ -33,7 +33,8 @@ function selection(
 }
 
 function scaleFlags({ instances = [] }: Project, { services, content }: Config): string[] {
-  return services.flatMap((name) => {
+  // Without its files, a project's services are known only from its containers.
+  return (services.length > 0 ? services : [...new Set(instances)]).flatMap((name) => {
     const service = valueAt(content, ['services', name]);
     const inFile = Number(valueAt(service, ['scale']) ?? valueAt(service, ['deploy', 'replicas']) ?? 1);
     const count = instances.filter((each) => each === name).length;

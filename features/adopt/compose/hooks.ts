@@ -26,11 +26,26 @@ function toExec(hook: unknown): Exec {
   };
 }
 
-/** Returns the hooks of a container; none if `configs` lacks its project. */
-export function hooksOf({ Config: { Labels } }: Container, configs: readonly ComposeConfig[]): Hooks {
+/** Returns the hooks that the files have now for a container; none if `configs` lacks its project. */
+function hooksInFiles({ Config: { Labels } }: Container, configs: readonly ComposeConfig[]): Hooks {
   // Without Compose's hash, the container has only inherited the names of project and service from its image.
   const { content } = configs.find(({ name }) => name === Labels?.[PROJECT] && CONFIG_HASH in Labels) ?? {};
   const read = (kind: keyof Hooks): Exec[] =>
     itemsOf(valueAt(content, ['services', Labels?.[SERVICE] ?? '', kind])).map(toExec);
   return { post_start: read('post_start'), pre_stop: read('pre_stop') };
+}
+
+/**
+ * Whether a container's service has hooks, but was deployed with other files or variables. These hooks must not run:
+ * without its variable, which sudo drops, `rm -r /data/${CACHE}` would empty a volume.
+ */
+export function hasUnsureHooks(container: Container, configs: readonly ComposeConfig[]): boolean {
+  const { [PROJECT]: project, [CONFIG_HASH]: hash = '' } = container.Config.Labels ?? {};
+  const isAsDeployed = configs.some(({ name, hashes }) => name === project && hashes?.includes(hash));
+  return !isAsDeployed && Object.values(hooksInFiles(container, configs)).flat().length > 0;
+}
+
+/** Returns the hooks that a move runs in a container. */
+export function hooksOf(container: Container, configs: readonly ComposeConfig[]): Hooks {
+  return hooksInFiles(container, hasUnsureHooks(container, configs) ? [] : configs);
 }

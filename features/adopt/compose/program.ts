@@ -41,10 +41,15 @@ export interface ComposeConfig {
   program: string;
   /** The complete configuration that Compose has printed. */
   content: unknown;
+  /** The config hashes that containers would get from this configuration. Only set if a service has hooks. */
+  hashes?: string[];
 }
 
 /** Compose is missing, or has refused the files. */
 export class ComposeFailed extends CommandError {}
+
+/** Compose has the files, and finds fault with them. */
+export class ComposeRefused extends ComposeFailed {}
 
 interface Program {
   words: string[];
@@ -159,9 +164,19 @@ export async function askCompose(project: Project, env: Environment): Promise<Co
     throw new ComposeFailed('neither docker compose nor docker-compose is installed');
   try {
     const text = await output(configWords(program, project), env, project.folder);
-    return toConfig(program.isCompose1 ? parseContent(text) : JSON.parse(text), project, env, program);
+    const config = toConfig(
+      program.isCompose1 ? parseContent(text) : JSON.parse(text),
+      project,
+      env,
+      program,
+    );
+    if (!/"(post_start|pre_stop)":/.test(text)) return config;
+    const listed = await output([...configWords(program, project), '--hash=*'], env, project.folder).catch(
+      () => '',
+    );
+    return { ...config, hashes: listed.match(/\w+$/gm) ?? [] };
   } catch (error) {
-    throw new ComposeFailed(`Compose cannot read its files: ${complaint(error)}`, { cause: error });
+    throw new ComposeRefused(`Compose cannot read its files: ${complaint(error)}`, { cause: error });
   }
 }
 

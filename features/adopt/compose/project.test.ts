@@ -131,6 +131,7 @@ test("an advised command has the user's program, folder, files of variables, pro
     upCommand(projectWith('web', 'web', 'tool'), config),
     `${start} --profile tools up -d --scale web=2`,
   );
+  assert.match(upCommand(projectWith('web', 'web'), PLAIN), / --scale web=2$/);
   assert.equal(upCommand(projectWith('web', 'debug'), config), `${start} up -d web debug`);
   assert.equal(
     upCommand({ ...projectWith('web'), envFiles: [], namedBy: 'default' }, PLAIN, '/root'),

@@ -8,7 +8,7 @@ import {
   tryAddress,
 } from '../../../base/core/index.ts';
 import { addressesOn, type Container, endpointsOf, type Network, type NetworkSpec } from '../docker.ts';
-import { dynamicAmong } from './journal.ts';
+import { dynamicAmong, withDockerIpam } from './journal.ts';
 
 /** The most unused addresses that a move fills below that of a container. Each costs the start of a placeholder. */
 export const MOST_GAPS = 64;
@@ -48,6 +48,11 @@ export function gapsBelow(
   for (const each of freeAddresses(network, address, taken)) if (free.push(each) > most + 1) break;
   const count = free.indexOf(address);
   return count < 0 || count > most ? undefined : { count, next: free[count + 1] };
+}
+
+/** Returns the networks with the IPAM drivers that they will have once those named in `leaving` have left weir's. */
+export function networksAfter(networks: readonly Network[], leaving: readonly string[]): Network[] {
+  return networks.map((each) => (leaving.includes(each.Name) ? { ...each, ...withDockerIpam(each) } : each));
 }
 
 /** Sorts a container's addresses, by network, into those that it can get again after a restart and the others. */

@@ -20,7 +20,7 @@ import { NotEditable } from '../compose/marked-lines.ts';
 import type { ComposeConfig } from '../compose/program.ts';
 import { type Container, type Docker, endpointsOf, type NetworkSpec } from '../docker.ts';
 import { answeringPorts, untilAsBefore, untilChecked, type Waiting } from './checks.ts';
-import { addressOutlook } from './free-addresses.ts';
+import { addressOutlook, networksAfter } from './free-addresses.ts';
 import {
   affectedAmong,
   type End,
@@ -61,13 +61,17 @@ export function writeFiles(end: End, { files }: Journal): void {
   }
 }
 
-/** Returns the containers that a move of these networks concerns, as they are now. */
+/** Returns the containers that a move of these networks concerns, as they are now. `leaving` is from `leavingWeir`. */
 export async function findMembers(
   docker: Docker,
   networks: readonly string[],
   configs: readonly ComposeConfig[],
+  leaving: readonly string[] = [],
 ): Promise<Member[]> {
-  const host = { containers: await docker.inspectAll(), networks: await docker.networks() };
+  const host = {
+    containers: await docker.inspectAll(),
+    networks: networksAfter(await docker.networks(), leaving),
+  };
   const affected = affectedAmong(host.containers, networks);
   const order = startOrder(affected, dependsOnIn(configs));
   const describe = async (container: Container): Promise<Member> => ({

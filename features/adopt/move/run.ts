@@ -14,7 +14,7 @@ import { valueAt } from '../compose/marked-lines.ts';
 import { askCompose, type ComposeConfig } from '../compose/program.ts';
 import type { Project } from '../compose/project.ts';
 import { type Docker, endpointsOf } from '../docker.ts';
-import { type Move, type Part, type Plan, titleOf } from '../plan/plan.ts';
+import { leavingWeir, type Move, type Part, type Plan, titleOf } from '../plan/plan.ts';
 import { type Journal, journalId, specOf, withDockerIpam, withDriver } from './journal.ts';
 import { Placeholders } from './placeholders.ts';
 import { check, findMembers, reach, type Reaching, writeFiles } from './reach.ts';
@@ -77,7 +77,7 @@ function requireLeft({ name, networks, content }: ComposeConfig): void {
   );
   if (left.length > 0)
     throw new CommandError(
-      `the files of ${name} still have \`driver: weir\` for ${left.map(({ key }) => key).join(', ')}: remove it, also below ipam`,
+      `the files of ${name} still have \`driver: weir\` for ${left.map(({ key }) => key).join(', ')}: remove it, also below ipam, and an ipam that is then empty`,
     );
 }
 
@@ -98,17 +98,21 @@ async function beginJournal(
   action: Plan['action'],
   { client, docker, bridgeDefaults }: Setting,
 ): Promise<Journal> {
-  const leavesWeir = move.parts.some((part) => part.leavesWeir);
+  const leaving = leavingWeir(move);
   const networks = move.networks
     .map((network) => specOf(network, bridgeDefaults))
     .map((before) => ({
       before,
-      after: withDriver(leavesWeir ? withDockerIpam(before) : before, action === 'adopt' ? 'weir' : 'bridge'),
+      after: withDriver(
+        leaving.includes(before.Name) ? withDockerIpam(before) : before,
+        action === 'adopt' ? 'weir' : 'bridge',
+      ),
     }));
   const members = await findMembers(
     docker,
     move.networks.map(({ Name }) => Name),
     move.configs,
+    leaving,
   );
   const journal = { title: titleOf(move), networks, files: move.files, members };
   const begin = { id: journalId(journal), title: journal.title, journal: JSON.stringify(journal) };

@@ -11,7 +11,7 @@ import { upCommand } from '../compose/commands.ts';
 import { requireWritable, usualOverride } from '../compose/files.ts';
 import { definingFile, fileFor } from '../compose/includes.ts';
 import { NotEditable, yamlKey } from '../compose/marked-lines.ts';
-import { askCompose, type ComposeConfig, guessConfig } from '../compose/program.ts';
+import { askCompose, type ComposeConfig, ComposeRefused, guessConfig } from '../compose/program.ts';
 import type { Project } from '../compose/project.ts';
 import { shellWord } from '../compose/shell-word.ts';
 import { endpointsOf, type Network, NETWORK_KEY, PROJECT } from '../docker.ts';
@@ -170,6 +170,13 @@ async function partFor(given: Project, config: ComposeConfig, inventory: Invento
   };
 }
 
+/** Describes an error of `askCompose` after the user's own edit, if the project's next `up` would fail with it too. */
+export function editFindings(project: string, error: unknown): Finding[] {
+  if (!(error instanceof ComposeRefused)) return [];
+  const remedy = 'correct the files; if they need variables of your shell, use sudo -E';
+  return [{ kind: 'files', level: 'breaks', text: `${project}: ${error.message}`, remedy }];
+}
+
 function skip(
   project: Project,
   config: ComposeConfig | undefined,
@@ -205,7 +212,8 @@ export async function planAdoption(project: Project, inventory: Inventory): Prom
     if (!(error instanceof CommandError)) throw error;
     if (inventory.isEdited && config === undefined && project.name !== undefined) {
       const guessed = { ...guessConfig(project, inventory.env), networks: [] };
-      return { ...(await partFor(project, guessed, inventory)), read: undefined };
+      const part = await partFor(project, guessed, inventory);
+      return { ...part, read: undefined, findings: [...part.findings, ...editFindings(project.name, error)] };
     }
     return skip(project, config, inventory, error.message);
   }

@@ -1,12 +1,14 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import type { api } from '../../../base/core/index.ts';
+import { hooksOf } from '../compose/hooks.ts';
 import type { ComposeConfig } from '../compose/program.ts';
 import { container, network } from '../container.test-support.ts';
-import { CONFIG_HASH, type Container, type Network } from '../docker.ts';
-import { adoptionFindings, undoFindings } from './findings.ts';
+import { CONFIG_HASH, type Container, type Network, PROJECT } from '../docker.ts';
+import { adoptionFindings, hostOnlyPorts, innerRuleFindings, undoFindings } from './findings.ts';
 import type { Move } from './plan.ts';
 import { restartFindings } from './restart-findings.ts';
+import { planUndo } from './undo.ts';
 
 const RECORD = { name: 'shop', folder: '/shop', command: '', networks: [], files: [] };
 
@@ -94,7 +96,13 @@ test('an undo says that rules and services end, and refuses a network that spans
 
 const HOST = { containers: [], projects: [], records: [], isEdited: false, env: {} };
 const configWith = (web: object, networks: object[] = []): ComposeConfig =>
-  ({ name: 'shop', services: ['web'], networks, content: { services: { web } } }) as ComposeConfig;
+  ({
+    name: 'shop',
+    services: ['web'],
+    hashes: ['1'],
+    networks,
+    content: { services: { web } },
+  }) as ComposeConfig;
 
 test('a ninth network stops a move if the other eight are on weir already, or if the service has no container', () => {
   const names = Array.from({ length: 9 }, (_, at) => `net${at}`);
@@ -123,11 +131,60 @@ test('the plan names an address that cannot be kept, and hooks that cannot run',
   assert.equal(of({ networks: { net: { IPAddress } } }), 'opens address');
   assert.equal(of({ networks: { net: { IPAddress, IPAMConfig: { IPv4Address: IPAddress } } } }), '');
   assert.deepEqual(
-    ['2.9.0', '2.30.0'].map((version) => of({ labels: { 'com.docker.compose.version': version } })),
-    ['', 'note hooks'],
+    ['2.9.0', '2.30.0'].map((version) =>
+      of({ labels: { [CONFIG_HASH]: '1', 'com.docker.compose.version': version } }),
+    ),
+    ['', 'opens hooks'],
   );
+  assert.equal(of({ labels: { 'com.docker.compose.version': '2.30.0' } }), '');
   assert.equal(
     of({ labels: { [CONFIG_HASH]: '1' }, host: { AutoRemove: true } }, configWith({ post_start: [{}] })),
     'breaks hooks',
   );
+});
+
+test("an address from weir's IPAM driver stops a move, unless Docker's driver takes over and keeps it", () => {
+  const networks = [network('net', { IPAM: { Driver: 'weir', Config: [{ Subnet: '10.1.0.0/24' }] } })];
+  const move = moveOf([container('web', { networks: { net: { IPAddress: '10.1.0.3' } } })], networks);
+  const levels = (): string[] => restartFindings(move, { ...HOST, networks }).map(({ level }) => level);
+  assert.deepEqual(levels(), ['opens']);
+  move.parts[0]!.leavesWeir = true;
+  assert.deepEqual(levels(), []);
+});
+
+test('a rule for a published port is a note, unless a container of the network has that port itself', () => {
+  const PortBindings = {
+    '80/tcp': [{ HostPort: '8080' }, { HostPort: '' }],
+    '443/tcp': [{ HostPort: '443' }],
+  };
+  const portsOf = (name: string) =>
+    hostOnlyPorts(network(name), [container('web', { host: { PortBindings } })]);
+  assert.deepEqual([portsOf('net'), portsOf('other')], [[8080], [8080, 443]]);
+  const findings = innerRuleFindings(network('net'), ['rule 1', 'rule 2'], ['rule 2']);
+  assert.deepEqual(
+    findings.map(({ level }) => level),
+    ['note', 'opens'],
+  );
+});
+
+test('hooks from other files or variables than those of the deployment stop a move, and never run', () => {
+  const configs = [configWith({ pre_stop: [{}] })];
+  const of = (hash: string): unknown[] => {
+    const web = container('web', { labels: { [CONFIG_HASH]: hash } });
+    const findings = restartFindings({ ...moveOf([web], []), configs }, { ...HOST, networks: [] });
+    return [hooksOf(web, configs).pre_stop.length, ...findings.map(({ level }) => level)];
+  };
+  assert.deepEqual([of('1'), of('2')], [[1], [0, 'opens']]);
+});
+
+test('the undo of a project whose driver the user has written needs --edited', async () => {
+  const record = { ...RECORD, networks: ['net'] };
+  const networks = [network('net', { Driver: 'weir', Labels: { [PROJECT]: 'shop' } })];
+  for (const isEdited of [false, true]) {
+    const part = await planUndo(record, [record], { ...HOST, networks, isEdited });
+    assert.equal(
+      'findings' in part && part.findings.map(({ level }) => level).join(),
+      isEdited ? '' : 'breaks',
+    );
+  }
 });

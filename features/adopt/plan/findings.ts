@@ -3,8 +3,8 @@
  * user what will behave differently afterwards. For example, the restart empties a tmpfs. This file has the checks that
  * produce these "findings", each with a remedy; docs/before-you-move.md explains them.
  *
- * A finding's level decides what happens. `note` only informs. `opens` means that a restriction of the host's firewall
- * would be lost, and stops the move unless the user passes `--force`. So does `breaks`: something would stop working.
+ * A finding's level decides what happens. `note` only informs. `opens` means that a restriction, as of the host's firewall,
+ * may be lost, and stops the move unless the user passes `--force`. So does `breaks`: something would stop working.
  * `blocks` always stops it.
  */
 import { readHostFile, type api } from '../../../base/core/index.ts';
@@ -16,6 +16,8 @@ import type { Finding, Inventory, Move } from './plan.ts';
 import { DOCKER_SOCKET, mounts, proxyFindings, SOCKET_REMEDY } from './proxies.ts';
 
 const MOST_NETWORKS = 8;
+/** The most ports that fit into a request's URL. A rule for a further one counts as a restriction. */
+const MOST_PORTS = 500;
 const CLOUD_VENDORS = /amazon|google|microsoft|alibaba|oracle|openstack|digitalocean|hetzner/i;
 const CLOUD_VARIABLE = /^(AWS_|GOOGLE_CLOUD|GCE_|AZURE_)/;
 const IGNORED_OPTIONS = /\.(bridge\.name|inhibit_ipv4|container_iface_prefix)$/;
@@ -280,15 +282,45 @@ function ofFirewall({ networks }: Move, rules: readonly api.BridgeRules[]): Find
   return [...new Map(byText).values()];
 }
 
-/** Describes the rules of the host's firewall that drop traffic between the containers of a network. */
-export function innerRuleFindings({ Name }: Network, rules: readonly string[]): Finding[] {
-  return rules.map((rule) => ({
-    kind: 'firewall',
-    level: 'opens',
-    text: `${rule} drops traffic within ${Name}, which will no longer pass the host's firewall`,
-    remedy:
-      'deploy the containers with weir.ingress labels that deny the same (docs/guides/rules.md), then pass --force',
-  }));
+/** Returns the host's published ports that no container of a network has as a port of its own, as 8080 in `8080:80`. */
+export function hostOnlyPorts({ Name }: Network, containers: readonly Container[]): number[] {
+  const own = containers
+    .filter((each) => Name in endpointsOf(each))
+    .flatMap(({ Config, HostConfig }) => Object.keys({ ...Config.ExposedPorts, ...HostConfig.PortBindings }))
+    .map((port) => Number.parseInt(port, 10));
+  const published = containers
+    .flatMap(bindingsOf)
+    .flatMap(([, list]) => list ?? [])
+    .map(({ HostPort }) => Number(HostPort));
+  return [...new Set(published)].filter((port) => port > 0 && !own.includes(port)).slice(0, MOST_PORTS);
+}
+
+/**
+ * Describes the rules of the host's firewall that may drop traffic between the containers of a network. Those that are
+ * not in `restricting` only concern `hostOnlyPorts`.
+ */
+export function innerRuleFindings(
+  { Name }: Network,
+  rules: readonly string[],
+  restricting: readonly string[],
+): Finding[] {
+  return rules.map((rule) =>
+    restricting.includes(rule)
+      ? {
+          kind: 'firewall',
+          level: 'opens',
+          text: `${rule} may drop traffic within ${Name}, which will no longer pass the host's firewall`,
+          remedy:
+            'deploy the containers with weir.ingress labels that deny the same (docs/guides/rules.md), then pass --force',
+        }
+      : {
+          kind: 'firewall',
+          level: 'note',
+          text: `${rule} is for a published port, and will no longer apply within ${Name}`,
+          remedy:
+            'if a container listens on that port number without exposing it, give it a weir.ingress label',
+        },
+  );
 }
 
 /**
@@ -360,7 +392,8 @@ export function undoFindings({ containers, networks, parts }: Move): Finding[] {
         kind: 'ipam',
         level: 'note',
         text: `${Name}: it keeps weir's IPAM driver, so its containers still need the agent`,
-        remedy: 'remove that driver from its ipam, and add --edited to this command',
+        remedy:
+          'remove that driver from its ipam, or the ipam if it has nothing else, and add --edited to this command',
       })),
     ...runChecks([...OF_RESTART, ...OF_UNDO], containers, networks),
   ];

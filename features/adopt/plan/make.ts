@@ -15,7 +15,7 @@ import { type Container, type Docker, type ListedContainer, PROJECT } from '../d
 import { affectedAmong } from '../move/journal.ts';
 import { Turns } from '../move/turns.ts';
 import { planAdoption } from './adoption.ts';
-import { adoptionFindings, bridgeOf, innerRuleFindings, undoFindings } from './findings.ts';
+import { adoptionFindings, bridgeOf, hostOnlyPorts, innerRuleFindings, undoFindings } from './findings.ts';
 import {
   type Finding,
   groupParts,
@@ -137,10 +137,12 @@ async function findingsWithHost(client: Client, move: Move, inventory: Inventory
   const rules = query.bridge.length > 0 ? await client.call('listBridgeRules', { query }) : [];
   const inner = move.networks.map(async (network) => {
     const subnet = (network.IPAM.Config ?? []).flatMap(({ Subnet }) => Subnet ?? []);
-    return innerRuleFindings(
-      network,
-      await client.call('listInnerRules', { query: { bridge: bridgeOf(network), subnet } }),
-    );
+    const ask = (exceptPort: number[]): Promise<string[]> =>
+      client.call('listInnerRules', { query: { bridge: bridgeOf(network), subnet, exceptPort } });
+    const all = await ask([]);
+    return all.length === 0
+      ? []
+      : innerRuleFindings(network, all, await ask(hostOnlyPorts(network, inventory.containers)));
   });
   return [
     ...(await Promise.all(inner)).flat(),

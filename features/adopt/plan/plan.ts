@@ -78,6 +78,10 @@ export interface Inventory {
 
 export const titleOf = ({ parts }: Move): string => parts.map(({ record }) => record.name).join(', ');
 
+/** Returns the names of the networks that have no driver of weir after a move, not even for IPAM. */
+export const leavingWeir = ({ parts, networks }: Move): string[] =>
+  parts.some(({ leavesWeir }) => leavesWeir) ? networks.map(({ Name }) => Name) : [];
+
 /** Merges the changes of the same file. */
 export function mergeFiles(changes: readonly FileChange[]): FileChange[] {
   const byPath = new Map<string, FileChange>();

@@ -1,13 +1,14 @@
 /** Finds the containers that a move in either direction cannot bring back with their addresses or their hooks. */
-import { hooksOf } from '../compose/hooks.ts';
-import { type Container, nameOf, PROJECT } from '../docker.ts';
-import { addressOutlook, MOST_GAPS } from '../move/free-addresses.ts';
-import type { Finding, Inventory, Move } from './plan.ts';
+import { hasUnsureHooks, hooksOf } from '../compose/hooks.ts';
+import { CONFIG_HASH, type Container, nameOf, PROJECT } from '../docker.ts';
+import { addressOutlook, MOST_GAPS, networksAfter } from '../move/free-addresses.ts';
+import { type Finding, type Inventory, leavingWeir, type Move } from './plan.ts';
 
 function ofAddresses(container: Container, move: Move, inventory: Inventory): Finding[] {
-  return Object.entries(addressOutlook(container, inventory).lost).flatMap(
+  const networks = networksAfter(inventory.networks, leavingWeir(move));
+  return Object.entries(addressOutlook(container, { ...inventory, networks }).lost).flatMap(
     ([name, addresses]): Finding | [] => {
-      const network = inventory.networks.find(({ Name }) => Name === name)!;
+      const network = networks.find(({ Name }) => Name === name)!;
       const { Driver } = network.IPAM;
       // weir's IPAM driver remembers a container's address as long as the network exists.
       if (Driver === 'weir' && !move.networks.includes(network)) return [];
@@ -17,18 +18,18 @@ function ofAddresses(container: Container, move: Move, inventory: Inventory): Fi
           : `it is from the IPAM driver ${Driver}`;
       return {
         kind: 'address',
-        level: Driver === 'default' ? 'opens' : 'note',
+        level: 'opens',
         text: `${nameOf(container)}: its address ${addresses.join(' and ')} may change, because ${reason}`,
-        remedy: `check that no rule of the host's firewall names an address of ${name}`,
+        remedy: `check that no rule of the host's firewall names an address of ${name}, then pass --force`,
       };
     },
   );
 }
 
-/** Whether a Compose that knows hooks, 2.30 or later, has created the container. */
+/** Whether a Compose that knows hooks, 2.30 or later, has created the container, and not only built its image. */
 function mayHaveHooks({ Config }: Container): boolean {
   const version = Config.Labels?.['com.docker.compose.version'] ?? '0';
-  return version.localeCompare('2.30', 'en', { numeric: true }) >= 0;
+  return CONFIG_HASH in (Config.Labels ?? {}) && version.localeCompare('2.30', 'en', { numeric: true }) >= 0;
 }
 
 function ofHooks(running: readonly Container[], { configs }: Move): Finding[] {
@@ -45,9 +46,15 @@ function ofHooks(running: readonly Container[], { configs }: Move): Finding[] {
   return [
     ...about(
       unread,
-      'note',
-      'weir cannot read its Compose file, so it restarts without any post_start or pre_stop hook',
-      'if it has one, stop it with Compose first, and start it afterwards',
+      'opens',
+      'weir cannot read its Compose file, so no post_start or pre_stop hook would run, and a route or firewall rule from one would be lost',
+      'if it has no hook, pass --force; otherwise stop it with Compose first, and start it with Compose afterwards',
+    ),
+    ...about(
+      running.filter((each) => hasUnsureHooks(each, configs)),
+      'opens',
+      'its files or variables may differ from those of its deployment, so its post_start and pre_stop hooks would not run',
+      'set the same variables, and use sudo -E; or stop it with Compose first, and start it with Compose afterwards',
     ),
     ...about(
       fleeting,

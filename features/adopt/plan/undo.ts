@@ -6,10 +6,10 @@
 import { CommandError } from '../../../base/command/index.ts';
 import type { api } from '../../../base/core/index.ts';
 import { readText, requireWritable } from '../compose/files.ts';
-import { askCompose } from '../compose/program.ts';
+import { askCompose, type ComposeConfig } from '../compose/program.ts';
 import { type Network, PROJECT } from '../docker.ts';
 import { textAt } from '../move/reach.ts';
-import { usedNetworks } from './adoption.ts';
+import { editFindings, usedNetworks } from './adoption.ts';
 import { type Finding, type Inventory, mergeFiles, type Part, type Skipped } from './plan.ts';
 
 const needsWeir = ({ Driver, IPAM, Scope }: Network): boolean =>
@@ -34,6 +34,27 @@ export function withUnrecorded(inventory: Inventory): api.AdoptedProject[] {
       records.set(name, { ...record, networks: [...new Set([...record.networks, ...used])] });
   }
   return [...records.values()];
+}
+
+/** Finds the networks of a project whose `driver: weir` the user has written, so that an undo cannot remove it. */
+function ofOwnDrivers(
+  project: string,
+  networks: readonly Network[],
+  config: ComposeConfig | undefined,
+  { records }: Inventory,
+): Finding[] {
+  const written = new Set(records.flatMap(({ files }) => files).map(({ network }) => network));
+  return networks
+    .filter(({ Name, Labels }) => Labels?.[PROJECT] === project && !written.has(Name))
+    .filter(
+      ({ Name }) => config?.networks.some(({ name, driver }) => name === Name && driver === 'weir') ?? true,
+    )
+    .map(({ Name }) => ({
+      kind: 'files',
+      level: 'breaks',
+      text: `${Name}: weir has not written its \`driver: weir\`, so that stays, and a later deployment needs weir again`,
+      remedy: `remove it from the files of ${project}, and add --edited to this command`,
+    }));
 }
 
 /**
@@ -67,7 +88,10 @@ export async function planUndo(
   try {
     const existing = written.filter(({ path }) => readText(path) !== undefined);
     const project = inventory.projects.find(({ name }) => name === record.name);
-    const config = project && (await askCompose(project, inventory.env).catch(() => undefined));
+    const onUnread = (error: unknown): undefined => {
+      if (inventory.isEdited) findings.push(...editFindings(record.name, error));
+    };
+    const config = project && (await askCompose(project, inventory.env).catch(onUnread));
     const files = mergeFiles(
       existing.map(({ path, key }) => ({ path, before: [key], after: [], version: config?.version })),
     );
@@ -80,6 +104,7 @@ export async function planUndo(
       (each) =>
         backToBridge.includes(each.Name) && (inventory.isEdited ? needsWeir(each) : each.Driver === 'weir'),
     );
+    if (!inventory.isEdited) findings.push(...ofOwnDrivers(record.name, networks, config, inventory));
     return {
       record: { ...record, networks: backToBridge },
       read: project && config && { project, config },
