@@ -47,7 +47,9 @@ export async function runStep(host: LabHost, folder: string, { command, output }
   const withoutTerminal = command.replace(' exec ', ' exec -T ');
   const script = `${docker}; cd ${folder}; { ${withoutTerminal}; } 2>&1`;
   const { code, stdout } = await host.attempt(['bash', '-c', script], { env });
-  // pages have the container names of Compose 2
-  const printed = stdout.replaceAll(/\b([a-z]+)_([a-z]+)_(\d+)\b/g, '$1-$2-$3');
+  // pages have the command and the container names of Compose 2
+  const printed = stdout
+    .replaceAll(/\b([a-z]+)_([a-z]+)_(\d+)\b/g, '$1-$2-$3')
+    .replaceAll('docker-compose ', 'docker compose ');
   assert.ok(output.length === 0 ? code === 0 : patternOf(output).test(printed), `${command}\n${stdout}`);
 }
