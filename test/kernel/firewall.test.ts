@@ -118,6 +118,7 @@ test('a saved rule set loads before any device exists, with every kind of rule',
     /snat to 192\.0\.2\.8:/,
     /oifname "nic0" iifname "weir\*"/,
     /dup to ::1/,
+    /dup to ip6 daddr device iif/, // nft 1.1 loads only a device that has the type of one
   ])
     assert.match(saved, part);
   const again = execSync(`unshare --net sh -c 'nft -f - && nft list ruleset'`, {

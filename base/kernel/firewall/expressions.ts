@@ -399,11 +399,26 @@ export function copyToLoopback(family: Family): Term {
   return [nextHop, immediate(word(LOOPBACK_INDEX), 2), expression('dup', u32be(1, 1), u32be(2, 2))];
 }
 
-/** Sends a copy of an IPv6 packet as the host's own. Its source MAC address begins with the index of a device, or 0. */
+/** Sends a copy of an IPv6 packet as the host's own, unless its source MAC address begins with the index of a device. */
 export const copyToOutput: Term = [
+  payload(HEADER.link, 6, 4).load(1),
+  compare(word(0)),
   DESTINATION[6].load(1),
-  payload(HEADER.link, 6, 4).load(2),
-  expression('dup', u32be(1, 1), u32be(2, 2)),
+  expression('dup', u32be(1, 1)),
+];
+
+/**
+ * Sends such a copy through the device in the source MAC address, which a link-local destination needs.
+ *
+ * nft 1.1 refuses a whole saved rule set if a rule takes a device from the packet. So the register first gets the input
+ * device, which is what nft lists, and a load that begins one word earlier then overwrites it. The listed form loads, and
+ * sends nothing out until the agent has replaced it.
+ */
+export const copyToLink: Term = [
+  DESTINATION[6].load(1),
+  meta(META.inputIndex, FIRST_WORD + 5),
+  payload(HEADER.link, 2, 8).load(FIRST_WORD + 4),
+  expression('dup', u32be(1, 1), u32be(2, FIRST_WORD + 5)),
 ];
 
 /** Lets netfilter track the copy from `copyToOutput`, which it would otherwise ignore. */

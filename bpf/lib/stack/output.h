@@ -29,10 +29,7 @@ static __always_inline int deliver_output(struct __sk_buff *skb, struct context 
 		return DROP_INVALID;
 	__builtin_memset(eth, 0, 2 * ETH_ALEN);
 	skb->priority = STACK_OUTPUT;
-	/*
-	 * The client's device is passed in the source MAC address, because nft cannot load a rule that takes a device
-	 * from the mark.
-	 */
+	/* The device of a link-local client is passed in the source MAC address, where weir's table reads it. */
 	__builtin_memcpy(eth->h_source, &context->delivery.link, sizeof(context->delivery.link));
 	trace_forward(context, TRACE_TO_NETWORK);
 	context->outcome.action = bpf_redirect(LOOPBACK_IFINDEX, 0); /* at the ingress, it would lose its priority */

@@ -118,7 +118,12 @@ const REPLY_CHAINS: readonly NftChain[] = [
   {
     name: 'replies',
     base: { hook: 'prerouting', type: 'filter', priority: BEFORE_RAW },
-    rules: [[IS_OUTPUT, nft.setHopLimit(HOP_LIMIT), nft.copyToOutput, nft.drop]],
+    rules: [nft.copyToOutput, nft.copyToLink].map((copy) => [
+      IS_OUTPUT,
+      nft.setHopLimit(HOP_LIMIT),
+      copy,
+      nft.drop,
+    ]),
   },
   // `copyToOutput` has lowered the hop limit, so this chain changes it when it sets it again. Such a change makes Linux
   // look up the route anew, which applies the host's routing rules and IPsec policies.
