@@ -100,7 +100,6 @@ const API: Omit<Suite, 'part'>[] = [
     folder: 'test/formats',
     files: '*',
     sharesProcess: 'by default',
-    isUnprivileged: true,
     concerns: 'base/kvstore',
   },
   {
