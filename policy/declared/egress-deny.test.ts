@@ -5,6 +5,7 @@ import type { PortSpec, Rule } from '../rule.ts';
 import { decideRequest } from '../requests/match.ts';
 import { otherProtocolRule, passthroughFilter } from '../requests/server-name.ts';
 import { Container } from '../resolve/container.test-support.ts';
+import { decideFilter } from '../resolve/request-entry.ts';
 import { checkPolicyLabels, doubtsAbout } from './declared-rules.ts';
 import { checkDenials, denyLabels, denyRules, narrowDenials } from './egress-deny.ts';
 import { assertRefusals } from './refusal.test-support.ts';
@@ -254,6 +255,27 @@ test('a denied request holds at the hosts and at a container with the name, and 
       assert.deepEqual(['a.io', 'b.io'].filter(passes), passing, `${entry} at ${id}`);
     }
   }
+});
+
+test('a denied name holds at the hosts and at a container that serves it under another name', () => {
+  const proxy = { id: 300, labels: ['weir:name=traefik', 'weir:network=front'] };
+  const host = { id: RESERVED.host, labels: ['reserved:host'] };
+  for (const entry of ['a.io', 'a.io:80', 'a.io:80 POST /a'])
+    for (const peer of [proxy, host]) {
+      const { requests } = new Container([`weir:egress-deny=${entry}`]).resolve(proxy);
+      const filter = decideFilter(requests, {
+        direction: 'egress',
+        peer,
+        sameNetwork: true,
+        protocol: 6,
+        port: 80,
+      });
+      const passes = (name: string): boolean =>
+        !filter ||
+        decideRequest(filter, { kind: 'http', method: 'POST', path: '/a', headers: [], host: name })
+          .isAllowed;
+      assert.deepEqual(['a.io', 'b.io'].filter(passes), ['b.io'], `${entry} at ${peer.id}`);
+    }
 });
 
 test('a denial on a port for TLS refuses plain HTTP at the addresses of its name, and nowhere else', () => {

@@ -198,17 +198,17 @@ function requestDenial(text: string, name: NameSelector, { ports, rules }: PortR
   };
 }
 
+/** Whether a denial concerns neither containers nor hosts, as one of `*` and an unwanted request of a preset do. */
+export function isForPublicServers({ denies, unwantedBy }: Rule): boolean {
+  return denies?.site.name === PUBLIC_NAMES || unwantedBy !== undefined;
+}
+
 /**
- * Whether a rule denies its requests at this host and the cluster's other hosts too. A name may lead there, but their
- * addresses never get the identity of a name. `*` and the unwanted requests of presets are for public servers.
+ * Whether a rule denies its requests at this host and the cluster's other hosts, whatever name the client sends. A name may
+ * lead there, but their addresses never get the identity of a name.
  */
-export function holdsAtHosts({ denies, unwantedBy }: Rule): boolean {
-  return (
-    denies !== undefined &&
-    hasRequest(denies.site) &&
-    denies.site.name !== PUBLIC_NAMES &&
-    unwantedBy === undefined
-  );
+export function holdsAtHosts(rule: Rule): boolean {
+  return rule.denies !== undefined && hasRequest(rule.denies.site) && !isForPublicServers(rule);
 }
 
 /**

@@ -33,3 +33,7 @@ test('learning allows every public site, but adds nothing to the rules for the s
   assert.equal(treatment('*:443 GET, * learn', 'key.example', 'weir:inspect=all'), 'GET learning');
   assert.equal(treatment('key.example:443 GET, *', 'key.example'), 'any');
 });
+
+test('learning reads the bodies of requests to a private address, and allows no more there', () => {
+  assert.equal(treatment('git.lan:443 POST, * learn', 'git.lan', 'weir:inspect=all'), 'POST learning');
+});

@@ -63,6 +63,8 @@ export type RequestFilter = Limits &
     | {
         kind: 'tls';
         layers: NameClause[][];
+        /** The client has the item `* learn`, which the layers of a private address lack. */
+        isLearning?: true;
         /** The secrets of the client's label. They allow nothing, but the proxy intercepts TLS for their names. */
         secrets?: string[];
         /** The port of the connections that get `secrets`. Default: 443. */

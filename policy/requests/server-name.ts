@@ -56,7 +56,8 @@ export function treatName(filter: TlsFilter, serverName: string, namesOf?: Names
   if (interceptingLayers.length + secrets.length + denied.length === 0) return { action: 'pass', rule };
   const { filter: inside, ...rest } = intercepted(rule, interceptingLayers, secrets, denied);
   // `* learn` allows nothing on a name that gets a secret, but the bodies of the requests to it must still be read.
-  const isLearning = filter.layers.flat().some((clause) => clause.isLearning && isFor(clause, name));
+  const isLearning =
+    filter.isLearning ?? filter.layers.flat().some((clause) => clause.isLearning && isFor(clause, name));
   return { ...rest, filter: isLearning ? { ...inside, isLearning } : inside };
 }
 

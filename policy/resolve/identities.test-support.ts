@@ -2,6 +2,7 @@
 import { cidrContains, parseCidr } from '../../base/core/index.ts';
 import { CidrIdentities, RESERVED, canonicalLabels, networkLabel } from '../../base/identity/index.ts';
 import type { NameSelectors } from './compile.ts';
+import { PUBLIC_NAMES } from './dns-name.ts';
 import type { Peer, PolicyContext } from './isolation.ts';
 import type { ModelContext, ModelPeer } from './model.test-support.ts';
 
@@ -51,9 +52,10 @@ export class Identities {
     return this.#numbers.get(key)!;
   }
 
-  /** An address gets an identity of its own if a rule selects its name. */
+  /** An address gets an identity of its own if a rule selects its name. Names below `.lan` have private addresses. */
   #ofName(range: Peer, name: string | undefined): Peer {
-    const selectors = name === undefined ? [] : (this.#names?.selecting(name) ?? []);
+    const all = name === undefined ? [] : (this.#names?.selecting(name) ?? []);
+    const selectors = name?.endsWith('.lan') ? all.filter((each) => each !== PUBLIC_NAMES) : all;
     if (selectors.length === 0) return range;
     const named = { selectors, within: range.cidr };
     return { id: FIRST_NAMED + this.#numberOf(JSON.stringify(named)), labels: [], named };

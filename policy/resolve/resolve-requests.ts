@@ -22,7 +22,7 @@
  */
 import { TCP } from '../../base/core/index.ts';
 import { RESERVED } from '../../base/identity/index.ts';
-import { holdsAtHosts } from '../declared/egress-deny.ts';
+import { holdsAtHosts, isForPublicServers } from '../declared/egress-deny.ts';
 import {
   type Grant,
   intersectFilters,
@@ -218,15 +218,15 @@ class Allows {
   }
 
   /**
-   * Adds a denial for the whole world, because any external address may serve the denied name. Where the name's server is
-   * expected, it is added again with `anyHost`: at a container with the name, and except on port 80, which many sites
-   * share, at the name's addresses and at the hosts.
+   * Adds a denial for all peers, because any may serve the denied name, as a reverse proxy with a network alias does. Where
+   * the name's server is expected, it is added again with `anyHost`: at a container with the name, and except on port 80,
+   * which many sites share, at the name's addresses and at the hosts.
    */
   #addDenial(rule: CompiledRule, subject: Subject): void {
     const { site, isWhole } = rule.rule.denies!;
     const allow = { ...allowSource(rule), ports: deniedPorts(rule), requests: undefined, names: [] };
     const hosts = holdsAtHosts(rule.rule) ? [RESERVED.host, RESERVED['remote-node']] : [];
-    this.#add({ ...allow, denied: site }, [PEER_WORLD, ...hosts]);
+    this.#add({ ...allow, denied: site }, [isForPublicServers(rule.rule) ? PEER_WORLD : PEER_ANY]);
     if (isWhole) return; // The name does not resolve.
     const atContainer: Omit<Allow, 'order'> = { ...allow, denied: { ...site, anyHost: true } };
     const atAddress = {
@@ -272,10 +272,9 @@ class Allows {
       const ofSecret = [...allows, ...(filter === undefined ? [] : named)].find((allow) => allow.isOfSecret);
       const secretPort = ofSecret?.ports[0]?.port ?? SECRET_PORT;
       const label = { ...this.#secrets, ...(secretPort !== SECRET_PORT && { secretPort }) };
-      this.#filters.set(
-        key,
-        withDenials(ofSecret === undefined ? filter : withSecrets(filter, label), denials, port),
-      );
+      const whole = withDenials(ofSecret === undefined ? filter : withSecrets(filter, label), denials, port);
+      const isLearning = whole?.kind === 'tls' && named.some((allow) => allow.isLearning);
+      this.#filters.set(key, isLearning ? { ...whole, isLearning } : whole);
     }
     return this.#filters.get(key);
   }
