@@ -69,7 +69,7 @@ function samples(chains: readonly Chain[], subnet: Cidr, field: 'source' | 'dest
   );
 }
 
-/** Whether a rule selects certain traffic. One that drops by state or by a list of bans is not meant for containers. */
+/** Whether a rule selects certain traffic. One that drops invalid packets, for example, is not meant for containers. */
 const isSelective = ({ match, protocol }: FirewallRule): boolean =>
   protocol !== 0 || (match?.tests.length ?? 0) > 0;
 
@@ -84,6 +84,10 @@ function isOfDocker({ name }: Chain, { match, devices }: FirewallRule, { bridge 
   );
 }
 
+/** Whether a chain is one of firewalld's own. The user's zones and policies are in the others. */
+const isOfFirewalld = ({ table, name }: Chain): boolean =>
+  table === 'firewalld' && !name.startsWith('filter_FWD');
+
 const titleOf = ({ name, family, table }: Chain): string => `chain ${name} (${family} ${table})`;
 
 /** Returns the rules that may drop a packet, from a base chain on. */
@@ -97,7 +101,7 @@ function dropsFrom(base: Chain, chains: readonly Chain[], packet: Packet): strin
     const { verdict, isComplete } = rule.match!;
     const rules = [...path, rule];
     const isMeant = rules.some(isSelective) || rules.every(({ match }) => match?.isComplete);
-    if (verdict === 'drop' && isMeant && !isOfDocker(chain, rule, packet))
+    if (verdict === 'drop' && isMeant && !isOfDocker(chain, rule, packet) && !isOfFirewalld(chain))
       found.push(`rule ${chain.rules.indexOf(rule) + 1} of ${titleOf(chain)}`);
     const target = table.find(({ name }) => name === rule.jump);
     return (
@@ -125,9 +129,7 @@ export function innerRules(
   subnets: readonly Cidr[],
   exceptPorts: readonly number[] = [],
 ): string[] {
-  // firewalld accepts the traffic of Docker's bridges by their zone.
-  const isOfHost = (table: string): boolean =>
-    !isOwnTable(table) && ![DOCKER_TABLE, 'firewalld'].includes(table);
+  const isOfHost = (table: string): boolean => !isOwnTable(table) && table !== DOCKER_TABLE;
   const all = readChains(isOfHost).filter(({ table }) => isOfHost(table));
   const found = subnets.flatMap((subnet) => {
     const chains = all.filter((chain) => isOfFamily(chain, subnet.family));

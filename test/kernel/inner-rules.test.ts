@@ -26,6 +26,9 @@ const IPV4: [string[], number?][] = [
   [[`-m conntrack ! --ctorigdst ${NET} -j DROP`, '-m conntrack --ctreplsrc 172.18.4.0/24 -j DROP'], 2],
   [['8080', '8080:8081'].map((ports) => `-p tcp -m conntrack --ctorigdstport ${ports} -j DROP`), 2],
   [['-p tcp -m conntrack ! --ctorigdstport 8080 -j DROP'], 1],
+  [['-m mark --mark 7 -j DROP'], 1],
+  [['INVALID', 'NEW'].map((state) => `-m state --state ${state} -j DROP`), 2],
+  [['-m conntrack ! --ctstate ESTABLISHED,RELATED -j DROP'], 1],
   [['-i br-+ ! -o eth0 -j DROP'], 1],
   [['-s 172.16.0.0/12 -m comment --comment ufw-docker -j RETURN', '-d 172.16.0.0/12 -p tcp -j DROP']],
   [
@@ -81,6 +84,9 @@ test('a drop between the containers of a bridge is found in nftables, also by a 
   const cases = {
     'ip daddr { 10.0.0.1, 172.18.3.0/24 } drop': 'rule 1 of chain pass',
     'ip saddr 172.18.0.4-172.18.0.9 reject': 'rule 1 of chain pass',
+    'meta mark 7 drop': 'rule 1 of chain pass',
+    'ct state { invalid, untracked } drop; ct state new drop': 'rule 2 of chain pass',
+    'ct state != { established, related } drop': 'rule 1 of chain pass',
     'ether saddr 02:00:00:00:00:01 drop': 'rule 1 of chain pass',
     'ct state invalid drop; ct original ip saddr 172.18.0.7 drop': 'rule 2 of chain pass',
     [`ip6 saddr ${NET6} goto deny`]: 'rule 1 of chain deny',
@@ -95,6 +101,18 @@ test('a drop between the containers of a bridge is found in nftables, also by a 
     );
     assert.equal(found().join(), expected && `${expected} (inet own)`, rules);
   }
+});
+
+test("a drop of a policy of firewalld is found, but none of firewalld's own", () => {
+  execSync(`nft 'flush ruleset; table inet firewalld {
+    chain filter_FWD_policy_inner_deny { ip daddr 172.18.0.9 drop; }
+    chain filter_FWD_docker { jump filter_FWD_policy_inner_deny; accept; }
+    chain filter_FWD_public { reject; }
+    chain filter_FORWARD {
+      type filter hook forward priority 10; tcp flags syn,fin / syn,fin drop
+      iifname "br-shop" goto filter_FWD_docker; goto filter_FWD_public
+    }; }'`);
+  assert.deepEqual(found(), ['rule 1 of chain filter_FWD_policy_inner_deny (inet firewalld)']);
 });
 
 test('each drop in the family bridge counts, also without br_netfilter, and so does a table of ebtables-legacy', () => {

@@ -95,7 +95,7 @@ export interface Extension {
   data: Buffer;
 }
 
-const STATES = { established: 2, related: 4, new: 8, dnat: 128 } as const;
+export const STATES = { established: 2, related: 4, new: 8, dnat: 128 } as const;
 /** The size of struct xt_conntrack_mtinfo3 with its padding, and the offsets of some of its fields. */
 export const CONNTRACK = {
   size: 168,

@@ -3,7 +3,7 @@
  * a packet through the chains. conditions.ts explains the form of a rule of nf_tables.
  */
 import { readText } from '../netlink/attribute.ts';
-import { type Chain, CONNTRACK, type RuleMatch, type RuleTest } from './chain.ts';
+import { type Chain, CONNTRACK, type RuleMatch, type RuleTest, STATES } from './chain.ts';
 import {
   type Expression,
   expressionNumber,
@@ -21,14 +21,17 @@ const PAYLOAD = { header: 2, offset: 3 } as const;
 const LINK_HEADER = 0;
 const NETWORK_HEADER = 1;
 const CT_KEY = 2;
-/** The keys of `ct` that load an address or a port of the connection. */
-const CT_PEERS = new Set([8, 9, 11, 12, 19, 20, 21, 22]);
-/** The flags of `-m conntrack` for the first of its four addresses, for --ctorigdstport, and for all addresses and ports. */
-const CONNTRACK_FLAG = { address: 4, port: 0x200, peers: 0xf3c } as const;
+const CT_STATE = 0;
+/** The matches of iptables that select senders or receivers in a way that is not decoded. */
+const PEER_MATCHES = new Set(['physdev', 'mac', 'set', 'mark', 'connmark']);
+/** The keys of `ct` that load the mark, an address or a port of the connection. */
+const CT_PEERS = new Set([3, 8, 9, 11, 12, 19, 20, 21, 22]);
+/** The flags of `-m conntrack` for --ctstate, for the first of its four addresses, for --ctorigdstport, and for all addresses and ports. */
+const CONNTRACK_FLAG = { state: 1, address: 4, port: 0x200, peers: 0xf3c } as const;
 const PEER: RuleTest = { field: 'peer', isNegated: false };
 const BITWISE_MASK = 4;
 const MATCH = { name: 1, data: 3 } as const;
-const META = { key: 2, family: 15 } as const;
+const META = { key: 2, mark: 3, family: 15 } as const;
 /** The addresses by their offset in the header of IPv4 or IPv6. */
 const FIELDS: Record<number, { field: 'source' | 'destination'; family: 4 | 6 }> = {
   12: { field: 'source', family: 4 },
@@ -54,11 +57,34 @@ function rangeOf(
   return [numberOf(first, size), numberOf(last, size) | BigInt.asUintN(8 * size, ~numberOf(mask, size))];
 }
 
+/** A rule for new connections restricts peers, unlike one for invalid packets. */
+function stateTests(states: number, isInverted: boolean): RuleTest[] | undefined {
+  return ((states & STATES.new) !== 0) === isInverted ? undefined : [PEER];
+}
+
+function connectionTests(
+  load: Expression,
+  rest: readonly Expression[],
+  readSet: ReadSet,
+): RuleTest[] | undefined {
+  const key = expressionNumber(load, CT_KEY) ?? CT_STATE;
+  if (key !== CT_STATE) return CT_PEERS.has(key) ? [PEER] : undefined;
+  const comparison = rest.at(-1);
+  if (comparison === undefined) return undefined;
+  // `ct state new` masks the state and compares it with zero. Other forms compare it with values.
+  const mask = rest[0]?.name === 'bitwise' ? expressionValue(rest[0], BITWISE_MASK) : undefined;
+  const values = testedSpans([comparison], readSet).reduce((all, [first]) => all | (first[0] ?? 0), 0);
+  return values === 0
+    ? stateTests(mask?.[0] ?? 0, !isNegated(comparison))
+    : stateTests(values, isNegated(comparison));
+}
+
 /** Reads struct xt_conntrack_mtinfo3. Its addresses count as those of the first packet of a connection without NAT. */
 function conntrackTests(data: Buffer, family: 4 | 6): RuleTest[] | undefined {
   const has = (flag: number): boolean => (data.readUInt16LE(CONNTRACK.conditions) & flag) !== 0;
   const negates = (flag: number): boolean => (data.readUInt16LE(CONNTRACK.negations) & flag) !== 0;
-  if (!has(CONNTRACK_FLAG.peers)) return undefined;
+  if (!has(CONNTRACK_FLAG.peers))
+    return stateTests(data.readUInt8(CONNTRACK.states), negates(CONNTRACK_FLAG.state));
   const part = (index: number): Buffer => data.subarray(16 * index);
   const tests = [...SIDES, ...SIDES.toReversed()].flatMap((field, at): RuleTest | [] => {
     const flag = CONNTRACK_FLAG.address << at;
@@ -80,7 +106,7 @@ function testsOfMatch(
   family: 4 | 6,
 ): RuleTest[] | undefined {
   if (name === 'comment') return [];
-  if (name === 'physdev' || name === 'mac') return [PEER];
+  if (PEER_MATCHES.has(name ?? '')) return [PEER];
   if (name === 'conntrack') return data && conntrackTests(data, family);
   if (name !== 'iprange' || data === undefined) return undefined;
   const flags = data.readUInt8(64);
@@ -130,7 +156,8 @@ function testsOfCondition(
   family: Chain['family'],
 ): RuleTest[] | undefined {
   if (load.name === 'payload') return addressTests(load, rest, readSet);
-  if (load.name === 'ct' && CT_PEERS.has(expressionNumber(load, CT_KEY) ?? 0)) return [PEER];
+  if (load.name === 'ct') return connectionTests(load, rest, readSet);
+  if (load.name === 'meta' && expressionNumber(load, META.key) === META.mark) return [PEER];
   if (load.name === 'match')
     return testsOfMatch(readText(load.data, MATCH.name), load.data.get(MATCH.data), family === 'ip6' ? 6 : 4);
   if (loadsDevice(load) && rest[0] !== undefined)
