@@ -200,7 +200,7 @@ const LONG_LAB: Omit<Suite, 'part' | 'folder'>[] = [
   {
     name: 'upgrades',
     files: 'floating-upgrade host-firewall-cluster host-stack-upgrade rolling-upgrade',
-    peers: 'firewalls release-a5d2c4af release-88c22c47 release-c8f1c6d2',
+    peers: 'firewalls release-a5d2c4af release-88c22c47 release-c8f1c6d2 release-5d44c1eb',
     concerns: 'bpf/loader bpf/maps base/kvstore cluster features/firewall features/floating',
   },
   {

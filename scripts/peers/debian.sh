@@ -162,7 +162,9 @@ weir_depends() { sed -n 's/ ([^)]*)//g; s/,//g; s/^Depends: //p' "$root/packagin
 bootstrap() {
   [[ $EUID == 0 ]] || refuse "a Debian system can be unpacked only by root"
   has mmdebstrap || refuse "mmdebstrap is not installed; run scripts/setup --long"
-  mmdebstrap --quiet --aptopt='Acquire::Languages "none"' "${@:2}" "$1" "$dir" "$(mirror)" ||
+  # The index of testing expires after a week, and a mirror may be older. Its signature is still checked.
+  mmdebstrap --quiet --aptopt='Acquire::Languages "none"' --aptopt='Acquire::Check-Valid-Until "false"' \
+    "${@:2}" "$1" "$dir" "$(mirror)" ||
     refuse "mmdebstrap could not unpack $1 from $(mirror); WEIR_DEBIAN_MIRROR sets another mirror"
 }
 

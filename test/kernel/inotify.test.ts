@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, rmSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -19,8 +19,12 @@ const FOLLOW = `
   const client = new DockerClient({ socketPath: process.argv[1] });
   for (const _ of [1, 2])
     await client.watch(() => {}, ({ id }) => console.log(id), new AbortController().signal);`;
-/** The limit applies to a user namespace, so it does not affect the machine. */
-const LIMIT = 'echo 0 >/proc/sys/user/max_inotify_instances && exec "$@"';
+/**
+ * The limit applies to a user namespace, so it does not affect the machine. The test maps all users into it, because the
+ * checkout may be in a private home.
+ */
+const AFTER_MAPPING = 'echo && read -r _ && exec sh -c "$0" sh "$@"';
+const LIMITED = 'echo 0 >/proc/sys/user/max_inotify_instances && exec "$@"';
 
 test("receives Docker's events without inotify and leaves no connection open", async () => {
   const folder = mkdtempSync(join(tmpdir(), 'weir-inotify-'));
@@ -31,7 +35,14 @@ test("receives Docker's events without inotify and leaves no connection open", a
   await once(server, 'listening');
   try {
     const node = [process.execPath, '--input-type=module', '-e', FOLLOW, socket];
-    const child = spawn('unshare', ['--user', '--map-root-user', 'sh', '-c', LIMIT, 'sh', ...node]);
+    const child = spawn('unshare', ['--user', 'sh', '-c', AFTER_MAPPING, LIMITED, ...node]);
+    await once(child.stdout, 'data');
+    for (const map of ['uid_map', 'gid_map'])
+      writeFileSync(
+        `/proc/${child.pid}/${map}`,
+        readFileSync(`/proc/self/${map}`, 'utf8').replaceAll(/(\d+) +\d+/g, '$1 $1'),
+      );
+    child.stdin.end('\n');
     const [printed, complaints] = await Promise.all([text(child.stdout), text(child.stderr)]);
     assert.equal(printed, 'EMFILE\nn1\nn1\n', complaints);
     const count = await new Promise((resolve) => server.getConnections((_error, open) => resolve(open)));

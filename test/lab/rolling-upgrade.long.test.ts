@@ -14,8 +14,8 @@ import { createOnAll } from './network-tests.ts';
 import { finish } from './probe.ts';
 import { until } from './run.ts';
 
-/** The last release, and two before it. */
-const RELEASES = ['release-c8f1c6d2', 'release-88c22c47', 'release-a5d2c4af'];
+/** The last release, and three before it. */
+const RELEASES = ['release-5d44c1eb', 'release-c8f1c6d2', 'release-88c22c47', 'release-a5d2c4af'];
 /** The pause of each client of `talk`. Its server forks for a connection, so 500 a second would take a fifth of a core. */
 const PAUSE_US: Record<string, string> = { stream: '2000', connect: '10000' };
 const NETWORK = 'shop';
