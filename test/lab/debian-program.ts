@@ -1,17 +1,16 @@
 /** Runs programs of the peer `servers`, on lab machines and in containers with `MOUNT`. */
-import { readdirSync } from 'node:fs';
+import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { peer } from '../support/peers.ts';
 
 export const ROOT = peer('servers');
-const FOLDERS = ['lib', 'usr/lib'].flatMap((folder) =>
-  readdirSync(join(ROOT, folder)).flatMap((name) =>
-    name.endsWith('-linux-gnu') ? [join(ROOT, folder, name)] : [],
-  ),
-);
-const LOADER = ['lib64', 'lib']
-  .flatMap((folder) => readdirSync(join(ROOT, folder)).map((name) => join(ROOT, folder, name)))
-  .find((path) => path.includes('/ld-linux'))!;
+/** Which of these folders exist depends on the release of Debian. */
+const ENTRIES = ['lib64', 'lib', 'usr/lib']
+  .map((folder) => join(ROOT, folder))
+  .filter((folder) => existsSync(folder))
+  .flatMap((folder) => readdirSync(folder).map((name) => join(folder, name)));
+const FOLDERS = ENTRIES.filter((path) => path.endsWith('-linux-gnu'));
+const LOADER = ENTRIES.find((path) => path.includes('/ld-linux'))!;
 
 /** Flags of `docker run` for containers that run these programs. */
 export const MOUNT = ['--volume', `${ROOT}:${ROOT}:ro`];
