@@ -1,5 +1,4 @@
 /** Authorities, servers and clients for the tests of requests inside TLS. */
-import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import * as http2 from 'node:http2';
 import * as https from 'node:https';
@@ -118,15 +117,13 @@ export class Clients {
     return new Talk(await this.socket(...parameters));
   }
 
-  /** Like `talk` with the option `session`, but resumes that session in a handshake for `otherName`. */
+  /** Like `talk` with the option `session`, but offers that session in a handshake for `otherName`. */
   async resumeAs(otherName: string, ...parameters: Parameters<Clients['socket']>): Promise<Talk> {
     // Newer versions of Node.js silently drop the session of another name. So the name changes after they have accepted
     // the session, and before the hello is sent.
     const connected = this.socket(...parameters);
     (this.#sockets.at(-1) as TLSSocket & { setServername(name: string): void }).setServername(otherName);
-    const socket = await connected;
-    assert.ok(socket.isSessionReused());
-    return new Talk(socket);
+    return new Talk(await connected);
   }
 
   async session(slot: number, name: string): Promise<http2.ClientHttp2Session> {

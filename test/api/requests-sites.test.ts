@@ -231,11 +231,15 @@ test('gives no other name the rules or the secret of a name whose session a clie
     let session = (first.socket as TLSSocket).getSession();
     first.socket.on('session', (ticket: Buffer<ArrayBuffer>) => (session = ticket));
     await first.status('GET /', HOST);
-    const status = async (line: string, host: string): Promise<number> =>
-      (await clients.resumeAs(b.name, SLOT, a.name, { maxVersion, session }, OTHER_CLIENT)).status(
-        line,
-        `Host: ${host}`,
-      );
+    const again = await clients.talk(SLOT, a.name, { maxVersion, session }, OTHER_CLIENT);
+    assert.ok((again.socket as TLSSocket).isSessionReused());
+    let isResumed = false;
+    const status = async (line: string, host: string): Promise<number> => {
+      const options = { maxVersion, session, checkServerIdentity: () => undefined };
+      const talk = await clients.resumeAs(b.name, SLOT, a.name, options, OTHER_CLIENT);
+      isResumed = (talk.socket as TLSSocket).isSessionReused();
+      return talk.status(line, `Host: ${host}`);
+    };
     seen.length = 0;
     const statuses = [
       await status('GET /', a.name),
@@ -243,9 +247,10 @@ test('gives no other name the rules or the secret of a name whose session a clie
       await status('GET /public', b.name),
     ];
     // With TLS 1.2, the connection keeps the name of its session. With TLS 1.3, it has the name of the new hello.
+    // Newer versions of HAProxy resume no session for another name.
     assert.deepEqual(
       [statuses, valuesOf('authorization')],
-      maxVersion === 'TLSv1.2'
+      maxVersion === 'TLSv1.2' && isResumed
         ? [[200, 421, 421], [[`authorization: ${KEY.value}`]]]
         : [[421, 403, 200], [[]]],
     );

@@ -109,18 +109,21 @@ test('the second listener gives the same answers and records as the hop', async 
   assert.equal(lastKey(DIRECT), 'x-api-key: sk-1');
 });
 
-test('a request with a malformed header is refused, although its target and host are usual', async () => {
+test('a malformed header does not arrive, although the target and host of its request are usual', async () => {
   await apply(siteSlot(SLOT, SITE));
   for (const listener of [SLOT, DIRECT]) {
     const { seen } = servers.get(listener)!;
-    const count = seen.length;
     for (const headers of [
       [HOST, '(body): graphql'],
       ['a b: c', HOST],
       [HOST, 'a: b\0'],
-    ])
-      assert.equal(await (await clients.talk(listener, a.name)).status('GET /', ...headers), 400);
-    assert.equal(seen.length, count);
+    ]) {
+      const count = seen.length;
+      const status = await (await clients.talk(listener, a.name)).status('GET /', ...headers);
+      const arrived = seen.slice(count).map((each) => each.headers.filter((line) => /^(\(|a\b)/.test(line)));
+      // Newer versions of HAProxy remove a header with an invalid name before the rules see the request.
+      assert.deepEqual([status, arrived], status === 200 ? [200, [[]]] : [400, []]);
+    }
   }
 });
 

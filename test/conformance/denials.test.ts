@@ -226,7 +226,8 @@ describe('rules on the body', { skip }, () => {
     assert.equal(await post(query, [JSON_TYPE, ...form]), 403);
     assert.equal(await post(query, [`${JSON_TYPE}; charset=utf-16`]), 403);
     assert.equal(await post(query, [JSON_TYPE], 'POST /graphql?query=mutation{a}'), 403);
-    assert.equal(await post('{"query":"mutation{a}"}', [JSON_TYPE, '(query): 1']), 400);
+    // Newer versions of HAProxy remove a header with an invalid name, so the rules decide.
+    assert.match(String(await post('{"query":"mutation{a}"}', [JSON_TYPE, '(query): 1'])), /^40[03]$/);
     assert.deepEqual(bodies, []);
   });
 

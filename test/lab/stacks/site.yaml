@@ -11,10 +11,17 @@ services:
     volumes: ['./site:/www:ro']
   api: # port 8000 on both networks, port 9000 on the back network only, 9000/udp on both
     image: app
-    command: sh -c 'httpd -p 8000 -h /www; httpd -p 172.30.5.10:9000 -h /www; socat UDP4-RECVFROM:9000,fork PIPE & trap exit TERM; wait'
+    command: sh -c 'httpd -p 8000 -h /www; httpd -p 172.30.5.10:9000 -h /www; python3 -c "$$ECHO" & trap exit TERM; wait'
     networks:
       front: { aliases: [orders] }
       back: { ipv4_address: 172.30.5.10 }
+    environment:
+      # The socket is not connected, so the kernel chooses the source of a reply. socat 1.8.1 would answer only once.
+      ECHO: |
+        import socket
+        server = socket.socket(type=socket.SOCK_DGRAM)
+        server.bind(('', 9000))
+        while True: server.sendto(*server.recvfrom(99))
     ports: ['9000:9000/udp']
     volumes: ['./site:/www:ro']
   db:
