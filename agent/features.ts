@@ -28,6 +28,7 @@ import { floatingFeature } from '../features/floating/feature.ts';
 import { kubernetesFeature } from '../features/kubernetes/feature.ts';
 import { l7Feature } from '../features/l7/feature.ts';
 import { meshFeature } from '../features/mesh/feature.ts';
+import { notifyFeature } from '../features/notify/feature.ts';
 import { namesFeature } from '../features/names/feature.ts';
 import { sandboxFeature } from '../features/sandbox/feature.ts';
 import { secretsFeature } from '../features/secrets/feature.ts';
@@ -58,6 +59,7 @@ export const FEATURES: readonly Feature<AgentConfig>[] = [
   cniFeature,
   kubernetesFeature,
   meshFeature,
+  notifyFeature,
   traceFeature,
   adoptFeature,
   suggestFeature,

@@ -741,6 +741,21 @@ paths:
           description: The preset
           content: { application/json: { schema: { $ref: '#/components/schemas/Preset' } } }
         default: { $ref: '#/components/responses/Error' }
+  /v1/notify/test:
+    post:
+      operationId: testNotify
+      summary: Have each host send a test message to its webhooks
+      parameters:
+        - { name: local, in: query, description: Only this host, schema: { type: boolean } }
+      responses:
+        '200':
+          description: The result of each host, this one first
+          content:
+            {
+              application/json:
+                { schema: { type: array, items: { $ref: '#/components/schemas/NotifyTest' } } },
+            }
+        default: { $ref: '#/components/responses/Error' }
   /v1/secrets:
     get:
       operationId: listSecrets
@@ -3209,6 +3224,27 @@ components:
         address: { type: string }
         network: { type: string }
         service: { type: string }
+    NotifyTest:
+      type: object
+      additionalProperties: false
+      required: [node, webhooks, problems]
+      properties:
+        node: { type: string }
+        webhooks:
+          type: array
+          items:
+            type: object
+            additionalProperties: false
+            required: [name]
+            properties:
+              name: { type: string, description: 'Its format and line, never its URL' }
+              error: { type: string, description: Why the message was not accepted }
+        problems:
+          {
+            type: array,
+            items: { type: string },
+            description: What is wrong with the host or its file of webhooks,
+          }
     SecretSpec:
       type: object
       additionalProperties: false

@@ -34,6 +34,7 @@ export const EXAMPLES: readonly Example[] = [
   ['weir secret set openai --for @openai <key.txt', 'store an API key for the domains of the recipe @openai'],
   ['weir preset show npm', 'show what @npm allows'],
   ['weir top --since 7d --project shop', 'show the clients and servers of the project shop in the last week'],
+  ['weir notify test', 'send a test message to each webhook'],
   ['weir cluster init --encrypt', 'create a cluster whose hosts encrypt the traffic of containers'],
 ];
 

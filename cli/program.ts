@@ -22,6 +22,7 @@ import { addFirewall } from '../features/firewall/cli.ts';
 import { addFloating } from '../features/floating/cli.ts';
 import { addKubernetes } from '../features/kubernetes/cli.ts';
 import { addMesh } from '../features/mesh/cli.ts';
+import { addNotify } from '../features/notify/cli.ts';
 import { addFqdn } from '../features/names/cli.ts';
 import { addAllow, addReport, addRun } from '../features/sandbox/cli.ts';
 import { addCa, addSecret } from '../features/secrets/cli.ts';
@@ -86,7 +87,7 @@ const GROUPS: Record<string, readonly ((program: Command, context: Context) => v
   'Traffic and containers:': [addTop, addMonitor, addMetrics, addEndpoint, addIdentity, addFqdn],
   'Several hosts and other runtimes:': [addCluster, addNode, addHealth, addMesh, addCni, addKubernetes],
   'Networks and services:': [addService, addFloating, addInventory],
-  [ADMINISTRATION]: [addAgentCommands, addVersion, addCompletion],
+  [ADMINISTRATION]: [addAgentCommands, addNotify, addVersion, addCompletion],
   'Debugging:': [addBugtool, addBpf, addKvstore],
 };
 

@@ -413,6 +413,11 @@ export const REQUEST_CHECKS: Partial<Record<string, c.RequestChecks>> = {
       local: c.single(c.flag),
     },
   },
+  testNotify: {
+    query: {
+      local: c.single(c.flag),
+    },
+  },
   setSecret: {
     body: SecretSpec,
     bodyBytes: 16777216,

@@ -12,6 +12,7 @@ import { blockSettings } from '../../features/block/settings.ts';
 import { floatingSettings } from '../../features/floating/settings.ts';
 import { proxySettings } from '../../features/l7/settings.ts';
 import { meshAddressSettings } from '../../features/mesh/settings.ts';
+import { notifySettings } from '../../features/notify/settings.ts';
 import { authoritySettings } from '../../features/secrets/settings.ts';
 import { networkSettings } from '../../network/settings.ts';
 import { observeSettings } from '../../observe/settings.ts';
@@ -26,6 +27,7 @@ export const ALL_SETTINGS = [
   authoritySettings,
   blockSettings,
   floatingSettings,
+  notifySettings,
   observeSettings,
 ] as const;
 

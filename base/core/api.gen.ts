@@ -1390,6 +1390,17 @@ export interface FloatingRelease {
   network: string;
   service: string;
 }
+export interface NotifyTest {
+  node: string;
+  webhooks: {
+    /** Its format and line, never its URL */
+    name: string;
+    /** Why the message was not accepted */
+    error?: string;
+  }[];
+  /** What is wrong with the host or its file of webhooks */
+  problems: string[];
+}
 /** A value, optionally with names and header; or certificate and key, authority, or all three */
 export interface SecretSpec {
   /** One line of ASCII. Spaces around it are removed. */
@@ -2082,6 +2093,12 @@ export interface Operations {
     query: Record<string, never>;
     body: undefined;
     result: Preset;
+  };
+  testNotify: {
+    id: undefined;
+    query: { local?: boolean };
+    body: undefined;
+    result: NotifyTest[];
   };
   listSecrets: {
     id: undefined;

@@ -71,6 +71,7 @@ export const OPERATIONS = {
   listNames: ['get', '/v1/names'],
   listPresets: ['get', '/v1/presets'],
   getPreset: ['get', '/v1/presets/{id}'],
+  testNotify: ['post', '/v1/notify/test'],
   listSecrets: ['get', '/v1/secrets'],
   setSecret: ['put', '/v1/secrets/{id}'],
   deleteSecret: ['delete', '/v1/secrets/{id}'],

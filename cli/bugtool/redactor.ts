@@ -27,6 +27,8 @@ const PATTERNS: [RegExp, string][] = [
     HIDDEN,
   ],
   [/\$(?:apr1|2[aby]|[156y]|argon2\w*)\$[^\s"]+/g, HIDDEN],
+  // the URL of a webhook that was written to the settings by mistake
+  [/(notify[-_\w]{0,20}['"]?[:=][-\s'"[\w]{0,40}:\/\/).+/gi, `$1${HIDDEN}`],
   // credentials in URLs, and in addresses of proxies without a scheme
   [/(upstream[-_]proxy\b['"]?[:=] *(?:['"]?\w+:\/\/)?).{1,500}@/gi, `$1${HIDDEN}@`],
   [/(:\/\/)[^\s"]{1,500}@/g, `$1${HIDDEN}@`],

@@ -7,6 +7,7 @@ import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { withProgram } from '../../base/command/fake-agent.test-support.ts';
 import { run } from '../program.ts';
+import { Redactor } from './redactor.ts';
 
 const { fakeAgent, runWeir } = withProgram(run);
 
@@ -111,4 +112,9 @@ test('an existing file is kept, and a wrong time limit is refused', async (t) =>
   assert.match((await host.bugtool(socket)).err, /^weir: cannot create \S+: it exists already .*\n$/);
   assert.equal(readFileSync(host.archive, 'utf8'), 'mine');
   assert.equal((await host.bugtool(socket, '--timeout', 'soon')).code, 2);
+});
+
+test('the URL of a webhook is hidden if it was written to the settings instead of its file', () => {
+  for (const start of ['notify-file: ', 'notify-file: "ntfy ', 'notify:\n  - '])
+    assert.doesNotMatch(new Redactor().text(`${start}https://ntfy.example/hush`), /hush/);
 });

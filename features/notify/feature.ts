@@ -1,0 +1,132 @@
+/**
+ * Tells webhooks of new entries of `weir review`, and of a status that is not Ok. Each host sends what it has seen itself,
+ * so it can also report that it has lost its cluster. Without the setting `notify-file`, nothing runs.
+ */
+import { join } from 'node:path';
+import {
+  type api,
+  backgroundTasks,
+  describeError,
+  monotonicClock,
+  type Subsystem,
+  type Task,
+  type TaskOptions,
+} from '../../base/core/index.ts';
+import {
+  collectStatus,
+  type CommonInputs,
+  defineSubsystem,
+  type Feature,
+  storeSubsystem,
+} from '../../base/feature/index.ts';
+import { questionsSubsystem } from '../../cluster/feature.ts';
+import { Deliveries } from './deliveries.ts';
+import { type Notification, singleLine } from './message.ts';
+import { Queue } from './queue.ts';
+import { notifySettings } from './settings.ts';
+import { StatusChanges } from './status-changes.ts';
+
+const QUEUE_FILE = 'notifications.json';
+const TEST_QUESTION = 'notify-test';
+/** The time for another host to answer, which includes the time that it gives its webhooks. */
+const ANSWER_MS = 14_000;
+const SEND_MS = 5_000;
+/** The time between checks of the status, and until the check that confirms a bad one. */
+const CHECK_MS = 60_000;
+const CONFIRM_MS = 15_000;
+
+interface Notifier {
+  /** Queues a notification about an entry of `weir review`. Returns at once, and never throws. */
+  send(entry: { kind: 'new' | 'denied'; id: string; text: string }): void;
+}
+
+type Send = (notification: Omit<Notification, 'time'>) => void;
+type Sender = Subsystem & { notifier: Notifier; test: () => Promise<api.NotifyTest> };
+
+export const notifySubsystem = defineSubsystem({
+  name: 'notifications',
+  needs: [
+    notifySettings,
+    questionsSubsystem,
+    storeSubsystem, // locks the state folder
+  ],
+  open: async (inputs): Promise<Subsystem & { notifier: Notifier }> => {
+    const { config, questions } = inputs;
+    const { test, ...sender } =
+      config.notifyFile === undefined
+        ? idleSender(config.nodeName)
+        : await openSender(inputs, config.notifyFile);
+    const testOn = (node: string): Promise<api.NotifyTest> =>
+      questions.ask(node, TEST_QUESTION, {}, ANSWER_MS).then(
+        (answer) => answer as api.NotifyTest,
+        (error: unknown) => ({ node, webhooks: [], problems: [`cannot be asked: ${describeError(error)}`] }),
+      );
+    questions.handle(TEST_QUESTION, test);
+    return {
+      ...sender,
+      routes: {
+        testNotify: ({ query }) =>
+          Promise.all([test(), ...(query.local ? [] : questions.others.toSorted().map(testOn))]),
+      },
+    };
+  },
+});
+
+function idleSender(node: string): Sender {
+  const problems = ['no webhooks: set notify-file in /etc/weir/weir.yaml, and restart the agent'];
+  return { notifier: { send: () => {} }, test: () => Promise.resolve({ node, webhooks: [], problems }) };
+}
+
+async function openSender(inputs: CommonInputs, file: string): Promise<Sender> {
+  const { config, supervisor } = inputs;
+  const log = inputs.log.child('notify');
+  const queue = new Queue(join(config.stateDir, QUEUE_FILE));
+  let saving: Task | undefined;
+  const onChange = (): void => saving?.wake();
+  const send: Send = ({ kind, id, text }) => {
+    queue.add({ kind, id: singleLine(id), text: singleLine(text), time: new Date().toISOString() });
+    onChange();
+  };
+  // The queue is loaded before the step `restore`, so that other subsystems can send as soon as they are open.
+  if (!(await queue.load()))
+    send({ kind: 'status', id: 'notify', text: `${QUEUE_FILE} was damaged, so notifications may be lost` });
+  const deliveries = new Deliveries({
+    file,
+    host: config.nodeName,
+    queue,
+    clock: monotonicClock,
+    log,
+    onChange,
+  });
+  const tasks = backgroundTasks(supervisor, [
+    { name: 'send notifications', everyMs: SEND_MS, run: () => deliveries.startDue() },
+    statusTask(inputs, new StatusChanges(queue.reported), send),
+  ]);
+  return {
+    notifier: { send },
+    test: () => deliveries.test(),
+    status: { notify: () => deliveries.status() },
+    serve: () => {
+      saving = supervisor.start({ name: 'save notifications', run: () => queue.save() });
+      return tasks.serve();
+    },
+    close: async () => {
+      await Promise.all([tasks.close(), deliveries.close(), saving?.stop()]);
+      await queue.save();
+    },
+  };
+}
+
+/** Returns the task that watches the status. Unlike `weir status`, it uses the last search for drift, and starts none. */
+function statusTask({ all, supervisor }: CommonInputs, changes: StatusChanges, send: Send): TaskOptions {
+  const run = async (signal: AbortSignal): Promise<number> => {
+    // A webhook would learn of its own outage only when that is over.
+    const { notify: _own, ...checks } = all.checks;
+    const status = await collectStatus(checks, supervisor);
+    if (!signal.aborted) for (const change of changes.note(status)) send({ kind: 'status', ...change });
+    return changes.isInDoubt ? CONFIRM_MS : CHECK_MS;
+  };
+  return { name: 'watch the status', afterMs: CHECK_MS, run };
+}
+
+export const notifyFeature: Feature = { subsystems: [notifySubsystem], stateFiles: [`${QUEUE_FILE}*`] };

@@ -1,0 +1,116 @@
+/**
+ * The notifications that some webhook has not accepted yet. They are numbered, and each webhook has a position: the last
+ * number that it has accepted. A new webhook starts at the lowest position, so a corrected URL gets what the wrong one
+ * has missed.
+ */
+import { readFile } from 'node:fs/promises';
+import { removeStaleTemporaries, writeDurably } from '../../base/core/index.ts';
+import type { Batch, Notification } from './message.ts';
+import type { ReportedStates } from './status-changes.ts';
+
+/**
+ * @limit flows | notifications that wait for a webhook | The oldest are only counted in the next message. Those about
+ * the status are kept longest.
+ */
+const MAX_WAITING = 200;
+
+interface State {
+  /** The number of the newest notification. */
+  last: number;
+  /** The lowest position. */
+  settled: number;
+  positions: Record<string, number>;
+  waiting: (Notification & { number: number })[];
+  reported: ReportedStates;
+}
+
+export class Queue {
+  readonly #file: string;
+  #state: State = { last: 0, settled: 0, positions: {}, waiting: [], reported: {} };
+  #saved: string = JSON.stringify(this.#state);
+
+  constructor(file: string) {
+    this.#file = file;
+  }
+
+  get last(): number {
+    return this.#state.last;
+  }
+
+  get isEmpty(): boolean {
+    return this.#state.settled === this.#state.last;
+  }
+
+  /** What has been said about the status. It is saved with the queue, so that a restart does not repeat it. */
+  get reported(): ReportedStates {
+    return this.#state.reported;
+  }
+
+  add(notification: Notification): void {
+    const { waiting } = this.#state;
+    waiting.push({ ...notification, number: ++this.#state.last });
+    if (waiting.length <= MAX_WAITING) return;
+    // Only the older half loses one, because a queue that is full for one webhook must still serve the others.
+    const oldestEntry = waiting.slice(0, MAX_WAITING / 2).findIndex(({ kind }) => kind !== 'status');
+    waiting.splice(Math.max(oldestEntry, 0), 1);
+  }
+
+  /** Returns how many notifications a webhook lacks. */
+  countFor(key: string): number {
+    const { last, positions, settled } = this.#state;
+    return last - (positions[key] ?? settled);
+  }
+
+  batchFor(key: string): Batch {
+    const count = this.countFor(key);
+    const notifications = this.#state.waiting.flatMap(({ number, ...rest }) =>
+      number > this.last - count ? rest : [],
+    );
+    return { notifications, omitted: count - notifications.length };
+  }
+
+  advance(key: string, position: number): void {
+    this.#state.positions[key] = position;
+  }
+
+  /** Forgets what all of these webhooks have accepted, and all other webhooks. Returns whether the queue got shorter. */
+  trim(keys: readonly string[]): boolean {
+    const state = this.#state;
+    const before = state.settled;
+    state.positions = Object.fromEntries(keys.map((key) => [key, state.positions[key] ?? before]));
+    state.settled = Math.min(state.last, ...Object.values(state.positions));
+    state.waiting = state.waiting.filter(({ number }) => number > state.settled);
+    return state.settled > before;
+  }
+
+  /** Reads the saved queue. Resolves to false if it is damaged, and then stays empty. */
+  async load(): Promise<boolean> {
+    try {
+      await removeStaleTemporaries(this.#file);
+      const text = await readFile(this.#file, 'utf8');
+      const state = JSON.parse(text) as State;
+      if (!isIntact(state)) return false;
+      [this.#state, this.#saved] = [state, text];
+      return true;
+    } catch (error) {
+      return (error as NodeJS.ErrnoException).code === 'ENOENT';
+    }
+  }
+
+  /** Writes the queue if it has changed. Calls must not overlap. */
+  async save(): Promise<void> {
+    const text = JSON.stringify(this.#state);
+    if (text !== this.#saved) await writeDurably(this.#file, text);
+    this.#saved = text;
+  }
+}
+
+/** Checks what the file had. Throws if a list or table is missing. */
+function isIntact({ last, settled, positions, waiting, reported }: State): boolean {
+  const numbers = [last, settled, ...Object.values(positions), ...waiting.map(({ number }) => number)];
+  const texts = [...Object.values(reported), ...waiting.flatMap(({ id, text, time }) => [id, text, time])];
+  return (
+    numbers.every((each) => Number.isInteger(each) && each <= last) &&
+    texts.every((each) => typeof each === 'string')
+  );
+}

@@ -1,0 +1,38 @@
+/** An HTTP server on loopback that stands in for webhooks, and a folder for the files of a host. */
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { createServer, type IncomingHttpHeaders, type ServerResponse } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { text } from 'node:stream/consumers';
+import type { TestContext } from 'node:test';
+
+interface Receiver {
+  url: string;
+  requests: { headers: IncomingHttpHeaders; body: string }[];
+  respond: (response: ServerResponse) => unknown;
+}
+
+export async function startReceiver(context: TestContext): Promise<Receiver> {
+  const receiver: Receiver = { url: '', requests: [], respond: (response) => response.end() };
+  const server = createServer(async (request, response) => {
+    const body = await text(request);
+    receiver.requests.push({ headers: request.headers, body });
+    receiver.respond(response);
+  });
+  await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
+  context.after(() => server.close().closeAllConnections());
+  receiver.url = `http://127.0.0.1:${(server.address() as AddressInfo).port}/hush`;
+  return receiver;
+}
+
+export function writeWebhooks(
+  context: TestContext,
+  content: string | Buffer,
+): { folder: string; file: string } {
+  const folder = mkdtempSync(join(tmpdir(), 'weir-notify-'));
+  context.after(() => rmSync(folder, { recursive: true }));
+  const file = join(folder, 'webhooks');
+  writeFileSync(file, content, { mode: 0o600 });
+  return { folder, file };
+}
