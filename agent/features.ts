@@ -30,6 +30,7 @@ import { l7Feature } from '../features/l7/feature.ts';
 import { meshFeature } from '../features/mesh/feature.ts';
 import { notifyFeature } from '../features/notify/feature.ts';
 import { namesFeature } from '../features/names/feature.ts';
+import { psFeature } from '../features/ps/feature.ts';
 import { sandboxFeature } from '../features/sandbox/feature.ts';
 import { secretsFeature } from '../features/secrets/feature.ts';
 import { multiHostFeature } from '../features/multi-host/feature.ts';
@@ -61,6 +62,7 @@ export const FEATURES: readonly Feature<AgentConfig>[] = [
   meshFeature,
   notifyFeature,
   traceFeature,
+  psFeature,
   adoptFeature,
   suggestFeature,
   sandboxFeature,

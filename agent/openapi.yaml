@@ -94,6 +94,15 @@ paths:
       responses:
         '200': { $ref: '#/components/responses/Options' }
         default: { $ref: '#/components/responses/Error' }
+  /v1/containers:
+    get:
+      operationId: listContainers
+      summary: List the running containers of all hosts, and how each is protected
+      responses:
+        '200':
+          description: The containers of this host by name, then those of the others
+          content: { application/json: { schema: { $ref: '#/components/schemas/ContainerList' } } }
+        default: { $ref: '#/components/responses/Error' }
   /v1/identities:
     get:
       operationId: listIdentities
@@ -1721,6 +1730,77 @@ components:
         policy: { $ref: '#/components/schemas/EndpointPolicy' }
         interface: { type: string, description: Host side of the veth pair }
         node: { type: string, description: 'Name of its host; only with scope=cluster' }
+    ContainerList:
+      type: object
+      additionalProperties: false
+      required: [containers, cuts, unavailable]
+      properties:
+        containers: { type: array, items: { $ref: '#/components/schemas/ListedContainer' } }
+        cuts:
+          type: array
+          description: The names that `weir cut` has a rule for, also if no container runs under them
+          items: { type: string }
+        unavailable:
+          type: array
+          description: Hosts whose agent or Docker did not answer. Containers of these are missing.
+          items: { $ref: '#/components/schemas/UnavailableHost' }
+    ListedContainer:
+      type: object
+      additionalProperties: false
+      required: [id, name, node, project, service, networks, isOnWeir, bypasses, ingress, egress, ports]
+      properties:
+        id: { type: string }
+        name: { type: string }
+        node: { type: string, description: Name of its host }
+        project: { type: string, description: Empty if it has none }
+        service: { type: string, description: Empty if it has none }
+        networks: { type: array, items: { type: string }, description: Its networks of all drivers }
+        isOnWeir: { type: boolean, description: Whether it has an interface of its own on a weir network }
+        networkOf: { type: string, description: The container whose network namespace it uses }
+        bypasses:
+          type: array
+          description: Why rules would not hold for it, whether or not it has any
+          items: { $ref: '#/components/schemas/Bypass' }
+        ingress: { $ref: '#/components/schemas/ContainerDirection' }
+        egress: { $ref: '#/components/schemas/ContainerDirection' }
+        ports: { type: array, items: { $ref: '#/components/schemas/ContainerPort' } }
+    Bypass:
+      type: object
+      additionalProperties: false
+      required: [kind, message]
+      properties:
+        kind:
+          type: string
+          enum: [other-network, host-network, guest, audit, policy-mode, privileged, net-admin, unknown]
+        message: { type: string, description: 'A short phrase, such as "also on bridge"' }
+    ContainerDirection:
+      type: object
+      additionalProperties: false
+      required: [state, denials]
+      properties:
+        state:
+          type: string
+          description: '`shared`: see the container in `networkOf`. `none`: it has no network.'
+          enum: [open, learning, restricted, cut, shared, none, unknown]
+        allowsAll:
+          { type: boolean, description: 'Present if it has default deny, but rules allow everything' }
+        denials:
+          type: integer
+          description: Denied packets and requests of the last hour. The replicas of a service count together.
+    ContainerPort:
+      type: object
+      additionalProperties: false
+      required: [address, hostPort, port, protocol, openTo, except]
+      properties:
+        address: { type: string, description: '0.0.0.0 and :: mean all addresses of the host' }
+        hostPort: { type: integer, description: The port at that address }
+        port: { type: integer, description: The port of the container }
+        protocol: { type: string, enum: [TCP, UDP, SCTP] }
+        openTo:
+          type: array
+          description: '`all`, or CIDRs, @SETs, `remote-node`, `host` and `containers`; empty if nobody reaches it'
+          items: { type: string }
+        except: { type: array, items: { type: string }, description: Ranges within `openTo` that are denied }
     ClusterEndpoints:
       type: object
       additionalProperties: false

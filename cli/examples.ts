@@ -7,6 +7,7 @@ export type Example = readonly [line: string, effect: string];
 /** `weir --help` shows the first example of each command, so that one is the most typical. */
 export const EXAMPLES: readonly Example[] = [
   ['weir status', 'check that weir works on this host'],
+  ['weir ps', 'show which containers are protected, and who can reach their ports'],
   ['weir adopt', 'move the Compose project of this folder to weir'],
   ['weir adopt --all --dry-run', 'show the plan for all Compose projects of this host'],
   ['weir run --allow @npm -- -it node:22 bash', 'start a shell that reaches only the domains that npm needs'],

@@ -42,6 +42,7 @@ const history: Answer = async (client, seconds) => {
 /** The calls that the page may make, by path. Of the browser's query string, only `seconds` reaches the agent. */
 const CALLS = new Map<string, Answer>([
   ['v1/connections', forwardedCall('listOpenConnections')],
+  ['v1/containers', forwardedCall('listContainers')],
   ['v1/endpoints', (client) => client.call('listEndpoints', { query: { scope: 'cluster' } })],
   ['v1/flows/hosts', forwardedCall('flowHosts')],
   ['v1/history', history],

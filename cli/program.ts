@@ -24,6 +24,7 @@ import { addKubernetes } from '../features/kubernetes/cli.ts';
 import { addMesh } from '../features/mesh/cli.ts';
 import { addNotify } from '../features/notify/cli.ts';
 import { addFqdn } from '../features/names/cli.ts';
+import { addPs } from '../features/ps/cli.ts';
 import { addAllow, addReport, addRun } from '../features/sandbox/cli.ts';
 import { addCa, addSecret } from '../features/secrets/cli.ts';
 import { addCluster, addHealth, addNode } from '../features/multi-host/cli.ts';
@@ -73,6 +74,7 @@ const ADMINISTRATION = 'Administration:';
 const GROUPS: Record<string, readonly ((program: Command, context: Context) => void)[]> = {
   [COMMON]: [
     addStatus,
+    addPs,
     addAdopt,
     addRun,
     addObserve,

@@ -145,14 +145,76 @@ export interface Endpoint {
   /** Name of its host; only with scope=cluster */
   node?: string;
 }
-export interface ClusterEndpoints {
-  endpoints: Endpoint[];
-  /** Hosts that did not answer. Their endpoints are missing. */
+export interface ContainerList {
+  containers: ListedContainer[];
+  /** The names that `weir cut` has a rule for, also if no container runs under them */
+  cuts: string[];
+  /** Hosts whose agent or Docker did not answer. Containers of these are missing. */
   unavailable: UnavailableHost[];
+}
+export interface ListedContainer {
+  id: string;
+  name: string;
+  /** Name of its host */
+  node: string;
+  /** Empty if it has none */
+  project: string;
+  /** Empty if it has none */
+  service: string;
+  /** Its networks of all drivers */
+  networks: string[];
+  /** Whether it has an interface of its own on a weir network */
+  isOnWeir: boolean;
+  /** The container whose network namespace it uses */
+  networkOf?: string;
+  /** Why rules would not hold for it, whether or not it has any */
+  bypasses: Bypass[];
+  ingress: ContainerDirection;
+  egress: ContainerDirection;
+  ports: ContainerPort[];
+}
+export interface Bypass {
+  kind:
+    | 'other-network'
+    | 'host-network'
+    | 'guest'
+    | 'audit'
+    | 'policy-mode'
+    | 'privileged'
+    | 'net-admin'
+    | 'unknown';
+  /** A short phrase, such as "also on bridge" */
+  message: string;
+}
+export interface ContainerDirection {
+  /** `shared`: see the container in `networkOf`. `none`: it has no network. */
+  state: 'open' | 'learning' | 'restricted' | 'cut' | 'shared' | 'none' | 'unknown';
+  /** Present if it has default deny, but rules allow everything */
+  allowsAll?: boolean;
+  /** Denied packets and requests of the last hour. The replicas of a service count together. */
+  denials: number;
+}
+export interface ContainerPort {
+  /** 0.0.0.0 and :: mean all addresses of the host */
+  address: string;
+  /** The port at that address */
+  hostPort: number;
+  /** The port of the container */
+  port: number;
+  protocol: 'TCP' | 'UDP' | 'SCTP';
+  /** `all`, or CIDRs, @SETs, `remote-node`, `host` and `containers`; empty if nobody reaches it */
+  openTo: string[];
+  /** Ranges within `openTo` that are denied */
+  except: string[];
 }
 export interface UnavailableHost {
   node: string;
   reason: string;
+}
+export interface ClusterEndpoints {
+  endpoints: Endpoint[];
+  /** Hosts that did not answer. Their endpoints are missing. */
+  unavailable: UnavailableHost[];
 }
 export interface History {
   edges: Edge[];
@@ -1720,6 +1782,12 @@ export interface Operations {
     query: Record<string, never>;
     body: Options;
     result: EndpointOptions;
+  };
+  listContainers: {
+    id: undefined;
+    query: Record<string, never>;
+    body: undefined;
+    result: ContainerList;
   };
   listIdentities: {
     id: undefined;

@@ -18,6 +18,7 @@ export * from './errors.ts';
 export { NO_ANSWER } from './no-answer.ts';
 export * from './extension-slot.ts';
 export * from './groups.ts';
+export { HOST_CAPABILITIES, isSensitivePath, resolvePath } from './host-access.ts';
 export * from './installation.ts';
 export * from './ip-protocol.ts';
 export * from './keyed-lock.ts';

@@ -9,6 +9,7 @@ export const OPERATIONS = {
   getEndpoint: ['get', '/v1/endpoints/{id}'],
   getEndpointConfig: ['get', '/v1/endpoints/{id}/config'],
   setEndpointConfig: ['patch', '/v1/endpoints/{id}/config'],
+  listContainers: ['get', '/v1/containers'],
   listIdentities: ['get', '/v1/identities'],
   getIdentity: ['get', '/v1/identities/{id}'],
   getPolicy: ['get', '/v1/policy'],

@@ -18,7 +18,15 @@ import { type DockerEvent, EVENT_FILTERS, readEvents } from './events.ts';
 import type { LabelledContainer, OwnLabels } from '../labels/own-labels.ts';
 import { NetworkSpecs } from './network-specs.ts';
 import type { SwarmSpec } from './swarm-labels.ts';
-import { LIST_MS, nameAmong, type RunningContainer, toRunningContainers } from './running-containers.ts';
+import {
+  type ConnectedContainer,
+  LIST_MS,
+  type Listed,
+  nameAmong,
+  type RunningContainer,
+  toConnectedContainers,
+  toRunningContainers,
+} from './running-containers.ts';
 import { withinMs } from './time-limit.ts';
 import { watchRemoval } from './watch-removal.ts';
 
@@ -351,6 +359,15 @@ export class DockerClient {
 
   /** Returns the running containers with the ports that Docker lists for them. */
   async runningContainers(): Promise<RunningContainer[]> {
+    return toRunningContainers(await this.#listRunning());
+  }
+
+  /** Returns the running containers with their networks, mounts and ports. */
+  async connectedContainers(): Promise<ConnectedContainer[]> {
+    return toConnectedContainers(await this.#listRunning());
+  }
+
+  async #listRunning(): Promise<Listed> {
     const [containers, networks, version] = await withinMs(LIST_MS, (signal) =>
       Promise.all([
         this.#get('/containers/json', {}, signal),
@@ -358,7 +375,7 @@ export class DockerClient {
         this.majorVersion(signal),
       ]),
     );
-    return toRunningContainers({ containers, networks, version });
+    return { containers, networks, version };
   }
 
   /**

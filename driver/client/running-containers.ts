@@ -17,9 +17,25 @@ export interface RunningContainer {
   ports: { address: string; port: number; protocol: string }[];
 }
 
+/** A running container with everything that connects it to the outside, for `weir ps`. */
+export interface ConnectedContainer {
+  id: string;
+  name: string;
+  labels: Record<string, string>;
+  /** The value of `--network`, such as "host" or "container:ID". */
+  networkMode: string;
+  networks: { id: string; name: string }[];
+  /** The paths of the host that it mounts. */
+  mounts: string[];
+  ports: { address: string; hostPort: number; port: number; protocol: string }[];
+}
+
 interface ListedContainer {
   Id: string;
   Names?: string[] | null;
+  Labels?: Record<string, string> | null;
+  HostConfig?: { NetworkMode?: string };
+  Mounts?: { Source?: string }[] | null;
   Ports?: { IP?: string; PrivatePort: number; PublicPort?: number; Type: string }[] | null;
   NetworkSettings?: {
     Networks?: Record<string, { NetworkID?: string; IPAddress?: string; GlobalIPv6Address?: string }> | null;
@@ -66,6 +82,38 @@ export function toRunningContainers({ containers, networks, version }: Listed): 
       ...routedAddresses.map((address) => ({ address, port: PrivatePort, protocol })),
     ]);
     return { id: Id, name: nameAmong(Names), ports };
+  });
+}
+
+/**
+ * Returns each container with its networks, mounts and ports. A port on the container's own address is left out if it is
+ * published on all addresses of the host anyway.
+ */
+export function toConnectedContainers(listed: Listed): ConnectedContainer[] {
+  const running = toRunningContainers(listed);
+  return (listed.containers as ListedContainer[]).map((container, at) => {
+    const { id, name, ports } = running[at]!;
+    const onHost = (container.Ports ?? []).flatMap(({ IP = '0.0.0.0', PrivatePort, PublicPort, Type }) =>
+      PublicPort === undefined
+        ? []
+        : { address: IP, hostPort: PublicPort, port: PrivatePort, protocol: Type },
+    );
+    const everywhere = onHost.filter(({ address }) => address === '0.0.0.0' || address === '::');
+    const routed = ports
+      .filter(({ address }) => !onHost.some((each) => each.address === address))
+      .filter(
+        ({ port, protocol }) => !everywhere.some((each) => each.port === port && each.protocol === protocol),
+      );
+    const networks = Object.entries(container.NetworkSettings?.Networks ?? {});
+    return {
+      id,
+      name,
+      labels: container.Labels ?? {},
+      networkMode: container.HostConfig?.NetworkMode ?? '',
+      networks: networks.map(([network, { NetworkID = '' }]) => ({ id: NetworkID, name: network })),
+      mounts: (container.Mounts ?? []).flatMap(({ Source }) => Source || []),
+      ports: [...onHost, ...routed.map((each) => ({ ...each, hostPort: each.port }))],
+    };
   });
 }
 

@@ -93,7 +93,14 @@ interface NetworkContent {
   DNSNames?: string[] | null;
 }
 
-interface HostConfig {
+/** The settings that give a container more rights than Docker's defaults. */
+export interface Privileges {
+  Privileged?: boolean;
+  CapAdd?: string[] | null;
+  PidMode?: string;
+}
+
+interface HostConfig extends Privileges {
   Dns?: string[] | null;
   RestartPolicy?: { Name?: string };
   VolumesFrom?: string[] | null;

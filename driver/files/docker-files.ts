@@ -17,6 +17,7 @@ import type { OwnLabels } from '../labels/own-labels.ts';
 import {
   containerFile,
   type ContainerFile,
+  type Privileges,
   readContainerFile,
   readHostConfig,
   readPorts,
@@ -135,6 +136,12 @@ export class DockerFiles {
     const policyOf = (id: string): string =>
       readHostConfig(this.#options.folder()?.path ?? '', id).RestartPolicy?.Name || 'no';
     return this.#all().filter(({ id, restartError }) => restartError !== '' && policyOf(id) !== 'no');
+  }
+
+  /** Returns the privileges with which a container was created; undefined if they cannot be read. */
+  privilegesOf(containerId: string): Privileges | undefined {
+    const config = readHostConfig(this.#options.folder()?.path ?? '', containerId);
+    return config.Privileged === undefined ? undefined : config;
   }
 
   /** Returns the ports that a container is configured to publish. */

@@ -9,6 +9,7 @@
  * stopped.
  */
 export { AddressClaimants } from './address-claimants.ts';
+export type { Privileges } from './container-file.ts';
 export { DockerFiles } from './docker-files.ts';
 export type { DockerFolder } from './docker-folder.ts';
 export { DockerImageFiles } from './image-files.ts';

@@ -27,7 +27,7 @@ import type { HostHistory } from './host-history.ts';
 import type { Span } from './period-files.ts';
 import { type CoveredTime, type SavedTimeline, Timeline } from './timeline.ts';
 import type { SeenConnection } from '../seen-connection.ts';
-import { endOfNamed, endText, outside } from './edge-key.ts';
+import { endOfNamed, endText, outside, parseKey } from './edge-key.ts';
 import type { Patterns } from './host-history.ts';
 import { linkKey } from './merge-edges.ts';
 import { EdgeTable, type Row } from './edge-table.ts';
@@ -218,6 +218,19 @@ export class History {
         if (flows.length >= count) break;
       }
       return flows.toSorted((a, b) => (a.time < b.time ? -1 : 1)).slice(-count);
+    });
+  }
+
+  /** Counts the denied packets and requests of the last `seconds` for each edge. It reads no allowed traffic. */
+  deniedCounts(seconds: number): Promise<{ client: string; server: string; count: number }[]> {
+    return this.#lock.run('', async () => {
+      const now = this.#options.now();
+      const time = now - seconds * 1000;
+      return (await this.#denied.since(time, now)).rows.flatMap(([key, totals]) => {
+        const { client, server, verdict } = parseKey(key);
+        if (verdict !== 'denied' || totals[Column.lastSeen]! < time) return [];
+        return { client, server, count: totals[Column.drops]! + totals[Column.requests]! };
+      });
     });
   }
 

@@ -1,11 +1,12 @@
 /**
  * The view "Containers" of `weir ui`: a table of the containers of all hosts, with their addresses, their ports, and
- * the ingress and egress rules that apply to them.
+ * the ingress and egress rules that apply to them. Whether a direction is restricted comes from `weir ps`.
  */
 import type { JSX } from 'preact';
+import { useEffect, useState } from 'preact/hooks';
 import type { api } from '../../base/core/index.ts';
 import { linkTo } from '../address.ts';
-import type { Live } from '../live.ts';
+import { errorMessage, get, type Live } from '../live.ts';
 import { counted, ruleName } from '../model/flow-text.ts';
 import { byContainer, endpointParty } from '../model/graph.ts';
 import { partyTitle } from '../model/party.ts';
@@ -24,6 +25,7 @@ function selects(rule: api.Rule, { identity, containerName }: Endpoint): boolean
 
 const COLUMNS = ['Container', 'Host', 'Addresses', 'Ports', 'Ingress', 'Egress'];
 const MAX_SHOWN = 300;
+const POLL_MS = 3000;
 
 function serviceText(endpoint: Endpoint): string {
   const party = endpointParty(endpoint);
@@ -31,28 +33,28 @@ function serviceText(endpoint: Endpoint): string {
 }
 
 /** Returns a container's ports: those that are published or behind a service, then those on which traffic was seen. */
-function portTexts(endpoints: Endpoint[], { inventory, traffic }: Live): string[] {
+function portTexts({ listed, endpoints }: Row, { inventory, traffic }: Live): string[] {
+  const published = (listed?.ports ?? []).map(
+    ({ hostPort, port, protocol, openTo, except }) =>
+      `published ${hostPort} → ${port}/${protocol.toLowerCase()} for ${openTo.join(', ') || 'nobody'}` +
+      (except.length > 0 ? ` except ${except.join(', ')}` : ''),
+  );
   const addresses = endpoints.flatMap(({ ipv4, ipv6 }) => [ipv4, ipv6]);
   const offered = (inventory?.services ?? []).flatMap(({ name, frontend, protocol, backends }) =>
     backends
-      .filter(({ address }) => addresses.includes(address))
+      .filter(({ address }) => addresses.includes(address) && (name !== '' || listed === undefined))
       .map(({ port }) => `${name || 'published'} ${frontend.port} → ${port}/${protocol.toLowerCase()}`),
   );
-  const id = endpointParty(endpoints[0]!)?.id;
+  const id = endpoints[0] && endpointParty(endpoints[0])?.id;
   const incoming = [...traffic.edges.values()].filter(
     ({ to, outcome }) => to.id === id && outcome !== 'denied',
   );
   const used = [...new Set(incoming.flatMap(({ summary }) => summary.ports))];
-  return [...new Set(offered), ...(used.length > 0 ? [`in use: ${used.join(', ')}`] : [])];
+  return [...new Set([...published, ...offered]), ...(used.length > 0 ? [`in use: ${used.join(', ')}`] : [])];
 }
 
-/** Shows how one direction of a container is enforced, with its label and the names of the rules that select it. */
-function Rules(props: {
-  endpoint: Endpoint;
-  rules: api.Rule[];
-  direction: 'ingress' | 'egress';
-}): JSX.Element {
-  const { endpoint, rules, direction } = props;
+/** Returns a container's label for one direction, and the names of the rules that select it. */
+function ruleNames(endpoint: Endpoint, rules: api.Rule[], direction: 'ingress' | 'egress'): string[] {
   const isOwn = (rule: api.Rule): boolean =>
     (direction in rule || `${direction}Deny` in rule) && selects(rule, endpoint);
   const nameOf = (rule: api.Rule): string =>
@@ -65,62 +67,122 @@ function Rules(props: {
     .filter(isOwn)
     .map(nameOf)
     .filter((name) => !name.startsWith(`weir.${direction}=`) || declared.length === 0);
-  const enforced = endpoint.policy.audit ? 'audit mode' : 'only what rules allow';
+  return [...declared.map((label) => label.slice('container:'.length)), ...imported];
+}
+
+/** Shows the state of one direction as `weir ps` has it, and its rules. */
+function Direction(props: { row: Row; rules: api.Rule[]; direction: 'ingress' | 'egress' }): JSX.Element {
+  const { row, rules, direction } = props;
+  const { state = 'unknown', allowsAll = false, denials = 0 } = row.listed?.[direction] ?? {};
+  const [endpoint] = row.endpoints;
   return (
     <td class="wrap">
-      <span class="muted">{endpoint.policy[direction] ? enforced : 'default isolation'}</span>
-      {[...declared.map((label) => label.slice('container:'.length)), ...imported].map((name) => (
-        <code class="rule">{name}</code>
-      ))}
+      <span class="muted">
+        {state}
+        {allowsAll && ': rules allow all'}
+        {denials > 0 && `, ${counted(denials, 'denial')} in the last hour`}
+      </span>
+      {endpoint && ruleNames(endpoint, rules, direction).map((name) => <code class="rule">{name}</code>)}
     </td>
   );
 }
 
-function Line({ endpoints, live }: { endpoints: [Endpoint, ...Endpoint[]]; live: Live }): JSX.Element {
-  const [endpoint] = endpoints;
-  const { rules, nodes } = live.inventory!;
+/** A line of the table. `listed` is missing if the container's host has not said how it is protected. */
+interface Row {
+  name: string;
+  node: string;
+  service: string;
+  listed?: api.ListedContainer;
+  endpoints: Endpoint[];
+}
+
+function Line({ row, live }: { row: Row; live: Live }): JSX.Element {
+  const { name, listed, endpoints } = row;
+  const others = listed?.networks.filter((each) => !endpoints.some(({ network }) => network === each));
   return (
     <tr>
       <th scope="row">
-        <a href={linkTo({ view: 'flows', search: endpoint.containerName })}>
-          {endpoint.containerName || `endpoint ${endpoint.id}`}
-        </a>
+        <a href={linkTo({ view: 'flows', search: name })}>{name}</a>
         <div class="muted">
-          {serviceText(endpoint)} {endpoint.state !== 'ready' && endpoint.state}
+          {row.service} {endpoints.find(({ state }) => state !== 'ready')?.state}
         </div>
+        {listed?.bypasses.map(({ message }) => (
+          <div class="muted">{message}</div>
+        ))}
       </th>
-      <td>{endpoint.node ?? nodes.find(({ local }) => local)?.name}</td>
+      <td>{row.node}</td>
       <td>
         {endpoints.map(({ network, ipv4, ipv6 }) => (
           <div>
             {ipv4} {ipv6} <span class="muted">{network}</span>
           </div>
         ))}
+        {others?.map((network) => (
+          <div class="muted">{network}</div>
+        ))}
       </td>
       <td>
-        {portTexts(endpoints, live).map((text) => (
+        {portTexts(row, live).map((text) => (
           <div>{text}</div>
         ))}
       </td>
-      <Rules endpoint={endpoint} rules={rules} direction="ingress" />
-      <Rules endpoint={endpoint} rules={rules} direction="egress" />
+      <Direction row={row} rules={live.inventory!.rules} direction="ingress" />
+      <Direction row={row} rules={live.inventory!.rules} direction="egress" />
     </tr>
   );
 }
 
+/** Joins the containers of `weir ps` with their endpoints. A host with an earlier release reports only endpoints. */
+function joinRows(containers: readonly api.ListedContainer[], all: readonly Endpoint[]): Row[] {
+  const rows = new Map<string, Row>();
+  for (const endpoints of byContainer(all)) {
+    const [{ id, containerId, containerName, endpointId, node = '' }] = endpoints;
+    const name = containerName || `endpoint ${id}`;
+    rows.set(containerId || endpointId, { name, node, service: serviceText(endpoints[0]), endpoints });
+  }
+  for (const listed of containers) {
+    const { id, name, node, service } = listed;
+    rows.set(id, { name, node, service, endpoints: [], ...rows.get(id), listed });
+  }
+  return [...rows.values()].toSorted((a, b) => a.name.localeCompare(b.name));
+}
+
+/** Polls the answer of `weir ps` while the view is open. After a failure it has no containers, so no state is stale. */
+function useContainers(): { containers: api.ListedContainer[]; problems: string[] } | undefined {
+  const [answer, setAnswer] = useState<ReturnType<typeof useContainers>>();
+  useEffect(() => {
+    let isOpen = true;
+    const poll = async (isFirst = false): Promise<void> => {
+      if (!isOpen) return;
+      try {
+        if (document.hidden && !isFirst) return;
+        const { containers, unavailable } = await get<api.ContainerList>('v1/containers');
+        setAnswer({ containers, problems: unavailable.map(({ node, reason }) => `host ${node}: ${reason}`) });
+      } catch (error) {
+        setAnswer({ containers: [], problems: [errorMessage(error)] });
+      } finally {
+        setTimeout(() => void poll(), POLL_MS);
+      }
+    };
+    void poll(true);
+    return () => void (isOpen = false);
+  }, []);
+  return answer;
+}
+
 export function ContainersView({ live, address }: ViewProps): JSX.Element {
   live.history.need(); // for the ports in use
-  const all = byContainer(live.inventory?.endpoints ?? []);
-  if (all.length === 0) return <NoContainers live={live} />;
+  const { containers = [], problems = [] } = useContainers() ?? {};
+  const all = live.inventory === undefined ? [] : joinRows(containers, live.inventory.endpoints);
+  if (all.length + problems.length === 0) return <NoContainers live={live} />;
   const search = (address.values['search'] ?? '').trim().toLowerCase();
-  const matches = (each: Endpoint): boolean =>
-    [each.containerName, serviceText(each), each.network, each.ipv4, each.ipv6, each.node]
+  const found = all.filter(({ name, node, service, listed, endpoints }) =>
+    [name, node, service, listed?.networks, endpoints.map(({ network, ipv4, ipv6 }) => [network, ipv4, ipv6])]
+      .flat(2)
       .join(' ')
       .toLowerCase()
-      .includes(search);
-  const found = all
-    .filter((endpoints) => endpoints.some(matches))
-    .toSorted(([a], [b]) => a.containerName.localeCompare(b.containerName));
+      .includes(search),
+  );
   return (
     <>
       <div class="toolbar">
@@ -128,14 +190,15 @@ export function ContainersView({ live, address }: ViewProps): JSX.Element {
         <span class="summary">
           {counted(found.length, 'container')}
           {found.length > MAX_SHOWN && `; search to see more than the first ${MAX_SHOWN}`}
+          {problems.length > 0 && `; the list is incomplete: ${problems.join('; ')}`}
         </span>
       </div>
       <div class="scroll">
         <table aria-label="Containers">
           <Head names={COLUMNS} />
           <tbody>
-            {found.slice(0, MAX_SHOWN).map((endpoints) => (
-              <Line key={endpoints[0].endpointId} endpoints={endpoints} live={live} />
+            {found.slice(0, MAX_SHOWN).map((row) => (
+              <Line key={`${row.node} ${row.name}`} row={row} live={live} />
             ))}
           </tbody>
         </table>

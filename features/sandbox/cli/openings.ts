@@ -4,9 +4,10 @@
  * "opening". Those that replace the sandbox's network or Docker labels, such as `--network host`, are refused. Those
  * that give access to the host, such as `--privileged` or a mount of Docker's socket, cause a warning.
  */
-import { readFileSync, realpathSync, statSync } from 'node:fs';
-import { resolve } from 'node:path';
+import { readFileSync, statSync } from 'node:fs';
 import { usage } from '../../../base/command/index.ts';
+// past the index: loading it would delay each command
+import { HOST_CAPABILITIES, isSensitivePath, resolvePath } from '../../../base/core/host-access.ts';
 import { type DockerArguments, isOn, optionValues } from './docker-arguments.ts';
 
 /** The labels that `weir run` sets, with the option for each. */
@@ -20,18 +21,6 @@ const OPTION_OF: Record<string, string> = {
   'weir.no-inspect': '--no-inspect',
   'weir.only-labels': '--allow',
 };
-/** The paths with which a container could control the host, or read the secrets. */
-const SENSITIVE_PATHS = [
-  '/run/docker.sock',
-  '/run/containerd/containerd.sock',
-  '/run/weir/weir.sock',
-  '/run/weir/docker.sock',
-  '/run/weir/user.sock',
-  '/var/lib/weir/secrets',
-  '/var/lib/weir/authority.pem',
-];
-/** The capabilities with which a container can take over the host, or read its files. */
-const CAPABILITIES = /^(CAP_)?(ALL|SYS_ADMIN|SYS_MODULE|SYS_RAWIO|BPF|DAC_READ_SEARCH)$/i;
 
 /** Throws a usage error for arguments that replace the network or the rules. */
 export function refuseOpenings(docker: DockerArguments): void {
@@ -56,15 +45,15 @@ export function warningsAbout(docker: DockerArguments): string[] {
       .filter((mode) => mode === 'host')
       .map(() => '--pid host'),
     ...optionValues(docker, 'cap-add')
-      .filter((name) => CAPABILITIES.test(name))
+      .filter((name) => HOST_CAPABILITIES.test(name))
       .map((name) => `--cap-add ${name}`),
     ...mountSources(docker)
-      .filter(isSensitive)
+      .filter((source) => isSensitivePath(resolvePath(source)))
       .map((source) => `the mount of ${source}`),
   ];
   const changesNetwork = optionValues(docker, 'cap-add').some((name) => /^(CAP_)?NET_ADMIN$/i.test(name));
   const writable = mountSources(docker, { onlyWritable: true }).filter(
-    (source) => !isSensitive(source) && isTrustFolder(source),
+    (source) => !isSensitivePath(resolvePath(source)) && isTrustFolder(source),
   );
   return [
     ...escapes.map((argument) => `with ${argument}, the container can leave the sandbox`),
@@ -104,18 +93,4 @@ function mountSources(docker: DockerArguments, { onlyWritable = false } = {}): s
 /** Whether a path lies in the folder with the CA certificates that all sandboxes trust. */
 function isTrustFolder(source: string): boolean {
   return `${resolvePath(source)}/`.startsWith('/run/weir/ca/');
-}
-
-/** Whether a path is one of `SENSITIVE_PATHS`, or a folder above one. */
-function isSensitive(source: string): boolean {
-  const folder = `${resolvePath(source).replace(/\/$/, '')}/`;
-  return SENSITIVE_PATHS.some((key) => `${key}/`.startsWith(folder));
-}
-
-function resolvePath(path: string): string {
-  try {
-    return realpathSync(path);
-  } catch {
-    return resolve(path);
-  }
 }

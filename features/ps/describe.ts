@@ -1,0 +1,65 @@
+/** Decides on the state of each direction of a container, from its entries in the policy map and its ways around them. */
+import type { api } from '../../base/core/index.ts';
+import type { Direction } from '../../policy/index.ts';
+import { findBypasses, type HostFacts } from './bypasses.ts';
+import { listPorts, type PortFacts } from './ports.ts';
+import type { Workload } from './workloads.ts';
+
+export type IsLearning = (containerName: string, identityLabels: readonly string[]) => boolean;
+
+export interface Facts extends HostFacts, PortFacts {
+  node: string;
+  /** The names that `weir cut` has a rule for. */
+  cuts: readonly string[];
+  isLearning: IsLearning;
+}
+
+type State = Omit<api.ContainerDirection, 'denials'>;
+
+/** Returns a container's line. Its denials are 0, because other hosts count some of them. */
+export function describeContainer(workload: Workload, facts: Facts): api.ListedContainer {
+  const { id, name, labels, networks, endpoints, owner } = workload;
+  const bypasses = findBypasses(workload, facts);
+  const describe = (direction: Direction): api.ContainerDirection => ({
+    ...weakened(stateByRules(workload, direction, facts), direction, bypasses),
+    denials: 0,
+  });
+  return {
+    id,
+    name,
+    node: facts.node,
+    project: endpoints[0]?.project ?? labels['com.docker.compose.project'] ?? '',
+    service: endpoints[0]?.service ?? labels['com.docker.compose.service'] ?? '',
+    networks: networks.map((network) => network.name),
+    isOnWeir: endpoints.length > 0,
+    ...(owner !== undefined && { networkOf: owner }),
+    bypasses,
+    ingress: describe('ingress'),
+    egress: describe('egress'),
+    ports: listPorts(workload, facts),
+  };
+}
+
+/** Returns the state that the rules give. Of several interfaces, the most open one counts. */
+function stateByRules({ name, endpoints, owner }: Workload, direction: Direction, facts: Facts): State {
+  const { verdicts } = facts;
+  if (endpoints.length === 0) return { state: owner === undefined ? 'none' : 'shared' };
+  const subjects = endpoints.map(({ identity, labels }) => ({ id: identity, labels }));
+  if (subjects.every((each) => verdicts.deniesAll(each, direction)))
+    return { state: facts.cuts.includes(name) ? 'cut' : 'restricted' };
+  const open = subjects.find((each) => !verdicts.hasDefaultDeny(each, direction));
+  if (open !== undefined) return { state: facts.isLearning(name, open.labels) ? 'learning' : 'open' };
+  return subjects.some((each) => verdicts.allowsAll(each, direction))
+    ? { state: 'open', allowsAll: true }
+    : { state: 'restricted' };
+}
+
+/** Takes back a state that promises protection if the container has a way around it, or may have one. */
+function weakened(byRules: State, direction: Direction, bypasses: readonly api.Bypass[]): State {
+  if (!['restricted', 'cut', 'none'].includes(byRules.state)) return byRules;
+  // NET_ADMIN only lets a container disguise what it sends through an interface.
+  const sends = direction === 'egress' && byRules.state !== 'none';
+  const relevant = bypasses.filter(({ kind }) => kind !== 'net-admin' || sends);
+  if (relevant.length === 0) return byRules;
+  return { state: relevant.every(({ kind }) => kind === 'unknown') ? 'unknown' : 'open' };
+}

@@ -1,0 +1,68 @@
+/** Connects `weir ps`, which says how each running container is protected, to the agent. */
+import { ExtensionSlot, isSensitivePath, remembering, resolvePath } from '../../base/core/index.ts';
+import { apiSocket, defineSubsystem, type Feature } from '../../base/feature/index.ts';
+import { questionsSubsystem } from '../../cluster/feature.ts';
+import { dockerSubsystem } from '../../driver/feature.ts';
+import { dockerSettings } from '../../driver/settings.ts';
+import {
+  datapathSubsystem,
+  endpointsSubsystem,
+  networksSubsystem,
+  policySubsystem,
+  servicesSubsystem,
+} from '../../network/feature.ts';
+import { historySubsystem } from '../../observe/feature.ts';
+import { hostFirewallSubsystem } from '../firewall/feature.ts';
+import { describePort } from '../firewall/index.ts';
+import { cutNames } from './cut-names.ts';
+import type { Facts, IsLearning } from './describe.ts';
+import { Ps } from './ps.ts';
+import { Verdicts } from './verdicts.ts';
+
+/** The mounts whose links are resolved. Any other may be on a file server that hangs, and would block the agent. */
+const RUNTIME_PATH = /^\/var\/run(\/|$)|\.sock$/;
+
+/** Provides `ps`, and the slot `isLearning`: where that returns true, a direction without default deny is "learning". */
+export const psSubsystem = defineSubsystem({
+  name: 'list of containers',
+  needs: [
+    questionsSubsystem,
+    dockerSettings,
+    dockerSubsystem,
+    networksSubsystem,
+    datapathSubsystem,
+    policySubsystem,
+    servicesSubsystem,
+    endpointsSubsystem,
+    historySubsystem,
+    hostFirewallSubsystem,
+  ],
+  open: (inputs) => {
+    const { config, datapath, networks, endpoints, services, policy, hostFirewall } = inputs;
+    const isLearning = new ExtensionSlot<IsLearning>('isLearning');
+    const readFacts = (): Facts => {
+      const sockets = [config.dockerSocket, apiSocket(config)].map(resolvePath);
+      return {
+        node: config.nodeName,
+        mode: datapath.enforcement.context.mode,
+        isAudited: datapath.audit,
+        isWeirNetwork: (id) => networks.find(id) !== undefined,
+        isMixed: (address) => endpoints.isMixed(address),
+        isSensitive: remembering((path: string) =>
+          isSensitivePath(RUNTIME_PATH.test(path) ? resolvePath(path) : path, sockets),
+        ),
+        verdicts: new Verdicts(datapath),
+        services: services
+          .list()
+          .filter(({ hostPorts, floating }) => hostPorts.length > 0 || floating !== undefined),
+        firewall: describePort(hostFirewall),
+        cuts: cutNames(policy.rules),
+        isLearning: isLearning.value ?? (() => false),
+      };
+    };
+    const ps = new Ps({ ...inputs, readFacts });
+    return { ps, isLearning, routes: { listContainers: () => ps.list() } };
+  },
+});
+
+export const psFeature: Feature = { subsystems: [psSubsystem] };

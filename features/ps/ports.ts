@@ -1,0 +1,110 @@
+/** Lists a container's published ports, with the clients that pass both the host's firewall and the container's rules. */
+import { type api, cidrContains, ipFamily, parseCidr, SCTP, TCP, UDP } from '../../base/core/index.ts';
+import type { EndpointView } from '../../network/endpoint/index.ts';
+import type { ServiceRegistry } from '../../network/service/index.ts';
+import type { Openness } from '../../policy/index.ts';
+import { isLoopback, type UsedPort } from '../firewall/index.ts';
+import type { Verdicts } from './verdicts.ts';
+import type { Workload } from './workloads.ts';
+
+export interface PortFacts {
+  verdicts: Verdicts;
+  isAudited: boolean;
+  /** The services that have ports on the host or on floating addresses. */
+  services: ReturnType<ServiceRegistry['list']>;
+  /** Returns to whom the host's firewall opens a port. */
+  firewall: (port: UsedPort) => Openness;
+}
+
+type Binding = Workload['ports'][number] & {
+  /** Missing for a port that Docker publishes, to which the container's rules do not apply. */
+  endpoint?: EndpointView;
+  /** Set for the container's own address and for a floating one, on which this host's firewall may not decide. */
+  skipsFirewall?: boolean;
+};
+
+const PROTOCOLS = { TCP, UDP, SCTP };
+const EVERYONE: Openness = { openTo: ['all'], except: [] };
+/** The clients on the host itself, which its firewall does not keep from a published port. */
+const LOCAL = ['host', 'containers'];
+
+export function listPorts({ endpoints, ports }: Workload, facts: PortFacts): api.ContainerPort[] {
+  // Docker may list the ports of weir too, which then replace them.
+  const all: Binding[] = [...ports, ...endpoints.flatMap((endpoint) => bindingsOf(endpoint, facts))];
+  const distinct = new Map(
+    all.map((each) => [`${each.address} ${each.hostPort} ${each.protocol.toLowerCase()}`, each]),
+  );
+  return [...distinct.values()]
+    .map((each) => withClients(each, facts))
+    .toSorted((a, b) => a.hostPort - b.hostPort);
+}
+
+function bindingsOf(endpoint: EndpointView, { services }: PortFacts): Binding[] {
+  const own = endpoint.ports.map(({ hostAddress, hostPort, address, port, protocol }) => ({
+    address: hostAddress,
+    hostPort,
+    port,
+    protocol,
+    skipsFirewall: hostAddress === address,
+  }));
+  const balanced = services.flatMap(({ backends, hostPorts, floating = [], protocol }) => {
+    const port = backends.find(({ address }) => address === endpoint.ipv4 || address === endpoint.ipv6)?.port;
+    if (port === undefined) return [];
+    return [
+      ...hostPorts.flatMap((hostPort) =>
+        ['0.0.0.0', '::'].map((address) => ({ address, hostPort, port, protocol })),
+      ),
+      ...floating.map(({ address, port: hostPort }) => ({
+        address,
+        hostPort,
+        port,
+        protocol,
+        skipsFirewall: true,
+      })),
+    ];
+  });
+  return [...own, ...balanced].map((each) => ({ ...each, endpoint }));
+}
+
+function withClients(binding: Binding, { verdicts, firewall, isAudited }: PortFacts): api.ContainerPort {
+  const { address, hostPort, port, endpoint } = binding;
+  const protocol =
+    (['UDP', 'SCTP'] as const).find((each) => each === binding.protocol.toUpperCase()) ?? 'TCP';
+  const byRules =
+    endpoint === undefined || endpoint.audit || isAudited
+      ? EVERYONE
+      : verdicts.clientsOf(
+          { id: endpoint.identity, labels: endpoint.labels },
+          { protocol: PROTOCOLS[protocol], port },
+          ipFamily(address),
+        );
+  const view = { address, hostPort, port, protocol } as const;
+  if (isLoopback(address))
+    return {
+      ...view,
+      openTo: byRules.openTo.some((each) => each === 'all' || each === 'host') ? ['host'] : [],
+      except: [],
+    };
+  const byFirewall = binding.skipsFirewall
+    ? EVERYONE
+    : firewall({ port: hostPort, protocol, addresses: [address], kind: 'published', owner: '' });
+  const except = [...new Set([...byRules.except, ...byFirewall.except])];
+  return { ...view, openTo: commonClients(byRules.openTo, byFirewall.openTo), except };
+}
+
+function commonClients(byRules: string[], byFirewall: string[]): string[] {
+  if (byFirewall.includes('all') || byFirewall.includes('world')) return byRules;
+  if (byRules.includes('all')) return [...byFirewall, ...LOCAL];
+  const common = byRules.flatMap((client) =>
+    LOCAL.includes(client) ? client : byFirewall.flatMap((other) => overlap(client, other)),
+  );
+  return [...new Set(common)];
+}
+
+/** Returns the narrower of two overlapping ranges. A set, or the other hosts, may lie in any range, so they are kept. */
+function overlap(a: string, b: string): string[] {
+  const named = [a, b].find((client) => !client.includes('/'));
+  if (named !== undefined) return [named];
+  if (cidrContains(parseCidr(a), parseCidr(b))) return [b];
+  return cidrContains(parseCidr(b), parseCidr(a)) ? [a] : [];
+}

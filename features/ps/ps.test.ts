@@ -1,0 +1,219 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { type api, isSensitivePath } from '../../base/core/index.ts';
+import type { ConnectedContainer, Privileges } from '../../driver/index.ts';
+import type { EndpointView } from '../../network/endpoint/index.ts';
+import { compile, DeclaredRules, PEER_DNS, resolve, type Rule } from '../../policy/index.ts';
+import { listText } from './cli.ts';
+import type { Facts } from './describe.ts';
+import { Ps, type PsSources } from './ps.ts';
+import { Verdicts } from './verdicts.ts';
+
+/** How a host differs from one with the restricted container `web`. */
+interface Case {
+  labels?: string[];
+  rule?: Partial<Rule>;
+  container?: Partial<ConnectedContainer>;
+  guests?: Partial<ConnectedContainer>[];
+  endpoint?: Partial<EndpointView>;
+  privileges?: Privileges;
+  facts?: Partial<Facts>;
+  sources?: Partial<PsSources>;
+}
+
+const SHOP = { id: 'n1', name: 'shop' };
+const BRIDGE = { id: 'n2', name: 'bridge' };
+const WEB: ConnectedContainer = {
+  id: 'c1',
+  name: 'web',
+  labels: {},
+  networkMode: 'shop',
+  networks: [SHOP],
+  mounts: [],
+  ports: [],
+};
+const PORT = {
+  id: 1,
+  protocol: 'tcp',
+  hostAddress: '0.0.0.0',
+  hostPort: 8080,
+  address: '10.0.0.2',
+  port: 80,
+} as const;
+const OUTSIDE = { endpoints: { list: () => [] } };
+const DENY_ALL: Partial<Rule> = {
+  ingressDeny: [{ fromEntities: ['all'] }],
+  egressDeny: [{ toEntities: ['all'] }],
+};
+
+function verdictsFor(labels: string[], rule: Case['rule']): Verdicts {
+  const declared = new DeclaredRules({ mode: 'on', optionsOf: () => ({}) }).of(labels);
+  const compiled = compile([...declared, ...(rule ? [{ endpointSelector: {}, ...rule } as Rule] : [])]);
+  const context = { mode: 'default', groupOf: () => 1 } as const;
+  const ranges = compiled.cidrs.map((cidr, at) => ({ id: 0x100_0001 + at, cidr, labels: [] }));
+  const { entries, ingressEnforced, egressEnforced } = resolve(
+    compiled,
+    { id: 256, labels },
+    ranges,
+    context,
+  );
+  const enforced = (): { ingress: boolean; egress: boolean } => ({
+    ingress: ingressEnforced,
+    egress: egressEnforced,
+  });
+  const hasNames = (): boolean => entries.some(({ peer }) => peer === PEER_DNS);
+  return new Verdicts({
+    enforcement: { compiled, context, ranges, enforced, hasNames, identities: { all: [] } },
+    policyMap: { entriesFor: (_, peers) => entries.filter(({ peer }) => peers.includes(peer)) },
+  });
+}
+
+function list({
+  labels: own = ['ingress=host:80', 'egress=host:80'],
+  guests = [],
+  ...given
+}: Case): Promise<api.ContainerList> {
+  const labels = ['weir:network=shop', ...own.map((label) => `container:weir.${label}`)];
+  const endpoint = {
+    containerId: 'c1',
+    containerName: 'web',
+    networkId: 'n1',
+    identity: 256,
+    state: 'ready',
+    labels,
+  };
+  return new Ps({
+    questions: { others: [], ask: async () => ({}), handle: () => {} },
+    docker: {
+      connectedContainers: async () => [given.container, ...guests].map((each) => ({ ...WEB, ...each })),
+    },
+    hasDocker: () => true,
+    files: { privilegesOf: () => given.privileges ?? {} },
+    endpoints: { list: () => [{ ...endpoint, ports: [PORT], ...given.endpoint } as EndpointView] },
+    history: { deniedCounts: async () => [{ client: 'container\nweb', server: 'host\na', count: 2 }] },
+    readFacts: () => ({
+      node: 'a',
+      mode: 'default',
+      isAudited: false,
+      isWeirNetwork: (id) => id === SHOP.id,
+      isMixed: () => false,
+      isSensitive: isSensitivePath,
+      verdicts: verdictsFor(labels, given.rule),
+      services: [],
+      firewall: () => ({ openTo: ['all'], except: [] }),
+      cuts: [],
+      isLearning: () => false,
+      ...given.facts,
+    }),
+    ...given.sources,
+  }).list();
+}
+
+const STATES: [condition: string, given: Case, expected: string][] = [
+  ['with rules', {}, 'restricted restricted'],
+  ['without rules', { labels: [] }, 'open open'],
+  [
+    'that learns beside a label',
+    { labels: ['egress=host'], facts: { isLearning: () => true } },
+    'learning restricted',
+  ],
+  ['also on a bridge', { container: { networks: [SHOP, BRIDGE] } }, 'open open other-network'],
+  ['with a foreign interface', { facts: { isMixed: () => true } }, 'open open other-network'],
+  ['only on a bridge', { container: { networks: [BRIDGE] }, sources: OUTSIDE }, 'open open other-network'],
+  [
+    'on the host',
+    { container: { networks: [{ id: 'h', name: 'host' }] }, sources: OUTSIDE },
+    'open open host-network',
+  ],
+  [
+    'without a network',
+    { container: { networks: [{ id: '', name: 'none' }] }, sources: OUTSIDE },
+    'none none',
+  ],
+  ['whose endpoint is missing', { sources: OUTSIDE }, 'unknown unknown unknown'],
+  ['that is a guest', { container: { networkMode: 'container:x' }, sources: OUTSIDE }, 'shared shared guest'],
+  [
+    'with a guest that mounts /',
+    { guests: [{ id: 'c2', name: 'x', networkMode: 'container:c1', mounts: ['/'] }] },
+    'open open privileged',
+  ],
+  ['in audit mode', { endpoint: { audit: true } }, 'open open audit'],
+  ['on a host in audit mode', { facts: { isAudited: true } }, 'open open audit'],
+  ['under policy-mode never', { facts: { mode: 'never' } }, 'open open policy-mode'],
+  ['that is privileged', { privileges: { Privileged: true } }, 'open open privileged'],
+  ["among the host's processes", { privileges: { PidMode: 'host' } }, 'open open privileged'],
+  ['with SYS_ADMIN', { privileges: { CapAdd: ['CAP_SYS_ADMIN'] } }, 'open open privileged'],
+  ['with NET_ADMIN', { privileges: { CapAdd: ['net_admin'] } }, 'restricted open net-admin'],
+  ["with Docker's socket", { container: { mounts: ['/run/docker.sock'] } }, 'open open privileged'],
+  [
+    'whose Docker fails',
+    { sources: { docker: { connectedContainers: () => Promise.reject(new Error('down')) } } },
+    'unknown unknown unknown',
+  ],
+  ['that allows all', { labels: ['ingress=all', 'egress=world'] }, 'open open'],
+  [
+    'that allows all in parts',
+    { labels: ['ingress=all:1-65535', 'egress=0.0.0.0/1, 128.0.0.0/1'] },
+    'open open',
+  ],
+  ['that allows all names', { rule: { egress: [{ toFQDNs: [{ matchPattern: '*' }] }] } }, 'restricted open'],
+  [
+    'that allows a port and a name',
+    { labels: ['ingress=all:80', 'egress=example.com'] },
+    'restricted restricted',
+  ],
+  [
+    'that may not reach the LAN',
+    { rule: { egress: [{ toCIDRSet: [{ cidr: '0.0.0.0/0', except: ['192.168.0.0/16'] }] }] } },
+    'restricted restricted',
+  ],
+  ['that is cut', { rule: DENY_ALL, facts: { cuts: ['web'] } }, 'cut cut'],
+  ['whose cut is not in force', { labels: [], facts: { cuts: ['web'] } }, 'open open'],
+];
+
+for (const [condition, given, expected] of STATES)
+  test(`ps shows a container ${condition} as "${expected}"`, async () => {
+    const { ingress, egress, bypasses } = (await list(given)).containers[0]!;
+    assert.equal([ingress.state, egress.state, ...bypasses.map(({ kind }) => kind)].join(' '), expected);
+  });
+
+test('a port is open to the clients that both the rules and the firewall admit', async () => {
+  const clients = async (given: Case): Promise<string> =>
+    (await list(given)).containers[0]!.ports[0]!.openTo.join();
+  const facts = { firewall: () => ({ openTo: ['10.1.0.0/16', '192.0.2.0/24'], except: [] }) };
+  assert.equal(await clients({ labels: [] }), 'all');
+  assert.equal(await clients({ labels: ['ingress=all:8080'] }), '');
+  assert.equal(await clients({ labels: ['ingress=10.0.0.0/8:80', 'egress=10.2.0.0/16'] }), '10.0.0.0/8');
+  assert.equal(await clients({ labels: ['ingress=10.0.0.0/8:80'], facts }), '10.1.0.0/16');
+  assert.equal(await clients({ labels: [], facts }), '10.1.0.0/16,192.0.2.0/24,host,containers');
+  assert.equal(
+    await clients({ labels: [], endpoint: { ports: [{ ...PORT, hostAddress: '127.0.0.1' }] } }),
+    'host',
+  );
+  assert.equal(await clients({ endpoint: { audit: true } }), 'all');
+  assert.equal(
+    await clients({ container: { ports: [{ ...PORT, address: '0.0.0.0', hostPort: 81 }] } }),
+    'all',
+  );
+});
+
+test('ps adds the denials of other hosts, and names those that do not answer', async () => {
+  const answer = { containers: [], unavailable: [], denials: { 'egress container\nweb': 3 } };
+  const ask = (node: string): Promise<unknown> =>
+    node === 'b' ? Promise.resolve(answer) : Promise.reject(new Error('down'));
+  const { containers, unavailable } = await list({
+    sources: { questions: { others: ['b', 'c'], ask, handle: () => {} } },
+  });
+  assert.deepEqual([containers[0]?.ingress.denials, containers[0]?.egress.denials], [0, 5]);
+  assert.deepEqual(unavailable, [{ node: 'c', reason: 'down' }]);
+});
+
+test('a line of ps fits 100 columns, and keeps the end of the name and the public ports', async () => {
+  const ports = Array.from({ length: 50 }, (_, at) => ({ ...PORT, address: '::', hostPort: 9000 + at }));
+  const networks = [SHOP, { id: 'x', name: 'n'.repeat(90) }];
+  const found = await list({ container: { name: `${'a'.repeat(90)}-db-1`, ports, networks } });
+  const [, line = ''] = listText(found, false).split('\n');
+  assert.equal(line.length, 100);
+  assert.match(line, /^a+…a+-db-1 +open +open +0\/2 +all: 9000,.* also on n+…$/);
+  assert.doesNotMatch(listText(found, true), /…/);
+});

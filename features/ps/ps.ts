@@ -1,0 +1,105 @@
+/** Collects the containers of all hosts, and adds their denials, which the host at either end may have counted. */
+import { type api, describeError } from '../../base/core/index.ts';
+import type { Questions } from '../../cluster/index.ts';
+import type { DockerClient, DockerFiles } from '../../driver/index.ts';
+import type { Endpoints } from '../../network/endpoint/index.ts';
+import { endOfNamed, type History, namedBy } from '../../observe/index.ts';
+import type { Direction } from '../../policy/index.ts';
+import { describeContainer, type Facts } from './describe.ts';
+import { joinWorkloads } from './workloads.ts';
+
+const QUESTION = 'containers';
+/** The time for another host's answer. It is longer than that host waits for its Docker. */
+const ANSWER_MS = 6_000;
+const RECENT_SECONDS = 3_600;
+
+export interface PsSources {
+  questions: Pick<Questions, 'others' | 'ask' | 'handle'>;
+  docker: Pick<DockerClient, 'connectedContainers'>;
+  hasDocker: () => boolean;
+  files: Pick<DockerFiles, 'privilegesOf'>;
+  endpoints: Pick<Endpoints, 'list'>;
+  history: Pick<History, 'deniedCounts'>;
+  readFacts: () => Facts;
+}
+
+interface HostAnswer extends api.ContainerList {
+  /** By container ID, the name under which the history counts it. */
+  ends: Record<string, string>;
+  /** The recent denials, by direction and such a name. */
+  denials: Record<string, number>;
+}
+
+export class Ps {
+  readonly #sources: PsSources;
+
+  constructor(sources: PsSources) {
+    this.#sources = sources;
+    sources.questions.handle(QUESTION, () => this.#answer());
+  }
+
+  /** Returns the running containers of all hosts. A host that does not answer is in `unavailable`. */
+  async list(): Promise<api.ContainerList> {
+    const { others } = this.#sources.questions;
+    const hosts = await Promise.all([this.#answer(), ...others.toSorted().map((node) => this.#ask(node))]);
+    for (const { containers, ends } of hosts)
+      for (const container of containers)
+        for (const direction of ['ingress', 'egress'] as const) {
+          const key = denialKey(direction, ends[container.id] ?? '');
+          container[direction].denials = hosts.reduce((sum, { denials }) => sum + (denials[key] ?? 0), 0);
+        }
+    return {
+      containers: hosts.flatMap(({ containers }) => containers),
+      cuts: hosts[0].cuts,
+      unavailable: hosts.flatMap(({ unavailable }) => unavailable),
+    };
+  }
+
+  /** Returns the containers of this host, without their denials. If Docker fails, it has those on weir networks. */
+  async listHere(): Promise<Omit<HostAnswer, 'denials'>> {
+    const { docker, hasDocker, files, endpoints, readFacts } = this.#sources;
+    const failures: string[] = [];
+    const noteFailure = (error: unknown): [] => (failures.push(describeError(error)), []);
+    const ofDocker = hasDocker() ? await docker.connectedContainers().catch(noteFailure) : [];
+    const [views, facts] = [endpoints.list(), readFacts()];
+    const workloads = joinWorkloads(ofDocker, views, (id) => files.privilegesOf(id));
+    return {
+      containers: workloads.map((each) => describeContainer(each, facts)),
+      cuts: [...facts.cuts],
+      unavailable: failures.map((reason) => ({ node: facts.node, reason })),
+      ends: Object.fromEntries(
+        views.map((each) => [each.containerId, endOfNamed(namedBy(each.containerName, each.labels))]),
+      ),
+    };
+  }
+
+  async #answer(): Promise<HostAnswer> {
+    const [here, counts] = await Promise.all([
+      this.listHere(),
+      this.#sources.history.deniedCounts(RECENT_SECONDS),
+    ]);
+    const denials: HostAnswer['denials'] = {};
+    for (const { client, server, count } of counts)
+      for (const key of [denialKey('egress', client), denialKey('ingress', server)])
+        denials[key] = (denials[key] ?? 0) + count;
+    return { ...here, denials };
+  }
+
+  async #ask(node: string): Promise<HostAnswer> {
+    try {
+      return (await this.#sources.questions.ask(node, QUESTION, {}, ANSWER_MS)) as HostAnswer;
+    } catch (error) {
+      return {
+        containers: [],
+        cuts: [],
+        unavailable: [{ node, reason: describeError(error) }],
+        ends: {},
+        denials: {},
+      };
+    }
+  }
+}
+
+function denialKey(direction: Direction, end: string): string {
+  return `${direction} ${end}`;
+}
