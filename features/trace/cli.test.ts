@@ -28,13 +28,13 @@ Final verdict: DENIED`,
   },
 ]);
 
-test('policy trace ends a denial with the advice of the agent, also with -v', async () => {
+test('policy trace prints the advice before the final verdict, also with -v', async () => {
   const advice = 'To allow the ingress, add to the label weir.ingress of api: web:80/tcp';
   const lines = ['---', 'Tracing', 'Final verdict: DENIED'];
   await using agent = await fakeAgent({ 'POST /v1/policy/trace': { ...trace, lines, advice: [advice] } });
   for (const flags of ['', ' -v']) {
     const { out } = await agent.weir(`policy trace -s web -d api --dport 80/tcp${flags}`);
-    assert.ok(out.endsWith(`\nFinal verdict: DENIED\n${advice}\n`), out);
+    assert.ok(out.endsWith(`\n${advice}\nFinal verdict: DENIED\n`), out);
   }
 });
 

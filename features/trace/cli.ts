@@ -197,12 +197,12 @@ function sideText(result: api.TraceResult, direction: 'ingress' | 'egress'): str
     : result[direction];
 }
 
-/** Returns the function that formats a result for a terminal. */
+/** Returns the function that formats a result for a terminal. Scripts read the verdict from the last line. */
 function human(request: api.TraceRequest, verbose: boolean): (result: api.TraceResult) => string {
   return (result) => {
     const { advice = [] } = result;
     if (verbose && result.lines !== undefined)
-      return asText([...result.lines.toSpliced(2, 0, ...containerLines(result)), ...advice]);
+      return asText(result.lines.toSpliced(2, 0, ...containerLines(result)).toSpliced(-1, 0, ...advice));
     const ports = (request.dports ?? []).map(({ port, protocol }) => `${port}/${protocol}`);
     const from = `From: ${partyText(request.source)} => To: ${partyText(request.destination)}`;
     const lines = [
@@ -218,8 +218,8 @@ function human(request: api.TraceRequest, verbose: boolean): (result: api.TraceR
       ...(result.otherCluster ? ['Path: encrypted'] : []),
       `Reason: ${result.reason}`,
       ...(result.networks ?? []).map(networkLine),
-      `Final verdict: ${result.verdict.toUpperCase()}`,
       ...advice,
+      `Final verdict: ${result.verdict.toUpperCase()}`,
     ];
     return asText(lines);
   };
