@@ -2384,6 +2384,10 @@ components:
           type: array
           items: { type: string }
           description: For each side that denies the connection, a sentence with the label entry that would allow it, if one would
+        alsoOpens:
+          type: array
+          items: { type: string }
+          description: What the entries of the advice allow besides the traced connection
     NetworkVerdict:
       type: object
       additionalProperties: false

@@ -8,7 +8,7 @@
  */
 import { type api, REASON_PASSED, TCP } from '../base/core/index.ts';
 import { CtState, DropReason } from '../bpf/index.ts';
-import { type HttpRequest, kafkaApiName } from '../policy/index.ts';
+import { type HttpRequest, kafkaApiName, protectLabels } from '../policy/index.ts';
 import type { RequestEvent } from './event.ts';
 import { encryptionField, type FlowNames, toFlowPeer } from './flow.ts';
 import { type FlowKind, assembleFlow, type Occurrence, occurrenceAt } from './occurrence.ts';
@@ -76,7 +76,8 @@ export function requestKind(event: RequestEvent, names: FlowNames): FlowKind {
     request,
     ctState: 'established',
     rule,
-    ruleLabels: rule === 0 ? [] : names.ruleLabels(rule, revision),
+    ruleLabels:
+      rule === 0 ? protectionOf(event, [source, destination], names) : names.ruleLabels(rule, revision),
     policyRevision: revision,
     length: 0,
     interface: '',
@@ -84,6 +85,18 @@ export function requestKind(event: RequestEvent, names: FlowNames): FlowKind {
   const policyLog = rule === 0 ? undefined : names.ruleLog(rule, revision);
   if (policyLog !== undefined) flow.policyLog = policyLog;
   return Object.assign(flow, encryptionField([source, destination], names));
+}
+
+/** Returns the labels of `weir protect` if its rules have denied a request, so that advice can point to `weir review`. */
+function protectionOf(
+  { verdict, direction }: RequestEvent,
+  [source, destination]: [api.FlowPeer, api.FlowPeer],
+  names: FlowNames,
+): string[] {
+  if (verdict === 'allowed') return [];
+  return protectLabels(
+    names.defaultDeny((direction === 'egress' ? source : destination).identity, direction),
+  );
 }
 
 /** Gives a request the shape of a packet from the client, for `toFlowPeer`. `service: '::'` means that none is known. */

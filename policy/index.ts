@@ -202,6 +202,7 @@ export { type KnownSecret, type SecretLookup } from './secret-use.ts';
 export { trace, PROTOCOLS } from './verdict/trace.ts';
 export { bothElsewhere, resolveTracePeers } from './verdict/trace-peers.ts';
 export type { TraceQuery, TracePort, TraceResult } from './verdict/query.ts';
+export { protectLabels } from './advice/rule-home.ts';
 export { isBareName, labelValues, serviceSelector } from './advice/peers.ts';
 
 export { LABEL_METHODS, MAX_DNS_NAMES } from './advice/allowance.ts';

@@ -789,6 +789,8 @@ export interface TraceResult {
   lines?: string[];
   /** For each side that denies the connection, a sentence with the label entry that would allow it, if one would */
   advice?: string[];
+  /** What the entries of the advice allow besides the traced connection */
+  alsoOpens?: string[];
 }
 export interface NetworkVerdict {
   network: string;

@@ -31,10 +31,12 @@ Final verdict: DENIED`,
 test('policy trace prints the advice before the final verdict, also with -v', async () => {
   const advice = 'To allow the ingress, add to the label weir.ingress of api: web:80/tcp';
   const lines = ['---', 'Tracing', 'Final verdict: DENIED'];
-  await using agent = await fakeAgent({ 'POST /v1/policy/trace': { ...trace, lines, advice: [advice] } });
+  await using agent = await fakeAgent({
+    'POST /v1/policy/trace': { ...trace, lines, advice: [advice], alsoOpens: ['more'] },
+  });
   for (const flags of ['', ' -v']) {
     const { out } = await agent.weir(`policy trace -s web -d api --dport 80/tcp${flags}`);
-    assert.ok(out.endsWith(`\n${advice}\nFinal verdict: DENIED\n`), out);
+    assert.ok(out.endsWith(`\n${advice}\nThat also opens more\nFinal verdict: DENIED\n`), out);
   }
 });
 

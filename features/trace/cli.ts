@@ -200,7 +200,10 @@ function sideText(result: api.TraceResult, direction: 'ingress' | 'egress'): str
 /** Returns the function that formats a result for a terminal. Scripts read the verdict from the last line. */
 function human(request: api.TraceRequest, verbose: boolean): (result: api.TraceResult) => string {
   return (result) => {
-    const { advice = [] } = result;
+    const advice = [
+      ...(result.advice ?? []),
+      ...(result.alsoOpens ?? []).map((each) => `That also opens ${each}`),
+    ];
     if (verbose && result.lines !== undefined)
       return asText(result.lines.toSpliced(2, 0, ...containerLines(result)).toSpliced(-1, 0, ...advice));
     const ports = (request.dports ?? []).map(({ port, protocol }) => `${port}/${protocol}`);

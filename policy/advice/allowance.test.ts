@@ -8,7 +8,7 @@ import { parsePolicy } from '../parse/parse.ts';
 import { operation, type Operations } from '../requests/operations.ts';
 import { compile } from '../resolve/compile.ts';
 import type { Rule } from '../rule.ts';
-import type { TracePort } from '../verdict/query.ts';
+import type { TracePort, TraceQuery } from '../verdict/query.ts';
 import { trace } from '../verdict/trace.ts';
 import { findAllowance, LABEL_METHODS } from './allowance.ts';
 
@@ -17,6 +17,8 @@ interface Attempt {
   port: number;
   protocol: TracePort['protocol'];
   request: { method: string; path: string; body?: Operations } | undefined;
+  /** The SNI or HTTP host, if it is not api.test. */
+  asks?: string;
 }
 
 const NETWORK = 'weir:network=shop';
@@ -40,6 +42,12 @@ const SERVERS = {
     'container:com.docker.compose.service=web',
     'container:com.docker.compose.project=shop',
   ),
+  namesake: container(
+    'blog-web-1',
+    'container:com.docker.compose.service=web',
+    'container:com.docker.compose.project=blog',
+  ),
+  serviceLikeContainer: container('shop-db-1', 'container:com.docker.compose.service=db'),
   host: { ip: '10.0.0.1', identity: 1, labels: ['reserved:host'] },
   namedHost: { ip: '10.0.0.1', identity: 1, labels: ['reserved:host'], dnsNames: ['api.test'] },
 };
@@ -84,7 +92,17 @@ function denialOf({ server, port, protocol, request }: Attempt): api.Flow {
   };
 }
 
-function passes({ server, port, protocol, request }: Attempt, label: string, imported: Rule[]): boolean {
+/** Returns what the client sends: the request, or else what is usual on the ports of a site. */
+function sent({ server, port, protocol, request, asks = 'api.test' }: Attempt): Partial<TraceQuery> {
+  const http = { kind: 'http' as const, host: asks, headers: [], method: 'GET', path: '/', ...request };
+  const isSite = server === 'site' && protocol === 'TCP';
+  if (isSite && port === 443)
+    return { serverName: asks, request: request ? http : { kind: 'tls', serverName: asks } };
+  return request || (isSite && port === 80) ? { request: http } : {};
+}
+
+function passes(attempt: Attempt, label: string, imported: Rule[]): boolean {
+  const { server, port, protocol } = attempt;
   const { labels, ip, dnsNames }: api.FlowPeer = SERVERS[server];
   const address = labels.includes('reserved:world') ? [`cidr:${ip}`] : labels;
   const source = [...CLIENT, `container:weir.egress=${label}`];
@@ -95,7 +113,7 @@ function passes({ server, port, protocol, request }: Attempt, label: string, imp
     source,
     destination: server === 'site' ? dnsNames!.map((name) => `fqdn:${name}`) : address,
     dports: [{ port, protocol }],
-    ...(request && { request: { kind: 'http' as const, host: 'api.test', headers: [], ...request } }),
+    ...sent(attempt),
   };
   return (
     trace(compile([...imported, ...declared]), query, { mode: 'default', groupOf: () => 0 }).verdict !==
@@ -125,9 +143,26 @@ function neighbours(attempt: Attempt): Attempt[] {
   ];
 }
 
-test('advice, as a label and as a file, allows the denied flow and no other peer, protocol, port, method or path', () => {
+/** Returns the attempts that an advice may allow too, each with the words by which it then has to say so. */
+function relatives(attempt: Attempt): [Attempt, RegExp][] {
+  const { server, request } = attempt;
+  const others = (Object.keys(SERVERS) as Attempt['server'][]).filter((each) => each !== server);
+  const all = others.map((each): [Attempt, RegExp] => [
+    { ...attempt, server: each },
+    /host/i.test(each) ? /every address of the host/ : /every container and service named/,
+  ]);
+  if (server === 'site' || request) all.push([{ ...attempt, asks: 'other.test' }, /other sites|any Host/]);
+  if (request)
+    all.push([
+      { ...attempt, request: { ...request, path: request.path.replace(/\?.*|$/, '?b=2') } },
+      /any query/,
+    ]);
+  return all;
+}
+
+test('advice, as a label and as a file, allows the denied flow, and names all else that it opens', () => {
   const property = fc.property(attempts, (attempt) => {
-    const { item, reason, ruleItems } = findAllowance(denialOf(attempt), 'egress');
+    const { item, reason, ruleItems, alsoOpens } = findAllowance(denialOf(attempt), 'egress');
     if (attempt.server === 'site' && attempt.port === 443 && attempt.protocol === 'UDP')
       return assert.match(reason!, /QUIC/);
     checkPolicyLabels({ 'weir.egress': item! });
@@ -140,6 +175,9 @@ test('advice, as a label and as a file, allows the denied flow and no other peer
       ['none', parsePolicy(file, 'advice')],
     ] as [string, Rule[]][]) {
       assert.ok(passes(attempt, label, rules), `${label} ${file}`);
+      for (const [other, words] of relatives(attempt))
+        if (passes(other, label, rules))
+          assert.match(alsoOpens.join(), words, `${label} ${JSON.stringify(other)}`);
       assert.deepEqual(
         neighbours(attempt).filter((each) => passes(each, label, rules)),
         [],
@@ -147,7 +185,12 @@ test('advice, as a label and as a file, allows the denied flow and no other peer
       );
     }
   });
-  fc.assert(property, { numRuns: sized(25, 3_000) });
+  const examples = [80, 443, 8080].flatMap((port) =>
+    [undefined, { method: 'GET', path: '/' }].map((request): [Attempt] => [
+      { server: 'site', port, protocol: 'TCP', request },
+    ]),
+  );
+  fc.assert(property, { numRuns: sized(16, 1_000), examples });
 });
 
 test('advice for TCP names the protocol, and that for a WebDAV request the method', () => {

@@ -1,6 +1,8 @@
 /**
- * Tells the user which rule would allow a denied "flow", the record of a connection, DNS query or request. The web page
- * and `weir run` show this advice. It is the narrowest rule possible, both as an "item" (one element of the list in the
+ * Tells the user which rule would allow a denied "flow", the record of a connection, DNS query or request. The web page,
+ * `weir policy trace`, `weir review` and the reports of sandboxes all show this advice.
+ *
+ * It is the narrowest rule possible, both as an "item" (one element of the list in the
  * label `weir.egress` or `weir.ingress`) and for a policy file. For example, a denied TCP connection to port 5432 of
  * the Compose service `db` yields the item `db:5432/tcp`.
  *
@@ -17,7 +19,17 @@ import {
 } from '../../base/core/drop-reasons.ts';
 import type { api } from '../../base/core/index.ts';
 import { allowingWords } from '../requests/operations.ts';
+import { hostPattern } from '../resolve/dns-name.ts';
 import type { Direction } from '../resolve/entry.ts';
+import {
+  HIDDEN,
+  HTTP,
+  HTTPS,
+  openedByPort,
+  openedContainers,
+  openedHosts,
+  openedRequests,
+} from './also-opens.ts';
 import {
   crossesNetworks,
   hasPodLabels,
@@ -37,6 +49,8 @@ export interface Allowance {
   reason?: string;
   /** The same allowance as items for a policy file. Empty if no narrow rule matches the flow. */
   ruleItems: object[];
+  /** What it allows besides the flow. Each text completes "It also opens …". */
+  alsoOpens: string[];
 }
 
 /**
@@ -47,6 +61,10 @@ interface Part {
   text?: string;
   reason?: string;
   fields?: object;
+  /** The DNS name, if the peer is written as one. */
+  name?: string;
+  /** The other peers that it stands for. */
+  others?: string[];
 }
 
 /** The methods that an item of a label can name. */
@@ -56,14 +74,11 @@ export const LABEL_METHODS = `GET HEAD POST PUT PATCH DELETE OPTIONS CONNECT TRA
 /** The most names that a flow has for an address. */
 export const MAX_DNS_NAMES = 10;
 
-const HTTPS = 443;
 const DNS_NAME = /^(?=.{1,253}$)([a-z\d_][-a-z\d_]{0,62}\.)+[a-z][-a-z\d]{0,62}$/;
 const PATH = /^\/[!-~]{0,199}$/;
 /** Matches a path with a dot segment or a broken escape. No rule's pattern matches such a path. */
 const ODD_PATH = /\/(\.|%2e){1,2}(\/|;|%2f|$)|%(?![\da-f]{2})/i;
 const TOPIC = /^[-\w.]{1,249}$/;
-/** The placeholder for a credential in the path of a flow. */
-const HIDDEN = '[secret]';
 
 /** Returns the entry of `weir.egress-deny` that has denied a flow. */
 export function denyingEntry({ ruleLabels }: api.Flow): string | undefined {
@@ -86,14 +101,28 @@ export function lacksRule(flow: api.Flow): boolean {
 export function findAllowance(flow: api.Flow, direction: Direction, select = serviceSelector): Allowance {
   const peer =
     direction === 'egress' ? serverPart(flow, select) : addressedPart(flow, flow.source, 'from', select);
-  const names = peer.fields !== undefined && 'toFQDNs' in peer.fields ? peer.fields.toFQDNs : undefined;
-  const port = portPart(flow, names !== undefined);
+  const { name, others = [] } = peer;
+  const attempt = refusedName(flow) === undefined ? flow : asHttps(flow);
+  const port = portPart(attempt, name);
   const ruleItems: object[] = peer.fields && port.fields ? [{ ...peer.fields, ...port.fields }] : [];
-  if (ruleItems.length > 0 && names !== undefined)
+  if (ruleItems.length > 0 && name !== undefined)
     // A label allows the DNS queries for its names by itself, but a policy file needs an item for them.
-    ruleItems.push({ toPorts: [{ ports: [{ port: '53', protocol: 'ANY' }], rules: { dns: names } }] });
+    ruleItems.push({
+      toPorts: [{ ports: [{ port: '53', protocol: 'ANY' }], rules: { dns: [{ matchName: name }] } }],
+    });
+  const alsoOpens = [
+    ...others,
+    ...openedByPort(attempt, name),
+    ...openedRequests(attempt, name !== undefined),
+  ];
   const reason = peer.reason ?? port.reason;
-  return reason === undefined ? { item: `${peer.text}${port.text}`, ruleItems } : { reason, ruleItems };
+  if (reason === undefined) return { item: `${peer.text}${port.text}`, ruleItems, alsoOpens };
+  return { reason, ruleItems, alsoOpens: ruleItems.length > 0 ? alsoOpens : [] };
+}
+
+/** Returns the connection that most likely was to follow a refused DNS query. */
+function asHttps(flow: api.Flow): api.Flow {
+  return { ...flow, protocol: 'TCP', destination: { ...flow.destination, port: HTTPS } };
 }
 
 /** Whether a text is a DNS name that a rule can contain. */
@@ -151,7 +180,7 @@ function askedPart(name: string, { dnsNames = [] }: api.FlowPeer): Part {
 
 /** Returns the part for a DNS name, or only `reason` if a rule cannot contain that name. */
 function dnsNamePart(name: string, reason: string): Part {
-  return isDnsName(name) ? { text: name, fields: { toFQDNs: [{ matchName: name }] } } : { reason };
+  return isDnsName(name) ? { name, text: name, fields: { toFQDNs: [{ matchName: name }] } } : { reason };
 }
 
 function isKnownContainer(peer: api.FlowPeer): boolean {
@@ -169,7 +198,8 @@ function addressedPart(
   select: typeof serviceSelector,
 ): Part {
   const entity = hostEntity(peer);
-  if (entity !== undefined) return { text: entity, fields: { [`${prefix}Entities`]: [entity] } };
+  if (entity !== undefined)
+    return { text: entity, fields: { [`${prefix}Entities`]: [entity] }, others: openedHosts(entity) };
   if (isKnownContainer(peer)) return containerPart(flow, peer, prefix, select);
   return { text: addressText(peer.ip), fields: { [`${prefix}CIDR`]: [peer.ip] } };
 }
@@ -190,7 +220,8 @@ function containerPart(
   };
   const fields = { [`${prefix}Endpoints`]: [{ matchLabels }] };
   const text = containerText(peer, selector, network);
-  return text === undefined ? { reason: 'a label cannot name this container', fields } : { text, fields };
+  const part = { fields, others: openedContainers(selector, text) };
+  return text === undefined ? { reason: 'a label cannot name this container', ...part } : { text, ...part };
 }
 
 /**
@@ -213,17 +244,16 @@ function containerText(
   return /^[-\w./]+$/.test(name) ? `${prefix}${key}=${name}` : undefined;
 }
 
-/** Returns the part for the port and the request of a flow. `isNamed` is true if the peer is written as a DNS name. */
-function portPart(flow: api.Flow, isNamed: boolean): Part {
+/** Returns the part for the port and the request of a flow. `name` is set if the peer is written as a DNS name. */
+function portPart(flow: api.Flow, name: string | undefined): Part {
   const reason = 'only a rule for all ports allows it';
   if (flow.icmp !== undefined) return { reason, fields: icmpFields(flow.protocol, flow.icmp.type) };
-  const [port, protocol] =
-    refusedName(flow) === undefined ? [flow.destination.port, flow.protocol] : [HTTPS, 'TCP'];
+  const [port, protocol] = [flow.destination.port, flow.protocol];
   if (!port) return { reason };
-  const isHttps = isNamed && port === HTTPS && protocol !== 'SCTP';
+  const isHttps = name !== undefined && port === HTTPS && protocol !== 'SCTP';
   if (isHttps && protocol === 'UDP')
     return { reason: 'QUIC would bypass the SNI check; clients fall back to TCP' };
-  const { text, fields, reason: obstacle } = requestPart(flow, isNamed);
+  const { text, fields, reason: obstacle } = requestPart(flow, name);
   const ofFile = fields && {
     fields: { toPorts: [{ ports: [{ port: String(port), protocol }], ...fields }] },
   };
@@ -237,23 +267,32 @@ function icmpFields(protocol: string, type: number): object {
   return { icmps: [{ fields: [{ family: protocol === 'ICMPv6' ? 'IPv6' : 'IPv4', type }] }] };
 }
 
-function requestPart({ request }: api.Flow, isNamed: boolean): Part {
-  if (request === undefined) return { text: '', fields: {} };
-  if (request.kind === 'http') return httpPart(request);
+/** Returns the fields that keep other sites at the addresses of a name closed, as a label does by itself. */
+function nameCheck({ protocol, destination: { port } }: api.Flow, name: string | undefined): object {
+  if (name === undefined || protocol !== 'TCP') return {};
+  if (port === HTTPS) return { serverNames: [name] };
+  return port === HTTP ? { rules: { http: [{ host: hostPattern(name) }] } } : {};
+}
+
+function requestPart(flow: api.Flow, site: string | undefined): Part {
+  const { request, destination } = flow;
+  if (request === undefined) return { text: '', fields: nameCheck(flow, site) };
+  // Inside TLS, the proxy compares the host with the server name anyway.
+  if (request.kind === 'http') return httpPart(request, destination.port === HTTPS ? undefined : site);
   if (request.kind === 'kafka') return kafkaPart(request);
   const name = request.serverName.toLowerCase();
   if (!isDnsName(name)) return { reason: 'the handshake has no SNI that a rule could allow' };
   const fields = { serverNames: [name] };
-  return isNamed ? { text: '', fields } : { reason: 'only a policy file can allow this SNI', fields };
+  return site ? { text: '', fields } : { reason: 'only a policy file can allow this SNI', fields };
 }
 
 /**
  * Returns the part for an HTTP request. Operations get no `fields`, because only a label can list them, and a rule
  * without them would allow every push, mutation or tool.
  */
-function httpPart(request: api.FlowHttp): Part {
+function httpPart(request: api.FlowHttp, host: string | undefined): Part {
   const { bodyKind: kind, operations = [], bodyProblem } = request;
-  const line = requestLinePart(request);
+  const line = requestLinePart(request, host);
   if (bodyProblem !== undefined)
     return { reason: `${bodyProblem}; only an entry without operations would allow it` };
   if (kind === undefined || line.text === undefined) return line;
@@ -265,7 +304,7 @@ function httpPart(request: api.FlowHttp): Part {
   return { reason: `git names no branch before a large push: allow${line.text} push BRANCH for this site` };
 }
 
-function requestLinePart({ method, path: target }: api.FlowHttp): Part {
+function requestLinePart({ method, path: target }: api.FlowHttp, host: string | undefined): Part {
   if (method === 'CONNECT' || !LABEL_METHODS.includes(method))
     return { reason: 'a rule cannot name this method' };
   const bare = target.replace(/\?.*/s, '');
@@ -274,7 +313,8 @@ function requestLinePart({ method, path: target }: api.FlowHttp): Part {
   const path = bare.split(HIDDEN).map(escapePath).join('[^/?]+');
   // A label allows any query, but a policy file allows only the queries that its pattern matches.
   const withQuery = bare === target ? path : String.raw`${path}(\?.*)?`;
-  return { text: ` ${method} ${path}`, fields: { rules: { http: [{ method, path: withQuery }] } } };
+  const rule = { method, path: withQuery, ...(host !== undefined && { host: hostPattern(host) }) };
+  return { text: ` ${method} ${path}`, fields: { rules: { http: [rule] } } };
 }
 
 /** Escapes the characters that have a meaning in patterns, labels, Compose files or shells. */

@@ -1,6 +1,8 @@
 /** Checks what the page offers with the parser and the evaluation that the agent uses. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+// past the index: as the page does
+import { DROP_HOST_POLICY_DENIED } from '../../base/core/drop-reasons.ts';
 import type { api } from '../../base/core/index.ts';
 import {
   checkPolicyLabels,
@@ -107,6 +109,7 @@ test('a refused name is offered with HTTPS and its DNS query', () => {
   );
   assert.deepEqual(label, { key: 'weir.egress', value: 'api.test:443' });
   const [parsed] = parsePolicy(rulesText(rules!), 'rule');
+  assert.deepEqual(parsed?.egress?.[0]?.toPorts?.[0]?.serverNames, ['api.test']);
   assert.deepEqual(parsed?.egress?.[1]?.toPorts?.[0]?.rules, { dns: [{ matchName: 'api.test' }] });
 });
 
@@ -158,6 +161,7 @@ test('advises the host of a denied request, not another name of its address, and
   assert.deepEqual(at('a.test'), {
     reason: 'the host has not resolved to the address at which the client asks for it',
     ruleItems: [],
+    alsoOpens: [],
   });
 });
 
@@ -172,4 +176,31 @@ test('the rules for two clients, or for two similar paths, do not replace each o
     denied(job, db, get('/c,d')),
   ];
   assert.equal(new Set(flows.map((flow) => String(adviceFor(flow).rules![0]!['labels']))).size, 4);
+});
+
+test('a closed port of the host gets no rule for the stranger who has tried it', () => {
+  const host = { ...site('192.0.2.1'), labels: ['reserved:host'] };
+  const advice = adviceFor(denied(site('2001:db8::7'), host, { reasonCode: DROP_HOST_POLICY_DENIED }));
+  assert.doesNotMatch(JSON.stringify(advice), /db8/);
+  assert.match(advice.notes.join(), /add ADDRESS:80\/tcp to/);
+});
+
+test('a sandbox gets options and weir allow, and neither a label nor an import', () => {
+  const labels = [`${OUT}none`, `${IN}none`, 'weir:only-labels=true'];
+  const box = container('box', ...labels);
+  const { label, rules, commands, alsoOpens } = adviceFor(denied(box, tool, EGRESS));
+  assert.deepEqual(
+    [label, rules, commands?.map(({ text }) => text)],
+    [undefined, undefined, ["--allow 'tool:80/tcp'", "weir allow box 'tool:80/tcp'"]],
+  );
+  assert.match(String(alsoOpens), /named tool/);
+  assert.equal(adviceFor(denied(tool, box)).commands?.at(-1)?.text, "--ingress 'tool:80/tcp'");
+  const ofCompose = adviceFor(denied(tool, service('shop', 'box', ...labels)));
+  assert.deepEqual([ofCompose.label?.value, ofCompose.rules], ['tool:80/tcp', undefined]);
+});
+
+test('a protected container gets weir review and no first label, also if its image has one', () => {
+  const server = service('shop', 'db', 'weir:image-ingress=all:80');
+  const { label, rules, commands } = adviceFor(denied(tool, server, { ruleLabels: ['weir:protect=shop'] }));
+  assert.deepEqual([label, rules, commands?.[0]?.text], [undefined, undefined, 'sudo weir review']);
 });

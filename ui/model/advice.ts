@@ -21,13 +21,17 @@ import { denyingEntry, findAllowance, lacksRule } from '../../policy/advice/allo
 import {
   crossesNetworks,
   hasPodLabels,
+  hostEntity,
+  isContainer,
   labelValues,
   refusedName,
   serviceSelector,
 } from '../../policy/advice/peers.ts';
+import { ignoresImports, ruleHome, RUN_OPTIONS } from '../../policy/advice/rule-home.ts';
 import type { Direction } from '../../policy/index.ts';
 import { DNS_PORT, flowOutcome, flowPortText, hasProxyReason, requestText, ruleName } from './flow-text.ts';
 import { flowParties, partyTitle } from './party.ts';
+import { forShell, nameFor } from './quote.ts';
 
 export interface Decision {
   text: string;
@@ -45,6 +49,10 @@ export interface Advice {
    * Rules to import. They only allow: `enableDefaultDeny` is off, so that other traffic of the container is not affected.
    */
   rules?: api.Rule[];
+  /** Commands or options to copy, where neither a label nor an import is the way. */
+  commands?: { title: string; text: string }[];
+  /** What the advice allows besides the flow. */
+  alsoOpens?: string[];
   notes: string[];
 }
 
@@ -98,6 +106,10 @@ function extended(list: string, item: string): string {
   return [...lines.filter((line) => line !== '' && line !== 'none'), item].join(', ');
 }
 
+function isOutside(peer: api.FlowPeer): boolean {
+  return !isContainer(peer) && hostEntity(peer) === undefined;
+}
+
 /** Returns notes on what else the user must change or check, besides adding `item`, before the flow passes. */
 function notesOn(flow: api.Flow, direction: Direction, item: string | undefined): string[] {
   const networks = flow.ruleLabels.flatMap((label) => /^weir:from=network (\S+) /.exec(label)?.[1] ?? []);
@@ -106,12 +118,14 @@ function notesOn(flow: api.Flow, direction: Direction, item: string | undefined)
       `The option weir.${direction} of network ${name} must allow it too${item ? `, with ${item}` : ''}. No label or rule opens a network.`,
   );
   if (flow.hint !== undefined) notes.unshift(`Check the item ${flow.hint}.`);
+  if (direction === 'ingress' && isOutside(flow.source))
+    notes.push(
+      `This admits ${flow.source.ip}, the client of this attempt. Use it only if you know that address.`,
+    );
   if (refusedName(flow) !== undefined)
     notes.push('The DNS query was refused, so the port is not known. Change 443 if it is another one.');
   else if (direction === 'egress' && flow.destination.port === DNS_PORT)
-    notes.push(
-      'With port 53, the container can resolve every name. For one site, allow its name instead, as in example.com:443.',
-    );
+    notes.push('For one site, allow its name instead of port 53, as in example.com:443.');
   else if (direction === 'egress' && flow.destination.cluster !== undefined)
     notes.push(`The policy of cluster ${flow.destination.cluster} must allow it too.`);
   else if (crossesNetworks(flow))
@@ -172,6 +186,7 @@ const ruleSubject = (flow: api.Flow, direction: Direction): api.FlowPeer =>
 
 function rulesFor(flow: api.Flow, direction: Direction): api.Rule[] {
   const subject = ruleSubject(flow, direction);
+  if (ignoresImports(subject.labels)) return [];
   const [matchLabels, { ruleItems }] = [serviceSelector(subject), findAllowance(flow, direction)];
   if (matchLabels === undefined || ruleItems.length === 0 || subject.cluster !== undefined) return [];
   const rule = { labels: [ruleLabel(flow, direction, ruleItems)], endpointSelector: { matchLabels } };
@@ -180,8 +195,14 @@ function rulesFor(flow: api.Flow, direction: Direction): api.Rule[] {
 
 /** Returns the advice for a flow that the host firewall has denied. */
 function hostAdvice(flow: api.Flow): Advice {
-  const { item, ruleItems } = findAllowance(flow, 'ingress');
+  const { item, ruleItems, alsoOpens } = findAllowance(flow, 'ingress');
   const overview = 'The host firewall decides on this port. weir firewall status shows to whom it is open.';
+  // Anyone can try a closed port, so the latest client is more likely a scanner than the one that the user has in mind.
+  if (isOutside(flow.source)) {
+    const entry = item?.replace(/^.*:/, 'ADDRESS:');
+    const how = `To open it, add ${entry} to the list of weir firewall set, with the address or range of your own clients.`;
+    return { notes: entry === undefined ? [overview] : [how, overview] };
+  }
   if (ruleItems.length === 0 || flow.node === undefined) return { notes: [overview] };
   const rule = {
     labels: [ruleLabel(flow, 'ingress', ruleItems)],
@@ -190,7 +211,7 @@ function hostAdvice(flow: api.Flow): Advice {
     ingress: ruleItems,
   };
   const asItem = item === undefined ? [] : [`Or add ${item} to the list of weir firewall set.`];
-  return { rules: [rule], notes: [...asItem, overview] };
+  return { rules: [rule], alsoOpens, notes: [...asItem, overview] };
 }
 
 /** Returns the advice for a flow that was denied or audited. */
@@ -199,20 +220,50 @@ export function adviceFor(flow: api.Flow): Advice {
   const obstacle = findObstacle(flow);
   if (obstacle !== undefined) return { notes: [obstacle] };
   const direction = flow.direction === 'egress' ? 'egress' : 'ingress';
+  const home = ruleHome(ruleSubject(flow, direction).labels, direction, flow.ruleLabels);
+  if (home === 'run') return sandboxAdvice(flow, direction);
+  if (home !== 'review') return containerAdvice(flow, direction);
+  return {
+    commands: [{ title: 'Decide on the host', text: 'sudo weir review' }],
+    notes: [
+      `weir protect restricts this ${direction}. A label weir.${direction} would replace the rules that it has learned.`,
+    ],
+  };
+}
+
+function noAdvice(reason = 'a container is not known'): Advice {
+  return { notes: [`No rule can be suggested: ${reason}.`] };
+}
+
+/** Returns the advice for a container of `weir run`, which refuses labels with rules, and which no import widens. */
+function sandboxAdvice(flow: api.Flow, direction: Direction): Advice {
+  const { item, reason, alsoOpens } = findAllowance(flow, direction);
+  if (item === undefined) return noAdvice(reason);
+  const { containerName } = ruleSubject(flow, direction);
+  const commands = [
+    { title: 'Add this option to weir run', text: `${RUN_OPTIONS[direction]} ${forShell(item)}` },
+  ];
+  if (direction === 'egress' && containerName !== undefined)
+    commands.push({
+      title: 'Or, while it runs, on its host',
+      text: `weir allow ${nameFor(forShell, containerName)} ${forShell(item)}`,
+    });
+  return { commands, alsoOpens, notes: notesOn(flow, direction, item) };
+}
+
+function containerAdvice(flow: api.Flow, direction: Direction): Advice {
   // a denied request shows that its connection is allowed
   const needsBoth = crossesNetworks(flow) && flow.request === undefined;
-  const rules = (needsBoth ? (['egress', 'ingress'] as const) : ([direction] as const)).flatMap((each) =>
-    rulesFor(flow, each),
-  );
-  if (rules.length === 0)
-    return {
-      notes: [
-        `No rule can be suggested: ${findAllowance(flow, direction).reason ?? 'a container is not known'}.`,
-      ],
-    };
+  const sides: Direction[] = needsBoth ? ['egress', 'ingress'] : [direction];
+  const rules = sides.flatMap((each) => rulesFor(flow, each));
   const subject = ruleSubject(flow, direction);
-  const [present, item] = [presentLabel(subject, direction), findAllowance(flow, direction).item];
-  const notes = [...notesOn(flow, direction, item), ...restrictionNotes(subject, direction, item)];
-  if (present === undefined || hasPodLabels(subject) || item === undefined) return { rules, notes };
-  return { label: { key: `weir.${direction}`, value: extended(present, item) }, rules, notes };
+  const [present, { item, reason }] = [presentLabel(subject, direction), findAllowance(flow, direction)];
+  const hasLabel = present !== undefined && item !== undefined && !hasPodLabels(subject);
+  if (rules.length === 0 && !hasLabel) return noAdvice(reason);
+  return {
+    ...(hasLabel && { label: { key: `weir.${direction}`, value: extended(present, item) } }),
+    ...(rules.length > 0 && { rules }),
+    alsoOpens: [...new Set(sides.flatMap((each) => findAllowance(flow, each).alsoOpens))],
+    notes: [...notesOn(flow, direction, item), ...restrictionNotes(subject, direction, item)],
+  };
 }

@@ -12,14 +12,17 @@ import { Badge, Snippet } from '../parts.tsx';
 
 function Remedy({ flow }: { flow: api.Flow }): JSX.Element {
   const [from, to] = flowParties(flow);
-  const { label, rules, notes } = adviceFor(flow);
+  const { label, rules, commands, alsoOpens = [], notes } = adviceFor(flow);
   const subject = flow.direction === 'egress' ? from : to;
   const labels = label && { [label.key]: label.value };
   const isService = subject.kind === 'service';
   const command = `sudo weir policy import - <<'EOF'\n${rulesText(rules ?? [])}\nEOF`;
   return (
     <>
-      {rules && <h4>To allow it</h4>}
+      {[rules, label, commands].some(Boolean) && <h4>To allow it</h4>}
+      {commands?.map(({ title, text }) => (
+        <Snippet title={title} text={text} />
+      ))}
       {labels && (
         <Snippet
           title={
@@ -38,6 +41,9 @@ function Remedy({ flow }: { flow: api.Flow }): JSX.Element {
           <Snippet title="Run on the host" text={command} />
         </details>
       )}
+      {alsoOpens.map((each) => (
+        <p class="note">That also opens {each}.</p>
+      ))}
       {notes.map((note) => (
         <p class="note">{note}</p>
       ))}

@@ -114,6 +114,7 @@ async function offer(
   if (denial.kind === 'dns' && denial.name === 'host.docker.internal')
     return io.out('  no allow helps: the container needs --add-host host.docker.internal:host-gateway\n');
   if (denial.allow === undefined) return io.out(`  no allow helps: ${inert(denial.reason ?? '')}\n`);
+  for (const each of denial.alsoOpens ?? []) io.out(`  the rule also opens ${inert(each)}\n`);
   for (let rule; (rule = await ruleFor(answers, denial.allow)) !== undefined;) {
     try {
       return await add(rule);

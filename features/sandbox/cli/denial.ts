@@ -26,6 +26,7 @@ import {
   lacksRule,
 } from '../../../policy/advice/allowance.ts';
 import { hostEntity, labelValues, nameSelector } from '../../../policy/advice/peers.ts';
+import { ruleHome } from '../../../policy/advice/rule-home.ts';
 import { operationWords } from '../../../policy/requests/operations.ts';
 
 export interface Denial {
@@ -44,13 +45,15 @@ export interface Denial {
   isExpected?: true;
   /** The entry of `weir.egress` that would allow it. Absent if none would. */
   allow?: string;
+  /** What that entry allows besides. Absent if nothing. */
+  alsoOpens?: string[];
   /** The reason why no entry would allow it. */
   reason?: string;
   /** A line about the entry that was probably meant to allow it: how weir reads that entry, and how to correct it. */
   hint?: string;
 }
 
-type Remedy = Pick<Denial, 'allow' | 'reason' | 'isExpected'>;
+type Remedy = Pick<Denial, 'allow' | 'alsoOpens' | 'reason' | 'isExpected'>;
 
 /**
  * The drop reasons that count as denials. Other drops are left out: either no policy has caused them, or they are
@@ -114,14 +117,19 @@ function findRemedy(flow: api.Flow): Remedy {
   if (flow.reasonCode === DROP_POLICY_DENY)
     return { reason: `a deny rule matches ${flow.ruleLabels.join(', ')}`.trim() };
   if (!lacksRule(flow)) return { reason: isOtherProtocol(flow) ? ONLY_TLS : flow.reason };
-  if (flow.direction === 'ingress') return { reason: 'the ingress rules of the destination deny it' };
+  if (flow.direction === 'ingress') return { reason: ingressReason(flow) };
   if (
     flow.ruleLabels.some((label) => label.startsWith('weir:from=network ')) &&
     !flow.ruleLabels.some((label) => label.startsWith('weir:from=weir.egress='))
   )
     return { reason: 'the option weir.egress of the network denies it' };
-  const { item, reason = '' } = findAllowance(flow, 'egress', nameSelector);
-  return item === undefined ? { reason } : { allow: item };
+  const { item, alsoOpens, reason = '' } = findAllowance(flow, 'egress', nameSelector);
+  return item === undefined ? { reason } : { allow: item, ...(alsoOpens.length > 0 && { alsoOpens }) };
+}
+
+function ingressReason({ destination, ruleLabels }: api.Flow): string {
+  const isProtected = ruleHome(destination.labels, 'ingress', ruleLabels) === 'review';
+  return `the ingress rules of the destination deny it${isProtected ? '; run weir review' : ''}`;
 }
 
 /**

@@ -31,10 +31,11 @@ function remedyText({ allow, reason = '', presets = [], kind }: Counted): string
 
 /** Returns what was denied, and the lines that explain it. */
 function denialLines(denial: Counted): string[] {
-  const { count, hint } = denial;
+  const { count, hint, alsoOpens = [] } = denial;
   return [
     `${denialText(denial)}${count > 1 ? ` (${count} times)` : ''}`,
     remedyText(denial),
+    ...alsoOpens.map((each) => `also opens ${inert(each)}`),
     ...(hint === undefined ? [] : [`hint: ${inert(hint)}`]),
   ];
 }

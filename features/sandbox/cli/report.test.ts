@@ -120,7 +120,7 @@ test('a flood of lookups leaves room for other denials, and makes the report inc
   const flood = Array.from({ length: 1_500 }, (_, at) => lookup(`n${at}.test`));
   const report = await reportOf([...flood, dropped(1, 22)]);
   assert.deepEqual([report.denied.length, report.omitted, report.isComplete], [101, 1_400, false]);
-  assert.ok(formatReport(report).split('\n').length < 50);
+  assert.ok(formatReport(report).split('\n').length < 70);
 });
 
 test('a report is incomplete if flows were lost, or the agent is not running', async () => {

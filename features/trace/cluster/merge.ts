@@ -69,6 +69,7 @@ export function mergeTraces(traces: readonly [HostTrace, ...HostTrace[]]): Trace
     traces.map(({ node, result }) => ({ ...result, node, reason: result.policyReason ?? result.reason })),
   );
   const advice = traces.flatMap(({ result }) => result.advice ?? []);
+  const alsoOpens = [...new Set(traces.flatMap(({ result }) => result.alsoOpens ?? []))];
   const requestRules = traces.flatMap(({ result }) => result.requestRules ?? []);
   const networks = mergeNetworks(traces);
   return {
@@ -92,6 +93,7 @@ export function mergeTraces(traces: readonly [HostTrace, ...HostTrace[]]): Trace
       ),
       `Final verdict: ${verdict.toUpperCase()}`,
     ],
+    ...(alsoOpens.length > 0 && { alsoOpens }),
     ...(advice.length > 0 && { advice }),
   };
 }

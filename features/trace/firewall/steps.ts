@@ -23,7 +23,10 @@ export function byStrictness(a: Pick<Step, 'verdict'>, b: Pick<Step, 'verdict'>)
 }
 
 /** Returns the result with the stricter verdict and both reasons. It drops the advice, which has not considered the step. */
-export function withStep({ advice: _advice, policyReason, ...result }: Trace, step: Step): Trace {
+export function withStep(
+  { advice: _advice, alsoOpens: _alsoOpens, policyReason, ...result }: Trace,
+  step: Step,
+): Trace {
   const stepVerdict = step.verdict === 'none' ? 'allowed' : step.verdict;
   const verdict = strictness({ verdict: stepVerdict }) > strictness(result) ? stepVerdict : result.verdict;
   const reason = [step.reason, policyReason ?? result.reason].filter(Boolean).join('; ');

@@ -42,6 +42,13 @@ const ingress = (entry: string): string =>
   `To allow the ingress, add to the label weir.ingress of api: ${entry}`;
 const closed = container('weir.egress=none');
 const both = { source: closed, destination: container('weir.ingress=admin:80') };
+const PROTECTED: Rule = {
+  labels: ['weir:protect=stats'],
+  endpointSelector: { matchLabels: { 'weir:network': 'stats' } },
+  egress: [{}],
+};
+const REVIEW = 'To allow the egress of web, which weir protect restricts, run weir review after an attempt';
+const toWorld = { source: ['weir:network=stats'], destination: ['reserved:world'] };
 
 const CASES: [name: string, given: Case, advice: string[]][] = [
   ['names an entry for each side that denies', both, [egress('api:80/tcp'), ingress('web:80/tcp')]],
@@ -85,6 +92,22 @@ const CASES: [name: string, given: Case, advice: string[]][] = [
       ingress('weir:network=stats+weir:name=web:80/tcp'),
     ],
   ],
+  [
+    'points to weir review in place of a first label',
+    { source: ['weir:network=stats'], destination: both.destination, imported: [PROTECTED] },
+    [REVIEW, ingress('weir:network=stats+weir:name=web:80/tcp')],
+  ],
+  ['points to weir review also without a narrow entry', { ...toWorld, imported: [PROTECTED] }, [REVIEW]],
+  [
+    'does not point to weir review against a deny rule',
+    { ...toWorld, imported: [PROTECTED, { endpointSelector: {}, egressDeny: [{ toEntities: ['all'] }] }] },
+    [],
+  ],
+  [
+    'names the option of weir run for a sandbox',
+    { source: [...closed, 'weir:only-labels=true'], destination: container() },
+    ['To allow the egress, start web with one more --allow of weir run: api:80/tcp'],
+  ],
   ['says nothing for an allowed connection', { source: container(), destination: container() }, []],
   ['says nothing for the whole world', { source: closed, destination: ['reserved:world'] }, []],
   ['says nothing without a port', { ...both, dports: [] }, []],
@@ -123,6 +146,7 @@ test('a trace across two hosts has the advice of both', () => {
     { node: 'host2', result: traced({ ...both, side: 'ingress' }) },
   ]);
   assert.deepEqual(merged.advice, [egress('api:80/tcp'), ingress('web:80/tcp')]);
+  assert.match(String(merged.alsoOpens), /named api .*named web /);
   assert.equal(merged.lines?.at(-1), 'Final verdict: DENIED');
 });
 

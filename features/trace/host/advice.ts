@@ -15,11 +15,13 @@ import { NETWORK_LABEL } from '../../../base/identity/index.ts';
 // past the index: it does not export the advice, which the map and the commands also import directly
 import { findAllowance } from '../../../policy/advice/allowance.ts';
 import { hostEntity, isContainer, labelValues } from '../../../policy/advice/peers.ts';
+import { protectLabels, ruleHome, RUN_OPTIONS } from '../../../policy/advice/rule-home.ts';
 import {
   type CompiledPolicy,
   DeclaredRules,
   type Direction,
   type PolicyContext,
+  Selector,
   STACK_LABEL,
   trace,
   type TraceQuery,
@@ -34,6 +36,13 @@ export interface TracedConnection {
   context: PolicyContext;
   query: TraceQuery;
   names: { source?: string | undefined; destination?: string | undefined };
+  /** Set if labels cannot allow anything on this host. */
+  ignoresLabels?: boolean;
+}
+
+interface SideAdvice {
+  line: string;
+  alsoOpens: string[];
 }
 
 function denyingSides(result: Trace): Direction[] {
@@ -42,8 +51,10 @@ function denyingSides(result: Trace): Direction[] {
 
 /** Returns the result with a line in `advice` for each denying side that one more entry in its label would allow. */
 export function withAdvice(connection: TracedConnection, result: Trace): Trace {
-  const advice = denyingSides(result).flatMap((side) => adviceLine(connection, side) ?? []);
-  return advice.length === 0 ? result : { ...result, advice };
+  const sides = denyingSides(result).flatMap((side) => sideAdvice(connection, side, result) ?? []);
+  if (sides.length === 0) return result;
+  const alsoOpens = [...new Set(sides.flatMap((each) => each.alsoOpens))];
+  return { ...result, advice: sides.map(({ line }) => line), ...(alsoOpens.length > 0 && { alsoOpens }) };
 }
 
 /** Adds a warning if both sides deny, but only one has advice. Call it on the final result, which has both sides. */
@@ -53,17 +64,46 @@ export function warnOfPartialAdvice(result: Trace): Trace {
   return { ...result, advice: [...advice, 'That is not enough: the other side denies the connection too.'] };
 }
 
-function adviceLine(connection: TracedConnection, direction: Direction): string | undefined {
+/** Returns what holds the rules of a container with these labels, such as its label or `weir review`. */
+export function findRuleHome(
+  policy: CompiledPolicy,
+  labels: readonly string[],
+  direction: Direction,
+): ReturnType<typeof ruleHome> {
+  const closing = policy.rules.flatMap(({ rule, enforces }) => {
+    const marks = enforces[direction] ? protectLabels(rule.labels ?? []) : [];
+    return marks.length > 0 && new Selector(rule.endpointSelector ?? {}).matchesLabels(labels) ? marks : [];
+  });
+  return ruleHome(labels, direction, closing);
+}
+
+function sideAdvice(
+  connection: TracedConnection,
+  direction: Direction,
+  { matched }: Trace,
+): SideAdvice | undefined {
   const flow = toFlow(connection, direction);
-  const entry = flow && findAllowance(flow, direction).item;
-  if (entry === undefined || !isAllowedWith(connection, direction, entry)) return undefined;
+  const { item, alsoOpens } = flow ? findAllowance(flow, direction) : { item: undefined, alsoOpens: [] };
+  if (item !== undefined && !isAllowedWith(connection, direction, item)) return undefined;
   const end = direction === 'egress' ? 'source' : 'destination';
-  const [label, container] = [`weir.${direction}`, connection.names[end] ?? `the ${end}`];
-  if (labelValues(connection.query[end], `container:${label}`).length > 0)
-    return `To allow the ${direction}, add to the label ${label} of ${container}: ${entry}`;
+  const container = connection.names[end] ?? `the ${end}`;
+  const home = findRuleHome(connection.policy, connection.query[end], direction);
+  if (home === 'review') {
+    const hasDenyRule = matched.some(
+      (each) => each.direction === direction && each.verdict === 'deny' && each.rule > 0,
+    );
+    const line = `To allow the ${direction} of ${container}, which weir protect restricts, run weir review after an attempt`;
+    return hasDenyRule ? undefined : { line, alsoOpens: [] };
+  }
+  if (item === undefined || connection.ignoresLabels) return undefined;
   // A first label denies all that it does not list, so it is advised only where nothing else can help.
-  if (!isBetweenNetworks(connection.query)) return undefined;
-  return `To allow the ${direction} between two networks, give ${container} a label ${label} that lists all its ${direction}, and also: ${entry}`;
+  if (home === 'import' && !isBetweenNetworks(connection.query)) return undefined;
+  const steps = {
+    run: `, start ${container} with one more ${RUN_OPTIONS[direction]} of weir run`,
+    label: `, add to the label weir.${direction} of ${container}`,
+    import: ` between two networks, give ${container} a label weir.${direction} that lists all its ${direction}, and also`,
+  };
+  return { line: `To allow the ${direction}${steps[home]}: ${item}`, alsoOpens };
 }
 
 /** Whether both ends are containers, and have no network in common. */

@@ -148,7 +148,7 @@ function runTrace(sources: TraceSources, request: HostQuery): Trace {
 
 /**
  * Adds to a denial the entry for `weir.ingress` or `weir.egress` that would allow the connection, if the caller has
- * requested that. It does so only with the setting `policy-labels: on`, because in the other modes labels can only
+ * requested that. Labels are advised only with the setting `policy-labels: on`, because in the other modes labels can only
  * restrict traffic, or have no effect.
  */
 function withAdviceIfWanted(
@@ -157,12 +157,13 @@ function withAdviceIfWanted(
   { query, endpoints }: { query: TraceQuery; endpoints: readonly api.Endpoint[] },
   result: Trace,
 ): Trace {
-  if (request.wantsAdvice !== true || config.policyLabels !== 'on') return result;
+  if (request.wantsAdvice !== true) return result;
   const { compiled: policy, context } = datapath.enforcement;
   const [source, destination] = [request.source, request.destination].map(
     (party) => (partyEndpoints(party, endpoints)[0]?.containerName ?? request.peerName) || undefined,
   );
-  return withAdvice({ policy, context, query, names: { source, destination } }, result);
+  const ignoresLabels = config.policyLabels !== 'on';
+  return withAdvice({ policy, context, query, names: { source, destination }, ignoresLabels }, result);
 }
 
 /**
