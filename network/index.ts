@@ -23,6 +23,7 @@ export { HostPresets } from './presets/host-presets.ts';
 export { PENDING_KEY } from './policy/pending.ts';
 export {
   askForEndpoints,
+  clusterEndpoints,
   hostEndpoints,
   type HostEndpoints,
   endpointViews,

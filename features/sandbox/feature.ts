@@ -31,11 +31,12 @@ import {
   redirectSubsystem,
   runtimeSubsystem,
 } from '../../network/feature.ts';
+import { clusterEndpoints, endpointViews } from '../../network/index.ts';
 import { monitorSubsystem } from '../../observe/feature.ts';
 import { relayedEvent } from '../names/index.ts';
 import { authoritySubsystem } from '../secrets/feature.ts';
 import { TRACE_NEEDS } from '../trace/feature.ts';
-import { traceHere } from '../trace/index.ts';
+import { findRuleHome, traceContainers, traceHere } from '../trace/index.ts';
 import { allowLabelValue, AllowTable, isExpired } from './allow/allow-table.ts';
 import { Allows } from './allow/allows.ts';
 import { rulesOfItems } from './allow/checks.ts';
@@ -92,7 +93,21 @@ export const allowsSubsystem = defineSubsystem({
     allowTableSubsystem,
   ],
   open: (inputs) => {
-    const allows = new Allows({ ...inputs, trace: (query) => traceHere(inputs, query) }, inputs.allowTable);
+    const isProtected = (id: string): boolean => {
+      const labels =
+        endpointViews(inputs).find(({ containerId }) => containerId === id)?.identity.labels ?? [];
+      return findRuleHome(inputs.datapath.enforcement.compiled, labels, 'egress') === 'review';
+    };
+    const allows = new Allows(
+      {
+        ...inputs,
+        isProtected,
+        trace: (query) => traceHere(inputs, query),
+        traceInCluster: (query) => traceContainers(inputs, query),
+        allEndpoints: () => clusterEndpoints(inputs),
+      },
+      inputs.allowTable,
+    );
     const review = {
       name: 'end expired allows',
       everyMs: REVIEW_MS,

@@ -8,7 +8,9 @@
  * Some pure parts are in policy/, because lower layers need them: `ProxyLimits` (features/l7/), `denialHint` and `defaultDenyOrigins`
  * (flows), and policy/report, whose checks also serve the labels of containers.
  */
+export { traceContainers } from './cluster/trace-policy.ts';
 export { tracePolicy } from './firewall/trace-policy.ts';
+export { findRuleHome } from './host/advice.ts';
 export { type HostQuery, traceHere } from './host/trace-here.ts';
 export type {
   EdgeSources,

@@ -45,6 +45,13 @@ traces.test('both hosts give the verdict that packets get, and name the host tha
   }
 });
 
+traces.test('weir allow warns of a server on another host that still denies the connection', async (host) => {
+  await start(host, 'closed', { network: 'shop', labels: ['weir.egress=none'] });
+  const { stderr } = await host.attemptWeir('allow', 'closed', 'role=db:80');
+  assert.match(stderr, /closed still cannot reach db on 80\/TCP: .*weir\.ingress of db: closed:80\/tcp/);
+  await remove(host, 'closed');
+});
+
 traces.test('the advice names a container of another host', async (host) => {
   await start(host, 'guest', { network: 'shop' });
   for (const asked of cluster.hosts) {

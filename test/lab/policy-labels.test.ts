@@ -176,6 +176,8 @@ labels.test(
       service('shop', 'cache', `weir.ingress=${ingress}`),
       service('stats', 'report', `weir.egress=${egress}`),
     ]);
+    const { stderr } = await host.attemptWeir('allow', 'stats-report-1', egress!.replace(':80', ':81'));
+    assert.match(stderr, /still cannot reach shop-cache-1 on 81\/TCP: .*add to the label weir\.ingress/);
     assert.ok(await reaches(host, 'stats-report-1', opened, 80), advice.join('\n'));
   },
 );

@@ -41,6 +41,8 @@ class Host {
     verdict: request === undefined || request.path === '/ok' ? 'allowed' : 'denied',
     reason: 'no rule',
   });
+  isProtected = false;
+  allEndpoints: api.ClusterEndpoints = { endpoints: [], unavailable: [] };
   readonly allows = this.#open();
 
   constructor(context: TestContext) {
@@ -97,6 +99,9 @@ class Host {
           trace: (query) => this.trace(query),
         },
         datapath: { enforcement, endpoints: { list } },
+        isProtected: () => this.isProtected,
+        allEndpoints: async () => this.allEndpoints,
+        traceInCluster: async (query) => this.trace(query),
         redirect: this.redirect,
         requests: { onRequest: this.onRequest, settled: async () => void (this.ofProxy = this.inForce) },
         files: {
@@ -277,6 +282,16 @@ test('an allow warns if other rules deny it or a part of it, or if it opens the 
   assert.ok(host.rules.policyLabels.hasName('db'));
   host.trace = () => assert.fail('a bug');
   await assert.rejects(host.allows.add('box', { rules: [A] }), /a bug/);
+});
+
+test('an allow warns of a server that denies it, and points a protected container to weir review', async (context) => {
+  const host = new Host(context);
+  host.isProtected = true;
+  host.allEndpoints.endpoints = ['box', 'db'].map(
+    (name) => ({ containerName: name, containerId: `id-${name}`, identity: { labels: [] } }) as never,
+  );
+  const { warnings } = await host.allows.add('box', { rules: ['db:80 GET /no'] });
+  assert.match(warnings.join('\n'), /^box still cannot reach db on 80\/TCP: no rule\n.*run weir review$/);
 });
 
 test('a removal ends the connections to its sites that may be busy with a request that is denied now', async (context) => {

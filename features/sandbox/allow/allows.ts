@@ -34,6 +34,7 @@ import {
 } from './checks.ts';
 import { OpenRequests, type Sources as RequestSources } from './open-requests.ts';
 import { ownersIn, type RunningContainer, runningContainer } from './running-container.ts';
+import { serverWarnings, type Sources as ServerSources } from './server-warnings.ts';
 
 /**
  * @limit policy | egress entries that `weir allow` has added to one container | The command that would add more fails
@@ -55,9 +56,11 @@ interface OwnSources {
   };
   endpoints: Pick<Endpoints, 'updateSandbox'>;
   requests: Pick<Requests, 'settled'>;
+  /** Whether `weir protect` restricts the egress of a container. */
+  isProtected(containerId: string): boolean;
 }
 
-type Sources = CheckSources & RequestSources & OwnSources;
+type Sources = CheckSources & RequestSources & ServerSources & OwnSources;
 
 /** Manages the allows. `add` and `remove` resolve to the allows that they have changed, once the change is in effect. */
 export class Allows {
@@ -93,7 +96,20 @@ export class Allows {
    * Adds entries to the container with this name or ID. An entry that it has already is replaced, and so gets the new
    * expiry.
    */
-  add(id: string, { rules, seconds }: api.AllowRequest): Promise<api.ContainerAllows> {
+  async add(id: string, request: api.AllowRequest): Promise<api.ContainerAllows> {
+    const added = await this.#add(id, request);
+    const { container, containerId, allows, warnings } = added;
+    const items = allows.map(({ rule }) => rule);
+    // Other hosts are asked outside the lock, so that a silent one delays no removal or expiry.
+    warnings.push(...(await serverWarnings(this.#parts, containerId, expanded(this.#parts, items))));
+    if (this.#parts.isProtected(containerId))
+      warnings.push(
+        `weir protect restricts ${container}: for a rule that outlasts the container, run weir review`,
+      );
+    return added;
+  }
+
+  #add(id: string, { rules, seconds }: api.AllowRequest): Promise<api.ContainerAllows> {
     // All changes use the same empty key, so they run one at a time.
     return this.#lock.run('', async () => {
       const items = await checkedItems(this.#parts, rules);

@@ -21,6 +21,7 @@ import {
 import type { traceHere } from '../../trace/index.ts';
 import { isLocalhostItem } from '../rules.ts';
 import type { RunningContainer } from './running-container.ts';
+import { namesContainers } from './server-warnings.ts';
 
 /** Decides on a connection or a request with the rules of this host. */
 export type Trace = (query: Parameters<typeof traceHere>[1]) => Pick<api.TraceResult, 'verdict' | 'reason'>;
@@ -124,6 +125,7 @@ export async function requireAddable(
 export function warningsAbout(parts: Sources, { containerId }: RunningContainer, items: string[]): string[] {
   const reasonOf = (item: string): string[] => {
     try {
+      if (namesContainers(item)) return []; // server-warnings.ts checks these.
       const { destination, port, request } = exampleOfItem(item);
       const source = { endpoint: `container-id:${containerId}` };
       const { verdict, reason } = parts.trace({
@@ -134,7 +136,7 @@ export function warningsAbout(parts: Sources, { containerId }: RunningContainer,
       });
       return verdict === 'denied' ? [reason] : [];
     } catch (error) {
-      if (error instanceof UserError) return []; // The entry names containers, which need not exist yet.
+      if (error instanceof UserError) return []; // The container has ended, or the sample cannot be traced.
       throw error;
     }
   };
