@@ -160,6 +160,45 @@ paths:
       responses:
         '200': { $ref: '#/components/responses/Revision' }
         default: { $ref: '#/components/responses/Error' }
+  /v1/policy/history:
+    get:
+      operationId: getPolicyHistory
+      summary: List the last 100 policy revisions, oldest first
+      responses:
+        '200':
+          description: The revisions
+          content: { application/json: { schema: { $ref: '#/components/schemas/PolicyHistory' } } }
+        default: { $ref: '#/components/responses/Error' }
+  /v1/policy/history/{id}:
+    get:
+      operationId: getPolicyRevision
+      summary: Get the rules of a revision, and their difference from the one before
+      parameters:
+        - { name: id, in: path, required: true, schema: { type: integer, minimum: 0, maximum: 4294967295 } }
+      responses:
+        '200':
+          description: The revision
+          content: { application/json: { schema: { $ref: '#/components/schemas/PolicyRevision' } } }
+        default: { $ref: '#/components/responses/Error' }
+  /v1/policy/revert:
+    post:
+      operationId: revertPolicy
+      summary: Restore the rules of an earlier revision, as a new revision
+      parameters:
+        - {
+            name: revision,
+            in: query,
+            required: true,
+            schema: { type: integer, minimum: 0, maximum: 4294967295 },
+          }
+        - { name: dryRun, in: query, description: Only return the difference, schema: { type: boolean } }
+        - { $ref: '#/components/parameters/Force' }
+        - { $ref: '#/components/parameters/RollbackSeconds' }
+      responses:
+        '200':
+          description: The revision in force and the difference
+          content: { application/json: { schema: { $ref: '#/components/schemas/PolicyRevert' } } }
+        default: { $ref: '#/components/responses/Error' }
   /v1/policy/confirm:
     post:
       operationId: confirmPolicy
@@ -1965,6 +2004,74 @@ components:
       properties:
         revision: { type: integer }
         rules: { type: array, items: { $ref: '#/components/schemas/Rule' } }
+    PolicyHistory:
+      type: object
+      additionalProperties: false
+      required: [revision, revisions, isComplete]
+      properties:
+        revision: { type: integer, description: The revision in force on this host }
+        revisions: { type: array, items: { $ref: '#/components/schemas/PolicyHistoryEntry' } }
+        isComplete: { type: boolean, description: False if etcd does not answer }
+    PolicyHistoryEntry:
+      type: object
+      additionalProperties: false
+      required: [revision, time, rules]
+      properties:
+        revision: { type: integer }
+        time: { type: string, description: RFC 3339; without an origin it says when a host first saw it }
+        rules: { type: integer, description: The number of its rules }
+        origin: { $ref: '#/components/schemas/PolicyOrigin' }
+        summary: { $ref: '#/components/schemas/ChangeSummary' }
+    PolicyOrigin:
+      type: object
+      additionalProperties: false
+      required: [host, event]
+      properties:
+        host: { type: string }
+        event: { type: string, description: The event of the audit log }
+        user: { type: string }
+        restored: { type: integer, description: The revision that a revert went back to }
+    ChangeSummary:
+      type: object
+      additionalProperties: false
+      required: [first, more]
+      properties:
+        first: { type: array, items: { $ref: '#/components/schemas/ChangedRule' } }
+        more: { type: integer, description: The number of further changes }
+    ChangedRule:
+      type: object
+      additionalProperties: false
+      required: [change, name]
+      properties:
+        change: { type: string, enum: [added, replaced, removed] }
+        name: { type: string, description: The labels of the rules or else their selector }
+    RuleChange:
+      type: object
+      additionalProperties: false
+      required: [change, name, added, removed]
+      properties:
+        change: { type: string, enum: [added, replaced, removed] }
+        name: { type: string, description: The labels of the rules or else their selector }
+        added: { type: array, items: { type: string }, description: New lines }
+        removed: { type: array, items: { type: string }, description: Former lines }
+    PolicyRevision:
+      type: object
+      additionalProperties: false
+      required: [entry, changes, rules]
+      properties:
+        entry: { $ref: '#/components/schemas/PolicyHistoryEntry' }
+        previous: { type: integer, description: The revision that it is compared with; else an empty policy }
+        changes: { type: array, items: { $ref: '#/components/schemas/RuleChange' } }
+        rules: { type: array, items: { $ref: '#/components/schemas/Rule' } }
+    PolicyRevert:
+      type: object
+      additionalProperties: false
+      required: [revision, restored, changes]
+      properties:
+        revision: { type: integer }
+        restored: { type: integer, description: The revision that the rules are from }
+        changes: { type: array, items: { $ref: '#/components/schemas/RuleChange' } }
+        behind: { $ref: '#/components/schemas/HostsBehind' }
     PolicySource:
       type: object
       additionalProperties: false
@@ -2713,6 +2820,7 @@ components:
           { type: array, items: { type: string }, description: The options with a default for bridges }
         projects: { type: array, items: { $ref: '#/components/schemas/AdoptedProject' } }
         moves: { type: array, items: { $ref: '#/components/schemas/PendingMove' } }
+        rules: { type: array, items: { $ref: '#/components/schemas/WrittenRules' } }
     AdoptedProject:
       type: object
       additionalProperties: false
@@ -2758,7 +2866,8 @@ components:
             properties:
               name: { type: string }
               path: { type: string, description: The file with its rules }
-              digest: { type: string, description: The SHA-256 of that file }
+              digest:
+                { type: string, description: The SHA-256 of that file; empty if the labels have variables }
               labels: { type: object, additionalProperties: { type: string } }
     AdoptionChange:
       type: object

@@ -24,6 +24,13 @@ export const EXAMPLES: readonly Example[] = [
     'suggest labels that allow the observed traffic of the project shop',
   ],
   ['weir policy import rules.yaml --dry-run', 'show which verdicts the rules of this file would change'],
+  ['weir policy validate compose.yaml', "check weir's labels and rules in this file"],
+  ['weir policy history', 'list who has changed the policy, and when'],
+  ['weir policy history 12', 'show what revision 12 has changed'],
+  [
+    'weir policy revert 11 --rollback 60s',
+    'go back to the rules of revision 11, for a minute unless you confirm',
+  ],
   [
     "weir firewall set '203.0.113.0/24:22/tcp, all:443'",
     'open SSH to one network and port 443 to all, and close the other ports',

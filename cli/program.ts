@@ -30,6 +30,7 @@ import { addCa, addSecret } from '../features/secrets/cli.ts';
 import { addCluster, addHealth, addNode } from '../features/multi-host/cli.ts';
 import { addSuggest } from '../features/suggest/cli.ts';
 import { addTrace } from '../features/trace/cli.ts';
+import { addValidate } from '../features/validate/cli.ts';
 import {
   addBpf,
   addEndpoint,
@@ -80,6 +81,7 @@ const GROUPS: Record<string, readonly ((program: Command, context: Context) => v
     addObserve,
     addUi,
     addPolicy,
+    addValidate,
     addTrace,
     addSuggest,
     addFirewall,

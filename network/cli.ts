@@ -10,5 +10,13 @@ export { addInventory } from './cli/inventory.ts';
 export { addPolicy } from './cli/policy.ts';
 export { addPreset } from './cli/preset.ts';
 export { addService } from './cli/service.ts';
-export { readError } from './cli/policy-files.ts';
-export { revisionLine, change, FORCE_HELP, withChangeOptions, withRollback } from './cli/policy-change.ts';
+export { POLICY_SOURCES, readError, readPolicyFiles } from './cli/policy-files.ts';
+export { reportText } from './cli/policy-report.ts';
+export {
+  revisionLine,
+  change,
+  FORCE_HELP,
+  POLICY_MS,
+  withChangeOptions,
+  withRollback,
+} from './cli/policy-change.ts';

@@ -19,12 +19,14 @@ import { ENDPOINTS_QUESTION, hostEndpoints } from './api/endpoint-views.ts';
 import { configRoutes, networkView } from './api/host-routes.ts';
 import { agentMetrics, countPolicyChanges } from './api/metrics.ts';
 import { type AuditedChange, auditPolicy } from './api/policy-audit.ts';
+import { policyHistoryRoutes } from './api/policy-history.ts';
 import { policyRoutes, withHostsBehind } from './api/policy-routes.ts';
 import { type AuditedServiceChange, auditServices } from './api/service-audit.ts';
 import { serviceRoutes } from './api/services.ts';
 import { releasePorts, restoreTcpTracking, tearDownHost } from './datapath/index.ts';
 import { guestsStatus } from './endpoint/index.ts';
 import { extensionsSubsystem } from './extensions.ts';
+import { POLICY_HISTORY_FOLDER, policyHistorySubsystem } from './policy/history/subsystem.ts';
 import { policyStatus } from './policy/status.ts';
 import { presetRoutes, presetsStatus } from './presets/views.ts';
 import { checkBackends } from './service/index.ts';
@@ -75,6 +77,7 @@ export const networkApiSubsystem = defineSubsystem({
     policySubsystem,
     // Its listener must run before that of the audit log, which reads whether a change is a rollback.
     rollbackSubsystem,
+    policyHistorySubsystem,
     servicesSubsystem,
     endpointsSubsystem,
     enforcementSubsystem,
@@ -92,6 +95,7 @@ export const networkApiSubsystem = defineSubsystem({
         ...configRoutes(inputs),
         ...endpointRoutes(inputs),
         ...policyRoutes({ ...inputs, audited }),
+        ...policyHistoryRoutes({ ...inputs, audited }),
         ...serviceRoutes(inputs, (...change) => changes.services(...change)),
         ...bpfRoutes(inputs),
       },
@@ -159,4 +163,5 @@ const serviceTasksSubsystem = defineSubsystem({
 export const networkFeature: Feature<NetworkConfig> = {
   subsystems: [networkApiSubsystem, readySubsystem, serviceTasksSubsystem],
   cleanUp: removeDatapath,
+  stateFiles: [POLICY_HISTORY_FOLDER],
 };

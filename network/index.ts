@@ -16,6 +16,8 @@ export { networkView, configRoutes } from './api/host-routes.ts';
 export { PolicyRepository, FIRST_REVISION } from './policy/repository.ts';
 export { Rollback } from './policy/rollback.ts';
 export type { AuditedChange } from './api/policy-audit.ts';
+export { BUILT_IN_PRESETS } from './presets/built-in.ts';
+export { readFolder } from './presets/read-folder.ts';
 export { POLICY_KEY, readLargeState, readState } from './policy/state.ts';
 export { laterOverlaps, overlapWithoutHost } from './mesh-overlap.ts';
 export { findProjectClash } from './policy/status.ts';

@@ -105,6 +105,8 @@ export type {
   PortSpec,
   ServiceSelector,
 } from './rule.ts';
+export { readDocuments } from './parse/document.ts';
+export type { Field } from './parse/field.ts';
 export { parsePolicy } from './parse/parse.ts';
 export { PeerIndex, type Resolution, resolver } from './resolve/resolve.ts';
 export { rulesNeedingEncryption } from './report/rule-report.ts';

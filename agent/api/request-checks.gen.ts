@@ -282,6 +282,17 @@ export const REQUEST_CHECKS: Partial<Record<string, c.RequestChecks>> = {
       rollbackSeconds: c.single(c.decimal(1, 86400)),
     },
   },
+  getPolicyRevision: {
+    id: c.single(c.decimal(0, 4294967295)),
+  },
+  revertPolicy: {
+    query: {
+      revision: c.single(c.decimal(0, 4294967295), 'required'),
+      dryRun: c.single(c.flag),
+      force: c.single(c.flag),
+      rollbackSeconds: c.single(c.decimal(1, 86400)),
+    },
+  },
   setFirewallMode: {
     query: {
       force: c.single(c.flag),

@@ -111,6 +111,7 @@ function createCall(
     },
     json,
     audit: (change: AuditChange) => auditLog.write({ origin: 'api', user }, change),
+    user: user && (user.loginName ?? user.name ?? `uid ${user.uid}`),
     request,
     response,
   } as unknown as Call; // the generated checks, not the compiler, ensure the operation's types

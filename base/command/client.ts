@@ -180,7 +180,10 @@ export class Client {
       return new NotRunning(`weir agent is not running at ${this.#socketPath}`, { hint });
     }
     if (code === 'EACCES')
-      return new CommandError(`no permission to open ${this.#socketPath}`, { hint: 'run it as root' });
+      return new CommandError(`no permission to open ${this.#socketPath}`, {
+        code: 'ROOT_ONLY',
+        hint: 'run it as root',
+      });
     if (code === 'ECONNRESET' && outcomeHint !== undefined)
       return new CommandError(`weir agent at ${this.#socketPath} has stopped before it responded`, {
         hint: outcomeHint,

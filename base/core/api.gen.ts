@@ -481,6 +481,63 @@ export interface Policy {
   revision: number;
   rules: Rule[];
 }
+export interface PolicyHistory {
+  /** The revision in force on this host */
+  revision: number;
+  revisions: PolicyHistoryEntry[];
+  /** False if etcd does not answer */
+  isComplete: boolean;
+}
+export interface PolicyHistoryEntry {
+  revision: number;
+  /** RFC 3339; without an origin it says when a host first saw it */
+  time: string;
+  /** The number of its rules */
+  rules: number;
+  origin?: PolicyOrigin;
+  summary?: ChangeSummary;
+}
+export interface PolicyOrigin {
+  host: string;
+  /** The event of the audit log */
+  event: string;
+  user?: string;
+  /** The revision that a revert went back to */
+  restored?: number;
+}
+export interface ChangeSummary {
+  first: ChangedRule[];
+  /** The number of further changes */
+  more: number;
+}
+export interface ChangedRule {
+  change: 'added' | 'replaced' | 'removed';
+  /** The labels of the rules or else their selector */
+  name: string;
+}
+export interface RuleChange {
+  change: 'added' | 'replaced' | 'removed';
+  /** The labels of the rules or else their selector */
+  name: string;
+  /** New lines */
+  added: string[];
+  /** Former lines */
+  removed: string[];
+}
+export interface PolicyRevision {
+  entry: PolicyHistoryEntry;
+  /** The revision that it is compared with; else an empty policy */
+  previous?: number;
+  changes: RuleChange[];
+  rules: Rule[];
+}
+export interface PolicyRevert {
+  revision: number;
+  /** The revision that the rules are from */
+  restored: number;
+  changes: RuleChange[];
+  behind?: HostsBehind;
+}
 export interface PolicySource {
   /** Name of the file in error messages */
   name: string;
@@ -1006,6 +1063,7 @@ export interface Adoption {
   bridgeDefaults: string[];
   projects: AdoptedProject[];
   moves: PendingMove[];
+  rules?: WrittenRules[];
 }
 export interface AdoptedProject {
   name: string;
@@ -1039,7 +1097,7 @@ export interface WrittenRules {
     name: string;
     /** The file with its rules */
     path: string;
-    /** The SHA-256 of that file */
+    /** The SHA-256 of that file; empty if the labels have variables */
     digest: string;
     labels: {
       [k: string]: string;
@@ -1820,6 +1878,24 @@ export interface Operations {
     query: { labels?: string[]; all?: boolean; force?: boolean; rollbackSeconds?: number };
     body: undefined;
     result: Revision;
+  };
+  getPolicyHistory: {
+    id: undefined;
+    query: Record<string, never>;
+    body: undefined;
+    result: PolicyHistory;
+  };
+  getPolicyRevision: {
+    id: number;
+    query: Record<string, never>;
+    body: undefined;
+    result: PolicyRevision;
+  };
+  revertPolicy: {
+    id: undefined;
+    query: { revision: number; dryRun?: boolean; force?: boolean; rollbackSeconds?: number };
+    body: undefined;
+    result: PolicyRevert;
   };
   confirmPolicy: {
     id: undefined;

@@ -11,6 +11,7 @@ import type { Call } from '../../base/core/index.ts';
 import type { AuditLog } from '../../base/feature/index.ts';
 import type { Cluster } from '../../cluster/index.ts';
 import { policyDifference } from '../policy/difference.ts';
+import type { PolicyHistory } from '../policy/history/history.ts';
 import type { PolicyRepository } from '../policy/repository.ts';
 import type { Rollback } from '../policy/rollback.ts';
 
@@ -19,17 +20,24 @@ interface Sources {
   rollback: Rollback;
   cluster: Cluster | undefined;
   auditLog: AuditLog;
+  policyHistory: Pick<PolicyHistory, 'attribute'>;
 }
 
-/** Runs a request's change of the policy, and logs its revision as `event`, attributed to the caller. */
+/** Runs a request's change of the policy, and logs its revision as `event`, attributed to the caller. The history gets both too. */
 export type AuditedChange = <Result extends { revision: number }>(
-  call: Pick<Call, 'audit'>,
+  call: Pick<Call, 'audit' | 'user'>,
   event: string,
   change: () => Promise<Result>,
 ) => Promise<Result>;
 
 /** Starts to log changes, relative to the policy that is loaded now. */
-export function auditPolicy({ policy, rollback, cluster, auditLog: log }: Sources): AuditedChange {
+export function auditPolicy({
+  policy,
+  rollback,
+  cluster,
+  auditLog: log,
+  policyHistory,
+}: Sources): AuditedChange {
   let { rules, revision } = policy;
   let runningRequests = 0;
   /** Revisions that are not logged yet, because they may belong to a request that is still running. */
@@ -58,7 +66,14 @@ export function auditPolicy({ policy, rollback, cluster, auditLog: log }: Source
     runningRequests++;
     try {
       const result = await change();
-      call.audit({ event, revision: result.revision, ...unlogged.get(result.revision) });
+      const details = 'restored' in result && { restored: Number(result.restored) };
+      if (unlogged.has(result.revision))
+        policyHistory.attribute(result.revision, {
+          event,
+          ...(call.user && { user: call.user }),
+          ...details,
+        });
+      call.audit({ event, revision: result.revision, ...details, ...unlogged.get(result.revision) });
       unlogged.delete(result.revision);
       return result;
     } finally {

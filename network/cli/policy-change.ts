@@ -4,7 +4,7 @@
  * being locked out. This file also defines `weir policy confirm` and `weir policy rollback`, which keep or undo such a
  * change.
  */
-import type { Command } from 'commander';
+import { type Command, InvalidArgumentError } from 'commander';
 import {
   type ApiRequest,
   type Context,
@@ -34,6 +34,11 @@ const OUTCOME = 'the change may still take effect: `weir policy get` shows the r
 const MAX_ROLLBACK_SECONDS = 86_400;
 
 export const revisionLine = ({ revision }: { revision: number }): string => `Revision: ${revision}\n`;
+
+export function wholeNumber(text: string): number {
+  if (!/^\d{1,15}$/.test(text)) throw new InvalidArgumentError('It must be a whole number.');
+  return Number(text);
+}
 
 function rollbackSeconds(text: string): number {
   const seconds = /^\d+$/.test(text) ? Number(text) : parseDuration(text);

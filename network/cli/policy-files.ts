@@ -1,12 +1,15 @@
 /**
  * Reads the policy that a user gives to a command such as `weir policy import`: files, folders, or standard input. It
- * only decodes the text and checks its size. The agent parses the rules.
+ * only decodes the text and checks its size.
  */
 import { readdir, readFile, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { CommandError, type Io, usage } from '../../base/command/index.ts';
 import type { api } from '../../base/core/index.ts';
 
+/** The help for the argument of such a command. */
+export const POLICY_SOURCES =
+  'file, backup of a cluster, folder with .json, .yaml and .yml files, or - for standard input';
 const POLICY_FILE = /^[^.].*\.(json|ya?ml)$/i;
 const MIB = 1024 * 1024;
 /**

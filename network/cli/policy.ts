@@ -1,9 +1,9 @@
 /**
- * `weir policy import`, `get`, `delete`, `validate` and `wait`: the commands with which users manage the rules of
+ * `weir policy import`, `get`, `delete` and `wait`: the commands with which users manage the rules of
  * policy files. This file defines their options and prints the results. The agent parses, stores and enforces the rules
  * (../api/policy-routes.ts).
  */
-import { type Command, InvalidArgumentError } from 'commander';
+import type { Command } from 'commander';
 import {
   type Context,
   FAILED,
@@ -13,12 +13,19 @@ import {
   withOutput,
 } from '../../base/command/index.ts';
 import type { api } from '../../base/core/index.ts';
-import { addPendingCommands, change, POLICY_MS, revisionLine, withChangeOptions } from './policy-change.ts';
-import { readPolicyFiles } from './policy-files.ts';
+import {
+  addPendingCommands,
+  change,
+  POLICY_MS,
+  revisionLine,
+  wholeNumber,
+  withChangeOptions,
+} from './policy-change.ts';
+import { POLICY_SOURCES, readPolicyFiles } from './policy-files.ts';
+import { addHistory, addRevert } from './policy-history.ts';
 import { previewText } from './policy-preview.ts';
 import { reportText } from './policy-report.ts';
 
-const SOURCES = 'file, backup of a cluster, folder with .json, .yaml and .yml files, or - for standard input';
 /** How much longer than `--max-wait-time` the command waits, so that the agent's response to a timeout arrives. */
 const GRACE_MS = 10_000;
 
@@ -27,16 +34,14 @@ interface ImportOptions extends OutputOptions {
   dryRun?: boolean;
 }
 
-function wholeNumber(text: string): number {
-  if (!/^\d{1,15}$/.test(text)) throw new InvalidArgumentError('It must be a whole number.');
-  return Number(text);
-}
-
 function addImport(group: Command, context: Context): void {
   withChangeOptions(withOutput(group.command('import')))
     .description('import the rules of all files as one policy revision, and show what they select')
-    .argument('<source...>', SOURCES)
-    .option('--replace-all', 'replace the whole policy, except the lists of weir firewall set')
+    .argument('<source...>', POLICY_SOURCES)
+    .option(
+      '--replace-all',
+      'replace the whole policy, except the rules of weir firewall set, weir protect and weir cut',
+    )
     .option(
       '--dry-run',
       'change nothing, and show for which containers and connections the verdict would change',
@@ -50,22 +55,6 @@ function addImport(group: Command, context: Context): void {
       }
       const answer = await change(context, command, 'importPolicy', { body });
       return show(context.io, options, answer, (now) => revisionLine(now) + reportText(now.rules));
-    });
-}
-
-function addValidate(group: Command, context: Context): void {
-  withOutput(group.command('validate'))
-    .description('check policy files without importing them')
-    .argument('<source...>', SOURCES)
-    .action(async (paths: string[], options: OutputOptions, command: Command) => {
-      const body: api.ImportRequest = { files: await readPolicyFiles(paths, context.io) };
-      const answer = await context.client(command).call('validatePolicy', { body, timeoutMs: POLICY_MS });
-      await show(
-        context.io,
-        options,
-        answer,
-        ({ count, rules }) => `Valid: ${count} ${count === 1 ? 'rule' : 'rules'}\n${reportText(rules)}`,
-      );
     });
 }
 
@@ -126,7 +115,7 @@ export function addPolicy(program: Command, context: Context): void {
   addGet(group, context);
   addDelete(group, context);
   addPendingCommands(group, context);
-  addValidate(group, context);
-
+  addHistory(group, context);
+  addRevert(group, context);
   addWait(group, context);
 }

@@ -41,7 +41,7 @@ export type {
   NetworkRequest,
 } from './requests.ts';
 export { withoutTasks } from './service-membership.ts';
-export { withSourceLabel } from './source-label.ts';
+export { parseSources, withSourceLabel } from './source-label.ts';
 export * from './unenforced-rules.ts';
 export { endpointsStatus } from './status.ts';
 export type { NetworkSettings } from './networks.ts';

@@ -28,7 +28,8 @@ export function policyDifference(
   };
 }
 
-function byLabels(rules: readonly Rule[]): Map<string, Rule[]> {
+/** Groups the rules by their labels. A rule without labels is a group of its own. */
+export function byLabels(rules: readonly Rule[]): Map<string, Rule[]> {
   const groups = new Map<string, Rule[]>();
   for (const rule of rules) {
     const key = JSON.stringify(rule.labels?.length ? rule.labels : rule);

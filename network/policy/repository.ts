@@ -90,6 +90,8 @@ export class PolicyRepository {
   #corrected: ReadonlyMap<Rule, string[]> = new Map();
   /** The `MEANING` with which these rules were stored. */
   #meaning: number | undefined;
+  /** The results of the steps of `update` that are new revisions. */
+  readonly #madeHere = new WeakSet<PolicyState>();
   /** Whether this process has received the policy of the cluster. */
   isCaughtUp = false;
   /**
@@ -122,6 +124,11 @@ export class PolicyRepository {
 
   get state(): PolicyState {
     return this.#state;
+  }
+
+  /** For a listener of `onChange`: whether this host has made the revision, and not loaded or received it. */
+  get isMadeHere(): boolean {
+    return this.#madeHere.has(this.#state);
   }
 
   get revision(): number {
@@ -244,6 +251,15 @@ export class PolicyRepository {
     }, options);
   }
 
+  /** Replaces all rules with those that `plan` returns for the current ones, with the checks of an import. */
+  replace(plan: (current: readonly Rule[]) => Rule[], options: ChangeOptions): Promise<Changed> {
+    return this.#change((current) => {
+      const [rules, present] = [plan(current), new Set(current.map((rule) => JSON.stringify(rule)))];
+      this.#target.accept?.(rules.filter((rule) => !present.has(JSON.stringify(rule))));
+      return { rules, count: rules.length };
+    }, options);
+  }
+
   /** Resolves when the policy has at least this revision, on timeout, or when `signal` aborts. */
   async wait(
     revision: number,
@@ -259,8 +275,15 @@ export class PolicyRepository {
    * not call `onCheck`.
    */
   update(step: Step): Promise<PolicyState> {
+    const noting: Step = async (current) => {
+      const next = await step(current);
+      if (next !== undefined && next.revision !== current.revision) this.#madeHere.add(next);
+      return next;
+    };
     return this.#inTurn(() =>
-      this.#shared === undefined ? this.#changeWithoutCluster(step) : this.#changeShared(this.#shared, step),
+      this.#shared === undefined
+        ? this.#changeWithoutCluster(noting)
+        : this.#changeShared(this.#shared, noting),
     );
   }
 

@@ -31,10 +31,14 @@ export function readState(value: unknown): PolicyState | undefined {
 /** Does the same as `readState`, but parses a large policy in a thread. */
 export async function readLargeState(value: unknown): Promise<PolicyState | undefined> {
   const state = withUncheckedRules(value);
-  if (state === undefined) return undefined;
-  const text = JSON.stringify(state.rules);
-  const [file] = await parseIfLarge([{ name: NAME, text }]);
-  return { ...state, rules: file?.rules ?? parsePolicy(text, NAME) };
+  return state && { ...state, rules: await parseStoredRules(state.rules, NAME) };
+}
+
+/** Parses stored rules again, many of them in a thread. Throws UserError POLICY_INVALID, which starts with `name`. */
+export async function parseStoredRules(rules: readonly Rule[], name: string): Promise<Rule[]> {
+  const text = JSON.stringify(rules);
+  const [file] = await parseIfLarge([{ name, text }]);
+  return file?.rules ?? parsePolicy(text, name);
 }
 
 function withUncheckedRules(value: unknown): PolicyState | undefined {

@@ -91,6 +91,22 @@ export class Field {
     return isYamlNode(this.#node) ? undefined : JSON.stringify(this.#node);
   }
 
+  /** The line on which the value starts, counted from 1. */
+  get line(): number {
+    return this.#source.lines.linePos(this.#offset).line;
+  }
+
+  /** Returns a single value of any type as text, and an empty one as ''. Returns undefined for an object or a list. */
+  scalarText(): string | undefined {
+    if (this.#view.kind !== 'scalar') return undefined;
+    return this.#view.value === null ? '' : String(this.#view.value);
+  }
+
+  /** Whether a Compose file removes this value with the tag `!reset`. */
+  isReset(): boolean {
+    return isYamlNode(this.#node) && this.#node.tag === '!reset';
+  }
+
   isObject(): boolean {
     return this.#view.kind === 'object';
   }

@@ -1,6 +1,8 @@
 /** Holds `weir policy trace` against real packets between two hosts, and tests the lists of a cluster. */
 import assert from 'node:assert/strict';
 import type { api } from '../../base/core/index.ts';
+import { eventually } from '../../base/core/wait.test-support.ts';
+import { setPolicy } from './api.ts';
 import type { ClusterLab } from './cluster-lab.ts';
 import { reachable, reaches, remove, start } from './containers.ts';
 import { isDropped, passesOrDrops } from './denials.ts';
@@ -59,6 +61,22 @@ traces.test('the advice names a container of another host', async (host) => {
     assert.deepEqual(advice, ['To allow the ingress, add to the label weir.ingress of db: guest:80/tcp']);
   }
   await remove(host, 'guest');
+});
+
+traces.test('another host shows the origin of a policy revision, and reverts it', async (host) => {
+  const { revision } = await host.weirJson<api.Policy>('policy', 'get');
+  await setPolicy(host, [
+    { endpointSelector: { matchLabels: { role: 'api' } }, egressDeny: [{ toEntities: ['all'] }] },
+  ]);
+  assert.ok(await isDropped(host, 'api', db, 80));
+  await eventually(async () =>
+    assert.match(
+      await other.weir('policy', 'history', String(revision + 1)),
+      /policy\.import by .+ on node1[^]*\+ egressDeny/,
+    ),
+  );
+  assert.match(await other.weir('policy', 'revert', String(revision)), /- egressDeny/);
+  await until('api reaches db again', () => reaches(host, 'api', db));
 });
 
 traces.test.long('names, addresses and services of another host are found', async (host) => {

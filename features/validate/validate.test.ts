@@ -1,0 +1,106 @@
+import assert from 'node:assert/strict';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { type Ran, refuse, withCommands } from '../../base/command/fake-agent.test-support.ts';
+import { addPolicy } from '../../network/cli.ts';
+import { addValidate } from './cli.ts';
+
+const { fakeAgent, runWeir } = withCommands(addPolicy, addValidate);
+
+/** Validates a file without an agent. Its folder has a `.env` and the preset `@mine`. */
+async function validate(content: string | Buffer, ...flags: string[]): Promise<Ran> {
+  const folder = mkdtempSync(join(tmpdir(), 'weir-validate-'));
+  const files = { 'c.yaml': content, '.env': 'PORT=5432\r\nBAD=99999\r\n', 'mine.txt': 'a.example:443' };
+  for (const [name, text] of Object.entries(files)) writeFileSync(join(folder, name), text);
+  const words = ['policy', 'validate', join(folder, 'c.yaml'), '--preset-dir', folder, ...flags];
+  const ran = await runWeir(words, { env: { WEIR_SOCK: join(folder, 'none.sock') } });
+  rmSync(folder, { recursive: true });
+  return { ...ran, out: ran.out.replaceAll(`${folder}/`, '') };
+}
+
+const service = (label: string): string => `services:\n  web:\n    image: a\n    labels:\n      ${label}\n`;
+const RULE = '[{ endpointSelector: {}, ingress: [{}] }]';
+
+test('validate checks rules without an agent, and without permission to use one', async () => {
+  assert.equal((await validate(RULE)).out, 'Valid: 1 rule\n');
+  assert.match((await validate('- endpointSelector: {}\n  ingres: []')).err, /c\.yaml:2:\d+: .*ingres/);
+  assert.equal((await validate(`${service('a: b')}x-weir-polcy: []`)).code, 1);
+  assert.equal(
+    (await validate(`${service('weir.egress: none')}x-weir-policy: ${RULE}`)).out,
+    'Valid: 1 rule\nChecked: 1 label\n',
+  );
+  for (const [code, exitCode] of [
+    ['ROOT_ONLY', 0],
+    ['POLICY_INVALID', 1],
+  ] as const) {
+    await using agent = await fakeAgent({ 'POST /v1/policy/validate': refuse(403, { code, message: 'no' }) });
+    assert.equal((await agent.weir('policy validate -', { stdin: RULE })).code, exitCode);
+  }
+});
+
+for (const label of [
+  'weir.egress: db:99999',
+  'weir.egress: db:${BAD}',
+  'weir.egress:',
+  'weir.egress: [a]',
+  "weir.egress: '@npn'",
+  '- weir.ingress=a.example:443',
+  '- weir.egress: none',
+  'weir.egres: ${UNSET}',
+  'weir.inpsect: all',
+  'weir.egress-deny: a:99999',
+  'weir.inspect: yes',
+  'weir.no-inspect: a.example',
+  'weir.secrets: a b',
+  'weir.service: web',
+  'weir.publish: 1:2',
+  'weir.sources: a',
+  'weir.localhost: 0',
+  '{ weir.no-inspect: a.example, weir.inspect: all, weir.egress: a.example:443 GET / }',
+])
+  test(`validate refuses the label ${label} with file and line`, async () => {
+    const { code, out } = await validate(service(label));
+    assert.match(`${code} ${out}`, /^1 c\.yaml:5: error: service web: .+\nInvalid: 1 error\n$/);
+  });
+
+test('validate accepts variables, presets, tags and values that are not strings', async () => {
+  for (const label of [
+    'weir.egress: db:$PORT, db:${NO:-1}, @npm, @mine',
+    'weir.only-labels: true',
+    'weir.localhost: 80',
+    'weir.egress: !reset null',
+    'weir.egress: !override none',
+    'other: ${UNSET}',
+    '- weir.egress=a:80 GET /a$$',
+  ])
+    assert.match((await validate(service(label))).out, /^Valid: 0 rules\n(Checked: 1 label\n)?$/, label);
+});
+
+test('validate warns about what it cannot check, and about what has no effect', async () => {
+  for (const text of [
+    service('weir.egress: db:${UNSET}'),
+    service('weir.colour: red'),
+    'include: [a.yaml]',
+    'services: { web: { labels: [weir.publish=1:2] } }',
+    'networks: { a: { labels: [weir.egress=none] } }',
+  ])
+    assert.match((await validate(text)).out, /^Valid[^]*c\.yaml:\d: warning: /, text);
+});
+
+test('validate finds all mistakes behind anchors and in network options, in files as Windows saves them', async () => {
+  const text = `\uFEFFx-weir-labels: &a\n  weir.egress: db:99999\n${service('<<: *a')}networks:\n  a: { driver_opts: { weir.mtu: 1 } }\n`;
+  for (const encoding of ['utf8', 'utf16le'] as const) {
+    const { out } = await validate(Buffer.from(text.replaceAll('\n', '\r\n'), encoding), '-o', 'json');
+    const { valid, findings } = JSON.parse(out) as { valid: boolean; findings: { line: number }[] };
+    assert.deepEqual([valid, findings.map(({ line }) => line)], [false, [2, 9]]);
+  }
+});
+
+test('validate knows the presets of the agent', async () => {
+  await using agent = await fakeAgent({
+    'GET /v1/presets': [{ name: 'ours', source: 'user', path: 'ours.txt', items: ['a.example:443'] }],
+  });
+  assert.equal((await agent.weir('policy validate -', { stdin: service("weir.egress: '@ours'") })).code, 0);
+});
